@@ -6,26 +6,33 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
-	"go.opentelemetry.io/otel/sdk/resource"
-	sdk "go.opentelemetry.io/otel/sdk/trace"
-	"go.opentelemetry.io/otel/trace"
+	collector "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
+	common "go.opentelemetry.io/proto/slim/otlp/common/v1"
+	resource "go.opentelemetry.io/proto/slim/otlp/resource/v1"
+	trace "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"go.uber.org/zap"
+	"golang.org/x/net/http/httpguts"
 	"golang.org/x/sync/semaphore"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/sidenote-dev/sidenote/internal/outgoing"
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
@@ -36,18 +43,30 @@ const (
 	maxBatchBytes = 4 << 20
 	// flushWithin is how long the end of the process waits for the backend.
 	flushWithin = 5 * time.Second
+	// exportWithin bounds one request. A backend that is busy or doesn't respond in time gets the same spans again, after
+	// pauses that double up to longestExportPause. They take a minute in all.
+	exportWithin       = 10 * time.Second
+	firstExportPause   = 250 * time.Millisecond
+	longestExportPause = 32 * time.Second
 )
 
+// busy are the statuses after which OTLP over HTTP has a client try again.
+var busy = []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+
+var errBusy = errors.New("it responds that it is busy or unavailable")
+
 // backend is an OpenTelemetry backend, which gets each exchange as a span. No event waits for it: a span
-// that it doesn't take is lost, and counted. The SDK's own queue doesn't count, and isn't bounded in bytes.
+// that it doesn't take is lost, and counted.
 type backend struct {
-	exporter sdk.SpanExporter
-	content  bool
-	logger   *zap.Logger
-	queue    chan *Exchange
-	room     *semaphore.Weighted
-	lost     atomic.Uint64
-	stop     context.CancelFunc
+	client  http.Client
+	address string
+	header  http.Header
+	content bool
+	logger  *zap.Logger
+	queue   chan *Exchange
+	room    *semaphore.Weighted
+	lost    atomic.Uint64
+	stop    context.CancelFunc
 }
 
 func newBackend(o Options) (*backend, error) {
@@ -56,27 +75,41 @@ func newBackend(o Options) (*backend, error) {
 	if err != nil || address.Host == "" || address.Scheme != "http" && address.Scheme != "https" || address.User != nil {
 		return nil, errors.New("--otlp: write the address of an OpenTelemetry backend, such as http://localhost:4318. OTEL_EXPORTER_OTLP_HEADERS has its keys")
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(address.JoinPath("v1/traces").String()), otlptracehttp.WithProxy(direct))
+	header, err := headerOf(cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS"), os.Getenv("OTEL_EXPORTER_OTLP_HEADERS")))
 	if err != nil {
-		stop()
 		return nil, err
 	}
+	ctx, stop := context.WithCancel(context.Background())
 	b := &backend{
-		exporter: exporter, content: o.OTLPContent, logger: o.Logger, stop: stop,
+		client: http.Client{
+			Timeout:   exportWithin,
+			Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: outgoing.Dial, IdleConnTimeout: time.Minute},
+			// Spans and keys are for one backend.
+			CheckRedirect: func(*http.Request, []*http.Request) error {
+				return errors.New("it redirects to another address: write that one")
+			},
+		},
+		address: address.JoinPath("v1/traces").String(), header: header, content: o.OTLPContent, logger: o.Logger, stop: stop,
 		queue: make(chan *Exchange, maxQueuedBytes/leastBytes), room: semaphore.NewWeighted(maxQueuedBytes),
 	}
 	go b.run(ctx)
 	return b, nil
 }
 
-// direct returns the proxy for a request, and refuses to follow a redirect: spans and keys are for one backend. A client of
-// our own could do the same, but it wouldn't have the certificates that OpenTelemetry's variables name.
-func direct(r *http.Request) (*url.URL, error) {
-	if r.Response != nil {
-		return nil, errors.New("it redirects to another address: write that one")
+// headerOf returns the header of requests, with the fields of OpenTelemetry's variable: name=value,name=value, where values
+// may be percent-encoded. The error doesn't quote them: they are keys.
+func headerOf(fields string) (http.Header, error) {
+	header := http.Header{"Content-Type": {"application/x-protobuf"}}
+	for field := range strings.FieldsFuncSeq(strings.TrimSpace(fields), func(r rune) bool { return r == ',' }) {
+		name, encoded, found := strings.Cut(field, "=")
+		value, err := url.PathUnescape(encoded)
+		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		if !found || err != nil || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+			return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS: write name=value,name=value, with %2C for a comma and %25 for a percent sign")
+		}
+		header.Set(name, value)
 	}
-	return http.ProxyFromEnvironment(r)
+	return header, nil
 }
 
 // leastBytes is what an exchange without bodies counts.
@@ -103,7 +136,7 @@ func (b *backend) take(x *Exchange) {
 
 // run sends what is in the queue, until ctx is done. What comes during a request is the next one.
 func (b *backend) run(ctx context.Context) {
-	var batch []sdk.ReadOnlySpan
+	var batch []*trace.ResourceSpans
 	var size int64
 	failing := false
 	for {
@@ -116,17 +149,68 @@ func (b *backend) run(ctx context.Context) {
 		if len(b.queue) > 0 && size < maxBatchBytes {
 			continue
 		}
-		err := b.exporter.ExportSpans(ctx, batch)
-		if err != nil {
-			b.lost.Add(uint64(len(batch)))
-			if !failing {
-				b.logger.Error("the OpenTelemetry backend doesn't take spans, they are lost until it does", zap.Error(err))
-			}
+		lost, err := b.export(ctx, batch)
+		b.lost.Add(lost)
+		if err != nil && !failing {
+			b.logger.Error("the OpenTelemetry backend doesn't take spans, they are lost until it does", zap.Error(err))
 		}
 		failing = err != nil
 		b.room.Release(size)
 		batch, size = nil, 0
 	}
+}
+
+// export sends spans, and returns how many of them the backend didn't take, and why. No error quotes its response, which
+// may quote a span.
+func (b *backend) export(ctx context.Context, spans []*trace.ResourceSpans) (lost uint64, err error) {
+	all := uint64(len(spans))
+	body, err := proto.Marshal(&collector.ExportTraceServiceRequest{ResourceSpans: spans})
+	if err != nil {
+		return all, err
+	}
+	for pause := firstExportPause; ; pause *= 2 {
+		rejected, retryAfter, err := b.post(ctx, body)
+		switch {
+		case err == nil && rejected > 0:
+			return min(uint64(rejected), all), errors.New("it rejects some of them: see its log")
+		case err == nil:
+			return 0, nil
+		case !errors.Is(err, errBusy) && !os.IsTimeout(err), pause > longestExportPause:
+			return all, err
+		}
+		pause = min(max(pause, retryAfter), longestExportPause)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return all, ctx.Err()
+		}
+	}
+}
+
+// post sends one request. Rejected is the number of spans that a backend leaves out in spite of a success, and retryAfter
+// how long one that is busy asks to be left alone.
+func (b *backend) post(ctx context.Context, body []byte) (rejected int64, retryAfter time.Duration, err error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, b.address, bytes.NewReader(body))
+	if err != nil {
+		return 0, 0, err
+	}
+	request.Header = b.header
+	response, err := b.client.Do(request)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10))
+	if slices.Contains(busy, response.StatusCode) {
+		seconds, _ := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 16)
+		return 0, time.Duration(seconds) * time.Second, errBusy
+	}
+	if response.StatusCode/100 != 2 {
+		return 0, 0, errors.New("it responds with the status " + strconv.Itoa(response.StatusCode))
+	}
+	var result collector.ExportTraceServiceResponse
+	_ = proto.Unmarshal(text, &result) // Some backends respond in JSON.
+	return result.GetPartialSuccess().GetRejectedSpans(), 0, nil
 }
 
 // close sends what is in the queue, if that doesn't take long.
@@ -142,53 +226,73 @@ func (b *backend) close() {
 }
 
 // spanOf returns the span of an exchange: that of the server, below the client's.
-func (b *backend) spanOf(x *Exchange) sdk.ReadOnlySpan {
+func (b *backend) spanOf(x *Exchange) *trace.ResourceSpans {
+	start := uint64(x.Time.Time().UnixNano())
+	span := &trace.Span{
+		Name: cmp.Or(x.Path, x.Service), Kind: trace.Span_SPAN_KIND_SERVER, Attributes: attributesOf(x),
+		TraceId: randomID(16), SpanId: randomID(8), StartTimeUnixNano: start, EndTimeUnixNano: start,
+	}
 	// Without a client's span, this one begins a trace.
-	traceID, _ := trace.TraceIDFromHex(x.TraceID)
-	spanID, _ := trace.SpanIDFromHex(x.SpanID)
-	client := trace.NewSpanContext(trace.SpanContextConfig{TraceID: traceID, SpanID: spanID, TraceFlags: trace.FlagsSampled})
-	if !client.IsValid() {
-		client = trace.SpanContext{}
+	if traceID, client := parseID(x.TraceID, 16), parseID(x.SpanID, 8); traceID != nil && client != nil {
+		span.TraceId, span.ParentSpanId = traceID, client
 	}
-	name := cmp.Or(x.Path, x.Service)
 	if operation := llm.Operation(x.Path); operation != "" {
-		name = strings.TrimSpace(operation + " " + x.RequestModel)
+		span.Name = strings.TrimSpace(operation + " " + x.RequestModel)
 	}
-	about := attributesOf(x)
 	if b.content {
-		about = append(about, contentOf(x)...)
+		span.Attributes = append(span.Attributes, contentOf(x)...)
 	}
-	// A provider has one resource, and each service is one.
-	provider := sdk.NewTracerProvider(sdk.WithResource(resource.NewSchemaless(
-		attribute.String("service.name", x.Service), attribute.String("k8s.namespace.name", x.Namespace),
-	)))
-	_, span := provider.Tracer("github.com/sidenote-dev/sidenote").Start(trace.ContextWithRemoteSpanContext(context.Background(), client), name,
-		trace.WithSpanKind(trace.SpanKindServer), trace.WithTimestamp(x.Time.Time()), trace.WithAttributes(about...))
 	if x.Failed != nil && *x.Failed {
-		span.SetStatus(codes.Error, "")
+		span.Status = &trace.Status{Code: trace.Status_STATUS_CODE_ERROR}
 	}
-	end := x.Time.Time()
 	if x.DurationMS != nil {
-		end = end.Add(time.Duration(*x.DurationMS) * time.Millisecond)
+		span.EndTimeUnixNano += uint64(time.Duration(*x.DurationMS) * time.Millisecond)
 	}
-	span.End(trace.WithTimestamp(end))
-	ended, _ := span.(sdk.ReadOnlySpan) // The exporter leaves out nil, which a sampler of the environment gives.
-	return ended
+	var service attributes
+	service.text("service.name", x.Service)
+	service.text("k8s.namespace.name", x.Namespace)
+	return &trace.ResourceSpans{
+		Resource:   &resource.Resource{Attributes: service},
+		ScopeSpans: []*trace.ScopeSpans{{Scope: &common.InstrumentationScope{Name: "github.com/sidenote-dev/sidenote"}, Spans: []*trace.Span{span}}},
+	}
+}
+
+func randomID(length int) []byte {
+	id := make([]byte, length)
+	_, _ = rand.Read(id) // It never fails.
+	return id
+}
+
+// parseID returns the ID of a trace or a span, or nil if the text is none. One of zeros alone is invalid.
+func parseID(text string, length int) []byte {
+	if id, err := hex.DecodeString(text); err == nil && len(id) == length && strings.Trim(text, "0") != "" {
+		return id
+	}
+	return nil
 }
 
 // attributes are those of a span. What is unknown is left out.
-type attributes []attribute.KeyValue
+type attributes []*common.KeyValue
+
+func (a *attributes) add(name string, value *common.AnyValue) {
+	*a = append(*a, &common.KeyValue{Key: name, Value: value})
+}
 
 func (a *attributes) text(name, value string) {
 	if value != "" {
-		*a = append(*a, attribute.String(name, value))
+		a.add(name, textValue(value))
 	}
 }
 
 func (a *attributes) number(name string, value *int64) {
 	if value != nil {
-		*a = append(*a, attribute.Int64(name, *value))
+		a.add(name, &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: *value}})
 	}
+}
+
+// textValue makes a text valid: one that isn't UTF-8 would cost all spans of its request.
+func textValue(text string) *common.AnyValue {
+	return &common.AnyValue{Value: &common.AnyValue_StringValue{StringValue: strings.ToValidUTF8(text, "\uFFFD")}}
 }
 
 // attributesOf names what is known of an exchange as the conventions do. What is Sidenote's own has the name
@@ -201,10 +305,14 @@ func attributesOf(x *Exchange) (a attributes) {
 	a.number("gen_ai.usage.output_tokens", x.OutputTokens)
 	a.number("gen_ai.usage.reasoning.output_tokens", x.ReasoningTokens)
 	if x.FinishReason != "" {
-		a = append(a, attribute.StringSlice("gen_ai.response.finish_reasons", strings.Split(x.FinishReason, ",")))
+		reasons := new(common.ArrayValue)
+		for reason := range strings.SplitSeq(x.FinishReason, ",") {
+			reasons.Values = append(reasons.Values, textValue(reason))
+		}
+		a.add("gen_ai.response.finish_reasons", &common.AnyValue{Value: &common.AnyValue_ArrayValue{ArrayValue: reasons}})
 	}
 	if x.FirstChunkMS != nil {
-		a = append(a, attribute.Float64("gen_ai.response.time_to_first_chunk", float64(*x.FirstChunkMS)/1000))
+		a.add("gen_ai.response.time_to_first_chunk", &common.AnyValue{Value: &common.AnyValue_DoubleValue{DoubleValue: float64(*x.FirstChunkMS) / 1000}})
 	}
 	a.text("user.id", x.User)
 	a.text("session.id", x.Session)

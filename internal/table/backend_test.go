@@ -12,13 +12,14 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
-	common "go.opentelemetry.io/proto/otlp/common/v1"
-	trace "go.opentelemetry.io/proto/otlp/trace/v1"
+	collector "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
+	common "go.opentelemetry.io/proto/slim/otlp/common/v1"
+	trace "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/internal/table"
@@ -59,7 +60,7 @@ func newBackend(t *testing.T) *spans {
 		}
 	}))
 	t.Cleanup(s.Close)
-	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "Authorization=Basic a2V5")
+	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "X-Team=risk, Authorization=Basic%20a2V5, ")
 	return s
 }
 
@@ -230,6 +231,41 @@ func TestABackendThatHangsHoldsUpNoEvent(t *testing.T) {
 	}
 }
 
+// TestWhatABackendResponds decides whether its spans are sent again, and how many count as lost.
+func TestWhatABackendResponds(t *testing.T) {
+	rejects, err := proto.Marshal(&collector.ExportTraceServiceResponse{PartialSuccess: &collector.ExportTracePartialSuccess{RejectedSpans: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for what, test := range map[string]struct {
+		statuses []int
+		body     string
+		lost     int
+	}{
+		"a success in JSON":      {[]int{200}, `{"partialSuccess":{}}`, 0},
+		"it is busy at first":    {[]int{503, 429, 200}, "", 0},
+		"the key is wrong":       {[]int{401}, "", 1},
+		"a span that it rejects": {[]int{200}, string(rejects), 1},
+	} {
+		var asked atomic.Int64
+		backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(test.statuses[int(asked.Add(1)-1)%len(test.statuses)])
+			_, _ = io.WriteString(w, test.body)
+		}))
+		defer backend.Close()
+		to, _ := open(t, func(o *table.Options) { o.OTLP = backend.URL })
+		add(t, to, event("request", 1, noon, "{}"), event("response", 1, noon, "{}"))
+		if err := to.Close(); err != nil {
+			t.Fatal(err)
+		}
+		page := httptest.NewRecorder()
+		to.Metrics(page, nil)
+		if want := fmt.Sprintf("\nsidenote_table_spans_lost_total %d\n", test.lost); int(asked.Load()) != len(test.statuses) || !strings.HasSuffix(page.Body.String(), want) {
+			t.Errorf("%s: %d requests\n%s", what, asked.Load(), page.Body)
+		}
+	}
+}
+
 // TestSpansFollowNoRedirect: they and their keys are for one backend.
 func TestSpansFollowNoRedirect(t *testing.T) {
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("spans went elsewhere") }))
@@ -252,6 +288,12 @@ func TestTheAddressOfABackend(t *testing.T) {
 	for _, address := range []string{"localhost:4318", "localhost", "ftp://localhost", "http://", "http://key:hidden@localhost:4318"} {
 		if _, err := table.Open(table.Options{Dir: t.TempDir(), OTLP: address}); err == nil || !strings.Contains(err.Error(), "--otlp") || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: %v", address, err)
+		}
+	}
+	for _, fields := range []string{"Authorization: hidden", "My Key=hidden", "Key=hidden%0Amore"} {
+		t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", fields)
+		if _, err := table.Open(table.Options{Dir: t.TempDir(), OTLP: "http://localhost"}); err == nil || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: %v", fields, err)
 		}
 	}
 }
