@@ -6504,12 +6504,6 @@ spec:
                             type: string
                           type: array
                           x-kubernetes-list-type: atomic
-                        identity:
-                          description: 'Identity is the subject of the tokens that
-                            the agent sends to sinks with an OIDC audience, which
-                            an EventPolicy names: system:serviceaccount:NAMESPACE:NAME
-                            of the pod''s service account.'
-                          type: string
                         mode:
                           description: 'Mode shows which sides of an exchange are
                             sent: all, request or response.'
@@ -6559,31 +6553,52 @@ spec:
                       description: Traffic shows which Revisions get traffic, as Knative
                         Serving reports it.
                       items:
-                        description: TrafficTarget is a Revision that gets traffic.
+                        description: TrafficTarget holds a single entry of the routing
+                          table for a Route.
                         properties:
+                          configurationName:
+                            description: ConfigurationName of a configuration to whose
+                              latest revision we will send this portion of traffic.
+                              When the "status.latestReadyRevisionName" of the referenced
+                              configuration changes, we will automatically migrate
+                              traffic from the prior "latest ready" revision to the
+                              new one.  This field is never set in Route's status,
+                              only its spec.  This is mutually exclusive with RevisionName.
+                            type: string
                           latestRevision:
-                            description: LatestRevision says that the Revision gets
-                              the traffic as the one that became ready last.
+                            description: LatestRevision may be optionally provided
+                              to indicate that the latest ready Revision of the Configuration
+                              should be used for this traffic target.  When provided
+                              LatestRevision must be true if RevisionName is empty;
+                              it must be false when RevisionName is non-empty.
                             type: boolean
                           percent:
-                            description: Percent is the percentage of the traffic
-                              that the Revision gets.
+                            description: 'Percent indicates that percentage based
+                              routing should be used and the value indicates the percent
+                              of traffic that is be routed to this Revision or Configuration.
+                              `0` (zero) mean no traffic, `100` means all traffic.
+                              When percentage based routing is being used the follow
+                              rules apply: - the sum of all percent values must equal
+                              100 - when not specified, the implied value for `percent`
+                              is zero for   that particular Revision or Configuration'
                             format: int64
                             type: integer
                           revisionName:
-                            description: RevisionName is the name of the Revision.
+                            description: RevisionName of a specific revision to which
+                              to send this portion of traffic.  This is mutually exclusive
+                              with ConfigurationName.
                             type: string
                           tag:
-                            description: Tag is prev for the earlier Revision of a
-                              canary.
+                            description: Tag is optionally used to expose a dedicated
+                              url for referencing this target exclusively.
                             type: string
                           url:
-                            description: URL is the address of this Revision alone.
-                              Absent without a tag.
+                            description: URL displays the URL for accessing named
+                              traffic targets. URL is displayed in status, and is
+                              disallowed on spec. URL must contain a scheme (e.g.
+                              http://) and a hostname, but may not contain anything
+                              else (e.g. basic auth, url path, etc.)
                             type: string
-                        required:
-                        - percent
-                        - revisionName
                         type: object
                       type: array
                       x-kubernetes-list-type: atomic
@@ -6678,11 +6693,6 @@ spec:
                       type: string
                     type: array
                     x-kubernetes-list-type: atomic
-                  identity:
-                    description: 'Identity is the subject of the tokens that the agent
-                      sends to sinks with an OIDC audience, which an EventPolicy names:
-                      system:serviceaccount:NAMESPACE:NAME of the pod''s service account.'
-                    type: string
                   mode:
                     description: 'Mode shows which sides of an exchange are sent:
                       all, request or response.'
@@ -6718,11 +6728,6 @@ spec:
                   that was last processed by the controller.
                 format: int64
                 type: integer
-              observedMetadata:
-                description: ObservedMetadata is a hash of the metadata that events
-                  carry. A changed annotation doesn't change the generation, so wait
-                  for a change of this field instead.
-                type: string
               url:
                 description: 'URL is the address for clients: that of the transformer,
                   or else of the predictor.'

@@ -9,9 +9,6 @@ SPDX-License-Identifier: Apache-2.0
 package metadata
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -109,19 +106,6 @@ func ParseArgument(argument string) (Attribute, error) {
 		return Attribute{}, errors.New("missing \"=\": write attribute=value")
 	}
 	return Attribute{Name: name, Value: value}, nil
-}
-
-// Hash names a set of attributes, whatever their order, in 16 hexadecimal
-// digits: the control plane reports it as observedMetadata, and the agent as
-// what is in use.
-func Hash(attributes []Attribute) string {
-	values := make(map[string]string, len(attributes))
-	for _, attribute := range attributes {
-		values[attribute.Name] = attribute.Value
-	}
-	text, _ := json.Marshal(values) // A map of texts has a JSON form, sorted by name.
-	sum := sha256.Sum256(text)
-	return hex.EncodeToString(sum[:8])
 }
 
 func sortByName(attributes []Attribute) {

@@ -128,16 +128,6 @@ func TestDenylist(t *testing.T) {
 	}
 }
 
-func TestHashIgnoresOrderAndSeesValues(t *testing.T) {
-	one := Hash([]Attribute{{"a", "1"}, {"b", "2"}})
-	if other := Hash([]Attribute{{"b", "2"}, {"a", "1"}}); other != one {
-		t.Errorf("another order hashes to %s, want %s", other, one)
-	}
-	if other := Hash([]Attribute{{"a", "1"}, {"b", "3"}}); other == one {
-		t.Error("another value has the same hash")
-	}
-}
-
 func TestHeadersCountByNumber(t *testing.T) {
 	var set Set
 	for i := range MaxAttributes - 1 {

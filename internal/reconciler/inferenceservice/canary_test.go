@@ -81,14 +81,14 @@ func (c *canary) report(service *servingv1.Service) {
 }
 
 // trafficOf writes a split as text.
-func trafficOf(traffic []v1beta1.TrafficTarget) string {
+func trafficOf(traffic []servingv1.TrafficTarget) string {
 	var text []string
 	for _, target := range traffic {
 		name := target.RevisionName
 		if target.Tag != "" {
 			name = target.Tag + "=" + name
 		}
-		text = append(text, fmt.Sprintf("%d%% %s", target.Percent, name))
+		text = append(text, fmt.Sprintf("%d%% %s", *target.Percent, name))
 	}
 	return strings.Join(text, ", ")
 }

@@ -34,7 +34,6 @@ import (
 	"github.com/sidenote-dev/sidenote/internal/reconciler/document"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
 // Reconciler makes the state of the cluster that of an InferenceService.
@@ -48,7 +47,7 @@ type Reconciler struct {
 // ReconcileKind implements the generated Interface.
 func (r *Reconciler) ReconcileKind(ctx context.Context, is *v1beta1.InferenceService) pkgreconciler.Event {
 	before := is.Status.DeepCopy()
-	problems, sent := make(v1beta1.Problems), []metadata.Attribute{}
+	problems := make(v1beta1.Problems)
 	var errs []error
 	for _, component := range v1beta1.ComponentTypes() {
 		if is.Spec.Component(component) == nil {
@@ -67,11 +66,9 @@ func (r *Reconciler) ReconcileKind(ctx context.Context, is *v1beta1.InferenceSer
 				problems[condition] = append(problems[condition], problem)
 			}
 		}
-		sent = append(sent, c.sent...)
 	}
 	if is.Spec.HasLogger() {
 		is.Status.MarkLoggers(problems)
-		is.Status.ObservedMetadata = metadata.Hash(sent)
 	} else {
 		is.Status.ClearLogger()
 	}
@@ -83,9 +80,8 @@ func (r *Reconciler) ReconcileKind(ctx context.Context, is *v1beta1.InferenceSer
 type reconciliation struct {
 	*Reconciler
 	knativeservice.Component
-	// problems are those of its logger, and sent the attributes of its events.
+	// problems are those of its logger.
 	problems v1beta1.Problems
-	sent     []metadata.Attribute
 }
 
 // reconcile makes the component's Knative Service what the owner describes, and says in the status what came of it.
@@ -145,9 +141,6 @@ func (r *reconciliation) log(ctx context.Context) (*attach.Agent, error) {
 	status := &v1beta1.LoggerStatus{Mode: r.Spec.Logger.Mode, Sink: subject.Sink, DeadLetterSink: subject.DeadLetterSink}
 	if settings != nil {
 		status.Attributes, status.HeaderAttributes = slices.Sorted(maps.Keys(settings.Metadata)), slices.Sorted(maps.Keys(settings.Headers))
-		for name, value := range settings.Metadata {
-			r.sent = append(r.sent, metadata.Attribute{Name: name, Value: value})
-		}
 	}
 	r.Of.Status.SetLogger(r.Type, status)
 	if subject.Sink == nil {
@@ -200,10 +193,6 @@ func (r *reconciliation) report(service *servingv1.Service, next *attach.Agent) 
 		r.problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
 	}
 	status.AgentImage, status.AgentPlace = record.Agent.Image, place
-	if record.Agent.Audience != "" || record.Agent.DeadLetterAudience != "" {
-		status.Identity = v1beta1.IdentityOf(r.Of.Namespace, r.Spec.ServiceAccountName)
-	}
-	r.Of.Status.SetLogger(r.Type, status)
 	attach.Report("the template", &service.Spec.Template, next, r.problems)
 }
 

@@ -75,9 +75,6 @@ func TestTheSeedsExampleIsCreatedAndServes(t *testing.T) {
 	if diff := cmp.Diff(want, is.Status.Logger); diff != "" {
 		t.Errorf("status.logger (-want, +got): %s", diff)
 	}
-	if got, want := is.Status.ObservedMetadata, metadata.Hash([]metadata.Attribute{{Name: "team", Value: "ai-platform"}, {Name: "owner", Value: "ml-ops"}}); got != want {
-		t.Errorf("observedMetadata is %s, want %s", got, want)
-	}
 	if got, want := is.Status.URL.String(), "http://my-model-predictor-default.models.example.com"; got != want {
 		t.Errorf("the URL is %s, want %s", got, want)
 	}
@@ -474,8 +471,8 @@ func TestWithoutTheLoggerNothingIsSent(t *testing.T) {
 		t.Errorf("agents have %+v, and there are %d Revisions", w.latest(), w.revisions())
 	}
 	status := w.is().Status
-	if status.Logger != nil || status.ObservedMetadata != "" {
-		t.Errorf("the status still speaks of a logger: %+v, %s", status.Logger, status.ObservedMetadata)
+	if status.Logger != nil {
+		t.Errorf("the status still speaks of a logger: %+v", status.Logger)
 	}
 	for _, condition := range append(v1beta1.LoggerConditions(), v1beta1.LoggerReady) {
 		if got := status.GetCondition(condition); got != nil {

@@ -35,7 +35,7 @@ func Settings(inferenceServices v1beta1listers.InferenceServiceLister, bindings 
 			return nil, err
 		}
 		for _, component := range is.Spec.Components() {
-			c := reconciliation{&Reconciler{Bindings: bindings}, knativeservice.ComponentOf(is, component), problems, nil}
+			c := reconciliation{&Reconciler{Bindings: bindings}, knativeservice.ComponentOf(is, component), problems}
 			if is.ServiceName(component) != service.Name || c.Spec.Logger == nil {
 				continue
 			}

@@ -24,11 +24,6 @@ const (
 
 var conditionSet = apis.NewLivingConditionSet(v1beta1.SinkResolved, SubjectsBound)
 
-// InitializeConditions sets every condition that isn't known yet to Unknown.
-func (s *LoggerBindingStatus) InitializeConditions() {
-	conditionSet.Manage(s).InitializeConditions()
-}
-
 // IsReady reports whether the binding does what its specification asks for.
 func (b *LoggerBinding) IsReady() bool {
 	return b.Status.ObservedGeneration == b.Generation && b.GetConditionSet().Manage(&b.Status).IsHappy()

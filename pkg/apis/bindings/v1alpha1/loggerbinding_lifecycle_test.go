@@ -37,7 +37,6 @@ func TestSubjectsDecideWhetherABindingIsReady(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			var status LoggerBindingStatus
-			status.InitializeConditions()
 			status.MarkLogger(nil)
 			status.MarkSubjects(test.subjects, nil, test.missing)
 			for _, condition := range []apis.ConditionType{SubjectsBound, apis.ConditionReady} {
@@ -78,7 +77,6 @@ func TestOtherConditionsLeaveABindingReady(t *testing.T) {
 		v1beta1.SinkResolved: false, v1beta1.MetadataReady: true, v1beta1.LoggerValid: true, v1beta1.AgentCurrent: true,
 	} {
 		binding := &LoggerBinding{}
-		binding.Status.InitializeConditions()
 		binding.Status.MarkSubjects([]SubjectStatus{{Name: "a", State: SubjectBound}}, nil, "")
 		problems := make(v1beta1.Problems)
 		problems.Add(condition, "Wrong", "something")

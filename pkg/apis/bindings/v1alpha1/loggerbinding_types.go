@@ -9,11 +9,9 @@ import (
 	"context"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"knative.dev/pkg/kmeta"
 	"knative.dev/pkg/tracker"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
@@ -220,18 +218,6 @@ type SubjectStatus struct {
 	// +optional
 	Message string `json:"message,omitempty"`
 }
-
-var (
-	_ apis.Validatable        = (*LoggerBinding)(nil)
-	_ apis.Defaultable        = (*LoggerBinding)(nil)
-	_ kmeta.OwnerRefable      = (*LoggerBinding)(nil)
-	_ duckv1.KRShaped         = (*LoggerBinding)(nil)
-	_ apis.Validatable        = (*ClusterLoggerBinding)(nil)
-	_ apis.Defaultable        = (*ClusterLoggerBinding)(nil)
-	_ duckv1.KRShaped         = (*ClusterLoggerBinding)(nil)
-	_ apis.ConditionsAccessor = (*LoggerBindingStatus)(nil)
-	_ runtime.Object          = (*ClusterLoggerBinding)(nil)
-)
 
 // GetGroupVersionKind returns the type's group, version and kind.
 func (*LoggerBinding) GetGroupVersionKind() schema.GroupVersionKind {

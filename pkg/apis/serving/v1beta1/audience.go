@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package v1beta1
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -27,12 +26,6 @@ func OwnAudience(destination duckv1.Destination) string {
 		return ""
 	}
 	return strings.ToLower(version.Group + "/" + ref.Kind + "/" + ref.Namespace + "/" + ref.Name)
-}
-
-// IdentityOf returns the subject of the tokens of a pod's service account. An empty
-// name is that of the default account.
-func IdentityOf(namespace, serviceAccount string) string {
-	return "system:serviceaccount:" + namespace + ":" + cmp.Or(serviceAccount, "default")
 }
 
 // PermitsAudience reports whether a token of the model's service account for

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"knative.dev/pkg/apis"
-	"knative.dev/pkg/ptr"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 )
 
@@ -65,11 +64,6 @@ func (s *InferenceServiceStatus) RemoveComponent(component ComponentType) {
 // loggerConditions are there only where there is a logger.
 var loggerConditions = append(LoggerConditions(), LoggerReady)
 
-// InitializeConditions sets every condition that isn't known yet to Unknown.
-func (s *InferenceServiceStatus) InitializeConditions() {
-	conditionSet.Manage(s).InitializeConditions()
-}
-
 // IsReady reports whether the latest specification is served.
 func (is *InferenceService) IsReady() bool {
 	return is.Status.ObservedGeneration == is.Generation &&
@@ -79,7 +73,6 @@ func (is *InferenceService) IsReady() bool {
 // ClearLogger removes what the status says of a logger, because there is none.
 func (s *InferenceServiceStatus) ClearLogger() {
 	s.Logger = nil
-	s.ObservedMetadata = ""
 	for _, condition := range loggerConditions {
 		// The only error is that a condition may not be cleared, which holds for
 		// none of these.
@@ -113,7 +106,7 @@ func (s *InferenceServiceStatus) PropagateService(component ComponentType, servi
 		LatestReadyRevision:       service.Status.LatestReadyRevisionName,
 		LatestRolledoutRevision:   last.LatestRolledoutRevision,
 		PreviousRolledoutRevision: last.PreviousRolledoutRevision,
-		Traffic:                   trafficOf(service),
+		Traffic:                   service.Status.DeepCopy().Traffic,
 		Logger:                    last.Logger,
 	})
 	if component == TransformerComponent || (component == PredictorComponent && !s.hasComponent(TransformerComponent)) {
@@ -140,20 +133,6 @@ func (s *InferenceServiceStatus) PropagateService(component ComponentType, servi
 	default:
 		manager.MarkUnknown(condition, ready.Reason, "%s", ready.Message)
 	}
-}
-
-// trafficOf returns where a Knative Service says that its traffic goes.
-func trafficOf(service *servingv1.Service) (targets []TrafficTarget) {
-	for _, target := range service.Status.Traffic {
-		targets = append(targets, TrafficTarget{
-			RevisionName:   target.RevisionName,
-			LatestRevision: target.LatestRevision != nil && *target.LatestRevision,
-			Percent:        ptr.Int64Value(target.Percent),
-			Tag:            target.Tag,
-			URL:            target.URL,
-		})
-	}
-	return targets
 }
 
 // SetRollout says which Revisions of a component had all of its traffic.

@@ -11,14 +11,12 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/internal/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
@@ -63,7 +61,6 @@ func TestReadyFollowsTheKnativeService(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			var status v1beta1.InferenceServiceStatus
-			status.InitializeConditions()
 			status.PropagateService(v1beta1.PredictorComponent, test.service)
 			for _, condition := range []apis.ConditionType{v1beta1.PredictorReady, apis.ConditionReady} {
 				if got := said(&status, condition); got != test.want {
@@ -92,7 +89,6 @@ func TestAMessageIsBounded(t *testing.T) {
 
 func TestServingNeverDependsOnLogging(t *testing.T) {
 	var status v1beta1.InferenceServiceStatus
-	status.InitializeConditions()
 	status.PropagateService(v1beta1.PredictorComponent, servingService(withReady(corev1.ConditionTrue, "", "")))
 
 	conditions := append(v1beta1.LoggerConditions(), v1beta1.LoggerReady)
@@ -124,22 +120,5 @@ func TestServingNeverDependsOnLogging(t *testing.T) {
 	status.MarkServiceNotOwned(v1beta1.PredictorComponent, "theirs")
 	if got := said(&status, apis.ConditionReady); !strings.HasPrefix(got, "False NotOwned") || !strings.Contains(got, "rename the InferenceService") {
 		t.Errorf("Ready is %q, want NotOwned with a remedy", got)
-	}
-}
-
-func TestWithoutALoggerTheStatusSaysNothingOfOne(t *testing.T) {
-	var with, without v1beta1.InferenceServiceStatus
-	for _, status := range []*v1beta1.InferenceServiceStatus{&with, &without} {
-		status.InitializeConditions()
-		status.PropagateService(v1beta1.PredictorComponent, servingService(withReady(corev1.ConditionTrue, "", "")))
-	}
-	with.Logger = &v1beta1.LoggerStatus{Mode: agentconfig.ModeAll}
-	with.ObservedMetadata = "0123456789abcdef"
-	with.MarkLoggers(nil)
-
-	with.ClearLogger()
-	ignoreTimes := cmp.Comparer(func(a, b apis.VolatileTime) bool { return true })
-	if diff := cmp.Diff(without, with, ignoreTimes); diff != "" {
-		t.Errorf("(-without, +cleared): %s", diff)
 	}
 }

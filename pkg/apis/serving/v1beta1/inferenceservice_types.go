@@ -8,11 +8,10 @@ package v1beta1
 import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
-	"knative.dev/pkg/kmeta"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 )
 
 // InferenceService runs a model on Knative Serving. With a logger, it sends
@@ -52,15 +51,6 @@ type InferenceService struct {
 	// +kubebuilder:default={observedGeneration: 0}
 	Status InferenceServiceStatus `json:"status,omitempty"`
 }
-
-var (
-	_ apis.Validatable        = (*InferenceService)(nil)
-	_ apis.Defaultable        = (*InferenceService)(nil)
-	_ kmeta.OwnerRefable      = (*InferenceService)(nil)
-	_ duckv1.KRShaped         = (*InferenceService)(nil)
-	_ apis.ConditionsAccessor = (*InferenceServiceStatus)(nil)
-	_ runtime.Object          = (*InferenceService)(nil)
-)
 
 // InferenceServiceList is a list of InferenceServices.
 //
@@ -178,11 +168,6 @@ type InferenceServiceStatus struct {
 	// Absent if no agent runs.
 	// +optional
 	Logger *LoggerStatus `json:"logger,omitempty"`
-	// ObservedMetadata is a hash of the metadata that events carry. A changed
-	// annotation doesn't change the generation, so wait for a change of this field
-	// instead.
-	// +optional
-	ObservedMetadata string `json:"observedMetadata,omitempty"`
 }
 
 // ComponentStatus is the state of a component's Knative Service.
@@ -215,29 +200,11 @@ type ComponentStatus struct {
 	// Traffic shows which Revisions get traffic, as Knative Serving reports it.
 	// +optional
 	// +listType=atomic
-	Traffic []TrafficTarget `json:"traffic,omitempty"`
+	Traffic []servingv1.TrafficTarget `json:"traffic,omitempty"`
 	// Logger shows the logger settings that the running template of the transformer
 	// or the explainer has. Those of the predictor are in status.logger.
 	// +optional
 	Logger *LoggerStatus `json:"logger,omitempty"`
-}
-
-// TrafficTarget is a Revision that gets traffic.
-type TrafficTarget struct {
-	// RevisionName is the name of the Revision.
-	RevisionName string `json:"revisionName"`
-	// LatestRevision says that the Revision gets the traffic as the one that became
-	// ready last.
-	// +optional
-	LatestRevision bool `json:"latestRevision,omitempty"`
-	// Percent is the percentage of the traffic that the Revision gets.
-	Percent int64 `json:"percent"`
-	// Tag is prev for the earlier Revision of a canary.
-	// +optional
-	Tag string `json:"tag,omitempty"`
-	// URL is the address of this Revision alone. Absent without a tag.
-	// +optional
-	URL *apis.URL `json:"url,omitempty"`
 }
 
 // GetGroupVersionKind returns the type's group, version and kind.

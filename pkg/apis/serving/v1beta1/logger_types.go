@@ -73,11 +73,6 @@ type LoggerStatus struct {
 	// accept. Absent if there is none.
 	// +optional
 	DeadLetterSink *duckv1.Addressable `json:"deadLetterSink,omitempty"`
-	// Identity is the subject of the tokens that the agent sends to sinks with an OIDC
-	// audience, which an EventPolicy names: system:serviceaccount:NAMESPACE:NAME of the
-	// pod's service account.
-	// +optional
-	Identity string `json:"identity,omitempty"`
 	// Attributes lists the names of the metadata attributes that each event
 	// carries.
 	// +optional
