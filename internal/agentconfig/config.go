@@ -93,7 +93,7 @@ func (a argument) String() string {
 // typed are the arguments that say the Settings together.
 type typed struct {
 	settings, sink string
-	metadata       []metadata.Attribute
+	metadata       metadata.Set
 }
 
 // flags returns all arguments, as flags that write into the Config and into typed.
@@ -101,13 +101,7 @@ func (c *Config) flags(typed *typed) *flag.FlagSet {
 	flags := flag.NewFlagSet("agent", flag.ContinueOnError)
 	flags.StringVar(&typed.sink, "sink", "", "where events go: an http or https `URL`, or stdout for a line of JSON each")
 	flags.StringVar(&typed.settings, "settings", "", "everything else about the events, in `YAML`")
-	flags.Func("metadata", "an attribute of every event, as `name=value`; may be repeated", func(text string) error {
-		attribute, err := metadata.ParseArgument(text)
-		if err == nil {
-			typed.metadata = append(typed.metadata, attribute)
-		}
-		return err
-	})
+	flags.Func("metadata", "an attribute of every event, as `name=value`; may be repeated", typed.metadata.AddArgument)
 	flags.Var(argument{c.SetTarget, func() string { return c.Target.String() }}, "target", "the model's `URL`")
 	flags.StringVar(&c.Listen, "listen", c.Listen, "`address` of --port")
 	flags.Var(number(&c.Port, 0, 65535), "port", "`port` that serves the model; 0 is any free one")
@@ -154,7 +148,7 @@ var ErrHelp = flag.ErrHelp
 // bodies are sent then. No problem quotes what may be a secret.
 func Parse(arguments []string) (Config, []error) {
 	config := Default()
-	var typed typed
+	typed := typed{metadata: make(metadata.Set)}
 	var problems []error
 	flags := config.flags(&typed)
 	for len(arguments) > 0 {
@@ -197,16 +191,10 @@ func (c *Config) setSettings(typed typed) (problems []error) {
 			c.Settings.Sink = destination
 		}
 	}
-	accepted, refused := metadata.Accept(typed.metadata)
-	for _, err := range refused {
-		problems = append(problems, fmt.Errorf("argument --metadata: %w", err))
+	if c.Settings.Metadata == nil && len(typed.metadata) > 0 {
+		c.Settings.Metadata = make(map[string]string)
 	}
-	for _, attribute := range accepted {
-		if c.Settings.Metadata == nil {
-			c.Settings.Metadata = make(map[string]string)
-		}
-		c.Settings.Metadata[attribute.Name] = attribute.Value
-	}
+	maps.Copy(c.Settings.Metadata, typed.metadata)
 	return problems
 }
 

@@ -156,17 +156,16 @@ func (s Settings) Marshal() []byte {
 
 // Validate says why an agent wouldn't take the document.
 func (s Settings) Validate() error {
-	attributes := make([]metadata.Attribute, 0, len(s.Metadata))
-	for name, value := range s.Metadata {
-		attributes = append(attributes, metadata.Attribute{Name: name, Value: value})
-	}
 	errs := []error{
-		metadata.Validate(attributes),
 		oneOf("mode", s.Mode, ModeAll, ModeRequest, ModeResponse),
 		oneOf("streams", s.Streams, StreamFrames, StreamMerged),
 		oneOf("profile", s.Profile, ProfileSidenote, ProfileKServe),
 		oneOf("delivery.backoffPolicy", s.Delivery.BackoffPolicy, BackoffLinear, BackoffExponential),
 		s.Sink.validate("sink"),
+	}
+	attributes := make(metadata.Set)
+	for name, value := range s.Metadata {
+		errs = append(errs, attributes.Add(name, value))
 	}
 	for name, header := range s.Headers {
 		errs = append(errs, metadata.ValidateName(name), metadata.ValidateHeader(header))

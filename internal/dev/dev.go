@@ -221,19 +221,10 @@ func (m *model) complete(targets map[string]string, only bool, attributes []stri
 	if m.Settings.Metadata == nil {
 		m.Settings.Metadata = make(map[string]string)
 	}
-	var set metadata.Set
-	for name, value := range m.Settings.Metadata {
-		_ = set.Add(metadata.Attribute{Name: name, Value: value}) // They were checked together.
-	}
 	for _, text := range attributes {
-		attribute, err := metadata.ParseArgument(text)
-		if err == nil {
-			err = set.Add(attribute)
-		}
-		if err != nil {
+		if err := metadata.Set(m.Settings.Metadata).AddArgument(text); err != nil {
 			return fmt.Errorf("--metadata %s: %w", text, err)
 		}
-		m.Settings.Metadata[attribute.Name] = attribute.Value
 	}
 	return nil
 }

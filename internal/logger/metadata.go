@@ -63,7 +63,7 @@ func (l Logger) sources() (sources []source) {
 // setMetadata selects the attributes that the logger lists, and then the annotations that its patterns match. Those that
 // come first take precedence.
 func (r *resolution) setMetadata() {
-	var set metadata.Set
+	set := make(metadata.Set)
 	var patterns []source
 	owners := make(map[string]source)
 	for _, s := range r.sources() {
@@ -80,17 +80,15 @@ func (r *resolution) setMetadata() {
 		}
 		owners[s.Attribute] = s
 		if len(owners) <= metadata.MaxAttributes {
-			r.add(&set, s)
+			r.add(set, s)
 		}
 	}
 	if count := len(owners); count > metadata.MaxAttributes {
 		r.refuse(AttributeMissing, fmt.Sprintf("%d attributes are listed, and at most %d can go into an event", count, metadata.MaxAttributes), "list fewer", "metadataAnnotations", "metadata")
 	}
-	r.addMatches(&set, patterns)
-	r.settings.Metadata = make(map[string]string)
-	for _, attribute := range set.Attributes() {
-		r.settings.Metadata[attribute.Name] = attribute.Value
-	}
+	r.addMatches(set, patterns)
+	maps.DeleteFunc(set, func(name, _ string) bool { return r.settings.Headers[name] != "" })
+	r.settings.Metadata = set
 	if denied := r.rules.DeniedValues; !denied.Equal(metadata.DefaultDeniedValues()) {
 		if r.settings.DeniedValues = denied.Patterns(); len(denied) == 0 {
 			r.settings.DeniedValues = []string{`[^\s\S]`} // No value matches it.
@@ -160,7 +158,7 @@ func (r *resolution) renaming(s source) string {
 var validKey = regexp.MustCompile(`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$`)
 
 // add adds the attribute of a source, or says why events go without it.
-func (r *resolution) add(set *metadata.Set, s source) {
+func (r *resolution) add(set metadata.Set, s source) {
 	value, isFound, place := s.Value, true, ""
 	switch {
 	case s.Header != "":
@@ -168,7 +166,7 @@ func (r *resolution) add(set *metadata.Set, s source) {
 			r.settings.Headers = make(map[string]string)
 		}
 		r.settings.Headers[s.Attribute] = http.CanonicalHeaderKey(s.Header)
-		_ = set.Reserve(s.Attribute) // The name is valid and free, and there is room.
+		_ = set.Add(s.Attribute, "") // It keeps the place of a value that each request brings.
 		return
 	case s.Annotation != "":
 		value, isFound = r.object.Annotations[s.Annotation]
@@ -183,7 +181,7 @@ func (r *resolution) add(set *metadata.Set, s source) {
 		if !validKey.MatchString(s.Annotation + s.Label) {
 			problem.Message, problem.Remedy = s.String()+": no annotation or label can have this key", "write each key by itself, such as example.com/team"
 		}
-	} else if err := r.permit(set, metadata.Attribute{Name: s.Attribute, Value: value}); err == nil {
+	} else if err := r.permit(set, s.Attribute, value); err == nil {
 		return
 	} else {
 		problem.Message, problem.Remedy, problem.IsRefused = s.String()+": "+err.Error(), "change the value, or don't list it", true
@@ -195,16 +193,16 @@ func (r *resolution) add(set *metadata.Set, s source) {
 }
 
 // permit adds an attribute unless its value must not be sent, or an event has no room for it.
-func (r *resolution) permit(set *metadata.Set, attribute metadata.Attribute) error {
-	if pattern, isDenied := r.rules.DeniedValues.Match(attribute.Value); isDenied {
+func (r *resolution) permit(set metadata.Set, name, value string) error {
+	if pattern, isDenied := r.rules.DeniedValues.Match(value); isDenied {
 		return fmt.Errorf("denied-values of config-logger denies the value by the pattern %q", pattern)
 	}
-	return set.Add(attribute)
+	return set.Add(name, value)
 }
 
 // addMatches adds the annotations that patterns match, in the order of their keys. An annotation that is also listed by its
 // key isn't a match. None is refused: another tool may have written it.
-func (r *resolution) addMatches(set *metadata.Set, patterns []source) {
+func (r *resolution) addMatches(set metadata.Set, patterns []source) {
 	listed, names := make(map[string]bool), make(map[string]string)
 	for _, s := range r.sources() {
 		listed[s.Annotation] = true
@@ -223,7 +221,7 @@ func (r *resolution) addMatches(set *metadata.Set, patterns []source) {
 			err = fmt.Errorf("the attribute %q is of %s", name, owner)
 		}
 		if err == nil {
-			err = r.permit(set, metadata.Attribute{Name: name, Value: r.object.Annotations[key]})
+			err = r.permit(set, name, r.object.Annotations[key])
 		}
 		if err != nil {
 			r.problems = append(r.problems, Problem{Fields: []string{r.at(patterns[i].field)}, Reason: AttributeMissing, Message: key + ": " + err.Error()})

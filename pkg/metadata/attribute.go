@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -28,12 +27,6 @@ const (
 )
 
 var validName = regexp.MustCompile(fmt.Sprintf(`^[a-z][a-z0-9]{0,%d}$`, MaxNameLength-1))
-
-// Attribute is one CloudEvents extension attribute with a String value.
-type Attribute struct {
-	Name  string
-	Value string
-}
 
 // Object has the annotations and labels that attributes come from.
 type Object struct {
@@ -91,23 +84,48 @@ func ValidateValue(value string) error {
 	return nil
 }
 
-// Validate says why attributes can't go out together: too many or too large
-// in all, a name twice, or an invalid name or value.
-func Validate(attributes []Attribute) error {
-	_, refused := Accept(attributes)
-	return errors.Join(refused...)
+// Set has the value of each attribute that an event carries, by its name. Add keeps it within the bounds.
+type Set map[string]string
+
+// Add adds an attribute, or says why an event can't carry it beside the others. So those that are added first take
+// precedence. The error never quotes the value.
+func (s Set) Add(name, value string) error {
+	if err := ValidateName(name); err != nil {
+		return err
+	}
+	if err := ValidateValue(value); err != nil {
+		return fmt.Errorf("attribute %q: %w", name, err)
+	}
+	if _, isTaken := s[name]; isTaken {
+		return fmt.Errorf("attribute %q is given twice", name)
+	}
+	if len(s) == MaxAttributes {
+		return fmt.Errorf("attribute %q is one too many: at most %d can go into an event", name, MaxAttributes)
+	}
+	bytes := bytesOf(name, value)
+	for name, value := range s {
+		bytes += bytesOf(name, value)
+	}
+	if bytes > MaxTotalBytes {
+		return fmt.Errorf("with attribute %q the attributes have %d bytes in all: at most %d can go into an event", name, bytes, MaxTotalBytes)
+	}
+	s[name] = value
+	return nil
 }
 
-// ParseArgument reads attribute=value, where everything after the first "="
-// is the value. Validate checks both.
-func ParseArgument(argument string) (Attribute, error) {
+// bytesOf is what an attribute takes in an event. One without a value isn't sent.
+func bytesOf(name, value string) int {
+	if value == "" {
+		return 0
+	}
+	return len(name) + len(value)
+}
+
+// AddArgument adds an attribute that is written as name=value. Everything after the first "=" is the value.
+func (s Set) AddArgument(argument string) error {
 	name, value, found := strings.Cut(argument, "=")
 	if !found {
-		return Attribute{}, errors.New("missing \"=\": write attribute=value")
+		return errors.New(`missing "=": write attribute=value`)
 	}
-	return Attribute{Name: name, Value: value}, nil
-}
-
-func sortByName(attributes []Attribute) {
-	slices.SortFunc(attributes, func(a, b Attribute) int { return strings.Compare(a.Name, b.Name) })
+	return s.Add(name, value)
 }

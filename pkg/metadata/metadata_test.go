@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 func TestDefaultName(t *testing.T) {
@@ -83,27 +81,34 @@ func TestValidateValue(t *testing.T) {
 	}
 }
 
-func TestAcceptOmitsInvalidAttributes(t *testing.T) {
+func TestASetTakesWhatAnEventCanCarry(t *testing.T) {
 	long := strings.Repeat("x", MaxValueBytes)
+	var many []string
+	for i := range MaxAttributes + 1 {
+		many = append(many, fmt.Sprintf("a%d=1", i))
+	}
 	for what, test := range map[string]struct {
-		given, want []Attribute
-		refused     int
+		given   []string
+		refused int
 	}{
-		"nothing":               {nil, nil, 0},
-		"what can":              {[]Attribute{{"a", "1"}, {"b", "2"}}, []Attribute{{"a", "1"}, {"b", "2"}}, 0},
-		"a line break":          {[]Attribute{{"a", "1\n2"}, {"b", "2"}}, []Attribute{{"b", "2"}}, 1},
-		"a name twice":          {[]Attribute{{"a", "1"}, {"a", "2"}, {"b", "3"}}, []Attribute{{"a", "1"}, {"b", "3"}}, 1},
-		"a reserved name":       {[]Attribute{{"id", "1"}, {"b", "2"}}, []Attribute{{"b", "2"}}, 1},
-		"no name":               {[]Attribute{{"", "1"}, {"b", "2"}}, []Attribute{{"b", "2"}}, 1},
-		"too much in all":       {[]Attribute{{"a", long}, {"b", long}, {"c", long}, {"d", long}, {"e", "1"}}, []Attribute{{"a", long}, {"b", long}, {"c", long}, {"e", "1"}}, 1},
-		"nothing that is valid": {[]Attribute{{"id", "1"}}, nil, 1},
+		"a line break":       {[]string{"a=1\n2", "b=2"}, 0},
+		"a name twice":       {[]string{"a=1", "a=2", "b=3=4"}, 1},
+		"a reserved name":    {[]string{"id=1", "b="}, 0},
+		"no name":            {[]string{"=1", "b=2"}, 0},
+		"no equals sign":     {[]string{"a", "b=2"}, 0},
+		"too much in all":    {[]string{"a=" + long, "b=" + long, "c=" + long, "d=" + long, "e=1"}, 3},
+		"no value, no bytes": {[]string{"z=", "a=" + long[1:], "b=" + long[1:], "c=" + long[1:], "d=" + long[1:], "e=", "f=1"}, 6},
+		"too many":           {many, MaxAttributes},
 	} {
-		got, refused := Accept(test.given)
-		if diff := cmp.Diff(test.want, got); diff != "" {
-			t.Errorf("%s (-want, +got): %s", what, diff)
+		set := make(Set)
+		for i, argument := range test.given {
+			name, value, _ := strings.Cut(argument, "=")
+			if err := set.AddArgument(argument); (err != nil) != (i == test.refused) || err == nil && set[name] != value {
+				t.Errorf("%s: argument %d: %v", what, i, err)
+			}
 		}
-		if len(refused) != test.refused {
-			t.Errorf("%s: refused %v, want %d", what, refused, test.refused)
+		if len(set) != len(test.given)-1 {
+			t.Errorf("%s: the set is %v", what, set)
 		}
 	}
 }
@@ -125,29 +130,5 @@ func TestDenylist(t *testing.T) {
 		if _, got := list.Match(key); got != denied {
 			t.Errorf("Match(%q) = %t, want %t", key, got, denied)
 		}
-	}
-}
-
-func TestHeadersCountByNumber(t *testing.T) {
-	var set Set
-	for i := range MaxAttributes - 1 {
-		if err := set.Reserve(fmt.Sprintf("a%d", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := set.Reserve("a0"); err == nil {
-		t.Error("a name is reserved twice")
-	}
-	if err := set.Add(Attribute{"a0", "x"}); err == nil {
-		t.Error("a reserved name is added")
-	}
-	if err := set.Add(Attribute{"b", strings.Repeat("x", MaxValueBytes)}); err != nil {
-		t.Errorf("the names of headers take bytes: %v", err)
-	}
-	if err := set.Add(Attribute{"c", "x"}); err == nil {
-		t.Error("there are 33 attributes")
-	}
-	if err := set.Reserve("c"); err == nil {
-		t.Error("there are 33 attributes")
 	}
 }
