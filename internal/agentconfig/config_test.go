@@ -117,13 +117,13 @@ func TestPaths(t *testing.T) {
 		{[]string{"*", "!*:predict"}, "nyyn"},
 		{[]string{"/v1/models/churn.predict"}, "nnnn"},
 	} {
-		selection, err := agentconfig.ParsePaths(test.patterns)
+		selection := agentconfig.Paths(test.patterns)
 		got := ""
 		for _, path := range paths {
 			selected, _ := selection.Match(path)
 			got += map[bool]string{true: "y", false: "n"}[selected]
 		}
-		if err != nil || got != test.want {
+		if err := selection.Validate(); err != nil || got != test.want {
 			t.Errorf("%q selects %s, want %s (%v)", test.patterns, got, test.want, err)
 		}
 	}

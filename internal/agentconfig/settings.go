@@ -9,13 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/sidenote-dev/sidenote/internal/wildcard"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
@@ -50,8 +50,8 @@ type Settings struct {
 	Off bool `yaml:"off,omitempty"`
 	// Mode selects a side of the exchange. Default: all.
 	Mode Mode `yaml:"mode,omitempty"`
-	// Paths selects requests: ParsePaths. Default: all but probes.
-	Paths []string `yaml:"paths,omitempty"`
+	// Paths selects requests. Default: all but probes.
+	Paths Paths `yaml:"paths,omitempty"`
 	// Payload says whether events have bodies. Default: All.
 	Payload Payload `yaml:"payload,omitempty"`
 	// MaxPayloadBytes is the largest body that an event has. Default: 716800.
@@ -176,9 +176,8 @@ func (s Settings) Validate() error {
 	if s.MaxPayloadBytes < 0 || s.Sampling.Percent < 0 || s.Sampling.Percent > 100 {
 		errs = append(errs, errors.New("write maxPayloadBytes above 0, and sampling.percent above 0 and up to 100"))
 	}
-	_, pathsError := ParsePaths(s.Paths)
 	_, deniedError := metadata.ParseDeniedValues(s.DeniedValues)
-	return errors.Join(append(errs, pathsError, deniedError)...)
+	return errors.Join(append(errs, s.Paths.Validate(), deniedError)...)
 }
 
 // oneOf takes a value that is empty or one of values.
@@ -208,45 +207,32 @@ func ParseURL(text string) (*url.URL, error) {
 	return parsed, nil
 }
 
-// Paths selects requests by their path. The zero value selects all.
-type Paths struct{ included, excluded *regexp.Regexp }
+// Paths selects requests by patterns such as "/v1/models/*:predict". Each * stands for any characters, slashes included.
+// A leading ! excludes paths. Without a pattern that includes paths, all are selected that none excludes.
+type Paths []string
 
-// ParsePaths reads patterns such as "/v1/models/*:predict". Each * stands for any characters, slashes
-// included. A leading ! excludes paths.
-func ParsePaths(patterns []string) (Paths, error) {
-	var included, excluded []string
-	for i, text := range patterns {
-		path, excludes := strings.CutPrefix(text, "!")
+// Validate says which pattern can match no path.
+func (p Paths) Validate() error {
+	for i, pattern := range p {
+		path := strings.TrimPrefix(pattern, "!")
 		if !strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "*") || strings.ContainsAny(path, "?#%") {
-			return Paths{}, fmt.Errorf("paths: pattern %d: write a path without a query or %%, such as /v1/models/*:predict", i+1)
-		}
-		expression := strings.ReplaceAll(regexp.QuoteMeta(path), `\*`, `.*`)
-		if excludes {
-			excluded = append(excluded, expression)
-		} else {
-			included = append(included, expression)
+			return fmt.Errorf("paths: pattern %d: write a path without a query or %%, such as /v1/models/*:predict", i+1)
 		}
 	}
-	return Paths{included: anyOf(included), excluded: anyOf(excluded)}, nil
-}
-
-func anyOf(expressions []string) *regexp.Regexp {
-	if expressions == nil {
-		return nil
-	}
-	return regexp.MustCompile(`^(?s:` + strings.Join(expressions, "|") + `)$`)
+	return nil
 }
 
 // Match reports whether a path is selected, which is without percent-encoding. Named says that a pattern
 // asks for it, so that it is selected even if it looks like a probe.
 func (p Paths) Match(path string) (selected, named bool) {
-	switch {
-	case p.excluded != nil && p.excluded.MatchString(path):
-		return false, false
-	case p.included == nil:
-		return true, false
-	default:
-		selected = p.included.MatchString(path)
-		return selected, selected
+	includesSome := false
+	for _, pattern := range p {
+		pattern, excludes := strings.CutPrefix(pattern, "!")
+		matches := wildcard.Match(pattern, path)
+		if excludes && matches {
+			return false, false
+		}
+		includesSome, named = includesSome || !excludes, named || matches
 	}
+	return named || !includesSome, named
 }

@@ -93,7 +93,7 @@ func Resolve(l Logger, object metadata.Object, rules Rules) (*agentconfig.Settin
 			r.invalid("sampling.percent", "it is no percentage", "write a decimal number above 0 and up to 100, with at most four digits after the point, such as 0.5")
 		}
 	}
-	if _, err := agentconfig.ParsePaths(l.Paths); err != nil {
+	if err := r.settings.Paths.Validate(); err != nil {
 		r.invalid("paths", err.Error(), "")
 	}
 	r.checkSinks()

@@ -10,29 +10,19 @@ package wildcard
 
 import "strings"
 
-// Any is the wildcard.
-const Any = "*"
-
-// Pattern has the parts of a pattern between its wildcards.
-type Pattern []string
-
-// Parse reads a pattern. Every text is one.
-func Parse(text string) Pattern { return strings.Split(text, Any) }
-
-// Match reports whether the whole text matches. Its time grows only with the
-// length of the text, whatever the pattern.
-func (p Pattern) Match(text string) bool {
-	rest, ok := strings.CutPrefix(text, p[0])
-	if !ok || len(p) == 1 {
-		return ok && rest == ""
+// Match reports whether a whole text matches a pattern. Its time grows only with the length of the text, whatever the
+// pattern.
+func Match(pattern, text string) bool {
+	part, pattern, hasMore := strings.Cut(pattern, "*")
+	text, found := strings.CutPrefix(text, part)
+	if !hasMore {
+		return found && text == ""
 	}
-	last := len(p) - 1
-	for _, part := range p[1:last] {
-		_, after, found := strings.Cut(rest, part)
-		if !found {
-			return false
+	for found {
+		if part, pattern, hasMore = strings.Cut(pattern, "*"); !hasMore {
+			return strings.HasSuffix(text, part)
 		}
-		rest = after
+		_, text, found = strings.Cut(text, part)
 	}
-	return strings.HasSuffix(rest, p[last])
+	return false
 }

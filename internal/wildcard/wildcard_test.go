@@ -27,7 +27,7 @@ func TestMatch(t *testing.T) {
 		{"a*b*c", "a-c-b", false},
 		{"a*bc*c", "abc", false},
 	} {
-		if got := Parse(test.pattern).Match(test.text); got != test.want {
+		if got := Match(test.pattern, test.text); got != test.want {
 			t.Errorf("%q matches %q: %t, want %t", test.pattern, test.text, got, test.want)
 		}
 	}

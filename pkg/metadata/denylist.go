@@ -32,7 +32,7 @@ func DefaultDenylist() Denylist {
 // Match returns the first pattern that a key matches.
 func (d Denylist) Match(key string) (pattern string, denied bool) {
 	for _, pattern := range d {
-		if wildcard.Parse(strings.ToLower(pattern)).Match(strings.ToLower(key)) {
+		if wildcard.Match(strings.ToLower(pattern), strings.ToLower(key)) {
 			return pattern, true
 		}
 	}

@@ -47,21 +47,15 @@ func sample(percent float64) (sampled bool, rate int) {
 
 // healthPaths are what a GET asks for the health, state or metrics of a server or its models by. In the V1
 // and the Open Inference Protocol a prediction is always a POST.
-var healthPaths = mustParse(
+var healthPaths = agentconfig.Paths{
 	"/", "/health*", "/readyz", "/livez", "/metrics", "/ping", "/-/healthz", "/-/ready", "/version", "/v1/health/*",
-	"/v1/models", "/v1/models/*", "/v2", "/v2/*")
+	"/v1/models", "/v1/models/*", "/v2", "/v2/*",
+}
 
 // healthMethods are the like in gRPC.
-var healthMethods = mustParse(
+var healthMethods = agentconfig.Paths{
 	"/grpc.health.v1.Health/*", "/grpc.reflection.*",
-	"/inference.GRPCInferenceService/Server*", "/inference.GRPCInferenceService/ModelReady", "/inference.GRPCInferenceService/ModelMetadata")
-
-func mustParse(patterns ...string) agentconfig.Paths {
-	paths, err := agentconfig.ParsePaths(patterns)
-	if err != nil {
-		panic(err)
-	}
-	return paths
+	"/inference.GRPCInferenceService/Server*", "/inference.GRPCInferenceService/ModelReady", "/inference.GRPCInferenceService/ModelMetadata",
 }
 
 // isPrediction reports whether a request is one that the settings choose. Maybe says that it is none if its

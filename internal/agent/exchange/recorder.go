@@ -51,7 +51,6 @@ type Recorder struct {
 // rules are the settings that hold for an exchange from its start to its end.
 type rules struct {
 	agentconfig.Settings
-	paths agentconfig.Paths
 	maker *event.Maker
 }
 
@@ -77,8 +76,7 @@ func NewRecorder(sender Sender, budget *memory.Budget, now func() time.Time) *Re
 
 // Configure has new exchanges follow settings, which are valid.
 func (r *Recorder) Configure(settings agentconfig.Settings, maker *event.Maker) {
-	paths, _ := agentconfig.ParsePaths(settings.Paths)
-	r.rules.Store(&rules{settings, paths, maker})
+	r.rules.Store(&rules{settings, maker})
 }
 
 // begin begins an exchange. It returns nil for one that gives no events.
@@ -92,7 +90,7 @@ func (r *Recorder) begin(request *http.Request) (x *exchange) {
 	}()
 	rules := r.rules.Load()
 	hops := hopsOf(request.Header)
-	is, maybe := isPrediction(request, rules.paths)
+	is, maybe := isPrediction(request, rules.Paths)
 	switch {
 	case !is:
 		return r.without(event.LeftOutByPath)

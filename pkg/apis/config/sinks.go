@@ -54,7 +54,7 @@ func (l *Logger) RefuseSink(destination duckv1.Destination, namespace string) *S
 		return nil
 	}
 	host := strings.ToLower(strings.TrimSuffix(destination.URI.URL().Hostname(), "."))
-	if slices.ContainsFunc(l.AllowedURIHosts, func(pattern string) bool { return wildcard.Parse(pattern).Match(host) }) {
+	if slices.ContainsFunc(l.AllowedURIHosts, func(pattern string) bool { return wildcard.Match(pattern, host) }) {
 		return nil
 	}
 	return &SinkRefusal{
