@@ -39,8 +39,7 @@ const (
 	portVariable = "PORT"
 )
 
-// ownVolumes has one more, which templates of an earlier version have.
-var ownVolumes = map[string]bool{v1beta1.ReservedNamePrefix + "settings": true, tokensVolume: true, spoolVolume: true}
+func isOwnVolume(v corev1.Volume) bool { return v.Name == tokensVolume || v.Name == spoolVolume }
 
 // attach adds the agent's container. It comes last, so that every other container keeps its index, by which
 // errors name it.

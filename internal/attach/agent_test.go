@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -214,18 +213,6 @@ func TestTheAgentNeedsNoVolume(t *testing.T) {
 	if got := read(t, stored).SettingsURL; !strings.HasSuffix(got, "/"+namespace+"/iris") {
 		t.Errorf("the agent asks %s", got)
 	}
-
-	// An earlier version had a volume for the settings.
-	earlier := &stored.Spec.Template
-	earlier.Spec.Volumes = []corev1.Volume{{Name: "sidenote-settings"}}
-	agentOf(earlier).VolumeMounts = []corev1.VolumeMount{{Name: "sidenote-settings", MountPath: "/settings"}}
-	applied := earlier.DeepCopy()
-	applied.Spec.Containers = service.Spec.Template.Spec.Containers
-	for what, arrived := range map[string]*attach.Template{"the stored one": earlier, "the owner's manifest": applied} {
-		if got := attach.Detach(c.of(service), earlier, arrived); !equality.Semantic.DeepEqual(&service.Spec.Template, got) {
-			t.Errorf("%s (-owner's, +detached): %s", what, cmp.Diff(&service.Spec.Template, got))
-		}
-	}
 }
 
 func TestAServiceSizesItsAgent(t *testing.T) {
@@ -261,7 +248,7 @@ func TestWhatCannotHaveTheAgent(t *testing.T) {
 		`{spec: {containers: [{image: model, ports: [{containerPort: 9081}]}]}}`:                                        "9081",
 		`{spec: {containers: [{image: model, ports: [{containerPort: 9082}]}]}}`:                                        "9082",
 		`{spec: {containers: [{image: model, ports: [{}]}, {name: sidenote-agent, image: agent}]}}`:                     "rename",
-		`{spec: {containers: [{image: model}], volumes: [{name: sidenote-settings, emptyDir: {}}]}}`:                    "rename",
+		`{spec: {containers: [{image: model}], volumes: [{name: sidenote-spool, emptyDir: {}}]}}`:                       "rename",
 		`{spec: {containers: [{image: model, args: ["` + strings.Repeat("x", 250<<10) + `"]}]}}`:                        "too long",
 		`{spec: {containers: [{name: a, image: a}, {name: b, image: b}]}}`:                                              "Knative Serving would refuse",
 		`{spec: {containers: [{image: "no image!"}]}}`:                                                                  "Knative Serving would refuse",

@@ -115,8 +115,7 @@ func Renew(stored, owner *Template) *Template {
 		return template
 	}
 	*agentOf(template) = *agentOf(stored).DeepCopy()
-	isOurs := func(v corev1.Volume) bool { return ownVolumes[v.Name] }
-	template.Spec.Volumes = append(without(template.Spec.Volumes, isOurs), only(stored.Spec.Volumes, isOurs)...)
+	template.Spec.Volumes = append(without(template.Spec.Volumes, isOwnVolume), only(stored.Spec.Volumes, isOwnVolume)...)
 	return template
 }
 

@@ -45,7 +45,7 @@ func Detach(ctx context.Context, stored, arrived *Template) *Template {
 	if record == nil || record.Agent == nil || isInQueueProxy {
 		return owner
 	}
-	owner.Spec.Volumes = without(owner.Spec.Volumes, func(v corev1.Volume) bool { return ownVolumes[v.Name] })
+	owner.Spec.Volumes = without(owner.Spec.Volumes, isOwnVolume)
 	isAgent := func(c corev1.Container) bool { return c.Name == v1beta1.AgentContainerName }
 	owner.Spec.Containers = without(owner.Spec.Containers, isAgent)
 	hasContainer := agentOf(arrived) != nil

@@ -52,7 +52,7 @@ func Obstacle(ctx context.Context, owner *Template, agent *Agent) error {
 	if err := PortConflict(owner.Spec.Containers); err != nil {
 		return err
 	}
-	if HasAgent(owner) || slices.ContainsFunc(owner.Spec.Volumes, func(v corev1.Volume) bool { return ownVolumes[v.Name] }) {
+	if HasAgent(owner) || slices.ContainsFunc(owner.Spec.Volumes, isOwnVolume) {
 		return fmt.Errorf("a container or a volume has a name of the agent's: rename what begins with %s", v1beta1.ReservedNamePrefix)
 	}
 	if _, err := agent.sized(); err != nil {
