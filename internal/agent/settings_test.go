@@ -353,13 +353,33 @@ func TestAnAgentThatIsSwitchedOffSaysSo(t *testing.T) {
 func TestACopiedAgentSendsNothing(t *testing.T) {
 	source := newSource(t)
 	source.serve("mode: all")
-	for _, of := range []string{"team-b/" + agenttest.Source, "models/another", agenttest.Source, ""} {
+	for _, of := range []string{"team-b/" + agenttest.Source, "team-b/", "models/another", agenttest.Source, ""} {
 		r := newRig(t, agenttest.With("--settings-url="+source.URL+"/"+of))
 		if status, _ := r.Post("/", `{}`); status != http.StatusOK {
 			t.Errorf("%s: the client got %d", of, status)
 		}
 		if status := r.Settled(); status.Events.LeftOut["off"] != 2 || status.Events.Numbered != 0 || status.SettingsErrors != 1 {
 			t.Errorf("%s: counted %+v", of, status)
+		}
+	}
+}
+
+// TestAnAgentTakesAGeneratedNameFromItsPod: admission comes before Kubernetes generates a name.
+func TestAnAgentTakesAGeneratedNameFromItsPod(t *testing.T) {
+	source := newSource(t)
+	for _, document := range []string{"", "metadata: {team: risk}"} {
+		if document != "" {
+			source.serve(document)
+		}
+		r := newRig(t, agenttest.With(strings.TrimSuffix(source.argument(), agenttest.Source), "--settings={}"))
+		agenttest.Eventually(t, "an event follows the document: "+document, func() bool {
+			r.Post("/", `{}`)
+			r.Settled()
+			events := r.Sink.Events()
+			return len(events) > 0 && (events[len(events)-1].Attribute("team") == "risk") == (document != "")
+		})
+		if e := r.Sink.Events()[0]; e.Source() != agenttest.Source || e.Attribute("inferenceservicename") != agenttest.Source {
+			t.Errorf("with the document %q: %v", document, e)
 		}
 	}
 }

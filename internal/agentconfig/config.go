@@ -52,7 +52,8 @@ type Config struct {
 	// Settings hold until the first answer from SettingsURL.
 	Settings Settings
 	// SettingsURL is where the agent asks for the document of its Knative Service. It ends in the namespace and the
-	// name of that, or it is a file, such as file:///etc/sidenote/settings. Empty: Settings hold for good.
+	// name of that, or in the namespace and a slash if Kubernetes has yet to generate the name. Or it is a file, such as
+	// file:///etc/sidenote/settings. Empty: Settings hold for good.
 	SettingsURL string
 	// TokenDir is where the tokens for the sinks are mounted. Empty: none are sent.
 	TokenDir string

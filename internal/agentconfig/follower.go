@@ -7,6 +7,7 @@ package agentconfig
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -26,21 +27,28 @@ type Follower struct {
 // or as name. A template that was copied to another Knative Service has an agent that would send to the first
 // one's sink. Then it returns an error, and a Follower that sends nothing.
 func NewFollower(arguments Config, revision, service string) (*Follower, error) {
-	f := &Follower{revision: revision, arguments: arguments}
-	isFile := strings.HasPrefix(arguments.SettingsURL, "file:")
-	misplaced := arguments.SettingsURL != "" && !isFile && !strings.HasSuffix(arguments.SettingsURL, "/"+service)
-	f.settings = arguments.SettingsFor(revision, nil)
-	f.settings.Off = f.settings.Off || misplaced
-	if misplaced {
+	isServed := arguments.SettingsURL != "" && !strings.HasPrefix(arguments.SettingsURL, "file:")
+	if isServed && strings.HasSuffix(arguments.SettingsURL, "/") {
+		name := service[strings.LastIndex(service, "/")+1:]
+		arguments.SettingsURL += name
+		arguments.Settings.Service, arguments.Settings.InferenceService = name, cmp.Or(arguments.Settings.InferenceService, name)
+	}
+	f := &Follower{revision: revision, arguments: arguments, settings: arguments.SettingsFor(revision, nil)}
+	// A pod of a bare Configuration has no name of a Knative Service.
+	if isServed && (strings.HasSuffix(arguments.SettingsURL, "/") || !strings.HasSuffix(arguments.SettingsURL, "/"+service)) {
+		f.settings.Off, f.arguments.SettingsURL = true, ""
 		return f, fmt.Errorf("no event is sent, because --settings-url is for another Knative Service than %q: remove the agent from the template", service)
 	}
 	return f, nil
 }
 
+// URL is where the documents are, or empty if there are none to follow.
+func (f *Follower) URL() string { return f.arguments.SettingsURL }
+
 // Settings are those that hold now. Every field whose zero value isn't its default has a value.
 func (f *Follower) Settings() Settings { return f.settings }
 
-// Follow takes an answer of SettingsURL, and reports whether it is another one than before. An invalid document
+// Follow takes an answer of the URL, and reports whether it is another one than before. An invalid document
 // changes nothing.
 func (f *Follower) Follow(document []byte) (changed bool, err error) {
 	if f.last != nil && bytes.Equal(document, f.last) {

@@ -70,6 +70,8 @@ func TestWhoFollows(t *testing.T) {
 		{[]string{"--sink=http://first", "--settings-url=http://settings/shop/churn"}, "shop/churn", false},
 		{[]string{"--sink=http://first", "--settings-url=http://settings/shop/churn"}, "churn", false}, // The namespace is unknown.
 		{[]string{"--sink=http://first", "--settings-url=http://settings/shop/churn"}, "shop/copy", true},
+		{[]string{"--sink=http://first", "--settings-url=http://settings/shop/"}, "shop/churn-x7k2p", false},
+		{[]string{"--sink=http://first", "--settings-url=http://settings/shop/"}, "shop/", true},
 		{[]string{"--sink=http://first"}, "", false},
 	} {
 		arguments, _ := agentconfig.Parse(test.arguments)

@@ -22,6 +22,7 @@ import (
 
 // Subject is a Knative Service whose model is logged, and how.
 type Subject struct {
+	// Service is empty while a Knative Service with generateName is admitted. Its agents take the name from their pod.
 	Namespace, Service string
 	// Controller is the name of the Kubernetes Service that answers its agents.
 	Controller string

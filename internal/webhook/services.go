@@ -185,8 +185,7 @@ func (s *servicesAdmission) admit(old, updated *servingv1.Service) (template *at
 		bare := updated.DeepCopy()
 		bare.Spec.Template = *owner
 		var bound *binding.Bound
-		if bound, err = s.bindings.Of(bare); bound == nil || bare.Name == "" || bound.IsSink(bare) {
-			// A name that is generated comes after admission, and the agent needs it.
+		if bound, err = s.bindings.Of(bare); bound == nil || bound.IsSink(bare) {
 			return nil
 		}
 		agent := bound.Agent(ctx, s.cluster())

@@ -270,6 +270,17 @@ func TestAKnativeServiceGetsTheAgent(t *testing.T) {
 	api.same("asked again", stored, api.admit(nil, stored, false))
 }
 
+// A second Revision for the name could cost a GPU.
+func TestAServiceWithAGeneratedNameGetsTheAgentAtOnce(t *testing.T) {
+	api := newAPIServer(t, "agent:v1", payloads())
+	created := api.admit(nil, edited(t, object(t, kserves), `"name":"iris-predictor"`, `"generateName":"iris-"`), false)
+	if text := string(raw(t, created)); !strings.Contains(text, "sidenote-agent") || !strings.Contains(text, `/team-a/"`) {
+		t.Fatalf("no agent asks for settings of the namespace: %s", text)
+	}
+	created.SetName("iris-x7k2p")
+	api.same("an update", created, api.admit(created, created, false))
+}
+
 // include says whether a namespace has opted in.
 func (a apiServer) include(name, value string) {
 	a.Helper()

@@ -103,8 +103,9 @@ func New(config agentconfig.Config, problems []error, environment Environment) *
 	follower, err := agentconfig.NewFollower(config, environment.Revision, environment.Service)
 	if err != nil {
 		problems = append(problems, err)
-	} else if config.SettingsURL != "" {
-		c.question = newQuestion(config.SettingsURL)
+	}
+	if follower.URL() != "" {
+		c.question = newQuestion(follower.URL())
 	}
 	for _, problem := range problems {
 		c.complain(problem)
