@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package agent_test
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -178,6 +179,29 @@ func TestMemoryIsShort(t *testing.T) {
 	agenttest.Eventually(t, "events are lost", func() bool { return r.Status().Events.Lost["memory"] > 0 })
 	if status := r.Status(); status.MemoryUsed > 65536 {
 		t.Errorf("%d bytes are held", status.MemoryUsed)
+	}
+}
+
+// TestEachEventHasItsOwnBody, although later exchanges get the buffers of earlier ones, and events wait for a retry
+// meanwhile.
+func TestEachEventHasItsOwnBody(t *testing.T) {
+	r := newRig(t, agenttest.InFrontOf(agenttest.Echo("Content-Type")), agenttest.Set("delivery: {backoffDelay: 20ms}"),
+		agenttest.SinkResponding(func(attempt agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+			if attempt.Try == 1 && attempt.Number%10 == 0 {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}))
+	bodies := make(map[string]string)
+	for i := range 300 {
+		path := fmt.Sprint("/", i)
+		// Some lengths share their buffers, and the longest ones grow.
+		bodies[path] = strings.Repeat(fmt.Sprintf("%04d", i), []int{1000, 1010, 990, 25_000}[i%4])
+		r.Post(path, bodies[path])
+	}
+	for _, e := range r.Sink.Await(2 * len(bodies)) {
+		if got := string(e.Data()); got != bodies[e.Subject()] {
+			t.Fatalf("the %s of %s has %d bytes, which begin with %.8s", e.Kind(), e.Subject(), len(got), got)
+		}
 	}
 }
 

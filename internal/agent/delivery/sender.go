@@ -95,7 +95,7 @@ func (s *Sender) Configure(settings Settings) {
 	})
 }
 
-// Send takes an event over with the memory that it holds, or nil.
+// Send takes an event over with its data, and with the memory that it holds, or nil.
 func (s *Sender) Send(e *event.Event, held *memory.Reservation) {
 	i := &item{event: e, held: held}
 	s.guarded(i, func(now time.Time) {
@@ -175,6 +175,9 @@ func (s *Sender) deliver(i *item) {
 		s.guarded(i, func(now time.Time) {
 			before = s.core.events.gate.pauses
 			s.core.attempted(now, i, r)
+			if r.verdict() == taken && !s.core.closed {
+				memory.Reuse(i.event.Data) // Only now is it certain that no attempt and no disk reads it.
+			}
 			after = s.core.events.gate.pauses
 			if isNews = r.verdict() == refused && now.Sub(s.toldAt) > tellsEvery; isNews {
 				s.toldAt = now

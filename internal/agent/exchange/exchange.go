@@ -213,13 +213,15 @@ func (b *body) grow(need int64) bool {
 	if b.expected >= need {
 		size = min(max(size, maxFirstBytes), b.expected)
 	}
-	size = min(size, b.most)
+	size = memory.Capacity(min(size, b.most))
 	if !b.held.Resize(before + size) {
 		b.drop()
 		b.Omitted = event.OmittedMemory
 		return false
 	}
-	b.Data = append(make([]byte, 0, size), b.Data...)
+	smaller := b.Data
+	b.Data = append(memory.Buffer(size), smaller...)
+	memory.Reuse(smaller)
 	b.held.Resize(size)
 	return true
 }
