@@ -214,7 +214,7 @@ func (b *body) grow(need int64) bool {
 		size = min(max(size, maxFirstBytes), b.expected)
 	}
 	size = memory.Capacity(min(size, b.most))
-	if !b.held.Resize(before + size) {
+	if !b.held.ResizeForBody(before + size) {
 		b.drop()
 		b.Omitted = event.OmittedMemory
 		return false

@@ -167,9 +167,8 @@ func (r *Recorder) give(e *ended) {
 			r.sender.Lose(event.LostToPanic)
 		}
 	}()
-	// A part of the memory stays free, or there would be none for the next events, even without their bodies.
-	held := e.held.Bytes() + r.budget.Limit()/16
-	e.body.Room = func(more int64) bool { return e.held.Resize(held + more) }
+	held := e.held.Bytes()
+	e.body.Room = func(more int64) bool { return e.held.ResizeForBody(held + more) }
 	made, why := e.make()
 	if made == nil {
 		e.held.Release()

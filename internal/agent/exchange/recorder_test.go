@@ -25,6 +25,8 @@ import (
 // counting is a Sender that counts, and gives back what the events hold.
 type counting struct {
 	sent, lost int
+	// withoutRoom counts those that are lost for want of memory.
+	withoutRoom int
 	// status is the attribute statuscode of an event.
 	status string
 	// panics has it fail once.
@@ -51,6 +53,9 @@ func (c *counting) Send(e *event.Event, held *memory.Reservation) {
 func (c *counting) Lose(reason string) {
 	if reason == event.LostToPanic {
 		c.lost++
+	}
+	if reason == event.LostToMemory {
+		c.withoutRoom++
 	}
 }
 func (c *counting) Skip(string) {}
@@ -97,6 +102,34 @@ func TestAPanicCostsEvents(t *testing.T) {
 		if sender.lost != test.lost || sender.sent != 2-test.lost || budget.Used() != 0 {
 			t.Errorf("panic %d: %d are sent, %d lost, %d bytes are held", test.call, sender.sent, sender.lost, budget.Used())
 		}
+	}
+}
+
+// TestBodiesLeaveRoomForEvents while none is made, as on a busy machine: later events go without their bodies, and
+// none is lost.
+func TestBodiesLeaveRoomForEvents(t *testing.T) {
+	settings := agentconfig.Default().SettingsFor("", nil)
+	settings.Off = false
+	sender := new(counting)
+	recorder := exchange.NewRecorder(sender, memory.New(16<<20), time.Now)
+	recorder.Configure(settings, event.NewMaker(settings, "", "x"))
+	// Ever smaller bodies fill what the larger ones leave.
+	for size := 512 << 10; size >= 4<<10; size /= 2 {
+		for range 24 {
+			request, err := http.NewRequest(http.MethodPost, "http://model/v1/models/m:predict", strings.NewReader(strings.Repeat("x", size)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			response, err := recorder.Transport(model{}).RoundTrip(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.Copy(io.Discard, response.Body)
+			response.Body.Close()
+		}
+	}
+	if sender.withoutRoom > 0 {
+		t.Errorf("%d events are lost", sender.withoutRoom)
 	}
 }
 

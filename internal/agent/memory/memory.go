@@ -42,10 +42,18 @@ type Reservation struct {
 
 // Resize has it hold n bytes, and reports whether there was room. Without room it stays as it is. There always
 // is for fewer bytes.
-func (r *Reservation) Resize(n int64) bool {
+func (r *Reservation) Resize(n int64) bool { return r.resize(n, r.budget.limit) }
+
+// ResizeForBody is Resize, but leaves a sixteenth of the budget free. Otherwise there would be no room for the next
+// events, even without their bodies.
+func (r *Reservation) ResizeForBody(n int64) bool {
+	return r.resize(n, r.budget.limit-r.budget.limit/16)
+}
+
+func (r *Reservation) resize(n, limit int64) bool {
 	for more := n - r.bytes; ; {
 		used := r.budget.used.Load()
-		if more > 0 && more > r.budget.limit-used {
+		if more > 0 && more > limit-used {
 			return false
 		}
 		if r.budget.used.CompareAndSwap(used, used+more) {
