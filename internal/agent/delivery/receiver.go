@@ -184,10 +184,7 @@ func (p *poster) RoundTrip(client *fasthttp.HostClient, request *fasthttp.Reques
 	defer client.ReleaseReader(reader)
 	err = connection.Conn().SetDeadline(deadline)
 	if err == nil {
-		err = request.Write(writer)
-	}
-	if err == nil {
-		err = writer.Flush()
+		err = write(connection.Conn(), writer, request)
 	}
 	if err == nil {
 		err = read(reader, response)
@@ -198,6 +195,18 @@ func (p *poster) RoundTrip(client *fasthttp.HostClient, request *fasthttp.Reques
 		client.ReleaseConn(connection)
 	}
 	return true, err
+}
+
+// write writes the request of an event. Without TLS that takes one system call, and no copy of the body.
+func write(to net.Conn, buffered *bufio.Writer, request *fasthttp.Request) error {
+	if _, isPlain := to.(*net.TCPConn); !isPlain {
+		return cmp.Or(request.Write(buffered), buffered.Flush())
+	}
+	request.Header.SetHostBytes(request.URI().Host())
+	request.Header.SetRequestURIBytes(request.URI().RequestURI())
+	request.Header.SetContentLength(len(request.Body()))
+	_, err := (&net.Buffers{request.Header.Header(), request.Body()}).WriteTo(to)
+	return err
 }
 
 // read reads the response of an event.
