@@ -29,7 +29,15 @@ import (
 //	extension := new(queueproxy.Extension)
 //	err := sharedmain.Main(extension.Extend)
 //	extension.Drain()
-type Extension struct{ capture *capture.Capture }
+type Extension struct {
+	capture *capture.Capture
+	// ballast is never touched, so it takes no memory itself. It lets as much more garbage wait for the collector, which
+	// in so small a heap would run some ten times a second. A higher GOGC would also multiply what events hold.
+	ballast []byte
+}
+
+// mostBallast is its size, unless the memory is short.
+const mostBallast = 4 << 20
 
 // Extend is an option of Knative's sharedmain.Main.
 func (e *Extension) Extend(d *sharedmain.Defaults) {
@@ -61,7 +69,7 @@ func (e *Extension) Extend(d *sharedmain.Defaults) {
 		log.Error("there are no metrics", zap.Error(err))
 	}
 	go events.Run(context.Background())
-	e.capture = events
+	e.capture, e.ballast = events, make([]byte, min(mostBallast, events.State().MemoryLimit/8))
 	d.Transport = asked{events.Transport(d.Transport), events.Asked()}
 }
 
