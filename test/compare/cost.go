@@ -29,7 +29,7 @@ type load struct{ rate, size int }
 var loads = []load{{1000, 1 << 10}, {500, 64 << 10}}
 
 const (
-	rounds  = 3
+	rounds  = 5
 	seconds = 5
 )
 
@@ -40,9 +40,10 @@ type place struct {
 	agent string
 	// inside says that the queue-proxy makes them itself.
 	inside bool
-	// Of each round: the CPU time of an exchange in µs, and the 99th percentile in ms. And the most bytes.
-	cpu, p99 []float64
-	memory   int64
+	// Of each round: the CPU time of an exchange in µs, the 99th percentile in ms, the ms from the start of the first
+	// process to the first answer, and the most MiB of queue-proxy and of the agent behind it.
+	cpu, p99, start []float64
+	memory          [2][]float64
 }
 
 // costs measures the places one after the other, in rounds, so that each meets the machine in the same moods.
@@ -59,8 +60,8 @@ func costs(ctx context.Context, queueProxy, kserve, sidenote string) error {
 	defer events.close()
 
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 1, ' ', 0)
-	fmt.Fprintln(table, "| load\t| logging\t| CPU time for one exchange\t| of it for logging\t| p99\t| memory\t|")
-	fmt.Fprintln(table, "|---\t|---\t|---\t|---\t|---\t|---\t|")
+	fmt.Fprintln(table, "| load\t| logging\t| CPU time for one exchange\t| of it for logging\t| p99\t| first answer\t| memory of queue-proxy\t| of the agent\t|")
+	fmt.Fprintln(table, strings.Repeat("|---\t", 8)+"|")
 	for _, l := range loads {
 		places := []*place{
 			{name: "none"}, {name: "Sidenote, in queue-proxy", inside: true},
@@ -75,8 +76,9 @@ func costs(ctx context.Context, queueProxy, kserve, sidenote string) error {
 			}
 		}
 		for _, p := range places {
-			fmt.Fprintf(table, "| %d a second, %d KB\t| %s\t| %.0f µs\t| %.0f µs\t| %.1f ms\t| %d MiB\t|\n",
-				l.rate, l.size>>10, p.name, median(p.cpu), median(p.cpu)-median(places[0].cpu), median(p.p99), p.memory>>20)
+			fmt.Fprintf(table, "| %d a second, %d KB\t| %s\t| %.0f µs\t| %.0f µs\t| %.1f ms\t| %.0f ms\t| %s\t| %s\t|\n",
+				l.rate, l.size>>10, p.name, median(p.cpu), median(p.cpu)-median(places[0].cpu), median(p.p99), median(p.start),
+				mebibytes(p.memory[0]), mebibytes(p.memory[1]))
 		}
 	}
 	return table.Flush()
@@ -99,6 +101,7 @@ func (p *place) measure(ctx context.Context, queueProxy string, model int, event
 	if p.inside {
 		pod.Annotations = queueproxy.Capturing(arguments(0, model, events.address))
 	}
+	begun := time.Now()
 	if p.agent != "" {
 		agent, address, err := start(p.agent, model, events.address)
 		if err != nil {
@@ -122,6 +125,7 @@ func (p *place) measure(ctx context.Context, queueProxy string, model int, event
 	if err := processes[len(processes)-1].await(ctx, address+"/"); err != nil {
 		return err
 	}
+	p.start = append(p.start, float64(time.Since(begun).Milliseconds()))
 	cpu := func() (all time.Duration) {
 		for _, process := range processes {
 			all += process.cpu()
@@ -144,11 +148,10 @@ func (p *place) measure(ctx context.Context, queueProxy string, model int, event
 	if logged := events.count() - logged; logs && logged < 2*len(times) {
 		log.Printf("only %d events of %d exchanges have arrived", logged, len(times))
 	}
-	memory := int64(0)
-	for _, process := range processes {
-		memory += process.memory()
+	slices.Reverse(processes)
+	for i, process := range processes {
+		p.memory[i] = append(p.memory[i], float64(process.memory())/(1<<20))
 	}
-	p.memory = max(p.memory, memory)
 	return nil
 }
 
@@ -184,6 +187,13 @@ func send(ctx context.Context, address string, body []byte, rate, seconds int) (
 func median(values []float64) float64 {
 	slices.Sort(values)
 	return values[len(values)/2]
+}
+
+func mebibytes(values []float64) string {
+	if len(values) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%.1f MiB", median(values))
 }
 
 // echo is a model that responds with what it gets.

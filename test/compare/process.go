@@ -50,7 +50,7 @@ func (p process) await(ctx context.Context, url string) error {
 			response.Body.Close()
 			return nil
 		}
-		if !sleep(ctx, 50*time.Millisecond) {
+		if !sleep(ctx, time.Millisecond) {
 			return ctx.Err()
 		}
 	}
