@@ -15,10 +15,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io/fs"
-	"math/big"
 	"net"
-	"os"
 	"time"
 )
 
@@ -51,72 +48,41 @@ func subjects(node string) map[string]subject {
 		"coredns":                  {name: "coredns"},
 		"traefik":                  {name: "traefik"},
 		"kserve-webhook":           {name: "kserve-webhook", hosts: []string{"kserve-webhook-server-service.kserve.svc"}},
+		// Only its key is used: it signs the tokens of service accounts.
+		"service-account": {name: "service-account"},
 	}
 }
 
-// ensureCertificates makes what is missing: the authority, a certificate and
-// key for each subject, and the key that signs service account tokens.
-func ensureCertificates(l layout, node string) error {
-	authority, err := ensureAuthority(l)
+// makeCertificates makes the authority, and a certificate and key for each subject.
+func makeCertificates(s settings) error {
+	if err := issue(s.layout, "ca", subject{name: "sidenote local cluster"}, nil); err != nil {
+		return err
+	}
+	authority, err := tls.LoadX509KeyPair(s.certificate("ca"), s.key("ca"))
 	if err != nil {
 		return err
 	}
-	for name, who := range subjects(node) {
-		if _, err := os.Stat(l.certificate(name)); err == nil {
-			continue
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		certificate, key, err := issue(who, authority, time.Now())
-		if err != nil {
+	for name, who := range subjects(s.Name) {
+		if err := issue(s.layout, name, who, &authority); err != nil {
 			return fmt.Errorf("certificate of %s: %w", name, err)
 		}
-		if err := writePair(l, name, certificate, key); err != nil {
-			return err
-		}
-	}
-	if _, err := os.Stat(l.key("service-account")); errors.Is(err, fs.ErrNotExist) {
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			return err
-		}
-		return writeKey(l.key("service-account"), key)
 	}
 	return nil
 }
 
-func ensureAuthority(l layout) (*tls.Certificate, error) {
-	if _, err := os.Stat(l.certificate("ca")); errors.Is(err, fs.ErrNotExist) {
-		certificate, key, err := issue(subject{name: "sidenote local cluster"}, nil, time.Now())
-		if err != nil {
-			return nil, err
-		}
-		if err := writePair(l, "ca", certificate, key); err != nil {
-			return nil, err
-		}
-	}
-	authority, err := tls.LoadX509KeyPair(l.certificate("ca"), l.key("ca"))
-	return &authority, err
-}
-
-// issue makes a key and a certificate for a subject, signed by an authority;
+// issue writes a key and a certificate for a subject, signed by an authority;
 // without one it makes an authority.
-func issue(who subject, authority *tls.Certificate, now time.Time) ([]byte, *ecdsa.PrivateKey, error) {
+func issue(l layout, name string, who subject, authority *tls.Certificate) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, err
-	}
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
-	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	template := &x509.Certificate{
-		SerialNumber: serial,
-		Subject:      pkix.Name{CommonName: who.name, Organization: who.groups},
-		NotBefore:    now.Add(-time.Hour),
-		NotAfter:     now.Add(certificateLife),
-		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+		Subject:     pkix.Name{CommonName: who.name, Organization: who.groups},
+		NotBefore:   time.Now().Add(-time.Hour),
+		NotAfter:    time.Now().Add(certificateLife),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}
 	for _, host := range who.hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -131,27 +97,18 @@ func issue(who subject, authority *tls.Certificate, now time.Time) ([]byte, *ecd
 		template.KeyUsage |= x509.KeyUsageCertSign
 		template.ExtKeyUsage = nil
 	} else {
-		if parent, err = x509.ParseCertificate(authority.Certificate[0]); err != nil {
-			return nil, nil, err
-		}
-		signer = authority.PrivateKey
+		parent, signer = authority.Leaf, authority.PrivateKey
 	}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	return certificate, key, err
-}
-
-// writePair writes the key first: a certificate that is there has its key.
-func writePair(l layout, name string, certificate []byte, key *ecdsa.PrivateKey) error {
-	if err := writeKey(l.key(name), key); err != nil {
-		return err
-	}
-	return writeFile(l.certificate(name), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o644)
-}
-
-func writeKey(path string, key *ecdsa.PrivateKey) error {
-	der, err := x509.MarshalECPrivateKey(key)
 	if err != nil {
 		return err
 	}
-	return writeFile(path, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}), 0o600)
+	private, err := x509.MarshalECPrivateKey(key)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		writeFile(l.key(name), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: private}), 0o600),
+		writeFile(l.certificate(name), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o644),
+	)
 }

@@ -14,13 +14,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
 )
 
-// tail is how much of a log is shown when something failed.
+// tailLines is how much of a log is shown when something failed.
 const tailLines = 25
 
 // command is a program to be run to its end.
@@ -67,7 +66,7 @@ func (c command) run(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s is not installed: %w", c.arguments[0], err)
 	}
 	message := fmt.Sprintf("%s %s: %v", filepath.Base(c.arguments[0]), summary(c.arguments[1:]), err)
-	if last := lastLines(stderr.String(), tailLines); last != "" {
+	if last := lastLines(stderr.String()); last != "" {
 		message += "\n" + last
 	}
 	if c.log != "" {
@@ -84,48 +83,14 @@ func summary(arguments []string) string {
 	return strings.Join(arguments, " ")
 }
 
-// lastLines returns at most n last lines of a text, indented.
-func lastLines(text string, n int) string {
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	if len(lines) == 1 && lines[0] == "" {
+// lastLines returns the end of a text, indented.
+func lastLines(text string) string {
+	if text == "" {
 		return ""
 	}
-	if len(lines) > n {
-		lines = lines[len(lines)-n:]
-	}
-	return "    " + strings.Join(lines, "\n    ")
+	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
+	return "    " + strings.Join(lines[max(0, len(lines)-tailLines):], "\n    ")
 }
-
-// lastLinesOfFile is lastLines of a file's last 64 KiB.
-func lastLinesOfFile(path string, n int) string {
-	file, err := os.Open(path)
-	if err != nil {
-		return "    (no log: " + err.Error() + ")"
-	}
-	defer file.Close()
-	if info, err := file.Stat(); err == nil && info.Size() > 64<<10 {
-		if _, err := file.Seek(-64<<10, io.SeekEnd); err != nil {
-			return "    " + err.Error()
-		}
-	}
-	data, err := io.ReadAll(file)
-	if err != nil {
-		return "    " + err.Error()
-	}
-	return lastLines(sinceLastStart(string(data)), n)
-}
-
-// sinceLastStart is what a log says of the last run of its daemon: each run
-// begins with a line of the time, "$" and the command.
-func sinceLastStart(log string) string {
-	starts := startLine.FindAllStringIndex(log, -1)
-	if len(starts) == 0 {
-		return log
-	}
-	return log[starts[len(starts)-1][0]:]
-}
-
-var startLine = regexp.MustCompile(`(?m)^\d{4}-\d\d-\d\dT[\d:]+Z \$ /`)
 
 // await calls ready until it holds or the time is over. What ready says last
 // is the reason for giving up.

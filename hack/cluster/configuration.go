@@ -109,12 +109,13 @@ func (s settings) Snapshotter() string {
 // it can't for an overlay. It then enforces the limits of emptyDirs too.
 func (s settings) MeasuresDisk() bool { return s.Filesystem != overlayMagic }
 
-func newSettings(l layout, id identity) (settings, error) {
+func newSettings(checkout string) (settings, error) {
+	l := newLayout(checkout)
 	var stat syscall.Statfs_t
-	if err := syscall.Statfs(l.Root, &stat); err != nil {
-		return settings{}, fmt.Errorf("file system of %s: %w", l.Root, err)
+	if err := syscall.Statfs(checkout, &stat); err != nil {
+		return settings{}, fmt.Errorf("file system of %s: %w", checkout, err)
 	}
-	return settings{layout: l, identity: id, Filesystem: int64(stat.Type)}, nil
+	return settings{layout: l, identity: newIdentity(checkout), Filesystem: int64(stat.Type)}, nil
 }
 
 // writeConfiguration writes the node's configurations.

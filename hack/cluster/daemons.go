@@ -7,7 +7,8 @@ package main
 
 import (
 	"fmt"
-	"maps"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 )
@@ -16,21 +17,45 @@ import (
 // node: a pod's own loopback is another one.
 const etcdURL = "http://127.0.0.1:2379"
 
-// registryDaemon serves images to the machine's ko and to containerd.
-func registryDaemon(s settings) daemon {
-	return daemon{name: "registry", arguments: []string{
-		s.debian("usr", "bin", "docker-registry"), "serve", s.config("registry.yaml"),
-	}}
+// daemon is a server of the cluster.
+type daemon struct {
+	name        string
+	arguments   []string
+	environment []string
 }
 
-// daemons is all of them, in the order in which they start.
+// start starts a daemon with its output in its log, and returns its process id.
+func (d daemon) start(l layout) (int, error) {
+	out, err := os.OpenFile(l.log(d.name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	if err != nil {
+		return 0, err
+	}
+	defer out.Close()
+	// Daemons look for programs in what was built and unpacked first.
+	path := strings.Join([]string{
+		l.path("bin"), l.debian("usr", "bin"), l.debian("usr", "sbin"),
+		"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin",
+	}, ":")
+	cmd := exec.Command(d.arguments[0], d.arguments[1:]...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = l.state(), out, out
+	cmd.Env = slices.Concat(os.Environ(), []string{"PATH=" + path}, d.environment)
+	if err := cmd.Start(); err != nil {
+		return 0, fmt.Errorf("starting %s: %w", d.name, err)
+	}
+	pid := cmd.Process.Pid
+	return pid, cmd.Process.Release()
+}
+
+// daemons are all that the node runs.
 func daemons(s settings) []daemon {
-	return slices.Concat([]daemon{residentDaemon(s), registryDaemon(s), runtimeDaemon(s)}, controlPlane(s), nodeDaemons(s))
-}
-
-// controlPlane is etcd and the API server.
-func controlPlane(s settings) []daemon {
 	return []daemon{
+		// It serves images to the machine's ko and to containerd.
+		{name: "registry", arguments: []string{
+			s.debian("usr", "bin", "docker-registry"), "serve", s.config("registry.yaml"),
+		}},
+		{name: "containerd", arguments: []string{
+			s.debian("usr", "bin", "containerd"), "--config=" + s.config("containerd.toml"), "--log-level=warn",
+		}},
 		{name: "etcd", arguments: []string{
 			s.bin("etcd"),
 			"--data-dir=" + s.data("etcd"),
@@ -70,20 +95,6 @@ func controlPlane(s settings) []daemon {
 			"--service-account-signing-key-file=" + s.key("service-account"),
 			"--profiling=false",
 		}},
-	}
-}
-
-// runtimeDaemon is what the kubelet has its containers run by. It must respond
-// before the kubelet starts, which gives up at once otherwise.
-func runtimeDaemon(s settings) daemon {
-	return daemon{name: "containerd", arguments: []string{
-		s.debian("usr", "bin", "containerd"), "--config=" + s.config("containerd.toml"), "--log-level=warn",
-	}}
-}
-
-// nodeDaemons is what needs an API server and a container runtime.
-func nodeDaemons(s settings) []daemon {
-	return []daemon{
 		{name: "kube-controller-manager", arguments: []string{
 			s.bin("kube-controller-manager"),
 			"--kubeconfig=" + s.kubeconfig("controller-manager"),
@@ -121,18 +132,4 @@ func nodeDaemons(s settings) []daemon {
 			environment: []string{"KUBECONFIG=" + s.kubeconfig("traefik")},
 		},
 	}
-}
-
-// settingsOf is a hash of what makes a daemon's behaviour: its arguments and
-// environment, the build of its program, and the configurations that its
-// arguments name. One that started with others has to be started anew.
-func settingsOf(d daemon, build string, configuration map[string][]byte) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%q %q %q\n", d.arguments, d.environment, build)
-	for _, name := range slices.Sorted(maps.Keys(configuration)) {
-		if slices.ContainsFunc(d.arguments, func(argument string) bool { return strings.HasSuffix(argument, "/"+name) }) {
-			fmt.Fprintf(&b, "%q %q\n", name, configuration[name])
-		}
-	}
-	return hashText(b.String())
 }

@@ -34,7 +34,6 @@ var unpackedPrograms = []string{
 var installedPrograms = map[string]string{
 	"ip":       "iproute2",
 	"iptables": "iptables",
-	"nsenter":  "util-linux",
 }
 
 // missingPackages lists the packages of the programs that aren't there.

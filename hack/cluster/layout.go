@@ -6,8 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
+	"os"
 	"path/filepath"
 )
 
@@ -42,12 +41,12 @@ func (l layout) manifests(platform string, path ...string) string {
 func (l layout) registry() string { return l.path("registry") }
 func (l layout) stamps() string   { return l.path("stamps") }
 
-// logs survive down too, so that a failure can be looked into.
+// logs survive down too, so that a failure can be looked into. Those of daemons
+// begin anew with each node.
 func (l layout) log(name string) string { return l.path("logs", name+".log") }
 
 // The rest is the state of one life of the cluster, which down removes.
-func (l layout) state() string           { return l.path("state") }
-func (l layout) process(n string) string { return l.path("state", "processes", n+".json") }
+func (l layout) state() string { return l.path("state") }
 func (l layout) certificate(n string) string {
 	return l.path("state", "pki", n+".crt")
 }
@@ -58,17 +57,26 @@ func (l layout) data(n string) string       { return l.path("state", n) }
 func (l layout) containerdSocket() string   { return l.path("state", "containerd.sock") }
 func (l layout) installed(p string) string  { return l.path("state", p+"-installed") }
 
-// record is where identity is kept.
-func (l layout) record() string { return l.path("cluster.json") }
-func (l layout) lock() string   { return l.path("lock") }
+// lock is held by an up or a down, and nodeLock by the node.
+func (l layout) lock() string     { return l.path("lock") }
+func (l layout) nodeLock() string { return l.path("node.lock") }
 
 // longestCheckout is the longest path at which containerd's socket still fits
 // the 107 bytes that Linux allows for the name of one.
 const longestCheckout = 107 - len("/.cluster/state/containerd.sock.ttrpc")
 
-// clusterName is the name of the network namespace, the cgroup and the node of
-// the cluster of this checkout: two checkouts on a machine never share one.
-func clusterName(checkout string) string {
-	sum := sha256.Sum256([]byte(checkout))
-	return "sidenote-" + hex.EncodeToString(sum[:4])
+// writeFile writes a file and the folders above it, all or nothing, so that
+// an interruption leaves no half of it.
+func writeFile(path string, data []byte, mode os.FileMode) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	temporary := path + ".part"
+	if err := os.WriteFile(temporary, data, mode); err != nil {
+		return err
+	}
+	if err := os.Chmod(temporary, mode); err != nil {
+		return err
+	}
+	return os.Rename(temporary, path)
 }

@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 // Command cluster stands apart from Sidenote: it builds Kubernetes with Knative from
 // source, for Linux machines where no Docker runs. Elsewhere use kind. It needs root, a
-// few Debian packages and Go modules. Everything runs inside a network namespace and
+// few Debian packages and Go modules. Everything runs in namespaces of its own and
 // below the folder .cluster of the checkout.
 package main
 
@@ -22,28 +22,22 @@ import (
 
 const usage = `Usage: go -C hack/cluster run . COMMAND
 
-  up              bring the cluster up, or what of it isn't
+  up              bring the cluster up, unless it is
   up --kserve     the same, with KServe on top of Knative
   build           build Kubernetes' programs and start nothing; needs no root
   down            end it and drop its state; what was built stays
   down --purge    and remove the folder .cluster too
-  status          say what runs
   env             print what a shell has to know: eval "$(go -C hack/cluster run . env)"
 `
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil {
+	if err := run(strings.Join(os.Args[1:], " ")); err != nil {
 		fmt.Fprintln(os.Stderr, "cluster:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, arguments []string) error {
-	if len(arguments) > 2 && arguments[0] == "resident" {
-		return reside(arguments[1], arguments[2:])
-	}
+func run(arguments string) error {
 	if err := keepDescriptors(); err != nil {
 		return err
 	}
@@ -55,36 +49,46 @@ func run(ctx context.Context, arguments []string) error {
 	if err != nil {
 		return err
 	}
-	l := newLayout(checkout)
-	switch strings.Join(arguments, " ") {
+	s, err := newSettings(checkout)
+	if err != nil {
+		return err
+	}
+	if arguments == "node" {
+		return runNode(s)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	switch arguments {
 	case "up":
-		return locked(l, func() error { return upAndSay(ctx, l, knative) })
+		return locked(s.layout, func() error { return upAndSay(ctx, s, knative) })
 	case "up --kserve":
-		return locked(l, func() error { return upAndSay(ctx, l, knative, kserve) })
+		return locked(s.layout, func() error { return upAndSay(ctx, s, knative, kserve) })
 	case "build":
-		return locked(l, func() error { return kubernetes.run(ctx, newProgress(os.Stderr), l) })
+		return locked(s.layout, func() error { return kubernetes.run(ctx, newProgress(os.Stderr), s.layout) })
 	case "down":
-		return locked(l, func() error { return down(l) })
-	case "down --purge", "clean":
-		return locked(l, func() error { return errors.Join(down(l), os.RemoveAll(l.Root)) })
-	case "status":
-		return status(ctx, l, os.Stdout)
+		return locked(s.layout, func() error { return down(ctx, s) })
+	case "down --purge":
+		return locked(s.layout, func() error {
+			if err := down(ctx, s); err != nil {
+				return err
+			}
+			return os.RemoveAll(s.Root)
+		})
 	case "env":
-		id, err := readIdentity(l)
-		if err != nil {
-			return err
+		if _, err := nodeProcess(s.layout); err != nil {
+			return fmt.Errorf("%w: make up starts it", err)
 		}
-		fmt.Print(exports(settings{layout: l, identity: id}, os.Getenv("PATH")))
+		fmt.Print(exports(s, os.Getenv("PATH")))
 		return nil
 	default:
 		fmt.Fprint(os.Stderr, usage)
-		return errors.New("no such command: " + strconv.Quote(strings.Join(arguments, " ")))
+		return errors.New("no such command: " + strconv.Quote(arguments))
 	}
 }
 
 // upAndSay brings the cluster up and prints how to use it.
-func upAndSay(ctx context.Context, l layout, platforms ...platform) error {
-	s, err := up(ctx, l, os.Stderr, platforms...)
+func upAndSay(ctx context.Context, s settings, platforms ...platform) error {
+	err := up(ctx, s, platforms...)
 	switch {
 	case ctx.Err() != nil:
 		return errors.New("interrupted; another up goes on from here")

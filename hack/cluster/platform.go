@@ -172,10 +172,7 @@ func (f platform) install(ctx context.Context, p *progress, s settings, k kubect
 				}
 				// Where an earlier installation was interrupted, webhooks are
 				// called that don't respond yet; kubectl applies the rest.
-				if err := await(ctx, 3*time.Minute, func(ctx context.Context) error {
-					if err := mustLive(s.layout, "kube-apiserver", "kubelet", "containerd"); err != nil {
-						return err
-					}
+				if err := awaitOnNode(ctx, s.layout, 3*time.Minute, func(ctx context.Context) error {
 					return k.apply(ctx, strings.ReplaceAll(string(manifest), authorityPlaceholder, authority))
 				}); err != nil {
 					return err
@@ -189,31 +186,16 @@ func (f platform) install(ctx context.Context, p *progress, s settings, k kubect
 	})
 }
 
-// await waits until a platform is up: first its webhooks, by a dry run, because
-// right after a restart of the machine the status of a Deployment is what was
-// true before; then its Deployments.
+// await waits until the Deployments of a platform are ready, and its webhooks
+// admit a dry run.
 func (f platform) await(ctx context.Context, s settings, k kubectl) error {
-	responses := func(ctx context.Context) error {
-		_, err := k.with(strings.NewReader(f.probes)).run(ctx, "create", "--dry-run=server", "--filename=-")
-		return err
-	}
-	rolledOut := func(ctx context.Context) error {
+	return awaitOnNode(ctx, s.layout, 10*time.Minute, func(ctx context.Context) error {
 		for _, d := range f.distributions {
 			if _, err := k.run(ctx, "rollout", "status", "deployment", "--timeout=5s", "--namespace="+d.namespace); err != nil {
 				return err
 			}
 		}
-		return nil
-	}
-	for _, ready := range []func(context.Context) error{responses, rolledOut} {
-		if err := await(ctx, 5*time.Minute, func(ctx context.Context) error {
-			if err := mustLive(s.layout, "kube-apiserver", "kubelet", "containerd", "traefik", "coredns"); err != nil {
-				return err
-			}
-			return ready(ctx)
-		}); err != nil {
-			return err
-		}
-	}
-	return nil
+		_, err := k.with(strings.NewReader(f.probes)).run(ctx, "create", "--dry-run=server", "--filename=-")
+		return err
+	})
 }
