@@ -94,7 +94,7 @@ func (b build) binaries() []string {
 }
 
 // run builds what is missing or older than its pins.
-func (b build) run(ctx context.Context, p *progress, l layout) error {
+func (b build) run(ctx context.Context, l layout) error {
 	stamp, err := b.stamp(l)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (b build) run(ctx context.Context, p *progress, l layout) error {
 	if b.upToDate(l, stamp) {
 		return nil
 	}
-	return p.stage("building "+strings.Join(b.binaries(), ", "), b.hint, func() error {
+	return stage("building "+strings.Join(b.binaries(), ", "), b.hint, func() error {
 		arguments := []string{"go", "build", "-o", l.path("bin") + "/", "-ldflags", b.ldflags}
 		if b.modfile != nil {
 			modfile, err := b.modfile(ctx, l)

@@ -119,7 +119,7 @@ func await(ctx context.Context, limit time.Duration, ready func(context.Context)
 			return context.Cause(ctx)
 		}
 		if limited.Err() != nil {
-			return fmt.Errorf("not ready after %s: %w", elapsed(limit), reason)
+			return fmt.Errorf("not ready after %s: %w", limit, reason)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func unpacked(l layout) bool {
 }
 
 // ensureDebianPrograms installs and unpacks what is missing.
-func ensureDebianPrograms(ctx context.Context, p *progress, l layout) error {
+func ensureDebianPrograms(ctx context.Context, l layout) error {
 	install := missingPackages(isInstalled)
 	if len(install) == 0 && unpacked(l) {
 		return nil
@@ -71,7 +71,7 @@ func ensureDebianPrograms(ctx context.Context, p *progress, l layout) error {
 		return cannotWork("this isn't Debian or a kin of it (no apt-get), from which " +
 			strings.Join(append(install, unpackedPackages...), ", ") + " would be taken")
 	}
-	return p.stage("fetching Debian packages", "about 20s", func() error {
+	return stage("fetching Debian packages", "about 20s", func() error {
 		if _, err := aptGet(ctx, l, l.Root, "update"); err != nil {
 			return err
 		}

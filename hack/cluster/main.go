@@ -64,7 +64,7 @@ func run(arguments string) error {
 	case "up --kserve":
 		return locked(s.layout, func() error { return upAndSay(ctx, s, knative, kserve) })
 	case "build":
-		return locked(s.layout, func() error { return kubernetes.run(ctx, newProgress(os.Stderr), s.layout) })
+		return locked(s.layout, func() error { return kubernetes.run(ctx, s.layout) })
 	case "down":
 		return locked(s.layout, func() error { return down(ctx, s) })
 	case "down --purge":

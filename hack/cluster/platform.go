@@ -35,19 +35,19 @@ type platform struct {
 
 // bringUp builds, installs and awaits a platform, or the parts of it that are
 // missing.
-func (f platform) bringUp(ctx context.Context, p *progress, s settings, k kubectl) error {
-	if err := f.build(ctx, p, s); err != nil {
+func (f platform) bringUp(ctx context.Context, s settings, k kubectl) error {
+	if err := f.build(ctx, s); err != nil {
 		return err
 	}
-	if err := f.install(ctx, p, s, k); err != nil {
+	if err := f.install(ctx, s, k); err != nil {
 		return err
 	}
-	return p.stage("waiting for "+f.title, "", func() error { return f.await(ctx, s, k) })
+	return stage("waiting for "+f.title, "", func() error { return f.await(ctx, s, k) })
 }
 
 // build renders the manifests of a platform and builds and pushes the images
 // that they name, by ko.
-func (f platform) build(ctx context.Context, p *progress, s settings) error {
+func (f platform) build(ctx context.Context, s settings) error {
 	stamp, err := f.stamp(s)
 	if err != nil {
 		return err
@@ -55,7 +55,7 @@ func (f platform) build(ctx context.Context, p *progress, s settings) error {
 	if stampHolds(s.layout, f.name, stamp) {
 		return nil
 	}
-	return p.stage("building "+f.title, f.hint, func() error {
+	return stage("building "+f.title, f.hint, func() error {
 		for _, d := range f.distributions {
 			if err := f.buildDistribution(ctx, s, d); err != nil {
 				return err
@@ -139,7 +139,7 @@ func koEnvironment(s settings) []string {
 
 // install gives the cluster the prerequisites of a platform and the platform,
 // unless it has just these.
-func (f platform) install(ctx context.Context, p *progress, s settings, k kubectl) error {
+func (f platform) install(ctx context.Context, s settings, k kubectl) error {
 	prerequisites, err := render(f.prerequisites, s)
 	if err != nil {
 		return err
@@ -158,7 +158,7 @@ func (f platform) install(ctx context.Context, p *progress, s settings, k kubect
 	if installed, err := os.ReadFile(s.installed(f.name)); err == nil && string(installed) == stamp {
 		return nil
 	}
-	return p.stage("installing "+f.title, "", func() error {
+	return stage("installing "+f.title, "", func() error {
 		for _, name := range slices.Sorted(maps.Keys(prerequisites)) {
 			if err := k.apply(ctx, string(prerequisites[name])); err != nil {
 				return err

@@ -23,16 +23,15 @@ func up(ctx context.Context, s settings, platforms ...platform) error {
 	if err := unfit(s); err != nil {
 		return err
 	}
-	p := newProgress(os.Stderr)
-	if err := ensureDebianPrograms(ctx, p, s.layout); err != nil {
+	if err := ensureDebianPrograms(ctx, s.layout); err != nil {
 		return err
 	}
 	for _, b := range builds {
-		if err := b.run(ctx, p, s.layout); err != nil {
+		if err := b.run(ctx, s.layout); err != nil {
 			return err
 		}
 	}
-	err := buildAndStart(ctx, p, s, platforms)
+	err := buildAndStart(ctx, s, platforms)
 	if err != nil && ctx.Err() == nil {
 		diagnose(ctx, s)
 	}
@@ -40,13 +39,13 @@ func up(ctx context.Context, s settings, platforms ...platform) error {
 }
 
 // buildAndStart does what comes once the programs are there.
-func buildAndStart(ctx context.Context, p *progress, s settings, platforms []platform) error {
-	if err := p.stage("starting Kubernetes", "", func() error { return startKubernetes(ctx, s) }); err != nil {
+func buildAndStart(ctx context.Context, s settings, platforms []platform) error {
+	if err := stage("starting Kubernetes", "", func() error { return startKubernetes(ctx, s) }); err != nil {
 		return err
 	}
 	k := newKubectl(s.layout)
 	for _, f := range platforms {
-		if err := f.bringUp(ctx, p, s, k); err != nil {
+		if err := f.bringUp(ctx, s, k); err != nil {
 			return err
 		}
 	}
