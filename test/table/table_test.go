@@ -26,17 +26,16 @@ const token = "my-token"
 // served is a table with its page.
 type served struct {
 	*table.Table
-	t         *testing.T
-	server    *httptest.Server
-	url       string
-	exchanges int
+	t      *testing.T
+	server *httptest.Server
+	url    string
 }
 
-func serve(t *testing.T, files ...table.Folder) *served {
+func serve(t *testing.T) *served {
 	t.Helper()
 	dir := t.TempDir()
 	opened, err := table.Open(table.Options{
-		Dir: dir, Files: append(files, table.Folder(dir))[0], JoinWithin: time.Hour, WriteEvery: time.Hour, FileBytes: table.DefaultFileBytes,
+		Dir: dir, Files: table.Folder(dir), JoinWithin: time.Hour, WriteEvery: time.Hour, FileBytes: table.DefaultFileBytes,
 		Now: time.Now, Logger: zap.NewNop(),
 	})
 	if err != nil {
