@@ -30,14 +30,6 @@ import (
 	"github.com/sidenote-dev/sidenote/test/apiserver"
 )
 
-// notYet names the tests whose promise doesn't hold yet. Each fails as soon as it does: then remove it here.
-var notYet = map[string]bool{
-	// KServe and GitOps tools would remove all agents at once, and each service would get a Revision.
-	"the webhook is away": true,
-	// The owner's manifest removes the agent, and not its volume. docs/bind-services.md has the way out.
-	"the webhook is away, and a namespace with spools opts out": true,
-}
-
 type scenario struct {
 	name string
 	test func(*team)
@@ -66,7 +58,7 @@ func TestGuest(t *testing.T) {
 		} {
 			t.Run(s.name, func(t *testing.T) {
 				t.Parallel()
-				c.try(t, s, fmt.Sprintf("team-%d", i))
+				s.test(c.newTeam(t, fmt.Sprintf("team-%d", i)))
 			})
 		}
 	})
@@ -74,12 +66,11 @@ func TestGuest(t *testing.T) {
 	for i, s := range []scenario{
 		{"Knative's queue-proxy becomes ours, and Knative's again", changedQueueProxy},
 		{"the webhook ends, and is still asked", endingWebhook},
-		{"the webhook is away", withoutWebhook},
 		{"the webhook is away, and a namespace opts out", optOutWithoutWebhook},
 		{"the webhook is away, and a namespace with spools opts out", optOutWithSpools},
 		{"Sidenote is uninstalled", uninstalled},
 	} {
-		t.Run(s.name, func(t *testing.T) { c.try(t, s, fmt.Sprintf("alone-%d", i)) })
+		t.Run(s.name, func(t *testing.T) { s.test(c.newTeam(t, fmt.Sprintf("alone-%d", i))) })
 	}
 }
 
@@ -164,26 +155,51 @@ func endingWebhook(w *team) {
 	w.awaitWebhooks()
 }
 
-func withoutWebhook(w *team) {
-	w.bound()
-	w.stop(webhook)
-	defer w.awaitWebhooks()
-	defer w.start(webhook)
-	w.deploy()
-}
-
+// optOutWithoutWebhook does what docs/permissions.md says. Until the namespace opts out, nobody can deploy: otherwise KServe
+// and GitOps tools would remove all agents at once, and each service would get a Revision.
 func optOutWithoutWebhook(w *team) {
 	w.bound()
 	w.stop(webhook)
 	defer w.awaitWebhooks()
 	defer w.start(webhook)
+	w.awaitRefusal("failed calling webhook")
 	w.include(false)
 	w.deployUntil("the agent to leave", w.isAsDeployed)
 }
 
+// optOutWithSpools takes the way out of docs/bind-services.md: the owner's manifest removes the agent, and not its volume.
 func optOutWithSpools(w *team) {
 	w.logger = "spool: {sizeLimit: 64Mi}"
-	optOutWithoutWebhook(w)
+	w.bound()
+	w.stop(webhook)
+	defer w.awaitWebhooks()
+	defer w.start(webhook)
+	w.include(false)
+	w.awaitRefusal("not mounted")
+	for tool := range tools {
+		if err := w.kubectl(w.manifest(tool)+"      volumes: []\n", tools["kubectl"]...); err != nil {
+			w.Fatalf("the way out fails: %v", err)
+		}
+	}
+	w.deployUntil("the agent to leave", w.isAsDeployed)
+}
+
+// awaitRefusal waits until a deployment by each tool fails for a reason.
+func (w *team) awaitRefusal(reason string) {
+	w.Helper()
+	w.version++
+	for tool, arguments := range tools {
+		apiserver.Eventually(w.TB, "a refusal that says "+reason, func() error {
+			err := w.kubectl(w.manifest(tool), arguments...)
+			if err == nil {
+				w.Fatalf("%s deploys, want a refusal that says %q", tool, reason)
+			}
+			if strings.Contains(err.Error(), reason) {
+				return nil
+			}
+			return err
+		})
+	}
 }
 
 // Somebody deletes the manifests, and skips the other steps of docs/install.md.
