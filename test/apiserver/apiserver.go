@@ -226,7 +226,7 @@ func Eventually(t testing.TB, what string, check func() error) {
 }
 
 // Report writes the status of a Knative Service whose latest Revision is ready, as Serving's controller does.
-func Report(ctx context.Context, client servingclientset.Interface, namespace, name, message string) error {
+func Report(ctx context.Context, client servingclientset.Interface, namespace, name string) error {
 	service, err := client.ServingV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return err
@@ -244,7 +244,7 @@ func Report(ctx context.Context, client servingclientset.Interface, namespace, n
 	}
 	for _, condition := range []apis.ConditionType{servingv1.ServiceConditionConfigurationsReady, servingv1.ServiceConditionReady, servingv1.ServiceConditionRoutesReady} {
 		service.Status.Conditions = append(service.Status.Conditions, apis.Condition{
-			Type: condition, Status: corev1.ConditionTrue, Message: message, LastTransitionTime: apis.VolatileTime{Inner: metav1.Now()},
+			Type: condition, Status: corev1.ConditionTrue, LastTransitionTime: apis.VolatileTime{Inner: metav1.Now()},
 		})
 	}
 	_, err = client.ServingV1().Services(namespace).UpdateStatus(ctx, service, metav1.UpdateOptions{})

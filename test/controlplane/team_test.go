@@ -164,7 +164,7 @@ func hasAgent(service *servingv1.Service) error {
 func (w *team) run() {
 	w.Helper()
 	if err := w.each(func(service *servingv1.Service) error {
-		return apiserver.Report(w.Context(), w.serving, w.namespace, service.Name, "")
+		return apiserver.Report(w.Context(), w.serving, w.namespace, service.Name)
 	}); err != nil {
 		w.Fatal(err)
 	}

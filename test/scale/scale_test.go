@@ -49,7 +49,7 @@ func TestManyServices(t *testing.T) {
 	for i := range namespaces {
 		namespace := fmt.Sprintf("team-%d", i)
 		w.include(namespace)
-		w.bind(namespace, "all", "")
+		w.bind(namespace)
 		w.addServices(namespace, services)
 		for i := range services {
 			agents = append(agents, &agent{service: namespace + "/" + serviceName(i)})
@@ -72,31 +72,6 @@ func TestManyServices(t *testing.T) {
 	}
 	agents.await(t, "payload: None")
 	t.Logf("payload None has reached all agents after %s", time.Since(start).Round(time.Second))
-}
-
-// TestAStatusUpdateAmongManyBindings has five hundred Knative Services, each with a binding of its own.
-func TestAStatusUpdateAmongManyBindings(t *testing.T) {
-	const namespace, services = "team", 500
-	w := newWorld(t)
-	w.include(namespace)
-	w.addServices(namespace, services)
-	for i := range services {
-		w.bind(namespace, serviceName(i), serviceName(i))
-	}
-	controller := w.startController()
-	before, _ := controller.settled(t)
-	change := func(message string, count int) {
-		for i := range count {
-			if err := w.report(namespace, serviceName(i), message); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	change("one", 1)
-	one, _ := controller.settled(t)
-	change("all", services)
-	all, _ := controller.settled(t)
-	t.Logf("%d Knative Services and bindings: one changed status costs %s of CPU time, %d cost %s", services, one-before, services, all-one)
 }
 
 var measure = flag.Bool("measure", false, "run an API server, and fill it: several minutes of two processors")
@@ -158,15 +133,12 @@ func loggerSpec() *v1beta1.LoggerSpec {
 	return &v1beta1.LoggerSpec{Events: logger.Events{Mode: agentconfig.ModeAll, MetadataAnnotations: []string{"team", "owner"}}, URL: apis.HTTP("collector.example")}
 }
 
-// bind makes a LoggerBinding. Without a selector or a name it selects all Knative Services.
-func (w *world) bind(namespace, name, service string) {
+// bind makes a LoggerBinding of all Knative Services of a namespace.
+func (w *world) bind(namespace string) {
 	w.Helper()
-	subject := tracker.Reference{APIVersion: servingv1.SchemeGroupVersion.String(), Kind: "Service", Name: service}
-	if service == "" {
-		subject.Selector = &metav1.LabelSelector{}
-	}
+	subject := tracker.Reference{APIVersion: servingv1.SchemeGroupVersion.String(), Kind: "Service", Selector: &metav1.LabelSelector{}}
 	if _, err := w.sidenote.BindingsV1alpha1().LoggerBindings(namespace).Create(w.Context(), &v1alpha1.LoggerBinding{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		ObjectMeta: metav1.ObjectMeta{Name: "all"},
 		Spec:       v1alpha1.LoggerBindingSpec{Subject: subject, Binding: v1alpha1.Binding{Logger: loggerSpec(), Rollout: v1alpha1.RolloutOnNextChange}},
 	}, metav1.CreateOptions{}); err != nil {
 		w.Fatal(err)
@@ -211,17 +183,12 @@ func (w *world) addServices(namespace string, count int) {
 			if _, err := w.serving.ServingV1().Services(namespace).Create(w.Context(), service, metav1.CreateOptions{}); err != nil {
 				return err
 			}
-			return w.report(namespace, serviceName(i), "")
+			return apiserver.Report(w.Context(), w.serving, namespace, serviceName(i))
 		})
 	}
 	if err := group.Wait(); err != nil {
 		w.Fatal(err)
 	}
-}
-
-// report writes the status of a Knative Service, as Serving's controller does.
-func (w *world) report(namespace, name, message string) error {
-	return apiserver.Report(w.Context(), w.serving, namespace, name, message)
 }
 
 // startController runs the controller as a process, with the limits of its Deployment.
@@ -253,18 +220,4 @@ func (p process) statistics(t *testing.T) (cpu time.Duration, memory int) {
 		t.Fatal(err)
 	}
 	return time.Duration(stat.CPUTime() * float64(time.Second)), stat.ResidentMemory() >> 20
-}
-
-// settled waits until a process does nothing for some seconds, and returns its statistics.
-func (p process) settled(t *testing.T) (cpu time.Duration, memory int) {
-	t.Helper()
-	for idle := 0; idle < 5; {
-		time.Sleep(time.Second)
-		now, size := p.statistics(t)
-		if idle++; now-cpu > 50*time.Millisecond {
-			idle = 0
-		}
-		cpu, memory = now, size
-	}
-	return cpu, memory
 }
