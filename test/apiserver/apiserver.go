@@ -10,9 +10,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -76,7 +73,10 @@ func Start(t testing.TB) *Server {
 	peer := fmt.Sprint("http://127.0.0.1:", ports[1])
 	Run(t, nil, Program(t, "etcd"), "--data-dir="+filepath.Join(folder, "etcd"), "--unsafe-no-fsync", "--log-level=error",
 		"--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
-	writeKey(t, key)
+	// The API server signs the tokens of service accounts with this key. Nobody uses one.
+	if _, _, err := keyutil.LoadOrGenerateKeyFile(key); err != nil {
+		t.Fatal(err)
+	}
 	Run(t, nil, Program(t, "kube-apiserver"), "--etcd-servers="+etcd, fmt.Sprint("--secure-port=", ports[2]), "--bind-address=127.0.0.1",
 		"--cert-dir="+filepath.Join(folder, "served"), "--token-auth-file="+tokens, "--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24",
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+key, "--service-account-signing-key-file="+key)
@@ -173,18 +173,6 @@ func Run(t testing.TB, environment []string, program string, arguments ...string
 		}
 	})
 	return command
-}
-
-// writeKey writes the key that the API server signs the tokens of service accounts with. Nobody uses one.
-func writeKey(t testing.TB, file string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if text, err := keyutil.MarshalPrivateKeyToPEM(key); err != nil || keyutil.WriteKey(file, text) != nil {
-		t.Fatal("writing a key", err)
-	}
 }
 
 // FreePorts returns loopback ports that nobody listens on.
