@@ -96,7 +96,7 @@ func release(definition map[string]any) error {
 			texts = ofInferenceService()
 		} else {
 			labels["duck.knative.dev/binding"] = "true"
-			relax(spec)
+			walk("", spec, relax)
 			addLogger(texts, "spec.logger", "binding, or else of the Knative Service")
 			texts["status.sink.url"], texts["status.deadLetterSink.url"] = "Address as a URL.", "Address as a URL."
 			if _, err := property(spec, "subject"); err == nil {
@@ -108,7 +108,7 @@ func release(definition map[string]any) error {
 		if err := describe(whole, texts); err != nil {
 			return err
 		}
-		joinLines(whole)
+		walk("", whole, joinLines)
 	}
 	return nil
 }
@@ -121,9 +121,9 @@ func releaseComponent(component map[string]any) {
 	delete(component, "required")
 	ofPod := podFields()
 	for name, field := range component["properties"].(map[string]any) {
-		relax(field.(map[string]any))
+		walk("", field.(map[string]any), relax)
 		if ofPod[name] {
-			dropDescriptions(field.(map[string]any))
+			walk("", field.(map[string]any), func(_ string, schema map[string]any) { delete(schema, "description") })
 			field.(map[string]any)["description"] = "See kubectl explain pod.spec." + name
 		}
 	}
@@ -230,48 +230,47 @@ func addLogger(texts map[string]string, path, kind string) {
 	}
 }
 
-// describe sets the descriptions of foreign fields. A name with [] is that of a
-// list, and one with {} that of a map: what follows is in its items or values.
+// describe sets the descriptions of foreign fields, by their paths.
 func describe(whole map[string]any, texts map[string]string) error {
-	for _, path := range slices.Sorted(maps.Keys(texts)) {
-		field := whole
-		for name := range strings.SplitSeq(path, ".") {
-			name, isList := strings.CutSuffix(name, "[]")
-			name, isMap := strings.CutSuffix(name, "{}")
-			var err error
-			if field, err = property(field, name); err != nil {
-				return fmt.Errorf("describing %s: %w", path, err)
-			}
-			if items, hasItems := field["items"].(map[string]any); isList && hasItems {
-				field = items
-			}
-			if values, hasValues := field["additionalProperties"].(map[string]any); isMap && hasValues {
-				field = values
-			}
+	missing := maps.Clone(texts)
+	walk("", whole, func(path string, schema map[string]any) {
+		path = strings.TrimPrefix(path, ".")
+		if text, found := texts[path]; found {
+			schema["description"] = text
+			delete(missing, path)
 		}
-		field["description"] = texts[path]
+	})
+	if len(missing) > 0 {
+		return fmt.Errorf("the schema lacks fields that have a description here: %q", slices.Sorted(maps.Keys(missing)))
 	}
 	return nil
 }
 
-// joinLines makes one line of each paragraph of a description, at every depth.
-// Clients wrap them anew.
-func joinLines(schema map[string]any) {
+// walk visits a schema and all within it. In a path, [] stands for the items of a
+// list, and {} for the values of a map.
+func walk(path string, from map[string]any, visit func(path string, schema map[string]any)) {
+	visit(path, from)
+	if items, found := from["items"].(map[string]any); found {
+		walk(path+"[]", items, visit)
+	}
+	if values, found := from["additionalProperties"].(map[string]any); found {
+		walk(path+"{}", values, visit)
+	}
+	properties, _ := from["properties"].(map[string]any)
+	for name, field := range properties {
+		walk(path+"."+name, field.(map[string]any), visit)
+	}
+}
+
+// joinLines makes one line of each paragraph of a description. Clients wrap them
+// anew.
+func joinLines(_ string, schema map[string]any) {
 	if description, found := schema["description"].(string); found {
 		paragraphs := strings.Split(description, "\n\n")
 		for i, paragraph := range paragraphs {
 			paragraphs[i] = strings.ReplaceAll(paragraph, "\n", " ")
 		}
 		schema["description"] = strings.Join(paragraphs, "\n\n")
-	}
-	for _, within := range []string{"items", "additionalProperties"} {
-		if inner, isSchema := schema[within].(map[string]any); isSchema {
-			joinLines(inner)
-		}
-	}
-	properties, _ := schema["properties"].(map[string]any)
-	for _, field := range properties {
-		joinLines(field.(map[string]any))
 	}
 }
 
@@ -287,25 +286,11 @@ func podFields() map[string]bool {
 	return names
 }
 
-// dropDescriptions removes the description of a schema and of all within it.
-func dropDescriptions(schema map[string]any) {
-	delete(schema, "description")
-	for _, within := range []string{"items", "additionalProperties"} {
-		if inner, isSchema := schema[within].(map[string]any); isSchema {
-			dropDescriptions(inner)
-		}
-	}
-	properties, _ := schema["properties"].(map[string]any)
-	for _, field := range properties {
-		dropDescriptions(field.(map[string]any))
-	}
-}
-
-// relax removes from a schema, at every depth, the defaults, which Knative
+// relax removes from a schema the defaults, which Knative
 // Serving and Kubernetes set themselves, and what server-side apply would
 // merge lists by: a container may lack the name until the webhook has given
 // it one.
-func relax(schema map[string]any) {
+func relax(_ string, schema map[string]any) {
 	delete(schema, "default")
 	if schema["x-kubernetes-list-type"] == "map" {
 		delete(schema, "x-kubernetes-list-type")
@@ -313,15 +298,5 @@ func relax(schema map[string]any) {
 		if items, isSchema := schema["items"].(map[string]any); isSchema {
 			delete(items, "required")
 		}
-	}
-	if items, isSchema := schema["items"].(map[string]any); isSchema {
-		relax(items)
-	}
-	if additional, isSchema := schema["additionalProperties"].(map[string]any); isSchema {
-		relax(additional)
-	}
-	properties, _ := schema["properties"].(map[string]any)
-	for _, field := range properties {
-		relax(field.(map[string]any))
 	}
 }

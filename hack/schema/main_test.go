@@ -67,21 +67,6 @@ func at(t *testing.T, from schema, path ...string) schema {
 	return from
 }
 
-// walk visits a schema and all within it.
-func walk(path string, from schema, visit func(path string, at schema)) {
-	visit(path, from)
-	if items, found := from["items"].(schema); found {
-		walk(path+"[]", items, visit)
-	}
-	if additional, found := from["additionalProperties"].(schema); found {
-		walk(path+"{}", additional, visit)
-	}
-	properties, _ := from["properties"].(schema)
-	for name, field := range properties {
-		walk(path+"."+name, field.(schema), visit)
-	}
-}
-
 func TestTheInstalledDefinitionCanBeApplied(t *testing.T) {
 	content, _ := readInstalled(t, installed)
 	applied, err := yaml.YAMLToJSON(content)
