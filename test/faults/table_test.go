@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"html"
 	"io/fs"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -27,19 +26,11 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// TestTable: everything that the tests below do happens to one table, in any order.
+// TestTable: kills, a wrong clock and a broken file happen to one table in any order, between hostile events.
 func TestTable(t *testing.T) {
 	inRounds(t, func(t *testing.T, choose *rand.Rand) {
 		r := newTableRig(t, choose)
-		stories := []func(){
-			r.isKilled,
-			func() { r.hasAWrongClock(year, choose.IntN(2) == 0) },
-			func() { r.hasAWrongClock(-year, choose.IntN(2) == 0) },
-			func() { r.deliver(r.crowded()) },
-		}
-		for _, name := range slices.Sorted(maps.Keys(unreadableFiles)) {
-			stories = append(stories, func() { r.hasAFile(unreadableFiles[name]) })
-		}
+		stories := []func(){r.isKilled, r.hasABrokenFile, func() { r.hasAWrongClock([]time.Duration{year, -year}[choose.IntN(2)], choose.IntN(2) == 0) }}
 		choose.Shuffle(len(stories), func(i, j int) { stories[i], stories[j] = stories[j], stories[i] })
 		for n, story := range stories {
 			person := fmt.Sprint("person-", n)
@@ -71,15 +62,13 @@ func TestTableTakesHostileEvents(t *testing.T) {
 			r := newTableRig(t, choose)
 			r.deliver(append(r.ordinary("anna", 20, sidenotesAgent), r.crowded()...))
 			r.holds()
+			r.erase("anna")
+			r.holds()
 		})
 	})
 }
 
-// TestTableIsKilled at any moment, also while it erases: what it took is there once, and what it erased is nowhere.
-func TestTableIsKilled(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) { newTableRig(t, choose).isKilled() })
-}
-
+// isKilled at any moment, also while it erases: what it took is there once, and what it erased is nowhere.
 func (r *tableRig) isKilled() {
 	r.whileKilled(func() { r.deliver(r.ordinary("bert", 500, sidenotesAgent, kservesLogger)) })
 	r.holds()
@@ -156,36 +145,14 @@ func TestTableSeesFalseNumbers(t *testing.T) {
 	})
 }
 
-// TestTableHasFilesOfOthers that it can't read: it leaves them out, and names them.
-func TestTableHasFilesOfOthers(t *testing.T) {
-	for name, put := range unreadableFiles {
-		t.Run(name, func(t *testing.T) {
-			inRounds(t, func(t *testing.T, choose *rand.Rand) { newTableRig(t, choose).hasAFile(put) })
-		})
-	}
-}
-
-var unreadableFiles = map[string]func(path string) error{
-	"no permission":  func(path string) error { return os.WriteFile(path, nil, 0) }, // For root it is empty.
-	"no Parquet":     func(path string) error { return os.WriteFile(path, make([]byte, 1000), 0o600) },
-	"without a time": func(path string) error { return parquet.WriteFile(path, []struct{ Service string }{{"fraud"}}) },
-	"of other types": func(path string) error {
-		return parquet.WriteFile(path, []struct {
-			Time string `parquet:"time"`
-		}{{"noon"}})
-	},
-	"truncated": func(path string) error {
-		return errors.Join(parquet.WriteFile(path, []tableRow{{Request: strings.Repeat("a", 1000)}}), os.Truncate(path, 500))
-	},
-}
-
-func (r *tableRig) hasAFile(put func(path string) error) {
+// hasABrokenFile that it can't read: it leaves it out, and names it. TestFilesOfOthers in internal/table has more kinds of them.
+func (r *tableRig) hasABrokenFile() {
 	r.t.Helper()
 	person := fmt.Sprint("frida-", r.number)
 	r.deliver(r.ordinary(person, 50, sidenotesAgent, kservesLogger))
 	name := "models.fraud." + uuid.Must(uuid.NewV7()).String() + ".parquet"
 	day := filepath.Join(r.dir, r.now().UTC().Format("day=2006-01-02"))
-	if err := errors.Join(os.MkdirAll(day, 0o700), put(filepath.Join(day, name))); err != nil {
+	if err := errors.Join(os.MkdirAll(day, 0o700), os.WriteFile(filepath.Join(day, name), []byte("no Parquet"), 0o600)); err != nil {
 		r.t.Fatal(err)
 	}
 	r.unreadable = append(r.unreadable, name)
