@@ -79,14 +79,13 @@ func TestMemory(t *testing.T) {
 				// A value that no header can carry has each event encoded as JSON, with its body in base64.
 				r := newRig(t, contained(group), with("--metadata=team=東京"))
 				r.arrives(r.one(small()))
-				descriptors, peak := r.descriptors(), r.watchMemory()
+				descriptors := r.descriptors()
 				r.network.become(test.state)
 
 				test.take(t, r, choose)
 
-				resident, kills := peak(), group.kills()
-				t.Logf("resident %d MiB at most, the cgroup %d of %d MiB; %+v", resident>>20, group.peak()>>20, limit>>20, r.state())
-				if kills != "0" || r.Gone() {
+				t.Logf("%d of %d MiB at most; %+v", group.peak()>>20, limit>>20, r.state())
+				if kills := group.kills(); kills != "0" || r.Gone() {
 					t.Fatalf("the agent was killed %s times", kills)
 				}
 				hold(t, r.soFar(), always...)

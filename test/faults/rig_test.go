@@ -21,7 +21,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -116,8 +115,7 @@ type rig struct {
 type options struct {
 	rig []agenttest.Option
 	// delivery are fields of the setting of this name.
-	delivery    []string
-	environment []string
+	delivery []string
 	// wrapper is a command that the agent is run by.
 	wrapper []string
 	// mounts says that the agent has mounts of its own, which end with it.
@@ -159,7 +157,7 @@ func withSpool(directory string) option {
 func (o options) command(line []string) *exec.Cmd {
 	whole := slices.Concat(o.wrapper, []string{agentBinary}, line)
 	command := exec.Command(whole[0], whole[1:]...)
-	command.Env = append([]string{"K_REVISION=" + agenttest.Revision}, o.environment...)
+	command.Env = []string{"K_REVISION=" + agenttest.Revision}
 	if o.mounts {
 		command.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	}
@@ -252,45 +250,12 @@ func (r *rig) arrives(id string) {
 	agenttest.Within(r.t, 30*time.Second, "the events of "+id+" have arrived", func() bool { return r.sink.has(id) })
 }
 
-func (r *rig) proc(name string) string { return filepath.Join("/proc", strconv.Itoa(r.PID), name) }
-
-// resident is the memory that is the process's own, in bytes (proc(5), status).
-func (r *rig) resident() int64 {
-	content, _ := os.ReadFile(r.proc("status"))
-	if kib := regexp.MustCompile(`RssAnon:\s+(\d+) kB`).FindSubmatch(content); kib != nil {
-		n, _ := strconv.ParseInt(string(kib[1]), 10, 64)
-		return n << 10
-	}
-	return 0
-}
-
 func (r *rig) descriptors() int {
-	entries, err := os.ReadDir(r.proc("fd"))
+	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", r.PID))
 	if err != nil {
 		r.t.Fatal("reading descriptors:", err)
 	}
 	return len(entries)
-}
-
-// watchMemory looks at resident until peak is called.
-func (r *rig) watchMemory() (peak func() int64) {
-	stopping, highest := make(chan struct{}), int64(0)
-	var group sync.WaitGroup
-	group.Go(func() {
-		for {
-			highest = max(highest, r.resident())
-			select {
-			case <-time.After(20 * time.Millisecond):
-			case <-stopping:
-				return
-			}
-		}
-	})
-	return func() int64 {
-		close(stopping)
-		group.Wait()
-		return highest
-	}
 }
 
 // goroutines ends the agent by SIGQUIT, on which the Go runtime writes the stack of each, and counts them.
