@@ -86,16 +86,13 @@ func kservesLogger(p plan, at time.Time) (asked, answered map[string]any) {
 	return event("request"), event("response")
 }
 
-// now is the time by the clock of a sender.
-func (r *tableRig) now() time.Time { return time.Now().Add(r.later) }
-
 // ordinary returns the events of a person's exchanges in any order, and some of them twice.
 func (r *tableRig) ordinary(person string, exchanges int, senders ...sender) (events []message) {
 	for range exchanges {
 		r.number++
 		// A request without more bytes than its id is a text.
 		p := plan{person, r.number, []kind{unary, sse}[r.choose.IntN(2)], r.choose.IntN(2) * r.choose.IntN(1000), r.choose.IntN(2000)}
-		asked, answered := senders[r.choose.IntN(len(senders))](p, r.now())
+		asked, answered := senders[r.choose.IntN(len(senders))](p, time.Now())
 		both := []message{
 			{asked, p.body(request), r.choose.IntN(4) == 0, true},
 			{answered, p.body(response), r.choose.IntN(4) == 0, true},
@@ -132,7 +129,7 @@ func (r *tableRig) hostile(events int, names ...string) (some []message) {
 	for n := range events {
 		r.number++
 		p := plan{"hostile", r.number, unary, 0, r.choose.IntN(100)}
-		asked, answered := sidenotesAgent(p, r.now())
+		asked, answered := sidenotesAgent(p, time.Now())
 		m := message{asked, p.body(request), n/len(odd)%2 == 0, false}
 		if r.choose.IntN(2) == 0 {
 			m.attributes, m.data = answered, p.body(response)

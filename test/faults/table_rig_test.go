@@ -67,13 +67,11 @@ type tableRig struct {
 	t      *testing.T
 	choose *rand.Rand
 	dir    string
-	// later is how far all clocks are ahead, and wrong how far only the table's is.
-	later, wrong time.Duration
+	// wrong is how far the table's clock is ahead.
+	wrong time.Duration
 	// exchanges are the ordinary ones by their ids, and number is that of the last one of any kind.
 	exchanges map[string]*told
 	number    uint64
-	// halves says that a request and its response may have rows of their own, because hours passed between them.
-	halves bool
 	// unreadable are the names of files that the table can't read.
 	unreadable []string
 
@@ -212,7 +210,7 @@ func (r *tableRig) get(method, path string) (answer string, trailer http.Header)
 // look has the table look at its clock and write files.
 func (r *tableRig) look(times int) {
 	for range times {
-		path := "/look?ahead=" + url.QueryEscape((r.later + r.wrong).String())
+		path := "/look?ahead=" + url.QueryEscape(r.wrong.String())
 		if status, why, _ := r.ask(http.MethodPost, path, nil, nil); status != 0 && status != http.StatusOK {
 			r.t.Errorf("the table can't write its files: %.300s", why)
 		}

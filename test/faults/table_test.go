@@ -106,23 +106,6 @@ func (r *tableRig) hasAWrongClock(wrong time.Duration, atStart bool) {
 	r.holds()
 }
 
-// TestTableWaitsForHours between requests and responses.
-func TestTableWaitsForHours(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		r := newTableRig(t, choose)
-		r.halves = true
-		for some := range slices.Chunk(r.ordinary("dora", 200, sidenotesAgent), 100) {
-			r.deliver(some)
-			r.later += time.Duration(choose.IntN(10)) * time.Hour
-			r.look(2)
-		}
-		r.later += 2 * time.Hour // Until then the last halves wait, and are in no file.
-		r.holds()
-		r.erase("dora")
-		r.holds()
-	})
-}
-
 // TestTableSeesFalseNumbers: somebody sends events with numbers that an agent gave, or will give. They make none of the agent's
 // vanish, and /complete tells of them.
 func TestTableSeesFalseNumbers(t *testing.T) {
@@ -151,7 +134,7 @@ func (r *tableRig) hasABrokenFile() {
 	person := fmt.Sprint("frida-", r.number)
 	r.deliver(r.ordinary(person, 50, sidenotesAgent, kservesLogger))
 	name := "models.fraud." + uuid.Must(uuid.NewV7()).String() + ".parquet"
-	day := filepath.Join(r.dir, r.now().UTC().Format("day=2006-01-02"))
+	day := filepath.Join(r.dir, time.Now().UTC().Format("day=2006-01-02"))
 	if err := errors.Join(os.MkdirAll(day, 0o700), os.WriteFile(filepath.Join(day, name), []byte("no Parquet"), 0o600)); err != nil {
 		r.t.Fatal(err)
 	}
@@ -229,16 +212,13 @@ func (r *tableRig) has(where string, rows []tableRow) {
 				bodies[row.CorrelationID] = append(bodies[row.CorrelationID], body)
 			}
 		}
-		if row.Time.After(r.now().Add(time.Hour)) {
+		if row.Time.After(time.Now().Add(time.Hour)) {
 			r.t.Errorf("%s: an exchange is of %s: %.100q", where, row.Time, row.CorrelationID)
 		}
 	}
 	wrong, example := 0, ""
 	for id, x := range r.exchanges {
 		most, want := 1, []string{string(x.body(request)), string(x.body(response))}
-		if r.halves {
-			most = 2
-		}
 		if x.erased {
 			most, want = 0, nil
 		}
@@ -299,7 +279,7 @@ func (r *tableRig) erase(person string) {
 			again = append(again, x.events...)
 		}
 	}
-	if life == r.lives.Load() && !r.halves && !strings.Contains(answer, fmt.Sprintf(`"exchanges":%d,`, len(again)/2)) {
+	if life == r.lives.Load() && !strings.Contains(answer, fmt.Sprintf(`"exchanges":%d,`, len(again)/2)) {
 		r.t.Errorf("of %d exchanges this was erased: %.300s", len(again)/2, answer)
 	}
 	r.deliver(again)
