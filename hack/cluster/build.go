@@ -120,7 +120,7 @@ func (b build) run(ctx context.Context, l layout) error {
 		if err != nil {
 			return err
 		}
-		return writeFile(filepath.Join(l.stamps(), b.module), []byte(stamp+"\n"), 0o644)
+		return writeStamp(l, b.module, stamp)
 	})
 }
 
@@ -141,6 +141,10 @@ func (b build) upToDate(l layout, stamp string) bool {
 func stampHolds(l layout, name, stamp string) bool {
 	data, err := os.ReadFile(filepath.Join(l.stamps(), name))
 	return err == nil && strings.TrimSpace(string(data)) == stamp
+}
+
+func writeStamp(l layout, name, stamp string) error {
+	return writeFile(filepath.Join(l.stamps(), name), []byte(stamp+"\n"), 0o644)
 }
 
 // stamp identifies what a build is made from: its module's files, which pin

@@ -9,10 +9,13 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
+	"testing/fstest"
 )
 
 // The two images that everything stands on are made here, since no registry
@@ -23,38 +26,11 @@ import (
 // nobody is numeric, or the kubelet can't tell that it isn't root.
 const nobody = "65532"
 
-// layer is a tar archive of files and folders (names ending in "/").
-func layer(contents []tarFile) ([]byte, error) {
-	var out bytes.Buffer
-	archive := tar.NewWriter(&out)
-	for _, file := range contents {
-		header := &tar.Header{Name: file.name, Mode: file.mode, Size: int64(len(file.data)), Typeflag: tar.TypeReg}
-		if strings.HasSuffix(file.name, "/") {
-			header.Typeflag = tar.TypeDir
-		}
-		if err := archive.WriteHeader(header); err != nil {
-			return nil, err
-		}
-		if _, err := archive.Write(file.data); err != nil {
-			return nil, err
-		}
-	}
-	return out.Bytes(), archive.Close()
-}
-
-type tarFile struct {
-	name string
-	mode int64
-	data []byte
-}
-
-func baseFiles() []tarFile {
-	return []tarFile{
-		{name: "etc/", mode: 0o755},
-		{name: "etc/passwd", mode: 0o644, data: []byte("root:x:0:0:root:/:/none\nnonroot:x:" + nobody + ":" + nobody + ":nonroot:/tmp:/none\n")},
-		{name: "etc/group", mode: 0o644, data: []byte("root:x:0:\nnonroot:x:" + nobody + ":\n")},
-		{name: "tmp/", mode: 0o1777},
-	}
+var baseFiles = fstest.MapFS{
+	"etc":        {Mode: fs.ModeDir | 0o755},
+	"etc/passwd": {Mode: 0o644, Data: []byte("root:x:0:0:root:/:/none\nnonroot:x:" + nobody + ":" + nobody + ":nonroot:/tmp:/none\n")},
+	"etc/group":  {Mode: 0o644, Data: []byte("root:x:0:\nnonroot:x:" + nobody + ":\n")},
+	"tmp":        {Mode: fs.ModeDir | fs.ModeSticky | 0o777},
 }
 
 // pushImages pushes both. The registry keeps them, so it is done once.
@@ -67,23 +43,24 @@ func pushImages(ctx context.Context, s settings) error {
 	if err != nil {
 		return err
 	}
-	if err := pushImage(ctx, s, s.baseImage(), baseFiles(), "--user="+nobody); err != nil {
+	if err := pushImage(ctx, s, s.baseImage(), baseFiles, "--user="+nobody); err != nil {
 		return err
 	}
-	if err := pushImage(ctx, s, s.pauseImage(), []tarFile{{name: "pause", mode: 0o755, data: pause}}, "--entrypoint=/pause,-P"); err != nil {
+	if err := pushImage(ctx, s, s.pauseImage(), fstest.MapFS{"pause": {Mode: 0o755, Data: pause}}, "--entrypoint=/pause,-P"); err != nil {
 		return err
 	}
-	return writeFile(filepath.Join(s.stamps(), "images"), []byte(stamp+"\n"), 0o644)
+	return writeStamp(s.layout, "images", stamp)
 }
 
 // pushImage makes an image of one layer and sets its configuration.
-func pushImage(ctx context.Context, s settings, name string, contents []tarFile, configuration ...string) error {
-	data, err := layer(contents)
-	if err != nil {
+func pushImage(ctx context.Context, s settings, name string, contents fs.FS, configuration ...string) error {
+	var layer bytes.Buffer
+	writer := tar.NewWriter(&layer)
+	if err := errors.Join(writer.AddFS(contents), writer.Close()); err != nil {
 		return err
 	}
 	archive := s.sources(filepath.Base(strings.TrimSuffix(name, ":latest")) + ".tar")
-	if err := writeFile(archive, data, 0o644); err != nil {
+	if err := writeFile(archive, layer.Bytes(), 0o644); err != nil {
 		return err
 	}
 	crane := func(arguments ...string) error {

@@ -41,11 +41,7 @@ func run(arguments string) error {
 	if err := keepDescriptors(); err != nil {
 		return err
 	}
-	folder, err := os.Getwd()
-	if err != nil {
-		return err
-	}
-	checkout, err := findCheckout(folder)
+	checkout, err := findCheckout()
 	if err != nil {
 		return err
 	}
@@ -84,6 +80,20 @@ func run(arguments string) error {
 		fmt.Fprint(os.Stderr, usage)
 		return errors.New("no such command: " + strconv.Quote(arguments))
 	}
+}
+
+// findCheckout returns the real path of the checkout. go -C hack/cluster starts this
+// program two folders below it.
+func findCheckout() (string, error) {
+	folder, err := syscall.Getwd() // Unlike os.Getwd, it names no symbolic link.
+	if err != nil {
+		return "", err
+	}
+	checkout, found := strings.CutSuffix(folder, "/hack/cluster")
+	if !found {
+		return "", errors.New("run this by go -C hack/cluster, in the checkout of Sidenote")
+	}
+	return checkout, nil
 }
 
 // upAndSay brings the cluster up and prints how to use it.

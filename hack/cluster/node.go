@@ -39,7 +39,7 @@ func startNode(ctx context.Context, s settings) error {
 		return err
 	}
 	node := exec.Command(self, "node")
-	node.Dir, node.Stdout, node.Stderr, node.ExtraFiles = s.Checkout, out, out, listeners
+	node.Stdout, node.Stderr, node.ExtraFiles = out, out, listeners
 	node.SysProcAttr = &syscall.SysProcAttr{
 		Setsid:     true,
 		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNET,

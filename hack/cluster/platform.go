@@ -61,7 +61,7 @@ func (f platform) build(ctx context.Context, s settings) error {
 				return err
 			}
 		}
-		return writeFile(filepath.Join(s.stamps(), f.name), []byte(stamp+"\n"), 0o644)
+		return writeStamp(s.layout, f.name, stamp)
 	})
 }
 
