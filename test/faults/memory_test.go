@@ -34,9 +34,11 @@ const spare = 10
 // take its memory. The kernel never kills it, every client is served, and when they are gone the agent holds
 // what it held before.
 //
-// Each fills the machine, so nothing runs beside it.
-func TestMemory(t *testing.T) {
-	limit := asShipped(t)
+// Each fills the machine, so they take their turns. Afterwards they mostly wait, and do that together.
+func TestMemory(t *testing.T) { aloneInRounds(t, takeMemory) }
+
+func takeMemory(t *testing.T, choose *rand.Rand) {
+	limit, goroutines := asShipped(t), newRig(t).goroutines()
 	for _, test := range []struct {
 		name  string
 		state fault
@@ -72,35 +74,32 @@ func TestMemory(t *testing.T) {
 		{"a crowd at the admin port", healthy, crowdAtAdminPort},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			for round := range *rounds {
-				choose := rand.New(rand.NewPCG(*seed, uint64(round)))
-				goroutines := newRig(t).goroutines()
-				group := newMemoryGroup(t, limit)
-				// A value that no header can carry has each event encoded as JSON, with its body in base64.
-				r := newRig(t, contained(group), with("--metadata=team=東京"))
-				r.arrives(r.one(small()))
-				descriptors := r.descriptors()
-				r.network.become(test.state)
+			group := newMemoryGroup(t, limit)
+			// A value that no header can carry has each event encoded as JSON, with its body in base64.
+			r := newRig(t, contained(group), with("--metadata=team=東京"))
+			r.arrives(r.one(small()))
+			descriptors := r.descriptors()
+			r.network.become(test.state)
 
-				test.take(t, r, choose)
+			test.take(t, r, choose)
 
-				t.Logf("%d of %d MiB at most; %+v", group.peak()>>20, limit>>20, r.state())
-				if kills := group.kills(); kills != "0" || r.Gone() {
-					t.Fatalf("the agent was killed %s times", kills)
-				}
-				hold(t, r.soFar(), always...)
-				r.network.become(healthy)
-				r.atRest()
-				r.arrives(r.one(small()))
-				hold(t, r.atRest(), atRest...)
-				r.hangUp()
-				r.network.become(refusing)
-				r.Model.Close()
-				agenttest.Eventually(t, "the agent holds no connection", func() bool { return r.descriptors() <= descriptors+spare })
-				time.Sleep(2 * time.Second) // Those that wait for the next event end after one.
-				if after := r.goroutines(); after > goroutines+spare {
-					t.Errorf("%d goroutines before, %d after", goroutines, after)
-				}
+			t.Logf("%d of %d MiB at most; %+v", group.peak()>>20, limit>>20, r.state())
+			if kills := group.kills(); kills != "0" || r.Gone() {
+				t.Fatalf("the agent was killed %s times", kills)
+			}
+			hold(t, r.soFar(), always...)
+			r.network.become(healthy)
+			t.Parallel()
+			r.atRest()
+			r.arrives(r.one(small()))
+			hold(t, r.atRest(), atRest...)
+			r.hangUp()
+			r.network.become(refusing)
+			r.Model.Close()
+			agenttest.Eventually(t, "the agent holds no connection", func() bool { return r.descriptors() <= descriptors+spare })
+			time.Sleep(2 * time.Second) // Those that wait for the next event end after one.
+			if after := r.goroutines(); after > goroutines+spare {
+				t.Errorf("%d goroutines before, %d after", goroutines, after)
 			}
 		})
 	}

@@ -75,6 +75,11 @@ func TestMain(m *testing.M) {
 // inRounds runs a scenario beside the others, as often as was asked for.
 func inRounds(t *testing.T, scenario func(t *testing.T, choose *rand.Rand)) {
 	t.Parallel()
+	aloneInRounds(t, scenario)
+}
+
+// aloneInRounds runs it before the others begin.
+func aloneInRounds(t *testing.T, scenario func(t *testing.T, choose *rand.Rand)) {
 	name := fnv.New64a()
 	_, _ = name.Write([]byte(t.Name()))
 	for round := range *rounds {
