@@ -99,7 +99,7 @@ llminferenceservice: ## The agent in front of KServe's language models: its own 
 # Alone: it fills the machine by itself. It knows no time limits but those of a
 # test that hangs.
 .PHONY: faults
-faults: ## The agent between clients, a model, a sink and a disk that fail, and a table with hostile events: four minutes.
+faults: ## The agent between clients, a model, a sink and a disk that fail, and a table with hostile events: two or three minutes.
 	@# In its folder, so that its output shows: it prints its seed.
 	@# More at once than there are processors: scenarios mostly wait.
 	cd test/faults && go test -count=1 -parallel=6 -timeout=20m
