@@ -13,6 +13,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,9 +29,12 @@ type load struct{ rate, size int }
 
 var loads = []load{{1000, 1 << 10}, {500, 64 << 10}}
 
+// A machine's speed changes by a quarter within a minute. So the places take turns of a second, and each meets it in the
+// same moods.
 const (
-	rounds  = 5
-	seconds = 5
+	turns  = 20
+	warmUp = 200 * time.Millisecond
+	starts = 5
 )
 
 // place is where events are made, beside a queue-proxy.
@@ -40,13 +44,17 @@ type place struct {
 	agent string
 	// inside says that the queue-proxy makes them itself.
 	inside bool
-	// Of each round: the CPU time of an exchange in µs, the 99th percentile in ms, the ms from the start of the first
-	// process to the first answer, and the most MiB of queue-proxy and of the agent behind it.
-	cpu, p99, start []float64
-	memory          [2][]float64
+
+	// processes are the queue-proxy, which serves at the address, and the agent.
+	processes []process
+	address   string
+	// starts are the times from the start of the first process to the first answer. times are those of all exchanges,
+	// and cpu is what they took together.
+	starts, times []time.Duration
+	cpu           time.Duration
 }
 
-// costs measures the places one after the other, in rounds, so that each meets the machine in the same moods.
+// costs measures all places under all loads, and prints a table.
 func costs(ctx context.Context, queueProxy, kserve, sidenote string) error {
 	model, err := serve("127.0.0.1:0", http.HandlerFunc(echo))
 	if err != nil {
@@ -63,51 +71,63 @@ func costs(ctx context.Context, queueProxy, kserve, sidenote string) error {
 	fmt.Fprintln(table, "| load\t| logging\t| CPU time for one exchange\t| of it for logging\t| p99\t| first answer\t| memory of queue-proxy\t| of the agent\t|")
 	fmt.Fprintln(table, strings.Repeat("|---\t", 8)+"|")
 	for _, l := range loads {
+		log.Printf("%d a second of %d KB: two minutes", l.rate, l.size>>10)
 		places := []*place{
 			{name: "none"}, {name: "Sidenote, in queue-proxy", inside: true},
 			{name: "Sidenote's agent", agent: sidenote}, {name: "KServe's agent", agent: kserve},
 		}
-		for round := range rounds {
-			for _, p := range places {
-				log.Printf("%d a second of %d KB, round %d: %s", l.rate, l.size>>10, round+1, p.name)
-				if err := p.measure(ctx, queueProxy, port(model.address), events, l); err != nil {
-					return fmt.Errorf("%s: %w", p.name, err)
-				}
-			}
-		}
-		for _, p := range places {
-			fmt.Fprintf(table, "| %d a second, %d KB\t| %s\t| %.0f µs\t| %.0f µs\t| %.1f ms\t| %.0f ms\t| %s\t| %s\t|\n",
-				l.rate, l.size>>10, p.name, median(p.cpu), median(p.cpu)-median(places[0].cpu), median(p.p99), median(p.start),
-				mebibytes(p.memory[0]), mebibytes(p.memory[1]))
+		if err := l.compare(ctx, table, places, queueProxy, port(model.address), events); err != nil {
+			return err
 		}
 	}
 	return table.Flush()
 }
 
-// measure runs a queue-proxy, and what is behind it, under a load.
-func (p *place) measure(ctx context.Context, queueProxy string, model int, events *sink, l load) error {
-	directory, err := os.MkdirTemp("", "sidenote-compare-")
-	if err != nil {
-		return err
+// compare writes a row for each place. The first one doesn't log.
+func (l load) compare(ctx context.Context, table io.Writer, places []*place, queueProxy string, model int, events *sink) error {
+	for _, p := range places {
+		defer p.end()
 	}
-	defer os.RemoveAll(directory)
-	var processes []process
-	defer func() {
-		for _, process := range processes {
-			process.end()
+	for range starts {
+		for _, p := range places {
+			p.end()
+			if err := p.start(ctx, queueProxy, model, events.address); err != nil {
+				return fmt.Errorf("%s: %w", p.name, err)
+			}
 		}
-	}()
-	pod := queueproxy.Pod{Directory: directory, Service: "default/iris", Revision: "iris-00001", Port: model}
+	}
+	for range turns {
+		for _, p := range places {
+			if err := p.turn(ctx, events, l); err != nil {
+				return fmt.Errorf("%s: %w", p.name, err)
+			}
+		}
+	}
+	each := func(p *place) int64 { return p.cpu.Microseconds() / int64(len(p.times)) }
+	for _, p := range places {
+		var memory [2]string
+		for i, process := range p.processes {
+			memory[i] = fmt.Sprintf("%.1f MiB", float64(process.memory())/(1<<20))
+		}
+		fmt.Fprintf(table, "| %d a second, %d KB\t| %s\t| %d µs\t| %d µs\t| %.1f ms\t| %.0f ms\t| %s\t| %s\t|\n",
+			l.rate, l.size>>10, p.name, each(p), each(p)-each(places[0]), percentile(p.times, 99), percentile(p.starts, 50), memory[0], memory[1])
+	}
+	return nil
+}
+
+// start starts a queue-proxy and what is behind it, and waits for the model's first answer.
+func (p *place) start(ctx context.Context, queueProxy string, model int, sink string) error {
+	pod := queueproxy.Pod{Directory: filepath.Dir(queueProxy), Service: "default/iris", Revision: "iris-00001", Port: model}
 	if p.inside {
-		pod.Annotations = queueproxy.Capturing(arguments(0, model, events.address))
+		pod.Annotations = queueproxy.Capturing(arguments(0, model, sink))
 	}
 	begun := time.Now()
 	if p.agent != "" {
-		agent, address, err := start(p.agent, model, events.address)
+		agent, address, err := start(p.agent, model, sink)
 		if err != nil {
 			return err
 		}
-		processes = append(processes, agent)
+		p.processes = []process{agent}
 		if err := agent.await(ctx, address+"/"); err != nil {
 			return err
 		}
@@ -120,50 +140,57 @@ func (p *place) measure(ctx context.Context, queueProxy string, model int, event
 	if err != nil {
 		return err
 	}
-	processes = append(processes, process{command})
-	address = "http://" + address
-	if err := processes[len(processes)-1].await(ctx, address+"/"); err != nil {
-		return err
+	p.processes, p.address = slices.Insert(p.processes, 0, process{command}), "http://"+address
+	err = p.processes[0].await(ctx, p.address+"/")
+	p.starts = append(p.starts, time.Since(begun))
+	return err
+}
+
+func (p *place) end() {
+	for _, process := range p.processes {
+		process.end()
 	}
-	p.start = append(p.start, float64(time.Since(begun).Milliseconds()))
-	cpu := func() (all time.Duration) {
-		for _, process := range processes {
-			all += process.cpu()
+	p.processes = nil
+}
+
+// turn measures a second of a load, until its last event has arrived.
+func (p *place) turn(ctx context.Context, events *sink, l load) error {
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}, Timeout: time.Minute}
+	defer client.CloseIdleConnections()
+	for _, length := range []time.Duration{warmUp, time.Second} {
+		cpu, logged := -p.cpuSoFar(), events.count()
+		times := send(ctx, client, p.address, l, length)
+		if ctx.Err() != nil || len(times) == 0 {
+			return fmt.Errorf("%d exchanges: %w", len(times), ctx.Err())
 		}
-		return all
-	}
-	body := bytes.Repeat([]byte("x"), l.size)
-	send(ctx, address, body, l.rate, 1)
-	before, logged := cpu(), events.count()
-	times := send(ctx, address, body, l.rate, seconds)
-	if ctx.Err() != nil || len(times) == 0 {
-		return fmt.Errorf("%d exchanges: %w", len(times), ctx.Err())
-	}
-	logs := p.inside || p.agent != ""
-	for waited := 0; logs && events.count()-logged < 2*len(times) && waited < seconds; waited++ {
-		sleep(ctx, time.Second) // The last events are part of the cost.
-	}
-	p.cpu = append(p.cpu, float64((cpu()-before).Microseconds())/float64(len(times)))
-	p.p99 = append(p.p99, float64(times[len(times)*99/100].Microseconds())/1000)
-	if logged := events.count() - logged; logs && logged < 2*len(times) {
-		log.Printf("only %d events of %d exchanges have arrived", logged, len(times))
-	}
-	slices.Reverse(processes)
-	for i, process := range processes {
-		p.memory[i] = append(p.memory[i], float64(process.memory())/(1<<20))
+		for waits := 0; (p.inside || p.agent != "") && events.count()-logged < 2*len(times); waits++ {
+			if !sleep(ctx, 5*time.Millisecond) || waits == 1000 {
+				log.Printf("%s: only %d events of %d exchanges have arrived", p.name, events.count()-logged, len(times))
+				break
+			}
+		}
+		if length != warmUp {
+			p.cpu, p.times = p.cpu+cpu+p.cpuSoFar(), append(p.times, times...)
+		}
 	}
 	return nil
 }
 
-// send begins exchanges at a rate, whether or not earlier ones have ended, and returns their times, sorted.
-func send(ctx context.Context, address string, body []byte, rate, seconds int) (times []time.Duration) {
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}, Timeout: time.Minute}
-	defer client.CloseIdleConnections()
+func (p *place) cpuSoFar() (all time.Duration) {
+	for _, process := range p.processes {
+		all += process.cpu()
+	}
+	return all
+}
+
+// send begins exchanges at a rate, whether or not earlier ones have ended, and returns their times.
+func send(ctx context.Context, client *http.Client, address string, l load, length time.Duration) (times []time.Duration) {
+	body := bytes.Repeat([]byte("x"), l.size)
 	var mu sync.Mutex
 	var exchanges sync.WaitGroup
 	begun := time.Now()
-	for i := range rate * seconds {
-		if !sleep(ctx, time.Until(begun.Add(time.Duration(i)*time.Second/time.Duration(rate)))) {
+	for at := time.Duration(0); at < length; at += time.Second / time.Duration(l.rate) {
+		if !sleep(ctx, time.Until(begun.Add(at))) {
 			break
 		}
 		exchanges.Go(func() {
@@ -180,20 +207,13 @@ func send(ctx context.Context, address string, body []byte, rate, seconds int) (
 		})
 	}
 	exchanges.Wait()
-	slices.Sort(times)
 	return times
 }
 
-func median(values []float64) float64 {
-	slices.Sort(values)
-	return values[len(values)/2]
-}
-
-func mebibytes(values []float64) string {
-	if len(values) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%.1f MiB", median(values))
+// percentile returns the milliseconds that so many of a hundred times are below.
+func percentile(times []time.Duration, of int) float64 {
+	slices.Sort(times)
+	return times[len(times)*of/100].Seconds() * 1000
 }
 
 // echo is a model that responds with what it gets.
