@@ -72,6 +72,8 @@ func daemons(s settings) []daemon {
 			"--advertise-address=" + nodeAddress,
 			fmt.Sprintf("--secure-port=%d", apiPort),
 			"--service-cluster-ip-range=" + serviceRange,
+			// With the port of the ingress, which Knative's conformance tests take from a Service.
+			fmt.Sprintf("--service-node-port-range=%d-32767", firstPort),
 			"--authorization-mode=Node,RBAC",
 			"--allow-privileged=true",
 			"--client-ca-file=" + s.certificate("ca"),

@@ -18,7 +18,11 @@ entryPoints:
       respondingTimeouts:
         readTimeout: 0s
 providers:
+  # Traefik calls an Ingress ready when it has read it. By default it would route by it up to two seconds later.
+  providersThrottleDuration: 0s
   knative:
+    # It waits so long between reading an Ingress and calling it ready.
+    throttleDuration: 200ms
     publicEntrypoints: [web]
     publicService:
       name: traefik
