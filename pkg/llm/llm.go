@@ -39,6 +39,8 @@ type Facts struct {
 	InputTokens, CachedTokens, OutputTokens, ReasoningTokens int64
 	// Error is the type or code of an error in the answer, _OTHER without one. The status may be 200.
 	Error string
+	// Background is the id of an answer that was made in the background. It has its tokens each time that it is fetched.
+	Background string
 
 	// Stream says that the answer comes in frames: server-sent events, or lines of JSON.
 	Stream bool
@@ -126,7 +128,7 @@ func Read(path string, body []byte) Facts {
 	case asked(path):
 		r.Stream, r.Complete = r.goesOn, !r.goesOn
 	}
-	if !r.background && backgroundResponse.MatchString(path) {
+	if r.Background == "" && backgroundResponse.MatchString(path) {
 		// The client had the tokens with the first answer.
 		r.InputTokens, r.CachedTokens, r.OutputTokens, r.ReasoningTokens = 0, 0, 0, 0
 	}
@@ -187,7 +189,7 @@ type part struct {
 	Usage, Meta usage
 	Groq        usage `json:"x_groq"`
 	// Of OpenAI's responses.
-	Status     string
+	ID, Status string
 	Background bool
 	Incomplete struct{ Reason string } `json:"incomplete_details"`
 	// Of Anthropic's messages.
@@ -224,8 +226,6 @@ type reading struct {
 	reasons []string
 	// ended says that the last frame was there, and goesOn that a frame announced another one.
 	ended, goesOn bool
-	// background says that nobody waited for the answer.
-	background bool
 }
 
 // take reads a frame, and reports whether it is one.
@@ -262,7 +262,9 @@ func (r *reading) take(data []byte) bool {
 }
 
 func (r *reading) add(f *part) {
-	r.background = r.background || f.Background
+	if f.Background {
+		r.Background = f.ID
+	}
 	r.ResponseModel = cmp.Or(f.Model, r.ResponseModel)
 	r.Error = cmp.Or(r.Error, errorType(f.Error))
 	for _, usage := range [...]usage{f.Groq, f.Meta, f.Usage} {

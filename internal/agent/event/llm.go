@@ -7,6 +7,8 @@ package event
 
 import (
 	"bytes"
+	"hash/maphash"
+	"sync/atomic"
 
 	"github.com/sidenote-dev/sidenote/internal/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/llm"
@@ -21,6 +23,22 @@ func addFacts(about []Attribute, facts llm.Facts) []Attribute {
 		}
 	}
 	return about
+}
+
+// counted has the hashes of the latest answers from the background whose tokens were seen. An answer takes the place of
+// any other one, so it is remembered for 4096 more on average.
+type counted [4096]atomic.Uint64
+
+var countedSeed = maphash.MakeSeed()
+
+// once removes the tokens of an answer that a client fetches again.
+func (c *counted) once(f *llm.Facts) {
+	if f.Background == "" || f.InputTokens+f.OutputTokens == 0 {
+		return
+	}
+	if hash := maphash.String(countedSeed, f.Background); c[hash%uint64(len(c))].Swap(hash) == hash {
+		f.InputTokens, f.CachedTokens, f.OutputTokens, f.ReasoningTokens = 0, 0, 0, 0
+	}
 }
 
 // mergeFrames gives a stream of a language model the data that the owner wants: one answer if nothing

@@ -79,3 +79,21 @@ func TestAnswersOfLanguageModels(t *testing.T) {
 		})
 	}
 }
+
+// TestTokensOfTheBackgroundCountOnce, however often a client fetches the answer. vLLM 0.32 repeats them each time.
+func TestTokensOfTheBackgroundCountOnce(t *testing.T) {
+	const used = `{"input_tokens":31,"output_tokens":3}`
+	m := event.NewMaker(agentconfig.Settings{Service: "m", MaxPayloadBytes: 1 << 20}, "", "i")
+	for i, fetch := range []struct {
+		id, usage string
+		counts    bool
+	}{{"resp_1", "null", false}, {"resp_1", used, true}, {"resp_1", used, false}, {"resp_2", used, true}} {
+		x := m.NewExchange(httptest.NewRequest("GET", "/v1/responses/"+fetch.id, nil), "x", time.Now())
+		x.Sampled = true
+		body := []byte(`{"id":"` + fetch.id + `","background":true,"usage":` + fetch.usage + `}`)
+		e, _ := m.Response(x, &event.Response{Status: 200, Body: event.Body{Data: body, Size: int64(len(body)), Complete: true}})
+		if slices.Contains(e.Attributes, event.Attribute{Name: "genaioutputtokens", Value: "3"}) != fetch.counts {
+			t.Errorf("fetch %d: %v", i, e.Attributes)
+		}
+	}
+}

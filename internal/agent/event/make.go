@@ -36,6 +36,7 @@ type Maker struct {
 	headers     []Attribute
 	headerBytes int
 	denied      metadata.DeniedValues
+	counted     counted
 }
 
 // NewMaker returns the Maker of an agent of a Revision. Instance names one start of the agent. The settings
@@ -93,6 +94,7 @@ func (m *Maker) Request(x *Exchange, b *Body) (e *Event, why string) {
 // Response makes the event of a response, or of the failure in its place, as Request does.
 func (m *Maker) Response(x *Exchange, r *Response) (e *Event, why string) {
 	c := m.read(x.Path, &r.Body)
+	m.counted.once(&c.facts)
 	kind, rate := "response", x.Rate
 	switch failed := !c.ended || c.facts.Error != "" || r.failed(); {
 	case failed && m.kserve():
