@@ -265,9 +265,6 @@ func (m *merging) finish() []byte {
 		delete(item, "index")
 		if input := fmt.Sprint(cmp.Or(item["partial_json"], any(""))); input != "" {
 			item["input"] = json.RawMessage(input)
-			if !json.Valid([]byte(input)) {
-				item["input"], m.broken = input, true
-			}
 		}
 		delete(item, "partial_json")
 	}
@@ -277,7 +274,7 @@ func (m *merging) finish() []byte {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(answer)
+	m.broken = m.broken || encoder.Encode(answer) != nil // The input of a tool may be no JSON.
 	return bytes.TrimSpace(b.Bytes())
 }
 
