@@ -85,16 +85,21 @@ unit: ## Unit tests, with the race detector where it can see something. Needs no
 bucket: ## The inference table with a bucket: a server of S3 in the test.
 	go -C cmd/sidenote-table test ./...
 
-# Not a part of make test: it installs 2 GB from PyPI, npm and Hugging Face.
+# Not a part of make test: it installs 10 GB from PyPI, npm, conda-forge and Hugging Face.
 .PHONY: neighbours
-neighbours: ## Readers of Parquet with the table's files, and real model servers with replays. Needs Python and Node.js.
+neighbours: ## Real model servers, readers of the table and backends for spans. Needs Python, Node.js, Java and micromamba.
 	@./test/neighbours/install.sh bin/neighbours
-	go test -count=1 ./test/neighbours -installed=$(CURDIR)/bin/neighbours
+	go test -count=1 -timeout=1h ./test/neighbours -installed=$(CURDIR)/bin/neighbours
+
+.PHONY: bench-vllm
+bench-vllm: ROUNDS ?= 60
+bench-vllm: ## What the agent adds to vLLM's times at 8 streams, in ROUNDS=60. Needs make neighbours and a quiet machine.
+	go test -v -run='^$$' -bench=VLLM -benchtime=$(ROUNDS)x -timeout=0 ./test/neighbours -installed=$(CURDIR)/bin/neighbours
 
 # Not a part of make test: KServe's controller takes minutes to build.
 .PHONY: llminferenceservice
 llminferenceservice: ## The agent in front of KServe's language models: its own controller makes the pods.
-	go -C test/llminferenceservice test -vet=off -count=1 .
+	go -C test/llminferenceservice test -vet=off -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
 # Alone: it fills the machine by itself. It knows no time limits but those of a
 # test that hangs.

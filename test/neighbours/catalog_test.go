@@ -20,16 +20,7 @@ import (
 // TestAnalysts does what docs/analysts.md says, with its files: Ada queries the table of her team in Spark, and for her that of
 // another one doesn't exist. SeaweedFS has its usual ports.
 func TestAnalysts(t *testing.T) {
-	folder, err := filepath.Abs(*installed)
-	if err != nil {
-		t.Fatal(err)
-	}
-	weed, spark := filepath.Join(folder, "weed"), filepath.Join(folder, "spark/bin/spark-sql")
-	for _, program := range []string{weed, spark} {
-		if _, err := os.Stat(program); *installed == "" || err != nil {
-			t.Skip("make neighbours installs SeaweedFS and Spark")
-		}
-	}
+	weed, spark := need(t, "weed"), need(t, "spark/bin/spark-sql")
 	samples, err := filepath.Abs("../../samples/analysts")
 	if err != nil {
 		t.Fatal(err)

@@ -7,10 +7,10 @@ package neighbours
 
 import (
 	"bytes"
+	"cmp"
 	encoding "encoding/binary"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math"
 	"net/http"
 	"os"
@@ -24,12 +24,15 @@ import (
 
 	"github.com/sidenote-dev/sidenote/internal/table"
 	"github.com/sidenote-dev/sidenote/internal/table/replay"
+	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // prediction is a request to a real model server.
 type prediction struct {
 	path, body string
+	// form is the content type of a body that is no JSON.
+	form string
 	// tensors is the length of the JSON in front of binary tensors, or 0.
 	tensors int
 	// answer is a part of what the table must show, and tokens are those of the answer.
@@ -103,15 +106,10 @@ func binary(model string, changed bool, values ...float64) prediction {
 	return prediction{path: "/v2/models/" + model + "/infer", body: string(body), tensors: len(head), changed: changed}
 }
 
-// TestModels asks a model through sidenote dev, and replays its traffic to the same model and to another one.
+// TestModels asks a model with and without sidenote dev, and replays its traffic to the same model and to another one.
 func TestModels(t *testing.T) {
-	if *installed == "" {
-		t.Skip("make neighbours installs the servers")
-	}
-	sidenote := filepath.Join(t.TempDir(), "sidenote")
-	if output, err := exec.CommandContext(t.Context(), "go", "build", "-o", sidenote, "../../cmd/sidenote").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, output)
-	}
+	need(t, "")
+	sidenote := build(t, "sidenote")
 	for _, server := range []struct {
 		name, folder string
 		arguments    []string
@@ -126,36 +124,22 @@ func TestModels(t *testing.T) {
 		{"ranks of llama.cpp", "llama", []string{"ranks"}, ranks},
 	} {
 		t.Run(server.name, func(t *testing.T) {
-			python := filepath.Join(*installed, server.folder, "bin", "python")
-			if _, err := os.Stat(python); err != nil {
-				t.Skip("it isn't installed")
-			}
+			python := need(t, server.folder+"/bin/python")
 			models := make(map[string]string)
 			for _, model := range []string{"first", "same", "other"} {
 				models[model] = start(t, python, slices.Concat([]string{server.folder + "_server.py"}, server.arguments, []string{model})...).await(t, `(http://\S+)`)
-				// Some print it before they listen.
-				agenttest.Eventually(t, "the server answers", func() bool {
-					response, err := http.Get(models[model])
-					if err == nil {
-						response.Body.Close()
-					}
-					return err == nil
-				})
+				get(t, models[model]) // Some print it before they listen.
 			}
-			dev := start(t, sidenote, "dev", "--target", models["first"])
-			page, agent := dev.await(t, `page: (\S+)`), dev.await(t, `instead: (\S+)`)
+			page, agent := dev(t, sidenote, models["first"])
 			for name, asked := range server.asked {
-				ask(t, agent, name, asked)
+				ask(t, models["first"], name, asked) // Now both find the prompt in the cache.
+				same(t, name, ask(t, models["first"], name, asked), ask(t, agent, name, asked))
 			}
 
-			var rows map[string]table.Exchange
-			agenttest.Eventually(t, "the table has all answers", func() bool {
-				rows = find(t, sidenote, page)
-				return len(rows) == len(server.asked)
-			})
+			rows := find(t, sidenote, page, len(server.asked))
 			var changed []string
 			for name, asked := range server.asked {
-				if row := rows[name]; !strings.Contains(row.Answer, asked.answer) || asked.tokens > 0 && (row.OutputTokens == nil || *row.OutputTokens != asked.tokens) {
+				if row := rows[name]; *row.Failed || !strings.Contains(row.Answer, asked.answer) || asked.tokens > 0 && value(row.OutputTokens) != asked.tokens {
 					t.Errorf("%s: %+v", name, row)
 				}
 				if asked.changed {
@@ -188,10 +172,37 @@ func TestModels(t *testing.T) {
 	}
 }
 
+// need returns the path of what install.sh installs, and skips the test without it.
+func need(t testing.TB, name string) string {
+	t.Helper()
+	path := filepath.Join(*installed, name)
+	if _, err := os.Stat(path); *installed == "" || err != nil {
+		t.Skip("make neighbours installs", name)
+	}
+	return path
+}
+
+// build returns the path of a program of ours.
+func build(t testing.TB, name string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if output, err := exec.CommandContext(t.Context(), "go", "build", "-o", path, "../../cmd/"+name).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	return path
+}
+
+// dev runs sidenote dev in front of a model, and returns the addresses of its page and its agent.
+func dev(t *testing.T, sidenote, model string, arguments ...string) (page, agent string) {
+	t.Helper()
+	p := start(t, sidenote, append([]string{"dev", "--target", model}, arguments...)...)
+	return p.await(t, `page: (\S+)`), p.await(t, `instead: (\S+)`)
+}
+
 // program is one that runs until the test ends.
 type program struct{ stdout, stderr agenttest.Buffer }
 
-func start(t *testing.T, path string, arguments ...string) *program {
+func start(t testing.TB, path string, arguments ...string) *program {
 	t.Helper()
 	p := new(program)
 	command := exec.CommandContext(t.Context(), path, arguments...)
@@ -204,7 +215,7 @@ func start(t *testing.T, path string, arguments ...string) *program {
 	t.Cleanup(func() {
 		_ = command.Wait()
 		if t.Failed() {
-			t.Logf("%s:\n%s", command, p.stderr.String())
+			t.Logf("%s:\n%s%s", command, p.stdout.End(4<<10), p.stderr.End(4<<10))
 		}
 	})
 	return p
@@ -223,13 +234,32 @@ func (p *program) await(t *testing.T, pattern string) (found string) {
 	return found
 }
 
-func ask(t *testing.T, address, name string, asked prediction) {
+// get waits until a server listens, and returns a page of it.
+func get(t testing.TB, address string) (page string) {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, address+asked.path, strings.NewReader(asked.body))
+	agenttest.Eventually(t, address+" answers", func() bool {
+		response, err := http.Get(address)
+		if err == nil {
+			page = agenttest.ReadAll(t, response)
+		}
+		return err == nil
+	})
+	return page
+}
+
+// ask returns what a client sees: the status, the headers and the body. It makes one answer of a stream, because a busy
+// server puts several tokens into a frame.
+func ask(t *testing.T, address, name string, asked prediction) string {
+	t.Helper()
+	method := http.MethodPost
+	if asked.body == "" {
+		method = http.MethodGet
+	}
+	request, err := http.NewRequestWithContext(t.Context(), method, address+asked.path, strings.NewReader(asked.body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set("Content-Type", cmp.Or(asked.form, "application/json"))
 	request.Header.Set("X-Request-Id", name)
 	if asked.tensors > 0 {
 		request.Header.Set("Content-Type", "application/octet-stream")
@@ -239,26 +269,48 @@ func ask(t *testing.T, address, name string, asked prediction) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := agenttest.ReadAll(t, response); response.StatusCode != http.StatusOK {
-		t.Errorf("%s: %s: %s", name, response.Status, text)
+	body := agenttest.ReadAll(t, response)
+	if merged, possible := llm.Merge(asked.path, []byte(body)); possible {
+		body = string(merged)
+	}
+	var head strings.Builder
+	_ = response.Header.WriteSubset(&head, map[string]bool{"Date": true, "Content-Length": true})
+	return response.Status + "\n" + head.String() + body
+}
+
+// fleeting are the ids and times, which differ between any two answers.
+var fleeting = regexp.MustCompile(`"(id|created|created_at|completed_at)": ?("[^"]*"|\d+)|"timings":{[^}]*}|Ce-(Id|Requestid): .*`)
+
+// same compares what a client sees without the agent and with it.
+func same(t *testing.T, name, without, with string) {
+	t.Helper()
+	if fleeting.ReplaceAllString(without, "") != fleeting.ReplaceAllString(with, "") {
+		t.Errorf("%s without the agent:\n%s\nwith it:\n%s", name, without, with)
 	}
 }
 
-// find returns the exchanges that have ended, by the names of their requests.
-func find(t *testing.T, sidenote, page string) map[string]table.Exchange {
+// find waits until so many exchanges have ended, and returns them by the names of their requests, or else by their ids.
+func find(t *testing.T, sidenote, page string, count int, arguments ...string) map[string]table.Exchange {
 	t.Helper()
-	output, err := exec.CommandContext(t.Context(), sidenote, "find", "--from", page, "--limit", "0", "-o", "json").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
 	rows := make(map[string]table.Exchange)
-	for decoder := json.NewDecoder(bytes.NewReader(output)); decoder.More(); {
-		var row table.Exchange
-		if err := decoder.Decode(&row); err != nil {
+	agenttest.Eventually(t, "the table has all answers", func() bool {
+		output, err := exec.CommandContext(t.Context(), sidenote, append([]string{"find", "--from", page, "--limit", "0", "-o", "json"}, arguments...)...).Output()
+		if err != nil {
 			t.Fatal(err)
 		}
-		rows[row.RequestID] = row
-	}
-	maps.DeleteFunc(rows, func(_ string, row table.Exchange) bool { return row.Failed == nil })
+		for decoder := json.NewDecoder(bytes.NewReader(output)); decoder.More(); {
+			var row table.Exchange
+			if err := decoder.Decode(&row); err != nil {
+				t.Fatal(err)
+			}
+			if row.Failed != nil {
+				rows[cmp.Or(row.RequestID, row.CorrelationID)] = row
+			}
+		}
+		return len(rows) == count
+	})
 	return rows
 }
+
+// value is 0 where the table has NULL.
+func value(count *int64) int64 { return *cmp.Or(count, new(int64)) }

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Asks DuckDB, ClickHouse or Polars about a folder with Parquet files: read.py READER FOLDER QUERY...
+# Asks DuckDB, ClickHouse, Polars, pandas or Spark about a folder with Parquet files: read.py READER FOLDER QUERY...
 # It prints the values of each answer on a line.
 
 import glob
@@ -25,6 +25,22 @@ elif reader == "polars":
 
     exchanges = polars.concat([polars.scan_parquet(file) for file in sorted(glob.glob(files))], how="diagonal")
     ask = lambda query: polars.SQLContext(exchanges=exchanges).execute(query).collect().rows()
+elif reader == "pandas":
+    import sqlite3
+
+    import pandas
+
+    # pandas has no SQL, so SQLite asks what it has read.
+    exchanges = pandas.concat(map(pandas.read_parquet, glob.glob(files)))
+    database = sqlite3.connect(":memory:")
+    exchanges.assign(metadata=exchanges.metadata.map(str)).to_sql("exchanges", database)
+    ask = lambda query: database.execute(query).fetchall()
+elif reader == "spark":
+    from pyspark.sql import SparkSession
+
+    spark = SparkSession.builder.config(map={"spark.sql.session.timeZone": "UTC", "spark.ui.enabled": False, "spark.driver.host": "127.0.0.1"}).getOrCreate()
+    spark.read.parquet(folder, mergeSchema=True).createTempView("exchanges")
+    ask = lambda query: spark.sql(query).collect()
 
 for query in queries:
     print(*(value for row in ask(query) or () for value in row))

@@ -11,7 +11,6 @@ import (
 	"flag"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/internal/table"
 )
 
-var installed = flag.String("installed", "", "`folder` with what install.sh installed")
+var installed = flag.String("installed", "", "absolute path of the `folder` with what install.sh installed")
 
 // question is one about the table. hyparquet takes a filter in the place of SQL, if there is one.
 type question struct{ sql, filter, want string }
@@ -46,9 +45,7 @@ var questions = []question{
 
 // TestTable asks several readers the same questions about the same files.
 func TestTable(t *testing.T) {
-	if *installed == "" {
-		t.Skip("make neighbours installs the readers")
-	}
+	need(t, "")
 	const chat = "/v1/chat/completions"
 	no, yes := false, true
 	metadata := map[string]string{"team": "risk", "tier": "gold", "region": "eu", "project": "letters", "stage": "test"}
@@ -95,12 +92,12 @@ func TestTable(t *testing.T) {
 		{"DuckDB", "python3", "read.py", "duckdb"},
 		{"ClickHouse", "python3", "read.py", "chdb"},
 		{"Polars", "python3", "read.py", "polars"},
+		{"pandas", "pandas/bin/python", "read.py", "pandas"},
+		{"Spark", "spark/bin/python", "read.py", "spark"},
 		{"hyparquet", "node", "read.mjs", "node_modules/hyparquet"},
 	} {
 		t.Run(reader.name, func(t *testing.T) {
-			if _, err := os.Stat(filepath.Join(*installed, reader.module)); err != nil {
-				t.Skip("it isn't installed")
-			}
+			need(t, reader.module)
 			script, err := os.Open(reader.script)
 			if err != nil {
 				t.Fatal(err)
