@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -32,6 +33,9 @@ func TestEveryModelHasEvents(t *testing.T) {
 		t.Fatalf("%v: %s", err, output)
 	}
 	const model = "baseRefs: [{name: sidenote}], model: {uri: hf://my-org/my-llm, name: my-llm}"
+	const onCPU = `, template: {containers: [{name: main,
+  args: [--host=127.0.0.1, --dtype=float32, --enforce-eager, --max-model-len=448, --kv-cache-memory-bytes=500M],
+  env: [{name: VLLM_NO_USAGE_STATS, value: "1"}, {name: VLLM_HOST_IP, value: 127.0.0.1}]}]}`
 	for _, test := range []struct {
 		name, spec string
 		secure     bool
@@ -39,6 +43,8 @@ func TestEveryModelHasEvents(t *testing.T) {
 		port string
 		// silent says that the model serves without events.
 		silent bool
+		// real is the version of KServe with which vLLM itself runs. It takes minutes to start, so the others have a stand-in.
+		real string
 	}{
 		{name: "single node", spec: model, port: "8000"},
 		{name: "prefill and decode", spec: model + ", prefill: {}", port: "8001"},
@@ -51,16 +57,20 @@ func TestEveryModelHasEvents(t *testing.T) {
 		},
 		{name: "prefill and decode with TLS", spec: model + ", prefill: {}", secure: true, port: "8001"},
 		{name: "TLS", spec: model, secure: true, port: "8000"},
+		{name: "on a CPU", spec: model + onCPU, port: "8000", real: "v0.19.0"},
+		{name: "on a CPU with TLS", spec: model + onCPU, secure: true, port: "8000", real: "v0.20.0"},
 	} {
 		for _, version := range []string{"v0.19.0", "v0.20.0"} {
 			t.Run(test.name+"/"+version, func(t *testing.T) {
 				events := new(sink)
 				broker := httptest.NewServer(events)
-				defer broker.Close()
+				t.Cleanup(broker.Close)
 				folder := t.TempDir()
+				install(t, folder, test.real == version)
 				places := []string{
 					"http://broker-ingress.knative-eventing.svc.cluster.local", broker.URL,
 					"/etc/sidenote", folder, "/var/run/kserve/tls", folder,
+					"/mnt/models", *installed + "/vllm/chat", `"/home"`, `"` + folder + `"`,
 				}
 				ports := make(map[string]string)
 				for _, port := range []string{"8000", "8001", "8002"} {
@@ -79,10 +89,10 @@ func TestEveryModelHasEvents(t *testing.T) {
 				if test.secure {
 					address = strings.Replace(address, "http", "https", 1)
 				}
-				ask(t, http.MethodGet, address+"/health")
-				ask(t, http.MethodGet, address+"/metrics")
-				ask(t, http.MethodPost, address+"/v1/chat/completions")
-				want := []string{`request my-llm team-a risk\EU`, `response my-llm team-a risk\EU`}
+				ask(t, http.MethodGet, address+"/health", "")
+				ask(t, http.MethodGet, address+"/metrics", "")
+				ask(t, http.MethodPost, address+"/v1/chat/completions", `{"model": "my-llm", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}`)
+				want := []string{`request my-llm team-a risk\EU`, `response my-llm team-a risk\EU 1`}
 				if test.silent {
 					want = nil
 					eventually(t, "the agent says that it waits", func() bool {
@@ -111,7 +121,7 @@ func (s *sink) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.seen = append(s.seen, fmt.Sprintf("%s %s %s %s", kind, r.Header.Get("Ce-Source"), r.Header.Get("Ce-Namespace"), r.Header.Get("Ce-Team")))
+	s.seen = append(s.seen, strings.TrimSpace(fmt.Sprintln(kind, r.Header.Get("Ce-Source"), r.Header.Get("Ce-Namespace"), r.Header.Get("Ce-Team"), r.Header.Get("Ce-Genaioutputtokens"))))
 }
 
 func (s *sink) all() []string {
@@ -134,7 +144,6 @@ func free(t *testing.T) string {
 // run runs the agent and vLLM as a pod's containers say, until the test ends.
 func run(t *testing.T, folder, agent string, pod *corev1.PodSpec) {
 	t.Helper()
-	install(t, folder)
 	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
 		var command *exec.Cmd
 		switch container.Name {
@@ -159,7 +168,7 @@ func run(t *testing.T, folder, agent string, pod *corev1.PodSpec) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			_ = command.Process.Kill()
+			_ = command.Process.Signal(syscall.SIGTERM) // vLLM ends its workers.
 			_ = command.Wait()
 			if t.Failed() {
 				t.Logf("%s:\n%s", container.Name, file(t, log.Name()))
@@ -169,14 +178,15 @@ func run(t *testing.T, folder, agent string, pod *corev1.PodSpec) {
 }
 
 // ask asks until there is an answer.
-func ask(t *testing.T, method, address string) {
+func ask(t *testing.T, method, address, body string) {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
 	eventually(t, method+" "+address, func() bool {
-		request, err := http.NewRequestWithContext(t.Context(), method, address, nil)
+		request, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
+		request.Header.Set("Content-Type", "application/json")
 		response, err := client.Do(request)
 		if err != nil {
 			return false
@@ -192,7 +202,7 @@ func ask(t *testing.T, method, address string) {
 // eventually waits until a condition holds. Its limit ends a test that hangs.
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(5 * time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(15 * time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("not seen:", what)
 		}

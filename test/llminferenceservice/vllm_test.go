@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package llminferenceservice
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -31,14 +32,22 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// install puts the command vllm into a folder.
-func install(t *testing.T, folder string) {
+var installed = flag.String("installed", "", "absolute path of the `folder` with what make neighbours installed")
+
+// install puts the command vllm into a folder: the real one, or the stand-in.
+func install(t *testing.T, folder string, isReal bool) {
 	t.Helper()
-	self, err := os.Executable()
+	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := fmt.Sprintf("#!/bin/sh\nVLLM=1 exec %q \"$@\"\n", self)
+	if isReal {
+		program = filepath.Join(*installed, "vllm/bin/vllm")
+		if _, err := os.Stat(program); err != nil {
+			t.Skip("make neighbours installs vLLM")
+		}
+	}
+	script := fmt.Sprintf("#!/bin/sh\nVLLM=1 exec %q \"$@\"\n", program)
 	if err := os.WriteFile(filepath.Join(folder, "vllm"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
