@@ -274,7 +274,7 @@ func ask(t *testing.T, address, name string, asked prediction) string {
 		body = string(merged)
 	}
 	var head strings.Builder
-	_ = response.Header.WriteSubset(&head, map[string]bool{"Date": true, "Content-Length": true})
+	_ = response.Header.WriteSubset(&head, map[string]bool{"Date": true, "Content-Length": true, "Keep-Alive": true})
 	return response.Status + "\n" + head.String() + body
 }
 
