@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -33,6 +34,10 @@ import (
 // the same in four fifths of the CPU time (make bench).
 const limitedProcs = 2
 
+// garbagePercent is the agent's GOGC. Its heap is less than 1 MiB and bodies, which have no pointers, so a collection
+// takes little time. With 100, the runtime lets 4 MiB of garbage wait.
+const garbagePercent = 40
+
 func main() {
 	// First of all, or a signal would be lost while it starts.
 	signals := make(chan os.Signal, 2)
@@ -45,6 +50,9 @@ func main() {
 	}))
 	if _, given := os.LookupEnv("GOMAXPROCS"); !given && runtime.GOMAXPROCS(0) == limitedProcs {
 		runtime.GOMAXPROCS(1)
+	}
+	if _, given := os.LookupEnv("GOGC"); !given {
+		debug.SetGCPercent(garbagePercent)
 	}
 	config, problems := logger.ParseArguments(os.Args[1:])
 	if errors.Is(errors.Join(problems...), agentconfig.ErrHelp) {
