@@ -152,6 +152,11 @@ e2e-kserve: ## The end-to-end suite of KServe with a LoggerBinding.
 e2e-tls: ## The end-to-end suite of strict TLS and OIDC in Eventing.
 	@./hack/e2e-tls.sh
 
+# Not a part of make test: it starts the pods of all models anew.
+.PHONY: e2e-conformance
+e2e-conformance: ## Knative's own conformance tests, with its queue-proxy and with ours.
+	@./hack/e2e-conformance.sh
+
 .PHONY: manifests
 manifests release: export VERSION ?= v0.0.0
 manifests: ## Write the YAML files and the Helm chart into dist, with images in KO_DOCKER_REPO.
