@@ -34,7 +34,7 @@ import (
 // the same in four fifths of the CPU time (make bench).
 const limitedProcs = 2
 
-// garbagePercent is the agent's GOGC. Its heap is less than 1 MiB and bodies, which have no pointers, so a collection
+// garbagePercent is the agent's GOGC. Beside bodies, which have no pointers, its heap is small. So a collection
 // takes little time. With 100, the runtime lets 4 MiB of garbage wait.
 const garbagePercent = 40
 

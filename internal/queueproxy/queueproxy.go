@@ -31,12 +31,12 @@ import (
 //	extension.Drain()
 type Extension struct {
 	capture *capture.Capture
-	// ballast is never touched, so it takes no memory itself. It lets as much more garbage wait for the collector, which
-	// in so small a heap would run some ten times a second. A higher GOGC would also multiply what events hold.
+	// ballast is never touched, so it takes no memory itself. The collector counts it, and so runs less
+	// often in this small heap. A higher GOGC would also multiply what events hold.
 	ballast []byte
 }
 
-// mostBallast is its size, unless the memory is short.
+// mostBallast is the size of the ballast, unless the memory is short.
 const mostBallast = 4 << 20
 
 // Extend is an option of Knative's sharedmain.Main.
