@@ -78,7 +78,7 @@ func New(config agentconfig.Config, problems []error, environment Environment) *
 	})
 	return &Agent{
 		config: config, environment: environment, logger: environment.Logger, capture: events,
-		proxy:    proxy.New(config.Target, events.Transport, maxOpen(events.State().MemoryLimit, files), environment.Logger),
+		proxy:    proxy.New(config.Target, events.Transport, maxOpen(events.State().MemoryLimit, files), files/2, environment.Logger),
 		draining: make(chan struct{}),
 	}
 }
@@ -93,7 +93,7 @@ const (
 )
 
 // maxOpen returns how many requests may be open at a time: as many as the process has memory for by
-// GOMEMLIMIT. A quarter of the files is for connections to the model, and the sinks have their own part
+// GOMEMLIMIT. A quarter of the files is for connections to the model. Clients and sinks have their own parts
 // (New), so that the model's are always there.
 func maxOpen(bufferBytes int64, files int) int {
 	most := int64(mostOpen)

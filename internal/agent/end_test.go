@@ -243,7 +243,7 @@ func TestOnlyTheStackOfAPanicIsLogged(t *testing.T) {
 		t.Fatal(err)
 	}
 	core := zapcore.NewCore(zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig()), zapcore.AddSync(logs), zap.DebugLevel)
-	p := proxy.New(config.Target, func(http.RoundTripper) http.RoundTripper { return (*http.Transport)(nil) }, 1, zap.New(core)) // It panics.
+	p := proxy.New(config.Target, func(http.RoundTripper) http.RoundTripper { return (*http.Transport)(nil) }, 1, 2, zap.New(core)) // It panics.
 	go func() { _ = p.Serve(listener) }()
 	defer p.Shutdown(t.Context())
 	if response, err := agenttest.HTTP1Client(t).Get("http://" + listener.Addr().String() + "/" + canary); err == nil {

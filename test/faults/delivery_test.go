@@ -11,6 +11,9 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
@@ -139,16 +142,33 @@ func TestClientsDoNotNoticeTheSink(t *testing.T) {
 	})
 }
 
-// TestFewDescriptors: connections to a sink that hangs don't take those to the model.
+// TestFewDescriptors: neither a sink that hangs nor a crowd of clients takes the connections to the model.
 func TestFewDescriptors(t *testing.T) {
 	inRounds(t, func(t *testing.T, choose *rand.Rand) {
 		r := newRig(t, func(o *options) { o.wrapper = []string{"/bin/sh", "-c", `ulimit -n "$0" && exec "$@"`, "100"} })
 		r.load(30, 100, small(), overHTTP2(small())) // By then the agent makes many attempts at the same time.
 		r.network.become(swallowing)
 		r.load(30, 50+choose.IntN(50), small(), overHTTP2(small()))
-		r.load(60, 10, small())
+		r.load(150, 10, small())
 		hold(t, r.soFar(), always...)
 	})
+}
+
+// TestNoDescriptor: a request waits until one is free for the model.
+func TestNoDescriptor(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	limit := func(files uint64) {
+		if err := unix.Prlimit(r.PID, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: files, Max: 100}, nil); err != nil {
+			t.Error("limiting the files:", err)
+		}
+	}
+	r.one(serverSentEvents()) // The client keeps its connection. The model's ends with a stream.
+	r.atRest()
+	limit(3)
+	time.AfterFunc(time.Second, func() { limit(100) })
+	r.one(small())
+	hold(t, r.soFar(), always...)
 }
 
 // TestNewestEventsPassTheBacklog: an event that went to the disk behind an outage's backlog, just before the

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -32,7 +33,7 @@ func serve(t *testing.T, model http.Handler, most int) (*proxy.Proxy, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := proxy.New(target, func(model http.RoundTripper) http.RoundTripper { return model }, most, zap.NewNop())
+	p := proxy.New(target, func(model http.RoundTripper) http.RoundTripper { return model }, most, 2*most, zap.NewNop())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -92,4 +93,43 @@ func TestRequestsAboveTheBoundWait(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestIdleClientsLeaveRoom: each client keeps its connection if it may, and there are more than the bound.
+func TestIdleClientsLeaveRoom(t *testing.T) {
+	_, at := serve(t, agenttest.Predictor(), 2)
+	for range 10 {
+		client := &http.Client{Transport: new(http.Transport)}
+		defer client.CloseIdleConnections()
+		response, err := client.Post(at, "application/json", strings.NewReader("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = io.Copy(io.Discard, response.Body)
+		response.Body.Close()
+	}
+}
+
+// TestShutdownCutsAFullProxy: it has no room for a connection, and its model never responds.
+func TestShutdownCutsAFullProxy(t *testing.T) {
+	p, at := serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }), 1)
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	call := func() {
+		if response, err := http.Get(at); err == nil {
+			response.Body.Close()
+			t.Error("the client got", response.Status)
+		}
+	}
+	calls.Go(call)
+	agenttest.Eventually(t, "the proxy is full", func() bool { return p.Open() == 1 })
+	// After one more connection at the latest, the proxy waits for room. A probe needs none.
+	probe, _ := http.NewRequest(http.MethodGet, at, nil)
+	probe.Header.Set("K-Network-Probe", "queue")
+	if response, err := (&http.Client{Timeout: time.Second}).Do(probe); err == nil {
+		response.Body.Close()
+	}
+	ended, end := context.WithCancel(t.Context())
+	end()
+	p.Shutdown(ended)
 }

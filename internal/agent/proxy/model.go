@@ -68,7 +68,7 @@ func (m *model) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Context().Err() != nil || !errors.As(err, &operation) || operation.Op != "dial" {
 		return response, err
 	}
-	m.logger.Warn("the model's port doesn't answer")
+	m.logger.Warn("the model's port doesn't answer", zap.Error(err))
 	return &http.Response{
 		StatusCode: http.StatusBadGateway, Header: http.Header{"Content-Type": {"text/plain; charset=utf-8"}},
 		Body: io.NopCloser(strings.NewReader(err.Error())), ContentLength: int64(len(err.Error())), Request: r,
@@ -80,13 +80,20 @@ func (m *model) closeIdle() {
 	m.http2.CloseIdleConnections()
 }
 
-// dial connects to the model.
+// dial connects to the model. It waits for a descriptor: in a burst, the transports dial more often than they need to.
 func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	connection, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	for {
+		connection, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err == nil {
+			return reading{connection}, nil
+		}
+		if !errors.Is(err, syscall.EMFILE) || ctx.Err() != nil {
+			return nil, err
+		}
+		time.Sleep(dialTimeout / 1000)
 	}
-	return reading{connection}, nil
 }
 
 // reading is a connection of which only reads fail. A model may refuse a request before it has read all of

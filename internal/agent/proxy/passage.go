@@ -89,6 +89,9 @@ func (p *passage) relay(response *http.Response) error {
 		// Or the server would guess one.
 		p.client.Header()["Content-Type"] = nil
 	}
+	if p.request.ProtoMajor == 1 && p.proxy.crowded() { // Under HTTP/2 this would refuse requests that are under way.
+		p.client.Header().Set("Connection", "close")
+	}
 	p.endConnection()
 	p.client.bodiless = response.ContentLength == 0
 	response.Body = &responseBody{

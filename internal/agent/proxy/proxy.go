@@ -28,24 +28,28 @@ type Proxy struct {
 	model  *model
 	// transport goes to the model, too. It is what the caller made of it.
 	transport http.RoundTripper
-	// open has a place for each open request.
-	open  chan struct{}
-	begun atomic.Uint64
+	// open has a place for each open request, and connections for each connection of a client.
+	open, connections chan struct{}
+	begun             atomic.Uint64
 	// cut ends WebSockets, of which the server doesn't know.
 	cut context.CancelFunc
 }
 
 // New returns a proxy for a model at target, whose host is used. Every exchange goes through what capture
-// makes of the transport to the model. At most so many requests are open at a time: others wait, and so do
-// new connections.
-func New(target *url.URL, capture func(http.RoundTripper) http.RoundTripper, most int, logger *zap.Logger) *Proxy {
-	p := &Proxy{target: target, model: newModel(target.Scheme, logger), open: make(chan struct{}, most)}
+// makes of the transport to the model. At most so many requests and connections of clients are open at a
+// time: others wait.
+func New(target *url.URL, capture func(http.RoundTripper) http.RoundTripper, requests, connections int, logger *zap.Logger) *Proxy {
+	p := &Proxy{
+		target: target, model: newModel(target.Scheme, logger),
+		open: make(chan struct{}, requests), connections: make(chan struct{}, connections),
+	}
 	p.transport = capture(p.model)
 	ctx, cut := context.WithCancel(context.Background())
 	p.cut = cut
 	p.server = http.Server{
 		Handler:     p,
 		BaseContext: func(net.Listener) context.Context { return ctx },
+		ConnState:   p.count,
 		Protocols:   new(http.Protocols),
 		ErrorLog:    log.New(panics{logger}, "", 0),
 		HTTP2:       windows(),
@@ -93,19 +97,44 @@ func windows() *http.HTTP2Config {
 }
 
 // Serve serves a listener until Shutdown.
-func (p *Proxy) Serve(listener net.Listener) error { return p.server.Serve(roomy{listener, p.open}) }
+func (p *Proxy) Serve(listener net.Listener) error {
+	closing, closed := context.WithCancel(context.Background())
+	defer closed()
+	p.server.RegisterOnShutdown(closed)
+	return p.server.Serve(roomy{listener, p, closing.Done()})
+}
 
-// roomy accepts a connection only while there is room for its request.
+// roomy accepts a connection only while there is room for it, and for its request.
 type roomy struct {
 	net.Listener
-	open chan struct{}
+	proxy   *Proxy
+	closing <-chan struct{}
 }
 
 func (l roomy) Accept() (net.Conn, error) {
-	l.open <- struct{}{}
-	<-l.open
+	for _, places := range []chan struct{}{l.proxy.connections, l.proxy.open} {
+		select {
+		case places <- struct{}{}:
+			<-places
+		case <-l.closing: // The server can't shut down before Accept returns.
+		}
+	}
 	return l.Listener.Accept()
 }
+
+// count keeps the place of a connection. A WebSocket has only that of its request.
+func (p *Proxy) count(_ net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		p.connections <- struct{}{}
+	case http.StateClosed, http.StateHijacked:
+		<-p.connections
+	default:
+	}
+}
+
+// crowded reports whether connections are to end with their response. So those that are idle never have all places.
+func (p *Proxy) crowded() bool { return len(p.connections) > cap(p.connections)/4*3 }
 
 // Open is how many requests are open, WebSockets included, and Limit how many may be.
 func (p *Proxy) Open() int { return len(p.open) }
