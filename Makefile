@@ -73,7 +73,7 @@ verify: lint ## Formatting, linters, generated code.
 
 # The race detector makes tests four times as slow. It needs cgo, and sees nothing where
 # nothing runs at the same time.
-concurrent := /(cmd|internal/(agent|dev|queueproxy|table|webhook|reconciler/(document|loggerbinding)))(/|$$)
+concurrent := /(cmd|internal/(agent|dev|queueproxy|table|webhook|reconciler))(/|$$)
 
 .PHONY: unit
 unit: ## Unit tests, with the race detector where it can see something. Needs no root and no cluster.

@@ -7,15 +7,12 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"knative.dev/pkg/injection"
 	"knative.dev/pkg/injection/sharedmain"
 
 	"github.com/sidenote-dev/sidenote/internal/reconciler/failures"
 	"github.com/sidenote-dev/sidenote/internal/reconciler/loggerbinding"
 )
 
-var controllers = []injection.ControllerConstructor{
-	failures.Counted(loggerbinding.NewController), failures.Counted(loggerbinding.NewClusterController),
+func main() {
+	sharedmain.Main("controller", failures.Counted(loggerbinding.NewController), failures.Counted(loggerbinding.NewClusterController))
 }
-
-func main() { sharedmain.Main("controller", controllers...) }

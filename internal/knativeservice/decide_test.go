@@ -19,15 +19,16 @@ import (
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/internal/agentconfig"
 	"github.com/sidenote-dev/sidenote/internal/attach"
 	"github.com/sidenote-dev/sidenote/internal/knativeconfig"
-	. "github.com/sidenote-dev/sidenote/internal/testing/v1beta1"
+	. "github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 
 	_ "knative.dev/pkg/system/testing"
 )
+
+var spool = Logger("spool: {sizeLimit: 1Gi}")
 
 // decided returns what the predictor is to have, as the API server stores it.
 func decided(ctx context.Context, is *v1beta1.InferenceService, live *servingv1.Service, problems v1beta1.Problems) *servingv1.Service {
@@ -76,43 +77,38 @@ func TestWhatCreatesARevision(t *testing.T) {
 		}
 	}
 	for what, test := range map[string]struct {
-		options   []Option
+		given     string
 		before    func(context.Context) context.Context
-		owner     Option
+		owner     string
 		platform  func(context.Context) context.Context
 		revisions int64
 		// containers are those of the first Revision, if it matters.
 		containers int
 	}{
-		"a spool in queue-proxy":          {before: queueProxy("ours"), owner: WithLogger(WithSpool("1Gi")), revisions: 2, containers: 1},
-		"an image in queue-proxy":         {before: queueProxy("ours"), owner: WithImage("model:v2"), revisions: 2, containers: 1},
-		"a mode in queue-proxy":           {before: queueProxy("ours"), owner: WithLogger(WithMode(agentconfig.ModeRequest)), revisions: 1, containers: 1},
+		"a spool in queue-proxy":          {before: queueProxy("ours"), owner: spool, revisions: 2, containers: 1},
+		"an image in queue-proxy":         {before: queueProxy("ours"), owner: Model("image: model:v2"), revisions: 2, containers: 1},
+		"a mode in queue-proxy":           {before: queueProxy("ours"), owner: Logger("mode: request"), revisions: 1, containers: 1},
 		"our queue-proxy":                 {before: queueProxy("knatives"), platform: queueProxy("ours"), revisions: 1, containers: 2},
 		"Knative's own queue-proxy":       {before: queueProxy("ours"), platform: queueProxy("knatives"), revisions: 1, containers: 1},
 		"another queue-proxy of Sidenote": {before: queueProxy("ours:v1"), platform: queueProxy("ours:v2"), revisions: 1, containers: 1},
 
-		"an image":                     {owner: WithImage("model:v2"), revisions: 2},
-		"a spool":                      {owner: WithLogger(WithSpool("1Gi")), revisions: 2},
-		"a target of the autoscaler":   {owner: WithAnnotation("autoscaling.knative.dev/target", "5"), revisions: 2},
-		"a logger where there is none": {options: []Option{WithoutLogger()}, owner: WithLogger(), revisions: 2},
+		"an image":                     {owner: Model("image: model:v2"), revisions: 2},
+		"a spool":                      {owner: spool, revisions: 2},
+		"a target of the autoscaler":   {owner: Annotations(`autoscaling.knative.dev/target: "5"`), revisions: 2},
+		"a logger where there is none": {given: Predictor("logger: null"), owner: Logger(""), revisions: 2},
 
-		"the logger's end":          {owner: WithoutLogger(), revisions: 1},
-		"a listed annotation":       {owner: WithAnnotation("team", "research"), revisions: 1},
-		"a label of a tool's":       {owner: WithLabel("helm.sh/chart", "model-1.2.3"), revisions: 1},
-		"a mode":                    {owner: WithLogger(WithMode(agentconfig.ModeRequest)), revisions: 1},
-		"a sink":                    {owner: WithLogger(WithURL("http://collector.example")), revisions: 1},
-		"how a Service rolls out":   {owner: WithAnnotation("serving.knative.dev/rollout-duration", "60s"), revisions: 1},
+		"the logger's end":          {owner: Predictor("logger: null"), revisions: 1},
+		"a listed annotation":       {owner: Annotations("team: research"), revisions: 1},
+		"a label of a tool's":       {owner: "metadata: {labels: {helm.sh/chart: model-1.2.3}}", revisions: 1},
+		"a mode":                    {owner: Logger("mode: request"), revisions: 1},
+		"a sink":                    {owner: Logger("url: http://collector.example"), revisions: 1},
+		"how a Service rolls out":   {owner: Annotations("serving.knative.dev/rollout-duration: 60s"), revisions: 1},
 		"a new agent":               {platform: newAgent, revisions: 1},
 		"other defaults of Serving": {platform: newDefaults, revisions: 1},
-		"an odd environment": {
-			options: []Option{WithModel(func(c *corev1.Container) {
-				c.Env = []corev1.EnvVar{{Name: "A", Value: "1"}, {Name: "B", Value: "$(A)"}, {Name: "A", Value: "2"}}
-			})},
-			platform: newDefaults, revisions: 1,
-		},
+		"an odd environment":        {given: Model("image: model, env: [{name: A, value: a}, {name: B, value: $(A)}, {name: A, value: b}]"), platform: newDefaults, revisions: 1},
 	} {
 		t.Run(what, func(t *testing.T) {
-			ctx, is, problems := t.Context(), Seed(test.options...), make(v1beta1.Problems)
+			ctx, is, problems := t.Context(), InferenceService(test.given), make(v1beta1.Problems)
 			if test.before != nil {
 				ctx = test.before(ctx)
 			}
@@ -120,9 +116,7 @@ func TestWhatCreatesARevision(t *testing.T) {
 			if got := len(live.Spec.Template.Spec.Containers); test.containers > 0 && got != test.containers {
 				t.Errorf("%d containers, want %d", got, test.containers)
 			}
-			if test.owner != nil {
-				test.owner(is)
-			}
+			is = Patched(is, test.owner)
 			if test.platform != nil {
 				ctx = test.platform(ctx)
 			}
@@ -147,7 +141,7 @@ func TestAnotherClientsChangeIsReverted(t *testing.T) {
 			t.Spec.Containers = slices.DeleteFunc(t.Spec.Containers, func(c corev1.Container) bool { return c.Name == v1beta1.AgentContainerName })
 		}, v1beta1.LoggerReady},
 	} {
-		is, problems := Seed(), make(v1beta1.Problems)
+		is, problems := InferenceService(), make(v1beta1.Problems)
 		live := decided(t.Context(), is, nil, problems)
 		want := live.Spec.Template.DeepCopy()
 		for round := range 5 {
@@ -168,26 +162,21 @@ func TestAnotherClientsChangeIsReverted(t *testing.T) {
 // Where Knative Serving refuses the agent, the model is served without it, or with the one that it has.
 func TestTheModelIsServedWhereTheAgentIsRefused(t *testing.T) {
 	for what, test := range map[string]struct {
-		logger   Option
+		logger   string
 		features map[string]string
 		hasAgent bool
 		says     apis.ConditionType
 	}{
-		"several containers": {WithLogger(), map[string]string{"multi-container": "disabled"}, false, v1beta1.LoggerReady},
-		"a spool":            {WithLogger(WithSpool("1Gi")), map[string]string{"kubernetes.podspec-volumes-emptydir": "disabled"}, false, v1beta1.LoggerReady},
-		"a spool, later":     {WithLogger(WithSpool("1Gi")), map[string]string{"kubernetes.podspec-volumes-emptydir": "disabled"}, true, v1beta1.AgentCurrent},
+		"several containers": {Logger(""), map[string]string{"multi-container": "disabled"}, false, v1beta1.LoggerReady},
+		"a spool":            {spool, map[string]string{"kubernetes.podspec-volumes-emptydir": "disabled"}, false, v1beta1.LoggerReady},
+		"a spool, later":     {spool, map[string]string{"kubernetes.podspec-volumes-emptydir": "disabled"}, true, v1beta1.AgentCurrent},
 	} {
-		features, err := servingconfig.NewFeaturesConfigFromMap(test.features)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx := servingconfig.ToContext(t.Context(), &servingconfig.Config{Features: features})
-		is, problems := Seed(), make(v1beta1.Problems)
+		ctx, is, problems := withFeatures(t, test.features), InferenceService(), make(v1beta1.Problems)
 		var live *servingv1.Service
 		if test.hasAgent {
 			live = decided(ctx, is, nil, problems)
 		}
-		test.logger(is)
+		is = Patched(is, test.logger)
 		for range 3 {
 			live = decided(ctx, is, live, problems)
 		}

@@ -20,16 +20,15 @@ import (
 	"knative.dev/pkg/apis"
 	kubeclient "knative.dev/pkg/client/injection/kube/client"
 
-	. "github.com/sidenote-dev/sidenote/internal/testing/v1beta1"
+	. "github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
 func TestTheUserOfARequestMayGetEachSink(t *testing.T) {
-	foreign, own := Seed(WithLogger(WithSinkRef("eventing.knative.dev/v1", "Broker", "a", "default"))), Seed(WithLogger(WithBroker("default")))
-	deadLetters := Seed(WithLogger(WithDeadLetterBroker("default")))
-	deadLetters.Spec.Predictor.Logger.Delivery.DeadLetterSink.Ref.Namespace = "a"
+	foreign, own := InferenceService(Logger("sink: "+Broker("default, namespace: a"))), InferenceService(Logger("sink: "+Broker("default")))
+	deadLetters := InferenceService(Logger("delivery: {deadLetterSink: " + Broker("default, namespace: a") + "}"))
 	binding := &v1alpha1.ClusterLoggerBinding{Spec: v1alpha1.ClusterLoggerBindingSpec{Binding: v1alpha1.Binding{Logger: foreign.Spec.Predictor.Logger}}}
 	for what, test := range map[string]struct {
 		mode    config.CrossNamespaceSinks
