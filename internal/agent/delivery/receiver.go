@@ -26,6 +26,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/sidenote-dev/sidenote/internal/agent/event"
+	"github.com/sidenote-dev/sidenote/internal/agent/memory"
 	"github.com/sidenote-dev/sidenote/internal/agentconfig"
 	"github.com/sidenote-dev/sidenote/internal/outgoing"
 )
@@ -35,6 +36,8 @@ const (
 	defaultRetryAfterMax = 20 * time.Second
 	// A connection that is kept forever never reaches a Broker's new replicas.
 	connectionAge = 5 * time.Minute
+	// smallBytes is the size up to which a request is put together before it is written.
+	smallBytes = 4 << 10
 	// maxResponseBytes bounds the body of a response, and a dead letter has so much of it.
 	maxResponseBytes  = 64 << 10
 	keptResponseBytes = 768 // 1 KiB in base64
@@ -97,23 +100,17 @@ func newReceiver(to agentconfig.Destination, d agentconfig.Delivery, connections
 	if to.Audience != "" && mayHaveToken(address) {
 		p.token = &token{file: tokenFile, audience: to.Audience}
 	}
-	_ = p.address.Parse(nil, []byte(address.String())) // It is a URL.
+	p.head = "POST " + address.RequestURI() + " HTTP/1.1\r\nHost: " + address.Host + "\r\nUser-Agent: sidenote-agent\r\n"
 	overTLS := address.Scheme == "https"
 	p.client = fasthttp.HostClient{
-		Addr:                   fasthttp.AddMissingPort(address.Host, overTLS),
-		Dial:                   func(address string) (net.Conn, error) { return outgoing.Dial(context.Background(), "tcp", address) },
-		IsTLS:                  overTLS,
-		Name:                   "sidenote-agent",
-		DisablePathNormalizing: true,
-		SecureErrorLogMessage:  true,
-		MaxConns:               cmp.Or(min(connections, 2*lastWindow), 2*lastWindow),
-		MaxConnWaitTimeout:     p.timeout,
-		WriteTimeout:           p.timeout, // Of the TLS handshake.
-		ReadBufferSize:         8 << 10,
-		Transport:              p,
-		// Where a kept connection ends without a response, the server has closed it as idle.
-		MaxIdemponentCallAttempts: 2,
-		RetryIfErr:                func(_ *fasthttp.Request, _ int, err error) (bool, bool) { return false, errors.Is(err, io.EOF) },
+		Addr:                  fasthttp.AddMissingPort(address.Host, overTLS),
+		Dial:                  func(address string) (net.Conn, error) { return outgoing.Dial(context.Background(), "tcp", address) },
+		IsTLS:                 overTLS,
+		MaxConns:              cmp.Or(min(connections, 2*lastWindow), 2*lastWindow),
+		MaxConnWaitTimeout:    p.timeout,
+		WriteTimeout:          p.timeout, // Of the TLS handshake.
+		ReadBufferSize:        8 << 10,
+		SecureErrorLogMessage: true,
 	}
 	if overTLS {
 		p.client.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots(to.CACerts), InsecureSkipVerify: to.SkipVerify}
@@ -133,79 +130,66 @@ func roots(pem string) *x509.CertPool {
 
 // poster posts events to one URL. It follows no redirect.
 type poster struct {
-	client        fasthttp.HostClient
-	address       fasthttp.URI
+	// client keeps the connections. Its own requests would take an informational response for that of the event, and what
+	// else a sink sends for that of the next event.
+	client fasthttp.HostClient
+	// head is how each request begins.
+	head          string
 	token         *token
 	timeout       time.Duration
 	retryAfterMax time.Duration
 }
 
 func (p *poster) post(e *event.Event, more ...event.Attribute) (result, error) {
-	request, response := fasthttp.AcquireRequest(), fasthttp.AcquireResponse()
-	defer fasthttp.ReleaseRequest(request)
+	now, buffer, response := time.Now(), memory.Buffer(smallBytes), fasthttp.AcquireResponse()
+	defer memory.Reuse(buffer)
 	defer fasthttp.ReleaseResponse(response)
-	header, body := e.Encode(more...)
-	request.Header.DisableNormalizing() // The names are canonical already.
-	request.SetURI(&p.address)
-	request.Header.SetMethod(http.MethodPost)
-	for _, line := range header {
-		request.Header.Set(line.Name, line.Value)
+	head, body := e.Encode(p.token.authorize(append(buffer, p.head...), now), more...)
+	head = append(strconv.AppendInt(append(head, "Content-Length: "...), int64(len(body)), 10), "\r\n\r\n"...)
+	if len(head)+len(body) <= smallBytes {
+		head, body = append(head, body...), nil
 	}
-	if p.token != nil {
-		p.token.authorize(request, time.Now())
+	err := p.roundTrip(now, head, body, response)
+	if errors.Is(err, io.EOF) {
+		// Where a kept connection ends without a response, the server has closed it as idle.
+		err = p.roundTrip(now, head, body, response)
 	}
-	request.SetBodyRaw(body)
-	err := p.client.DoTimeout(request, response, p.timeout)
 	if err != nil && !errors.Is(err, fasthttp.ErrBodyTooLarge) {
 		return result{}, err
 	}
 	r := result{status: response.StatusCode()}
-	r.retryAfter = parseRetryAfter(r.status, string(response.Header.Peek("Retry-After")), time.Now(), p.retryAfterMax)
 	if r.verdict() != taken {
+		r.retryAfter = parseRetryAfter(r.status, string(response.Header.Peek("Retry-After")), time.Now(), p.retryAfterMax)
 		r.body = append(r.body, response.Body()[:min(len(response.Body()), keptResponseBytes)]...)
 	}
 	return r, nil
 }
 
-// RoundTrip replaces fasthttp's own, which takes an informational response for that of the event, and what
-// else a sink sends for that of the next event.
-func (p *poster) RoundTrip(client *fasthttp.HostClient, request *fasthttp.Request, response *fasthttp.Response) (retry bool, err error) {
-	deadline := time.Now().Add(p.timeout)
-	connection, err := client.AcquireConn(p.timeout, false)
-	for err == nil && (time.Since(connection.CreatedTime()) > connectionAge || !silent(connection.Conn())) {
-		client.CloseConn(connection)
-		connection, err = client.AcquireConn(p.timeout, false)
+// roundTrip sends the request of an attempt that began at a time. Without TLS that takes one system call.
+func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthttp.Response) error {
+	connection, err := p.client.AcquireConn(p.timeout, false)
+	for err == nil && (began.Sub(connection.CreatedTime()) > connectionAge || !silent(connection.Conn())) {
+		p.client.CloseConn(connection)
+		connection, err = p.client.AcquireConn(p.timeout, false)
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
-	writer, reader := client.AcquireWriter(connection.Conn()), client.AcquireReader(connection.Conn())
-	defer client.ReleaseWriter(writer)
-	defer client.ReleaseReader(reader)
-	err = connection.Conn().SetDeadline(deadline)
-	if err == nil {
-		err = write(connection.Conn(), writer, request)
+	reader := p.client.AcquireReader(connection.Conn())
+	defer p.client.ReleaseReader(reader)
+	if err = connection.Conn().SetDeadline(began.Add(p.timeout)); err == nil && len(body) == 0 {
+		_, err = connection.Conn().Write(head)
+	} else if err == nil {
+		_, err = (&net.Buffers{head, body}).WriteTo(connection.Conn())
 	}
 	if err == nil {
 		err = read(reader, response)
 	}
 	if err != nil || response.ConnectionClose() || reader.Buffered() > 0 {
-		client.CloseConn(connection)
+		p.client.CloseConn(connection)
 	} else {
-		client.ReleaseConn(connection)
+		p.client.ReleaseConn(connection)
 	}
-	return true, err
-}
-
-// write writes the request of an event. Without TLS that takes one system call, and no copy of the body.
-func write(to net.Conn, buffered *bufio.Writer, request *fasthttp.Request) error {
-	if _, isPlain := to.(*net.TCPConn); !isPlain {
-		return cmp.Or(request.Write(buffered), buffered.Flush())
-	}
-	request.Header.SetHostBytes(request.URI().Host())
-	request.Header.SetRequestURIBytes(request.URI().RequestURI())
-	request.Header.SetContentLength(len(request.Body()))
-	_, err := (&net.Buffers{request.Header.Header(), request.Body()}).WriteTo(to)
 	return err
 }
 
@@ -249,18 +233,22 @@ type token struct {
 	readAt time.Time
 }
 
-// authorize gives a request the token, unless that is for another audience.
-func (t *token) authorize(request *fasthttp.Request, now time.Time) {
+// authorize appends the token to the header of a request, unless there is none, or one for another audience.
+func (t *token) authorize(header []byte, now time.Time) []byte {
+	if t == nil {
+		return header
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now.Sub(t.readAt) >= tokenAge {
 		content, _ := os.ReadFile(t.file)
-		t.value, t.readAt = strings.TrimSpace(string(content)), now
+		t.value, t.readAt = strings.Join(strings.Fields(string(content)), ""), now
 	}
 	// It is a JSON Web Token, whose second part has the audience. The receiver checks it in full.
 	parts := strings.Split(t.value, ".")
 	claims, _ := base64.RawURLEncoding.DecodeString(parts[len(parts)/2])
 	if strings.Contains(string(claims), `"`+t.audience+`"`) {
-		request.Header.Set("Authorization", "Bearer "+t.value)
+		return append(header, "Authorization: Bearer "+t.value+"\r\n"...)
 	}
+	return header
 }

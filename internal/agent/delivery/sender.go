@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"strconv"
@@ -29,7 +28,7 @@ const (
 	diskEnds   = 2 * time.Second        // how long the end of Run waits for the disk
 	newsAfter  = 3                      // how many pauses of the sink's gate are worth a line in the log
 	tellsEvery = time.Minute            // how often the log has that the sink refuses events
-	idleEnds   = time.Second            // how long a goroutine waits for its next attempt
+	idleEnds   = time.Second            // how long a goroutine waits for its next attempt at most
 )
 
 // Settings say where events go, and how often and how long they are tried.
@@ -56,7 +55,7 @@ type Sender struct {
 	log    *zap.Logger
 	disk   *disk // nil without a spool
 	// idle takes an event to a goroutine that has made an attempt before. A new one would first have to grow
-	// its stack.
+	// its stack. Nil dismisses one.
 	idle chan *item
 	// closed is closed when no more attempts begin.
 	closed chan struct{}
@@ -131,8 +130,9 @@ func (s *Sender) Run(ctx context.Context) {
 		defer close(diskEnded)
 		s.disk.run(s.closed)
 	}()
-	ticker := time.NewTicker(looksEvery)
+	ticker, dismissal := time.NewTicker(looksEvery), time.NewTicker(idleEnds)
 	defer ticker.Stop()
+	defer dismissal.Stop()
 	for ctx.Err() == nil {
 		s.guard(func() {
 			s.locked(func(now time.Time) {
@@ -142,11 +142,15 @@ func (s *Sender) Run(ctx context.Context) {
 		})
 		select {
 		case <-ticker.C:
+		case <-dismissal.C:
+			for s.handOver(nil) {
+			}
 		case <-ctx.Done():
 		}
 	}
 	s.locked(func(time.Time) { s.core.close() })
 	close(s.closed)
+	close(s.idle)
 	select {
 	case <-diskEnded:
 	case <-time.After(diskEnds):
@@ -157,15 +161,23 @@ func (s *Sender) Run(ctx context.Context) {
 // begin starts the attempts that are due. It needs the lock.
 func (s *Sender) begin(now time.Time) {
 	for i := s.core.next(now); i != nil; i = s.core.next(now) {
-		select {
-		case s.idle <- i:
-		default:
+		if !s.handOver(i) {
 			go s.deliver(i)
 		}
 	}
 }
 
-// deliver makes an attempt, and then those that are due, until there is none for a while.
+// handOver gives an attempt to a goroutine that waits for one, and reports whether there was any.
+func (s *Sender) handOver(i *item) bool {
+	select {
+	case s.idle <- i:
+		return true
+	default:
+		return false
+	}
+}
+
+// deliver makes an attempt, and then those that are due, until it is dismissed.
 func (s *Sender) deliver(i *item) {
 	for i != nil {
 		r := result{panicked: true}
@@ -192,11 +204,7 @@ func (s *Sender) deliver(i *item) {
 			s.log.Warn("a sink refuses events", zap.Int("status", r.status))
 		}
 		if i = next; i == nil {
-			select {
-			case i = <-s.idle:
-			case <-time.After(idleEnds):
-			case <-s.closed:
-			}
+			i = <-s.idle
 		}
 	}
 }
@@ -208,7 +216,8 @@ func (s *Sender) attempt(i *item) result {
 		to = s.deadLetterSink
 	}
 	s.mu.Unlock()
-	more := []event.Attribute{{Name: "agentsequence", Value: fmt.Sprintf("%012d", i.number)}}
+	digits := strconv.FormatUint(i.number, 10)
+	more := []event.Attribute{{Name: "agentsequence", Value: "000000000000"[min(len(digits), 12):] + digits}}
 	if isLetter {
 		// As Eventing's own dispatchers do. The code is -1 without a response.
 		more = append(more, event.Attribute{Name: "knativeerrordest", Value: url},

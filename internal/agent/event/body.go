@@ -157,6 +157,9 @@ func wholeMessages(body []byte) bool {
 // dataContentType returns a content type that every receiver parses and none takes for that of an event.
 // The parameters come after "; ": the JavaScript SDK reads JSON only then.
 func dataContentType(contentType string) string {
+	if contentType == "application/json" || contentType == octetStream {
+		return contentType
+	}
 	mediaType, parameters, err := mime.ParseMediaType(contentType)
 	if err != nil {
 		// Only a parameter may be wrong, as one that is given twice.

@@ -16,7 +16,7 @@ import (
 )
 
 // Attribute is one context attribute or extension of a CloudEvent. Every value is a String of CloudEvents,
-// numbers included. It is also a line of a header.
+// numbers included.
 type Attribute struct{ Name, Value string }
 
 // Event is one CloudEvent, complete but for its number. It is not changed after it was made.
@@ -42,45 +42,39 @@ const (
 // maxHeaderBytes leaves room under the 8 KiB that receivers commonly take.
 const maxHeaderBytes = 7 << 10
 
-// Encode returns the header and the body of the event's HTTP message, with more attributes at the end. The
-// message is in binary mode, and in structured mode where a header can't carry a value: neither Brokers nor
+// Encode appends the lines of the event's HTTP/1.1 header to a text, with more attributes at the end, and returns the
+// body. The message is in binary mode, and in structured mode where a header can't carry a value: neither Brokers nor
 // the SDKs decode percent-encoding, so no Trigger would match it.
-func (e *Event) Encode(more ...Attribute) (header []Attribute, body []byte) {
-	header = make([]Attribute, 0, 2+len(e.Attributes)+len(more))
-	header = append(header, Attribute{"Ce-Specversion", "1.0"})
-	size, fits := 0, true
-	for _, a := range slices.Concat(e.Attributes, more) {
-		if !headerSafe(a.Value) {
-			fits = false
-			a.Value = printable(a.Value)
+func (e *Event) Encode(text []byte, more ...Attribute) (header, body []byte) {
+	header = append(text, "Ce-Specversion: 1.0\r\n"...)
+	first, fits := len(header), true
+	for _, attributes := range [][]Attribute{e.Attributes, more} {
+		for _, a := range attributes {
+			if !headerSafe(a.Value) {
+				a.Value, fits = printable(a.Value), false
+			}
+			// The name is as net/http writes it.
+			header = appendLine(append(header, 'C', 'e', '-', a.Name[0]-'a'+'A'), a.Name[1:], a.Value)
 		}
-		header = append(header, Attribute{headerName(a.Name), a.Value})
-		size += len("Ce-: \r\n") + len(a.Name) + len(a.Value)
 	}
-	if !e.Binary && (!fits || size > maxHeaderBytes) {
-		return e.structured(more)
+	if !e.Binary && (!fits || len(header)-first > maxHeaderBytes) {
+		return e.structured(text, more)
 	}
 	if e.DataContentType != "" {
-		header = append(header, Attribute{"Content-Type", e.DataContentType})
+		header = appendLine(header, "Content-Type", e.DataContentType)
 	}
 	return header, e.Data
 }
 
-// headerName returns the name of an attribute's field as net/http writes it.
-func headerName(name string) string {
-	var b strings.Builder
-	b.Grow(len("Ce-") + len(name))
-	b.WriteString("Ce-")
-	b.WriteByte(name[0] - 'a' + 'A')
-	b.WriteString(name[1:])
-	return b.String()
+func appendLine(header []byte, name, value string) []byte {
+	return append(append(append(append(header, name...), ": "...), value...), "\r\n"...)
 }
 
-func (e *Event) structured(more []Attribute) (header []Attribute, body []byte) {
-	header = []Attribute{{"Content-Type", "application/cloudevents+json; charset=utf-8"}}
+func (e *Event) structured(text []byte, more []Attribute) (header, body []byte) {
+	header = appendLine(text, "Content-Type", "application/cloudevents+json; charset=utf-8")
 	if at := slices.IndexFunc(e.Attributes, func(a Attribute) bool { return a.Name == Hops }); at >= 0 {
 		// So that an agent sees it without reading the body.
-		header = append(header, Attribute{HopsHeader, e.Attributes[at].Value})
+		header = appendLine(header, HopsHeader, e.Attributes[at].Value)
 	}
 	return header, e.json(more)
 }

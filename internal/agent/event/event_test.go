@@ -6,10 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package event_test
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/textproto"
 	"strings"
 	"testing"
 
@@ -21,19 +23,19 @@ import (
 )
 
 // receive reads an event by the CloudEvents SDK, as a Broker does.
-func receive(t *testing.T, header []event.Attribute, body []byte) (*sdk.Event, binding.Encoding) {
+func receive(t *testing.T, header, body []byte) (*sdk.Event, binding.Encoding) {
 	t.Helper()
-	fields := make(http.Header)
-	for _, field := range header {
-		fields[http.CanonicalHeaderKey(field.Name)] = []string{field.Value}
+	fields, err := textproto.NewReader(bufio.NewReader(strings.NewReader(string(header) + "\r\n"))).ReadMIMEHeader()
+	if err != nil {
+		t.Fatalf("%q is no header: %v", header, err)
 	}
-	message := cehttp.NewMessage(fields, io.NopCloser(bytes.NewReader(body)))
+	message := cehttp.NewMessage(http.Header(fields), io.NopCloser(bytes.NewReader(body)))
 	read, err := binding.ToEvent(t.Context(), message)
 	if err == nil {
 		err = read.Validate()
 	}
 	if err != nil {
-		t.Fatalf("the SDK rejects %v %.300s: %v", header, body, err)
+		t.Fatalf("the SDK rejects %q %.300s: %v", header, body, err)
 	}
 	return read, message.ReadEncoding()
 }
@@ -72,7 +74,7 @@ func TestAReceiverReadsWhatWasMeant(t *testing.T) {
 				data = []byte(test.data)
 			}
 			made := sample(test.value, test.contentType, data)
-			header, body := made.Encode(event.Attribute{Name: "agentsequence", Value: "000000000007"})
+			header, body := made.Encode(nil, event.Attribute{Name: "agentsequence", Value: "000000000007"})
 			read, encoding := receive(t, header, body)
 			if structured := encoding == binding.EncodingStructured; structured != test.structured {
 				t.Errorf("structured: %t", structured)
@@ -82,8 +84,8 @@ func TestAReceiverReadsWhatWasMeant(t *testing.T) {
 				string(read.Data()) != test.data || read.DataContentType() != test.contentType {
 				t.Errorf("read %v", read)
 			}
-			if hops := header; hops[len(hops)-1].Name != event.HopsHeader && test.structured {
-				t.Errorf("an agent doesn't see the hops in %v", header)
+			if !bytes.Contains(header, []byte(event.HopsHeader+": 2\r\n")) {
+				t.Errorf("an agent doesn't see the hops in %q", header)
 			}
 			line := made.Line()
 			if bytes.IndexByte(line, '\n') != len(line)-1 || json.Unmarshal(line, new(sdk.Event)) != nil {
@@ -107,7 +109,7 @@ func FuzzAReceiverReadsWhatWasMeant(f *testing.F) {
 			return
 		}
 		for _, known := range []string{"application/json", "text/plain", "application/octet-stream"} {
-			header, body := sample(value, known, data).Encode()
+			header, body := sample(value, known, data).Encode(nil)
 			if read, _ := receive(t, header, body); read.Extensions()["team"] != value || !bytes.Equal(bytes.TrimSpace(read.Data()), bytes.TrimSpace(data)) {
 				t.Errorf("%q %q became %v", value, data, read)
 			}
