@@ -13,6 +13,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -48,10 +49,11 @@ type place struct {
 	// processes are the queue-proxy, which serves at the address, and the agent.
 	processes []process
 	address   string
-	// starts are the times from the start of the first process to the first answer. times are those of all exchanges,
-	// and cpu is what they took together.
-	starts, times []time.Duration
-	cpu           time.Duration
+	// starts are the times from the start of the first process to the first answer, and p99s has one for each turn. cpu is what so many
+	// exchanges took together.
+	starts, p99s []time.Duration
+	cpu          time.Duration
+	exchanges    int64
 }
 
 // costs measures all places under all loads, and prints a table.
@@ -61,11 +63,11 @@ func costs(ctx context.Context, queueProxy, kserve, sidenote string) error {
 		return err
 	}
 	defer model.Close()
-	events := newSink()
-	if err := events.open(); err != nil {
+	events, err := startSink(ctx)
+	if err != nil {
 		return err
 	}
-	defer events.close()
+	defer events.end()
 
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 1, ' ', 0)
 	fmt.Fprintln(table, "| load\t| logging\t| CPU time for one exchange\t| of it for logging\t| p99\t| first answer\t| memory of queue-proxy\t| of the agent\t|")
@@ -84,7 +86,7 @@ func costs(ctx context.Context, queueProxy, kserve, sidenote string) error {
 }
 
 // compare writes a row for each place. The first one doesn't log.
-func (l load) compare(ctx context.Context, table io.Writer, places []*place, queueProxy string, model int, events *sink) error {
+func (l load) compare(ctx context.Context, table io.Writer, places []*place, queueProxy string, model int, events distantSink) error {
 	for _, p := range places {
 		defer p.end()
 	}
@@ -103,14 +105,14 @@ func (l load) compare(ctx context.Context, table io.Writer, places []*place, que
 			}
 		}
 	}
-	each := func(p *place) int64 { return p.cpu.Microseconds() / int64(len(p.times)) }
+	each := func(p *place) int64 { return p.cpu.Microseconds() / p.exchanges }
 	for _, p := range places {
 		var memory [2]string
 		for i, process := range p.processes {
 			memory[i] = fmt.Sprintf("%.1f MiB", float64(process.memory())/(1<<20))
 		}
-		fmt.Fprintf(table, "| %d a second, %d KB\t| %s\t| %d µs\t| %d µs\t| %.1f ms\t| %.0f ms\t| %s\t| %s\t|\n",
-			l.rate, l.size>>10, p.name, each(p), each(p)-each(places[0]), percentile(p.times, 99), percentile(p.starts, 50), memory[0], memory[1])
+		fmt.Fprintf(table, "| %d a second, %d KB\t| %s\t| %d µs\t| %d µs\t| %.2f ms\t| %.0f ms\t| %s\t| %s\t|\n",
+			l.rate, l.size>>10, p.name, each(p), each(p)-each(places[0]), percentile(p.p99s, 50).Seconds()*1000, percentile(p.starts, 50).Seconds()*1000, memory[0], memory[1])
 	}
 	return nil
 }
@@ -154,7 +156,7 @@ func (p *place) end() {
 }
 
 // turn measures a second of a load, until its last event has arrived.
-func (p *place) turn(ctx context.Context, events *sink, l load) error {
+func (p *place) turn(ctx context.Context, events distantSink, l load) error {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}, Timeout: time.Minute}
 	defer client.CloseIdleConnections()
 	for _, length := range []time.Duration{warmUp, time.Second} {
@@ -170,7 +172,7 @@ func (p *place) turn(ctx context.Context, events *sink, l load) error {
 			}
 		}
 		if length != warmUp {
-			p.cpu, p.times = p.cpu+cpu+p.cpuSoFar(), append(p.times, times...)
+			p.cpu, p.exchanges, p.p99s = p.cpu+cpu+p.cpuSoFar(), p.exchanges+int64(len(times)), append(p.p99s, percentile(times, 99))
 		}
 	}
 	return nil
@@ -210,10 +212,36 @@ func send(ctx context.Context, client *http.Client, address string, l load, leng
 	return times
 }
 
-// percentile returns the milliseconds that so many of a hundred times are below.
-func percentile(times []time.Duration, of int) float64 {
+// percentile returns the time that so many of a hundred times are below.
+func percentile(times []time.Duration, of int) time.Duration {
 	slices.Sort(times)
-	return times[len(times)*of/100].Seconds() * 1000
+	return times[len(times)*of/100]
+}
+
+// distantSink is a sink that takes as little from the others as a Broker on another node does: it is a process that gets
+// only the time that nobody else wants.
+type distantSink struct {
+	process
+	address string
+}
+
+func startSink(ctx context.Context) (s distantSink, err error) {
+	if s.address, err = freeAddress(); err != nil {
+		return s, err
+	}
+	s.Cmd = exec.Command("chrt", "--idle", "0", os.Args[0], "-sink="+s.address)
+	if err := s.Start(); err != nil {
+		return s, err
+	}
+	return s, s.await(ctx, "http://"+s.address)
+}
+
+func (s distantSink) count() (events int) {
+	if response, err := http.Get("http://" + s.address); err == nil {
+		_, _ = fmt.Fscanln(response.Body, &events)
+		response.Body.Close()
+	}
+	return events
 }
 
 // echo is a model that responds with what it gets.

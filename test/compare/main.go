@@ -12,6 +12,7 @@ import (
 	"context"
 	"flag"
 	"log"
+	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -25,7 +26,11 @@ func main() {
 	log.SetFlags(0)
 	kserve := flag.String("kserve-agent", "", "KServe's agent, if it is built already")
 	cost := flag.Bool("cost", false, "print CPU time, latency and memory. It needs a quiet machine")
+	address := flag.String("sink", "", "be the sink of -cost at this address")
 	flag.Parse()
+	if *address != "" {
+		log.Fatal(http.ListenAndServe(*address, newSink()))
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, *kserve, *cost); err != nil {

@@ -193,7 +193,10 @@ func (s *sink) open() (err error) {
 
 func (s *sink) close() { _ = s.server.Close() }
 
-func (s *sink) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		fmt.Fprintln(w, s.count())
+	}
 	_, _ = io.Copy(io.Discard, r.Body)
 	kind := r.Header.Get("Ce-Type")
 	if strings.HasSuffix(kind, ".request") || strings.HasSuffix(kind, ".response") {

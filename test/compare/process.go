@@ -23,15 +23,21 @@ type process struct{ *exec.Cmd }
 
 // start starts an agent in front of a model, and returns its URL.
 func start(path string, model int, sink string) (process, string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := freeAddress()
 	if err != nil {
 		return process{}, "", err
 	}
-	address := listener.Addr().String()
-	listener.Close()
 	agent := exec.Command(path, arguments(port(address), model, sink)...)
 	agent.Env = append(os.Environ(), fmt.Sprintf(`SERVING_READINESS_PROBE={"tcpSocket":{"host":"127.0.0.1","port":%d}}`, model))
 	return process{agent}, "http://" + address, agent.Start()
+}
+
+func freeAddress() (string, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	return listener.Addr().String(), listener.Close()
 }
 
 // arguments are those that KServe's webhook gives to an agent.
@@ -49,6 +55,9 @@ func (p process) await(ctx context.Context, url string) error {
 		if response, err := http.Get(url); err == nil {
 			response.Body.Close()
 			return nil
+		}
+		if p.memory() == 0 {
+			return fmt.Errorf("%s has ended at its start: is one of its ports taken, such as 9082?", p.Path)
 		}
 		if !sleep(ctx, time.Millisecond) {
 			return ctx.Err()

@@ -216,7 +216,7 @@ func (m *Maker) event(x *Exchange, kind string, at time.Time, rate int, c *conte
 	if m.kserve() {
 		id, eventType = cmp.Or(x.clientEventID, x.ID), kserveTypePrefix+kind
 	}
-	attributes := make([]Attribute, 0, 16+len(m.identity)+len(m.owner)+len(x.header)+len(about))
+	attributes := make([]Attribute, 0, 11+len(m.identity)+len(m.owner)+len(x.header)+len(about))
 	attributes = append(attributes,
 		Attribute{"id", id},
 		Attribute{"source", m.settings.Service},
