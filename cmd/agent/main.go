@@ -43,11 +43,10 @@ func main() {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
 
-	// GOMEMLIMIT replaces it. Without a cgroup there is no limit.
-	_, _ = memlimit.Set(memlimit.WithRatio(1), memlimit.WithProvider(func() (uint64, error) {
-		limit, err := memlimit.FromCgroup()
-		return uint64(agentconfig.RuntimeBytes(int64(min(limit, math.MaxInt64)))), err
-	}))
+	// Without a cgroup there is no limit.
+	if limit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(agentconfig.RuntimeBytes(int64(min(limit, math.MaxInt64))))
+	}
 	if _, given := os.LookupEnv("GOMAXPROCS"); !given && runtime.GOMAXPROCS(0) == limitedProcs {
 		runtime.GOMAXPROCS(1)
 	}

@@ -12,14 +12,18 @@ import (
 	"io"
 	"net/http"
 	"net/textproto"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cloudevents/sdk-go/v2/binding"
 	sdk "github.com/cloudevents/sdk-go/v2/event"
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 
 	"github.com/sidenote-dev/sidenote/internal/agent/event"
+	"github.com/sidenote-dev/sidenote/internal/agentconfig"
 )
 
 // receive reads an event by the CloudEvents SDK, as a Broker does.
@@ -115,4 +119,15 @@ func FuzzAReceiverReadsWhatWasMeant(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestWhichIDOfAClientIsAnAttribute(t *testing.T) {
+	m := event.NewMaker(agentconfig.Settings{}, "", "")
+	for id, want := range map[string]bool{"a/b:1": true, strings.Repeat("a", 128): true, strings.Repeat("a", 129): false, "a b": false, "": false} {
+		request := &http.Request{URL: new(url.URL), Header: http.Header{"X-Request-Id": {id}}}
+		made, _ := m.Request(m.NewExchange(request, "x", time.Now()), &event.Body{Complete: true})
+		if got := slices.Contains(made.Attributes, event.Attribute{Name: "clientrequestid", Value: id}); got != want {
+			t.Errorf("%q is an attribute: %v", id, got)
+		}
+	}
 }

@@ -101,8 +101,11 @@ const (
 	LeftOutByOwner    = "off"      // the logger is switched off
 )
 
+// maxIDBytes is not in idPattern, which would take 100 KiB with it.
+const maxIDBytes = 128
+
 var (
-	idPattern          = regexp.MustCompile(`^[0-9A-Za-z._:/-]{1,128}$`)
+	idPattern          = regexp.MustCompile(`^[0-9A-Za-z._:/-]+$`)
 	traceParentPattern = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
 )
 
@@ -112,13 +115,13 @@ func (m *Maker) NewExchange(r *http.Request, id string, received time.Time) *Exc
 	if len(r.URL.RawQuery) <= metadata.MaxValueBytes {
 		x.query = strings.Clone(r.URL.RawQuery)
 	}
-	if value := r.Header.Get("X-Request-Id"); idPattern.MatchString(value) {
+	if value := r.Header.Get("X-Request-Id"); len(value) <= maxIDBytes && idPattern.MatchString(value) {
 		x.header = append(x.header, Attribute{"clientrequestid", value})
 	}
 	if value := r.Header.Get("Traceparent"); traceParentPattern.MatchString(value) {
 		x.header = append(x.header, Attribute{"traceparent", value})
 	}
-	if value := r.Header.Get("Ce-Id"); idPattern.MatchString(value) {
+	if value := r.Header.Get("Ce-Id"); len(value) <= maxIDBytes && idPattern.MatchString(value) {
 		x.clientEventID = value
 	}
 	left := m.headerBytes
