@@ -412,6 +412,26 @@ func TestTheEndWithoutASpool(t *testing.T) {
 	}
 }
 
+// TestTheRequestOfAnEvent has the sink's URL as it was written, and a body of any size.
+func TestTheRequestOfAnEvent(t *testing.T) {
+	const path = "/a%2Fb//../c?d=%20&e"
+	sink := newBroker(t, httptest.NewServer)
+	sink.does(func(_ http.ResponseWriter, r *http.Request) {
+		if got := r.Method + " http://" + r.Host + r.RequestURI; got != "POST "+sink.URL+path {
+			t.Error("the sink gets", got)
+		}
+	})
+	a := run(t, to(sink.URL+path))
+	for size := 0; size < 8000; size += 500 {
+		body := strings.Repeat("x", size)
+		a.Send(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: []byte(body)}, nil)
+		a.atRest()
+		if events := sink.events(); len(events) != size/500+1 || events[size/500].body != body {
+			t.Fatalf("a body of %d bytes doesn't arrive", size)
+		}
+	}
+}
+
 // TestASinkMoves while its events wait.
 func TestASinkMoves(t *testing.T) {
 	a := run(t, to(""))
@@ -435,6 +455,19 @@ func TestASinkThatClosesIdleConnections(t *testing.T) {
 		sink.CloseClientConnections()
 	}
 	if c := a.Counts(); c.Retried != 0 {
+		t.Errorf("%+v", c)
+	}
+}
+
+// TestASinkThatClosesAsAnEventComes costs none either.
+func TestASinkThatClosesAsAnEventComes(t *testing.T) {
+	var first sync.Once
+	a := run(t, to(listen(t, func(connection net.Conn, _ bool) {
+		first.Do(func() { connection.Close() })
+		fmt.Fprint(connection, "HTTP/1.1 204 No Content\r\n\r\n")
+	})))
+	a.send("a")
+	if c := a.atRest(); c.Sent != 1 || c.Retried != 0 {
 		t.Errorf("%+v", c)
 	}
 }
