@@ -206,7 +206,7 @@ func (b *backend) post(ctx context.Context, body []byte) (rejected int64, retryA
 		return 0, time.Duration(seconds) * time.Second, errBusy
 	}
 	if response.StatusCode/100 != 2 {
-		return 0, 0, errors.New("it responds with the status " + strconv.Itoa(response.StatusCode))
+		return 0, 0, errors.New("it responds with the status " + strconv.Itoa(response.StatusCode) + ": check the address of --otlp, and the keys in OTEL_EXPORTER_OTLP_HEADERS")
 	}
 	var result collector.ExportTraceServiceResponse
 	_ = proto.Unmarshal(text, &result) // Some backends respond in JSON.

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/internal/table"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // spans are what an OpenTelemetry backend was sent, each with the attributes of its service.
@@ -263,6 +264,29 @@ func TestWhatABackendResponds(t *testing.T) {
 		if want := fmt.Sprintf("\nsidenote_table_spans_lost_total %d\n", test.lost); int(asked.Load()) != len(test.statuses) || !strings.HasSuffix(page.Body.String(), want) {
 			t.Errorf("%s: %d requests\n%s", what, asked.Load(), page.Body)
 		}
+	}
+}
+
+// TestSpansComeAgainLater to a backend that asks for a pause, or doesn't respond in time.
+func TestSpansComeAgainLater(t *testing.T) {
+	t.Parallel()
+	asked := make(chan time.Time, 3)
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		switch asked <- time.Now(); len(asked) {
+		case 1:
+			w.Header().Set("Retry-After", "2")
+			w.WriteHeader(http.StatusTooManyRequests)
+		case 2:
+			<-r.Context().Done()
+		}
+	}))
+	defer backend.Close()
+	to, _ := open(t, func(o *table.Options) { o.OTLP = backend.URL })
+	add(t, to, event("request", 1, noon, "{}"), event("response", 1, noon, "{}"))
+	agenttest.Eventually(t, "the third request", func() bool { return len(asked) == 3 })
+	if first, second := <-asked, <-asked; second.Sub(first) < 2*time.Second {
+		t.Errorf("the pause took %s", second.Sub(first))
 	}
 }
 
