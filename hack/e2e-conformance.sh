@@ -27,7 +27,10 @@ deploy_with() {
 }
 knatives=$(get knative-serving config-deployment queue-sidecar-image)
 deadline=$(get knative-serving config-deployment progress-deadline)
-trap 'deploy_with "$knatives" "${deadline:-600s}"; kubectl delete --wait=false -f "$serving/test/config/cluster-resources.yaml"; rm -r "$work"' EXIT
+# pod_info VALUE says whether queue-proxy may read the annotations of its pod.
+pod_info() { kubectl -n knative-serving patch configmap config-features --patch "{\"data\": {\"queueproxy.mount-podinfo\": \"$1\"}}"; }
+feature=$(get knative-serving config-features 'queueproxy\.mount-podinfo')
+trap 'deploy_with "$knatives" "${deadline:-600s}"; pod_info "${feature:-disabled}"; kubectl delete --wait=false -f "$serving/test/config/cluster-resources.yaml"; rm -r "$work"' EXIT
 
 say "Building Knative's tests and their images"
 for suite in api/v1 runtime; do
@@ -67,7 +70,7 @@ run() {
 deploy_with "$knatives" 90s
 run knative "$@"
 
-kubectl -n knative-serving patch configmap config-features --patch '{"data": {"queueproxy.mount-podinfo": "allowed"}}'
+pod_info allowed
 deploy_with "$(get sidenote-system config-agent queue-proxy-image)" 90s
 kubectl label namespace serving-tests bindings.sidenote.dev/include=true
 kubectl -n serving-tests apply -f - <<YAML
