@@ -218,14 +218,10 @@ func TestTheAgentNeedsNoVolume(t *testing.T) {
 func TestAServiceSizesItsAgent(t *testing.T) {
 	c := clusterWith(t, "agent", nil)
 	for limits, want := range map[string]map[string]string{
-		"":                                 {"GOMAXPROCS": "1"},
-		"{memory: 1Gi, cpu: 800m}":         {},
-		"{memory: 1Gi}":                    {"GOMAXPROCS": "1"},
-		"{memory: 1, cpu: 1} is not valid": nil,
+		"":                         {"GOMAXPROCS": "1"},
+		"{memory: 1Gi, cpu: 800m}": {},
+		"{memory: 1Gi}":            {"GOMAXPROCS": "1"},
 	} {
-		if want == nil {
-			continue
-		}
 		var logger v1beta1.LoggerSpec
 		if limits != "" {
 			sized := c.service(t, `{spec: {containers: [{image: model, resources: {limits: `+limits+`}}]}}`)

@@ -10,20 +10,11 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/internal/attach"
+	"github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
-
-func parsed[T any](t *testing.T, text string) *T {
-	t.Helper()
-	value := new(T)
-	if err := yaml.UnmarshalStrict([]byte(text), value); err != nil {
-		t.Fatal(err)
-	}
-	return value
-}
 
 // An agent without resources of its own asks for 25m of CPU and 64Mi of memory, and is limited to 128Mi.
 func TestTheAgentFitsIntoALimitRange(t *testing.T) {
@@ -39,13 +30,13 @@ func TestTheAgentFitsIntoALimitRange(t *testing.T) {
 	} {
 		service := c.service(t, `{spec: {containers: [{image: model}]}}`)
 		subject := subjectOf(service, &v1beta1.LoggerSpec{})
-		subject.Limits.Ranges = []*corev1.LimitRange{parsed[corev1.LimitRange](t, `{spec: {limits: `+items+`}}`)}
+		subject.Limits.Ranges = []*corev1.LimitRange{example.Read[corev1.LimitRange](`{spec: {limits: ` + items + `}}`)}
 		agent := agentOf(c.admit(nil, service, &subject))
 		if agent == nil {
 			t.Errorf("%s: there is no agent: %v", items, attach.Obstacle(c.of(service), &service.Spec.Template, c.agent(subject)))
 			continue
 		}
-		if got, want := written(t, agent.Resources), written(t, parsed[corev1.ResourceRequirements](t, want)); got != want {
+		if got, want := written(t, agent.Resources), written(t, example.Read[corev1.ResourceRequirements](want)); got != want {
 			t.Errorf("%s: the agent has %s, want %s", items, got, want)
 		}
 	}
@@ -75,7 +66,7 @@ func TestTheAgentTakesNoRoomOfTheModel(t *testing.T) {
 	} {
 		service := c.service(t, `{spec: {containers: [{image: model, resources: {requests: {cpu: 1, memory: 1Gi}, limits: {memory: 1Gi}}}]}}`)
 		subject := subjectOf(service, &v1beta1.LoggerSpec{})
-		subject.Limits = *parsed[attach.Limits](t, limits)
+		subject.Limits = *example.Read[attach.Limits](limits)
 		err := attach.Obstacle(c.of(service), &service.Spec.Template, c.agent(subject))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: the obstacle is %v, want %q", limits, err, want)
@@ -92,7 +83,7 @@ func TestEachReplicaNeedsRoomForItsAgent(t *testing.T) {
 	for replicas, want := range map[string]bool{"1": true, "2": false} {
 		service := c.service(t, `{metadata: {annotations: {autoscaling.knative.dev/min-scale: "`+replicas+`"}}, spec: {containers: [{image: model, resources: {requests: {cpu: 1}}}]}}`)
 		subject := subjectOf(service, &v1beta1.LoggerSpec{})
-		subject.Limits = *parsed[attach.Limits](t, `{quotas: [{spec: {hard: {requests.cpu: 4100m}}}]}`)
+		subject.Limits = *example.Read[attach.Limits](`{quotas: [{spec: {hard: {requests.cpu: 4100m}}}]}`)
 		if got := attach.HasAgent(c.admit(nil, service, &subject)); got != want {
 			t.Errorf("%s replicas: there is an agent: %v", replicas, got)
 		}

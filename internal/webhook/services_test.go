@@ -16,29 +16,25 @@ import (
 	"github.com/google/go-cmp/cmp"
 	admissionv1 "k8s.io/api/admission/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"knative.dev/pkg/apis"
-	duckv1 "knative.dev/pkg/apis/duck/v1"
 	namespaceinformer "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace"
 	"knative.dev/pkg/configmap"
 	"knative.dev/pkg/controller"
 	pkgreconciler "knative.dev/pkg/reconciler"
 	reconcilertesting "knative.dev/pkg/reconciler/testing"
 	"knative.dev/pkg/system"
-	"knative.dev/pkg/tracker"
 	knativewebhook "knative.dev/pkg/webhook"
 	"knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/sidenote-dev/sidenote/internal/logger"
+	"github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	bindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
 
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"
@@ -70,10 +66,7 @@ func newAPIServer(t *testing.T, agentImage string, all ...*v1alpha1.LoggerBindin
 			t.Fatal(err)
 		}
 	}
-	included := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "team-a", Labels: map[string]string{bindings.IncludeLabelKey: "true"}}}
-	if err := namespaceinformer.Get(ctx).Informer().GetIndexer().Add(included); err != nil {
-		t.Fatal(err)
-	}
+	apiServer{T: t, ctx: ctx}.include("team-a", "true")
 	return apiServer{t, ctx, NewServicesController(ctx, configmap.NewStaticWatcher(
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: config.LoggerConfigName}},
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: config.AgentConfigName}, Data: map[string]string{"image": agentImage}},
@@ -82,17 +75,10 @@ func newAPIServer(t *testing.T, agentImage string, all ...*v1alpha1.LoggerBindin
 
 // payloads selects each Knative Service of KServe's InferenceService iris.
 func payloads() *v1alpha1.LoggerBinding {
-	binding := &v1alpha1.LoggerBinding{
-		ObjectMeta: metav1.ObjectMeta{Name: "payloads", Namespace: "team-a", Generation: 1},
-		Spec: v1alpha1.LoggerBindingSpec{
-			Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service",
-				Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"serving.kserve.io/inferenceservice": "iris"}}},
-			Binding: v1alpha1.Binding{Logger: &v1beta1.LoggerSpec{Events: logger.Events{MetadataAnnotations: []string{"team"}}}},
-		},
-	}
-	binding.Status.ObservedGeneration = 1
-	binding.Status.Sink = &duckv1.Addressable{URL: apis.HTTP("broker.example")}
-	return binding
+	return example.Read[v1alpha1.LoggerBinding](`
+metadata: {name: payloads, namespace: team-a, generation: 1}
+spec: {subject: {kind: Service, selector: {matchLabels: {serving.kserve.io/inferenceservice: iris}}}, logger: {metadataAnnotations: [team]}}
+status: {observedGeneration: 1, sink: {url: "http://broker.example"}}`)
 }
 
 // kserves is a predictor as KServe writes it. The Go type lacks surprise.
@@ -306,15 +292,11 @@ func applied(t *testing.T, stored, manifest *unstructured.Unstructured) *unstruc
 }
 
 // withVolumes has agents mount a token and a spool.
-func withVolumes(binding *v1alpha1.LoggerBinding) *v1alpha1.LoggerBinding {
-	binding.Spec.Logger.Spool = &v1beta1.SpoolSpec{SizeLimit: new(resource.MustParse("1Gi"))}
-	binding.Status.Sink.Audience = new("broker")
-	return binding
-}
+const withVolumes = "{spec: {logger: {spool: {sizeLimit: 1Gi}}}, status: {sink: {audience: broker}}}"
 
 // The next deployment in a namespace that opted out takes the agent with it, and the volumes that the manifest doesn't name.
 func TestTheAgentLeavesWithTheNextDeployment(t *testing.T) {
-	api := newAPIServer(t, "agent:v1", withVolumes(payloads()))
+	api := newAPIServer(t, "agent:v1", example.Patched(payloads(), withVolumes))
 	// A merge drops what is null.
 	manifest := edited(t, object(t, kserves), `{"deep":null}`, `{}`)
 	stored := api.admit(nil, manifest, false)
@@ -329,7 +311,7 @@ func TestTheAgentLeavesWithTheNextDeployment(t *testing.T) {
 
 // Without the webhook, Serving refuses volumes that stay, unless the manifest has a list of its own.
 func TestAnEmptyListOfVolumesGetsAnOwnerOut(t *testing.T) {
-	stored := newAPIServer(t, "agent:v1", withVolumes(payloads())).admit(nil, object(t, kserves), false)
+	stored := newAPIServer(t, "agent:v1", example.Patched(payloads(), withVolumes)).admit(nil, object(t, kserves), false)
 	next := edited(t, object(t, kserves), "model:v1", "model:v2")
 	for manifest, isTaken := range map[*unstructured.Unstructured]bool{
 		next: false, edited(t, next, `"containers":[`, `"volumes":[],"containers":[`): true,

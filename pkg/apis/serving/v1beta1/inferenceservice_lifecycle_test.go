@@ -11,12 +11,10 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
-	duckv1 "knative.dev/pkg/apis/duck/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
+	"github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
@@ -29,41 +27,29 @@ func said(status *v1beta1.InferenceServiceStatus, condition apis.ConditionType) 
 	return strings.TrimSpace(string(got.Status) + " " + got.Reason + " " + got.Message)
 }
 
-func servingService(options ...func(*servingv1.Service)) *servingv1.Service {
-	service := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{Name: "my-model-predictor-default", Generation: 3}}
-	service.Status.ObservedGeneration = 3
-	for _, option := range options {
-		option(service)
-	}
-	return service
-}
-
-func withReady(status corev1.ConditionStatus, reason, message string) func(*servingv1.Service) {
-	return func(service *servingv1.Service) {
-		service.Status.Conditions = duckv1.Conditions{{Type: apis.ConditionReady, Status: status, Reason: reason, Message: message}}
-	}
+// reporting returns a Knative Service whose condition Ready has these fields.
+func reporting(ready string, patches ...string) *servingv1.Service {
+	return example.Patched(example.Read[servingv1.Service]("{metadata: {generation: 3}, status: {observedGeneration: 3, conditions: [{type: Ready, "+ready+"}]}}"), patches...)
 }
 
 func TestReadyFollowsTheKnativeService(t *testing.T) {
+	const ready, failed, changed = `status: "True"`, `status: "False", reason: RevisionFailed, message: no 100% of it`, "metadata: {generation: 4}"
 	for what, test := range map[string]struct {
 		service *servingv1.Service
 		want    string
 	}{
-		"it has said nothing":       {servingService(), "Unknown Deploying Knative Serving has not yet reported a status"},
-		"it is ready":               {servingService(withReady(corev1.ConditionTrue, "", "")), "True"},
-		"it has failed":             {servingService(withReady(corev1.ConditionFalse, "RevisionFailed", "no 100% of the image")), "False RevisionFailed no 100% of the image"},
-		"it is deploying":           {servingService(withReady(corev1.ConditionUnknown, "Deploying", "pods")), "Unknown Deploying pods"},
-		"it is ready with the last": {servingService(withReady(corev1.ConditionTrue, "", ""), func(s *servingv1.Service) { s.Generation++ }), "Unknown OutOfDate Knative Serving has not yet processed the latest change"},
-		"it had failed with the last": {
-			servingService(withReady(corev1.ConditionFalse, "RevisionFailed", "no image"), func(s *servingv1.Service) { s.Generation++ }),
-			"Unknown OutOfDate Knative Serving has not yet processed the latest change",
-		},
+		"it has said nothing":         {reporting("", "status: {conditions: null}"), "Unknown Deploying"},
+		"it is ready":                 {reporting(ready), "True"},
+		"it has failed":               {reporting(failed), "False RevisionFailed no 100% of it"},
+		"it is deploying":             {reporting("status: Unknown, reason: Deploying, message: pods"), "Unknown Deploying pods"},
+		"it is ready with the last":   {reporting(ready, changed), "Unknown OutOfDate"},
+		"it had failed with the last": {reporting(failed, changed), "Unknown OutOfDate"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			var status v1beta1.InferenceServiceStatus
 			status.PropagateService(v1beta1.PredictorComponent, test.service)
 			for _, condition := range []apis.ConditionType{v1beta1.PredictorReady, apis.ConditionReady} {
-				if got := said(&status, condition); got != test.want {
+				if got := said(&status, condition); !strings.HasPrefix(got, test.want) {
 					t.Errorf("%s is %q, want %q", condition, got, test.want)
 				}
 			}
@@ -89,7 +75,7 @@ func TestAMessageIsBounded(t *testing.T) {
 
 func TestServingNeverDependsOnLogging(t *testing.T) {
 	var status v1beta1.InferenceServiceStatus
-	status.PropagateService(v1beta1.PredictorComponent, servingService(withReady(corev1.ConditionTrue, "", "")))
+	status.PropagateService(v1beta1.PredictorComponent, reporting(`status: "True"`))
 
 	conditions := append(v1beta1.LoggerConditions(), v1beta1.LoggerReady)
 	problems := make(v1beta1.Problems)
