@@ -97,16 +97,22 @@ func TestRequestsAboveTheBoundWait(t *testing.T) {
 
 // TestIdleClientsLeaveRoom: each client keeps its connection if it may, and there are more than the bound.
 func TestIdleClientsLeaveRoom(t *testing.T) {
-	_, at := serve(t, agenttest.Predictor(), 2)
-	for range 10 {
-		client := &http.Client{Transport: new(http.Transport)}
-		defer client.CloseIdleConnections()
-		response, err := client.Post(at, "application/json", strings.NewReader("{}"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, _ = io.Copy(io.Discard, response.Body)
-		response.Body.Close()
+	for protocol, clientOf := range agenttest.Clients {
+		t.Run(protocol, func(t *testing.T) {
+			_, at := serve(t, agenttest.Predictor(), 2)
+			told := false
+			for range 10 {
+				response, err := clientOf(t).Post(at, "application/json", strings.NewReader("{}"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				agenttest.ReadAll(t, response)
+				told = told || response.Close || response.ProtoMajor == 2
+			}
+			if !told {
+				t.Error("no client was told that its connection ends")
+			}
+		})
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,8 @@ type Proxy struct {
 	// open has a place for each open request, and connections for each connection of a client.
 	open, connections chan struct{}
 	begun             atomic.Uint64
+	// idle has the time since when, for each connection without a request.
+	idle sync.Map
 	// cut ends WebSockets, of which the server doesn't know.
 	cut context.CancelFunc
 }
@@ -112,29 +115,50 @@ type roomy struct {
 }
 
 func (l roomy) Accept() (net.Conn, error) {
-	for _, places := range []chan struct{}{l.proxy.connections, l.proxy.open} {
-		select {
-		case places <- struct{}{}:
-			<-places
-		case <-l.closing: // The server can't shut down before Accept returns.
-		}
+	for !l.hasRoom(l.proxy.connections) {
+		l.proxy.closeIdle()
+	}
+	for !l.hasRoom(l.proxy.open) {
 	}
 	return l.Listener.Accept()
 }
 
+// hasRoom waits for a free place, but not for longer than idleTimeout.
+func (l roomy) hasRoom(places chan struct{}) bool {
+	select {
+	case places <- struct{}{}:
+		<-places
+	case <-l.closing: // The server can't shut down before Accept returns.
+	case <-time.After(idleTimeout):
+		return false
+	}
+	return true
+}
+
 // count keeps the place of a connection. A WebSocket has only that of its request.
-func (p *Proxy) count(_ net.Conn, state http.ConnState) {
-	switch state {
+func (p *Proxy) count(connection net.Conn, state http.ConnState) {
+	switch p.idle.Delete(connection); state {
 	case http.StateNew:
 		p.connections <- struct{}{}
+	case http.StateIdle:
+		p.idle.Store(connection, time.Now())
 	case http.StateClosed, http.StateHijacked:
 		<-p.connections
 	default:
 	}
 }
 
-// crowded reports whether connections are to end with their response. So those that are idle never have all places.
+// crowded reports whether connections of HTTP/1 are to end with their response, which costs no request.
 func (p *Proxy) crowded() bool { return len(p.connections) > cap(p.connections)/4*3 }
+
+// closeIdle closes the connections that clients don't use. It is the last resort: a request may be on its way.
+func (p *Proxy) closeIdle() {
+	for connection, since := range p.idle.Range {
+		if time.Since(since.(time.Time)) >= idleTimeout {
+			connection.(net.Conn).Close()
+		}
+	}
+}
 
 // Open is how many requests are open, WebSockets included, and Limit how many may be.
 func (p *Proxy) Open() int { return len(p.open) }
