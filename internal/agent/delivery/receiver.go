@@ -103,14 +103,13 @@ func newReceiver(to agentconfig.Destination, d agentconfig.Delivery, connections
 	p.head = "POST " + address.RequestURI() + " HTTP/1.1\r\nHost: " + address.Host + "\r\nUser-Agent: sidenote-agent\r\n"
 	overTLS := address.Scheme == "https"
 	p.client = fasthttp.HostClient{
-		Addr:                  fasthttp.AddMissingPort(address.Host, overTLS),
-		Dial:                  func(address string) (net.Conn, error) { return outgoing.Dial(context.Background(), "tcp", address) },
-		IsTLS:                 overTLS,
-		MaxConns:              cmp.Or(min(connections, 2*lastWindow), 2*lastWindow),
-		MaxConnWaitTimeout:    p.timeout,
-		WriteTimeout:          p.timeout, // Of the TLS handshake.
-		ReadBufferSize:        8 << 10,
-		SecureErrorLogMessage: true,
+		Addr:               fasthttp.AddMissingPort(address.Host, overTLS),
+		Dial:               func(address string) (net.Conn, error) { return outgoing.Dial(context.Background(), "tcp", address) },
+		IsTLS:              overTLS,
+		MaxConns:           cmp.Or(min(connections, 2*lastWindow), 2*lastWindow),
+		MaxConnWaitTimeout: p.timeout,
+		WriteTimeout:       p.timeout, // Of the TLS handshake.
+		ReadBufferSize:     8 << 10,
 	}
 	if overTLS {
 		p.client.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots(to.CACerts), InsecureSkipVerify: to.SkipVerify}
@@ -197,10 +196,23 @@ func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthtt
 func read(from *bufio.Reader, response *fasthttp.Response) error {
 	for range maxInformational {
 		if err := response.ReadLimitBody(from, maxResponseBytes); err != nil || response.StatusCode() >= http.StatusOK {
-			return err
+			return unquoted(err)
 		}
 	}
 	return errors.New("the sink sends informational responses alone")
+}
+
+// unquoted returns an error of fasthttp without the response that it quotes.
+func unquoted(err error) error {
+	for _, known := range []error{nil, io.EOF, fasthttp.ErrBodyTooLarge, fasthttp.ErrTimeout} {
+		if errors.Is(err, known) {
+			return known
+		}
+	}
+	if broken, is := errors.AsType[*net.OpError](err); is {
+		return broken
+	}
+	return errors.New("the sink's response isn't whole, or isn't HTTP")
 }
 
 // parseRetryAfter reads the header Retry-After (RFC 9110, 10.2.3), which counts on 429 and 503 only, and

@@ -106,7 +106,7 @@ type agent struct {
 
 func run(t *testing.T, settings delivery.Settings) *agent {
 	a := &agent{t: t, budget: memory.New(1 << 20)}
-	seen, logs := observer.New(zap.WarnLevel)
+	seen, logs := observer.New(zap.DebugLevel)
 	a.logs = logs
 	a.Sender = delivery.New(settings, a.budget, zaptest.NewLogger(t, zaptest.WrapOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		return zapcore.NewTee(core, seen)
@@ -469,6 +469,21 @@ func TestASinkThatClosesAsAnEventComes(t *testing.T) {
 	a.send("a")
 	if c := a.atRest(); c.Sent != 1 || c.Retried != 0 {
 		t.Errorf("%+v", c)
+	}
+}
+
+// TestTheLogQuotesNoResponse: it may quote an event.
+func TestTheLogQuotesNoResponse(t *testing.T) {
+	for _, sent := range []string{"HTTP/1.1 200 OK\r\nContent-Length: secret\r\n\r\n", "HTTP/1.1 200 OK\r\nsecret\r\n\r\n", "HTTP/1.1 200 OK\r\nA: secret"} {
+		a := run(t, to(listen(t, func(connection net.Conn, _ bool) {
+			fmt.Fprint(connection, sent)
+			connection.Close()
+		})))
+		a.send("a")
+		a.await("the second attempt", func(c delivery.Counts) bool { return c.Retried > 0 })
+		if said := fmt.Sprint(a.logs.All()[0].ContextMap()); strings.Contains(said, "secret") {
+			t.Error(said)
+		}
 	}
 }
 
