@@ -52,6 +52,7 @@ func TestAnInvalidArgumentChangesNothingElse(t *testing.T) {
 		"--port=70000":                            "--port",
 		"--admin-port=x":                          "--admin-port",
 		"--log-level=loud":                        "--log-level",
+		"--sink=http://host?a=secret b":           "--sink",
 		"--sink=http://user:secret@host":          "--sink",
 		"--metadata=secret":                       "--metadata",
 		"--metadata=id=secret":                    "--metadata",

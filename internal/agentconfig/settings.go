@@ -201,8 +201,8 @@ func (d Destination) validate(field string) error {
 // ParseURL reads the URL of a receiver. Its errors don't quote it: a query may be a secret.
 func ParseURL(text string) (*url.URL, error) {
 	parsed, err := url.Parse(text)
-	if err != nil || parsed.Scheme != "http" && parsed.Scheme != "https" || parsed.Host == "" || parsed.User != nil || parsed.Fragment != "" {
-		return nil, errors.New("write an absolute http or https URL without credentials and without a fragment")
+	if err != nil || parsed.Scheme != "http" && parsed.Scheme != "https" || parsed.Host == "" || parsed.User != nil || parsed.Fragment != "" || strings.Contains(parsed.RawQuery, " ") {
+		return nil, errors.New("write an absolute http or https URL without credentials, a fragment or a space")
 	}
 	return parsed, nil
 }
