@@ -109,7 +109,7 @@ func (s *Server) Start(ctx context.Context) {
 			r.Response.Header.Set("ETag", tag)
 			r.SetBody(document)
 		},
-		Logger: zap.NewStdLog(logger.Desugar()), GetOnly: true, DisableKeepalive: true,
+		Logger: zap.NewStdLog(logger.Desugar()), GetOnly: true, DisableKeepalive: true, SecureErrorLogMessage: true,
 		ReadTimeout: timeout, WriteTimeout: timeout, Concurrency: maxRequests,
 	}
 	go func() {
