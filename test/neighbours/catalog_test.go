@@ -6,15 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package neighbours
 
 import (
-	"context"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // TestAnalysts does what docs/analysts.md says, with its files: Ada queries the table of her team in Spark, and for her that of
@@ -38,31 +37,8 @@ func TestAnalysts(t *testing.T) {
 		t.Logf("%s %s: %v", filepath.Base(program), strings.Join(arguments, " "), err)
 		return string(said)
 	}
-	start := func(port string, environment []string, program string, arguments ...string) {
-		t.Helper()
-		ctx, stop := context.WithCancel(context.Background())
-		command := exec.CommandContext(ctx, program, arguments...)
-		command.Env, command.Dir = append(os.Environ(), environment...), t.TempDir()
-		command.Cancel = func() error { return command.Process.Signal(os.Interrupt) }
-		command.WaitDelay = 20 * time.Second
-		if err := command.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { stop(); _ = command.Wait() })
-		for {
-			connection, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", "127.0.0.1:"+port)
-			if err == nil {
-				connection.Close()
-				return
-			}
-			if t.Context().Err() != nil {
-				t.Fatal(program, "doesn't listen")
-			}
-			time.Sleep(100 * time.Millisecond)
-		}
-	}
-
-	start("8181", nil, weed, "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir="+t.TempDir(), "-s3.config="+samples+"identities.json")
+	start(t, "env", "-C", t.TempDir(), weed, "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir="+t.TempDir(), "-s3.config="+samples+"identities.json")
+	get(t, "http://127.0.0.1:8181")
 	run("s3tables.bucket -create -name warehouse -account 000000000000\n", nil, weed, "shell", "-master=127.0.0.1:9333")
 
 	programs := t.TempDir()
@@ -71,16 +47,17 @@ func TestAnalysts(t *testing.T) {
 			t.Fatal(said)
 		}
 	}
-	start("8080", []string{"ICEBERG_CREDENTIAL=sidenote:sidenote-secret", "AWS_ACCESS_KEY_ID=sidenote", "AWS_SECRET_ACCESS_KEY=sidenote-secret"},
+	start(t, "env", "-C", t.TempDir(), "ICEBERG_CREDENTIAL=sidenote:sidenote-secret", "AWS_ACCESS_KEY_ID=sidenote", "AWS_SECRET_ACCESS_KEY=sidenote-secret",
 		programs+"/sidenote-table", "table", "--write-every=1s", "--listen=127.0.0.1:8080",
 		"--catalog=http://localhost:8181?warehouse=warehouse&s3.endpoint=http://localhost:8333&s3.region=us-east-1")
+	get(t, "http://127.0.0.1:8080")
 	run("", nil, programs+"/sidenote", "dev", "-f", samples+"models.yaml", "--once")
 
 	// Ada gets the table as soon as it is there.
 	give := "s3tables.table -put-policy -bucket warehouse -account 000000000000 -namespace sidenote -name team_a -file " + samples + "policy.json\n"
-	for !strings.Contains(run(give, nil, weed, "shell", "-master=127.0.0.1:9333"), "updated") {
-		time.Sleep(time.Second)
-	}
+	agenttest.Eventually(t, "the table is there", func() bool {
+		return strings.Contains(run(give, nil, weed, "shell", "-master=127.0.0.1:9333"), "updated")
+	})
 	ask := func(query string) string {
 		return run("", []string{"SPARK_LOCAL_IP=127.0.0.1", "PATH=" + filepath.Dir(spark) + ":" + os.Getenv("PATH")}, spark, "--properties-file", samples+"spark.conf", "--conf", "spark.ui.enabled=false", "-e", query)
 	}
