@@ -13,14 +13,14 @@ import "testing"
 func TestInQueueProxy(t *testing.T) {
 	n := newNamespace(t)
 	serving := "--namespace=knative-serving"
+	// set changes a ConfigMap of Knative until the test ends.
 	set := func(name, key, value string) {
+		before := n.kubectl(serving, "get", "configmap", name, `--output=go-template={{with index .data "`+key+`"}}{{printf "%q" .}}{{else}}null{{end}}`)
+		n.Cleanup(func() { n.kubectl(serving, "patch", "configmap", name, `--patch={"data": {"`+key+`": `+before+`}}`) })
 		n.kubectl(serving, "patch", "configmap", name, `--patch={"data": {"`+key+`": "`+value+`"}}`)
 	}
-	knatives := n.kubectl(serving, "get", "configmap", "config-deployment", "--output=jsonpath={.data.queue-sidecar-image}")
-	ours := n.kubectl("--namespace=sidenote-system", "get", "configmap", "config-agent", "--output=jsonpath={.data.queue-proxy-image}")
 	set("config-features", "queueproxy.mount-podinfo", "allowed")
-	n.Cleanup(func() { set("config-deployment", "queue-sidecar-image", knatives) })
-	set("config-deployment", "queue-sidecar-image", ours)
+	set("config-deployment", "queue-sidecar-image", n.kubectl("--namespace=sidenote-system", "get", "configmap", "config-agent", "--output=jsonpath={.data.queue-proxy-image}"))
 	// No pod with an agent's container gets ready.
 	n.setAgentImage("registry.example.com/absent")
 	t.Run("tests", func(t *testing.T) {
