@@ -155,6 +155,7 @@ func (p *Proxy) crowded() bool { return len(p.connections) > cap(p.connections)/
 func (p *Proxy) closeIdle() {
 	for connection, since := range p.idle.Range {
 		if time.Since(since.(time.Time)) >= idleTimeout {
+			p.model.logger.Warn("the agent closes a client's idle connection to make room: raise the container's limit of open files")
 			connection.(net.Conn).Close()
 		}
 	}
