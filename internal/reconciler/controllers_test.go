@@ -34,6 +34,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	v1alpha1client "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1alpha1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding/fake"
@@ -46,8 +47,7 @@ import (
 	_ "knative.dev/serving/pkg/client/injection/informers/serving/v1/service/fake"
 )
 
-// cluster has informers that watch an API server in memory. So it shows who hears of a change. Where nobody does, a test
-// waits without end.
+// cluster has informers that watch an API server in memory. So it shows who hears of a change.
 type cluster struct {
 	*testing.T
 	ctx       context.Context
@@ -112,13 +112,13 @@ func write[T object](ctx context.Context, client interface {
 
 // await waits until a binding says something of its first Knative Service, or has none if the state is empty.
 func (c *cluster) await(name string, state v1alpha1.SubjectState, message string) {
-	for ; ; time.Sleep(50 * time.Millisecond) {
+	c.Helper()
+	agenttest.Eventually(c.T, name+" says "+string(state)+" "+message, func() bool {
 		own, _ := c.bindings.LoggerBindings(namespace).Get(c.ctx, name, metav1.GetOptions{})
 		general, _ := c.bindings.ClusterLoggerBindings().Get(c.ctx, name, metav1.GetOptions{})
-		if first := slices.Concat(own.Status.Subjects, general.Status.Subjects, []v1alpha1.SubjectStatus{{}})[0]; first.State == state && strings.Contains(first.Message, message) {
-			return
-		}
-	}
+		first := slices.Concat(own.Status.Subjects, general.Status.Subjects, []v1alpha1.SubjectStatus{{}})[0]
+		return first.State == state && strings.Contains(first.Message, message)
+	})
 }
 
 const (
@@ -153,7 +153,7 @@ func TestEachBindingHearsWhatConcernsIt(t *testing.T) {
 
 	c.must(nil, c.bindings.ClusterLoggerBindings().Delete(c.ctx, "every", metav1.DeleteOptions{}))
 	c.await("first", v1alpha1.SubjectWaiting, "")
-	time.Sleep(2 * time.Second) // Mostly, what woke it is over then.
+	time.Sleep(2 * time.Second) // An earlier wake-up could hide that the next change causes none.
 	c.apply(knativeService("iris", changed))
 	c.await("first", "", "")
 	c.await("second", v1alpha1.SubjectWaiting, "")
@@ -198,9 +198,10 @@ func TestAnAgentHearsOfEachChange(t *testing.T) {
 	}
 	for _, change := range []object{knativeService("iris"), knativeService("iris", changed), clusterBinding("audit"), loggerBinding("own"), included} {
 		c.apply(change)
-		for status = 0; status != http.StatusOK; time.Sleep(time.Millisecond) {
+		agenttest.Eventually(t, "a new document after a change of "+change.GetName(), func() bool {
 			status, tag, _ = server.Answer(c.ctx, "models/iris", tag)
-		}
+			return status == http.StatusOK
+		})
 		if status, _, _ := server.Answer(c.ctx, "models/iris", tag); status != http.StatusNotModified {
 			t.Errorf("with the present document the agent gets %d", status)
 		}
