@@ -129,8 +129,8 @@ func roots(pem string) *x509.CertPool {
 
 // poster posts events to one URL. It follows no redirect.
 type poster struct {
-	// client keeps the connections. Its own requests would take an informational response for that of the event, and what
-	// else a sink sends for that of the next event.
+	// client keeps the connections. We don't call its Do, which mistakes an informational response for the final one,
+	// and a surplus response for that of the next event.
 	client fasthttp.HostClient
 	// head is how each request begins.
 	head          string
@@ -164,7 +164,7 @@ func (p *poster) post(e *event.Event, more ...event.Attribute) (result, error) {
 	return r, nil
 }
 
-// roundTrip sends the request of an attempt that began at a time. Without TLS that takes one system call.
+// roundTrip sends a request and reads its response. The timeout counts from began.
 func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthttp.Response) error {
 	connection, err := p.client.AcquireConn(p.timeout, false)
 	for err == nil && (began.Sub(connection.CreatedTime()) > connectionAge || !silent(connection.Conn())) {

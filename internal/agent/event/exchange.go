@@ -101,7 +101,7 @@ const (
 	LeftOutByOwner    = "off"      // the logger is switched off
 )
 
-// maxIDBytes is not in idPattern, which would take 100 KiB with it.
+// maxIDBytes bounds a client's id. As a part of idPattern, the bound would take 100 KiB of memory.
 const maxIDBytes = 128
 
 var (

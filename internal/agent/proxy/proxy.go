@@ -32,7 +32,7 @@ type Proxy struct {
 	// open has a place for each open request, and connections for each connection of a client.
 	open, connections chan struct{}
 	begun             atomic.Uint64
-	// idle has the time since when, for each connection without a request.
+	// idle maps each connection without a request to the time when its last one ended.
 	idle sync.Map
 	// cut ends WebSockets, of which the server doesn't know.
 	cut context.CancelFunc
@@ -135,7 +135,7 @@ func (l roomy) hasRoom(places chan struct{}) bool {
 	return true
 }
 
-// count keeps the place of a connection. A WebSocket has only that of its request.
+// count tracks the open and the idle connections. A WebSocket counts only as a request.
 func (p *Proxy) count(connection net.Conn, state http.ConnState) {
 	switch p.idle.Delete(connection); state {
 	case http.StateNew:
@@ -148,7 +148,7 @@ func (p *Proxy) count(connection net.Conn, state http.ConnState) {
 	}
 }
 
-// crowded reports whether connections of HTTP/1 are to end with their response, which costs no request.
+// crowded reports whether few connections are left. HTTP/1 connections then close after their response, which loses no request.
 func (p *Proxy) crowded() bool { return len(p.connections) > cap(p.connections)/4*3 }
 
 // closeIdle closes the connections that clients don't use. It is the last resort: a request may be on its way.
