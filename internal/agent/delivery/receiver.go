@@ -164,22 +164,34 @@ func (p *poster) post(e *event.Event, more ...event.Attribute) (result, error) {
 	return r, nil
 }
 
+// errUnfit says that a kept connection is too old or not silent, and that nothing was written to it.
+var errUnfit = errors.New("the connection can't be used again")
+
 // roundTrip sends a request and reads its response. The timeout counts from began.
 func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthttp.Response) error {
 	connection, err := p.client.AcquireConn(p.timeout, false)
-	for err == nil && (began.Sub(connection.CreatedTime()) > connectionAge || !silent(connection.Conn())) {
-		p.client.CloseConn(connection)
-		connection, err = p.client.AcquireConn(p.timeout, false)
-	}
 	if err != nil {
 		return err
 	}
-	reader := p.client.AcquireReader(connection.Conn())
+	to, deadline := connection.Conn(), began.Add(p.timeout)
+	reader := p.client.AcquireReader(to)
 	defer p.client.ReleaseReader(reader)
-	if err = connection.Conn().SetDeadline(began.Add(p.timeout)); err == nil && len(body) == 0 {
-		_, err = connection.Conn().Write(head)
-	} else if err == nil {
-		_, err = (&net.Buffers{head, body}).WriteTo(connection.Conn())
+	write := func() (err error) {
+		if len(body) == 0 {
+			_, err = to.Write(head)
+		} else {
+			_, err = (&net.Buffers{head, body}).WriteTo(to)
+		}
+		return err
+	}
+	switch err = to.SetDeadline(deadline); {
+	case err != nil:
+	case connection.LastUseTime().IsZero():
+		err = write() // A sink may speak first: TLS 1.3 has tickets.
+	case began.Sub(connection.CreatedTime()) > connectionAge:
+		err = errUnfit
+	default:
+		err = ifSilent(to, deadline, write)
 	}
 	if err == nil {
 		err = read(reader, response)
@@ -188,6 +200,9 @@ func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthtt
 		p.client.CloseConn(connection)
 	} else {
 		p.client.ReleaseConn(connection)
+	}
+	if errors.Is(err, errUnfit) {
+		return p.roundTrip(began, head, body, response)
 	}
 	return err
 }

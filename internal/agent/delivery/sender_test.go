@@ -472,6 +472,41 @@ func TestASinkThatClosesAsAnEventComes(t *testing.T) {
 	}
 }
 
+// TestASinkThatHangsOnAKeptConnection costs an attempt its timeout, with TLS and without.
+func TestASinkThatHangsOnAKeptConnection(t *testing.T) {
+	for _, start := range []func(http.Handler) *httptest.Server{httptest.NewServer, httptest.NewTLSServer} {
+		sink := newBroker(t, start)
+		settings := to(sink.URL)
+		settings.Sink.SkipVerify, settings.Delivery.Timeout = true, time.Second
+		a := run(t, settings)
+		a.send("a")
+		before := a.atRest()
+		sink.does(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		a.send("b")
+		a.await("the second attempt", func(c delivery.Counts) bool { return c.Retried > before.Retried })
+		sink.responds(http.StatusAccepted)
+		a.atRest()
+	}
+}
+
+// TestEventsShareAConnection, with TLS and without.
+func TestEventsShareAConnection(t *testing.T) {
+	for _, start := range []func(http.Handler) *httptest.Server{httptest.NewServer, httptest.NewTLSServer} {
+		sink, clients := newBroker(t, start), make(map[string]bool)
+		sink.does(func(_ http.ResponseWriter, r *http.Request) { clients[r.RemoteAddr] = true })
+		settings := to(sink.URL)
+		settings.Sink.SkipVerify = true
+		a := run(t, settings)
+		for n := range 10 {
+			a.send(fmt.Sprint(n))
+			a.atRest()
+		}
+		if len(sink.events()) != 10 || len(clients) != 1 {
+			t.Errorf("%s: %d events came on %d connections", sink.URL, len(sink.events()), len(clients))
+		}
+	}
+}
+
 // TestTheLogQuotesNoResponse: it may quote an event.
 func TestTheLogQuotesNoResponse(t *testing.T) {
 	for _, sent := range []string{"HTTP/1.1 200 OK\r\nContent-Length: secret\r\n\r\n", "HTTP/1.1 200 OK\r\nsecret\r\n\r\n", "HTTP/1.1 200 OK\r\nA: secret"} {

@@ -7,7 +7,10 @@ SPDX-License-Identifier: Apache-2.0
 
 package delivery
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
-// silent isn't known here. Only developers run an agent on such a system.
-func silent(net.Conn) bool { return true }
+// ifSilent writes in any case. Only developers run an agent on such a system.
+func ifSilent(_ net.Conn, _ time.Time, write func() error) error { return write() }

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -15,21 +16,34 @@ import (
 	"time"
 )
 
-// silent reports whether nothing has come on a connection since its last response: neither its end nor
-// a response that no event asked for.
-func silent(connection net.Conn) bool {
+// ifSilent writes a request, and waits until its response begins. It returns errUnfit instead if anything has come on the
+// connection since its last response: its end, or a response that no event asked for. The connection has the deadline.
+func ifSilent(connection net.Conn, deadline time.Time, write func() error) error {
 	var rest [1]byte
 	if secured, ok := connection.(*tls.Conn); ok {
 		// What it has read already comes in spite of the deadline.
 		_ = secured.SetReadDeadline(time.Unix(1, 0))
-		if n, _ := secured.Read(rest[:]); n > 0 {
-			return false
+		if n, _ := secured.Read(rest[:]); n > 0 || secured.SetReadDeadline(deadline) != nil {
+			return errUnfit
 		}
 		connection = secured.NetConn()
 	}
 	raw, err := connection.(syscall.Conn).SyscallConn()
-	if err == nil {
-		_ = raw.Control(func(descriptor uintptr) { _, err = syscall.Read(int(descriptor), rest[:]) })
+	if err != nil {
+		return err
 	}
-	return errors.Is(err, syscall.EAGAIN)
+	// The runtime waits only after a read that finds nothing. This one saves the response such a read.
+	isWritten := false
+	waited := raw.Read(func(descriptor uintptr) (done bool) {
+		if isWritten {
+			return true
+		}
+		if _, err = syscall.Read(int(descriptor), rest[:]); errors.Is(err, syscall.EAGAIN) {
+			isWritten, err = true, write()
+		} else {
+			err = errUnfit
+		}
+		return err != nil
+	})
+	return cmp.Or(err, waited)
 }
