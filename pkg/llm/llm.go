@@ -19,7 +19,6 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,8 +47,11 @@ type Facts struct {
 	Complete bool
 }
 
-// backgroundResponse is the path that a client asks for an answer that it didn't wait for.
-var backgroundResponse = regexp.MustCompile(`/responses/resp_[^/]*$`)
+// isBackground reports whether a client asks a path for an answer that it didn't wait for.
+func isBackground(path string) bool {
+	last := strings.LastIndexByte(path, '/') + 1
+	return strings.HasPrefix(path[last:], "resp_") && strings.HasSuffix(path[:last], "/responses/")
+}
 
 // Operation returns what a request's path, without its query, asks of a language model. It is empty for
 // every other path.
@@ -58,7 +60,7 @@ func Operation(path string) string {
 		return slices.ContainsFunc(with, func(end string) bool { return strings.HasSuffix(path, end) })
 	}
 	switch {
-	case ends("/chat/completions", "/responses", "/v1/messages", "/api/chat"), backgroundResponse.MatchString(path):
+	case ends("/chat/completions", "/responses", "/v1/messages", "/api/chat"), isBackground(path):
 		return "chat"
 	case ends("/completions", "/api/generate"):
 		return "text_completion"
@@ -118,6 +120,9 @@ func ReadRequest(path string, body []byte) Facts {
 // of a stream is enough for most of them. Where the path asks nothing of a language model, Read takes
 // server-sent events alone.
 func Read(path string, body []byte) Facts {
+	if !asked(path) && !isEvents(body) {
+		return Facts{}
+	}
 	r := reading{Facts: Facts{Operation: Operation(path), Stream: isEvents(body)}, usage: map[string]int64{}}
 	switch {
 	case r.Stream || asked(path) && !r.take(body):
@@ -128,7 +133,7 @@ func Read(path string, body []byte) Facts {
 	case asked(path):
 		r.Stream, r.Complete = r.goesOn, !r.goesOn
 	}
-	if r.Background == "" && backgroundResponse.MatchString(path) {
+	if r.Background == "" && isBackground(path) {
 		// The client had the tokens with the first answer.
 		r.InputTokens, r.CachedTokens, r.OutputTokens, r.ReasoningTokens = 0, 0, 0, 0
 	}

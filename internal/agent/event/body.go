@@ -157,7 +157,8 @@ func wholeMessages(body []byte) bool {
 // dataContentType returns a content type that every receiver parses and none takes for that of an event.
 // The parameters come after "; ": the JavaScript SDK reads JSON only then.
 func dataContentType(contentType string) string {
-	if contentType == "application/json" || contentType == octetStream {
+	switch contentType {
+	case "application/json", "application/json; charset=utf-8", "text/plain; charset=utf-8", octetStream:
 		return contentType
 	}
 	mediaType, parameters, err := mime.ParseMediaType(contentType)
