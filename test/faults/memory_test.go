@@ -212,7 +212,7 @@ func (r *rig) crowd(t *testing.T, s sort, end func()) {
 }
 
 // slowClients never come to the end of their request, and go.
-func slowClients(t *testing.T, r *rig, choose *rand.Rand) {
+func slowClients(t *testing.T, r *rig, _ *rand.Rand) {
 	var slow []net.Conn
 	for n := range 300 {
 		id := plan{run: "left", number: uint64(n), kind: abandoned}.id()
@@ -222,10 +222,10 @@ func slowClients(t *testing.T, r *rig, choose *rand.Rand) {
 		beginnings := []string{"", "P", head, head + "X-A: " + strings.Repeat("a", 4000), announced, announced + "a"}
 		connection := r.Dial()
 		defer connection.Close()
-		fmt.Fprint(connection, beginnings[(n+choose.IntN(2))%len(beginnings)])
+		fmt.Fprint(connection, beginnings[n%len(beginnings)])
 		slow = append(slow, connection)
 	}
-	agenttest.Eventually(t, "the bodies that never come are waited for", func() bool { return r.state().OpenRequests >= 90 })
+	agenttest.Eventually(t, "the bodies that never come are waited for", func() bool { return r.state().OpenRequests >= 100 })
 	stop := r.begin(4, small(), overHTTP2(small()), serverSentEvents(), streaming())
 	for _, connection := range slow {
 		fmt.Fprint(connection, "a")
