@@ -7,6 +7,7 @@ package table
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -45,6 +46,20 @@ type openedFile struct {
 	sums    map[string]sum
 }
 
+// hasItsFooter refuses a file that is shorter than its end says. parquet-go 0.32 reserves that much memory before it reads.
+func hasItsFooter(content io.ReaderAt, size int64) error {
+	var length [4]byte // The magic number comes after it.
+	if size >= 8 {
+		if _, err := content.ReadAt(length[:], size-8); err != nil {
+			return err
+		}
+	}
+	if int64(binary.LittleEndian.Uint32(length[:])) > size {
+		return errors.New("it is no Parquet file, or only a part of one")
+	}
+	return nil
+}
+
 // open returns a file, which may be anybody's. Its footer is read once for each version.
 func (t *Table) open(ctx context.Context, file File) (opened *openedFile, err error) {
 	err = reading(file, func() (err error) {
@@ -63,6 +78,9 @@ func (t *Table) openTable(ctx context.Context, file File) (*openedFile, error) {
 	}
 	content, size, err := t.Files.Open(ctx, file.Name)
 	if err != nil {
+		return nil, err
+	}
+	if err := hasItsFooter(content, size); err != nil {
 		return nil, err
 	}
 	opening := &openedFile{version: file.Version, oldest: lastTime}

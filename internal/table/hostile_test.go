@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -114,8 +115,13 @@ func TestFilesOfOthers(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(to.Dir, fmt.Sprintf(name, kind)), content, 0o600); err != nil {
 				t.Fatal(err)
 			}
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
 			if exchanges, unreadable := found(t, to, table.Filter{}); exchanges != 2 || len(unreadable) != 1 || !strings.Contains(unreadable[0], kind) {
 				t.Errorf("%d exchanges are found, and %v isn't", exchanges, unreadable)
+			}
+			if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 100<<20 {
+				t.Errorf("the search takes %d MiB", (after.TotalAlloc-before.TotalAlloc)>>20)
 			}
 			if erased, err := to.Erase(t.Context(), person); err != nil || erased.Exchanges != 1 || len(erased.Unreadable) != 1 || !strings.Contains(erased.Unreadable[0], kind) {
 				t.Errorf("erased %+v, %v", erased, err)
