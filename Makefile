@@ -74,11 +74,17 @@ verify: lint ## Formatting, linters, generated code.
 # The race detector makes tests four times as slow. It needs cgo, and sees nothing where
 # nothing runs at the same time.
 concurrent := /(cmd|internal/(agent|dev|queueproxy|table|webhook|reconciler))(/|$$)
+# These tests move megabytes, start processes or wait. They run without it: some take twenty times as long with it.
+bulky := Kill|Killed|EveryNumberIsCounted|Erase|Mask|FiguresAre.*|FindGives.*|WhatAPersonReads.*|AClockThat.*|ALongReplay.*
+bulky := $(bulky)|SpansComeAgainLater|ABackendThatHangs.*|ATeamSeesItsOwn|OnlyTheBeginning.*|APageIsAsLarge.*|TheOldestMakeRoom
+
+# Many tests wait, so more run than there are processors, and the longest first. make lint has go vet.
+go-test := go test -p=4 -vet=off
 
 .PHONY: unit
 unit: ## Unit tests, with the race detector where it can see something. Needs no root and no cluster.
-	go test $$(go list ./... | grep -vE '$(concurrent)|/test/faults')
-	CGO_ENABLED=1 go test -race $$(go list ./... | grep -E '$(concurrent)')
+	$(go-test) ./internal/table ./internal/table/page ./internal/agent/spool $$(go list ./... | grep -vE '$(concurrent)|/test/faults')
+	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 $(go-test) -race -skip='^Test($(bulky))$$' ./internal/table $$(go list ./... | grep -E '$(concurrent)')
 
 # Not a part of make unit, as the chart: their libraries take minutes to build.
 .PHONY: bucket

@@ -21,6 +21,7 @@ import (
 // TestBrokenNetwork: whatever the way to the sink does, clients are served, and what comes after the fault
 // arrives.
 func TestBrokenNetwork(t *testing.T) {
+	t.Parallel()
 	for _, broken := range []fault{refusing, resetting, swallowing, halfOpen, trickling} {
 		t.Run(string(broken), func(t *testing.T) {
 			inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {

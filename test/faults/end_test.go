@@ -20,43 +20,53 @@ import (
 // queue-proxy stops sending are all served, a stream and a WebSocket last until somebody ends them, and then
 // the agent ends by itself.
 func TestTermination(t *testing.T) {
+	t.Parallel()
+	// Most wait half a minute for their sink. As parallel tests they would be the last in line, and wait alone.
+	var all sync.WaitGroup
 	for _, state := range []fault{healthy, refusing, swallowing} {
-		t.Run("with a sink that is "+string(state), func(t *testing.T) {
-			inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {
-				r := newRig(t, in)
-				r.network.become(state)
-				finish := make(chan struct{})
-				var held sync.WaitGroup
-				held.Go(func() { r.one(heldBack(finish, streaming())) })
-				agenttest.Eventually(t, "the stream is under way", func() bool { return r.state().OpenRequests == 1 })
-				through := r.openTunnel()
-
-				stop := r.begin(5, small(), overHTTP2(small()), serverSentEvents(), overHTTP2(serverSentEvents()), streaming())
-				r.goesOn(choose.IntN(100))
-				r.Signal(syscall.SIGTERM)
-				r.goesOn(choose.IntN(20))
-				stop()
-				// Longer than an idle agent takes to believe it, and to end.
-				time.Sleep(2 * time.Second)
-				through.speak()
-				close(finish)
-				held.Wait()
-				through.speak()
-				through.close()
-				if code := r.Wait(); code != 0 {
-					t.Errorf("the agent ended with %d", code)
-				}
-				e := r.evidence(admin.State{Events: r.lastCounts()})
-				if state == healthy {
-					hold(t, e, append(atRest, nothingIsMissing)...)
-				} else {
-					hold(t, e, always...)
-				}
-				if e.agent.Pending != 0 {
-					t.Errorf("the agent ended with %+v", e.agent)
-				}
+		for name, in := range programs {
+			all.Go(func() {
+				t.Run(name+" with a sink that is "+string(state), func(t *testing.T) {
+					aloneInRounds(t, func(t *testing.T, choose *rand.Rand) { terminate(t, choose, in, state) })
+				})
 			})
-		})
+		}
+	}
+	all.Wait()
+}
+
+func terminate(t *testing.T, choose *rand.Rand, in option, state fault) {
+	r := newRig(t, in)
+	r.network.become(state)
+	finish := make(chan struct{})
+	var held sync.WaitGroup
+	held.Go(func() { r.one(heldBack(finish, streaming())) })
+	agenttest.Eventually(t, "the stream is under way", func() bool { return r.state().OpenRequests == 1 })
+	through := r.openTunnel()
+
+	stop := r.begin(5, small(), overHTTP2(small()), serverSentEvents(), overHTTP2(serverSentEvents()), streaming())
+	r.goesOn(choose.IntN(100))
+	r.Signal(syscall.SIGTERM)
+	r.goesOn(choose.IntN(20))
+	stop()
+	// Longer than an idle agent takes to believe it, and to end.
+	time.Sleep(2 * time.Second)
+	through.speak()
+	close(finish)
+	held.Wait()
+	through.speak()
+	through.close()
+	if code := r.Wait(); code != 0 {
+		t.Errorf("the agent ended with %d", code)
+	}
+	e := r.evidence(admin.State{Events: r.lastCounts()})
+	if state == healthy {
+		hold(t, e, append(atRest, nothingIsMissing)...)
+	} else {
+		hold(t, e, always...)
+	}
+	if e.agent.Pending != 0 {
+		t.Errorf("the agent ended with %+v", e.agent)
 	}
 }
 

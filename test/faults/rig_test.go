@@ -78,7 +78,7 @@ func inRounds(t *testing.T, scenario func(t *testing.T, choose *rand.Rand)) {
 	aloneInRounds(t, scenario)
 }
 
-// aloneInRounds runs it before the others begin.
+// aloneInRounds runs it at once, which is before the others begin unless the test is parallel.
 func aloneInRounds(t *testing.T, scenario func(t *testing.T, choose *rand.Rand)) {
 	name := fnv.New64a()
 	_, _ = name.Write([]byte(t.Name()))
@@ -89,10 +89,13 @@ func aloneInRounds(t *testing.T, scenario func(t *testing.T, choose *rand.Rand))
 	}
 }
 
-// inBoth runs a scenario with both programs that make events.
+// programs are those that make events.
+var programs = map[string]option{"agent": func(*options) {}, "queue-proxy": inQueueProxy}
+
+// inBoth runs a scenario with both programs.
 func inBoth(t *testing.T, scenario func(t *testing.T, choose *rand.Rand, in option)) {
 	t.Parallel()
-	for name, in := range map[string]option{"agent": func(*options) {}, "queue-proxy": inQueueProxy} {
+	for name, in := range programs {
 		t.Run(name, func(t *testing.T) {
 			inRounds(t, func(t *testing.T, choose *rand.Rand) { scenario(t, choose, in) })
 		})
