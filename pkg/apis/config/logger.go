@@ -6,11 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package config
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
+	"knative.dev/pkg/configmap"
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/internal/agentconfig"
@@ -19,14 +23,6 @@ import (
 
 // LoggerConfigName is the ConfigMap that Logger is read from.
 const LoggerConfigName = "config-logger"
-
-const (
-	defaultSinkKey       = "default-sink"
-	deniedAnnotationsKey = "denied-annotations"
-	deniedValuesKey      = "denied-values"
-	allowedAudiencesKey  = "allowed-audiences"
-	payloadKey           = "payload"
-)
 
 // Logger is what holds for every logger of the cluster.
 type Logger struct {
@@ -51,44 +47,47 @@ type Logger struct {
 	AllowedURIHosts []string
 }
 
+// options read the value of each key of the ConfigMap into a Logger.
+var options = map[string]func(l *Logger, text string) error{
+	"default-sink":       (*Logger).setDefaultSink,
+	"denied-annotations": func(l *Logger, text string) error { l.DeniedAnnotations = strings.Fields(text); return nil },
+	"denied-values":      (*Logger).setDeniedValues,
+	"allowed-audiences": func(l *Logger, text string) error {
+		if l.AllowedAudiences = slices.Collect(strings.FieldsSeq(text)); strings.Contains(text, "*") {
+			return errors.New("an audience can't be a pattern: write each in full")
+		}
+		return nil
+	},
+	"payload": func(l *Logger, text string) error {
+		return choose(&l.Payload, text, agentconfig.PayloadAll, agentconfig.PayloadNone)
+	},
+	crossNamespaceSinksKey: func(l *Logger, text string) error {
+		return choose(&l.CrossNamespaceSinks, strings.TrimSpace(text), CrossNamespaceAllowed, CrossNamespaceDenied, CrossNamespaceReview)
+	},
+	allowedURIHostsKey: (*Logger).setAllowedURIHosts,
+}
+
 // NewLoggerFromConfigMap reads Logger, with a default for each absent key.
 func NewLoggerFromConfigMap(configMap *corev1.ConfigMap) (*Logger, error) {
 	logger := defaultLogger()
-	if text, found := configMap.Data[defaultSinkKey]; found {
-		sink, err := parseSink(text)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", defaultSinkKey, err)
-		}
-		logger.DefaultSink = *sink
-	}
-	if text, found := configMap.Data[deniedAnnotationsKey]; found {
-		logger.DeniedAnnotations = strings.Fields(text)
-	}
-	if text, found := configMap.Data[deniedValuesKey]; found {
-		denied, err := parseDeniedValues(text)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", deniedValuesKey, err)
-		}
-		logger.DeniedValues = denied
-	}
-	if text, found := configMap.Data[allowedAudiencesKey]; found {
-		for _, audience := range strings.Fields(text) {
-			if strings.Contains(audience, "*") {
-				return nil, fmt.Errorf("%s: %q contains a pattern: write each audience in full", allowedAudiencesKey, audience)
+	for _, key := range slices.Sorted(maps.Keys(configMap.Data)) {
+		if read, isOption := options[key]; isOption {
+			if err := read(logger, configMap.Data[key]); err != nil {
+				return nil, fmt.Errorf("%s: %w", key, err)
 			}
-			logger.AllowedAudiences = append(logger.AllowedAudiences, audience)
 		}
-	}
-	if text, found := configMap.Data[payloadKey]; found {
-		logger.Payload = agentconfig.Payload(text)
-		if logger.Payload != agentconfig.PayloadAll && logger.Payload != agentconfig.PayloadNone {
-			return nil, fmt.Errorf("%s is %q: write All or None", payloadKey, text)
-		}
-	}
-	if err := logger.setSinkRules(configMap); err != nil {
-		return nil, err
 	}
 	return logger, nil
+}
+
+// admitLogger also refuses a key that isn't an option: with a misspelt "payload", events would go on having bodies.
+func admitLogger(configMap *corev1.ConfigMap) (*Logger, error) {
+	for _, key := range slices.Sorted(maps.Keys(configMap.Data)) {
+		if key != configmap.ExampleKey && options[key] == nil {
+			return nil, fmt.Errorf("%s is not an option: use one of %s", key, strings.Join(slices.Sorted(maps.Keys(options)), ", "))
+		}
+	}
+	return NewLoggerFromConfigMap(configMap)
 }
 
 func defaultLogger() *Logger {
@@ -103,8 +102,15 @@ func defaultLogger() *Logger {
 	}
 }
 
-// parseDeniedValues reads a pattern from each line that isn't blank.
-func parseDeniedValues(text string) (metadata.DeniedValues, error) {
+func choose[V ~string](value *V, text string, from ...V) error {
+	if *value = V(text); !slices.Contains(from, *value) {
+		return fmt.Errorf("it is %q: write one of %q", text, from)
+	}
+	return nil
+}
+
+// setDeniedValues reads a pattern from each line that isn't blank.
+func (l *Logger) setDeniedValues(text string) (err error) {
 	var patterns []string
 	for line := range strings.Lines(text) {
 		if pattern := strings.TrimSpace(line); pattern != "" {
@@ -112,23 +118,24 @@ func parseDeniedValues(text string) (metadata.DeniedValues, error) {
 		}
 	}
 	if len(patterns) == 0 {
-		return nil, fmt.Errorf("empty: write a pattern on each line, or remove the key for the default ones")
+		return errors.New("empty: write a pattern on each line, or remove the key for the default ones")
 	}
-	return metadata.ParseDeniedValues(patterns)
+	l.DeniedValues, err = metadata.ParseDeniedValues(patterns)
+	return err
 }
 
-func parseSink(text string) (*duckv1.Destination, error) {
+func (l *Logger) setDefaultSink(text string) error {
 	var sink duckv1.Destination
-	if err := yaml.UnmarshalStrict([]byte(text), &sink); err != nil {
-		return nil, fmt.Errorf("not a Knative Destination, write ref or uri: %w", err)
-	}
-	switch {
+	switch err := yaml.UnmarshalStrict([]byte(text), &sink); {
+	case err != nil:
+		return fmt.Errorf("not a Knative Destination, write ref or uri: %w", err)
 	case sink.Ref == nil && sink.URI == nil:
-		return nil, fmt.Errorf("empty: write ref or uri")
+		return errors.New("empty: write ref or uri")
 	case sink.Ref != nil && (sink.Ref.Kind == "" || sink.Ref.Name == "" || sink.Ref.APIVersion == ""):
-		return nil, fmt.Errorf("ref needs apiVersion, kind and name")
+		return errors.New("ref needs apiVersion, kind and name")
 	case sink.Ref == nil && (!sink.URI.URL().IsAbs() || sink.URI.Host == ""):
-		return nil, fmt.Errorf("uri %q is not absolute: write scheme and host", sink.URI)
+		return fmt.Errorf("uri %q is not absolute: write scheme and host", sink.URI)
 	}
-	return &sink, nil
+	l.DefaultSink = sink
+	return nil
 }

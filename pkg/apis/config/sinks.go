@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/internal/wildcard"
@@ -68,17 +67,10 @@ func IsForeign(ref *duckv1.KReference, namespace string) bool {
 	return ref != nil && ref.Namespace != "" && ref.Namespace != namespace
 }
 
-// setSinkRules reads who may send where.
-func (l *Logger) setSinkRules(configMap *corev1.ConfigMap) error {
-	if text, found := configMap.Data[crossNamespaceSinksKey]; found {
-		allowed := []CrossNamespaceSinks{CrossNamespaceAllowed, CrossNamespaceDenied, CrossNamespaceReview}
-		if l.CrossNamespaceSinks = CrossNamespaceSinks(strings.TrimSpace(text)); !slices.Contains(allowed, l.CrossNamespaceSinks) {
-			return fmt.Errorf("%s: invalid value %q: write one of %s, %s and %s", crossNamespaceSinksKey, text, CrossNamespaceAllowed, CrossNamespaceDenied, CrossNamespaceReview)
-		}
-	}
-	for _, host := range strings.Fields(configMap.Data[allowedURIHostsKey]) {
+func (l *Logger) setAllowedURIHosts(text string) error {
+	for _, host := range strings.Fields(text) {
 		if strings.ContainsAny(host, "/:@") {
-			return fmt.Errorf("%s: %q is no host: write it without scheme, port and path, such as *.example.com", allowedURIHostsKey, host)
+			return fmt.Errorf("%q is no host: write it without scheme, port and path, such as *.example.com", host)
 		}
 		l.AllowedURIHosts = append(l.AllowedURIHosts, strings.ToLower(strings.TrimSuffix(host, ".")))
 	}

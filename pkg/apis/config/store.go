@@ -10,12 +10,7 @@ package config
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	"knative.dev/pkg/configmap"
 )
 
@@ -54,36 +49,14 @@ type Store struct {
 
 // NewStore makes a store that calls the functions after each change.
 func NewStore(logger configmap.Logger, onAfterStore ...func(name string, value any)) *Store {
-	return &Store{UntypedStore: configmap.NewUntypedStore("sidenote", logger, Constructors(), onAfterStore...)}
+	constructors := configmap.Constructors{LoggerConfigName: NewLoggerFromConfigMap, AgentConfigName: NewAgentFromConfigMap}
+	return &Store{configmap.NewUntypedStore("sidenote", logger, constructors, onAfterStore...)}
 }
 
-// Constructors returns each ConfigMap's name and what reads it.
-func Constructors() configmap.Constructors {
-	return configmap.Constructors{
-		LoggerConfigName: NewLoggerFromConfigMap,
-		AgentConfigName:  NewAgentFromConfigMap,
-	}
-}
-
-// AdmissionConstructors are those of the webhook. They also refuse a key of config-logger that isn't an option: with a
-// misspelt "payload", events would go on having bodies. The files of a later version bring new options of config-agent
-// before its webhook runs.
+// AdmissionConstructors are those of the webhook. They refuse an unknown key of config-logger, and not of config-agent: the
+// files of a later version bring new options of that before its webhook runs.
 func AdmissionConstructors() configmap.Constructors {
-	constructors := Constructors()
-	constructors[LoggerConfigName] = strict(NewLoggerFromConfigMap, defaultSinkKey, payloadKey, deniedAnnotationsKey,
-		deniedValuesKey, allowedAudiencesKey, crossNamespaceSinksKey, allowedURIHostsKey)
-	return constructors
-}
-
-func strict[T any](read func(*corev1.ConfigMap) (T, error), options ...string) func(*corev1.ConfigMap) (T, error) {
-	return func(c *corev1.ConfigMap) (none T, err error) {
-		for _, key := range slices.Sorted(maps.Keys(c.Data)) {
-			if key != configmap.ExampleKey && !slices.Contains(options, key) {
-				return none, fmt.Errorf("%s is not an option: use one of %s", key, strings.Join(options, ", "))
-			}
-		}
-		return read(c)
-	}
+	return configmap.Constructors{LoggerConfigName: admitLogger, AgentConfigName: NewAgentFromConfigMap}
 }
 
 // ToContext returns a context that carries the current configuration.
