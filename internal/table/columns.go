@@ -90,11 +90,12 @@ func (t *Table) openTable(ctx context.Context, file File) (*openedFile, error) {
 	if err := isTable(opening.File); err != nil {
 		return nil, err
 	}
-	column := columnOf(opening.File, "time")
+	column, left := columnOf(opening.File, "time"), 8*size
 	for _, rows := range opening.RowGroups() {
-		if rows.NumRows() < 0 || rows.NumRows() > min(8*size, maxRows) {
+		if rows.NumRows() < 0 || rows.NumRows() > min(left, maxRows) {
 			return nil, errors.New("damaged: it claims more rows than a table has")
 		}
+		left -= rows.NumRows()
 		if oldest, newest, known := rows.ColumnChunks()[column].(*parquet.FileColumnChunk).Bounds(); known {
 			opening.oldest, opening.newest = min(opening.oldest, Micros(oldest.Int64())), max(opening.newest, Micros(newest.Int64()))
 		} else {
@@ -175,7 +176,7 @@ func (t *Table) inFile(ctx context.Context, file File, f Filter) exchanges {
 			var found []int64 // The last row comes first.
 			err := reading(file, func() (err error) {
 				found, err = search(opened.File, group, &f)
-				return err
+				return errors.Join(err, ctx.Err())
 			})
 			for len(found) > 0 && err == nil {
 				n := min(len(found), atOnce, most)

@@ -104,8 +104,16 @@ func TestFilesOfOthers(t *testing.T) {
 	if err := parquet.Write(&mistyped, []text{{"noon"}}); err != nil {
 		t.Fatal(err)
 	}
+	// Each group could be a table's, but no table has so many rows in so few bytes.
+	var dense bytes.Buffer
+	type instant struct {
+		Time int64 `parquet:"time,delta,zstd"`
+	}
+	if err := parquet.Write(&dense, make([]instant, 50_000), parquet.MaxRowsPerRowGroup(5000)); err != nil {
+		t.Fatal(err)
+	}
 	for kind, content := range map[string][]byte{
-		"another's": whole.Bytes(), "mistyped": mistyped.Bytes(), "truncated": whole.Bytes()[:whole.Len()/2], "empty": nil, "text": []byte("PAR1 and no more PAR1"),
+		"dense": dense.Bytes(), "another's": whole.Bytes(), "mistyped": mistyped.Bytes(), "truncated": whole.Bytes()[:whole.Len()/2], "empty": nil, "text": []byte("PAR1 and no more PAR1"),
 	} {
 		t.Run(kind, func(t *testing.T) {
 			to, clock := open(t, func(o *table.Options) { o.NoSync = true })
