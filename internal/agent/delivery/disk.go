@@ -108,6 +108,10 @@ func (d *disk) read() (more bool) {
 	if file == nil {
 		return false
 	}
+	if bytes > d.sender.budget.Limit() { // It is damaged, or of a process with more memory. It would hold up the others for good.
+		d.spool.Drop(file)
+		return true
+	}
 	held := d.sender.budget.Reserve(bytes)
 	if held == nil {
 		return false

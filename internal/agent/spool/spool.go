@@ -134,12 +134,7 @@ func (s *Spool) Write(records []Record) error {
 		return nil
 	}
 	for s.stats.Bytes+f.bytes() > s.limit {
-		oldest := s.files[0]
-		if !oldest.read {
-			s.stats.Unread -= oldest.events
-			s.stats.Lost += oldest.events
-		}
-		s.remove(oldest)
+		s.Drop(s.files[0])
 	}
 	if err := os.Rename(s.path(unfinished), s.path(f.name())); err != nil {
 		return fmt.Errorf("writing to the spool: %w", err)
@@ -179,15 +174,23 @@ func (s *Spool) Next() (*File, int64) {
 
 // Read reads the events of a file, the oldest first. If the file is damaged, they are lost.
 func (s *Spool) Read(f *File) []Record {
-	f.read = true
-	s.stats.Unread -= f.events
 	records, err := f.records(s.path(f.name()))
 	if err != nil {
-		s.stats.Lost += f.events
-		s.remove(f)
+		s.Drop(f)
 		return nil
 	}
+	f.read = true
+	s.stats.Unread -= f.events
 	return records
+}
+
+// Drop removes a file. Its events are lost, unless they were read.
+func (s *Spool) Drop(f *File) {
+	if !f.read {
+		s.stats.Unread -= f.events
+		s.stats.Lost += f.events
+	}
+	s.remove(f)
 }
 
 func (f *File) records(path string) (records []Record, err error) {
