@@ -7,7 +7,9 @@ package delivery_test
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
@@ -32,6 +34,7 @@ import (
 	"github.com/sidenote-dev/sidenote/internal/agent/delivery"
 	"github.com/sidenote-dev/sidenote/internal/agent/event"
 	"github.com/sidenote-dev/sidenote/internal/agent/memory"
+	"github.com/sidenote-dev/sidenote/internal/agent/spool"
 	"github.com/sidenote-dev/sidenote/internal/agentconfig"
 )
 
@@ -395,6 +398,23 @@ func TestTheSpoolOutlivesTheProcess(t *testing.T) {
 	}
 }
 
+// TestAFileThatIsLargerThanTheMemory is lost, and holds up no older one.
+func TestAFileThatIsLargerThanTheMemory(t *testing.T) {
+	settings := to(newBroker(t, httptest.NewServer).URL)
+	settings.SpoolDir = t.TempDir()
+	earlier, err := spool.Open(settings.SpoolDir, 1<<30)
+	for _, size := range []int{1, 2 << 20} {
+		if err != nil || earlier.Write([]spool.Record{{Event: &event.Event{Data: make([]byte, size)}}}) != nil {
+			t.Fatal("the spool can't be written", err)
+		}
+	}
+	a := run(t, settings)
+	a.await("there was something on the disk", func(c delivery.Counts) bool { return c.Recovered == 2 })
+	if c := a.atRest(); c.Sent != 1 || c.Lost[event.LostToSpool] != 1 {
+		t.Errorf("%+v", c)
+	}
+}
+
 // TestTheEndWithoutASpool counts what is left.
 func TestTheEndWithoutASpool(t *testing.T) {
 	sink := newBroker(t, httptest.NewServer)
@@ -409,6 +429,34 @@ func TestTheEndWithoutASpool(t *testing.T) {
 	a.send("late")
 	if c := a.atRest(); c.Lost[event.LostToEnd] != 101 {
 		t.Errorf("%+v", c)
+	}
+}
+
+// TestTheEndLeavesBodiesAlone that the sink takes too late: the spool may be writing them.
+func TestTheEndLeavesBodiesAlone(t *testing.T) {
+	const events, size = 8, 20 << 10
+	sink, ended := newBroker(t, httptest.NewServer), make(chan struct{})
+	var arrived sync.WaitGroup
+	arrived.Add(events)
+	sink.does(func(http.ResponseWriter, *http.Request) {
+		arrived.Done()
+		<-ended
+	})
+	a, bodies := run(t, to(sink.URL)), make(map[*byte]bool)
+	for range events {
+		body := memory.Buffer(size)[:size]
+		bodies[&body[0]] = true
+		a.Send(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: body}, nil)
+	}
+	arrived.Wait()
+	a.end()
+	close(ended)
+	a.await("the sink has taken them", func(delivery.Counts) bool { return len(sink.events()) == events })
+	for range 100 { // Nothing says when the responses have been read.
+		time.Sleep(time.Millisecond)
+		if bodies[&memory.Buffer(size)[:1][0]] {
+			t.Fatal("the next body would overwrite one of them")
+		}
 	}
 }
 
@@ -470,6 +518,55 @@ func TestASinkThatClosesAsAnEventComes(t *testing.T) {
 	if c := a.atRest(); c.Sent != 1 || c.Retried != 0 {
 		t.Errorf("%+v", c)
 	}
+}
+
+// TestASinkThatEndsTLSWithItsResponse and leaves it to us to close the connection costs none either.
+func TestASinkThatEndsTLSWithItsResponse(t *testing.T) {
+	sink := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		connection, _, _ := http.NewResponseController(w).Hijack()
+		defer connection.Close()
+		secured := connection.(*tls.Conn)
+		under := secured.NetConn().(*corked)
+		under.held = new(bytes.Buffer)
+		fmt.Fprint(secured, "HTTP/1.1 204 No Content\r\n\r\n")
+		_ = secured.CloseWrite()
+		_ = under.SetDeadline(time.Time{})
+		_, _ = under.held.WriteTo(under.Conn)
+		_, _ = io.Copy(io.Discard, secured)
+	}))
+	sink.Listener = corking{sink.Listener}
+	sink.StartTLS()
+	defer sink.Close()
+	settings := to(sink.URL)
+	settings.Sink.SkipVerify = true
+	a := run(t, settings)
+	for n := range 2 {
+		a.send(fmt.Sprint(n))
+		if c := a.atRest(); c.Retried != 0 {
+			t.Errorf("%+v", c)
+		}
+	}
+}
+
+// corked is a connection whose writes can be held back, so that they arrive together.
+type corked struct {
+	net.Conn
+	held *bytes.Buffer
+}
+
+func (c *corked) Write(p []byte) (int, error) {
+	if c.held != nil {
+		return c.held.Write(p)
+	}
+	return c.Conn.Write(p)
+}
+
+type corking struct{ net.Listener }
+
+func (l corking) Accept() (net.Conn, error) {
+	connection, err := l.Listener.Accept()
+	return &corked{Conn: connection}, err
 }
 
 // TestASinkThatHangsOnAKeptConnection costs an attempt its timeout, with TLS and without.

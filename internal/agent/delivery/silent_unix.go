@@ -12,6 +12,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"os"
 	"syscall"
 	"time"
 )
@@ -23,7 +24,7 @@ func ifSilent(connection net.Conn, deadline time.Time, write func() error) error
 	if secured, ok := connection.(*tls.Conn); ok {
 		// What it has read already comes in spite of the deadline.
 		_ = secured.SetReadDeadline(time.Unix(1, 0))
-		if n, _ := secured.Read(rest[:]); n > 0 || secured.SetReadDeadline(deadline) != nil {
+		if _, err := secured.Read(rest[:]); !errors.Is(err, os.ErrDeadlineExceeded) || secured.SetReadDeadline(deadline) != nil {
 			return errUnfit
 		}
 		connection = secured.NetConn()
