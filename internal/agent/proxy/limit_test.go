@@ -17,13 +17,14 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/internal/agent/proxy"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // serve runs a proxy with a bound in front of a model, until the test ends.
-func serve(t *testing.T, model http.Handler, most int) (*proxy.Proxy, string) {
+func serve(t *testing.T, model http.Handler, most int, log *zap.Logger) (*proxy.Proxy, string) {
 	t.Helper()
 	target, err := url.Parse(agenttest.Serve(t, model).URL)
 	if err != nil {
@@ -33,7 +34,7 @@ func serve(t *testing.T, model http.Handler, most int) (*proxy.Proxy, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := proxy.New(target, func(model http.RoundTripper) http.RoundTripper { return model }, most, 2*most, zap.NewNop())
+	p := proxy.New(target, func(model http.RoundTripper) http.RoundTripper { return model }, most, 2*most, log)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -65,7 +66,7 @@ func TestRequestsAboveTheBoundWait(t *testing.T) {
 				defer count(-1)
 				<-goOn
 				agenttest.Predictor().ServeHTTP(w, r)
-			}), most)
+			}), most, zap.NewNop())
 			client := clientOf(t)
 			var calls sync.WaitGroup
 			for range all {
@@ -99,7 +100,8 @@ func TestRequestsAboveTheBoundWait(t *testing.T) {
 func TestIdleClientsLeaveRoom(t *testing.T) {
 	for protocol, clientOf := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			_, at := serve(t, agenttest.Predictor(), 2)
+			warnings, logged := observer.New(zap.WarnLevel)
+			_, at := serve(t, agenttest.Predictor(), 2, zap.New(warnings))
 			told := false
 			for range 10 {
 				response, err := clientOf(t).Post(at, "application/json", strings.NewReader("{}"))
@@ -107,10 +109,10 @@ func TestIdleClientsLeaveRoom(t *testing.T) {
 					t.Fatal(err)
 				}
 				agenttest.ReadAll(t, response)
-				told = told || response.Close || response.ProtoMajor == 2
+				told = told || response.Close || response.ProtoMajor == 2 && logged.Len() > 0
 			}
 			if !told {
-				t.Error("no client was told that its connection ends")
+				t.Error("neither a client nor the log was told that a connection ends")
 			}
 		})
 	}
@@ -118,7 +120,7 @@ func TestIdleClientsLeaveRoom(t *testing.T) {
 
 // TestShutdownCutsAFullProxy: it has no room for a connection, and its model never responds.
 func TestShutdownCutsAFullProxy(t *testing.T) {
-	p, at := serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }), 1)
+	p, at := serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }), 1, zap.NewNop())
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	call := func() {
