@@ -7,6 +7,7 @@ package agenttest
 
 import (
 	"encoding/json"
+	"net"
 	"net/url"
 	"strconv"
 	"strings"
@@ -46,6 +47,13 @@ func RunQueueProxy(t testing.TB, path string, pod queueproxy.Pod) *Agent {
 	a.URL, a.Admin = "http://"+at, "http://"+metrics
 	a.status, a.drains = a.measured, "Received TERM signal"
 	Eventually(t, "queue-proxy serves", func() bool { return a.Gone() || a.Listens() })
+	Eventually(t, "queue-proxy serves its metrics", func() bool { // A goroutine of its own opens that port.
+		connection, err := net.Dial("tcp", metrics)
+		if err == nil {
+			connection.Close()
+		}
+		return err == nil || a.Gone()
+	})
 	return a
 }
 
