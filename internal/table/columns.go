@@ -46,8 +46,8 @@ type openedFile struct {
 	sums    map[string]sum
 }
 
-// hasItsFooter refuses a file that is shorter than its end says. parquet-go 0.32 reserves that much memory before it reads.
-func hasItsFooter(content io.ReaderAt, size int64) error {
+// checkFooter refuses a footer that is longer than its file. parquet-go 0.32 allocates that length before it reads.
+func checkFooter(content io.ReaderAt, size int64) error {
 	var length [4]byte // The magic number comes after it.
 	if size >= 8 {
 		if _, err := content.ReadAt(length[:], size-8); err != nil {
@@ -55,7 +55,7 @@ func hasItsFooter(content io.ReaderAt, size int64) error {
 		}
 	}
 	if int64(binary.LittleEndian.Uint32(length[:])) > size {
-		return errors.New("it is no Parquet file, or only a part of one")
+		return errors.New("it is not a complete Parquet file: restore it, or remove it")
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (t *Table) openTable(ctx context.Context, file File) (*openedFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := hasItsFooter(content, size); err != nil {
+	if err := checkFooter(content, size); err != nil {
 		return nil, err
 	}
 	opening := &openedFile{version: file.Version, oldest: lastTime}

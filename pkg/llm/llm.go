@@ -47,7 +47,7 @@ type Facts struct {
 	Complete bool
 }
 
-// isBackground reports whether a client asks a path for an answer that it didn't wait for.
+// isBackground reports whether a path fetches an answer that the client didn't wait for.
 func isBackground(path string) bool {
 	last := strings.LastIndexByte(path, '/') + 1
 	return strings.HasPrefix(path[last:], "resp_") && strings.HasSuffix(path[:last], "/responses/")

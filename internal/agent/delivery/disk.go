@@ -108,7 +108,8 @@ func (d *disk) read() (more bool) {
 	if file == nil {
 		return false
 	}
-	if bytes > d.sender.budget.Limit() { // It is damaged, or of a process with more memory. It would hold up the others for good.
+	if bytes > d.sender.budget.Limit() {
+		// The file is damaged, or a process with more memory wrote it. It would block all older files.
 		d.spool.Drop(file)
 		return true
 	}

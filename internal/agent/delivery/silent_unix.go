@@ -18,11 +18,11 @@ import (
 )
 
 // ifSilent writes a request, and waits until its response begins. It returns errUnfit instead if anything has come on the
-// connection since its last response: its end, or a response that no event asked for. The connection has the deadline.
+// connection since its last response: its end, or a response that no event asked for. The caller has set the deadline.
 func ifSilent(connection net.Conn, deadline time.Time, write func() error) error {
 	var rest [1]byte
 	if secured, ok := connection.(*tls.Conn); ok {
-		// What it has read already comes in spite of the deadline.
+		// TLS returns buffered data even after the deadline.
 		_ = secured.SetReadDeadline(time.Unix(1, 0))
 		if _, err := secured.Read(rest[:]); !errors.Is(err, os.ErrDeadlineExceeded) || secured.SetReadDeadline(deadline) != nil {
 			return errUnfit
@@ -33,7 +33,7 @@ func ifSilent(connection net.Conn, deadline time.Time, write func() error) error
 	if err != nil {
 		return err
 	}
-	// The runtime waits only after a read that finds nothing. This one saves the response such a read.
+	// The runtime waits only after a read that finds nothing. The check for silence is that read, which saves a system call.
 	isWritten := false
 	waited := raw.Read(func(descriptor uintptr) (done bool) {
 		if isWritten {
