@@ -44,32 +44,32 @@ linters:
         shared:
           list-mode: lax
           files:
-            - "**/internal/agentconfig/**"
-            - "**/internal/dev/filter/**"
-            - "**/internal/logger/**"
-            - "**/internal/outgoing/**"
-            - "**/internal/wildcard/**"
+            - "**/pkg/agentconfig/**"
+            - "**/pkg/dev/filter/**"
+            - "**/pkg/loggerspec/**"
+            - "**/pkg/egress/**"
+            - "**/pkg/wildcard/**"
             - "**/pkg/apis/**"
             - "**/pkg/llm/**"
             - "**/pkg/metadata/**"
             - "!$test"
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent$, desc: shared packages are below the agent}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent/, desc: shared packages are below the agent}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: shared packages are below the agent}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: shared packages are below the agent}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: shared packages are below the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/knativeconfig, desc: shared packages are below the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/reconciler, desc: shared packages are below the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/webhook, desc: shared packages are below the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: shared packages are below the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: shared packages are below the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: shared packages are below the control plane}
         without-kubernetes:
           list-mode: lax
           files:
             - "**/cmd/agent/**"
-            - "**/internal/agent/**"
-            - "**/internal/agentconfig/**"
-            - "**/internal/dev/filter/**"
-            - "**/internal/logger/**"
-            - "**/internal/outgoing/**"
-            - "**/internal/wildcard/**"
+            - "**/pkg/agent/**"
+            - "**/pkg/agentconfig/**"
+            - "**/pkg/dev/filter/**"
+            - "**/pkg/loggerspec/**"
+            - "**/pkg/egress/**"
+            - "**/pkg/wildcard/**"
             - "**/pkg/llm/**"
             - "**/pkg/metadata/**"
             - "!$test"
@@ -79,13 +79,13 @@ linters:
             - {pkg: knative.dev/, desc: the agent has no Kubernetes client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: the agent knows its arguments and no API types}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: the agent has no Kubernetes client}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/knativeconfig, desc: the agent is not part of the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/reconciler, desc: the agent is not part of the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/webhook, desc: the agent is not part of the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: the agent is not part of the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: the agent is not part of the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: the agent is not part of the control plane}
         # It compiles in two minutes, and a client of Kubernetes would add five.
         without-a-cluster:
           list-mode: lax
-          files: ["**/cmd/sidenote/**", "**/internal/dev/**", "!$test"]
+          files: ["**/cmd/sidenote/**", "**/pkg/dev/**", "!$test"]
           deny:
             - {pkg: k8s.io/, desc: sidenote has no Kubernetes client}
             - {pkg: knative.dev/, desc: sidenote has no Kubernetes client}
@@ -96,67 +96,66 @@ linters:
           files:
             - "**/cmd/controller/**"
             - "**/cmd/webhook/**"
-            - "**/internal/attach/**"
-            - "**/internal/binding/**"
-            - "**/internal/knativeconfig/**"
-            - "**/internal/knativeservice/**"
-            - "**/internal/reconciler/**"
-            - "**/internal/webhook/**"
+            - "**/pkg/sidecar/**"
+            - "**/pkg/binding/**"
+            - "**/pkg/knativeconfig/**"
+            - "**/pkg/knativeservice/**"
+            - "**/pkg/reconciler/**"
+            - "**/pkg/webhook/**"
             - "!$test"
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent$, desc: the control plane is not part of the agent}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent/, desc: the control plane is not part of the agent}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: the control plane is not part of the agent}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: the control plane is not part of the agent}
         not-the-reconciler:
           list-mode: lax
-          files: ["**/internal/attach/**", "**/internal/binding/**", "**/internal/knativeservice/**", "**/internal/webhook/**", "!$test"]
+          files: ["**/pkg/sidecar/**", "**/pkg/binding/**", "**/pkg/knativeservice/**", "**/pkg/webhook/**", "!$test"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/reconciler, desc: only the controller reconciles}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: only the controller reconciles}
         room-proxy:
           list-mode: lax
-          files: ["**/internal/agent/proxy/**", "!$test"]
+          files: ["**/pkg/agent/proxy/**", "!$test"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent/, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
         room-exchange:
           list-mode: lax
-          files: ["**/internal/agent/exchange/**", "!$test"]
+          files: ["**/pkg/agent/exchange/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/internal/agent/event
-            - github.com/sidenote-dev/sidenote/internal/agent/memory
+            - github.com/sidenote-dev/sidenote/pkg/agent/event
+            - github.com/sidenote-dev/sidenote/pkg/agent/memory
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent/, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
         rooms-at-the-bottom:
           list-mode: lax
-          files: ["**/internal/agent/event/**", "**/internal/agent/memory/**", "!$test"]
+          files: ["**/pkg/agent/event/**", "**/pkg/agent/memory/**", "!$test"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent/, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
         room-delivery:
           list-mode: lax
-          files: ["**/internal/agent/delivery/**", "!$test"]
+          files: ["**/pkg/agent/delivery/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/internal/agent/event
-            - github.com/sidenote-dev/sidenote/internal/agent/memory
-            - github.com/sidenote-dev/sidenote/internal/agent/spool
+            - github.com/sidenote-dev/sidenote/pkg/agent/event
+            - github.com/sidenote-dev/sidenote/pkg/agent/memory
+            - github.com/sidenote-dev/sidenote/pkg/agent/spool
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent/, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
         room-spool:
           list-mode: lax
-          files: ["**/internal/agent/spool/**", "!$test"]
+          files: ["**/pkg/agent/spool/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/internal/agent/event
+            - github.com/sidenote-dev/sidenote/pkg/agent/event
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/agent/, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
         product:
           list-mode: lax
           files:
             - "**/cmd/**"
-            - "**/internal/**"
             - "**/pkg/**"
-            - "!**/internal/testing/**"
+            - "!**/pkg/testing/**"
             - "!$test"
           deny:
             - {pkg: testing$, desc: only tests use a test kit}
@@ -164,7 +163,7 @@ linters:
             - {pkg: net/http/httptest, desc: only tests use a test kit}
             - {pkg: github.com/google/go-cmp, desc: only tests use a test kit}
             - {pkg: go.uber.org/goleak, desc: only tests use a test kit}
-            - {pkg: github.com/sidenote-dev/sidenote/internal/testing, desc: only tests use a test kit}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/testing, desc: only tests use a test kit}
             - {pkg: github.com/sidenote-dev/sidenote/test/, desc: only tests use a test kit}
   exclusions:
     presets:

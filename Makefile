@@ -73,11 +73,11 @@ verify: lint ## Formatting, linters, generated code.
 
 # The race detector makes tests four times as slow. It needs cgo, and sees nothing where
 # nothing runs at the same time.
-concurrent := /(cmd|internal/(agent|dev|queueproxy|table|webhook|reconciler))(/|$$)
+concurrent := /(cmd|pkg/(agent|dev|queueproxy|table|webhook|reconciler))(/|$$)
 # These tests move megabytes, start processes or wait. The race detector makes some twenty times as slow, so it skips them.
 bulky := Kill|Killed|EveryNumberIsCounted|Erase|Mask|FiguresAre.*|FindGives.*|WhatAPersonReads.*|AClockThat.*|ALongReplay.*
 bulky := $(bulky)|SpansComeAgainLater|ABackendThatHangs.*|ATeamSeesItsOwn|OnlyTheBeginning.*|APageIsAsLarge.*|TheOldestMakeRoom
-bulky-packages := ./internal/table ./internal/table/page ./internal/agent/spool
+bulky-packages := ./pkg/table ./pkg/table/page ./pkg/agent/spool
 
 # Many tests wait, so four packages run at a time, and the slowest starts first. make lint runs go vet.
 go-test := go test -p=4 -vet=off
@@ -88,7 +88,7 @@ unit: ## Unit tests, with the race detector where it can see something. Needs no
 	  echo 'These tests would never run, because bulky matches their names: rename them, or add their package to bulky-packages.'; exit 1; \
 	fi
 	$(go-test) $(bulky-packages) $$(go list ./... | grep -vE '$(concurrent)|/test/faults')
-	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 $(go-test) -race -skip='^Test($(bulky))$$' ./internal/table $$(go list ./... | grep -E '$(concurrent)')
+	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 $(go-test) -race -skip='^Test($(bulky))$$' ./pkg/table $$(go list ./... | grep -E '$(concurrent)')
 
 # Not a part of make unit, as the chart: their libraries take minutes to build.
 .PHONY: bucket

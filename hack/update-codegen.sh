@@ -14,7 +14,7 @@ readonly serving="${module}/pkg/apis/serving/v1beta1" bindings="${module}/pkg/ap
 export CGO_ENABLED=0 GOFLAGS="-trimpath -buildvcs=false" GOTOOLCHAIN=auto
 
 echo "deep copies"
-go tool deepcopy-gen --go-header-file "${header}" --output-file zz_generated.deepcopy.go "${serving}" "${bindings}" "${module}/internal/logger"
+go tool deepcopy-gen --go-header-file "${header}" --output-file zz_generated.deepcopy.go "${serving}" "${bindings}" "${module}/pkg/loggerspec"
 
 echo "clients, listers, informers"
 rm -rf "pkg/client"
@@ -42,7 +42,7 @@ for file in inferenceservice/300-inferenceservice 300-loggerbinding 300-clusterl
 done
 
 echo "the schema of Triggers for sidenote dev"
-install -m 644 "$(go list -m -f '{{.Dir}}' knative.dev/eventing)/config/core/resources/trigger.yaml" internal/dev/manifest/trigger.yaml
+install -m 644 "$(go list -m -f '{{.Dir}}' knative.dev/eventing)/config/core/resources/trigger.yaml" pkg/dev/manifest/trigger.yaml
 
 echo "reference"
 go run ./hack/reference

@@ -25,9 +25,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/sidenote-dev/sidenote/internal/agent"
-	"github.com/sidenote-dev/sidenote/internal/agentconfig"
-	"github.com/sidenote-dev/sidenote/internal/logger"
+	"github.com/sidenote-dev/sidenote/pkg/agent"
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
 // limitedProcs is the GOMAXPROCS that the runtime takes for a limit of up to two CPUs. With 1 the agent does
@@ -53,7 +53,7 @@ func main() {
 	if _, given := os.LookupEnv("GOGC"); !given {
 		debug.SetGCPercent(garbagePercent)
 	}
-	config, problems := logger.ParseArguments(os.Args[1:])
+	config, problems := loggerspec.ParseArguments(os.Args[1:])
 	if errors.Is(errors.Join(problems...), agentconfig.ErrHelp) {
 		agentconfig.Usage(os.Stdout)
 		return

@@ -9,8 +9,8 @@ package main
 import (
 	"knative.dev/pkg/injection/sharedmain"
 
-	"github.com/sidenote-dev/sidenote/internal/reconciler/failures"
-	"github.com/sidenote-dev/sidenote/internal/reconciler/loggerbinding"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/failures"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 )
 
 func main() {

@@ -10,8 +10,8 @@ package main
 import (
 	"knative.dev/pkg/injection/sharedmain"
 
-	"github.com/sidenote-dev/sidenote/internal/reconciler/failures"
-	"github.com/sidenote-dev/sidenote/internal/reconciler/inferenceservice"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/failures"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
 )
 
 func main() {

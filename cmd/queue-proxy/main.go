@@ -12,8 +12,8 @@ import (
 
 	"knative.dev/serving/pkg/queue/sharedmain"
 
-	_ "github.com/sidenote-dev/sidenote/internal/knativeconfig/schema" // Or Knative ends the process.
-	"github.com/sidenote-dev/sidenote/internal/queueproxy"
+	_ "github.com/sidenote-dev/sidenote/pkg/knativeconfig/schema" // Or Knative ends the process.
+	"github.com/sidenote-dev/sidenote/pkg/queueproxy"
 )
 
 func main() {

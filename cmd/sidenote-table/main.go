@@ -21,9 +21,9 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/bucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/catalog"
-	"github.com/sidenote-dev/sidenote/internal/table/command"
-	"github.com/sidenote-dev/sidenote/internal/table/server"
-	"github.com/sidenote-dev/sidenote/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/table/command"
+	"github.com/sidenote-dev/sidenote/pkg/table/server"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 func main() {

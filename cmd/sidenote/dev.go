@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/internal/dev"
-	"github.com/sidenote-dev/sidenote/internal/table"
-	"github.com/sidenote-dev/sidenote/internal/table/page"
+	"github.com/sidenote-dev/sidenote/pkg/dev"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
 func devCommand() *cobra.Command {

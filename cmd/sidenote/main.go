@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/internal/table/command"
-	"github.com/sidenote-dev/sidenote/internal/table/server"
-	"github.com/sidenote-dev/sidenote/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/table/command"
+	"github.com/sidenote-dev/sidenote/pkg/table/server"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // version is set by a release.

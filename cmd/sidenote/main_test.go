@@ -17,8 +17,8 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
-	"github.com/sidenote-dev/sidenote/internal/table/page"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
 // TestATerminalObeysNothing that a client, a model, an owner or a server wrote.

@@ -16,7 +16,7 @@ import (
 	knativewebhook "knative.dev/pkg/webhook"
 	"knative.dev/pkg/webhook/certificates"
 
-	"github.com/sidenote-dev/sidenote/internal/webhook"
+	"github.com/sidenote-dev/sidenote/pkg/webhook"
 )
 
 // replacedWithin is how long the API server may go on asking a pod that ends.

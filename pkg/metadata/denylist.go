@@ -8,7 +8,7 @@ package metadata
 import (
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/internal/wildcard"
+	"github.com/sidenote-dev/sidenote/pkg/wildcard"
 )
 
 // Denylist holds patterns of keys of annotations and labels, and of names of

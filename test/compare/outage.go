@@ -20,7 +20,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/internal/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
 )
 
 const (

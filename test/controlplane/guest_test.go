@@ -25,8 +25,8 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
-	"github.com/sidenote-dev/sidenote/internal/attach"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 	"github.com/sidenote-dev/sidenote/test/apiserver"
 )
 
@@ -107,7 +107,7 @@ func changedQueueProxy(w *team) {
 	}
 	isIn := func(containers int) func(*servingv1.Service) error {
 		return func(service *servingv1.Service) error {
-			if template := &service.Spec.Template; !attach.HasAgent(template) || len(template.Spec.Containers) != containers {
+			if template := &service.Spec.Template; !sidecar.HasAgent(template) || len(template.Spec.Containers) != containers {
 				return fmt.Errorf("%s has the template %+v", service.Name, template)
 			}
 			return nil
@@ -333,7 +333,7 @@ func (w *team) explained() {
 		}
 		return w.each(func(service *servingv1.Service) error {
 			state := states[service.Name]
-			if !attach.HasAgent(&service.Spec.Template) && (state.State != v1alpha1.SubjectNotBound || state.Message == "") {
+			if !sidecar.HasAgent(&service.Spec.Template) && (state.State != v1alpha1.SubjectNotBound || state.Message == "") {
 				return fmt.Errorf("%s has no agent, and the binding says %+v", service.Name, state)
 			}
 			return nil
@@ -368,9 +368,9 @@ func stolenToken(w *team) {
 	client := servingclientset.NewForConfigOrDie(thief).ServingV1().Services(w.namespace)
 	steal := func(where string) {
 		if err := w.each(func(service *servingv1.Service) error {
-			for what, change := range map[string]func(*attach.Template){
-				"image":           func(t *attach.Template) { t.Spec.Containers[0].Image = "ko.local/other" },
-				"service account": func(t *attach.Template) { t.Spec.ServiceAccountName = "default" },
+			for what, change := range map[string]func(*sidecar.Template){
+				"image":           func(t *sidecar.Template) { t.Spec.Containers[0].Image = "ko.local/other" },
+				"service account": func(t *sidecar.Template) { t.Spec.ServiceAccountName = "default" },
 			} {
 				changed := service.DeepCopy()
 				change(&changed.Spec.Template)

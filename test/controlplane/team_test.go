@@ -23,9 +23,9 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/sidenote-dev/sidenote/internal/attach"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 	"github.com/sidenote-dev/sidenote/test/apiserver"
 )
 
@@ -154,7 +154,7 @@ func (w *team) bound() {
 }
 
 func hasAgent(service *servingv1.Service) error {
-	if !attach.HasAgent(&service.Spec.Template) {
+	if !sidecar.HasAgent(&service.Spec.Template) {
 		return fmt.Errorf("%s has no agent", service.Name)
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // TestTable has the inference table of config/table keep every exchange once, though its pod is killed.

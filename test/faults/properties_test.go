@@ -12,7 +12,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/internal/agent/delivery"
+	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
 // evidence is what a scenario leaves.

@@ -27,7 +27,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/sidenote-dev/sidenote/internal/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )

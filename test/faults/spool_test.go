@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/internal/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 

@@ -23,8 +23,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
-	"github.com/sidenote-dev/sidenote/internal/table/page"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/page"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 

@@ -128,7 +128,7 @@ func TestTableSeesFalseNumbers(t *testing.T) {
 	})
 }
 
-// hasABrokenFile that it can't read: it leaves it out, and names it. TestFilesOfOthers in internal/table has more kinds of them.
+// hasABrokenFile that it can't read: it leaves it out, and names it. TestFilesOfOthers in pkg/table has more kinds of them.
 func (r *tableRig) hasABrokenFile() {
 	r.t.Helper()
 	person := fmt.Sprint("frida-", r.number)

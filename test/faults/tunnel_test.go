@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/internal/agent/delivery"
+	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
 // tunnel is the client's end of a WebSocket.

@@ -22,9 +22,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
-	"github.com/sidenote-dev/sidenote/internal/table/replay"
 	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/replay"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 

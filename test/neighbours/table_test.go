@@ -17,7 +17,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 var installed = flag.String("installed", "", "absolute path of the `folder` with what install.sh installed")

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 

@@ -17,7 +17,7 @@ import (
 // askEvery is the time between two questions of an agent.
 const askEvery = 10 * time.Second
 
-// agent asks the controller for settings, as internal/agent does.
+// agent asks the controller for settings, as pkg/agent does.
 type agent struct{ service, tag, settings string }
 
 func (a *agent) ask(client *http.Client) {

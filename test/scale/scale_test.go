@@ -28,14 +28,14 @@ import (
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 	"sigs.k8s.io/yaml"
 
-	"github.com/sidenote-dev/sidenote/internal/agentconfig"
-	"github.com/sidenote-dev/sidenote/internal/attach"
-	"github.com/sidenote-dev/sidenote/internal/logger"
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	sidenoteclientset "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned"
+	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 	"github.com/sidenote-dev/sidenote/test/apiserver"
 
 	_ "knative.dev/pkg/system/testing"
@@ -66,7 +66,7 @@ func TestManyServices(t *testing.T) {
 
 	start := time.Now()
 	none := &v1alpha1.ClusterLoggerBinding{ObjectMeta: metav1.ObjectMeta{Name: "without-bodies"}}
-	none.Spec.Logger = &v1beta1.LoggerSpec{Events: logger.Events{Payload: agentconfig.PayloadNone}, URL: apis.HTTP("collector.example")}
+	none.Spec.Logger = &v1beta1.LoggerSpec{Events: loggerspec.Events{Payload: agentconfig.PayloadNone}, URL: apis.HTTP("collector.example")}
 	if _, err := w.sidenote.BindingsV1alpha1().ClusterLoggerBindings().Create(t.Context(), none, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func (w *world) include(namespace string) {
 
 // loggerSpec sends to a URI, which needs no Eventing.
 func loggerSpec() *v1beta1.LoggerSpec {
-	return &v1beta1.LoggerSpec{Events: logger.Events{Mode: agentconfig.ModeAll, MetadataAnnotations: []string{"team", "owner"}}, URL: apis.HTTP("collector.example")}
+	return &v1beta1.LoggerSpec{Events: loggerspec.Events{Mode: agentconfig.ModeAll, MetadataAnnotations: []string{"team", "owner"}}, URL: apis.HTTP("collector.example")}
 }
 
 // bind makes a LoggerBinding of all Knative Services of a namespace.
@@ -166,7 +166,7 @@ spec:
 // addServices makes ready Knative Services whose templates have the agent, as admission leaves them.
 func (w *world) addServices(namespace string, count int) {
 	w.Helper()
-	owner := new(attach.Template)
+	owner := new(sidecar.Template)
 	if err := yaml.Unmarshal([]byte(model), owner); err != nil {
 		w.Fatal(err)
 	}
@@ -174,12 +174,12 @@ func (w *world) addServices(namespace string, count int) {
 	group.SetLimit(32)
 	for i := range count {
 		group.Go(func() error {
-			subject := attach.Subject{Namespace: namespace, Service: serviceName(i), InferenceService: serviceName(i), Component: v1beta1.PredictorComponent, Logger: loggerSpec()}
+			subject := sidecar.Subject{Namespace: namespace, Service: serviceName(i), InferenceService: serviceName(i), Component: v1beta1.PredictorComponent, Logger: loggerSpec()}
 			service := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{
 				Name: serviceName(i), Labels: map[string]string{"team": namespace},
 				Annotations: map[string]string{"team": namespace, "owner": "ml-ops", corev1.LastAppliedConfigAnnotation: model + model},
 			}}
-			service.Spec.Template = *attach.Attach(owner, subject.Agent(w.Context(), config.FromContextOrDefaults(w.Context())))
+			service.Spec.Template = *sidecar.Attach(owner, subject.Agent(w.Context(), config.FromContextOrDefaults(w.Context())))
 			if _, err := w.serving.ServingV1().Services(namespace).Create(w.Context(), service, metav1.CreateOptions{}); err != nil {
 				return err
 			}

@@ -18,7 +18,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	_ "github.com/duckdb/duckdb-go/v2"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // TestQueriesOfTheDocumentation gives DuckDB each query of the how-to, for a table with a stream, a failure, an image and what

@@ -16,8 +16,8 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
-	"github.com/sidenote-dev/sidenote/internal/table/page"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
 // token is that of each page here.

@@ -22,7 +22,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/sidenote-dev/sidenote/internal/table"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // said are what clients and models say in each API of a language model, as pkg/llm knows them, and in plain predictions.

@@ -17,7 +17,7 @@ import (
 	"knative.dev/pkg/configmap"
 	"sigs.k8s.io/yaml"
 
-	"github.com/sidenote-dev/sidenote/internal/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 

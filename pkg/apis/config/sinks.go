@@ -12,7 +12,7 @@ import (
 
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
-	"github.com/sidenote-dev/sidenote/internal/wildcard"
+	"github.com/sidenote-dev/sidenote/pkg/wildcard"
 )
 
 const (

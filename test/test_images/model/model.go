@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/sidenote-dev/sidenote/internal/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
 )
 
 // model refuses predictions until load is called.

@@ -11,11 +11,11 @@ import (
 
 	"knative.dev/pkg/apis"
 
-	. "github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-// What a logger means is in internal/logger, and what an update may keep in pkg/apis/serving.
+// What a logger means is in pkg/loggerspec, and what an update may keep in pkg/apis/serving.
 func TestWhatAdmissionRefuses(t *testing.T) {
 	const invalid = "{matchExpressions: [{key: a, operator: Is}]}"
 	own := func(spec string) apis.Validatable {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	. "github.com/sidenote-dev/sidenote/internal/testing/example"
+	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
 func TestDefaults(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"knative.dev/pkg/apis"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
 // said returns a condition's status, reason and message as one text.
@@ -29,7 +29,7 @@ func said(status *v1beta1.InferenceServiceStatus, condition apis.ConditionType) 
 
 // reporting returns a Knative Service whose condition Ready has these fields.
 func reporting(ready string, patches ...string) *servingv1.Service {
-	return example.Patched(example.Read[servingv1.Service]("{metadata: {generation: 3}, status: {observedGeneration: 3, conditions: [{type: Ready, "+ready+"}]}}"), patches...)
+	return fixture.Patched(fixture.Read[servingv1.Service]("{metadata: {generation: 3}, status: {observedGeneration: 3, conditions: [{type: Ready, "+ready+"}]}}"), patches...)
 }
 
 func TestReadyFollowsTheKnativeService(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 
 	"knative.dev/pkg/apis"
 
-	. "github.com/sidenote-dev/sidenote/internal/testing/example"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
 // pathsOf returns the paths of the violations of a level.
@@ -28,7 +28,7 @@ func pathsOf(errs *apis.FieldError, level apis.DiagnosticLevel) string {
 	return strings.Join(paths, " ")
 }
 
-// What a logger means is in internal/logger, and what Knative Serving refuses in internal/knativeservice.
+// What a logger means is in pkg/loggerspec, and what Knative Serving refuses in pkg/knativeservice.
 func TestWhatAdmissionRefuses(t *testing.T) {
 	cluster := config.FromContextOrDefaults(t.Context())
 	cluster.Logger.AllowedAudiences = []string{"collector"}

@@ -12,7 +12,7 @@ import (
 
 	"knative.dev/pkg/apis"
 
-	"github.com/sidenote-dev/sidenote/internal/logger"
+	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
 // The conditions of a logger. Serving never depends on them.
@@ -51,14 +51,14 @@ func (p Problems) Add(condition apis.ConditionType, reason, message string) {
 
 // AddResolved adds what is wrong with a logger, after the name of whose it is. Whoever asks for the address of a sink says
 // more of that.
-func (p Problems) AddResolved(name string, problems []logger.Problem) {
+func (p Problems) AddResolved(name string, problems []loggerspec.Problem) {
 	for _, problem := range problems {
 		switch problem.Reason {
-		case logger.AttributeMissing:
+		case loggerspec.AttributeMissing:
 			p.Add(MetadataReady, string(problem.Reason), name+"events go without an attribute: "+problem.String())
-		case logger.Invalid:
-			p.Add(LoggerValid, string(logger.Ignored), name+"agents keep their last settings: "+problem.String())
-		case logger.Ignored:
+		case loggerspec.Invalid:
+			p.Add(LoggerValid, string(loggerspec.Ignored), name+"agents keep their last settings: "+problem.String())
+		case loggerspec.Ignored:
 			p.Add(LoggerValid, string(problem.Reason), name+problem.String())
 		}
 	}

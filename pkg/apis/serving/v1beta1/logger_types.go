@@ -12,13 +12,13 @@ import (
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
-	"github.com/sidenote-dev/sidenote/internal/agentconfig"
-	"github.com/sidenote-dev/sidenote/internal/logger"
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
 // LoggerSpec selects the events, their attributes and their sink.
 type LoggerSpec struct {
-	logger.Events `json:",inline"`
+	loggerspec.Events `json:",inline"`
 
 	// Sink receives the events: an addressable object such as a Broker or a
 	// Knative Service (ref), or a URI. Default: the default-sink of the ConfigMap

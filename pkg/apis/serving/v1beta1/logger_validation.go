@@ -14,9 +14,9 @@ import (
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
-	"github.com/sidenote-dev/sidenote/internal/agentconfig"
-	"github.com/sidenote-dev/sidenote/internal/logger"
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
@@ -31,34 +31,34 @@ var (
 // Resolve returns what agents follow, or nil if they keep what they have, and what the owner should know. Path is the
 // logger's in its object, as in spec.predictor.logger, and object is the one whose annotations and labels the logger reads,
 // as far as it is known.
-func (s *LoggerSpec) Resolve(path string, object metadata.Object, cluster *config.Config) (*agentconfig.Settings, []logger.Problem) {
-	l := logger.Logger{Path: path, Events: s.Events, Sink: withoutKubernetes(s.Sink)}
+func (s *LoggerSpec) Resolve(path string, object metadata.Object, cluster *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
+	l := loggerspec.Logger{Path: path, Events: s.Events, Sink: withoutKubernetes(s.Sink)}
 	if s.URL != nil {
 		l.URL = new(s.URL.String())
 	}
 	if d := s.Delivery; d != nil {
-		l.Delivery = &logger.Delivery{
+		l.Delivery = &loggerspec.Delivery{
 			DeadLetterSink: withoutKubernetes(d.DeadLetterSink), Retry: d.Retry, BackoffPolicy: (*string)(d.BackoffPolicy),
 			BackoffDelay: d.BackoffDelay, Timeout: d.Timeout, RetryAfterMax: d.RetryAfterMax, Format: (*string)(d.Format),
 		}
 	}
-	rules := logger.Rules{
+	rules := loggerspec.Rules{
 		DeniedAnnotations: cluster.Logger.DeniedAnnotations, DeniedValues: cluster.Logger.DeniedValues,
 		Payload: cluster.Logger.Payload, MaxPayloadBytes: cluster.Agent.MaxPayloadBytes,
 	}
 	if agent, err := cluster.Agent.WithResources(s.Resources); err == nil {
 		rules.MostPayloadBytes = agent.MostPayloadBytes()
 	}
-	return logger.Resolve(l, object, rules)
+	return loggerspec.Resolve(l, object, rules)
 }
 
-func withoutKubernetes(d *duckv1.Destination) *logger.Destination {
+func withoutKubernetes(d *duckv1.Destination) *loggerspec.Destination {
 	if d == nil {
 		return nil
 	}
-	destination := &logger.Destination{URI: d.URI.String()}
+	destination := &loggerspec.Destination{URI: d.URI.String()}
 	if ref := d.Ref; ref != nil {
-		destination.Ref = &logger.Ref{APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: ref.Namespace}
+		destination.Ref = &loggerspec.Ref{APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: ref.Namespace}
 	}
 	return destination
 }
