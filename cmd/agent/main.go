@@ -45,7 +45,7 @@ func main() {
 
 	// Without a cgroup there is no limit.
 	if limit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(agentconfig.RuntimeBytes(int64(min(limit, math.MaxInt64))))
+		debug.SetMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(limit, math.MaxInt64))))
 	}
 	if _, given := os.LookupEnv("GOMAXPROCS"); !given && runtime.GOMAXPROCS(0) == limitedProcs {
 		runtime.GOMAXPROCS(1)
@@ -76,7 +76,7 @@ func main() {
 	// Knative names the Revision in the model's containers, and KServe copies the environment of queue-proxy.
 	resolvConf, _ := os.ReadFile("/etc/resolv.conf")
 	runner := agent.New(config, problems, agent.Environment{
-		Logger: logger, Files: int(min(files.Cur, math.MaxInt32)), Revision: cmp.Or(os.Getenv("K_REVISION"), os.Getenv("SERVING_REVISION")),
+		Logger: logger, MaxOpenFiles: int(min(files.Cur, math.MaxInt32)), Revision: cmp.Or(os.Getenv("K_REVISION"), os.Getenv("SERVING_REVISION")),
 		Service: serviceIn(string(resolvConf), os.Getenv("K_SERVICE")),
 	})
 	go func() {

@@ -36,8 +36,8 @@ func main() {
 		_ = os.Setenv("AWS_RESPONSE_CHECKSUM_VALIDATION", "when_required")
 	}
 	root := &cobra.Command{Use: "sidenote-table", Short: "Keep what models were asked and answered, also in a bucket or a catalog", SilenceUsage: true}
-	root.SetOut(terminal.Writer(os.Stdout))
-	root.SetErr(terminal.Writer(os.Stderr))
+	root.SetOut(terminal.NewWriter(os.Stdout))
+	root.SetErr(terminal.NewWriter(os.Stderr))
 	root.AddCommand(server.Command(bucket.Open, catalog.Open))
 	root.AddCommand(command.All(bucket.Open)...)
 	if root.ExecuteContext(ctx) != nil {

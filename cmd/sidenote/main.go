@@ -33,7 +33,7 @@ func main() {
 	}
 }
 
-// sidenote returns the whole command. All of it writes through terminal.Writer, because most texts are from others.
+// sidenote returns the whole command. All of it writes through terminal.NewWriter, because most texts are from others.
 func sidenote(stdout, stderr io.Writer) *cobra.Command {
 	root := &cobra.Command{
 		Use:          "sidenote",
@@ -41,8 +41,8 @@ func sidenote(stdout, stderr io.Writer) *cobra.Command {
 		Version:      version,
 		SilenceUsage: true,
 	}
-	root.SetOut(terminal.Writer(stdout))
-	root.SetErr(terminal.Writer(stderr))
+	root.SetOut(terminal.NewWriter(stdout))
+	root.SetErr(terminal.NewWriter(stderr))
 	root.AddCommand(devCommand(), server.Command(nil, nil))
 	root.AddCommand(command.All(nil)...)
 	return root

@@ -43,13 +43,13 @@ type Environment struct {
 	Logger *zap.Logger
 	// Revision is the Knative Revision of the pod, or empty.
 	Revision string
-	// Files is how many files and connections the process may have open. 0 is no bound.
-	Files int
+	// MaxOpenFiles is how many files and connections the process may have open. 0 is no bound.
+	MaxOpenFiles int
 	// Service is the Knative Service of the pod, as namespace/name, or as name if the namespace is unknown. Only an agent with
 	// a SettingsURL needs it.
 	Service string
-	// AskEvery replaces the time between two questions for the settings.
-	AskEvery time.Duration
+	// PollInterval replaces the time between two questions for the settings.
+	PollInterval time.Duration
 	// Listener and AdminListener replace the ports of the configuration.
 	Listener, AdminListener net.Listener
 }
@@ -71,14 +71,14 @@ type Agent struct {
 // New returns an agent that does nothing yet. Problems are those of its arguments: the agent runs
 // nevertheless.
 func New(config agentconfig.Config, problems []error, environment Environment) *Agent {
-	files := cmp.Or(environment.Files, math.MaxInt)
+	files := cmp.Or(environment.MaxOpenFiles, math.MaxInt)
 	events := capture.New(config, problems, capture.Environment{
 		Logger: environment.Logger, Revision: environment.Revision, Service: environment.Service,
-		Connections: max(files/16, 1), AskEvery: environment.AskEvery,
+		MaxConnsPerSink: max(files/16, 1), PollInterval: environment.PollInterval,
 	})
 	return &Agent{
 		config: config, environment: environment, logger: environment.Logger, capture: events,
-		proxy:    proxy.New(config.Target, events.Transport, maxOpen(events.State().MemoryLimit, files), files/2, environment.Logger),
+		proxy:    proxy.New(config.Target, events.Transport, maxOpen(events.Status().MemoryLimit, files), files/2, environment.Logger),
 		draining: make(chan struct{}),
 	}
 }
@@ -115,7 +115,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer behind.Wait()
 	pages, endPages := context.WithCancel(context.WithoutCancel(ctx))
 	defer endPages()
-	behind.Go(func() { admin.Serve(pages, adminListener, a.State, a.logger) })
+	behind.Go(func() { admin.Serve(pages, adminListener, a.Status, a.logger) })
 	events, endEvents := context.WithCancel(context.WithoutCancel(ctx))
 	defer endEvents()
 	behind.Go(func() { a.capture.Run(events) })
@@ -124,7 +124,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		return nil
 	}
 	// The arguments may be older than a wish to send no bodies.
-	<-a.capture.Asked()
+	<-a.capture.SettingsSynced()
 	listener, err := listen(a.environment.Listener, a.config.Listen, a.config.Port)
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.ready.Store(true)
 	served := make(chan error, 1)
 	go func() { served <- a.proxy.Serve(listener) }()
-	a.logger.Info("agent serves", zap.Stringer("address", listener.Addr()), zap.Stringer("admin", adminListener.Addr()), zap.String("agentinstance", a.capture.Instance()))
+	a.logger.Info("agent serves", zap.Stringer("address", listener.Addr()), zap.Stringer("admin", adminListener.Addr()), zap.String("agentinstance", a.capture.InstanceID()))
 
 	select {
 	case err := <-served:
@@ -150,7 +150,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.awaitQuiet(ctx)
 	}
 	a.proxy.Shutdown(ctx)
-	capture.Await(ctx, func() bool { return a.proxy.Open() == 0 })
+	capture.PollUntil(ctx, func() bool { return a.proxy.InFlight() == 0 })
 	defer context.AfterFunc(ctx, endEvents)()
 	a.capture.Drain()
 	return nil
@@ -192,7 +192,7 @@ func (a *Agent) awaitModel(ctx context.Context) bool {
 	})
 	defer log.Stop()
 	dialer := net.Dialer{Timeout: time.Second}
-	return capture.Await(ctx, func() bool {
+	return capture.PollUntil(ctx, func() bool {
 		select {
 		case <-a.draining:
 			return true
@@ -213,19 +213,19 @@ func (a *Agent) awaitQuiet(ctx context.Context) {
 	if a.config.Listen == "" {
 		quiet = quietWithClients
 	}
-	since, begun := time.Now(), a.proxy.Begun()
-	capture.Await(ctx, func() bool {
-		if now := a.proxy.Begun(); a.proxy.Open() > 0 || now != begun {
+	since, begun := time.Now(), a.proxy.TotalRequests()
+	capture.PollUntil(ctx, func() bool {
+		if now := a.proxy.TotalRequests(); a.proxy.InFlight() > 0 || now != begun {
 			since, begun = time.Now(), now
 		}
 		return time.Since(since) >= quiet
 	})
 }
 
-// State returns what became of the requests and events.
-func (a *Agent) State() admin.State {
-	state := a.capture.State()
+// Status returns what became of the requests and events.
+func (a *Agent) Status() admin.Status {
+	state := a.capture.Status()
 	state.Ready, state.Model = a.ready.Load(), a.config.Target.Host
-	state.OpenRequests, state.RequestLimit = int64(a.proxy.Open()), int64(a.proxy.Limit())
+	state.OpenRequests, state.RequestLimit = int64(a.proxy.InFlight()), int64(a.proxy.MaxInFlight())
 	return state
 }

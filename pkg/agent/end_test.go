@@ -26,7 +26,7 @@ import (
 // the report last.
 func TestDrainServesAndDelivers(t *testing.T) {
 	goOn := make(chan struct{})
-	r := newRig(t, agenttest.InFrontOf(agenttest.Holding("/slow", goOn)))
+	r := newRig(t, agenttest.WithModel(agenttest.BlockingModel("/slow", goOn)))
 	slow := make(chan int)
 	go func() {
 		response, err := agenttest.HTTP1Client(t).Get(r.URL + "/slow")
@@ -39,7 +39,7 @@ func TestDrainServesAndDelivers(t *testing.T) {
 	}()
 	agenttest.Eventually(t, "the slow exchange is under way", func() bool { return r.Status().OpenRequests == 1 })
 	closed := make(chan struct{})
-	r.Sink.Respond(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+	r.Sink.SetResponder(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
 		<-closed
 		w.WriteHeader(http.StatusAccepted)
 	})
@@ -51,14 +51,14 @@ func TestDrainServesAndDelivers(t *testing.T) {
 	if status := <-slow; status != http.StatusOK {
 		t.Errorf("the slow client got %d", status)
 	}
-	agenttest.Eventually(t, "the port is closed", func() bool { return !r.Listens() })
+	agenttest.Eventually(t, "the port is closed", func() bool { return !r.IsListening() })
 	close(closed)
 	r.Wait()
 	events := r.Sink.Events()
 	if got := kinds(r); len(events) != 5 || !strings.HasSuffix(got, " report") {
 		t.Errorf("the subscriber got %s", got)
 	}
-	if report := string(r.Sink.Of("report").Data()); !strings.Contains(report, `"numbered":4`) || !strings.Contains(report, `"final":true`) {
+	if report := string(r.Sink.WaitForKind("report").Data()); !strings.Contains(report, `"numbered":4`) || !strings.Contains(report, `"final":true`) {
 		t.Errorf("the report says %s", report)
 	}
 }
@@ -66,11 +66,11 @@ func TestDrainServesAndDelivers(t *testing.T) {
 // TestAnEndAtOnceLosesNoCount: a sink that hangs can't hold the agent.
 func TestAnEndAtOnceLosesNoCount(t *testing.T) {
 	r := newRig(t)
-	r.Sink.Respond(agenttest.Hang)
+	r.Sink.SetResponder(agenttest.Hang)
 	r.Post("/", "{}")
 	agenttest.Eventually(t, "events are under way", func() bool { return r.Status().Events.Pending == 2 })
 	r.Kill()
-	if last := r.Logs.End(600); !strings.Contains(last, `"lost":{"end":3}`) {
+	if last := r.Logs.Tail(600); !strings.Contains(last, `"lost":{"end":3}`) {
 		t.Errorf("the last line is %s", last)
 	}
 }
@@ -80,7 +80,7 @@ func TestThePortOpensWhenTheModelAnswers(t *testing.T) {
 	place := agenttest.Serve(t, http.NotFoundHandler())
 	place.Close()
 	answered := make(chan int, 1)
-	r := newRig(t, agenttest.With("--target="+place.URL))
+	r := newRig(t, agenttest.WithArgs("--target="+place.URL))
 	go func() {
 		response, err := agenttest.HTTP1Client(t).Get(r.URL + "/v1/x")
 		if err != nil {
@@ -90,7 +90,7 @@ func TestThePortOpensWhenTheModelAnswers(t *testing.T) {
 		defer response.Body.Close()
 		answered <- response.StatusCode
 	}()
-	if status, why := r.AdminPage("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(why, place.Address) {
+	if status, why := r.AdminGet("/readyz"); status != http.StatusServiceUnavailable || !strings.Contains(why, place.Address) {
 		t.Errorf("/readyz gives %d before the model answers: %s", status, why)
 	}
 	agenttest.Eventually(t, "the log says where the model is expected", func() bool { return strings.Contains(r.Logs.String(), place.Address) })
@@ -98,14 +98,14 @@ func TestThePortOpensWhenTheModelAnswers(t *testing.T) {
 	if status := <-answered; status != http.StatusOK {
 		t.Errorf("the client got %d", status)
 	}
-	if status, _ := r.AdminPage("/readyz"); status != http.StatusOK {
+	if status, _ := r.AdminGet("/readyz"); status != http.StatusOK {
 		t.Errorf("/readyz gives %d", status)
 	}
 }
 
 // TestAnAgentEndsWithoutItsModel, of which a pod that never got ready has none.
 func TestAnAgentEndsWithoutItsModel(t *testing.T) {
-	r := newRig(t, agenttest.With("--target=http://127.0.0.1:1"))
+	r := newRig(t, agenttest.WithArgs("--target=http://127.0.0.1:1"))
 	r.Terminate()
 	r.Wait()
 }
@@ -119,8 +119,8 @@ func TestLogsHaveNoExchangeData(t *testing.T) {
 			connection.Close()
 		}
 	})
-	r := newRig(t, agenttest.InFrontOf(model), agenttest.With("--metadata=team="+canary, "--metadata="+canary, "--target", "ftp://"+canary))
-	r.Sink.Respond(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+	r := newRig(t, agenttest.WithModel(model), agenttest.WithArgs("--metadata=team="+canary, "--metadata="+canary, "--target", "ftp://"+canary))
+	r.Sink.SetResponder(func(_ agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Answer", canary)
 		http.Error(w, canary, http.StatusBadRequest)
 	})
@@ -136,10 +136,10 @@ func TestLogsHaveNoExchangeData(t *testing.T) {
 		_, _ = io.ReadAll(connection)
 		connection.Close()
 	}
-	if counts := r.Settled().Events; counts.Lost["rejected"] != 2 {
+	if counts := r.WaitIdle().Events; counts.Lost["rejected"] != 2 {
 		t.Errorf("counted %+v", counts)
 	}
-	pages := r.Page("/status") + r.Page("/metrics")
+	pages := r.AdminBody("/status") + r.AdminBody("/metrics")
 	r.Kill()
 	if strings.Contains(r.Logs.String()+pages, canary) {
 		t.Errorf("the agent tells of an exchange:\n%s\n%s", r.Logs, pages)
@@ -150,29 +150,29 @@ func TestLogsHaveNoExchangeData(t *testing.T) {
 func TestNoPageHasTheInstance(t *testing.T) {
 	r := newRig(t)
 	r.Post("/", "{}")
-	instance := r.Sink.Of("request").Attribute("agentinstance")
-	if pages := r.Page("/status") + r.Page("/metrics"); instance == "" || strings.Contains(pages, instance) {
+	instance := r.Sink.WaitForKind("request").Attribute("agentinstance")
+	if pages := r.AdminBody("/status") + r.AdminBody("/metrics"); instance == "" || strings.Contains(pages, instance) {
 		t.Errorf("of agent %q the pages say %s", instance, pages)
 	}
 }
 
 // TestMemoryIsShort: the model serves, and events go without their bodies.
 func TestMemoryIsShort(t *testing.T) {
-	r := newRig(t, agenttest.InFrontOf(agenttest.Echo("Content-Type")), agenttest.With("--buffer-bytes=65536"))
+	r := newRig(t, agenttest.WithModel(agenttest.Echo("Content-Type")), agenttest.WithArgs("--buffer-bytes=65536"))
 	body := `"` + strings.Repeat("x", 100_000) + `"`
 	if status, got := r.Post("/", body); status != http.StatusOK || got != body {
 		t.Errorf("the client got %d with %d bytes", status, len(got))
 	}
-	for _, e := range r.Sink.Await(2) {
+	for _, e := range r.Sink.WaitForEvents(2) {
 		if len(e.Data()) > 0 || e.Attribute("omitted") != "memory" {
 			t.Errorf("unexpected event: %v", e)
 		}
 	}
-	if omitted := r.Settled().Omitted["memory"]; omitted != 2 {
+	if omitted := r.WaitIdle().Omitted["memory"]; omitted != 2 {
 		t.Errorf("%d are counted", omitted)
 	}
 	// A sink that hangs holds them all. What has no room at all leaves a count.
-	r.Sink.Respond(agenttest.Hang)
+	r.Sink.SetResponder(agenttest.Hang)
 	for range 50 {
 		r.Post("/", `{}`)
 	}
@@ -185,9 +185,9 @@ func TestMemoryIsShort(t *testing.T) {
 // TestEachEventHasItsOwnBody, although later exchanges get the buffers of earlier ones, and events wait for a retry
 // meanwhile.
 func TestEachEventHasItsOwnBody(t *testing.T) {
-	r := newRig(t, agenttest.InFrontOf(agenttest.Echo("Content-Type")), agenttest.Set("delivery: {backoffDelay: 20ms}"),
-		agenttest.SinkResponding(func(attempt agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
-			if attempt.Try == 1 && attempt.Number%10 == 0 {
+	r := newRig(t, agenttest.WithModel(agenttest.Echo("Content-Type")), agenttest.WithSettings("delivery: {backoffDelay: 20ms}"),
+		agenttest.WithSinkResponder(func(attempt agenttest.Attempt, w http.ResponseWriter, _ *http.Request) {
+			if attempt.Try == 1 && attempt.Total%10 == 0 {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 		}))
@@ -198,7 +198,7 @@ func TestEachEventHasItsOwnBody(t *testing.T) {
 		bodies[path] = strings.Repeat(fmt.Sprintf("%04d", i), []int{1000, 1010, 990, 25_000}[i%4])
 		r.Post(path, bodies[path])
 	}
-	for _, e := range r.Sink.Await(2 * len(bodies)) {
+	for _, e := range r.Sink.WaitForEvents(2 * len(bodies)) {
 		if got := string(e.Data()); got != bodies[e.Subject()] {
 			t.Fatalf("the %s of %s has %d bytes, which begin with %.8s", e.Kind(), e.Subject(), len(got), got)
 		}
@@ -208,8 +208,8 @@ func TestEachEventHasItsOwnBody(t *testing.T) {
 // TestAnEventTakesTheMemoryThatItNeeds, and not what the largest body would.
 func TestAnEventTakesTheMemoryThatItNeeds(t *testing.T) {
 	const frame = `data: {"object":"chat.completion.chunk","choices":[{"index":0,"delta":{"content":"Hi"},"finish_reason":"stop"}]}` + "\n\n"
-	r := newRig(t, agenttest.InFrontOf(agenttest.Echo("Content-Type", "Content-Encoding")),
-		agenttest.Set("maxPayloadBytes: 16777216", "streams: merged"), agenttest.With("--buffer-bytes=16777216"))
+	r := newRig(t, agenttest.WithModel(agenttest.Echo("Content-Type", "Content-Encoding")),
+		agenttest.WithSettings("maxPayloadBytes: 16777216", "streams: merged"), agenttest.WithArgs("--buffer-bytes=16777216"))
 	for _, test := range []struct{ name, coding, text, omitted string }{
 		{name: "small in gzip", coding: "gzip", text: "{}"},
 		{name: "small in br", coding: "br", text: "{}"},
@@ -224,8 +224,8 @@ func TestAnEventTakesTheMemoryThatItNeeds(t *testing.T) {
 		}
 		before := len(r.Sink.Events())
 		r.Do(http.MethodPost, "/v1/chat/completions", http.Header{"Content-Encoding": {test.coding}}, strings.NewReader(body))
-		r.Settled()
-		for _, e := range r.Sink.Await(before + 2)[before:] {
+		r.WaitIdle()
+		for _, e := range r.Sink.WaitForEvents(before + 2)[before:] {
 			if got := string(e.Data()); e.Attribute("omitted") != test.omitted || test.omitted == "" && got != test.text {
 				t.Errorf("%s: a %s has %d bytes, omitted=%s", test.name, e.Kind(), len(got), e.Attribute("omitted"))
 			}
@@ -236,7 +236,7 @@ func TestAnEventTakesTheMemoryThatItNeeds(t *testing.T) {
 // TestOnlyTheStackOfAPanicIsLogged: the line of the server has what panicked, which may be a client's.
 func TestOnlyTheStackOfAPanicIsLogged(t *testing.T) {
 	const canary = "canary4711"
-	logs := new(agenttest.Buffer)
+	logs := new(agenttest.SyncBuffer)
 	config := agentconfig.Default()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

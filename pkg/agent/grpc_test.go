@@ -72,7 +72,7 @@ func (m *grpcModel) FullDuplexCall(both grpc.BidiStreamingServer[grpc_testing.St
 	}
 }
 
-func newGRPCRig(t *testing.T, ofModel, ofClient credentials.TransportCredentials, arguments ...string) (*agenttest.Rig, *grpcModel, grpc_testing.TestServiceClient) {
+func newGRPCRig(t *testing.T, ofModel, ofClient credentials.TransportCredentials, arguments ...string) (*agenttest.Harness, *grpcModel, grpc_testing.TestServiceClient) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -85,7 +85,7 @@ func newGRPCRig(t *testing.T, ofModel, ofClient credentials.TransportCredentials
 		scheme = "http"
 	}
 	ended := make(chan struct{})
-	r := newRig(t, agenttest.With(append(arguments, "--target="+scheme+"://"+listener.Addr().String())...))
+	r := newRig(t, agenttest.WithArgs(append(arguments, "--target="+scheme+"://"+listener.Addr().String())...))
 	go func() {
 		defer close(ended)
 		_ = server.Serve(listener)
@@ -190,7 +190,7 @@ func TestGRPC(t *testing.T) {
 			if status.Code(err) != test.code {
 				t.Errorf("the client got %v", err)
 			}
-			events := r.Sink.Await(before + 2)[before:]
+			events := r.Sink.WaitForEvents(before + 2)[before:]
 			slices.SortFunc(events, func(a, b agenttest.Event) int {
 				return strings.Compare(a.Attribute("agentsequence"), b.Attribute("agentsequence"))
 			})
@@ -210,13 +210,13 @@ func TestAGRPCDeadlineReachesTheModel(t *testing.T) {
 		t.Errorf("the client got %v", err)
 	}
 	<-model.canceled
-	r.Sink.Of("failure")
+	r.Sink.WaitForKind("failure")
 }
 
 // TestAnEarlyGRPCResponseCompletesTheRequest: the model has read every message, although the client's end never
 // came through.
 func TestAnEarlyGRPCResponseCompletesTheRequest(t *testing.T) {
-	r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.ReadFull(r.Body, make([]byte, 6))
 		w.Header().Set("Content-Type", "application/grpc")
 		w.Header().Set("Trailer", "Grpc-Status")
@@ -237,7 +237,7 @@ func TestAnEarlyGRPCResponseCompletesTheRequest(t *testing.T) {
 	}
 	defer response.Body.Close()
 	_, _ = io.Copy(io.Discard, response.Body)
-	if got := describe(r.Sink.Of("request")); got != "request application/protobuf m" {
+	if got := describe(r.Sink.WaitForKind("request")); got != "request application/protobuf m" {
 		t.Errorf("the request's event is %q", got)
 	}
 }

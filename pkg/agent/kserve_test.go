@@ -92,14 +92,14 @@ func TestProfileKServe(t *testing.T) {
 		"/streams":                responds(200, "text/event-stream", "", "data: {}\n\n"),
 		"/large":                  responds(200, "application/json", "", `"`+strings.Repeat("x", 2000)+`"`),
 	}
-	r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { answers[r.URL.Path](w, r) })),
-		agenttest.Set("profile: kserve", "inferenceService: iris", "namespace: team-a", "component: predictor", "maxPayloadBytes: 1000", "headers: {tenant: X-Tenant}"),
-		agenttest.With("--sink="+url, "--metadata=team=ml, \"é\""))
+	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { answers[r.URL.Path](w, r) })),
+		agenttest.WithSettings("profile: kserve", "inferenceService: iris", "namespace: team-a", "component: predictor", "maxPayloadBytes: 1000", "headers: {tenant: X-Tenant}"),
+		agenttest.WithArgs("--sink="+url, "--metadata=team=ml, \"é\""))
 	header := http.Header{"Content-Type": {"application/json"}, "X-Tenant": {"acme"}}
 	r.Do(http.MethodPost, "/v1/models/iris:predict", header, strings.NewReader(request))
 	header.Set("Ce-Id", "of-the-client")
 	r.Do(http.MethodPost, "/v1/models/iris:predict", header, strings.NewReader(request))
-	r.Settled()
+	r.WaitIdle()
 
 	bodies := make(map[string]map[string]string)
 	for _, event := range all() {
@@ -136,7 +136,7 @@ func TestProfileKServe(t *testing.T) {
 		r.Do(http.MethodPost, path, header, strings.NewReader(request))
 	}
 	r.Do(http.MethodPost, "/v1/models/iris:predict", http.Header{"Content-Encoding": {"compress"}}, strings.NewReader(request))
-	if counts := r.Settled().Events; len(all()) != 8 || counts.LeftOut["profile"] != 4 {
+	if counts := r.WaitIdle().Events; len(all()) != 8 || counts.Filtered["profile"] != 4 {
 		t.Errorf("%d events; counted %+v", len(all()), counts)
 	}
 }
@@ -169,7 +169,7 @@ func TestKServesOwnCases(t *testing.T) {
 			if answer.StatusCode != test.status || body != response {
 				t.Errorf("the client got %d %q", answer.StatusCode, body)
 			}
-			a.Settled()
+			a.WaitIdle()
 			var bodies []string
 			for _, event := range all() {
 				bodies = append(bodies, event.body)

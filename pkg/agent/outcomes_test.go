@@ -311,7 +311,7 @@ func TestEveryExchangeGivesTwoEvents(t *testing.T) {
 	for i := range rows {
 		arrived[i] = make(chan struct{}, len(agenttest.Clients))
 	}
-	r := newRig(t, agenttest.Set("maxPayloadBytes: "+strconv.Itoa(outcomeCap)), agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	r := newRig(t, agenttest.WithSettings("maxPayloadBytes: "+strconv.Itoa(outcomeCap)), agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		number, _, _ := strings.Cut(r.URL.Path[1:], "/")
 		i, _ := strconv.Atoi(number)
 		begun := bufio.NewReader(r.Body)
@@ -325,7 +325,7 @@ func TestEveryExchangeGivesTwoEvents(t *testing.T) {
 			t.Run(protocol+" "+row.name, func(t *testing.T) {
 				before := len(r.Sink.Events())
 				row.client(&call{T: t, client: clientOf(t), url: r.URL + "/" + strconv.Itoa(i) + row.path, header: row.header, body: row.body, arrived: arrived[i]})
-				events := r.Sink.Await(before + 2)[before:]
+				events := r.Sink.WaitForEvents(before + 2)[before:]
 				slices.SortFunc(events, func(a, b agenttest.Event) int {
 					return strings.Compare(a.Attribute("agentsequence"), b.Attribute("agentsequence"))
 				})
@@ -339,14 +339,14 @@ func TestEveryExchangeGivesTwoEvents(t *testing.T) {
 			})
 		}
 	}
-	if status := r.Settled(); status.Events.Sent != uint64(2*2*len(rows)) {
+	if status := r.WaitIdle(); status.Events.Sent != uint64(2*2*len(rows)) {
 		t.Errorf("counted: %+v", status)
 	}
 }
 
 // TestAnInvalidStatusGivesAFailure: no proxy can pass it on, and so nobody reads the response.
 func TestAnInvalidStatusGivesAFailure(t *testing.T) {
-	r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if connection, _, err := http.NewResponseController(w).Hijack(); err == nil {
 			_, _ = io.WriteString(connection, "HTTP/1.1 099 ?\r\nContent-Length: 2\r\n\r\n{}")
 			connection.Close()
@@ -356,8 +356,8 @@ func TestAnInvalidStatusGivesAFailure(t *testing.T) {
 	if err == nil {
 		response.Body.Close()
 	}
-	if got := describe(r.Sink.Of("failure")); got != "failure statuscode=99" {
+	if got := describe(r.Sink.WaitForKind("failure")); got != "failure statuscode=99" {
 		t.Errorf("got %s", got)
 	}
-	r.Settled()
+	r.WaitIdle()
 }

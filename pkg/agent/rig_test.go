@@ -31,9 +31,9 @@ func TestMain(m *testing.M) {
 const place = "models/" + agenttest.Source
 
 // newRig starts an agent in the test's process, between a model and a sink.
-func newRig(t *testing.T, options ...agenttest.Option) *agenttest.Rig {
+func newRig(t *testing.T, options ...agenttest.Option) *agenttest.Harness {
 	t.Helper()
-	return agenttest.NewRig(t, agenttest.InProcess(launch), options...)
+	return agenttest.NewHarness(t, agenttest.InProcess(launch), options...)
 }
 
 func launch(line []string, model, admin net.Listener, logs io.Writer) agenttest.Instance {
@@ -41,6 +41,6 @@ func launch(line []string, model, admin net.Listener, logs io.Writer) agenttest.
 	core := zapcore.NewCore(zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig()), zapcore.AddSync(logs), config.LogLevel)
 	return agent.New(config, problems, agent.Environment{
 		Logger: zap.New(core), Revision: agenttest.Revision, Listener: model, AdminListener: admin,
-		Service: place, AskEvery: 10 * time.Millisecond,
+		Service: place, PollInterval: 10 * time.Millisecond,
 	})
 }

@@ -27,7 +27,7 @@ import (
 )
 
 // kinds are those of the events that arrived, in the order of their numbers.
-func kinds(r *agenttest.Rig) string {
+func kinds(r *agenttest.Harness) string {
 	events := r.Sink.Events()
 	slices.SortFunc(events, func(a, b agenttest.Event) int {
 		return strings.Compare(a.Attribute("agentsequence"), b.Attribute("agentsequence"))
@@ -85,13 +85,13 @@ func TestWhatSettingsLeaveOut(t *testing.T) {
 			if test.path == "" {
 				test.path = "/v1/models/m:predict"
 			}
-			r := newRig(t, agenttest.InFrontOf(test.model), agenttest.Set(test.settings))
+			r := newRig(t, agenttest.WithModel(test.model), agenttest.WithSettings(test.settings))
 			var body io.Reader
 			if test.method == http.MethodPost {
 				body = strings.NewReader("{}")
 			}
 			r.Do(test.method, test.path, test.header, body)
-			counts := r.Settled().Events
+			counts := r.WaitIdle().Events
 			if got := kinds(r); got != test.kinds || !maps.Equal(counts.LeftOut, test.leftOut) || counts.Numbered != uint64(len(strings.Fields(test.kinds))) {
 				t.Errorf("got %q; counted %+v", got, counts)
 			}
@@ -108,7 +108,7 @@ func TestAChunkedHealthCheckIsNone(t *testing.T) {
 		_, _ = io.ReadAll(connection)
 		connection.Close()
 	}
-	if counts := r.Settled().Events; counts.LeftOut["path"] != 2 || counts.Numbered != 2 {
+	if counts := r.WaitIdle().Events; counts.LeftOut["path"] != 2 || counts.Numbered != 2 {
 		t.Errorf("counted %+v", counts)
 	}
 }
@@ -116,11 +116,11 @@ func TestAChunkedHealthCheckIsNone(t *testing.T) {
 // TestRatesEstimateTheTotal: the sum of sampledrate is the number of exchanges, on average.
 func TestRatesEstimateTheTotal(t *testing.T) {
 	const count = 2000
-	r := newRig(t, agenttest.Set("sampling: {percent: 30}"))
+	r := newRig(t, agenttest.WithSettings("sampling: {percent: 30}"))
 	for range count {
 		r.Post("/v1/models/m:predict", `{}`)
 	}
-	r.Settled()
+	r.WaitIdle()
 	total := map[string]int{}
 	for _, e := range r.Sink.Events() {
 		rate := 0
@@ -140,10 +140,10 @@ func TestRatesEstimateTheTotal(t *testing.T) {
 func TestPayloadNone(t *testing.T) {
 	for _, payload := range []string{"None", "OnlyOnSundays"} {
 		chat := stream(t, "chat.sse")
-		r := newRig(t, agenttest.InFrontOf(responds(200, "text/event-stream", "", chat)), agenttest.Set("payload: "+payload), agenttest.With("--metadata=team=x"))
+		r := newRig(t, agenttest.WithModel(responds(200, "text/event-stream", "", chat)), agenttest.WithSettings("payload: "+payload), agenttest.WithArgs("--metadata=team=x"))
 		r.Post("/v1/chat/completions", `{"model":"m-1"}`)
 		r.Post("/v1/models/m:predict", `{"instances":[]}`)
-		r.Settled()
+		r.WaitIdle()
 		for _, e := range r.Sink.Events() {
 			tokens := e.Attribute("genaiinputtokens") == "40" && e.Attribute("genairesponsemodel") == "m-1" || e.Attribute("genairequestmodel") == "m-1"
 			if len(e.Data()) > 0 || e.Attribute("omitted") != "policy" || e.Attribute("team") != "x" || tokens != strings.HasSuffix(e.Subject(), "completions") {
@@ -155,7 +155,7 @@ func TestPayloadNone(t *testing.T) {
 
 // TestAttributesOfHeaders never have a secret or what no attribute can have.
 func TestAttributesOfHeaders(t *testing.T) {
-	r := newRig(t, agenttest.Set("headers: {tenant: X-Tenant, caller: X-Caller, host: Host}"), agenttest.With("--metadata=caller=owner"))
+	r := newRig(t, agenttest.WithSettings("headers: {tenant: X-Tenant, caller: X-Caller, host: Host}"), agenttest.WithArgs("--metadata=caller=owner"))
 	for _, test := range []struct {
 		value  []string
 		tenant string
@@ -169,7 +169,7 @@ func TestAttributesOfHeaders(t *testing.T) {
 	} {
 		before := len(r.Sink.Events())
 		r.Do(http.MethodPost, "/", http.Header{"X-Tenant": test.value, "X-Caller": {"client"}}, strings.NewReader("{}"))
-		for _, e := range r.Sink.Await(before + 2)[before:] {
+		for _, e := range r.Sink.WaitForEvents(before + 2)[before:] {
 			if e.Attribute("tenant") != test.tenant || e.Attribute("caller") != "owner" || e.Attribute("host") != r.Address() {
 				t.Errorf("%q gives %v", test.value, e)
 			}
@@ -201,14 +201,14 @@ func TestALoopEnds(t *testing.T) {
 			response.Body.Close()
 			w.WriteHeader(http.StatusAccepted)
 		}))
-		r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			calls.Add(1)
 			agenttest.Predictor().ServeHTTP(w, r)
-		})), agenttest.With("--sink="+broker.URL, "--metadata=team="+team))
+		})), agenttest.WithArgs("--sink="+broker.URL, "--metadata=team="+team))
 		address.Store(r.URL + "/v1/models/m:predict")
 		r.Post("/v1/models/m:predict", "{}")
 		// Each call gives two events, and each of those a call: 1, 2, 4 and 8 calls.
-		if counts := r.Settled().Events; calls.Load() != 15 || counts.LeftOut["loop"] != 16 || counts.Sent != 14 {
+		if counts := r.WaitIdle().Events; calls.Load() != 15 || counts.LeftOut["loop"] != 16 || counts.Sent != 14 {
 			t.Errorf("%s: %d calls; counted %+v", team, calls.Load(), counts)
 		}
 	}
@@ -252,14 +252,14 @@ func (s *source) argument() string { return "--settings-url=" + s.URL + "/" + pl
 // TestTheDocumentReachesARunningAgent, and the last valid one holds. agentconfig.Follower has the other cases.
 func TestTheDocumentReachesARunningAgent(t *testing.T) {
 	source := newSource(t)
-	r := newRig(t, agenttest.With(source.argument(), "--metadata=version=1"))
+	r := newRig(t, agenttest.WithArgs(source.argument(), "--metadata=version=1"))
 	// next sends predictions until one gives an event with this version, and with a body or without one.
 	next := func(what, version string, bodiless bool) {
 		t.Helper()
 		agenttest.Eventually(t, what, func() bool {
 			before := len(r.Sink.Events())
 			r.Post("/", `{"instances":[]}`)
-			r.Settled()
+			r.WaitIdle()
 			events := r.Sink.Events()[before:]
 			return len(events) > 0 && events[0].Attribute("version") == version && (len(events[0].Data()) == 0) == bodiless
 		})
@@ -284,7 +284,7 @@ func TestTheDocumentReachesARunningAgent(t *testing.T) {
 // TestAMountedConfigMapReachesARunningAgent, as the kubelet writes it. It says nothing of the model.
 func TestAMountedConfigMapReachesARunningAgent(t *testing.T) {
 	mount := t.TempDir()
-	r := newRig(t, agenttest.With("--settings-url=file://"+mount+"/settings", "--metadata=team=risk"))
+	r := newRig(t, agenttest.WithArgs("--settings-url=file://"+mount+"/settings", "--metadata=team=risk"))
 	for i, test := range []struct{ document, omitted, subject string }{
 		{"", "", "/v1/models/m:predict"}, // It may be created later.
 		{"payload: None", "policy", "/v1/models/m:predict"},
@@ -303,7 +303,7 @@ func TestAMountedConfigMapReachesARunningAgent(t *testing.T) {
 			before := len(r.Sink.Events())
 			r.Post("/v1/models/m:predict", "{}")
 			r.Post("/v2/models/m/infer", "{}")
-			r.Settled()
+			r.WaitIdle()
 			events := r.Sink.Events()[before:]
 			return len(events) > 0 && events[0].Subject() == test.subject && events[0].Attribute("omitted") == test.omitted &&
 				events[0].Attribute("team") == "risk" && events[0].Source() == agenttest.Source
@@ -316,9 +316,9 @@ func TestTheFirstPredictionFollowsTheDocument(t *testing.T) {
 	source := newSource(t)
 	source.latency = 200 * time.Millisecond
 	source.serve("payload: None")
-	r := newRig(t, agenttest.With(source.argument()))
+	r := newRig(t, agenttest.WithArgs(source.argument()))
 	r.Post("/", `{"instances":[]}`)
-	for _, e := range r.Sink.Await(2) {
+	for _, e := range r.Sink.WaitForEvents(2) {
 		if len(e.Data()) > 0 {
 			t.Errorf("unexpected event: %v", e)
 		}
@@ -328,9 +328,9 @@ func TestTheFirstPredictionFollowsTheDocument(t *testing.T) {
 // TestAnAgentThatIsSwitchedOffSaysSo when the last exchange is over, to the sink that it had, which also gets what still
 // waits for it: without the last report, its silence looks like a loss.
 func TestAnAgentThatIsSwitchedOffSaysSo(t *testing.T) {
-	source, moved, goesOn := newSource(t), agenttest.NewSink(t, agenttest.Down), make(chan struct{})
+	source, moved, goesOn := newSource(t), agenttest.NewSink(t, agenttest.StartUnavailable), make(chan struct{})
 	source.serve("sink: {url: " + moved.URL + "}")
-	r := newRig(t, agenttest.With(source.argument()), agenttest.InFrontOf(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-goesOn })))
+	r := newRig(t, agenttest.WithArgs(source.argument()), agenttest.WithModel(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-goesOn })))
 	var exchange sync.WaitGroup
 	exchange.Go(func() { r.Post("/", `{}`) })
 	agenttest.Eventually(t, "the exchange is under way", func() bool { return r.Status().Events.Numbered == 1 })
@@ -339,12 +339,12 @@ func TestAnAgentThatIsSwitchedOffSaysSo(t *testing.T) {
 	close(goesOn)
 	exchange.Wait()
 	moved.Recover()
-	moved.Await(3)
-	r.Settled()
+	moved.WaitForEvents(3)
+	r.WaitIdle()
 	if events := r.Sink.Events(); len(events) > 0 {
 		t.Fatalf("a former sink got %v", events)
 	}
-	if last := moved.Of("report"); last.Attribute("agentsequence") != "000000000003" || !strings.Contains(string(last.Data()), `"final":true`) {
+	if last := moved.WaitForKind("report"); last.Attribute("agentsequence") != "000000000003" || !strings.Contains(string(last.Data()), `"final":true`) {
 		t.Errorf("the sink got %v", moved.Events())
 	}
 }
@@ -354,11 +354,11 @@ func TestACopiedAgentSendsNothing(t *testing.T) {
 	source := newSource(t)
 	source.serve("mode: all")
 	for _, of := range []string{"team-b/" + agenttest.Source, "team-b/", "models/another", agenttest.Source, ""} {
-		r := newRig(t, agenttest.With("--settings-url="+source.URL+"/"+of))
+		r := newRig(t, agenttest.WithArgs("--settings-url="+source.URL+"/"+of))
 		if status, _ := r.Post("/", `{}`); status != http.StatusOK {
 			t.Errorf("%s: the client got %d", of, status)
 		}
-		if status := r.Settled(); status.Events.LeftOut["off"] != 2 || status.Events.Numbered != 0 || status.SettingsErrors != 1 {
+		if status := r.WaitIdle(); status.Events.Filtered["off"] != 2 || status.Events.Numbered != 0 || status.SettingsErrors != 1 {
 			t.Errorf("%s: counted %+v", of, status)
 		}
 	}
@@ -371,10 +371,10 @@ func TestAnAgentTakesAGeneratedNameFromItsPod(t *testing.T) {
 		if document != "" {
 			source.serve(document)
 		}
-		r := newRig(t, agenttest.With(strings.TrimSuffix(source.argument(), agenttest.Source), "--settings={}"))
+		r := newRig(t, agenttest.WithArgs(strings.TrimSuffix(source.argument(), agenttest.Source), "--settings={}"))
 		agenttest.Eventually(t, "an event follows the document: "+document, func() bool {
 			r.Post("/", `{}`)
-			r.Settled()
+			r.WaitIdle()
 			events := r.Sink.Events()
 			return len(events) > 0 && (events[len(events)-1].Attribute("team") == "risk") == (document != "")
 		})
@@ -389,11 +389,11 @@ func TestWithoutValidArgumentsNoBodyIsSent(t *testing.T) {
 	source := newSource(t)
 	source.serve("mode: both")
 	for _, line := range [][]string{{"--settings=mode: both"}, {"--settings=mode: both", source.argument()}} {
-		r := newRig(t, agenttest.With(append(line, "--port=none")...))
+		r := newRig(t, agenttest.WithArgs(append(line, "--port=none")...))
 		if status, _ := r.Post("/", `{}`); status != http.StatusOK {
 			t.Errorf("the client got %d", status)
 		}
-		for _, e := range r.Sink.Await(2) {
+		for _, e := range r.Sink.WaitForEvents(2) {
 			if len(e.Data()) > 0 || e.Attribute("omitted") != "policy" {
 				t.Errorf("unexpected event: %v", e)
 			}
@@ -412,7 +412,7 @@ func TestWebSockets(t *testing.T) {
 		}
 		agenttest.EchoTunnel(w, r)
 	})
-	r := newRig(t, agenttest.InFrontOf(model))
+	r := newRig(t, agenttest.WithModel(model))
 	for _, test := range []struct {
 		upgrade string
 		status  int
@@ -444,7 +444,7 @@ func TestWebSockets(t *testing.T) {
 			}
 		}
 		connection.Close()
-		events := r.Sink.Await(before + 2)[before:]
+		events := r.Sink.WaitForEvents(before + 2)[before:]
 		if got := []string{describe(events[0]), describe(events[1])}; !slices.Equal(got, test.want) {
 			t.Errorf("got %q, want %q", got, test.want)
 		}

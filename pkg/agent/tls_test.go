@@ -29,7 +29,7 @@ func TestTLSOnBothSides(t *testing.T) {
 	model := agenttest.ServeTLS(t, agenttest.Predictor(), certificate)
 	folder := t.TempDir()
 	first := newTLSClient(t, folder)
-	r := newRig(t, agenttest.With("--target="+model.URL, "--tls-dir="+folder))
+	r := newRig(t, agenttest.WithArgs("--target="+model.URL, "--tls-dir="+folder))
 	ask := func(client *http.Client) error {
 		response, err := client.Post(strings.Replace(r.URL, "http", "https", 1)+"/v1/models/m:predict", "application/json", strings.NewReader("{}"))
 		if err != nil {
@@ -52,7 +52,7 @@ func TestTLSOnBothSides(t *testing.T) {
 	if ask(first) == nil {
 		t.Error("the agent still has the first certificate")
 	}
-	r.Sink.Await(6)
+	r.Sink.WaitForEvents(6)
 }
 
 // newTLSClient speaks HTTP/2, and trusts the new certificate that it writes.
@@ -87,5 +87,5 @@ func TestGRPCWithTLSOnBothSides(t *testing.T) {
 	if err != nil || string(answer.GetPayload().GetBody()) != "hello" {
 		t.Errorf("got %v, %v", answer, err)
 	}
-	r.Sink.Await(2)
+	r.Sink.WaitForEvents(2)
 }

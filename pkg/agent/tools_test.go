@@ -54,11 +54,11 @@ func TestCallsOfTools(t *testing.T) {
 			if test.contentType == "" {
 				test.contentType = "application/json"
 			}
-			r := newRig(t, agenttest.InFrontOf(responds(200, test.contentType, "", test.answer)), agenttest.Set(test.settings))
+			r := newRig(t, agenttest.WithModel(responds(200, test.contentType, "", test.answer)), agenttest.WithSettings(test.settings))
 			r.Post(test.path, test.request)
-			r.Settled()
+			r.WaitIdle()
 			var got []string
-			for _, e := range r.Sink.Await(strings.Count(test.want, ",") + 1) {
+			for _, e := range r.Sink.WaitForEvents(strings.Count(test.want, ",") + 1) {
 				got = append(got, strings.Join(strings.Fields(strings.Join(
 					[]string{e.Kind(), e.Attribute("mcpmethod"), e.Attribute("genaitool"), e.Attribute("genaierrortype")}, " ")), " "))
 			}

@@ -24,7 +24,9 @@ import (
 )
 
 // newMirror returns a model that responds as the client asks it to.
-func newMirror() *agenttest.Recorder { return &agenttest.Recorder{Handler: http.HandlerFunc(mirror)} }
+func newMirror() *agenttest.RecordingModel {
+	return &agenttest.RecordingModel{Handler: http.HandlerFunc(mirror)}
+}
 
 func mirror(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
@@ -70,7 +72,7 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 func describeRequest(r agenttest.Request) string {
 	return fmt.Sprintf("%s %s %s host=%s length=%d coding=%v\n%s\nbody %d bytes %.100q error %v\ntrailer\n%s",
 		r.Method, r.RequestURI, r.Proto, r.Host, r.ContentLength, r.TransferEncoding,
-		describeHeader(r.Header), len(r.Content), r.Content, r.Err != nil, describeHeader(r.Trailer))
+		describeHeader(r.Header), len(r.BodyBytes), r.BodyBytes, r.Err != nil, describeHeader(r.Trailer))
 }
 
 // describeHeader returns the values of each end-to-end header in their order.
@@ -142,7 +144,7 @@ func TestExchangeIsUnchangedByTheAgent(t *testing.T) {
 		{name: "error", method: "GET", path: "/error"},
 	}
 	model := newMirror()
-	r := newRig(t, agenttest.InFrontOf(model), agenttest.Set("maxPayloadBytes: 100000"))
+	r := newRig(t, agenttest.WithModel(model), agenttest.WithSettings("maxPayloadBytes: 100000"))
 	for protocol, clientOf := range agenttest.Clients {
 		client := clientOf(t)
 		for _, test := range cases {
@@ -160,7 +162,7 @@ func TestExchangeIsUnchangedByTheAgent(t *testing.T) {
 			})
 		}
 	}
-	if counts := r.Settled().Events; counts.Numbered != counts.Sent || counts.Numbered == 0 {
+	if counts := r.WaitIdle().Events; counts.Numbered != counts.Sent || counts.Numbered == 0 {
 		t.Errorf("counted: %+v", counts)
 	}
 }
@@ -200,7 +202,7 @@ func exchangeWith(t *testing.T, client *http.Client, base string, test transpare
 // TestAsteriskFormReachesModel: net/http would respond to it itself.
 func TestAsteriskFormReachesModel(t *testing.T) {
 	model := newMirror()
-	r := newRig(t, agenttest.InFrontOf(model))
+	r := newRig(t, agenttest.WithModel(model))
 	connection := r.Dial()
 	defer connection.Close()
 	fmt.Fprint(connection, "OPTIONS * HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
@@ -221,7 +223,7 @@ func TestModelMayRespondWithoutReading(t *testing.T) {
 	})
 	for protocol, clientOf := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.InFrontOf(model))
+			r := newRig(t, agenttest.WithModel(model))
 			reader, writer := io.Pipe()
 			defer writer.Close()
 			request, err := http.NewRequest(http.MethodPost, r.URL+"/", reader)
@@ -236,8 +238,8 @@ func TestModelMayRespondWithoutReading(t *testing.T) {
 			if content, err := io.ReadAll(response.Body); string(content) != "enough" || err != nil {
 				t.Errorf("the client got %q, %v", content, err)
 			}
-			r.Sink.Of("response")
-			r.Settled()
+			r.Sink.WaitForKind("response")
+			r.WaitIdle()
 		})
 	}
 }
@@ -252,7 +254,7 @@ func TestTheRestOfABodyIsNoRequest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var smuggled atomic.Bool
-			r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/smuggled" {
 					smuggled.Store(true)
 				}
@@ -294,7 +296,7 @@ func TestModelAbortInBodyReachesClient(t *testing.T) {
 	})
 	for protocol, clientOf := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.InFrontOf(model))
+			r := newRig(t, agenttest.WithModel(model))
 			response, err := clientOf(t).Get(r.URL + "/answer")
 			if err != nil {
 				t.Fatal(err)
@@ -304,7 +306,7 @@ func TestModelAbortInBodyReachesClient(t *testing.T) {
 			if string(content) != "half" || err == nil {
 				t.Errorf("the client got %q, %v", content, err)
 			}
-			if got := string(r.Sink.Of("failure").Data()); got != "half" {
+			if got := string(r.Sink.WaitForKind("failure").Data()); got != "half" {
 				t.Errorf("data: %q", got)
 			}
 		})
@@ -319,7 +321,7 @@ func TestAModelThatIsGoneGives502(t *testing.T) {
 	if status, _ := r.Post("/", `{}`); status != http.StatusBadGateway {
 		t.Errorf("the client got %d", status)
 	}
-	if event := r.Sink.Of("failure"); event.Attribute("statuscode") != "502" {
+	if event := r.Sink.WaitForKind("failure"); event.Attribute("statuscode") != "502" {
 		t.Errorf("unexpected event: %v", event)
 	}
 }
@@ -341,7 +343,7 @@ func TestStreamFlowsChunkByChunk(t *testing.T) {
 	})
 	for protocol, clientOf := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.InFrontOf(model))
+			r := newRig(t, agenttest.WithModel(model))
 			response, err := clientOf(t).Get(r.URL + "/stream")
 			if err != nil {
 				t.Fatal(err)
@@ -359,7 +361,7 @@ func TestStreamFlowsChunkByChunk(t *testing.T) {
 			if _, err := lines.ReadByte(); err != io.EOF {
 				t.Fatalf("the stream ends with %v", err)
 			}
-			event := r.Sink.Of("response")
+			event := r.Sink.WaitForKind("response")
 			if got := string(event.Data()); got != "data: 0\n\ndata: 1\n\ndata: 2\n\n" {
 				t.Errorf("stream data: %q", got)
 			}
@@ -383,7 +385,7 @@ func TestModelMayRespondWhileItReads(t *testing.T) {
 	})
 	for protocol, clientOf := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.InFrontOf(model))
+			r := newRig(t, agenttest.WithModel(model))
 			reader, writer := io.Pipe()
 			request, err := http.NewRequest(http.MethodPost, r.URL+"/", reader)
 			if err != nil {
@@ -407,8 +409,8 @@ func TestModelMayRespondWhileItReads(t *testing.T) {
 			}
 			writer.Close()
 			_, _ = io.Copy(io.Discard, lines)
-			r.Settled()
-			if got := string(r.Sink.Of("request").Data()); got != "0\n1\n2\n" {
+			r.WaitIdle()
+			if got := string(r.Sink.WaitForKind("request").Data()); got != "0\n1\n2\n" {
 				t.Errorf("request data: %q", got)
 			}
 		})
@@ -435,8 +437,8 @@ func TestAStreamEndsItsConnection(t *testing.T) {
 		client *http.Client
 		option agenttest.Option
 	}{
-		"http":  {agenttest.HTTP1Client(t), agenttest.InFrontOf(model)},
-		"https": {overTLS, agenttest.With("--target="+agenttest.ServeTLS(t, model, certificate).URL, "--tls-dir="+folder)},
+		"http":  {agenttest.HTTP1Client(t), agenttest.WithModel(model)},
+		"https": {overTLS, agenttest.WithArgs("--target="+agenttest.ServeTLS(t, model, certificate).URL, "--tls-dir="+folder)},
 	} {
 		r := newRig(t, test.option)
 		for range 3 {
@@ -455,7 +457,7 @@ func TestAStreamEndsItsConnection(t *testing.T) {
 // TestOddPathsReachTheModel as the client wrote them. net/http would escape them.
 func TestOddPathsReachTheModel(t *testing.T) {
 	model := newMirror()
-	r := newRig(t, agenttest.InFrontOf(model))
+	r := newRig(t, agenttest.WithModel(model))
 	for _, path := range []string{"/v2/models/org|model/infer", "/v1/models/modèle:predict?x=é"} {
 		connection := r.Dial()
 		fmt.Fprintf(connection, "POST %s HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", path)
@@ -465,7 +467,7 @@ func TestOddPathsReachTheModel(t *testing.T) {
 			t.Errorf("the model got %q, want %q", got, path)
 		}
 	}
-	for _, e := range r.Sink.Await(4) {
+	for _, e := range r.Sink.WaitForEvents(4) {
 		if !strings.Contains(e.Subject(), "|") && e.Subject() != "/v1/models/modèle:predict" {
 			t.Errorf("unexpected subject %q", e.Subject())
 		}
@@ -474,7 +476,7 @@ func TestOddPathsReachTheModel(t *testing.T) {
 
 // TestAModelThatRefusesALargeRequestIsHeard, although it closes with most of the request unread.
 func TestAModelThatRefusesALargeRequestIsHeard(t *testing.T) {
-	r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		connection, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			t.Error(err)
@@ -493,7 +495,7 @@ func TestAModelThatRefusesALargeRequestIsHeard(t *testing.T) {
 
 // TestARefusalReachesAClientThatWaits to be asked for its body, which it then never sends.
 func TestARefusalReachesAClientThatWaits(t *testing.T) {
-	r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		connection, buffered, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			t.Error(err)
@@ -517,7 +519,7 @@ func TestARefusalReachesAClientThatWaits(t *testing.T) {
 
 // TestAModelGetsAllOfABodyThatItAskedFor, although it responds before the end.
 func TestAModelGetsAllOfABodyThatItAskedFor(t *testing.T) {
-	r := newRig(t, agenttest.InFrontOf(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).EnableFullDuplex()
 		_, _ = r.Body.Read(make([]byte, 1))
 		_ = http.NewResponseController(w).Flush()

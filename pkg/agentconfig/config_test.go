@@ -118,7 +118,7 @@ func TestPaths(t *testing.T) {
 		{[]string{"*", "!*:predict"}, "nyyn"},
 		{[]string{"/v1/models/churn.predict"}, "nnnn"},
 	} {
-		selection := agentconfig.Paths(test.patterns)
+		selection := agentconfig.PathFilter(test.patterns)
 		got := ""
 		for _, path := range paths {
 			selected, _ := selection.Match(path)

@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// Follower decides which settings hold for an agent: those of its arguments, and then those of the last valid
+// SettingsTracker decides which settings hold for an agent: those of its arguments, and then those of the last valid
 // document. It does no I/O.
-type Follower struct {
+type SettingsTracker struct {
 	revision string
 	// arguments are those of the container, with the metadata that its Revision had last.
 	arguments Config
@@ -23,17 +23,17 @@ type Follower struct {
 	settings Settings
 }
 
-// NewFollower follows arguments in a pod of a Revision of a Knative Service, which is written as namespace/name,
+// NewSettingsTracker follows arguments in a pod of a Revision of a Knative Service, which is written as namespace/name,
 // or as name. A template that was copied to another Knative Service has an agent that would send to the first
 // one's sink. Then it returns an error, and a Follower that sends nothing.
-func NewFollower(arguments Config, revision, service string) (*Follower, error) {
+func NewSettingsTracker(arguments Config, revision, service string) (*SettingsTracker, error) {
 	isServed := arguments.SettingsURL != "" && !strings.HasPrefix(arguments.SettingsURL, "file:")
 	if isServed && strings.HasSuffix(arguments.SettingsURL, "/") {
 		name := service[strings.LastIndex(service, "/")+1:]
 		arguments.SettingsURL += name
 		arguments.Settings.Service, arguments.Settings.InferenceService = name, cmp.Or(arguments.Settings.InferenceService, name)
 	}
-	f := &Follower{revision: revision, arguments: arguments, settings: arguments.SettingsFor(revision, nil)}
+	f := &SettingsTracker{revision: revision, arguments: arguments, settings: arguments.SettingsFor(revision, nil)}
 	// A pod of a bare Configuration has no name of a Knative Service.
 	if isServed && (strings.HasSuffix(arguments.SettingsURL, "/") || !strings.HasSuffix(arguments.SettingsURL, "/"+service)) {
 		f.settings.Off, f.arguments.SettingsURL = true, ""
@@ -43,14 +43,14 @@ func NewFollower(arguments Config, revision, service string) (*Follower, error) 
 }
 
 // URL is where the documents are, or empty if there are none to follow.
-func (f *Follower) URL() string { return f.arguments.SettingsURL }
+func (f *SettingsTracker) URL() string { return f.arguments.SettingsURL }
 
-// Settings are those that hold now. Every field whose zero value isn't its default has a value.
-func (f *Follower) Settings() Settings { return f.settings }
+// Current are those that hold now. Every field whose zero value isn't its default has a value.
+func (f *SettingsTracker) Current() Settings { return f.settings }
 
-// Follow takes an answer of the URL, and reports whether it is another one than before. An invalid document
+// Update takes an answer of the URL, and reports whether it is another one than before. An invalid document
 // changes nothing.
-func (f *Follower) Follow(document []byte) (changed bool, err error) {
+func (f *SettingsTracker) Update(document []byte) (changed bool, err error) {
 	if f.last != nil && bytes.Equal(document, f.last) {
 		return false, nil
 	}

@@ -46,13 +46,13 @@ func TestFollower(t *testing.T) {
 		},
 	} {
 		arguments, _ := agentconfig.Parse([]string{"--metadata=version=1", "--sink=http://first", "--settings-url=http://settings/shop/churn", "--settings=component: predictor"})
-		follower, err := agentconfig.NewFollower(arguments, "churn-00001", "shop/churn")
+		follower, err := agentconfig.NewSettingsTracker(arguments, "churn-00001", "shop/churn")
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, want := range answers {
-			changed, err := follower.Follow([]byte(want.document))
-			got := follower.Settings()
+			changed, err := follower.Update([]byte(want.document))
+			got := follower.Current()
 			if changed != want.changed || (err == nil) != want.valid || got.Off != want.off || got.Metadata["version"] != want.version || got.Sink.URL != want.sink || got.Component != "predictor" {
 				t.Errorf("%s: answer %d gives changed %v, %v and %+v", name, i+1, changed, err, got)
 			}
@@ -75,9 +75,9 @@ func TestWhoFollows(t *testing.T) {
 		{[]string{"--sink=http://first"}, "", false},
 	} {
 		arguments, _ := agentconfig.Parse(test.arguments)
-		follower, err := agentconfig.NewFollower(arguments, "", test.service)
-		if (err != nil) != test.off || follower.Settings().Off != test.off {
-			t.Errorf("%q in %q: %v, %+v", test.arguments, test.service, err, follower.Settings())
+		follower, err := agentconfig.NewSettingsTracker(arguments, "", test.service)
+		if (err != nil) != test.off || follower.Current().Off != test.off {
+			t.Errorf("%q in %q: %v, %+v", test.arguments, test.service, err, follower.Current())
 		}
 	}
 }

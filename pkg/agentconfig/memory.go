@@ -14,15 +14,15 @@ const leastOutside = 16 << 20
 // all pods, which is almost the node's memory.
 const mostEvents = 1 << 30
 
-// RuntimeBytes is the Go runtime's part (GOMEMLIMIT) of the memory limit of an agent's container. A quarter stays
+// RuntimeMemoryLimit is the Go runtime's part (GOMEMLIMIT) of the memory limit of an agent's container. A quarter stays
 // outside: the program's pages, buffers of sockets and the page cache of a spool are the kernel's to count, and a
 // runtime at its limit may overshoot it until a collection ends.
-func RuntimeBytes(limit int64) int64 { return max(0, limit-max(limit/4, leastOutside)) }
+func RuntimeMemoryLimit(limit int64) int64 { return max(0, limit-max(limit/4, leastOutside)) }
 
-// EventBytes is the part of the runtime's memory that events may hold. What they have released takes as much again
+// EventMemoryLimit is the part of the runtime's memory that events may hold. What they have released takes as much again
 // until it is collected, and the rest is for exchanges that are under way. A runtime without a limit has that of
 // math.MaxInt64.
-func EventBytes(runtime int64) int64 {
+func EventMemoryLimit(runtime int64) int64 {
 	if runtime == math.MaxInt64 {
 		return 32 << 20
 	}

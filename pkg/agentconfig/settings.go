@@ -51,7 +51,7 @@ type Settings struct {
 	// Mode selects a side of the exchange. Default: all.
 	Mode Mode `yaml:"mode,omitempty"`
 	// Paths selects requests. Default: all but probes.
-	Paths Paths `yaml:"paths,omitempty"`
+	Paths PathFilter `yaml:"paths,omitempty"`
 	// Payload says whether events have bodies. Default: All.
 	Payload Payload `yaml:"payload,omitempty"`
 	// MaxPayloadBytes is the largest body that an event has. Default: 716800.
@@ -207,12 +207,12 @@ func ParseURL(text string) (*url.URL, error) {
 	return parsed, nil
 }
 
-// Paths selects requests by patterns such as "/v1/models/*:predict". Each * stands for any characters, slashes included.
+// PathFilter selects requests by patterns such as "/v1/models/*:predict". Each * stands for any characters, slashes included.
 // A leading ! excludes paths. Without a pattern that includes paths, all are selected that none excludes.
-type Paths []string
+type PathFilter []string
 
 // Validate says which pattern can match no path.
-func (p Paths) Validate() error {
+func (p PathFilter) Validate() error {
 	for i, pattern := range p {
 		path := strings.TrimPrefix(pattern, "!")
 		if !strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "*") || strings.ContainsAny(path, "?#%") {
@@ -224,7 +224,7 @@ func (p Paths) Validate() error {
 
 // Match reports whether a path is selected, which is without percent-encoding. Named says that a pattern
 // asks for it, so that it is selected even if it looks like a probe.
-func (p Paths) Match(path string) (selected, named bool) {
+func (p PathFilter) Match(path string) (selected, named bool) {
 	includesSome := false
 	for _, pattern := range p {
 		pattern, excludes := strings.CutPrefix(pattern, "!")

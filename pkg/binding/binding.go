@@ -40,8 +40,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Bindings are those of the cluster.
-type Bindings struct {
+// Resolver are those of the cluster.
+type Resolver struct {
 	Namespaced v1alpha1listers.LoggerBindingLister
 	Cluster    v1alpha1listers.ClusterLoggerBindingLister
 	Namespaces corev1listers.NamespaceLister
@@ -49,17 +49,17 @@ type Bindings struct {
 	Quotas     corev1listers.ResourceQuotaLister
 }
 
-// FromContext returns the bindings of the injected informers.
-func FromContext(ctx context.Context) Bindings {
-	return Bindings{
+// NewResolver returns the bindings of the injected informers.
+func NewResolver(ctx context.Context) Resolver {
+	return Resolver{
 		bindinginformer.Get(ctx).Lister(), clusterinformer.Get(ctx).Lister(), namespaceinformer.Get(ctx).Lister(),
 		limitrangeinformer.Get(ctx).Lister(), resourcequotainformer.Get(ctx).Lister(),
 	}
 }
 
-// OnChange calls a function with each state of a binding or a namespace that changes which Knative Services are bound: not with
+// SelectionChangeHandler calls a function with each state of a binding or a namespace that changes which Knative Services are bound: not with
 // those of a status.
-func OnChange(call func(metav1.Object)) cache.ResourceEventHandler {
+func SelectionChangeHandler(call func(metav1.Object)) cache.ResourceEventHandler {
 	with := func(object any) {
 		if accessor, err := kmeta.DeletionHandlingAccessor(object); err == nil {
 			call(accessor)
@@ -74,33 +74,33 @@ func OnChange(call func(metav1.Object)) cache.ResourceEventHandler {
 	}}
 }
 
-// Bound is a Knative Service and the binding that binds it.
-type Bound struct {
+// Match is a Knative Service and the binding that binds it.
+type Match struct {
 	sidecar.Subject
 	// Namespace and Name are those of the LoggerBinding. A ClusterLoggerBinding has no Namespace.
-	By metav1.ObjectMeta
+	Binding metav1.ObjectMeta
 	// NeedsTokens says that the sinks of the namespaces ask for tokens.
 	NeedsTokens bool
 }
 
-// Of returns what binds a Knative Service, or nil.
-func (b Bindings) Of(service *servingv1.Service) (*Bound, error) {
-	in, err := b.In(service.Namespace)
+// Resolve returns what binds a Knative Service, or nil.
+func (b Resolver) Resolve(service *servingv1.Service) (*Match, error) {
+	in, err := b.ForNamespace(service.Namespace)
 	if err != nil {
 		return nil, err
 	}
-	return in.Of(service), nil
+	return in.Resolve(service), nil
 }
 
-// InNamespace are the bindings that can bind Knative Services of one namespace. The first that selects one binds it:
+// NamespaceResolver are the bindings that can bind Knative Services of one namespace. The first that selects one binds it:
 // ClusterLoggerBindings come first, so no tenant can prevent an audit, and then the older ones.
-type InNamespace struct {
+type NamespaceResolver struct {
 	all    []candidate
-	limits sidecar.Limits
+	limits sidecar.NamespaceLimits
 }
 
-// In returns the bindings that apply in a namespace. To ask for many Knative Services, call it once.
-func (b Bindings) In(name string) (in InNamespace, err error) {
+// ForNamespace returns the bindings that apply in a namespace. To ask for many Knative Services, call it once.
+func (b Resolver) ForNamespace(name string) (in NamespaceResolver, err error) {
 	namespace, err := b.Namespaces.Get(name)
 	if apierrors.IsNotFound(err) || err == nil && namespace.Labels[bindings.IncludeLabelKey] != "true" {
 		return in, nil
@@ -120,21 +120,21 @@ func (b Bindings) In(name string) (in InNamespace, err error) {
 			in.all = append(in.all, c)
 		}
 	}
-	slices.SortFunc(in.all, func(a, b candidate) int { return Compare(a.meta, b.meta) })
+	slices.SortFunc(in.all, func(a, b candidate) int { return ComparePrecedence(a.meta, b.meta) })
 	if len(in.all) > 0 {
-		in.limits, err = b.Limits(name)
+		in.limits, err = b.NamespaceLimits(name)
 	}
 	return in, err
 }
 
-// Compare says which of two bindings of a namespace comes first.
-func Compare(a, b metav1.Object) int {
+// ComparePrecedence says which of two bindings of a namespace comes first.
+func ComparePrecedence(a, b metav1.Object) int {
 	// A ClusterLoggerBinding has no namespace, and the empty string is the first one.
 	return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), a.GetCreationTimestamp().Compare(b.GetCreationTimestamp().Time), cmp.Compare(a.GetName(), b.GetName()))
 }
 
 // general returns the ClusterLoggerBindings that apply in a namespace.
-func (b Bindings) general(namespace *corev1.Namespace) (all []candidate, err error) {
+func (b Resolver) general(namespace *corev1.Namespace) (all []candidate, err error) {
 	everywhere, err := b.Cluster.List(labels.Everything())
 	if err != nil {
 		return nil, fmt.Errorf("list ClusterLoggerBindings: %w", err)
@@ -147,19 +147,19 @@ func (b Bindings) general(namespace *corev1.Namespace) (all []candidate, err err
 	return all, nil
 }
 
-// Of returns what binds a Knative Service, or nil.
-func (in InNamespace) Of(service *servingv1.Service) *Bound {
+// Resolve returns what binds a Knative Service, or nil.
+func (in NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	i := slices.IndexFunc(in.all, func(c candidate) bool { return c.selects(service) })
-	if i < 0 || IsOurs(service) {
+	if i < 0 || IsOwnedBySidenote(service) {
 		return nil
 	}
 	chosen := in.all[i]
-	bound := &Bound{subjectOf(service), *chosen.meta, chosen.status.NeedsTokens}
+	bound := &Match{subjectOf(service), *chosen.meta, chosen.status.NeedsTokens}
 	if chosen.spec.Logger != nil {
 		bound.Logger = chosen.spec.Logger.DeepCopy()
 	}
 	bound.Limits = in.limits
-	bound.Limits.IsRunning = service.Status.LatestCreatedRevisionName != ""
+	bound.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
 	// No webhook may have set the defaults.
 	bound.Logger.SetDefaults(context.Background())
 	restrict(in.all, service, bound.Logger)
@@ -170,8 +170,8 @@ func (in InNamespace) Of(service *servingv1.Service) *Bound {
 	return bound
 }
 
-// Limits returns those of a namespace for its pods.
-func (b Bindings) Limits(namespace string) (limits sidecar.Limits, err error) {
+// NamespaceLimits returns those of a namespace for its pods.
+func (b Resolver) NamespaceLimits(namespace string) (limits sidecar.NamespaceLimits, err error) {
 	if limits.Ranges, err = b.Ranges.LimitRanges(namespace).List(labels.Everything()); err != nil {
 		return limits, fmt.Errorf("list LimitRanges: %w", err)
 	}
@@ -181,9 +181,9 @@ func (b Bindings) Limits(namespace string) (limits sidecar.Limits, err error) {
 	return limits, nil
 }
 
-// Restrict sets payload None in the logger of an InferenceService of Sidenote, if a ClusterLoggerBinding that selects it
+// ApplyPayloadPolicy sets payload None in the logger of an InferenceService of Sidenote, if a ClusterLoggerBinding that selects it
 // says payload None.
-func (b Bindings) Restrict(object metav1.Object, logger *v1beta1.LoggerSpec) error {
+func (b Resolver) ApplyPayloadPolicy(object metav1.Object, logger *v1beta1.LoggerSpec) error {
 	namespace, err := b.Namespaces.Get(object.GetNamespace())
 	if err != nil {
 		return fmt.Errorf("get the namespace: %w", err)
@@ -205,9 +205,9 @@ func restrict(by []candidate, object metav1.Object, logger *v1beta1.LoggerSpec) 
 	}
 }
 
-// IsSink reports whether a Knative Service is its own sink, and would receive its own events without end.
-func (b *Bound) IsSink(service *servingv1.Service) bool {
-	return b.Sink != nil && sidecar.LeadsTo(b.Sink.URL, service.Name, service.Namespace, service.Status.URL)
+// IsOwnSink reports whether a Knative Service is its own sink, and would receive its own events without end.
+func (b *Match) IsOwnSink(service *servingv1.Service) bool {
+	return b.Sink != nil && sidecar.URLTargetsService(b.Sink.URL, service.Name, service.Namespace, service.Status.URL)
 }
 
 // candidate is a binding that applies in a namespace.
@@ -232,8 +232,8 @@ func (c *candidate) selects(object metav1.Object) bool {
 	return c.selector.Matches(labels.Set(object.GetLabels()))
 }
 
-// Selects reports whether a LoggerBinding selects a Knative Service.
-func Selects(binding *v1alpha1.LoggerBinding, service *servingv1.Service) bool {
+// BindingSelects reports whether a LoggerBinding selects a Knative Service.
+func BindingSelects(binding *v1alpha1.LoggerBinding, service *servingv1.Service) bool {
 	c, applies := ofNamespace(binding)
 	return applies && binding.Namespace == service.Namespace && c.selects(service)
 }
@@ -243,8 +243,8 @@ func ofNamespace(b *v1alpha1.LoggerBinding) (c candidate, applies bool) {
 	return candidate{&b.ObjectMeta, &b.Spec.Binding, &b.Status, b.Spec.Subject.Name, selectorOf(b.Spec.Subject.Selector)}, b.DeletionTimestamp == nil && b.Spec.Subject.Kind == "Service"
 }
 
-// SelectsInCluster reports whether a ClusterLoggerBinding selects a Knative Service of a namespace.
-func SelectsInCluster(binding *v1alpha1.ClusterLoggerBinding, service *servingv1.Service, namespace *corev1.Namespace) bool {
+// ClusterBindingSelects reports whether a ClusterLoggerBinding selects a Knative Service of a namespace.
+func ClusterBindingSelects(binding *v1alpha1.ClusterLoggerBinding, service *servingv1.Service, namespace *corev1.Namespace) bool {
 	c, applies := ofCluster(binding, namespace)
 	return applies && c.selects(service)
 }
@@ -269,8 +269,8 @@ func selectorOf(selector *metav1.LabelSelector) labels.Selector {
 	return parsed
 }
 
-// IsOurs reports whether an InferenceService of Sidenote makes a Knative Service. It has its own logger.
-func IsOurs(service *servingv1.Service) bool {
+// IsOwnedBySidenote reports whether an InferenceService of Sidenote makes a Knative Service. It has its own logger.
+func IsOwnedBySidenote(service *servingv1.Service) bool {
 	owner := metav1.GetControllerOfNoCopy(service)
 	return owner != nil && owner.Kind == "InferenceService" && schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind).Group == serving.GroupName
 }
@@ -281,8 +281,8 @@ const (
 	kserveComponentLabelKey        = "component"
 )
 
-// IsKServes reports whether KServe makes a Knative Service.
-func IsKServes(service *servingv1.Service) bool {
+// IsOwnedByKServe reports whether KServe makes a Knative Service.
+func IsOwnedByKServe(service *servingv1.Service) bool {
 	return service.Labels[kserveInferenceServiceLabelKey] != ""
 }
 
@@ -292,12 +292,12 @@ func IsKServes(service *servingv1.Service) bool {
 // by a dry run lack the Service's own annotations.
 func subjectOf(service *servingv1.Service) sidecar.Subject {
 	subject := sidecar.Subject{
-		Namespace: service.Namespace, Service: service.Name, Controller: "controller",
+		Namespace: service.Namespace, Service: service.Name, ControllerService: "controller",
 		InferenceService: service.Name, Component: v1beta1.PredictorComponent,
 		Logger:   new(v1beta1.LoggerSpec),
 		Metadata: metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
 	}
-	if !IsKServes(service) {
+	if !IsOwnedByKServe(service) {
 		return subject
 	}
 	subject.InferenceService = service.Labels[kserveInferenceServiceLabelKey]
@@ -309,13 +309,13 @@ func subjectOf(service *servingv1.Service) sidecar.Subject {
 	return subject
 }
 
-// Agent returns the agent of a new template, which names the binding: its owner may read no ClusterLoggerBinding.
-func (b *Bound) Agent(ctx context.Context, cluster *config.Config) *sidecar.Agent {
-	agent := b.Subject.Agent(ctx, cluster)
-	agent.Binding = "LoggerBinding " + b.By.Name
-	if b.By.Namespace == "" {
+// DesiredAgent returns the agent of a new template, which names the binding: its owner may read no ClusterLoggerBinding.
+func (b *Match) DesiredAgent(ctx context.Context, cluster *config.Config) *sidecar.Agent {
+	agent := b.Subject.DesiredAgent(ctx, cluster)
+	agent.Binding = "LoggerBinding " + b.Binding.Name
+	if b.Binding.Namespace == "" {
 		agent.Binding = "Cluster" + agent.Binding
-		if b.HasOwnSinks(cluster.Logger) {
+		if b.HasNamespaceLocalSinks(cluster.Logger) {
 			agent.Audience, agent.DeadLetterAudience = b.ownAudiences(cluster.Logger)
 		}
 	}
@@ -324,13 +324,13 @@ func (b *Bound) Agent(ctx context.Context, cluster *config.Config) *sidecar.Agen
 
 // ownAudiences returns the audiences of sinks that each namespace has. Admission doesn't know their addresses, and has to give
 // the same agent as the controller.
-func (b *Bound) ownAudiences(cluster *config.Logger) (sink, deadLetterSink string) {
+func (b *Match) ownAudiences(cluster *config.Logger) (sink, deadLetterSink string) {
 	if !b.NeedsTokens {
 		return "", ""
 	}
 	events, deadLetters := b.Destinations(cluster)
 	if deadLetters != nil {
-		deadLetterSink = v1beta1.OwnAudience(*deadLetters)
+		deadLetterSink = v1beta1.DefaultAudience(*deadLetters)
 	}
-	return v1beta1.OwnAudience(*events), deadLetterSink
+	return v1beta1.DefaultAudience(*events), deadLetterSink
 }

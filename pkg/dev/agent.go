@@ -62,7 +62,7 @@ func runAgent(ctx context.Context, parts *sync.WaitGroup, m *model, brokers stri
 		}
 		delivered, stop := context.WithTimeout(ended, lastEvents)
 		defer stop()
-		capture.Await(delivered, func() bool { return runner.State().Events.Pending == 0 })
+		capture.PollUntil(delivered, func() bool { return runner.Status().Events.Pending == 0 })
 		end()
 	})
 	parts.Go(func() {
@@ -71,7 +71,7 @@ func runAgent(ctx context.Context, parts *sync.WaitGroup, m *model, brokers stri
 			fmt.Fprintln(o.Stderr, err)
 		}
 		lost := uint64(0)
-		for _, events := range runner.State().Events.Lost {
+		for _, events := range runner.Status().Events.Lost {
 			lost += events
 		}
 		if lost > 0 {

@@ -166,7 +166,7 @@ func (s *screen) print(m *model, x exchange) {
 func (s *screen) line(to *strings.Builder, name string, read func(path string, body []byte) string, e *cloudevents.Event) {
 	text := string(e.Data())
 	if !s.Full {
-		text = terminal.Line(cmp.Or(read(e.Subject(), e.Data()), compact(e.Data())))
+		text = terminal.Preview(cmp.Or(read(e.Subject(), e.Data()), compact(e.Data())))
 	}
 	if !utf8.ValidString(text) || text == "" {
 		text = fmt.Sprintf("(%d bytes, %s)", len(e.Data()), e.DataContentType())
@@ -182,7 +182,7 @@ func (s *screen) line(to *strings.Builder, name string, read func(path string, b
 // metadataOf returns the attributes that the owner of a model chose.
 func metadataOf(e *cloudevents.Event) (pairs []string) {
 	for _, name := range slices.Sorted(maps.Keys(e.Extensions())) {
-		if !metadata.Reserved(name) {
+		if !metadata.IsReserved(name) {
 			pairs = append(pairs, name+"="+attribute(e, name))
 		}
 	}

@@ -129,7 +129,7 @@ func post(ctx context.Context, client *http.Client, address string, e *cloudeven
 	case err != nil:
 		return nil, err
 	case response.StatusCode/100 != 2:
-		return nil, fmt.Errorf("%s: %s", response.Status, terminal.Line(string(body)))
+		return nil, fmt.Errorf("%s: %s", response.Status, terminal.Preview(string(body)))
 	case len(body) == 0 && response.Header.Get("Ce-Specversion") == "":
 		return nil, nil
 	}

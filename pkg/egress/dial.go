@@ -35,8 +35,8 @@ var forbidden = []netip.Prefix{
 	netip.MustParsePrefix("ff00::/8"),
 }
 
-// ErrForbidden says that a host's name leads to an address that Sidenote doesn't connect to.
-var ErrForbidden = errors.New("the name leads to an address that Sidenote never calls: a metadata service, or this machine under another name than localhost")
+// ErrForbiddenAddress says that a host's name leads to an address that Sidenote doesn't connect to.
+var ErrForbiddenAddress = errors.New("the name leads to an address that Sidenote never calls: a metadata service, or this machine under another name than localhost")
 
 // IsLoopback reports whether a host's name itself says that it is this machine.
 func IsLoopback(host string) bool {
@@ -62,11 +62,11 @@ func check(resolved string, loopback bool) error {
 	to, err := netip.ParseAddrPort(resolved)
 	address := to.Addr().WithZone("").Unmap()
 	if err != nil || address.IsLoopback() && !loopback {
-		return ErrForbidden
+		return ErrForbiddenAddress
 	}
 	for _, network := range forbidden {
 		if network.Contains(address) {
-			return ErrForbidden
+			return ErrForbiddenAddress
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ func TestForbiddenAddresses(t *testing.T) {
 		{"localhost", "224.0.0.1:80", false},
 	} {
 		err := check(test.resolved, IsLoopback(test.host))
-		if test.allowed && err != nil || !test.allowed && !errors.Is(err, ErrForbidden) {
+		if test.allowed && err != nil || !test.allowed && !errors.Is(err, ErrForbiddenAddress) {
 			t.Errorf("%s at %s: %v", test.host, test.resolved, err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestDial(t *testing.T) {
 		if err == nil {
 			connection.Close()
 		}
-		if allowed && err != nil || !allowed && !errors.Is(err, ErrForbidden) {
+		if allowed && err != nil || !allowed && !errors.Is(err, ErrForbiddenAddress) {
 			t.Errorf("%s: %v", host, err)
 		}
 	}

@@ -19,7 +19,7 @@ func TestParseBase(t *testing.T) {
 		"": false, "new-model": false, "new-model:80": false, "//new-model": false, "http://": false, "file:///etc/hosts": false,
 		"http://user:hidden@new-model": false, "http://new-model?key=hidden": false, "http://new-model#hidden": false, "http://hidden%zz": false,
 	} {
-		_, err := egress.ParseBase(text)
+		_, err := egress.ParseBaseURL(text)
 		if (err == nil) != taken || err != nil && strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%q: %v", text, err)
 		}
@@ -44,11 +44,11 @@ func TestJoin(t *testing.T) {
 		{"http://model", "/a\r\nX: y", "http://model"},
 		{"http://model", "/a#b", "http://model"},
 	} {
-		base, err := egress.ParseBase(test.base)
+		base, err := egress.ParseBaseURL(test.base)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := egress.Join(base, test.path)
+		got := egress.JoinPath(base, test.path)
 		if got != test.want {
 			t.Errorf("%s and %q: %s, want %s", test.base, test.path, got, test.want)
 		}

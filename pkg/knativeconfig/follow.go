@@ -33,10 +33,10 @@ const ServingNamespaceEnv = "SERVING_NAMESPACE"
 
 const defaultServingNamespace = "knative-serving"
 
-// FollowServing returns a store of Serving's configuration, which calls the
+// NewServingStore returns a store of Serving's configuration, which calls the
 // functions after each change. Where a ConfigMap is missing its defaults hold,
 // for Serving may be installed later.
-func FollowServing(ctx context.Context, onAfterStore ...func(name string, value any)) reconciler.ConfigStore {
+func NewServingStore(ctx context.Context, onAfterStore ...func(name string, value any)) reconciler.ConfigStore {
 	logger := logging.FromContext(ctx).Named("serving-config-store")
 	namespace := os.Getenv(ServingNamespaceEnv)
 	if namespace == "" {
@@ -83,13 +83,13 @@ func QueueProxyImage(ctx context.Context) string {
 	return image
 }
 
-// Follow returns a store of the configuration of Sidenote and of Knative Serving, for a reconciler. It calls changed
+// NewStore returns a store of the configuration of Sidenote and of Knative Serving, for a reconciler. It calls changed
 // after each change.
-func Follow(ctx context.Context, watcher configmap.Watcher, changed func()) reconciler.ConfigStore {
+func NewStore(ctx context.Context, watcher configmap.Watcher, changed func()) reconciler.ConfigStore {
 	onAfterStore := func(string, any) { changed() }
 	store := config.NewStore(logging.FromContext(ctx).Named("config-store"), onAfterStore)
 	store.WatchConfigs(watcher)
-	return stores{store, FollowServing(ctx, onAfterStore)}
+	return stores{store, NewServingStore(ctx, onAfterStore)}
 }
 
 // stores makes one configuration store of several.

@@ -20,34 +20,34 @@ import (
 // Component is a part of an InferenceService that is a Knative Service.
 type Component struct {
 	Type v1beta1.ComponentType
-	// Of is the InferenceService.
-	Of *v1beta1.InferenceService
+	// InferenceService is the InferenceService.
+	InferenceService *v1beta1.InferenceService
 	// Spec is what Of has of the component, or an empty one if it has none.
 	Spec *v1beta1.PredictorSpec
 }
 
-// ComponentOf returns a component of an InferenceService, whether there is one or
+// NewComponent returns a component of an InferenceService, whether there is one or
 // not: it has the names in any case.
-func ComponentOf(is *v1beta1.InferenceService, component v1beta1.ComponentType) Component {
+func NewComponent(is *v1beta1.InferenceService, component v1beta1.ComponentType) Component {
 	spec := is.Spec.Component(component)
 	if spec == nil {
 		spec = &v1beta1.PredictorSpec{}
 	}
-	return Component{Type: component, Of: is, Spec: spec}
+	return Component{Type: component, InferenceService: is, Spec: spec}
 }
 
 // Subject returns the component with its logger.
 func (c Component) Subject() sidecar.Subject {
 	return sidecar.Subject{
-		Namespace: c.Of.Namespace, Service: c.Of.ServiceName(c.Type), Controller: "inferenceservice-controller",
-		InferenceService: c.Of.Name, Component: c.Type,
-		Logger: c.Spec.Logger, Metadata: c.Of.MetadataObject(),
+		Namespace: c.InferenceService.Namespace, Service: c.InferenceService.ServiceName(c.Type), ControllerService: "inferenceservice-controller",
+		InferenceService: c.InferenceService.Name, Component: c.Type,
+		Logger: c.Spec.Logger, Metadata: c.InferenceService.MetadataObject(),
 	}
 }
 
 func (c Component) labels() map[string]string {
 	return map[string]string{
-		serving.InferenceServiceLabelKey: c.Of.Name,
+		serving.InferenceServiceLabelKey: c.InferenceService.Name,
 		serving.ComponentLabelKey:        string(c.Type),
 	}
 }
@@ -61,13 +61,13 @@ const predictorHost = "PREDICTOR_HOST"
 // where the predictor is: by an environment variable, and by the arguments that
 // KServe gives, for which the images of KServe are made.
 func (c Component) tellPredictor(pod *corev1.PodSpec) {
-	container, port := sidecar.Served(pod.Containers)
+	container, port := sidecar.ServingContainer(pod.Containers)
 	if c.Type == v1beta1.PredictorComponent || container == nil {
 		return
 	}
-	host := c.Of.ServiceName(v1beta1.PredictorComponent) + "." + c.Of.Namespace
+	host := c.InferenceService.ServiceName(v1beta1.PredictorComponent) + "." + c.InferenceService.Namespace
 	if !readsPredictorHost(container) {
-		c.addArgument(container, "--model_name", c.Of.Name)
+		c.addArgument(container, "--model_name", c.InferenceService.Name)
 		c.addArgument(container, "--predictor_host", host)
 		c.addArgument(container, "--http_port", strconv.Itoa(int(port.ContainerPort)))
 	}

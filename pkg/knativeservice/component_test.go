@@ -28,10 +28,10 @@ func TestATransformerIsToldWhereThePredictorIs(t *testing.T) {
 		`env: [{name: PREDICTOR_HOST, value: elsewhere}]`:                 `args: [` + arguments + `"8080"], env: [{name: PREDICTOR_HOST, value: elsewhere}]`,
 	} {
 		for _, component := range v1beta1.ComponentTypes() {
-			got := Template(ComponentOf(InferenceService("spec: {"+string(component)+": {containers: [{"+given+"}]}}"), component)).Spec.Containers[0]
-			wanted := Read[corev1.Container]("{" + want + "}")
+			got := MakeTemplate(NewComponent(InferenceService("spec: {"+string(component)+": {containers: [{"+given+"}]}}"), component)).Spec.Containers[0]
+			wanted := FromYAML[corev1.Container]("{" + want + "}")
 			if component == v1beta1.PredictorComponent {
-				wanted = Read[corev1.Container]("{" + given + "}")
+				wanted = FromYAML[corev1.Container]("{" + given + "}")
 			}
 			if diff := cmp.Diff(wanted.Args, got.Args) + cmp.Diff(wanted.Env, got.Env); diff != "" {
 				t.Errorf("a %s with %s (-want, +got): %s", component, given, diff)

@@ -15,18 +15,18 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Decide returns the Knative Service that a component is to have, and its Revisions that had all of the traffic. Live
+// DesiredService returns the Knative Service that a component is to have, and its Revisions that had all of the traffic. Live
 // is the one that there is, or nil. Agent is that of a new template, or nil for none. The context carries Serving's
 // configuration.
 //
 // Only the owner's change of the model's part, or a wish for an agent's container that there isn't, creates a Revision.
 // So does another client's change of the model, which is reverted. A problem says that the client has done so again and
 // again.
-func Decide(ctx context.Context, c Component, live *servingv1.Service, agent *sidecar.Agent, problems v1beta1.Problems) (*servingv1.Service, Rollout) {
-	owner := Template(c)
-	if agent != nil && sidecar.Refused(ctx, owner) == nil {
+func DesiredService(ctx context.Context, c Component, live *servingv1.Service, agent *sidecar.Agent, problems v1beta1.Problems) (*servingv1.Service, Rollout) {
+	owner := MakeTemplate(c)
+	if agent != nil && sidecar.ValidateInjected(ctx, owner) == nil {
 		// The model comes first: it is served without the agent, or with the one that it has.
-		if err := sidecar.Refused(ctx, sidecar.Attach(owner, agent)); err != nil {
+		if err := sidecar.ValidateInjected(ctx, sidecar.Inject(owner, agent)); err != nil {
 			condition, reason := v1beta1.LoggerReady, "NoAgent"
 			if live != nil && sidecar.HasAgent(&live.Spec.Template) {
 				condition, reason = v1beta1.AgentCurrent, "Behind"
@@ -37,32 +37,32 @@ func Decide(ctx context.Context, c Component, live *servingv1.Service, agent *si
 	}
 	if live == nil {
 		// The Revisions of an earlier one are gone.
-		return c.service(nil, sidecar.Attach(owner, agent), allToLatest()), Rollout{}
+		return c.service(nil, sidecar.Inject(owner, agent), allToLatest()), Rollout{}
 	}
 	template := &live.Spec.Template
 	isReverted := agent != nil && !sidecar.HasAgent(template)
 	if isReverted {
-		if err := sidecar.UndoneAgain(live, sidecar.Attach(owner, agent), c.Of.UID); err != nil {
+		if err := sidecar.CheckRevertLoop(live, sidecar.Inject(owner, agent), c.InferenceService.UID); err != nil {
 			problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
 			agent, isReverted = nil, false
 		}
 	}
-	record, last := sidecar.RecordOf(template), c.Of.Status.Components[c.Type]
-	isNew := record == nil || !Same(ctx, &record.Template, owner) || agent != nil && (record.Agent == nil || !record.Agent.AsksForSame(&agent.Container))
+	record, last := sidecar.GetInjectionRecord(template), c.InferenceService.Status.Components[c.Type]
+	isNew := record == nil || !TemplatesEquivalent(ctx, &record.Template, owner) || agent != nil && (record.Agent == nil || !record.Agent.SameUserOptions(&agent.ContainerOptions))
 	if isNew {
-		template = sidecar.Attach(owner, agent)
-	} else if !equality.Semantic.DeepDerivative(record.Template, *sidecar.Detach(ctx, nil, template)) {
+		template = sidecar.Inject(owner, agent)
+	} else if !equality.Semantic.DeepDerivative(record.Template, *sidecar.Remove(ctx, nil, template)) {
 		// Serving and policies may add to the model, and a policy may change what this controller writes.
-		if err := sidecar.UndoneAgain(live, template, c.Of.UID); err != nil {
+		if err := sidecar.CheckRevertLoop(live, template, c.InferenceService.UID); err != nil {
 			problems.Add(v1beta1.AgentCurrent, "ChangedAgain", err.Error())
 		} else if live.Generation != last.ServiceGeneration {
-			template, isReverted = sidecar.Renew(template, &record.Template), true
+			template, isReverted = sidecar.ReplaceUserTemplate(template, &record.Template), true
 		}
 	}
 	rollout, traffic := Rollout{last.LatestRolledoutRevision, last.PreviousRolledoutRevision}.observe(live).split(c.Spec.CanaryTrafficPercent, live, isNew)
 	service := c.service(live, template, traffic)
 	if isReverted {
-		sidecar.CountAttempt(service, c.Of.UID)
+		sidecar.RecordRolloutAttempt(service, c.InferenceService.UID)
 	}
 	return service, rollout
 }

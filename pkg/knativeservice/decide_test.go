@@ -32,14 +32,14 @@ var spool = Logger("spool: {sizeLimit: 1Gi}")
 
 // decided returns what the predictor is to have, as the API server stores it.
 func decided(ctx context.Context, is *v1beta1.InferenceService, live *servingv1.Service, problems v1beta1.Problems) *servingv1.Service {
-	c := ComponentOf(is, v1beta1.PredictorComponent)
+	c := NewComponent(is, v1beta1.PredictorComponent)
 	var agent *sidecar.Agent
 	if c.Spec.Logger != nil {
 		cluster := config.FromContextOrDefaults(ctx)
 		cluster.Agent.Image = cmp.Or(cluster.Agent.Image, "agent:v1")
-		agent = c.Subject().Agent(ctx, cluster)
+		agent = c.Subject().DesiredAgent(ctx, cluster)
 	}
-	service, _ := Decide(ctx, c, live, agent, problems)
+	service, _ := DesiredService(ctx, c, live, agent, problems)
 	switch {
 	case live == nil:
 		service.SetDefaults(apis.WithinCreate(ctx))

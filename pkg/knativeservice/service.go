@@ -27,13 +27,13 @@ var serviceAnnotations = []string{knativeserving.RolloutDurationKey}
 // serviceLabels are the labels that Knative reads from a Service.
 var serviceLabels = []string{netapi.VisibilityLabelKey}
 
-// Template returns the template that a component's owner gives. What Serving would default and we own is written
+// MakeTemplate returns the template that a component's owner gives. What Serving would default and we own is written
 // explicitly.
-func Template(component Component) *sidecar.Template {
-	is := component.Of.DeepCopy()
+func MakeTemplate(component Component) *sidecar.Template {
+	is := component.InferenceService.DeepCopy()
 	// No webhook may have done so.
 	is.SetDefaults(context.Background())
-	component = ComponentOf(is, component.Type)
+	component = NewComponent(is, component.Type)
 	spec := component.Spec
 	pod := *spec.PodSpec.DeepCopy()
 	component.tellPredictor(&pod)
@@ -59,13 +59,13 @@ func (c Component) service(live *servingv1.Service, template *sidecar.Template, 
 	service := live.DeepCopy()
 	if service == nil {
 		service = &servingv1.Service{ObjectMeta: metav1.ObjectMeta{
-			Name: c.Of.ServiceName(c.Type), Namespace: c.Of.Namespace,
-			OwnerReferences: []metav1.OwnerReference{*kmeta.NewControllerRef(c.Of)},
+			Name: c.InferenceService.ServiceName(c.Type), Namespace: c.InferenceService.Namespace,
+			OwnerReferences: []metav1.OwnerReference{*kmeta.NewControllerRef(c.InferenceService)},
 		}}
 	}
 	service.Spec.Template, service.Spec.Traffic = *template.DeepCopy(), traffic
-	takeOver(&service.Labels, c.labels(), c.Of.Labels, serviceLabels)
-	takeOver(&service.Annotations, nil, c.Of.Annotations, serviceAnnotations)
+	takeOver(&service.Labels, c.labels(), c.InferenceService.Labels, serviceLabels)
+	takeOver(&service.Annotations, nil, c.InferenceService.Annotations, serviceAnnotations)
 	return service
 }
 

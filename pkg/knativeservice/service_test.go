@@ -58,9 +58,9 @@ spec:
     ports: [{containerPort: 8080}]
   enableServiceLinks: false`,
 	} {
-		wanted := Read[sidecar.Template](want, Annotations("team: ai-platform, features.knative.dev/http-full-duplex: enabled"),
+		wanted := FromYAML[sidecar.Template](want, Annotations("team: ai-platform, features.knative.dev/http-full-duplex: enabled"),
 			"metadata: {labels: {serving.kubeflow.org/inferenceservice: my-model, serving.kubeflow.org/component: "+string(component)+"}}")
-		if diff := cmp.Diff(wanted, Template(ComponentOf(is, component))); diff != "" {
+		if diff := cmp.Diff(wanted, MakeTemplate(NewComponent(is, component))); diff != "" {
 			t.Errorf("%s (-want, +got): %s", component, diff)
 		}
 	}
@@ -91,7 +91,7 @@ func TestAnnotationsAndLabelsGoWhereKnativeReadsThem(t *testing.T) {
 		{"labels", "serving.kubeflow.org/inferenceservice"}:                       nowhere,
 	} {
 		key := entry[1]
-		made, _ := Decide(t.Context(), ComponentOf(InferenceService("metadata: {"+entry[0]+": {"+key+": given}}"), v1beta1.PredictorComponent), nil, nil, nil)
+		made, _ := DesiredService(t.Context(), NewComponent(InferenceService("metadata: {"+entry[0]+": {"+key+": given}}"), v1beta1.PredictorComponent), nil, nil, nil)
 		got := places{made.Spec.Template.Annotations[key] == "given", made.Annotations[key] == "given"}
 		if entry[0] == "labels" {
 			got = places{made.Spec.Template.Labels[key] == "given", made.Labels[key] == "given"}

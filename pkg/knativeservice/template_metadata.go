@@ -41,7 +41,7 @@ func staysWithOwner(key string) bool {
 // templateAnnotations returns the annotations of the template: the owner's, and what Knative reads there.
 func templateAnnotations(c Component) map[string]string {
 	annotations := knativeAnnotations(c)
-	for key, value := range c.Of.Annotations {
+	for key, value := range c.InferenceService.Annotations {
 		if !staysWithOwner(key) {
 			annotations[key] = value
 		}
@@ -52,7 +52,7 @@ func templateAnnotations(c Component) map[string]string {
 // knativeAnnotations returns the annotations that Knative reads from a template.
 func knativeAnnotations(c Component) map[string]string {
 	annotations := make(map[string]string)
-	for key, value := range c.Of.Annotations {
+	for key, value := range c.InferenceService.Annotations {
 		if readByKnative(key) {
 			annotations[key] = value
 		}
@@ -75,7 +75,7 @@ func knativeAnnotations(c Component) map[string]string {
 // templateLabels returns the labels of the template: the owner's, and ours.
 func templateLabels(c Component) map[string]string {
 	labels := c.labels()
-	for key, value := range c.Of.Labels {
+	for key, value := range c.InferenceService.Labels {
 		if !staysWithOwner(key) {
 			labels[key] = value
 		}
@@ -83,16 +83,16 @@ func templateLabels(c Component) map[string]string {
 	return labels
 }
 
-// Same reports whether an owner changed nothing of a component that needs a Revision: the model's part, and what
+// TemplatesEquivalent reports whether an owner changed nothing of a component that needs a Revision: the model's part, and what
 // Knative reads. Tools write other annotations and labels with each release, and pods get those with their next
 // Revision.
-func Same(ctx context.Context, a, b *sidecar.Template) bool {
+func TemplatesEquivalent(ctx context.Context, a, b *sidecar.Template) bool {
 	a, b = a.DeepCopy(), b.DeepCopy()
 	for _, template := range []*sidecar.Template{a, b} {
 		template.Labels = nil
 		maps.DeleteFunc(template.Annotations, func(key, _ string) bool { return !readByKnative(key) })
 	}
-	return sidecar.Same(ctx, a, b)
+	return sidecar.TemplatesEqual(ctx, a, b)
 }
 
 // readByKnative reports whether Knative reads an annotation of a Revision or its pods.

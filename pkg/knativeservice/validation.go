@@ -31,8 +31,8 @@ func Validate(ctx context.Context, is *v1beta1.InferenceService) (errs *apis.Fie
 	// Serving expects one of its own.
 	ctx = servingconfig.ToContext(apis.WithinCreate(context.Background()), servingconfig.FromContextOrDefaults(ctx))
 	for _, component := range is.Spec.Components() {
-		c := ComponentOf(is, component)
-		service := c.service(nil, Template(c), allToLatest())
+		c := NewComponent(is, component)
+		service := c.service(nil, MakeTemplate(c), allToLatest())
 		service.SetDefaults(ctx)
 		errs = errs.Also(c.asOwn(service.Validate(ctx)))
 	}
@@ -52,7 +52,7 @@ func (c Component) asOwn(violations *apis.FieldError) (errs *apis.FieldError) {
 		"minReplicas": autoscaling.MinScaleAnnotationKey, "maxReplicas": autoscaling.MaxScaleAnnotationKey,
 		"scaleTarget": autoscaling.TargetAnnotationKey, "scaleMetric": autoscaling.MetricAnnotationKey,
 	} {
-		if _, isOwners := c.Of.Annotations[key]; !isOwners {
+		if _, isOwners := c.InferenceService.Annotations[key]; !isOwners {
 			paths = append(paths, annotation+key, path+"."+field)
 		}
 	}

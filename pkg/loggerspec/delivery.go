@@ -55,7 +55,7 @@ func (r *resolution) checkDestination(field string, to *Destination) {
 func (r *resolution) checkURL(field, text string, isRelative bool) {
 	address, err := url.Parse(text)
 	message, remedy := "", "remove it"
-	switch unusable := CheckURL(text); {
+	switch unusable := ValidateURL(text); {
 	case unusable != nil:
 		message, remedy = unusable.Error(), ""
 	case err == nil && address.Fragment != "":
@@ -70,8 +70,8 @@ func (r *resolution) checkURL(field, text string, isRelative bool) {
 	r.refuse(SinkUnusable, message, remedy, field)
 }
 
-// CheckURL says why a URL can't be passed on: it is too long, or has characters for which Knative's JSON of it is none.
-func CheckURL(text string) error {
+// ValidateURL says why a URL can't be passed on: it is too long, or has characters for which Knative's JSON of it is none.
+func ValidateURL(text string) error {
 	if len(text) > MaxURLBytes {
 		return fmt.Errorf("it has %d bytes: write at most %d", len(text), MaxURLBytes)
 	}

@@ -79,7 +79,7 @@ func ParseArguments(arguments []string) (config agentconfig.Config, problems []e
 
 	// The profile stands in the URL's fragment, which is never sent: #kserve.
 	sink, profile, _ := strings.Cut(strings.ReplaceAll(given["log-url"], "{namespace}", given["namespace"]), "#")
-	l := Logger{Events: Events{Mode: agentconfig.Mode(given["log-mode"]), Profile: agentconfig.Profile(cmp.Or(profile, string(agentconfig.ProfileSidenote)))}}
+	l := Spec{EventSpec: EventSpec{Mode: agentconfig.Mode(given["log-mode"]), Profile: agentconfig.Profile(cmp.Or(profile, string(agentconfig.ProfileSidenote)))}}
 	if !slices.Contains([]agentconfig.Mode{"", agentconfig.ModeAll, agentconfig.ModeRequest, agentconfig.ModeResponse}, l.Mode) {
 		complain("log-mode", errors.New("write all, request or response; everything is sent"))
 		l.Mode = agentconfig.ModeAll
@@ -94,9 +94,9 @@ func ParseArguments(arguments []string) (config agentconfig.Config, problems []e
 	annotations := kserveAnnotations(given["metadata-annotations"])
 	l.MetadataAnnotations = slices.Sorted(maps.Keys(annotations))
 	for _, name := range strings.FieldsFunc(given["metadata-headers"], func(r rune) bool { return r == ',' || r == ' ' }) {
-		l.Metadata = append(l.Metadata, Source{Attribute: metadata.DefaultName(name), Header: name})
+		l.Metadata = append(l.Metadata, MetadataSource{Attribute: metadata.DefaultName(name), Header: name})
 	}
-	rules := DefaultRules()
+	rules := DefaultPolicy()
 	settings, found := Resolve(l, metadata.Object{Annotations: annotations}, rules)
 	for _, problem := range found {
 		field, _, _ := strings.Cut(problem.Fields[len(problem.Fields)-1], "[")

@@ -9,21 +9,21 @@ package loggerspec
 
 import "github.com/sidenote-dev/sidenote/pkg/agentconfig"
 
-// Logger is what an owner writes about events. A cluster's API has more: the resources of an agent's container.
-type Logger struct {
-	// Path is that of the logger in its object, such as spec.predictor.logger.
-	Path string `json:"-"`
+// Spec is what an owner writes about events. A cluster's API has more: the resources of an agent's container.
+type Spec struct {
+	// FieldPath is that of the logger in its object, such as spec.predictor.logger.
+	FieldPath string `json:"-"`
 
-	Events   `json:",inline"`
-	Sink     *Destination `json:"sink"`
-	URL      *string      `json:"url"`
-	Delivery *Delivery    `json:"delivery"`
+	EventSpec `json:",inline"`
+	Sink      *Destination `json:"sink"`
+	URL       *string      `json:"url"`
+	Delivery  *Delivery    `json:"delivery"`
 }
 
-// Events selects exchanges, and says what their events carry. It is a part of the API.
+// EventSpec selects exchanges, and says what their events carry. It is a part of the API.
 //
 // +k8s:deepcopy-gen=true
-type Events struct {
+type EventSpec struct {
 	// Mode selects which sides of an exchange are sent: all, request or response. A
 	// failure belongs to the side of the response. Default: all.
 	// +optional
@@ -48,7 +48,7 @@ type Events struct {
 	// label, a header of the request, or a fixed value. Default: none.
 	// +optional
 	// +listType=atomic
-	Metadata []Source `json:"metadata,omitempty"`
+	Metadata []MetadataSource `json:"metadata,omitempty"`
 	// Paths lists patterns that select the inference requests by path. * matches
 	// any characters, slashes included. A pattern with a leading ! excludes paths.
 	// Examples: /v1/models/*:predict, !/internal/*. At most 32 patterns of 256
@@ -95,11 +95,11 @@ type Sampling struct {
 	Percent string `json:"percent"`
 }
 
-// Source names an attribute and the source of its value: exactly one of
+// MetadataSource names an attribute and the source of its value: exactly one of
 // annotation, label, header and value.
 //
 // +k8s:deepcopy-gen=true
-type Source struct {
+type MetadataSource struct {
 	// Attribute is the name of the CloudEvents attribute. It must match
 	// ^[a-z][a-z0-9]{0,19}$. Names that CloudEvents, Knative or the event itself
 	// uses are refused. Required.
@@ -127,12 +127,12 @@ type Source struct {
 
 // Destination is a Destination of Knative: an object, a URI, or both.
 type Destination struct {
-	Ref *Ref   `json:"ref"`
-	URI string `json:"uri"`
+	Ref *ObjectReference `json:"ref"`
+	URI string           `json:"uri"`
 }
 
-// Ref names an object.
-type Ref struct {
+// ObjectReference names an object.
+type ObjectReference struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
 	Name       string `json:"name"`

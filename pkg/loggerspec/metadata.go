@@ -18,7 +18,7 @@ import (
 
 // source is an entry of the logger. One of metadataAnnotations may be a pattern, which has no attribute.
 type source struct {
-	Source
+	MetadataSource
 	field string
 	// isKey says that it is one of metadataAnnotations.
 	isKey bool
@@ -46,9 +46,9 @@ func (s source) matches(key string) bool {
 }
 
 // sources returns the entries in the order of their fields.
-func (l Logger) sources() (sources []source) {
+func (l Spec) sources() (sources []source) {
 	for i, key := range l.MetadataAnnotations {
-		s := source{Source{Annotation: key}, fmt.Sprintf("metadataAnnotations[%d]", i), true}
+		s := source{MetadataSource{Annotation: key}, fmt.Sprintf("metadataAnnotations[%d]", i), true}
 		if !s.isPattern() {
 			s.Attribute = metadata.DefaultName(key)
 		}
@@ -184,7 +184,7 @@ func (r *resolution) add(set metadata.Set, s source) {
 	} else if err := r.permit(set, s.Attribute, value); err == nil {
 		return
 	} else {
-		problem.Message, problem.Remedy, problem.IsRefused = s.String()+": "+err.Error(), "change the value, or don't list it", true
+		problem.Message, problem.Remedy, problem.Blocking = s.String()+": "+err.Error(), "change the value, or don't list it", true
 		if place != "" {
 			problem.Fields = []string{place, r.at(s.field)}
 		}

@@ -16,23 +16,23 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// Rules are those of a cluster for every logger.
-type Rules struct {
+// Policy are those of a cluster for every logger.
+type Policy struct {
 	DeniedAnnotations metadata.Denylist
 	DeniedValues      metadata.DeniedValues
 	// Payload is PayloadNone if no event may carry a body.
 	Payload agentconfig.Payload
-	// MaxPayloadBytes holds for a logger that has none of its own.
-	MaxPayloadBytes int64
-	// MostPayloadBytes is what the agent's memory takes. Zero means any.
-	MostPayloadBytes int64
+	// DefaultMaxPayloadBytes holds for a logger that has none of its own.
+	DefaultMaxPayloadBytes int64
+	// PayloadBytesLimit is what the agent's memory takes. Zero means any.
+	PayloadBytesLimit int64
 }
 
-// DefaultRules returns the rules of a cluster whose administrator has changed nothing.
-func DefaultRules() Rules {
-	return Rules{
+// DefaultPolicy returns the rules of a cluster whose administrator has changed nothing.
+func DefaultPolicy() Policy {
+	return Policy{
 		DeniedAnnotations: metadata.DefaultDenylist(), DeniedValues: metadata.DefaultDeniedValues(),
-		Payload: agentconfig.PayloadAll, MaxPayloadBytes: agentconfig.DefaultMaxPayloadBytes,
+		Payload: agentconfig.PayloadAll, DefaultMaxPayloadBytes: agentconfig.DefaultMaxPayloadBytes,
 	}
 }
 
@@ -43,8 +43,8 @@ type Problem struct {
 	Reason Reason
 	// Message says what is wrong, and Remedy what to do. Remedy may be empty.
 	Message, Remedy string
-	// IsRefused says that admission refuses the object.
-	IsRefused bool
+	// Blocking says that admission refuses the object.
+	Blocking bool
 }
 
 func (p Problem) String() string {
@@ -72,19 +72,19 @@ const (
 // Resolve returns what agents follow, apart from where they are and the addresses of their sinks, and each thing that the
 // owner should know. Object has the annotations and labels that the logger reads. The settings are nil if a field has no
 // meaning: to guess one could send what the owner excludes.
-func Resolve(l Logger, object metadata.Object, rules Rules) (*agentconfig.Settings, []Problem) {
-	r := &resolution{Logger: l, object: object, rules: rules, settings: &agentconfig.Settings{
-		Mode: l.Mode, Paths: l.Paths, Payload: l.Payload, Streams: l.Streams, Profile: l.Profile, MaxPayloadBytes: rules.MaxPayloadBytes,
+func Resolve(l Spec, object metadata.Object, rules Policy) (*agentconfig.Settings, []Problem) {
+	r := &resolution{Spec: l, object: object, rules: rules, settings: &agentconfig.Settings{
+		Mode: l.Mode, Paths: l.Paths, Payload: l.Payload, Streams: l.Streams, Profile: l.Profile, MaxPayloadBytes: rules.DefaultMaxPayloadBytes,
 	}}
 	if rules.Payload == agentconfig.PayloadNone {
 		r.settings.Payload = agentconfig.PayloadNone
 	}
-	if most := rules.MostPayloadBytes; l.MaxPayloadBytes != nil {
+	if most := rules.PayloadBytesLimit; l.MaxPayloadBytes != nil {
 		r.settings.MaxPayloadBytes = *l.MaxPayloadBytes
 		if most > 0 && *l.MaxPayloadBytes > most {
 			r.settings.MaxPayloadBytes = most
 			r.refuse(Ignored, fmt.Sprintf("the agent's memory takes bodies of %d bytes", most),
-				fmt.Sprintf("write at most that, or a higher memory limit in %s.resources.limits.memory", l.Path), "maxPayloadBytes")
+				fmt.Sprintf("write at most that, or a higher memory limit in %s.resources.limits.memory", l.FieldPath), "maxPayloadBytes")
 		}
 	}
 	if l.Sampling != nil {
@@ -111,9 +111,9 @@ func Resolve(l Logger, object metadata.Object, rules Rules) (*agentconfig.Settin
 
 // resolution is one call of Resolve.
 type resolution struct {
-	Logger
+	Spec
 	object metadata.Object
-	rules  Rules
+	rules  Policy
 
 	settings *agentconfig.Settings
 	problems []Problem
@@ -124,7 +124,7 @@ func (r *resolution) refuse(reason Reason, message, remedy string, fields ...str
 	for i := range fields {
 		fields[i] = r.at(fields[i])
 	}
-	r.problems = append(r.problems, Problem{Fields: fields, Reason: reason, Message: message, Remedy: remedy, IsRefused: true})
+	r.problems = append(r.problems, Problem{Fields: fields, Reason: reason, Message: message, Remedy: remedy, Blocking: true})
 }
 
 // invalid refuses a field without which the others can't be followed.
@@ -134,7 +134,7 @@ func (r *resolution) invalid(field, message, remedy string) {
 
 // at returns the path of a field of the logger.
 func (r *resolution) at(field string) string {
-	return strings.Trim(r.Path+"."+field, ".")
+	return strings.Trim(r.FieldPath+"."+field, ".")
 }
 
 var percent = regexp.MustCompile(`^[0-9]{1,3}(\.[0-9]{1,4})?$`)

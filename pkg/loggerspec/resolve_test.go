@@ -150,17 +150,17 @@ func TestWhatALoggerMeans(t *testing.T) {
 	} {
 		written += test.logger + "\n"
 		t.Run(name, func(t *testing.T) {
-			l, object := loggerspec.Logger{Path: "l"}, metadata.Object{}
+			l, object := loggerspec.Spec{FieldPath: "l"}, metadata.Object{}
 			read(t, test.logger, &l)
 			read(t, test.annotations, &object.Annotations)
 			read(t, test.labels, &object.Labels)
-			rules := loggerspec.DefaultRules()
-			rules.MaxPayloadBytes, rules.MostPayloadBytes = 0, 1000
+			rules := loggerspec.DefaultPolicy()
+			rules.DefaultMaxPayloadBytes, rules.PayloadBytesLimit = 0, 1000
 			rules.DeniedValues = append(rules.DeniedValues, regexp.MustCompile("^top-"))
 			settings, problems := loggerspec.Resolve(l, object, rules)
 			var refused, told []string
 			for _, problem := range problems {
-				if problem.IsRefused {
+				if problem.Blocking {
 					refused = append(refused, problem.Fields...)
 				} else {
 					told = append(told, problem.Fields...)
@@ -190,7 +190,7 @@ func TestWhatALoggerMeans(t *testing.T) {
 			}
 		})
 	}
-	for field := range reflect.TypeFor[loggerspec.Events]().Fields() {
+	for field := range reflect.TypeFor[loggerspec.EventSpec]().Fields() {
 		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); !strings.Contains(written, name+": ") {
 			t.Errorf("no row says what %s means", name)
 		}
@@ -199,8 +199,8 @@ func TestWhatALoggerMeans(t *testing.T) {
 
 // TestTheClusterHasTheLastWord has rules that are stricter than the logger.
 func TestTheClusterHasTheLastWord(t *testing.T) {
-	rules := loggerspec.Rules{Payload: "None", MaxPayloadBytes: 7}
-	settings, problems := loggerspec.Resolve(loggerspec.Logger{Events: loggerspec.Events{Payload: "All"}}, metadata.Object{}, rules)
+	rules := loggerspec.Policy{Payload: "None", DefaultMaxPayloadBytes: 7}
+	settings, problems := loggerspec.Resolve(loggerspec.Spec{EventSpec: loggerspec.EventSpec{Payload: "All"}}, metadata.Object{}, rules)
 	if len(problems) > 0 || settings.Payload != "None" || settings.MaxPayloadBytes != 7 {
 		t.Errorf("%+v, %v", settings, problems)
 	}

@@ -56,7 +56,7 @@ func ValidateName(name string) error {
 	if !validName.MatchString(name) {
 		return fmt.Errorf("%q is not a valid attribute name: write 1 to %d characters a-z and 0-9, beginning with a letter", name, MaxNameLength)
 	}
-	if Reserved(name) {
+	if IsReserved(name) {
 		return fmt.Errorf("%q is a reserved attribute name: CloudEvents, Knative or the event itself uses it", name)
 	}
 	return nil

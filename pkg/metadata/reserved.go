@@ -32,9 +32,9 @@ var reserved = toSet(
 	"annotations", "endpoint", "metadata", "modelid", "protocol", "requestid",
 )
 
-// Reserved reports whether CloudEvents, Knative or the event itself uses a name,
+// IsReserved reports whether CloudEvents, Knative or the event itself uses a name,
 // so that it can't carry an annotation.
-func Reserved(name string) bool {
+func IsReserved(name string) bool {
 	return reserved[name] || strings.HasPrefix(name, reservedPrefix)
 }
 

@@ -16,14 +16,14 @@ import (
 )
 
 // observe gives the metrics of an agent to a meter. In queue-proxy they go where Knative's metrics of requests go.
-func observe(meter metric.Meter, state func() admin.State) error {
+func observe(meter metric.Meter, state func() admin.Status) error {
 	// How many requests may be open is for Knative to say.
 	metrics := slices.DeleteFunc(slices.Clone(admin.Metrics), func(m admin.Metric) bool { return m.Name == "sidenote_requests_limit" })
 	instruments := make([]metric.Float64Observable, len(metrics))
 	all := make([]metric.Observable, len(metrics))
 	for i, m := range metrics {
 		var err error
-		if m.Kind == "counter" {
+		if m.Type == "counter" {
 			instruments[i], err = meter.Float64ObservableCounter(m.Name, metric.WithDescription(m.Help))
 		} else {
 			instruments[i], err = meter.Float64ObservableGauge(m.Name, metric.WithDescription(m.Help))

@@ -57,20 +57,20 @@ func (e *Extension) Extend(d *sharedmain.Defaults) {
 	}
 	if limit, err := memlimit.FromCgroup(); err == nil && config.BufferBytes == 0 {
 		// Knative's program needs the rest, and sets no limit of the runtime, from which capture could tell.
-		config.BufferBytes = min(agentconfig.EventBytes(math.MaxInt64), agentconfig.EventBytes(agentconfig.RuntimeBytes(int64(min(limit, math.MaxInt64)))))
+		config.BufferBytes = min(agentconfig.EventMemoryLimit(math.MaxInt64), agentconfig.EventMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(limit, math.MaxInt64)))))
 	}
 	files := syscall.Rlimit{Cur: 1024}
 	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) // It is there on Linux.
 	events := capture.New(config, problems, capture.Environment{
 		Logger: log, Revision: d.Env.ServingRevision, Service: d.Env.ServingNamespace + "/" + d.Env.ServingService,
-		Connections: int(min(files.Cur, math.MaxInt32) / 16),
+		MaxConnsPerSink: int(min(files.Cur, math.MaxInt32) / 16),
 	})
-	if err := observe(otel.Meter("sidenote"), events.State); err != nil {
+	if err := observe(otel.Meter("sidenote"), events.Status); err != nil {
 		log.Error("there are no metrics", zap.Error(err))
 	}
 	go events.Run(context.Background())
-	e.capture, e.ballast = events, make([]byte, min(mostBallast, events.State().MemoryLimit/8))
-	d.Transport = asked{events.Transport(d.Transport), events.Asked()}
+	e.capture, e.ballast = events, make([]byte, min(mostBallast, events.Status().MemoryLimit/8))
+	d.Transport = asked{events.Transport(d.Transport), events.SettingsSynced()}
 }
 
 // asked holds requests back until the first question for the settings has ended, or for a second: those of the

@@ -58,7 +58,7 @@ type cluster struct {
 
 func newCluster(t *testing.T) *cluster {
 	ctx, informers := reconcilertesting.SetupFakeContext(t)
-	watcher := configmap.NewStaticWatcher(Read[corev1.ConfigMap]("metadata: {name: config-logger}"), Read[corev1.ConfigMap]("{metadata: {name: config-agent}, data: {image: agent}}"))
+	watcher := configmap.NewStaticWatcher(FromYAML[corev1.ConfigMap]("metadata: {name: config-logger}"), FromYAML[corev1.ConfigMap]("{metadata: {name: config-agent}, data: {image: agent}}"))
 	ctx, cancel := context.WithCancel(logging.WithLogger(ctx, zap.NewNop().Sugar()))
 	t.Cleanup(cancel)
 	return &cluster{t, ctx, watcher, informers, fakeclient.Get(ctx).BindingsV1alpha1()}
@@ -127,9 +127,9 @@ const (
 )
 
 var (
-	included = Read[corev1.Namespace](`metadata: {name: models, labels: {bindings.sidenote.dev/include: "true"}}`)
+	included = FromYAML[corev1.Namespace](`metadata: {name: models, labels: {bindings.sidenote.dev/include: "true"}}`)
 	// The model and queue-proxy ask for 25m, and the agent for as much again.
-	smallQuota = Read[corev1.ResourceQuota]("{metadata: {name: models, namespace: models}, spec: {hard: {requests.cpu: 30m}}}")
+	smallQuota = FromYAML[corev1.ResourceQuota]("{metadata: {name: models, namespace: models}, spec: {hard: {requests.cpu: 30m}}}")
 	largeQuota = Patched(smallQuota, changed, "spec: {hard: {requests.cpu: 1}}")
 )
 
@@ -188,21 +188,21 @@ func TestEachClusterLoggerBindingHearsWhatConcernsIt(t *testing.T) {
 // An agent that has the present document gets none, and each change that may concern it gives it a new one.
 func TestAnAgentHearsOfEachChange(t *testing.T) {
 	c := newCluster(t)
-	server := settingsserver.New(c.ctx, c.watcher, func(context.Context, *settingsserver.Documents, *servingv1.Service, v1beta1.Problems) (*agentconfig.Settings, error) {
+	server := settingsserver.New(c.ctx, c.watcher, func(context.Context, *settingsserver.Builder, *servingv1.Service, v1beta1.Problems) (*agentconfig.Settings, error) {
 		return new(agentconfig.Settings), nil
 	})
 	c.start()
-	status, tag, _ := server.Answer(c.ctx, "models/iris", "")
+	status, tag, _ := server.Lookup(c.ctx, "models/iris", "")
 	if status != http.StatusNotFound {
 		t.Errorf("without a Knative Service the agent gets %d", status)
 	}
 	for _, change := range []object{knativeService("iris"), knativeService("iris", changed), clusterBinding("audit"), loggerBinding("own"), included} {
 		c.apply(change)
 		agenttest.Eventually(t, "a new document after a change of "+change.GetName(), func() bool {
-			status, tag, _ = server.Answer(c.ctx, "models/iris", tag)
+			status, tag, _ = server.Lookup(c.ctx, "models/iris", tag)
 			return status == http.StatusOK
 		})
-		if status, _, _ := server.Answer(c.ctx, "models/iris", tag); status != http.StatusNotModified {
+		if status, _, _ := server.Lookup(c.ctx, "models/iris", tag); status != http.StatusNotModified {
 			t.Errorf("with the present document the agent gets %d", status)
 		}
 	}

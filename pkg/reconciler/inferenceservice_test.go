@@ -97,7 +97,7 @@ func TestTheExampleIsCreatedAndServes(t *testing.T) {
 	}
 	w.assert("it is ready", w.is().IsReady(), true)
 	status := w.is().Status
-	w.assert("status.logger", status.Logger, Read[v1beta1.LoggerStatus](`{mode: all, sink: {url: "`+broker+`"}, attributes: [owner, team], agentImage: "agent:v1"}`))
+	w.assert("status.logger", status.Logger, FromYAML[v1beta1.LoggerStatus](`{mode: all, sink: {url: "`+broker+`"}, attributes: [owner, team], agentImage: "agent:v1"}`))
 	w.assert("the URL", status.URL.Host, predictor+".example.com")
 	w.assert("the Revision", status.Components[v1beta1.PredictorComponent].LatestReadyRevision, revision(predictor, 1))
 	w.assert("metadata", w.latest().Metadata, map[string]string{"owner": "ml-ops", "team": "ai-platform"})
@@ -239,7 +239,7 @@ func TestPlatformChangeCreatesNoRevision(t *testing.T) {
 func TestTheAgentFitsIntoTheLimitRange(t *testing.T) {
 	w := described(t)
 	for _, step := range [][3]string{{"100m", "", "100m"}, {"200m", "", "100m"}, {"200m", nextModel, "200m"}} {
-		w.put(Read[corev1.LimitRange](`{metadata: {name: limits, namespace: models}, spec: {limits: [{type: Container, min: {cpu: ` + step[0] + `}}]}}`))
+		w.put(FromYAML[corev1.LimitRange](`{metadata: {name: limits, namespace: models}, spec: {limits: [{type: Container, min: {cpu: ` + step[0] + `}}]}}`))
 		w.owner(step[1])
 		agent, _ := w.agent()
 		w.assert("the agent's request", agent.Resources.Requests.Cpu().String(), step[2])
@@ -423,7 +423,7 @@ func TestAuthoritiesReachRunningAgentsWithoutARevision(t *testing.T) {
 	}
 	// Eventing's copies, and what anybody labels, count nowhere.
 	for i, bundle := range [][2]string{{"knative-eventing", eventing}, {"knative-eventing", "hello"}, {"sidenote-system", own}, {namespace, authority()}} {
-		w.put(Read[corev1.ConfigMap](fmt.Sprintf(`{metadata: {name: ca%d, namespace: %s, labels: {networking.knative.dev/trust-bundle: "true"}}, data: {ca.crt: %q}}`, i, bundle[0], bundle[1])))
+		w.put(FromYAML[corev1.ConfigMap](fmt.Sprintf(`{metadata: {name: ca%d, namespace: %s, labels: {networking.knative.dev/trust-bundle: "true"}}, data: {ca.crt: %q}}`, i, bundle[0], bundle[1])))
 	}
 	assertTrust(eventing + own + second)
 	w.remove("default")

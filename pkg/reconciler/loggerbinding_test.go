@@ -34,18 +34,18 @@ const (
 
 // loggerBinding selects every Knative Service of the namespace.
 func loggerBinding(name string, patches ...string) *v1alpha1.LoggerBinding {
-	return Patched(Read[v1alpha1.LoggerBinding](`
+	return Patched(FromYAML[v1alpha1.LoggerBinding](`
 metadata: {name: `+name+`, uid: `+name+`, namespace: models, generation: 1, creationTimestamp: 2025-01-01T00:00:00Z}
 spec: {subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}, logger: {metadataAnnotations: [team]}}`), patches...)
 }
 
 // clusterBinding selects everything, and is younger than the others.
 func clusterBinding(name string, patches ...string) *v1alpha1.ClusterLoggerBinding {
-	return Patched(Read[v1alpha1.ClusterLoggerBinding](`{metadata: {name: `+name+`, uid: `+name+`, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}, spec: {logger: {}}}`), patches...)
+	return Patched(FromYAML[v1alpha1.ClusterLoggerBinding](`{metadata: {name: `+name+`, uid: `+name+`, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}, spec: {logger: {}}}`), patches...)
 }
 
 func knativeService(name string, patches ...string) *servingv1.Service {
-	return Patched(Read[servingv1.Service](`
+	return Patched(FromYAML[servingv1.Service](`
 metadata: {name: `+name+`, namespace: models, generation: 1, annotations: {team: ai}}
 spec: {template: {spec: {containers: [{image: model:v1}]}}}`), patches...)
 }
@@ -83,8 +83,8 @@ func (w *world) send(name string, template *sidecar.Template) {
 	sent.Spec.Template = *template.DeepCopy()
 	sent.SetDefaults(apis.WithinUpdate(w.ctx, stored))
 	sent.Spec.Template = *sidecar.Admit(apis.WithinParent(w.ctx, sent.ObjectMeta), &stored.Spec.Template, &sent.Spec.Template, func(*sidecar.Template) *sidecar.Agent {
-		if bound, _ := w.bindings.Of(stored); bound != nil {
-			return bound.Agent(w.ctx, w.config)
+		if bound, _ := w.bindings.Resolve(stored); bound != nil {
+			return bound.DesiredAgent(w.ctx, w.config)
 		}
 		return nil
 	})
@@ -172,7 +172,7 @@ func TestSituationsWithoutARevision(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			w := bound(t, names...)
-			owners := sidecar.Detach(w.ctx, nil, &w.services["a"].Spec.Template)
+			owners := sidecar.Remove(w.ctx, nil, &w.services["a"].Spec.Template)
 			happens(w)
 			for range 3 {
 				w.settle()
@@ -288,7 +288,7 @@ func TestARolloutThatGoesWellIsFaster(t *testing.T) {
 func TestWhatABindingSays(t *testing.T) {
 	quota := func(memory string) func(*world) {
 		return func(w *world) {
-			w.put(Read[corev1.ResourceQuota](`{metadata: {name: small, namespace: models}, spec: {hard: {requests.memory: ` + memory + `}}}`))
+			w.put(FromYAML[corev1.ResourceQuota](`{metadata: {name: small, namespace: models}, spec: {hard: {requests.memory: ` + memory + `}}}`))
 		}
 	}
 	for what, test := range map[string]struct {
@@ -488,8 +488,8 @@ func TestAClusterLoggerBindingBringsTokens(t *testing.T) {
 	w.broker("default", "url: http://broker, audience: "+audience)
 	w.bindCluster("every", now)
 	w.settle()
-	w.assert("from the rollout", sidecar.RecordOf(&w.services["iris"].Spec.Template).Agent.Audience, audience)
-	w.assert("from the next deployment", sidecar.RecordOf(w.deploy("iris")).Agent.Audience, audience)
+	w.assert("from the rollout", sidecar.GetInjectionRecord(&w.services["iris"].Spec.Template).Agent.Audience, audience)
+	w.assert("from the next deployment", sidecar.GetInjectionRecord(w.deploy("iris")).Agent.Audience, audience)
 }
 
 // An audit that the cluster asks for happens, whatever a team binds, and everybody can read whose settings hold.

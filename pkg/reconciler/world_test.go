@@ -81,7 +81,7 @@ type world struct {
 
 	informers   map[reflect.Type]cache.Indexer
 	reconcilers map[cache.Indexer]controller.Reconciler
-	bindings    binding.Bindings
+	bindings    binding.Resolver
 	agents      *settingsserver.Server
 
 	// These are by the name of a Knative Service: all of it, its number of Revisions, and what its agents got last.
@@ -120,13 +120,13 @@ func (w *world) restart() {
 		return true, w.put(action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(object)), nil
 	})
 	namespaced, cluster, owned := w.informer(new(v1alpha1.LoggerBinding)), w.informer(new(v1alpha1.ClusterLoggerBinding)), w.informer(InferenceService())
-	all := binding.Bindings{
+	all := binding.Resolver{
 		Namespaced: v1alpha1listers.NewLoggerBindingLister(namespaced), Cluster: v1alpha1listers.NewClusterLoggerBindingLister(cluster),
 		Namespaces: corev1listers.NewNamespaceLister(w.informer(new(corev1.Namespace))),
 		Ranges:     corev1listers.NewLimitRangeLister(w.informer(new(corev1.LimitRange))), Quotas: corev1listers.NewResourceQuotaLister(w.informer(new(corev1.ResourceQuota))),
 	}
 	services, inferenceServices := servingv1listers.NewServiceLister(w.informer(new(servingv1.Service))), v1beta1listers.NewInferenceServiceLister(owned)
-	r := loggerbinding.Reconciler{Serving: serving, Services: services, Bindings: all, Documents: settingsserver.WithoutTrust(w.ctx, w.tracker)}
+	r := loggerbinding.Reconciler{Serving: serving, Services: services, Bindings: all, Documents: settingsserver.NewStatusBuilder(w.ctx, w.tracker)}
 	log := logging.FromContext(w.ctx)
 	w.bindings, w.reconcilers = all, map[cache.Indexer]controller.Reconciler{
 		owned:      isreconciler.NewReconciler(w.ctx, log, sidenote, inferenceServices, w.recorder, (*inferenceservice.Reconciler)(&r)),
@@ -136,10 +136,10 @@ func (w *world) restart() {
 	for _, r := range w.reconcilers {
 		w.must(r.(reconciler.LeaderAware).Promote(reconciler.UniversalBucket(), func(reconciler.Bucket, types.NamespacedName) {}))
 	}
-	w.agents = &settingsserver.Server{Config: w, Services: services, Documents: settingsserver.WithoutTrust(w.ctx, new(reconcilertesting.FakeTracker))}
+	w.agents = &settingsserver.Server{Config: w, Services: services, Builder: settingsserver.NewStatusBuilder(w.ctx, new(reconcilertesting.FakeTracker))}
 	bundles := corev1listers.NewConfigMapLister(w.informer(new(corev1.ConfigMap)))
-	w.agents.Documents.Trust.Listers = append(w.agents.Documents.Trust.Listers, bundles.ConfigMaps("knative-eventing"), bundles.ConfigMaps("sidenote-system"))
-	w.agents.Source = func(ctx context.Context, d *settingsserver.Documents, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
+	w.agents.Builder.Trust.Listers = append(w.agents.Builder.Trust.Listers, bundles.ConfigMaps("knative-eventing"), bundles.ConfigMaps("sidenote-system"))
+	w.agents.Source = func(ctx context.Context, d *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
 		first, err := inferenceservice.Settings(inferenceServices, all)(ctx, d, service, problems)
 		w.must(err)
 		second, err := loggerbinding.Settings(all)(ctx, d, service, problems)
@@ -219,13 +219,13 @@ func (w *world) remove(name string) { w.must(w.informer(w.named(name)).Delete(w.
 
 // include makes a namespace with a Broker.
 func (w *world) include(name string, patches ...string) {
-	w.put(Patched(Read[corev1.Namespace](`metadata: {name: `+name+`, labels: {bindings.sidenote.dev/include: "true"}}`), patches...))
-	w.put(Read[duckv1.AddressableType](`{metadata: {name: default, namespace: ` + name + `}, status: {address: {url: "http://broker.` + name + `"}}}`))
+	w.put(Patched(FromYAML[corev1.Namespace](`metadata: {name: `+name+`, labels: {bindings.sidenote.dev/include: "true"}}`), patches...))
+	w.put(FromYAML[duckv1.AddressableType](`{metadata: {name: default, namespace: ` + name + `}, status: {address: {url: "http://broker.` + name + `"}}}`))
 }
 
 // broker has a Broker appear, or get another address.
 func (w *world) broker(name, address string) {
-	w.put(Read[duckv1.AddressableType](`{metadata: {name: ` + name + `, namespace: models}, status: {address: {` + address + `}}}`))
+	w.put(FromYAML[duckv1.AddressableType](`{metadata: {name: ` + name + `, namespace: models}, status: {address: {` + address + `}}}`))
 }
 
 // queueProxy has Knative Serving run an image as queue-proxy. Sidenote's is ours:v1.
@@ -378,7 +378,7 @@ func isRequeue(err error) bool {
 // document returns what the running agents of a Knative Service follow, or nil if there was no answer yet.
 func (w *world) document(name string) *agentconfig.Settings {
 	w.Helper()
-	if status, _, document := w.agents.Answer(w.ctx, w.services[name].Namespace+"/"+name, ""); status == http.StatusOK {
+	if status, _, document := w.agents.Lookup(w.ctx, w.services[name].Namespace+"/"+name, ""); status == http.StatusOK {
 		settings, err := agentconfig.ParseSettings(document)
 		w.must(err)
 		w.followed[name] = &settings

@@ -20,15 +20,15 @@ import (
 // agent creates a Revision. Otherwise there is a Revision anyway, and it gets what holds now. The result is
 // the same however often it is asked for, and for a dry run.
 func Admit(ctx context.Context, stored, arrived *Template, wanted func(owner *Template) *Agent) *Template {
-	owner := Detach(ctx, stored, arrived)
+	owner := Remove(ctx, stored, arrived)
 	if stored != nil {
-		before := Detach(ctx, nil, stored)
-		if record := RecordOf(stored); record != nil && agentOf(stored) != nil {
+		before := Remove(ctx, nil, stored)
+		if record := GetInjectionRecord(stored); record != nil && agentOf(stored) != nil {
 			before = &record.Template
 		}
 		_, isRecorded := stored.Annotations[bindings.RecordAnnotationKey]
 		switch {
-		case !Same(ctx, before, owner):
+		case !TemplatesEqual(ctx, before, owner):
 		case isRecorded:
 			// It may have lost its agent to a client that came while the webhook was away.
 			return stored.DeepCopy()
@@ -44,7 +44,7 @@ func Admit(ctx context.Context, stored, arrived *Template, wanted func(owner *Te
 	if agent == nil {
 		return owner
 	}
-	template := Attach(owner, agent)
+	template := Inject(owner, agent)
 	template.SetDefaults(ctx)
 	if isAttached(template, arrived) {
 		// The webhook is called again, because a policy has changed something of the result.

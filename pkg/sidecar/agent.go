@@ -44,7 +44,7 @@ func isOwnVolume(v corev1.Volume) bool { return v.Name == tokensVolume || v.Name
 // attach adds the agent's container. It comes last, so that every other container keeps its index, by which
 // errors name it.
 func (a *Agent) attach(pod *corev1.PodSpec) {
-	model, port := Served(pod.Containers)
+	model, port := ServingContainer(pod.Containers)
 	if model == nil {
 		return
 	}
@@ -100,9 +100,9 @@ func (a *Agent) sized() (*config.Agent, error) {
 	return fitting, nil
 }
 
-// Served returns the container that serves the model and its port, or nil. A lone container serves without
+// ServingContainer returns the container that serves the model and its port, or nil. A lone container serves without
 // declaring a port, and a port without a number is the default one, as Serving has it.
-func Served(containers []corev1.Container) (model *corev1.Container, port corev1.ContainerPort) {
+func ServingContainer(containers []corev1.Container) (model *corev1.Container, port corev1.ContainerPort) {
 	i := slices.IndexFunc(containers, func(c corev1.Container) bool { return len(c.Ports) > 0 })
 	switch {
 	case i >= 0:
@@ -184,14 +184,14 @@ func probesOf(container *corev1.Container) []**corev1.Probe {
 	return []**corev1.Probe{&container.LivenessProbe, &container.ReadinessProbe, &container.StartupProbe}
 }
 
-// NotRun names the probes of the model that nobody runs, because Serving refuses them beside the agent, unless the owner
+// DisabledProbes names the probes of the model that nobody runs, because Serving refuses them beside the agent, unless the owner
 // has agreed to that.
-func NotRun(template *Template) (probes []string) {
-	record := RecordOf(template)
+func DisabledProbes(template *Template) (probes []string) {
+	record := GetInjectionRecord(template)
 	if record == nil || record.Agent == nil || record.Agent.InQueueProxy || record.Agent.MultiContainerProbing || template.Annotations[bindings.WithoutProbesAnnotationKey] == "true" {
 		return nil
 	}
-	model, _ := Served(record.Template.Spec.Containers)
+	model, _ := ServingContainer(record.Template.Spec.Containers)
 	for name, isGone := range map[string]bool{
 		"livenessProbe": model.LivenessProbe != nil, "startupProbe": model.StartupProbe != nil,
 		"readinessProbe": model.ReadinessProbe != nil && model.ReadinessProbe.Exec != nil,

@@ -37,7 +37,7 @@ func logged(t *testing.T, c cluster, service *servingv1.Service, logger v1beta1.
 	subject := subjectOf(service, &logger)
 	stored := withTemplate(service, c.admit(nil, service, &subject))
 	if !sidecar.HasAgent(&stored.Spec.Template) {
-		t.Fatalf("there is no agent: %v", sidecar.Obstacle(c.of(service), &service.Spec.Template, c.agent(subject)))
+		t.Fatalf("there is no agent: %v", sidecar.CheckInjectable(c.of(service), &service.Spec.Template, c.agent(subject)))
 	}
 	return stored
 }
@@ -123,7 +123,7 @@ func TestAModelKeepsItsProbesUnlessItsOwnerAgrees(t *testing.T) {
 		bare := c.service(t, `{spec: {containers: [{image: model, `+probe+`: {exec: {command: ["true"]}}}]}}`)
 		subject := subjectOf(bare, &v1beta1.LoggerSpec{})
 		same(t, probe, &bare.Spec.Template, c.admit(nil, bare, &subject))
-		err := sidecar.Obstacle(c.of(bare), &bare.Spec.Template, c.agent(subject))
+		err := sidecar.CheckInjectable(c.of(bare), &bare.Spec.Template, c.agent(subject))
 		for _, want := range []string{probe, "multi-container-probing", bindings.WithoutProbesAnnotationKey} {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: the obstacle is %v, without %s", probe, err, want)
@@ -135,7 +135,7 @@ func TestAModelKeepsItsProbesUnlessItsOwnerAgrees(t *testing.T) {
 			t.Errorf("%s: the owner agrees, and there is no agent", probe)
 		}
 		// One that an earlier version bound costs no Revision, and the owner's next one brings the probe back.
-		stored := withTemplate(bare, sidecar.Attach(&bare.Spec.Template, c.agent(subject)))
+		stored := withTemplate(bare, sidecar.Inject(&bare.Spec.Template, c.agent(subject)))
 		same(t, probe+", bound before", &stored.Spec.Template, c.admit(stored, bare, &subject))
 		next := bare.DeepCopy()
 		next.Spec.Template.Spec.Containers[0].Image = "model:v2"
@@ -148,11 +148,11 @@ func TestTheLoggerReachesTheAgent(t *testing.T) {
 	c := clusterWith(t, "agent", map[string]string{"kubernetes.podspec-volumes-emptydir": "enabled"})
 	size := resource.MustParse("1Gi")
 	spec := v1beta1.LoggerSpec{
-		Events: loggerspec.Events{
+		EventSpec: loggerspec.EventSpec{
 			Mode: agentconfig.ModeResponse, MaxPayloadBytes: new(int64(1000)), Paths: []string{"/v1/*"},
 			Sampling: &loggerspec.Sampling{Percent: "0.5"}, Streams: agentconfig.StreamMerged, Profile: agentconfig.ProfileKServe,
 			MetadataAnnotations: []string{"team"},
-			Metadata:            []loggerspec.Source{{Attribute: "tier", Label: "tier"}, {Attribute: "site", Value: "berlin"}, {Attribute: "tenant", Header: "x-tenant"}},
+			Metadata:            []loggerspec.MetadataSource{{Attribute: "tier", Label: "tier"}, {Attribute: "site", Value: "berlin"}, {Attribute: "tenant", Header: "x-tenant"}},
 		},
 		Spool: &v1beta1.SpoolSpec{SizeLimit: &size},
 		Delivery: &eventingduckv1.DeliverySpec{
@@ -252,7 +252,7 @@ func TestWhatCannotHaveTheAgent(t *testing.T) {
 		c := clusterWith(t, "agent", nil)
 		service := c.service(t, template)
 		subject := subjectOf(service, &v1beta1.LoggerSpec{})
-		if err := sidecar.Obstacle(c.of(service), &service.Spec.Template, c.agent(subject)); err == nil || !strings.Contains(err.Error(), want) {
+		if err := sidecar.CheckInjectable(c.of(service), &service.Spec.Template, c.agent(subject)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.200s: the obstacle is %v", template, err)
 		}
 		same(t, template, &service.Spec.Template, c.admit(nil, service, &subject))
@@ -271,7 +271,7 @@ func TestTheAgentsImageIsNeverTheModels(t *testing.T) {
 	updated.Spec.Template.Spec.Containers[0].Env = append(updated.Spec.Template.Spec.Containers[0].Env, variable)
 	want.Spec.Template.Spec.Containers[0].Env = append(want.Spec.Template.Spec.Containers[0].Env, variable)
 	c.defaulted(want)
-	same(t, "the owner's template", &want.Spec.Template, sidecar.Detach(c.of(want), nil, c.admit(stored, updated, &subject)))
+	same(t, "the owner's template", &want.Spec.Template, sidecar.Remove(c.of(want), nil, c.admit(stored, updated, &subject)))
 }
 
 // The agent's container is the controller's, and so is the variable with the port.
@@ -325,7 +325,7 @@ livenessProbe: {httpGet: {path: /live, port: http1}}, readinessProbe: {httpGet: 
 		c.defaulted(updated)
 		c.defaulted(want)
 		same(t, what+", without a binding", &want.Spec.Template, c.admit(stored, updated, nil))
-		same(t, what+", with one", &want.Spec.Template, sidecar.Detach(c.of(want), nil, c.admit(stored, updated, &subject)))
+		same(t, what+", with one", &want.Spec.Template, sidecar.Remove(c.of(want), nil, c.admit(stored, updated, &subject)))
 	}
 }
 
@@ -336,10 +336,10 @@ func TestAnAnnotationThatIsNoRecordCountsForNothing(t *testing.T) {
 		service := c.service(t, `{spec: {containers: [{image: model}]}}`)
 		want := service.DeepCopy()
 		service.Spec.Template.Annotations = map[string]string{bindings.RecordAnnotationKey: text}
-		if record := sidecar.RecordOf(&service.Spec.Template); record != nil {
+		if record := sidecar.GetInjectionRecord(&service.Spec.Template); record != nil {
 			t.Errorf("%q is the record %+v", text, record)
 		}
-		same(t, text, &want.Spec.Template, sidecar.Detach(c.of(service), nil, &service.Spec.Template))
+		same(t, text, &want.Spec.Template, sidecar.Remove(c.of(service), nil, &service.Spec.Template))
 	}
 }
 
@@ -349,7 +349,7 @@ func TestWhereASinkLeads(t *testing.T) {
 		"iris.team-a.svc.cluster.local": true, "iris.team-a.svc.cluster.local.": true, "IRIS.team-a.svc": true, "iris.team-a": true, "iris": true, "iris.team-a.example.com": true,
 		"iris.team-b.svc.cluster.local": false, "other": false, "ir": false,
 	} {
-		if got := sidecar.LeadsTo(apis.HTTP(host), "iris", "team-a", external); got != want {
+		if got := sidecar.URLTargetsService(apis.HTTP(host), "iris", "team-a", external); got != want {
 			t.Errorf("%s leads to it: %v", host, got)
 		}
 	}
@@ -365,23 +365,23 @@ func TestATemplateIsNotWrittenForEver(t *testing.T) {
 	}
 	written := logged(t, c, service, v1beta1.LoggerSpec{})
 	for range 3 {
-		if err := sidecar.UndoneAgain(service, &written.Spec.Template, "a"); err != nil {
+		if err := sidecar.CheckRevertLoop(service, &written.Spec.Template, "a"); err != nil {
 			t.Fatalf("too early: %v", err)
 		}
 		next := written.DeepCopy()
 		next.Annotations = service.Annotations
-		sidecar.CountAttempt(next, "a")
+		sidecar.RecordRolloutAttempt(next, "a")
 		service.Annotations = next.Annotations
 	}
-	if err := sidecar.UndoneAgain(service, &written.Spec.Template, "a"); err == nil || !strings.Contains(err.Error(), `"stripper"`) {
+	if err := sidecar.CheckRevertLoop(service, &written.Spec.Template, "a"); err == nil || !strings.Contains(err.Error(), `"stripper"`) {
 		t.Errorf("it says %v", err)
 	}
-	if err := sidecar.UndoneAgain(service, &written.Spec.Template, "b"); err != nil {
+	if err := sidecar.CheckRevertLoop(service, &written.Spec.Template, "b"); err != nil {
 		t.Errorf("another binding is held up: %v", err)
 	}
 	changed := service.DeepCopy()
 	changed.Spec.Template.Spec.Containers[0].Image = "v2"
-	if err := sidecar.UndoneAgain(service, &logged(t, c, changed, v1beta1.LoggerSpec{}).Spec.Template, "a"); err != nil {
+	if err := sidecar.CheckRevertLoop(service, &logged(t, c, changed, v1beta1.LoggerSpec{}).Spec.Template, "a"); err != nil {
 		t.Errorf("the owner's next template is held up: %v", err)
 	}
 }

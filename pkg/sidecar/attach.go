@@ -27,19 +27,19 @@ import (
 // Template is that of a Knative Service. Each change of it creates a Revision, which can cost a GPU.
 type Template = servingv1.RevisionTemplateSpec
 
-// Record is what a template was made of. It is an annotation of the template, so each Revision has its own.
+// InjectionRecord is what a template was made of. It is an annotation of the template, so each Revision has its own.
 //
 // To tell whether an owner changed something, compare what arrives with Template. What is stored may have
 // been changed by Knative Serving or by a policy.
-type Record struct {
+type InjectionRecord struct {
 	// Template is what the owner gave, as it arrived.
 	Template Template `json:"template"`
 	// Agent is nil if the template has none.
-	Agent *Container `json:"agent,omitempty"`
+	Agent *ContainerOptions `json:"agent,omitempty"`
 }
 
-// Container is what only a new container can have. Running agents follow everything else.
-type Container struct {
+// ContainerOptions is what only a new container can have. Running agents follow everything else.
+type ContainerOptions struct {
 	// InQueueProxy says that there is none: Knative's queue-proxy does what the agent does.
 	InQueueProxy bool   `json:"inQueueProxy,omitempty"`
 	Image        string `json:"image,omitempty"`
@@ -57,12 +57,12 @@ type Container struct {
 type Agent struct {
 	// Binding names the binding that asks for the agent, or is empty.
 	Binding string
-	Container
+	ContainerOptions
 	// HasQueueProxy says that Knative Serving runs our queue-proxy. It does what the agent does, unless that needs a
 	// container.
 	HasQueueProxy bool
 	// Limits are those of the namespace.
-	Limits Limits
+	Limits NamespaceLimits
 	// Config has the cluster's resources for agents.
 	Config *config.Agent
 	// Settings hold until SettingsURL answers.
@@ -72,21 +72,21 @@ type Agent struct {
 	Problems []loggerspec.Problem
 }
 
-// Attach returns an owner's template with an agent, or without one if it is nil, and with its Record.
+// Inject returns an owner's template with an agent, or without one if it is nil, and with its Record.
 // Check it with Obstacle before.
-func Attach(owner *Template, agent *Agent) *Template {
+func Inject(owner *Template, agent *Agent) *Template {
 	template := owner.DeepCopy()
 	if template.Annotations == nil {
 		template.Annotations = make(map[string]string, 1)
 	}
-	record := Record{Template: *owner}
+	record := InjectionRecord{Template: *owner}
 	switch {
 	case agent == nil:
 	case agent.FitsQueueProxy():
-		record.Agent = &Container{InQueueProxy: true}
+		record.Agent = &ContainerOptions{InQueueProxy: true}
 		agent.annotate(template.Annotations)
 	default:
-		record.Agent = &agent.Container
+		record.Agent = &agent.ContainerOptions
 		agent.attach(&template.Spec.PodSpec)
 	}
 	text, err := json.Marshal(record)
@@ -100,14 +100,14 @@ func Attach(owner *Template, agent *Agent) *Template {
 	return template
 }
 
-// Renew returns a stored template with another model's part. The record and the agent stay as they are.
-func Renew(stored, owner *Template) *Template {
-	record := RecordOf(stored)
+// ReplaceUserTemplate returns a stored template with another model's part. The record and the agent stay as they are.
+func ReplaceUserTemplate(stored, owner *Template) *Template {
+	record := GetInjectionRecord(stored)
 	if record == nil || record.Agent == nil {
-		return Attach(owner, nil)
+		return Inject(owner, nil)
 	}
-	template := Attach(owner, &Agent{
-		Container: *record.Agent, HasQueueProxy: record.Agent.InQueueProxy, Config: new(config.Agent), Binding: stored.Annotations[bindings.BindingAnnotationKey],
+	template := Inject(owner, &Agent{
+		ContainerOptions: *record.Agent, HasQueueProxy: record.Agent.InQueueProxy, Config: new(config.Agent), Binding: stored.Annotations[bindings.BindingAnnotationKey],
 	})
 	template.Annotations[bindings.RecordAnnotationKey] = stored.Annotations[bindings.RecordAnnotationKey]
 	if record.Agent.InQueueProxy {
@@ -119,8 +119,8 @@ func Renew(stored, owner *Template) *Template {
 	return template
 }
 
-// RecordOf returns the record of a template, or nil if it has none, or lost the agent that it names.
-func RecordOf(template *Template) *Record {
+// GetInjectionRecord returns the record of a template, or nil if it has none, or lost the agent that it names.
+func GetInjectionRecord(template *Template) *InjectionRecord {
 	record := readRecord(template)
 	if record == nil || record.Agent == nil {
 		return record
@@ -135,13 +135,13 @@ func RecordOf(template *Template) *Record {
 	return record
 }
 
-func readRecord(template *Template) *Record {
+func readRecord(template *Template) *InjectionRecord {
 	text, found := template.Annotations[bindings.RecordAnnotationKey]
-	record := new(Record)
+	record := new(InjectionRecord)
 	if !found || json.Unmarshal([]byte(text), record) != nil {
 		return nil
 	}
-	if model, _ := Served(record.Template.Spec.Containers); model == nil {
+	if model, _ := ServingContainer(record.Template.Spec.Containers); model == nil {
 		// Any client can write the annotation.
 		return nil
 	}
@@ -153,15 +153,15 @@ func HasAgent(template *Template) bool {
 	return agentOf(template) != nil || template.Annotations[bindings.AgentAnnotationKey] != ""
 }
 
-// AsksForSame reports whether the owner of a logger asks for the container that there is.
-func (c *Container) AsksForSame(other *Container) bool {
+// SameUserOptions reports whether the owner of a logger asks for the container that there is.
+func (c *ContainerOptions) SameUserOptions(other *ContainerOptions) bool {
 	return equality.Semantic.DeepEqual(c.Resources, other.Resources) && equality.Semantic.DeepEqual(c.Spool, other.Spool)
 }
 
-// Report says what the agent of a template lacks until the next Revision, and which probes of the model nobody runs. Who names
+// ReportProblems says what the agent of a template lacks until the next Revision, and which probes of the model nobody runs. Who names
 // what has the template.
-func Report(who string, template *Template, next *Agent, problems v1beta1.Problems) {
-	agent := RecordOf(template).Agent
+func ReportProblems(who string, template *Template, next *Agent, problems v1beta1.Problems) {
+	agent := GetInjectionRecord(template).Agent
 	behind := func(what string) {
 		problems.Add(v1beta1.AgentCurrent, "Behind", who+" has an earlier "+what+": the next Revision brings the new one")
 	}
@@ -171,14 +171,14 @@ func Report(who string, template *Template, next *Agent, problems v1beta1.Proble
 	if agent.Audience != next.Audience || agent.DeadLetterAudience != next.DeadLetterAudience {
 		behind("token for the sink")
 	}
-	for _, probe := range NotRun(template) {
+	for _, probe := range DisabledProbes(template) {
 		problems.Add(v1beta1.LoggerValid, "Ignored", who+" has "+probe+", which isn't run beside the agent: write multi-container-probing: enabled in Knative Serving's ConfigMap config-features")
 	}
 }
 
-// Same compares two templates of an owner with the defaults that Knative Serving sets at a creation, which
+// TemplatesEqual compares two templates of an owner with the defaults that Knative Serving sets at a creation, which
 // a client may send one without. The context carries Serving's configuration.
-func Same(ctx context.Context, a, b *Template) bool {
+func TemplatesEqual(ctx context.Context, a, b *Template) bool {
 	ctx = apis.WithinCreate(ctx)
 	a, b = a.DeepCopy(), b.DeepCopy()
 	a.SetDefaults(ctx)

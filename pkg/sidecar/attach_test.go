@@ -64,7 +64,7 @@ func (c cluster) of(service *servingv1.Service) context.Context {
 }
 
 func (c cluster) agent(subject sidecar.Subject) *sidecar.Agent {
-	return subject.Agent(c.ctx, c.Config)
+	return subject.DesiredAgent(c.ctx, c.Config)
 }
 
 // defaulted sets Serving's defaults as its webhook does at the creation.
@@ -94,7 +94,7 @@ func (c cluster) admit(stored, arrived *servingv1.Service, subject *sidecar.Subj
 			return nil
 		}
 		agent := c.agent(*subject)
-		if sidecar.Obstacle(c.of(arrived), owner, agent) != nil {
+		if sidecar.CheckInjectable(c.of(arrived), owner, agent) != nil {
 			return nil
 		}
 		return agent
@@ -183,11 +183,11 @@ func forEachTemplate(t *testing.T, check func(*testing.T, bound)) {
 
 func TestToRemoveTheAgentRestoresTheTemplate(t *testing.T) {
 	forEachTemplate(t, func(t *testing.T, b bound) {
-		same(t, "without the agent", &b.bare.Spec.Template, sidecar.Detach(b.of(b.stored), nil, &b.stored.Spec.Template))
+		same(t, "without the agent", &b.bare.Spec.Template, sidecar.Remove(b.of(b.stored), nil, &b.stored.Spec.Template))
 		defaulted := b.stored.Spec.Template.DeepCopy()
 		defaulted.SetDefaults(b.of(b.stored))
 		same(t, "with Serving's defaults", &b.stored.Spec.Template, defaulted)
-		same(t, "renewed", &b.stored.Spec.Template, sidecar.Renew(&b.stored.Spec.Template, &b.bare.Spec.Template))
+		same(t, "renewed", &b.stored.Spec.Template, sidecar.ReplaceUserTemplate(&b.stored.Spec.Template, &b.bare.Spec.Template))
 	})
 }
 
@@ -240,10 +240,10 @@ var edits = map[string]func(*sidecar.Template){
 // model returns the container that serves the model.
 func model(template *sidecar.Template) *corev1.Container {
 	of := template
-	if record := sidecar.RecordOf(template); record != nil {
+	if record := sidecar.GetInjectionRecord(template); record != nil {
 		of = &record.Template
 	}
-	served, _ := sidecar.Served(of.Spec.Containers)
+	served, _ := sidecar.ServingContainer(of.Spec.Containers)
 	i := slices.IndexFunc(template.Spec.Containers, func(c corev1.Container) bool { return c.Name == served.Name })
 	return &template.Spec.Containers[i]
 }
@@ -286,7 +286,7 @@ func TestADeploymentWithoutAdmissionCounts(t *testing.T) {
 		same(t, "the same again", &stored.Spec.Template, b.later.admit(stored, applied(stored, other), &b.subject))
 		rolledBack := b.later.admit(stored, applied(stored, b.bare), &b.subject)
 		if rolledBack.Name == "" {
-			same(t, "rolled back", &b.bare.Spec.Template, sidecar.Detach(b.of(stored), nil, rolledBack))
+			same(t, "rolled back", &b.bare.Spec.Template, sidecar.Remove(b.of(stored), nil, rolledBack))
 		}
 	})
 }
@@ -319,14 +319,14 @@ func TestAPolicyChangesNoModel(t *testing.T) {
 		once := withTemplate(mutated, b.admit(nil, mutated, &b.subject))
 		stored := withTemplate(mutated, b.admit(nil, policy(once), &b.subject))
 		same(t, "stored as the policy wants it", &policy(once).Spec.Template, &stored.Spec.Template)
-		same(t, "the owner's template", &mutated.Spec.Template, sidecar.Detach(b.of(stored), nil, &stored.Spec.Template))
+		same(t, "the owner's template", &mutated.Spec.Template, sidecar.Remove(b.of(stored), nil, &stored.Spec.Template))
 		for what, updated := range map[string]*servingv1.Service{"its owner sends it again": mutated, "a label changes": policy(relabelled(stored))} {
 			same(t, what, &stored.Spec.Template, b.later.admit(stored, updated, &b.subject))
 		}
 		// A policy that comes later.
 		for what, updated := range map[string]*servingv1.Service{"a bound one": policy(b.stored), "by its owner": policy(b.bare)} {
 			got := b.later.admit(b.stored, updated, &b.subject)
-			if diff := cmp.Diff(written(t, &policy(b.bare).Spec.Template), written(t, sidecar.Detach(b.of(stored), nil, got))); diff != "" {
+			if diff := cmp.Diff(written(t, &policy(b.bare).Spec.Template), written(t, sidecar.Remove(b.of(stored), nil, got))); diff != "" {
 				t.Errorf("%s: the model (-want, +got): %s", what, diff)
 			}
 		}

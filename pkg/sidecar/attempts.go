@@ -23,9 +23,9 @@ import (
 // client that undoes it.
 const maxAttempts = 3
 
-// CountAttempt counts, in an annotation of the Knative Service that is about to be written, how often the controller has
+// RecordRolloutAttempt counts, in an annotation of the Knative Service that is about to be written, how often the controller has
 // written this template. Each object that asks for a template has its own count: by is its UID.
-func CountAttempt(next *servingv1.Service, by types.UID) {
+func RecordRolloutAttempt(next *servingv1.Service, by types.UID) {
 	number, template := attemptsOf(next, &next.Spec.Template, by), digestOf(&next.Spec.Template, by)
 	metav1.SetMetaDataAnnotation(&next.ObjectMeta, bindings.AttemptsAnnotationKey, fmt.Sprintf("%d %s", number+1, template))
 }
@@ -36,8 +36,8 @@ func IsRolledOut(service *servingv1.Service, by types.UID) bool {
 	return HasAgent(&service.Spec.Template) && attemptsOf(service, &service.Spec.Template, by) > 0
 }
 
-// UndoneAgain returns an error if another client has reverted a template three times. It names the client and the remedy.
-func UndoneAgain(service *servingv1.Service, next *Template, by types.UID) error {
+// CheckRevertLoop returns an error if another client has reverted a template three times. It names the client and the remedy.
+func CheckRevertLoop(service *servingv1.Service, next *Template, by types.UID) error {
 	if attemptsOf(service, next, by) < maxAttempts {
 		return nil
 	}

@@ -20,12 +20,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// Detach returns the owner's template from one that a client sends, without the agent. Stored is the template before the
+// Remove returns the owner's template from one that a client sends, without the agent. Stored is the template before the
 // change, or nil.
 //
 // Most clients send the owner's template itself. Others change the stored one, which has the agent: Detach applies their
 // changes to what the owner gave before. It drops changes of the agent's container, which policies make, too.
-func Detach(ctx context.Context, stored, arrived *Template) *Template {
+func Remove(ctx context.Context, stored, arrived *Template) *Template {
 	owner := arrived.DeepCopy()
 	delete(owner.Annotations, bindings.RecordAnnotationKey)
 	delete(owner.Annotations, bindings.BindingAnnotationKey)
@@ -55,7 +55,7 @@ func Detach(ctx context.Context, stored, arrived *Template) *Template {
 	before := stored
 	if stored == nil || arrived.Annotations[bindings.RecordAnnotationKey] != "" && arrived.Annotations[bindings.RecordAnnotationKey] != stored.Annotations[bindings.RecordAnnotationKey] {
 		// It was attached elsewhere, or in the same request.
-		before = Renew(arrived, &record.Template)
+		before = ReplaceUserTemplate(arrived, &record.Template)
 	}
 	before, arrived = before.DeepCopy(), arrived.DeepCopy()
 	if !hasContainer {
@@ -101,9 +101,9 @@ func repositoryOf(image string) string {
 
 // hasAddedPort tells a model that was changed beside the agent from one that its owner wrote, which can't
 // have the variable.
-func hasAddedPort(record *Record) func(corev1.Container) bool {
+func hasAddedPort(record *InjectionRecord) func(corev1.Container) bool {
 	sidecars := make(map[string]bool)
-	model, _ := Served(record.Template.Spec.Containers)
+	model, _ := ServingContainer(record.Template.Spec.Containers)
 	for _, container := range record.Template.Spec.Containers {
 		sidecars[container.Name] = container.Name != model.Name
 	}

@@ -19,15 +19,15 @@ import (
 	"knative.dev/serving/pkg/deployment"
 )
 
-// Limits are those of a namespace for its pods.
-type Limits struct {
+// NamespaceLimits are those of a namespace for its pods.
+type NamespaceLimits struct {
 	Ranges []*corev1.LimitRange
 	Quotas []*corev1.ResourceQuota
-	// IsRunning says that the quotas count pods of the model already.
-	IsRunning bool
+	// HasRunningPods says that the quotas count pods of the model already.
+	HasRunningPods bool
 }
 
-func (l Limits) items(kind corev1.LimitType) (items []corev1.LimitRangeItem) {
+func (l NamespaceLimits) items(kind corev1.LimitType) (items []corev1.LimitRangeItem) {
 	for _, limits := range l.Ranges {
 		items = append(items, only(limits.Spec.Limits, func(item corev1.LimitRangeItem) bool { return item.Type == kind })...)
 	}
@@ -35,7 +35,7 @@ func (l Limits) items(kind corev1.LimitType) (items []corev1.LimitRangeItem) {
 }
 
 // defaulted returns the resources of a container as Kubernetes completes them.
-func (l Limits) defaulted(given corev1.ResourceRequirements) corev1.ResourceRequirements {
+func (l NamespaceLimits) defaulted(given corev1.ResourceRequirements) corev1.ResourceRequirements {
 	complete := corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
 	add := func(to, from corev1.ResourceList) {
 		for name, quantity := range from {
@@ -55,7 +55,7 @@ func (l Limits) defaulted(given corev1.ResourceRequirements) corev1.ResourceRequ
 }
 
 // fit returns what a container with these resources needs otherwise to be within the LimitRanges.
-func (l Limits) fit(given corev1.ResourceRequirements) *corev1.ResourceRequirements {
+func (l NamespaceLimits) fit(given corev1.ResourceRequirements) *corev1.ResourceRequirements {
 	changed := &corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
 	complete := l.defaulted(given)
 	for name := range given.Requests {
@@ -103,7 +103,7 @@ func smaller(a, b resource.Quantity) resource.Quantity {
 
 // refusal says why pods of an owner's template may exist in the namespace, and not with the agent. It has no numbers that
 // change with each pod, because it is in a status.
-func (l Limits) refusal(owner, template *Template) error {
+func (l NamespaceLimits) refusal(owner, template *Template) error {
 	without, with := l.sum(owner), l.sum(template)
 	var reasons []string
 	check := func(what string, name corev1.ResourceName, room resource.Quantity, pods int64) {
@@ -138,7 +138,7 @@ func (l Limits) refusal(owner, template *Template) error {
 				name = "requests." + name
 			}
 			check(what, name, room, replicas)
-			if !l.IsRunning {
+			if !l.HasRunningPods {
 				// The next Revision starts beside this one.
 				check(what, name, room, 2*replicas)
 			}
@@ -152,7 +152,7 @@ func (l Limits) refusal(owner, template *Template) error {
 }
 
 // sum returns what a pod of a template takes, by the names that a ResourceQuota has. Serving adds queue-proxy to it.
-func (l Limits) sum(template *Template) corev1.ResourceList {
+func (l NamespaceLimits) sum(template *Template) corev1.ResourceList {
 	queueProxy := corev1.Container{Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: deployment.QueueSidecarCPURequestDefault}}}
 	total := make(corev1.ResourceList)
 	for _, container := range append(slices.Clone(template.Spec.Containers), queueProxy) {

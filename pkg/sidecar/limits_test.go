@@ -30,13 +30,13 @@ func TestTheAgentFitsIntoALimitRange(t *testing.T) {
 	} {
 		service := c.service(t, `{spec: {containers: [{image: model}]}}`)
 		subject := subjectOf(service, &v1beta1.LoggerSpec{})
-		subject.Limits.Ranges = []*corev1.LimitRange{fixture.Read[corev1.LimitRange](`{spec: {limits: ` + items + `}}`)}
+		subject.Limits.Ranges = []*corev1.LimitRange{fixture.FromYAML[corev1.LimitRange](`{spec: {limits: ` + items + `}}`)}
 		agent := agentOf(c.admit(nil, service, &subject))
 		if agent == nil {
-			t.Errorf("%s: there is no agent: %v", items, sidecar.Obstacle(c.of(service), &service.Spec.Template, c.agent(subject)))
+			t.Errorf("%s: there is no agent: %v", items, sidecar.CheckInjectable(c.of(service), &service.Spec.Template, c.agent(subject)))
 			continue
 		}
-		if got, want := written(t, agent.Resources), written(t, fixture.Read[corev1.ResourceRequirements](want)); got != want {
+		if got, want := written(t, agent.Resources), written(t, fixture.FromYAML[corev1.ResourceRequirements](want)); got != want {
 			t.Errorf("%s: the agent has %s, want %s", items, got, want)
 		}
 	}
@@ -66,8 +66,8 @@ func TestTheAgentTakesNoRoomOfTheModel(t *testing.T) {
 	} {
 		service := c.service(t, `{spec: {containers: [{image: model, resources: {requests: {cpu: 1, memory: 1Gi}, limits: {memory: 1Gi}}}]}}`)
 		subject := subjectOf(service, &v1beta1.LoggerSpec{})
-		subject.Limits = *fixture.Read[sidecar.Limits](limits)
-		err := sidecar.Obstacle(c.of(service), &service.Spec.Template, c.agent(subject))
+		subject.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](limits)
+		err := sidecar.CheckInjectable(c.of(service), &service.Spec.Template, c.agent(subject))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: the obstacle is %v, want %q", limits, err, want)
 		}
@@ -83,7 +83,7 @@ func TestEachReplicaNeedsRoomForItsAgent(t *testing.T) {
 	for replicas, want := range map[string]bool{"1": true, "2": false} {
 		service := c.service(t, `{metadata: {annotations: {autoscaling.knative.dev/min-scale: "`+replicas+`"}}, spec: {containers: [{image: model, resources: {requests: {cpu: 1}}}]}}`)
 		subject := subjectOf(service, &v1beta1.LoggerSpec{})
-		subject.Limits = *fixture.Read[sidecar.Limits](`{quotas: [{spec: {hard: {requests.cpu: 4100m}}}]}`)
+		subject.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](`{quotas: [{spec: {hard: {requests.cpu: 4100m}}}]}`)
 		if got := sidecar.HasAgent(c.admit(nil, service, &subject)); got != want {
 			t.Errorf("%s replicas: there is an agent: %v", replicas, got)
 		}

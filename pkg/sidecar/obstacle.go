@@ -29,10 +29,10 @@ var kserveAgentAnnotations = []string{
 // maxAnnotations is what a template may have, so that Serving and policies can add some to its Revisions and pods.
 const maxAnnotations = validation.TotalAnnotationSizeLimitB - 16<<10
 
-// Obstacle says why an owner's template can't have an agent, and what to do. The context carries the configuration
+// CheckInjectable says why an owner's template can't have an agent, and what to do. The context carries the configuration
 // of Knative Serving, which is asked, too.
-func Obstacle(ctx context.Context, owner *Template, agent *Agent) error {
-	template := Attach(owner, agent)
+func CheckInjectable(ctx context.Context, owner *Template, agent *Agent) error {
+	template := Inject(owner, agent)
 	size := 0
 	for key, value := range template.Annotations {
 		size += len(key) + len(value)
@@ -49,7 +49,7 @@ func Obstacle(ctx context.Context, owner *Template, agent *Agent) error {
 			return fmt.Errorf("KServe adds its own agent to the pods, which takes the same port (annotation %s): remove logger, batcher and the model without storage from its InferenceService", key)
 		}
 	}
-	if err := PortConflict(owner.Spec.Containers); err != nil {
+	if err := CheckPortConflict(owner.Spec.Containers); err != nil {
 		return err
 	}
 	if HasAgent(owner) || slices.ContainsFunc(owner.Spec.Volumes, isOwnVolume) {
@@ -58,18 +58,18 @@ func Obstacle(ctx context.Context, owner *Template, agent *Agent) error {
 	if _, err := agent.sized(); err != nil {
 		return err
 	}
-	if probes := NotRun(template); len(probes) > 0 {
+	if probes := DisabledProbes(template); len(probes) > 0 {
 		return fmt.Errorf(`beside the agent, Knative Serving refuses %s: write multi-container-probing: enabled in its ConfigMap config-features, or do without by the template's annotation %s: "true"`,
 			strings.Join(probes, " and "), bindings.WithoutProbesAnnotationKey)
 	}
-	if err := Refused(ctx, template); err != nil {
+	if err := ValidateInjected(ctx, template); err != nil {
 		return err
 	}
 	return agent.Limits.refusal(owner, template)
 }
 
-// Refused says why Knative Serving, as the context has it configured, would refuse a template with its agent.
-func Refused(ctx context.Context, template *Template) error {
+// ValidateInjected says why Knative Serving, as the context has it configured, would refuse a template with its agent.
+func ValidateInjected(ctx context.Context, template *Template) error {
 	template = template.DeepCopy()
 	template.SetDefaults(ctx)
 	if refusal := template.Validate(ctx).Filter(apis.ErrorLevel); refusal != nil {
@@ -78,9 +78,9 @@ func Refused(ctx context.Context, template *Template) error {
 	return nil
 }
 
-// PortConflict says why a model and an agent can't listen in one pod.
-func PortConflict(containers []corev1.Container) error {
-	if _, port := Served(containers); port.ContainerPort == v1beta1.AgentPort || port.ContainerPort == v1beta1.AgentAdminPort {
+// CheckPortConflict says why a model and an agent can't listen in one pod.
+func CheckPortConflict(containers []corev1.Container) error {
+	if _, port := ServingContainer(containers); port.ContainerPort == v1beta1.AgentPort || port.ContainerPort == v1beta1.AgentAdminPort {
 		return fmt.Errorf("the model listens on %d, which is a port of the agent: let it listen on another one", port.ContainerPort)
 	}
 	return nil

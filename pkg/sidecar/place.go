@@ -57,10 +57,10 @@ func hidePodInfo(annotations, given map[string]string) {
 	}
 }
 
-// Place says where the agent of a template runs, and why. It is empty for a container in a cluster where all agents
+// DescribePlacement says where the agent of a template runs, and why. It is empty for a container in a cluster where all agents
 // have one. An error says why no agent runs, and what to do.
-func Place(template *Template, next *Agent) (string, error) {
-	isInQueueProxy := RecordOf(template).Agent.InQueueProxy
+func DescribePlacement(template *Template, next *Agent) (string, error) {
+	isInQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
 	switch {
 	case isInQueueProxy && !next.HasQueueProxy:
 		return "", errors.New("no event is sent, because Knative Serving runs another queue-proxy: in its ConfigMaps, write queue-sidecar-image: " +

@@ -86,7 +86,7 @@ func TestAnAgentWithoutItsPlaceIsReported(t *testing.T) {
 		"in queue-proxy": {ours, ours, true}, "in a container": {knatives, knatives, true},
 		"in a container beside our queue-proxy": {knatives, ours, true}, "nowhere": {ours, knatives, false},
 	} {
-		place, err := sidecar.Place(test.before.admit(nil, service, &subject), test.now.agent(subject))
+		place, err := sidecar.DescribePlacement(test.before.admit(nil, service, &subject), test.now.agent(subject))
 		if (err == nil) != test.sends || err != nil && !strings.Contains(err.Error(), ours.Agent.QueueProxyImage) {
 			t.Errorf("%s: %q, %v", what, place, err)
 		}

@@ -24,16 +24,16 @@ func LatestRevision(service *servingv1.Service) string {
 	return service.Status.LatestCreatedRevisionName
 }
 
-// FollowsLatest reports whether the latest Revision of a Knative Service gets traffic as soon as it is ready.
-func FollowsLatest(service *servingv1.Service) bool {
+// RoutesToLatest reports whether the latest Revision of a Knative Service gets traffic as soon as it is ready.
+func RoutesToLatest(service *servingv1.Service) bool {
 	return len(service.Spec.Traffic) == 0 || slices.ContainsFunc(service.Spec.Traffic, func(target servingv1.TrafficTarget) bool {
 		return target.RevisionName == "" && (target.Percent == nil || *target.Percent > 0)
 	})
 }
 
-// LeadsTo reports whether the address of a sink leads to a Knative Service. External is the address of the service
+// URLTargetsService reports whether the address of a sink leads to a Knative Service. External is the address of the service
 // for clients, or nil.
-func LeadsTo(sink *apis.URL, service, namespace string, external *apis.URL) bool {
+func URLTargetsService(sink *apis.URL, service, namespace string, external *apis.URL) bool {
 	host := func(url *apis.URL) string { return strings.ToLower(strings.TrimSuffix(url.URL().Hostname(), ".")) }
 	own := network.GetServiceHostname(service, namespace)
 	// A pod of the namespace resolves any leading part of the own name.

@@ -24,8 +24,8 @@ import (
 type Subject struct {
 	// Service is empty while a Knative Service with generateName is admitted. Its agents take the name from their pod.
 	Namespace, Service string
-	// Controller is the name of the Kubernetes Service that answers its agents.
-	Controller string
+	// ControllerService is the name of the Kubernetes Service that answers its agents.
+	ControllerService string
 	// InferenceService and Component name the model in its events.
 	InferenceService string
 	Component        v1beta1.ComponentType
@@ -36,24 +36,24 @@ type Subject struct {
 	// Sink and DeadLetterSink are where events go. Without a Sink none are sent.
 	Sink, DeadLetterSink *duckv1.Addressable
 	// Limits are those of the namespace.
-	Limits Limits
+	Limits NamespaceLimits
 }
 
-// Agent returns the agent of a new template. The context carries Serving's configuration.
-func (s Subject) Agent(ctx context.Context, cluster *config.Config) *Agent {
+// DesiredAgent returns the agent of a new template. The context carries Serving's configuration.
+func (s Subject) DesiredAgent(ctx context.Context, cluster *config.Config) *Agent {
 	settings, problems := s.Settings(cluster)
 	if settings == nil {
 		settings = &agentconfig.Settings{Off: true}
 	}
 	return &Agent{
 		Limits: s.Limits, HasQueueProxy: hasQueueProxy(ctx, cluster.Agent),
-		Container: Container{
+		ContainerOptions: ContainerOptions{
 			Image: cluster.Agent.Image, MultiContainerProbing: servingconfig.FromContextOrDefaults(ctx).Features.MultiContainerProbing == servingconfig.Enabled,
 			Audience: audienceOf(s.Sink), DeadLetterAudience: audienceOf(s.DeadLetterSink),
 			Resources: s.Logger.Resources, Spool: s.Logger.Spool,
 		},
 		Config: cluster.Agent, Settings: *settings, Problems: problems,
-		SettingsURL: "http://" + network.GetServiceHostname(s.Controller, system.Namespace()) + "/" + s.Namespace + "/" + s.Service,
+		SettingsURL: "http://" + network.GetServiceHostname(s.ControllerService, system.Namespace()) + "/" + s.Namespace + "/" + s.Service,
 	}
 }
 
@@ -79,8 +79,8 @@ func (s Subject) Destinations(cluster *config.Logger) (sink, deadLetterSink *duc
 	return sink, deadLetterSink
 }
 
-// HasOwnSinks reports whether a sink depends on the namespace of the Knative Service.
-func (s Subject) HasOwnSinks(cluster *config.Logger) bool {
+// HasNamespaceLocalSinks reports whether a sink depends on the namespace of the Knative Service.
+func (s Subject) HasNamespaceLocalSinks(cluster *config.Logger) bool {
 	s.Namespace = ""
 	sink, deadLetterSink := s.Destinations(cluster)
 	isOwn := func(destination *duckv1.Destination) bool {

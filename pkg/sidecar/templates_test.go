@@ -171,7 +171,7 @@ func (g generator) probe(portName string, isOwner bool) *corev1.Probe {
 
 // subject returns how the model of a Knative Service is logged.
 func (g generator) subject(service *servingv1.Service) sidecar.Subject {
-	logger := &v1beta1.LoggerSpec{Events: loggerspec.Events{Mode: one(g, agentconfig.ModeAll, agentconfig.ModeRequest)}}
+	logger := &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Mode: one(g, agentconfig.ModeAll, agentconfig.ModeRequest)}}
 	if g.maybe(2) {
 		logger.MetadataAnnotations = []string{"team", "owner"}
 	}

@@ -210,7 +210,7 @@ func metadataOf(extensions map[string]any, attribute func(string) string) map[st
 		_ = json.Unmarshal([]byte(annotations), &pairs)
 	}
 	for name := range extensions {
-		if !metadata.Reserved(name) || name == "mcpmethod" || name == "genaitool" {
+		if !metadata.IsReserved(name) || name == "mcpmethod" || name == "genaitool" {
 			pairs[name] = attribute(name)
 		}
 	}

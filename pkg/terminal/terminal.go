@@ -15,9 +15,9 @@ import (
 	"unicode/utf8"
 )
 
-// Writer returns a writer for a terminal. It writes control characters, and those that turn the direction of a text, as JSON
+// NewWriter returns a writer for a terminal. It writes control characters, and those that turn the direction of a text, as JSON
 // escapes them: \u001b. So they can be seen, and JSON still means the same. Line ends and tabs stay.
-func Writer(to io.Writer) io.Writer { return &writer{to: to} }
+func NewWriter(to io.Writer) io.Writer { return &writer{to: to} }
 
 type writer struct {
 	mu sync.Mutex
@@ -45,8 +45,8 @@ func (w *writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Line returns the beginning of a text on one line.
-func Line(text string) string {
+// Preview returns the beginning of a text on one line.
+func Preview(text string) string {
 	const most = 100
 	text = strings.Join(strings.Fields(text), " ")
 	if utf8.RuneCountInString(text) <= most {

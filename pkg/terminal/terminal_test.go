@@ -24,7 +24,7 @@ func TestWriter(t *testing.T) {
 	} {
 		for _, atOnce := range []int{1, len(text)} {
 			var got bytes.Buffer
-			to := terminal.Writer(&got)
+			to := terminal.NewWriter(&got)
 			for part := range slices.Chunk([]byte(text), atOnce) {
 				if n, err := to.Write(part); n != len(part) || err != nil {
 					t.Errorf("%d, %v", n, err)

@@ -46,9 +46,9 @@ func NewServicesController(ctx context.Context, watcher configmap.Watcher) *cont
 	store.WatchConfigs(watcher)
 	services := &servicesAdmission{
 		caBundle: newCABundle(ctx, servicesName),
-		bindings: binding.FromContext(ctx),
+		bindings: binding.NewResolver(ctx),
 		cluster:  store.Load,
-		serving:  knativeconfig.FollowServing(ctx),
+		serving:  knativeconfig.NewServingStore(ctx),
 	}
 	return services.newController(ctx, services)
 }
@@ -58,7 +58,7 @@ func NewServicesController(ctx context.Context, watcher configmap.Watcher) *cont
 // complete.
 type servicesAdmission struct {
 	*caBundle
-	bindings binding.Bindings
+	bindings binding.Resolver
 	cluster  func() *config.Config
 	serving  pkgreconciler.ConfigStore
 }
@@ -184,12 +184,12 @@ func (s *servicesAdmission) admit(old, updated *servingv1.Service) (template *si
 		// KServe's metadata is in the template.
 		bare := updated.DeepCopy()
 		bare.Spec.Template = *owner
-		var bound *binding.Bound
-		if bound, err = s.bindings.Of(bare); bound == nil || bound.IsSink(bare) {
+		var bound *binding.Match
+		if bound, err = s.bindings.Resolve(bare); bound == nil || bound.IsOwnSink(bare) {
 			return nil
 		}
-		agent := bound.Agent(ctx, s.cluster())
-		if sidecar.Obstacle(ctx, owner, agent) != nil {
+		agent := bound.DesiredAgent(ctx, s.cluster())
+		if sidecar.CheckInjectable(ctx, owner, agent) != nil {
 			// The controller says so in the status of the binding.
 			return nil
 		}

@@ -75,7 +75,7 @@ func newAPIServer(t *testing.T, agentImage string, all ...*v1alpha1.LoggerBindin
 
 // payloads selects each Knative Service of KServe's InferenceService iris.
 func payloads() *v1alpha1.LoggerBinding {
-	return fixture.Read[v1alpha1.LoggerBinding](`
+	return fixture.FromYAML[v1alpha1.LoggerBinding](`
 metadata: {name: payloads, namespace: team-a, generation: 1}
 spec: {subject: {kind: Service, selector: {matchLabels: {serving.kserve.io/inferenceservice: iris}}}, logger: {metadataAnnotations: [team]}}
 status: {observedGeneration: 1, sink: {url: "http://broker.example"}}`)

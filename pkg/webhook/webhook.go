@@ -35,7 +35,7 @@ func NewValidationController(ctx context.Context, watcher configmap.Watcher) *co
 	logger := logging.FromContext(ctx)
 	store := config.NewStore(logger.Named("config-store"))
 	store.WatchConfigs(watcher)
-	serving := knativeconfig.FollowServing(ctx)
+	serving := knativeconfig.NewServingStore(ctx)
 
 	return validation.NewAdmissionController(ctx,
 		"validation.webhook.serving.kubeflow.org",

@@ -24,8 +24,8 @@ import (
 // Agent is an agent that runs.
 type Agent struct {
 	// URL is where it serves the model, Admin its admin port. Neither has a path.
-	URL, Admin string
-	Logs       *Buffer
+	URL, AdminURL string
+	Logs          *SyncBuffer
 	// PID is 0 for an agent in the test's process.
 	PID int
 
@@ -55,8 +55,8 @@ func InProcess(start func(line []string, model, admin net.Listener, logs io.Writ
 		t.Helper()
 		model, admin := listen(t), listen(t)
 		a := &Agent{
-			t: t, Logs: new(Buffer), ended: make(chan struct{}),
-			URL: "http://" + model.Addr().String(), Admin: "http://" + admin.Addr().String(),
+			t: t, Logs: new(SyncBuffer), ended: make(chan struct{}),
+			URL: "http://" + model.Addr().String(), AdminURL: "http://" + admin.Addr().String(),
 		}
 		instance := start(line, model, admin, a.Logs)
 		ctx, end := context.WithCancel(context.Background())
@@ -94,12 +94,12 @@ func Process(command func(line []string) *exec.Cmd) Launcher {
 		var serves []string
 		Eventually(t, "the agent serves", func() bool {
 			serves = servingLine.FindStringSubmatch(a.Logs.String())
-			return serves != nil || a.Gone()
+			return serves != nil || a.Exited()
 		})
 		if serves == nil {
 			t.Fatalf("the agent did not start: %s", a.Logs)
 		}
-		a.URL, a.Admin = "http://"+serves[1], "http://127.0.0.1:"+serves[2]
+		a.URL, a.AdminURL = "http://"+serves[1], "http://127.0.0.1:"+serves[2]
 		return a
 	}
 }
@@ -107,7 +107,7 @@ func Process(command func(line []string) *exec.Cmd) Launcher {
 // run runs an agent's command until the test ends.
 func run(t testing.TB, command *exec.Cmd) *Agent {
 	t.Helper()
-	a := &Agent{t: t, Logs: new(Buffer), ended: make(chan struct{})}
+	a := &Agent{t: t, Logs: new(SyncBuffer), ended: make(chan struct{})}
 	command.Stdout, command.Stderr = a.Logs, a.Logs
 	if err := command.Start(); err != nil {
 		t.Fatal("starting the agent:", err)
@@ -127,7 +127,7 @@ func run(t testing.TB, command *exec.Cmd) *Agent {
 	t.Cleanup(func() {
 		a.Kill()
 		if t.Failed() {
-			t.Logf("the end of the agent's log:\n%s", a.Logs.End(4<<10))
+			t.Logf("the end of the agent's log:\n%s", a.Logs.Tail(4<<10))
 		}
 	})
 	return a
@@ -148,14 +148,14 @@ type Status struct {
 // Status returns what /status says now.
 func (a *Agent) Status() (status Status) {
 	a.t.Helper()
-	if page := a.Page("/status"); json.Unmarshal([]byte(page), &status) != nil {
+	if page := a.AdminBody("/status"); json.Unmarshal([]byte(page), &status) != nil {
 		a.t.Fatalf("/status isn't JSON: %s", page)
 	}
 	return status
 }
 
-// Settled waits until no exchange and no event is under way.
-func (a *Agent) Settled() Status {
+// WaitIdle waits until no exchange and no event is under way.
+func (a *Agent) WaitIdle() Status {
 	a.t.Helper()
 	Eventually(a.t, "nothing is under way", func() bool {
 		status := a.Status()
@@ -168,8 +168,8 @@ func (a *Agent) Settled() Status {
 // Address is the host and port of URL.
 func (a *Agent) Address() string { return strings.TrimPrefix(a.URL, "http://") }
 
-// Gone reports whether the agent has ended.
-func (a *Agent) Gone() bool {
+// Exited reports whether the agent has ended.
+func (a *Agent) Exited() bool {
 	select {
 	case <-a.ended:
 		return true
@@ -201,25 +201,25 @@ func (a *Agent) Kill() {
 // Wait waits for the agent's end and gives its exit code.
 func (a *Agent) Wait() int {
 	a.t.Helper()
-	Eventually(a.t, "the agent ends", a.Gone)
+	Eventually(a.t, "the agent ends", a.Exited)
 	return a.code
 }
 
-// Page returns the body of a page of the admin port.
-func (a *Agent) Page(path string) string {
+// AdminBody returns the body of a page of the admin port.
+func (a *Agent) AdminBody(path string) string {
 	a.t.Helper()
-	_, body := a.AdminPage(path)
+	_, body := a.AdminGet(path)
 	return body
 }
 
-// AdminPage returns the status and the body of a page of the admin port.
-func (a *Agent) AdminPage(path string) (int, string) {
+// AdminGet returns the status and the body of a page of the admin port.
+func (a *Agent) AdminGet(path string) (int, string) {
 	a.t.Helper()
 	if path == "/status" && a.status != nil {
 		return http.StatusOK, a.status()
 	}
 	client := http.Client{Timeout: 2 * time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := client.Get(a.Admin + path)
+	response, err := client.Get(a.AdminURL + path)
 	if err != nil {
 		a.t.Fatal("asking the agent:", err)
 	}
@@ -237,8 +237,8 @@ func (a *Agent) Dial() *net.TCPConn {
 	return connection.(*net.TCPConn)
 }
 
-// Listens reports whether the agent accepts connections.
-func (a *Agent) Listens() bool {
+// IsListening reports whether the agent accepts connections.
+func (a *Agent) IsListening() bool {
 	connection, err := net.Dial("tcp", a.Address())
 	if err == nil {
 		connection.Close()

@@ -10,28 +10,28 @@ import (
 	"sync"
 )
 
-// Buffer is a bytes.Buffer that several goroutines may use.
-type Buffer struct {
+// SyncBuffer is a bytes.Buffer that several goroutines may use.
+type SyncBuffer struct {
 	mu      sync.Mutex
 	content bytes.Buffer
 }
 
 // Write appends to the buffer.
-func (b *Buffer) Write(p []byte) (int, error) {
+func (b *SyncBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.content.Write(p)
 }
 
 // String is everything written so far.
-func (b *Buffer) String() string {
+func (b *SyncBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.content.String()
 }
 
-// End is the last bytes written, at most so many.
-func (b *Buffer) End(most int) string {
+// Tail is the last bytes written, at most so many.
+func (b *SyncBuffer) Tail(most int) string {
 	text := b.String()
 	return text[max(0, len(text)-most):]
 }

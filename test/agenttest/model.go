@@ -24,8 +24,8 @@ func Predictor() http.Handler {
 	})
 }
 
-// Holding is Predictor, but responds to requests for a path when goOn is closed.
-func Holding(path string, goOn <-chan struct{}) http.Handler {
+// BlockingModel is Predictor, but responds to requests for a path when goOn is closed.
+func BlockingModel(path string, goOn <-chan struct{}) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == path {
 			<-goOn
@@ -68,8 +68,8 @@ func EchoTunnel(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// Recorder is a model that keeps its last request.
-type Recorder struct {
+// RecordingModel is a model that keeps its last request.
+type RecordingModel struct {
 	// Handler responds.
 	http.Handler
 
@@ -80,13 +80,13 @@ type Recorder struct {
 // Request is a request as a model read it.
 type Request struct {
 	*http.Request
-	Content []byte
+	BodyBytes []byte
 	// Err is the error at the end of the body.
 	Err error
 }
 
 // ServeHTTP reads the request's body before Handler responds.
-func (m *Recorder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m *RecordingModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	content, err := io.ReadAll(r.Body)
 	m.mu.Lock()
 	m.last = Request{r, content, err}
@@ -96,7 +96,7 @@ func (m *Recorder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // Last is the last request.
-func (m *Recorder) Last() Request {
+func (m *RecordingModel) Last() Request {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.last

@@ -24,7 +24,7 @@ import (
 func QueueProxy(path, service string) Launcher {
 	return func(t testing.TB, line []string) *Agent {
 		t.Helper()
-		pod := queueproxy.Pod{Directory: t.TempDir(), Service: service, Revision: Revision, Annotations: queueproxy.Capturing(line)}
+		pod := queueproxy.Pod{Directory: t.TempDir(), Service: service, Revision: Revision, Annotations: queueproxy.CaptureAnnotations(line)}
 		for _, argument := range line {
 			if target, found := strings.CutPrefix(argument, "--target="); found {
 				if parsed, err := url.Parse(target); err == nil {
@@ -44,15 +44,15 @@ func RunQueueProxy(t testing.TB, path string, pod queueproxy.Pod) *Agent {
 		t.Fatal("preparing a pod:", err)
 	}
 	a := run(t, command)
-	a.URL, a.Admin = "http://"+at, "http://"+metrics
+	a.URL, a.AdminURL = "http://"+at, "http://"+metrics
 	a.status, a.drains = a.measured, "Received TERM signal"
-	Eventually(t, "queue-proxy serves", func() bool { return a.Gone() || a.Listens() })
+	Eventually(t, "queue-proxy serves", func() bool { return a.Exited() || a.IsListening() })
 	Eventually(t, "queue-proxy serves its metrics", func() bool { // A goroutine of its own opens that port.
 		connection, err := net.Dial("tcp", metrics)
 		if err == nil {
 			connection.Close()
 		}
-		return err == nil || a.Gone()
+		return err == nil || a.Exited()
 	})
 	return a
 }
@@ -61,7 +61,7 @@ func RunQueueProxy(t testing.TB, path string, pod queueproxy.Pod) *Agent {
 func (a *Agent) measured() string {
 	a.t.Helper()
 	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(strings.NewReader(a.Page("/metrics")))
+	families, err := parser.TextToMetricFamilies(strings.NewReader(a.AdminBody("/metrics")))
 	if err != nil {
 		a.t.Fatal("/metrics is no text of Prometheus:", err)
 	}

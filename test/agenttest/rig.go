@@ -18,13 +18,13 @@ const Source = "my-model-predictor-default"
 // Revision is the Revision of a rig's agent.
 const Revision = Source + "-00001"
 
-// Rig is an agent between a model and a sink, each on the loopback.
-type Rig struct {
+// Harness is an agent between a model and a sink, each on the loopback.
+type Harness struct {
 	*Agent
 	Model *Server
 	Sink  *Sink
-	// Letters is the dead letter sink, or nil.
-	Letters *Sink
+	// DeadLetterSink is the dead letter sink, or nil.
+	DeadLetterSink *Sink
 
 	t       testing.TB
 	launch  Launcher
@@ -35,43 +35,43 @@ type Rig struct {
 }
 
 // Option changes a rig before its agent starts.
-type Option func(*Rig)
+type Option func(*Harness)
 
-// With gives the agent arguments. Of two that set the same, the last counts.
-func With(line ...string) Option { return func(r *Rig) { r.line = append(r.line, line...) } }
+// WithArgs gives the agent arguments. Of two that set the same, the last counts.
+func WithArgs(line ...string) Option { return func(r *Harness) { r.line = append(r.line, line...) } }
 
-// Set gives the agent settings, as lines of YAML.
-func Set(settings ...string) Option {
-	return func(r *Rig) { r.settings = append(r.settings, settings...) }
+// WithSettings gives the agent settings, as lines of YAML.
+func WithSettings(settings ...string) Option {
+	return func(r *Harness) { r.settings = append(r.settings, settings...) }
 }
 
-// InFrontOf sets the model. Without it the model is Predictor.
-func InFrontOf(model http.Handler) Option { return func(r *Rig) { r.handler = model } }
+// WithModel sets the model. Without it the model is Predictor.
+func WithModel(model http.Handler) Option { return func(r *Harness) { r.handler = model } }
 
-// To sets the sink. Without it the sink accepts everything.
-func To(sink *Sink) Option { return func(r *Rig) { r.Sink = sink } }
+// WithSink sets the sink. Without it the sink accepts everything.
+func WithSink(sink *Sink) Option { return func(r *Harness) { r.Sink = sink } }
 
-// SinkResponding has the sink respond in this way.
-func SinkResponding(respond Responder) Option {
-	return func(r *Rig) { To(NewSink(r.t, Responding(respond)))(r) }
+// WithSinkResponder has the sink respond in this way.
+func WithSinkResponder(respond Responder) Option {
+	return func(r *Harness) { WithSink(NewSink(r.t, WithResponder(respond)))(r) }
 }
 
-// DeadLettersTo sets the dead letter sink.
-func DeadLettersTo(letters *Sink) Option { return func(r *Rig) { r.Letters = letters } }
+// WithDeadLetterSink sets the dead letter sink.
+func WithDeadLetterSink(letters *Sink) Option { return func(r *Harness) { r.DeadLetterSink = letters } }
 
-// LettersResponding has a dead letter sink respond in this way.
-func LettersResponding(respond Responder) Option {
-	return func(r *Rig) { DeadLettersTo(NewSink(r.t, Responding(respond)))(r) }
+// WithDeadLetterResponder has a dead letter sink respond in this way.
+func WithDeadLetterResponder(respond Responder) Option {
+	return func(r *Harness) { WithDeadLetterSink(NewSink(r.t, WithResponder(respond)))(r) }
 }
 
 // WithoutSink gives the agent no --sink.
-func WithoutSink(r *Rig) { r.noSink = true }
+func WithoutSink(r *Harness) { r.noSink = true }
 
-// NewRig starts an agent. Its sink is the rig's, unless the arguments have
+// NewHarness starts an agent. Its sink is the rig's, unless the arguments have
 // another --sink.
-func NewRig(t testing.TB, launch Launcher, options ...Option) *Rig {
+func NewHarness(t testing.TB, launch Launcher, options ...Option) *Harness {
 	t.Helper()
-	r := &Rig{t: t, launch: launch, handler: Predictor()}
+	r := &Harness{t: t, launch: launch, handler: Predictor()}
 	for _, set := range options {
 		set(r)
 	}
@@ -79,8 +79,8 @@ func NewRig(t testing.TB, launch Launcher, options ...Option) *Rig {
 	if r.Sink == nil {
 		r.Sink = NewSink(t)
 	}
-	if r.Letters != nil {
-		r.settings = append(r.settings, "delivery: {deadLetterSink: {url: "+r.Letters.URL+"}}")
+	if r.DeadLetterSink != nil {
+		r.settings = append(r.settings, "delivery: {deadLetterSink: {url: "+r.DeadLetterSink.URL+"}}")
 	}
 	settings := append([]string{"service: " + Source}, r.settings...)
 	line := []string{"--target=" + r.Model.URL, "--log-level=debug", "--settings=" + strings.Join(settings, "\n")}
@@ -94,7 +94,7 @@ func NewRig(t testing.TB, launch Launcher, options ...Option) *Rig {
 
 // Restart starts another agent with the same arguments, after the one before
 // has ended.
-func (r *Rig) Restart() {
+func (r *Harness) Restart() {
 	r.t.Helper()
 	r.Agent = r.launch(r.t, r.line)
 }

@@ -52,9 +52,9 @@ func (e Event) Attribute(name string) string {
 // Attempt is one attempt to deliver an event to a sink.
 type Attempt struct {
 	Event Event
-	// Number counts the attempts of all events, Try those of this one. Both
+	// Total counts the attempts of all events, Try those of this one. Both
 	// begin at 1.
-	Number, Try int
+	Total, Try int
 }
 
 // Responder responds to an attempt. The request's body can be read again. A
@@ -70,11 +70,11 @@ func Hang(_ Attempt, _ http.ResponseWriter, r *http.Request) {
 	panic(http.ErrAbortHandler)
 }
 
-// Statuses responds to the first attempt with the first status, and to any
+// RespondWithStatuses responds to the first attempt with the first status, and to any
 // attempt after the last one with the last one.
-func Statuses(statuses ...int) Responder {
+func RespondWithStatuses(statuses ...int) Responder {
 	return func(attempt Attempt, w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(statuses[min(attempt.Number, len(statuses))-1])
+		w.WriteHeader(statuses[min(attempt.Total, len(statuses))-1])
 	}
 }
 
@@ -98,18 +98,18 @@ type Sink struct {
 // SinkOption changes a sink before it serves.
 type SinkOption func(*Sink)
 
-// Responding has the sink respond to attempts in this way; nil accepts everything.
-func Responding(respond Responder) SinkOption { return func(s *Sink) { s.Respond(respond) } }
+// WithResponder has the sink respond to attempts in this way; nil accepts everything.
+func WithResponder(respond Responder) SinkOption { return func(s *Sink) { s.SetResponder(respond) } }
 
-// Down has the sink fail every attempt with 503, until Recover.
-func Down(s *Sink) { s.down.Store(true) }
+// StartUnavailable has the sink fail every attempt with 503, until Recover.
+func StartUnavailable(s *Sink) { s.down.Store(true) }
 
-// Keeping returns every event that the sink accepts to keep, and the sink keeps
+// WithEventHandler returns every event that the sink accepts to keep, and the sink keeps
 // none itself.
-func Keeping(keep func(Event)) SinkOption { return func(s *Sink) { s.keep = keep } }
+func WithEventHandler(keep func(Event)) SinkOption { return func(s *Sink) { s.keep = keep } }
 
-// OverTLS has the sink serve with a certificate, unless that is nil.
-func OverTLS(certificate *tls.Certificate) SinkOption {
+// WithTLS has the sink serve with a certificate, unless that is nil.
+func WithTLS(certificate *tls.Certificate) SinkOption {
 	return func(s *Sink) { s.certificate = certificate }
 }
 
@@ -132,8 +132,8 @@ func (s *Sink) Restart() {
 	s.Server = ServeTLS(s.t, s, s.certificate)
 }
 
-// Respond changes how the sink responds from now on; nil accepts everything.
-func (s *Sink) Respond(respond Responder) {
+// SetResponder changes how the sink responds from now on; nil accepts everything.
+func (s *Sink) SetResponder(respond Responder) {
 	if respond == nil {
 		respond = Accept
 	}
@@ -161,7 +161,7 @@ func (s *Sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.requests++
 	s.tries[event.ID()]++
-	attempt := Attempt{Event: event, Number: s.requests, Try: s.tries[event.ID()]}
+	attempt := Attempt{Event: event, Total: s.requests, Try: s.tries[event.ID()]}
 	respond := s.respond
 	s.mu.Unlock()
 	response := &response{ResponseWriter: w, accept: func() {
@@ -214,8 +214,8 @@ func (r *response) Write(p []byte) (int, error) {
 
 func (r *response) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-// Requests is the number of attempts so far.
-func (s *Sink) Requests() int {
+// AttemptCount is the number of attempts so far.
+func (s *Sink) AttemptCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.requests
@@ -228,8 +228,8 @@ func (s *Sink) Events() []Event {
 	return slices.Clone(s.accepted)
 }
 
-// Await waits for n events in all, and gives them by their numbers: two that are sent at a time arrive in any order.
-func (s *Sink) Await(n int) []Event {
+// WaitForEvents waits for n events in all, and gives them by their numbers: two that are sent at a time arrive in any order.
+func (s *Sink) WaitForEvents(n int) []Event {
 	s.t.Helper()
 	Eventually(s.t, strconv.Itoa(n)+" events have arrived", func() bool { return len(s.Events()) >= n })
 	events := s.Events()
@@ -239,8 +239,8 @@ func (s *Sink) Await(n int) []Event {
 	return events
 }
 
-// Of waits for an event of a kind, and gives the first.
-func (s *Sink) Of(kind string) Event {
+// WaitForKind waits for an event of a kind, and gives the first.
+func (s *Sink) WaitForKind(kind string) Event {
 	s.t.Helper()
 	var found Event
 	Eventually(s.t, "a "+kind+" event has arrived", func() bool {

@@ -14,13 +14,13 @@ import (
 // no test measures time by it.
 func Eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	Within(t, 5*time.Minute, what, condition)
+	EventuallyWithin(t, 5*time.Minute, what, condition)
 }
 
-// Within waits until a condition holds, for at most limit of the time in which
+// EventuallyWithin waits until a condition holds, for at most limit of the time in which
 // this process runs: on a busy machine both it and the agent wait, and hardly
 // any of that time passes.
-func Within(t testing.TB, limit time.Duration, what string, condition func() bool) {
+func EventuallyWithin(t testing.TB, limit time.Duration, what string, condition func() bool) {
 	t.Helper()
 	step, used := time.Millisecond, time.Duration(0)
 	for deadline := time.Now().Add(10 * time.Minute); !condition(); {

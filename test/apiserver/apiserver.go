@@ -40,9 +40,9 @@ import (
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 )
 
-// Program returns the path of a program of Kubernetes: one that go -C hack/cluster run . build has built, or
+// BinaryPath returns the path of a program of Kubernetes: one that go -C hack/cluster run . build has built, or
 // one of setup-envtest.
-func Program(t testing.TB, name string) string {
+func BinaryPath(t testing.TB, name string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join(cmp.Or(os.Getenv("KUBEBUILDER_ASSETS"), "../../.cluster/bin"), name))
 	if err == nil {
@@ -71,13 +71,13 @@ func Start(t testing.TB) *Server {
 	ports := FreePorts(t, 3)
 	etcd := fmt.Sprint("http://127.0.0.1:", ports[0])
 	peer := fmt.Sprint("http://127.0.0.1:", ports[1])
-	Run(t, nil, Program(t, "etcd"), "--data-dir="+filepath.Join(folder, "etcd"), "--unsafe-no-fsync", "--log-level=error",
+	Run(t, nil, BinaryPath(t, "etcd"), "--data-dir="+filepath.Join(folder, "etcd"), "--unsafe-no-fsync", "--log-level=error",
 		"--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
 	// The API server signs the tokens of service accounts with this key. Nobody uses one.
 	if _, _, err := keyutil.LoadOrGenerateKeyFile(key); err != nil {
 		t.Fatal(err)
 	}
-	Run(t, nil, Program(t, "kube-apiserver"), "--etcd-servers="+etcd, fmt.Sprint("--secure-port=", ports[2]), "--bind-address=127.0.0.1",
+	Run(t, nil, BinaryPath(t, "kube-apiserver"), "--etcd-servers="+etcd, fmt.Sprint("--secure-port=", ports[2]), "--bind-address=127.0.0.1",
 		"--cert-dir="+filepath.Join(folder, "served"), "--token-auth-file="+tokens, "--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24",
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+key, "--service-account-signing-key-file="+key)
 
@@ -213,8 +213,8 @@ func Eventually(t testing.TB, what string, check func() error) {
 	}
 }
 
-// Report writes the status of a Knative Service whose latest Revision is ready, as Serving's controller does.
-func Report(ctx context.Context, client servingclientset.Interface, namespace, name string) error {
+// MarkServiceReady writes the status of a Knative Service whose latest Revision is ready, as Serving's controller does.
+func MarkServiceReady(ctx context.Context, client servingclientset.Interface, namespace, name string) error {
 	service, err := client.ServingV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return err

@@ -121,7 +121,7 @@ func (l load) compare(ctx context.Context, table io.Writer, places []*place, que
 func (p *place) start(ctx context.Context, queueProxy string, model int, sink string) error {
 	pod := queueproxy.Pod{Directory: filepath.Dir(queueProxy), Service: "default/iris", Revision: "iris-00001", Port: model}
 	if p.inside {
-		pod.Annotations = queueproxy.Capturing(arguments(0, model, sink))
+		pod.Annotations = queueproxy.CaptureAnnotations(arguments(0, model, sink))
 	}
 	begun := time.Now()
 	if p.agent != "" {

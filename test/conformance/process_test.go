@@ -119,7 +119,7 @@ func testContract(t *testing.T, model string, launch agenttest.Launcher) {
 	t.Run("report", func(t *testing.T) {
 		shared.Terminate()
 		shared.Wait()
-		report := shared.Sink.Of("report")
+		report := shared.Sink.WaitForKind("report")
 		var counts struct {
 			Numbered, Sent, Pending uint64
 			Lost, LeftOut           map[string]uint64
@@ -136,7 +136,7 @@ func testContract(t *testing.T, model string, launch agenttest.Launcher) {
 // startModel runs the test model until the test ends, and returns its URL.
 func startModel(t *testing.T, binary string) string {
 	t.Helper()
-	log := new(agenttest.Buffer)
+	log := new(agenttest.SyncBuffer)
 	command := exec.Command(binary)
 	command.Env = append(os.Environ(), "PORT=0")
 	command.Stdout, command.Stderr = log, log
@@ -152,19 +152,19 @@ func startModel(t *testing.T, binary string) string {
 	return "http://127.0.0.1:" + address.FindStringSubmatch(log.String())[1]
 }
 
-func startAgent(t *testing.T, launch agenttest.Launcher, model string, settings ...string) *agenttest.Rig {
+func startAgent(t *testing.T, launch agenttest.Launcher, model string, settings ...string) *agenttest.Harness {
 	t.Helper()
 	line := []string{"--target=" + model}
 	for name, value := range Metadata {
 		line = append(line, "--metadata="+name+"="+value)
 	}
 	settings = append(settings, "inferenceService: my-model", "namespace: shop", "component: predictor")
-	return agenttest.NewRig(t, launch, agenttest.With(line...), agenttest.Set(settings...))
+	return agenttest.NewHarness(t, launch, agenttest.WithArgs(line...), agenttest.WithSettings(settings...))
 }
 
 // process is a place at an agent's process.
 type process struct {
-	rig    *agenttest.Rig
+	rig    *agenttest.Harness
 	client *http.Client
 }
 

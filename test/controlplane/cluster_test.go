@@ -205,7 +205,7 @@ func (c *cluster) awaitWebhooks() {
 		_, err = c.sidenote.BindingsV1alpha1().LoggerBindings(metav1.NamespaceDefault).Create(c.t.Context(), &v1alpha1.LoggerBinding{
 			ObjectMeta: metav1.ObjectMeta{Name: "probe"}, Spec: v1alpha1.LoggerBindingSpec{
 				Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service", Name: "probe"},
-				Binding: v1alpha1.Binding{Logger: &v1beta1.LoggerSpec{Events: loggerspec.Events{Paths: []string{"none"}}}},
+				Binding: v1alpha1.Binding{Logger: &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Paths: []string{"none"}}}},
 			},
 		}, dryRun)
 		if err == nil || !strings.Contains(err.Error(), "spec.logger.paths") {

@@ -88,7 +88,7 @@ func (w *team) platform(input string, arguments ...string) {
 }
 
 func (w *team) kubectlAs(user, input string, arguments []string) error {
-	command := exec.CommandContext(w.Context(), apiserver.Program(w, "kubectl"), append([]string{"--kubeconfig=" + w.kubeconfig, "--as=" + user, "--namespace=" + w.namespace}, arguments...)...)
+	command := exec.CommandContext(w.Context(), apiserver.BinaryPath(w, "kubectl"), append([]string{"--kubeconfig=" + w.kubeconfig, "--as=" + user, "--namespace=" + w.namespace}, arguments...)...)
 	command.Stdin = strings.NewReader(input)
 	if output, err := command.CombinedOutput(); err != nil {
 		// Warnings come first.
@@ -164,7 +164,7 @@ func hasAgent(service *servingv1.Service) error {
 func (w *team) run() {
 	w.Helper()
 	if err := w.each(func(service *servingv1.Service) error {
-		return apiserver.Report(w.Context(), w.serving, w.namespace, service.Name)
+		return apiserver.MarkServiceReady(w.Context(), w.serving, w.namespace, service.Name)
 	}); err != nil {
 		w.Fatal(err)
 	}

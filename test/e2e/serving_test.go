@@ -160,7 +160,7 @@ func TestSpool(t *testing.T) {
 		missing[m.predict()] = true
 	}
 	n.await("all events to be on disk", func() error {
-		var state admin.State
+		var state admin.Status
 		answer := n.kubectl("get", "--raw", fmt.Sprintf("/api/v1/namespaces/%s/pods/%s:9082/proxy/status", n.name, m.pod()))
 		if err := json.Unmarshal([]byte(answer), &state); err != nil {
 			return err

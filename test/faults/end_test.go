@@ -59,7 +59,7 @@ func terminate(t *testing.T, choose *rand.Rand, in option, state fault) {
 	if code := r.Wait(); code != 0 {
 		t.Errorf("the agent ended with %d", code)
 	}
-	e := r.evidence(admin.State{Events: r.lastCounts()})
+	e := r.evidence(admin.Status{Events: r.lastCounts()})
 	if state == healthy {
 		hold(t, e, append(atRest, nothingIsMissing)...)
 	} else {
@@ -95,7 +95,7 @@ func TestSecondSignal(t *testing.T) {
 		}
 		stream.Wait()
 		through.isCut()
-		e := r.evidence(admin.State{Events: r.lastCounts()})
+		e := r.evidence(admin.Status{Events: r.lastCounts()})
 		hold(t, e, append(afterAKill, theCountsAddUp, everyClientWasServed)...)
 	})
 }
@@ -110,6 +110,6 @@ func TestKilledAgent(t *testing.T) {
 		r.Kill()
 		stop()
 		r.network.become(healthy)
-		hold(t, r.evidence(admin.State{}), afterAKill...)
+		hold(t, r.evidence(admin.Status{}), afterAKill...)
 	})
 }

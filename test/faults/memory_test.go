@@ -84,7 +84,7 @@ func takeMemory(t *testing.T, choose *rand.Rand) {
 			test.take(t, r, choose)
 
 			t.Logf("%d of %d MiB at most; %+v", group.peak()>>20, limit>>20, r.state())
-			if kills := group.kills(); kills != "0" || r.Gone() {
+			if kills := group.kills(); kills != "0" || r.Exited() {
 				t.Fatalf("the agent was killed %s times", kills)
 			}
 			hold(t, r.soFar(), always...)
@@ -236,7 +236,7 @@ func slowClients(t *testing.T, r *rig, _ *rand.Rand) {
 
 // crowdAtAdminPort holds connections of the admin port, and scrapes it all the time.
 func crowdAtAdminPort(t *testing.T, r *rig, _ *rand.Rand) {
-	address := strings.TrimPrefix(r.Admin, "http://")
+	address := strings.TrimPrefix(r.AdminURL, "http://")
 	var held []net.Conn
 	for n := range 2000 {
 		connection, err := net.DialTimeout("tcp", address, time.Second)

@@ -22,7 +22,7 @@ type evidence struct {
 	// sink and letters are what the sink and the dead letter sink took.
 	sink, letters []taken
 	// agent is what the agent says of its events.
-	agent delivery.Counts
+	agent delivery.Stats
 }
 
 func (e evidence) arrivals() []taken { return slices.Concat(e.sink, e.letters) }
@@ -30,7 +30,7 @@ func (e evidence) arrivals() []taken { return slices.Concat(e.sink, e.letters) }
 // property is a claim about the evidence; nil if it holds.
 type property func(evidence) error
 
-func lost(c delivery.Counts) uint64 {
+func lost(c delivery.Stats) uint64 {
 	total := uint64(0)
 	for _, count := range c.Lost {
 		total += count
@@ -142,7 +142,7 @@ func hold(t *testing.T, e evidence, properties ...property) {
 func sound() evidence {
 	e := evidence{
 		clients: make(map[string]sent), model: make(map[string]served),
-		agent: delivery.Counts{Numbered: 10, Sent: 9, Lost: map[string]uint64{"memory": 1}},
+		agent: delivery.Stats{Numbered: 10, Sent: 9, Lost: map[string]uint64{"memory": 1}},
 	}
 	for n := range uint64(5) {
 		planned := small().plan
@@ -163,7 +163,7 @@ func TestPropertiesDetectFalseEvidence(t *testing.T) {
 	first := sound().sink[0].exchange
 	for name, falsify := range map[string]func(*evidence){
 		"an event is dropped silently":         func(e *evidence) { e.sink = e.sink[1:] },
-		"a queue-proxy drops one silently":     func(e *evidence) { e.sink, e.agent = e.sink[1:], delivery.Counts{Numbered: 8, Sent: 8} },
+		"a queue-proxy drops one silently":     func(e *evidence) { e.sink, e.agent = e.sink[1:], delivery.Stats{Numbered: 8, Sent: 8} },
 		"a lost event is called sent":          func(e *evidence) { e.agent.Sent, e.agent.Lost = 10, nil },
 		"a sent event isn't counted":           func(e *evidence) { e.agent.Sent-- },
 		"an event of nobody":                   func(e *evidence) { e.sink[0].exchange = "x.1.unary.1.1" },

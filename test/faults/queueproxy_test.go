@@ -44,7 +44,7 @@ func TestQueueProxyServes(t *testing.T) {
 		"no arguments":                {annotations: saying("[]")},
 		"arguments that nobody knows": {annotations: saying(`["--what=1", "--buffer-bytes=none", "--help"]`), problems: 1},
 		"settings without a meaning":  {annotations: saying(`["--settings=mode: ["]`), problems: 1},
-		"settings of a server that hangs": {annotations: queueproxy.Capturing([]string{
+		"settings of a server that hangs": {annotations: queueproxy.CaptureAnnotations([]string{
 			"--sink=" + hangs.URL, "--settings-url=" + hangs.URL + "/models/" + agenttest.Source,
 		})},
 	} {
@@ -59,7 +59,7 @@ func TestQueueProxyServes(t *testing.T) {
 				}
 			}
 			_, asks := test.annotations[bindings.AgentAnnotationKey]
-			metrics := q.Page("/metrics")
+			metrics := q.AdminBody("/metrics")
 			if has := strings.Contains(metrics, "sidenote_"); has != asks {
 				t.Errorf("the metrics have events: %v, want %v", has, asks)
 			}
@@ -81,14 +81,14 @@ func TestQueueProxyLetsAStreamEnd(t *testing.T) {
 	stream.Go(func() { r.one(idleStream()) })
 	agenttest.Eventually(t, "the stream is under way", func() bool { return r.state().OpenRequests == 1 })
 	r.Terminate()
-	agenttest.Eventually(t, "the port is closed", func() bool { return !r.Listens() })
+	agenttest.Eventually(t, "the port is closed", func() bool { return !r.IsListening() })
 	time.Sleep(12 * time.Second) // Longer than it waits for one over HTTP/2 here.
 	close(r.model.goesOn)
 	stream.Wait()
 	if code := r.Wait(); code != 0 {
 		t.Errorf("queue-proxy ended with %d", code)
 	}
-	hold(t, r.evidence(admin.State{Events: r.lastCounts()}), append(atRest, nothingIsMissing)...)
+	hold(t, r.evidence(admin.Status{Events: r.lastCounts()}), append(atRest, nothingIsMissing)...)
 }
 
 // TestQueueProxyCutsAStream over HTTP/2 that nobody ends, and its events say so.
@@ -103,7 +103,7 @@ func TestQueueProxyCutsAStream(t *testing.T) {
 		t.Errorf("queue-proxy ended with %d", code)
 	}
 	stream.Wait()
-	e := r.evidence(admin.State{Events: r.lastCounts()})
+	e := r.evidence(admin.Status{Events: r.lastCounts()})
 	hold(t, e, theCountsAddUp, lossesAreGaps, nothingIsInvented, nothingIsMissing)
 	if e.agent.Sent != 3 { // With the report.
 		t.Errorf("queue-proxy says %+v", e.agent)

@@ -107,7 +107,7 @@ func inQueueProxy(o *options) { o.inQueueProxy = true }
 
 // rig is clients, an agent, a model, a network and a sink.
 type rig struct {
-	*agenttest.Rig
+	*agenttest.Harness
 	*clients
 	t *testing.T
 
@@ -139,11 +139,11 @@ type option func(*options)
 
 // with gives the agent arguments, set settings, and delivering fields of its setting delivery.
 func with(line ...string) option {
-	return func(o *options) { o.rig = append(o.rig, agenttest.With(line...)) }
+	return func(o *options) { o.rig = append(o.rig, agenttest.WithArgs(line...)) }
 }
 
 func set(settings ...string) option {
-	return func(o *options) { o.rig = append(o.rig, agenttest.Set(settings...)) }
+	return func(o *options) { o.rig = append(o.rig, agenttest.WithSettings(settings...)) }
 }
 
 func delivering(fields ...string) option {
@@ -178,23 +178,23 @@ func newRig(t *testing.T, given ...option) *rig {
 	for _, set := range given {
 		set(&o)
 	}
-	r := &rig{t: t, model: newModel(), sink: newSink(t, agenttest.OverTLS(o.certificate)), letters: o.letters}
+	r := &rig{t: t, model: newModel(), sink: newSink(t, agenttest.WithTLS(o.certificate)), letters: o.letters}
 	r.network = newNetwork(t, r.sink.Address)
-	all := []agenttest.Option{agenttest.InFrontOf(r.model), agenttest.To(r.sink.Sink)}
+	all := []agenttest.Option{agenttest.WithModel(r.model), agenttest.WithSink(r.sink.Sink)}
 	if o.certificate == nil {
-		all = append(all, agenttest.With("--sink=http://"+r.network.address))
+		all = append(all, agenttest.WithArgs("--sink=http://"+r.network.address))
 	} else {
 		all = append(all, agenttest.WithoutSink,
-			agenttest.Set(fmt.Sprintf("sink: {url: 'https://%s', audience: the-sink, caCerts: %q}", r.network.address, o.authority)))
+			agenttest.WithSettings(fmt.Sprintf("sink: {url: 'https://%s', audience: the-sink, caCerts: %q}", r.network.address, o.authority)))
 	}
 	if len(o.delivery) > 0 {
-		all = append(all, agenttest.Set("delivery: {"+strings.Join(o.delivery, ", ")+"}"))
+		all = append(all, agenttest.WithSettings("delivery: {"+strings.Join(o.delivery, ", ")+"}"))
 	}
 	launch := agenttest.Process(o.command)
 	if o.inQueueProxy {
 		launch = agenttest.QueueProxy(queueProxyBinary, "models/"+agenttest.Source)
 	}
-	r.Rig = agenttest.NewRig(t, launch, append(all, o.rig...)...)
+	r.Harness = agenttest.NewHarness(t, launch, append(all, o.rig...)...)
 	r.clients = newClients(t, r.URL, o.run)
 	return r
 }
@@ -209,10 +209,10 @@ func (r *rig) followed() {
 // one makes one exchange.
 func (r *rig) one(s sort) string { return r.exchange(context.Background(), s) }
 
-func (r *rig) state() admin.State {
+func (r *rig) state() admin.Status {
 	r.t.Helper()
-	var state admin.State
-	if err := json.Unmarshal([]byte(r.Page("/status")), &state); err != nil {
+	var state admin.Status
+	if err := json.Unmarshal([]byte(r.AdminBody("/status")), &state); err != nil {
 		r.t.Fatal("reading the agent's status:", err)
 	}
 	return state
@@ -220,7 +220,7 @@ func (r *rig) state() admin.State {
 
 // evidence is what all have seen so far. The agent's word comes first: what it calls sent then, the sink
 // has.
-func (r *rig) evidence(state admin.State) evidence {
+func (r *rig) evidence(state admin.Status) evidence {
 	e := evidence{agent: state.Events, clients: r.copy(), model: r.model.copy(), sink: r.sink.events()}
 	if r.letters != nil {
 		e.letters = r.letters.events()
@@ -255,7 +255,7 @@ func (r *rig) feels(retries uint64) {
 // arrives waits for the events of an exchange that was made after a fault's end.
 func (r *rig) arrives(id string) {
 	r.t.Helper()
-	agenttest.Within(r.t, 30*time.Second, "the events of "+id+" have arrived", func() bool { return r.sink.has(id) })
+	agenttest.EventuallyWithin(r.t, 30*time.Second, "the events of "+id+" have arrived", func() bool { return r.sink.has(id) })
 }
 
 func (r *rig) descriptors() int {

@@ -100,7 +100,7 @@ func TestSecretsStaySecret(t *testing.T) {
 		raw.Close()
 		r.Model.Close()
 		ask("text/" + secrets["header"] + `; "` + secrets["header"])
-		pages := map[string]string{"status": r.Page("/status"), "metrics": r.Page("/metrics")}
+		pages := map[string]string{"status": r.AdminBody("/status"), "metrics": r.AdminBody("/metrics")}
 		r.network.become(healthy)
 		r.sink.responds(func() int { return 202 })
 		r.Signal(syscall.SIGTERM)

@@ -51,14 +51,14 @@ type sink struct {
 
 func newSink(t *testing.T, options ...agenttest.SinkOption) *sink {
 	s := &sink{t: t}
-	s.Sink = agenttest.NewSink(t, append(options, agenttest.Keeping(s.take))...)
+	s.Sink = agenttest.NewSink(t, append(options, agenttest.WithEventHandler(s.take))...)
 	s.responds(func() int { return http.StatusAccepted })
 	return s
 }
 
 // responds sets the status of each response. It is never called twice at once.
 func (s *sink) responds(status func() int) {
-	s.Respond(func(_ agenttest.Attempt, w http.ResponseWriter, r *http.Request) {
+	s.SetResponder(func(_ agenttest.Attempt, w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		if s.heeds {
 			body, _ := io.ReadAll(r.Body)

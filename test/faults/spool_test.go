@@ -38,7 +38,7 @@ func TestSpooledEventsSurviveKills(t *testing.T) {
 			time.Sleep(time.Duration(choose.IntN(3000)) * time.Millisecond)
 			r.Kill()
 			stop()
-			hold(t, r.evidence(admin.State{}), afterAKill...)
+			hold(t, r.evidence(admin.Status{}), afterAKill...)
 		}
 		// The last one may have delivered everything before it was killed.
 		left, _ := filepath.Glob(filepath.Join(directory, "*.events"))

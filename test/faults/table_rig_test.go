@@ -79,7 +79,7 @@ type tableRig struct {
 	url      string
 	listener *os.File
 	process  *exec.Cmd
-	logs     agenttest.Buffer
+	logs     agenttest.SyncBuffer
 	// lives changes when a life begins and when it is ended, and is odd between two lives. ended is closed at the end of one.
 	lives atomic.Int64
 	ended chan struct{}
@@ -112,7 +112,7 @@ func newTableRig(t *testing.T, choose *rand.Rand) *tableRig {
 		r.fall()
 		r.listener.Close()
 		if t.Failed() {
-			t.Logf("the end of the table's log:\n%s", r.logs.End(2<<10))
+			t.Logf("the end of the table's log:\n%s", r.logs.Tail(2<<10))
 		}
 	})
 	return r

@@ -62,17 +62,17 @@ func (c *tunnel) close() { c.stream.Close() }
 func (c *tunnel) isCut() { _, _ = io.Copy(io.Discard, c.lines) }
 
 // lastCounts are those that the agent logs when it ends.
-func (r *rig) lastCounts() delivery.Counts {
+func (r *rig) lastCounts() delivery.Stats {
 	r.t.Helper()
 	for line := range strings.Lines(r.Logs.String()) {
 		var entry struct {
 			Message string
-			Events  delivery.Counts
+			Events  delivery.Stats
 		}
 		if json.Unmarshal([]byte(line), &entry) == nil && entry.Message == "agent ends" {
 			return entry.Events
 		}
 	}
 	r.t.Fatal("the agent logged no counts at its end")
-	return delivery.Counts{}
+	return delivery.Stats{}
 }

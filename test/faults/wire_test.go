@@ -70,7 +70,7 @@ func TestHTTP2Conformance(t *testing.T) {
 			t.Errorf("%s: %s", name, why)
 		}
 	}
-	if r.Gone() {
+	if r.Exited() {
 		t.Error("the agent ended")
 	}
 	hold(t, r.soFar(), theCountsAddUp)

@@ -200,7 +200,7 @@ func dev(t *testing.T, sidenote, model string, arguments ...string) (page, agent
 }
 
 // program is one that runs until the test ends.
-type program struct{ stdout, stderr agenttest.Buffer }
+type program struct{ stdout, stderr agenttest.SyncBuffer }
 
 func start(t testing.TB, path string, arguments ...string) *program {
 	t.Helper()
@@ -215,7 +215,7 @@ func start(t testing.TB, path string, arguments ...string) *program {
 	t.Cleanup(func() {
 		_ = command.Wait()
 		if t.Failed() {
-			t.Logf("%s:\n%s%s", command, p.stdout.End(4<<10), p.stderr.End(4<<10))
+			t.Logf("%s:\n%s%s", command, p.stdout.Tail(4<<10), p.stderr.Tail(4<<10))
 		}
 	})
 	return p

@@ -128,8 +128,8 @@ func TestTranscriptions(t *testing.T) {
 // rotates. It reports the times without the agent, and how many percent the others add, with a confidence of 95 %.
 func BenchmarkVLLM(b *testing.B) {
 	server, path := vllm(b, "chat"), build(b, "agent")
-	rig := agenttest.NewRig(b, agenttest.Process(func(line []string) *exec.Cmd { return exec.Command(path, line...) }),
-		agenttest.With("--target="+server, "--log-level=info"))
+	rig := agenttest.NewHarness(b, agenttest.Process(func(line []string) *exec.Cmd { return exec.Command(path, line...) }),
+		agenttest.WithArgs("--target="+server, "--log-level=info"))
 	ways := [...]string{server, rig.URL, server}
 	round(b, server)
 	round(b, rig.URL)
@@ -142,7 +142,7 @@ func BenchmarkVLLM(b *testing.B) {
 		}
 		rounds = append(rounds, times)
 	}
-	rig.Sink.Await(2 * streams * (len(rounds) + 1))
+	rig.Sink.WaitForEvents(2 * streams * (len(rounds) + 1))
 
 	n := float64(len(rounds))
 	for i, what := range []string{"first", "between"} {

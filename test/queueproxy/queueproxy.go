@@ -101,8 +101,8 @@ type Pod struct {
 	Annotations map[string]string
 }
 
-// Capturing returns the annotations that have a queue-proxy do what an agent does with these arguments.
-func Capturing(arguments []string) map[string]string {
+// CaptureAnnotations returns the annotations that have a queue-proxy do what an agent does with these arguments.
+func CaptureAnnotations(arguments []string) map[string]string {
 	value, _ := json.Marshal(arguments) // They are texts.
 	return map[string]string{bindings.AgentAnnotationKey: string(value)}
 }

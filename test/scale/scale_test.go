@@ -66,7 +66,7 @@ func TestManyServices(t *testing.T) {
 
 	start := time.Now()
 	none := &v1alpha1.ClusterLoggerBinding{ObjectMeta: metav1.ObjectMeta{Name: "without-bodies"}}
-	none.Spec.Logger = &v1beta1.LoggerSpec{Events: loggerspec.Events{Payload: agentconfig.PayloadNone}, URL: apis.HTTP("collector.example")}
+	none.Spec.Logger = &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Payload: agentconfig.PayloadNone}, URL: apis.HTTP("collector.example")}
 	if _, err := w.sidenote.BindingsV1alpha1().ClusterLoggerBindings().Create(t.Context(), none, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func (w *world) include(namespace string) {
 
 // loggerSpec sends to a URI, which needs no Eventing.
 func loggerSpec() *v1beta1.LoggerSpec {
-	return &v1beta1.LoggerSpec{Events: loggerspec.Events{Mode: agentconfig.ModeAll, MetadataAnnotations: []string{"team", "owner"}}, URL: apis.HTTP("collector.example")}
+	return &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Mode: agentconfig.ModeAll, MetadataAnnotations: []string{"team", "owner"}}, URL: apis.HTTP("collector.example")}
 }
 
 // bind makes a LoggerBinding of all Knative Services of a namespace.
@@ -179,11 +179,11 @@ func (w *world) addServices(namespace string, count int) {
 				Name: serviceName(i), Labels: map[string]string{"team": namespace},
 				Annotations: map[string]string{"team": namespace, "owner": "ml-ops", corev1.LastAppliedConfigAnnotation: model + model},
 			}}
-			service.Spec.Template = *sidecar.Attach(owner, subject.Agent(w.Context(), config.FromContextOrDefaults(w.Context())))
+			service.Spec.Template = *sidecar.Inject(owner, subject.DesiredAgent(w.Context(), config.FromContextOrDefaults(w.Context())))
 			if _, err := w.serving.ServingV1().Services(namespace).Create(w.Context(), service, metav1.CreateOptions{}); err != nil {
 				return err
 			}
-			return apiserver.Report(w.Context(), w.serving, namespace, serviceName(i))
+			return apiserver.MarkServiceReady(w.Context(), w.serving, namespace, serviceName(i))
 		})
 	}
 	if err := group.Wait(); err != nil {

@@ -20,14 +20,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
-// State is an agent at one instant. /status has it as JSON, and /metrics reads it. It doesn't have the agent's
+// Status is an agent at one instant. /status has it as JSON, and /metrics reads it. It doesn't have the agent's
 // attribute agentinstance: with that, any pod could send events in the agent's name.
-type State struct {
+type Status struct {
 	Revision string `json:"revision"`
 	// Ready says that the model's port answers, and Model is its address.
-	Ready  bool            `json:"ready"`
-	Model  string          `json:"model"`
-	Events delivery.Counts `json:"events"`
+	Ready  bool           `json:"ready"`
+	Model  string         `json:"model"`
+	Events delivery.Stats `json:"events"`
 	// Omitted has the events without their body, by the value of their attribute omitted.
 	Omitted map[string]uint64 `json:"omitted"`
 	// MemoryUsed and MemoryLimit are the bytes that events hold, and may hold.
@@ -44,7 +44,7 @@ const maxConnections = 64
 
 // Serve serves /healthz, /readyz, /metrics and /status until ctx is done. Any pod can reach them, so
 // connections, their time and the size of a request have bounds.
-func Serve(ctx context.Context, listener net.Listener, state func() State, log *zap.Logger) {
+func Serve(ctx context.Context, listener net.Listener, state func() Status, log *zap.Logger) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {

@@ -25,7 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
-func serve(t *testing.T, state func() admin.State) string {
+func serve(t *testing.T, state func() admin.Status) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -58,8 +58,8 @@ func get(t *testing.T, url string) (int, string) {
 }
 
 func TestPages(t *testing.T) {
-	now := admin.State{Events: delivery.Counts{Sent: 7, Lost: map[string]uint64{"memory": 2, "retries": 1}}}
-	address := "http://" + serve(t, func() admin.State { return now })
+	now := admin.Status{Events: delivery.Stats{Sent: 7, Lost: map[string]uint64{"memory": 2, "retries": 1}}}
+	address := "http://" + serve(t, func() admin.Status { return now })
 	if status, _ := get(t, address+"/healthz"); status != http.StatusOK {
 		t.Errorf("/healthz gives %d", status)
 	}
@@ -70,7 +70,7 @@ func TestPages(t *testing.T) {
 	if status, _ := get(t, address+"/readyz"); status != http.StatusOK {
 		t.Errorf("/readyz gives %d", status)
 	}
-	var told admin.State
+	var told admin.Status
 	if _, body := get(t, address+"/status"); json.Unmarshal([]byte(body), &told) != nil || told.Events.Sent != 7 {
 		t.Errorf("/status gives %s", body)
 	}
@@ -110,7 +110,7 @@ func documented(t *testing.T, text string) {
 
 // TestIdleClientsTakeNoRoom: who connects and says nothing is cut off, and others are served.
 func TestIdleClientsTakeNoRoom(t *testing.T) {
-	address := serve(t, func() admin.State { return admin.State{} })
+	address := serve(t, func() admin.Status { return admin.Status{} })
 	for range 100 {
 		connection, err := net.DialTimeout("tcp", address, time.Second)
 		if err != nil {

@@ -53,10 +53,10 @@ type Environment struct {
 	// Service is the Knative Service of the pod, as namespace/name, or as name if the namespace is unknown.
 	// It is needed with a SettingsURL alone.
 	Service string
-	// Connections is how many each sink may have. 0 is no bound.
-	Connections int
-	// AskEvery replaces the time between two questions for the settings.
-	AskEvery time.Duration
+	// MaxConnsPerSink is how many each sink may have. 0 is no bound.
+	MaxConnsPerSink int
+	// PollInterval replaces the time between two questions for the settings.
+	PollInterval time.Duration
 }
 
 // Capture sends the exchanges of one model as events, by settings that it follows while it runs.
@@ -74,17 +74,17 @@ type Capture struct {
 	logger      *zap.Logger
 	instance    string
 
-	budget    *memory.Budget
+	budget    *memory.Limiter
 	exchanges *exchange.Recorder
 	sender    *delivery.Sender
 
 	// follower decides which settings hold, and question asks for the document. It is nil without one.
-	follower *agentconfig.Follower
+	follower *agentconfig.SettingsTracker
 	question *question
 	asked    chan struct{}
 	answered bool
 	// maker makes the reports.
-	maker    *event.Maker
+	maker    *event.Builder
 	problems atomic.Uint64
 
 	drain           sync.Once
@@ -94,13 +94,13 @@ type Capture struct {
 // New returns a Capture by what config says of events. Problems are those of its arguments: it works
 // nevertheless.
 func New(config agentconfig.Config, problems []error, environment Environment) *Capture {
-	events := cmp.Or(config.BufferBytes, agentconfig.EventBytes(debug.SetMemoryLimit(-1))) // It only asks.
+	events := cmp.Or(config.BufferBytes, agentconfig.EventMemoryLimit(debug.SetMemoryLimit(-1))) // It only asks.
 	c := &Capture{
 		config: config, environment: environment, logger: environment.Logger, instance: uuid.NewString(),
-		budget: memory.New(events), asked: make(chan struct{}),
+		budget: memory.NewLimiter(events), asked: make(chan struct{}),
 		draining: make(chan struct{}), ended: make(chan struct{}),
 	}
-	follower, err := agentconfig.NewFollower(config, environment.Revision, environment.Service)
+	follower, err := agentconfig.NewSettingsTracker(config, environment.Revision, environment.Service)
 	if err != nil {
 		problems = append(problems, err)
 	}
@@ -124,12 +124,12 @@ func (c *Capture) Transport(next http.RoundTripper) http.RoundTripper {
 	return c.exchanges.Transport(next)
 }
 
-// Instance is the attribute agentinstance of the events: a new one for each Capture.
-func (c *Capture) Instance() string { return c.instance }
+// InstanceID is the attribute agentinstance of the events: a new one for each Capture.
+func (c *Capture) InstanceID() string { return c.instance }
 
-// Asked is closed when the first question for the settings has ended, or after a second. Until then those of the
+// SettingsSynced is closed when the first question for the settings has ended, or after a second. Until then those of the
 // arguments hold, which may be older than a wish to send no bodies.
-func (c *Capture) Asked() <-chan struct{} { return c.asked }
+func (c *Capture) SettingsSynced() <-chan struct{} { return c.asked }
 
 // Run makes and delivers events until Drain lets it end. When ctx is done it ends at once: what isn't
 // delivered then waits in the spool, or is lost and counted.
@@ -144,14 +144,14 @@ func (c *Capture) Run(ctx context.Context) {
 	case <-c.draining:
 	}
 	stopFollowing()
-	c.exchanges.Cut()
+	c.exchanges.AbortAll()
 	stopExchanges()
 	c.guard(func() { c.report(true) })
 	ctx, cancel := context.WithTimeout(ctx, lastEventsWithin)
 	defer cancel()
-	Await(ctx, func() bool { return c.sender.Counts().Pending == 0 })
+	PollUntil(ctx, func() bool { return c.sender.Stats().Pending == 0 })
 	stopSink()
-	c.logger.Info("agent ends", zap.Any("events", c.sender.Counts()))
+	c.logger.Info("agent ends", zap.Any("events", c.sender.Stats()))
 }
 
 // Drain has Run end when every event is delivered, or after half a minute, and waits for that. It breaks off what is
@@ -161,11 +161,11 @@ func (c *Capture) Drain() {
 	<-c.ended
 }
 
-// State returns what became of the events, and what they hold.
-func (c *Capture) State() admin.State {
-	return admin.State{
-		Revision: c.environment.Revision, Events: c.sender.Counts(), Omitted: c.exchanges.Omitted(),
-		MemoryUsed: c.budget.Used(), MemoryLimit: c.budget.Limit(), OpenRequests: int64(c.exchanges.Open()), SettingsErrors: c.problems.Load(),
+// Status returns what became of the events, and what they hold.
+func (c *Capture) Status() admin.Status {
+	return admin.Status{
+		Revision: c.environment.Revision, Events: c.sender.Stats(), Omitted: c.exchanges.OmittedCounts(),
+		MemoryUsed: c.budget.Used(), MemoryLimit: c.budget.Limit(), OpenRequests: int64(c.exchanges.InFlight()), SettingsErrors: c.problems.Load(),
 	}
 }
 
@@ -190,7 +190,7 @@ func (c *Capture) follow(ctx context.Context) {
 	c.guard(func() { c.ask(ctx) })
 	asked()
 	// Those that started together drift apart.
-	every := cmp.Or(c.environment.AskEvery, askEvery)
+	every := cmp.Or(c.environment.PollInterval, askEvery)
 	ask, report := time.NewTicker(every*9/10+rand.N(every/5)), time.NewTicker(reportEvery)
 	defer ask.Stop()
 	defer report.Stop()
@@ -198,7 +198,7 @@ func (c *Capture) follow(ctx context.Context) {
 		select {
 		case <-ask.C:
 			// Exchanges that were open at the switch-off still give events, which hold memory from their end on.
-			if c.follower.Settings().Off && c.exchanges.Open() == 0 && c.budget.Used() == 0 {
+			if c.follower.Current().Off && c.exchanges.InFlight() == 0 && c.budget.Used() == 0 {
 				c.guard(func() { c.report(true) }) // Without it, the silence looks like a loss.
 				c.maker = nil
 			}
@@ -236,7 +236,7 @@ func (c *Capture) ask(ctx context.Context) {
 	if document == nil {
 		return
 	}
-	changed, err := c.follower.Follow(document)
+	changed, err := c.follower.Update(document)
 	if err != nil {
 		c.complain(err)
 	}
@@ -253,8 +253,8 @@ func (c *Capture) complain(problem error) {
 
 // apply has exchanges and the delivery follow the settings.
 func (c *Capture) apply() {
-	settings := c.follower.Settings()
-	maker := event.NewMaker(settings, c.environment.Revision, c.instance)
+	settings := c.follower.Current()
+	maker := event.NewBuilder(settings, c.environment.Revision, c.instance)
 	c.exchanges.Configure(settings, maker)
 	// Whoever switches the logger off names no sink. What waits then is still for the one that it had, and so is the
 	// final report.
@@ -268,14 +268,14 @@ func (c *Capture) apply() {
 	c.logger.Info("settings applied", zap.Bool("off", settings.Off), zap.String("payload", string(settings.Payload)))
 }
 
-func (c *Capture) deliverySettings() delivery.Settings {
-	settings := c.follower.Settings()
+func (c *Capture) deliverySettings() delivery.Config {
+	settings := c.follower.Current()
 	if c.config.CACertsFile != "" {
 		more, _ := os.ReadFile(c.config.CACertsFile) // KServe mounts it if it exists.
 		settings.Sink.CACerts += string(more)
 	}
-	return delivery.Settings{
-		Sink: settings.Sink, Delivery: settings.Delivery, Connections: c.environment.Connections,
+	return delivery.Config{
+		Sink: settings.Sink, Delivery: settings.Delivery, MaxConnsPerSink: c.environment.MaxConnsPerSink,
 		TokenDir: c.config.TokenDir, SpoolDir: c.config.SpoolDir, SpoolBytes: c.config.SpoolBytes,
 	}
 }
@@ -288,19 +288,19 @@ func (c *Capture) report(final bool) {
 		return
 	}
 	counts, _ := json.Marshal(struct { // They are numbers.
-		delivery.Counts
+		delivery.Stats
 		Final bool `json:"final"`
-	}{c.sender.Counts(), final})
+	}{c.sender.Stats(), final})
 	held := c.budget.Reserve(reportBytes)
 	if held == nil && !final { // There is one final report, and the sink may be back for it.
-		c.sender.Lose(event.LostToMemory)
+		c.sender.RecordLost(event.LostMemory)
 		return
 	}
-	c.sender.Send(c.maker.Report(counts, uuid.NewString(), time.Now()), held)
+	c.sender.Enqueue(c.maker.Report(counts, uuid.NewString(), time.Now()), held)
 }
 
-// Await looks at a condition until it holds, and reports whether it did before ctx was done.
-func Await(ctx context.Context, condition func() bool) bool {
+// PollUntil looks at a condition until it holds, and reports whether it did before ctx was done.
+func PollUntil(ctx context.Context, condition func() bool) bool {
 	ticker := time.NewTicker(look)
 	defer ticker.Stop()
 	for !condition() {

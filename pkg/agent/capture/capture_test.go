@@ -44,7 +44,7 @@ func TestAProxyOfSomebodyElse(t *testing.T) {
 	}
 	body := agenttest.ReadAll(t, response)
 	c.Drain()
-	request, answer, report := sink.Of("request"), sink.Of("response"), sink.Of("report")
+	request, answer, report := sink.WaitForKind("request"), sink.WaitForKind("response"), sink.WaitForKind("report")
 	if string(request.Data()) != `{"instances":[1]}` || string(answer.Data()) != body || !strings.Contains(string(report.Data()), `"final":true`) {
 		t.Errorf("the client got %s, and the subscriber %v", body, sink.Events())
 	}
@@ -58,7 +58,7 @@ func TestReportsHaveNoMemoryOfTheirOwn(t *testing.T) {
 		c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop()})
 		go c.Run(t.Context())
 		time.Sleep(10*time.Minute + time.Second)
-		if state := c.State(); state.Events.Pending != 5 || state.Events.Lost["memory"] != 5 {
+		if state := c.Status(); state.Events.Pending != 5 || state.Events.Lost["memory"] != 5 {
 			t.Errorf("after ten reports: %+v", state)
 		}
 		c.Drain()

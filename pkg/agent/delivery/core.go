@@ -22,10 +22,10 @@ const (
 	spillAge       = 2 * time.Second // how long an event waits in memory alone if there is a spool
 )
 
-// Counts say what became of all events at one instant. Always
+// Stats say what became of all events at one instant. Always
 //
 //	Numbered + Recovered = Sent + DeadLettered + Lost + Pending
-type Counts struct {
+type Stats struct {
 	// Numbered is also the highest agentsequence. Recovered come from an earlier process's spool.
 	Numbered  uint64 `json:"numbered"`
 	Recovered uint64 `json:"recovered"`
@@ -38,8 +38,8 @@ type Counts struct {
 	Pending uint64 `json:"pending"`
 	Spooled uint64 `json:"spooled"`
 
-	// LeftOut is by reason. These events have no number.
-	LeftOut map[string]uint64 `json:"leftOut"`
+	// Filtered is by reason. These events have no number.
+	Filtered map[string]uint64 `json:"leftOut"`
 	// Retried counts attempts after the first ones. FailingSeconds is how long the sink has taken nothing.
 	Retried        uint64  `json:"retried"`
 	FailingSeconds float64 `json:"failingSeconds"`
@@ -60,10 +60,10 @@ type item struct {
 	notBefore time.Time // when it may be tried
 	tried     bool
 	failures  int
-	taken     uint64      // what the receiver had taken at the last failure
-	era       int         // that of the gate at the last attempt
-	refusal   result      // the sink's last one
-	file      *spool.File // where it is on the disk, or nil
+	taken     uint64         // what the receiver had taken at the last failure
+	era       int            // that of the gate at the last attempt
+	refusal   result         // the sink's last one
+	file      *spool.Segment // where it is on the disk, or nil
 	ended     bool
 }
 
@@ -76,7 +76,7 @@ type item struct {
 //	  |     |  \-------/------> lost
 //	disk -> readBack
 type core struct {
-	counts Counts
+	counts Stats
 	// events wait for the sink, and letters for the dead letter sink, if there is one.
 	events, letters queue
 	deadLetters     bool
@@ -86,14 +86,14 @@ type core struct {
 	held, onDisk, both uint64
 	readAhead          int64
 	// over has the file of each event that has ended.
-	over   []*spool.File
+	over   []*spool.Segment
 	closed bool
 	random func() float64
 }
 
 func newCore(d agentconfig.Delivery, random func() float64) *core {
 	c := &core{random: random, inFlight: make(map[*item]struct{})}
-	c.counts.Lost, c.counts.LeftOut = make(map[string]uint64), make(map[string]uint64)
+	c.counts.Lost, c.counts.Filtered = make(map[string]uint64), make(map[string]uint64)
 	c.configure(d)
 	return c
 }
@@ -112,7 +112,7 @@ func (c *core) add(i *item) {
 	c.held++
 	i.number, i.queue = c.counts.Numbered, &c.events
 	if c.closed {
-		c.lose(i, event.LostToEnd)
+		c.lose(i, event.LostShutdown)
 		return
 	}
 	c.events.fresh = append(c.events.fresh, i)
@@ -142,7 +142,7 @@ func (c *core) tick(now time.Time) {
 	for _, q := range []*queue{&c.events, &c.letters} {
 		if patience := q.schedule.patience; patience > 0 && q.gate.failing() {
 			for _, i := range q.take(math.MaxInt, func(i *item) bool { return now.Sub(i.since) >= patience }) {
-				c.giveUp(now, i, event.LostToRetries)
+				c.giveUp(now, i, event.LostRetries)
 			}
 		}
 	}
@@ -162,15 +162,15 @@ func (c *core) attempted(now time.Time, i *item, r result) {
 	q.gate.ended(now, i.era, verdict != again, r.retryAfter, c.random())
 	switch {
 	case r.panicked:
-		c.lose(i, event.LostToPanic)
+		c.lose(i, event.LostPanic)
 	case verdict == taken:
 		q.taken++
 		*sent++
 		c.end(i)
 	case verdict == refused:
-		c.giveUp(now, i, event.LostToRejection)
+		c.giveUp(now, i, event.LostRejected)
 	case !q.failed(now, i):
-		c.giveUp(now, i, event.LostToRetries)
+		c.giveUp(now, i, event.LostRetries)
 	}
 }
 
@@ -252,7 +252,7 @@ func (c *core) readBack(i *item) {
 func (c *core) readDisk(disk spool.Stats) {
 	c.counts.Recovered, c.onDisk, c.counts.SpoolBytes = disk.Recovered, disk.Unread, disk.Bytes
 	if disk.Lost > 0 {
-		c.counts.Lost[event.LostToSpool] = disk.Lost
+		c.counts.Lost[event.LostSpool] = disk.Lost
 	}
 }
 
@@ -269,14 +269,14 @@ func (c *core) close() {
 func (c *core) loseAll() {
 	alone := func(i *item) bool { return i.file == nil }
 	for _, i := range append(c.events.take(math.MaxInt, alone), c.letters.take(math.MaxInt, alone)...) {
-		c.lose(i, event.LostToEnd)
+		c.lose(i, event.LostShutdown)
 	}
 }
 
 // snapshot returns the counts.
-func (c *core) snapshot(now time.Time) Counts {
+func (c *core) snapshot(now time.Time) Stats {
 	counts := c.counts
-	counts.Lost, counts.LeftOut = maps.Clone(counts.Lost), maps.Clone(counts.LeftOut)
+	counts.Lost, counts.Filtered = maps.Clone(counts.Lost), maps.Clone(counts.Filtered)
 	counts.Pending, counts.Spooled = c.held+c.onDisk, c.both+c.onDisk
 	if gate := c.events.gate; gate.failing() {
 		counts.FailingSeconds = now.Sub(gate.failingSince).Seconds()

@@ -52,7 +52,7 @@ func TestScenarios(t *testing.T) {
 	})
 }
 
-func holdsTheLaw(t *testing.T, where string, c Counts) {
+func holdsTheLaw(t *testing.T, where string, c Stats) {
 	t.Helper()
 	ended := c.Sent + c.DeadLettered + c.Pending
 	for _, lost := range c.Lost {
@@ -145,7 +145,7 @@ func (s *story) play(t *testing.T, d *datadriven.TestData) {
 	case "read":
 		for n := 0; n < number && s.core.hungry(10); n++ {
 			last := len(s.onDisk) - 1
-			i := &item{number: s.onDisk[last].number, since: s.now, held: memory.New(1).Reserve(1), file: new(spool.File)}
+			i := &item{number: s.onDisk[last].number, since: s.now, held: memory.NewLimiter(1).Reserve(1), file: new(spool.Segment)}
 			s.disk.Unread--
 			s.onDisk, s.items[strconv.FormatUint(i.number, 10)] = s.onDisk[:last], i
 			s.core.readDisk(s.disk)
@@ -170,7 +170,7 @@ func (s *story) play(t *testing.T, d *datadriven.TestData) {
 }
 
 func (s *story) send() {
-	i := &item{held: memory.New(1).Reserve(1), since: s.now}
+	i := &item{held: memory.NewLimiter(1).Reserve(1), since: s.now}
 	s.core.add(i)
 	s.items[strconv.FormatUint(i.number, 10)] = i
 }

@@ -56,10 +56,10 @@ func (d *disk) step() {
 			return
 		}
 	}
-	var over []*spool.File
+	var over []*spool.Segment
 	d.sender.locked(func(time.Time) { over, d.sender.core.over = d.sender.core.over, nil })
 	for _, file := range over {
-		d.spool.End(file)
+		d.spool.Ack(file)
 	}
 	d.sender.locked(func(time.Time) { d.sender.core.readDisk(d.spool.Stats()) })
 	for d.write() {
@@ -86,7 +86,7 @@ func (d *disk) write() (more bool) {
 	}
 	records := make([]spool.Record, 0, len(items))
 	for _, i := range items {
-		records = append(records, spool.Record{Number: i.number, Event: i.event})
+		records = append(records, spool.Record{Sequence: i.number, Event: i.event})
 	}
 	err := errors.New("a panic")
 	d.sender.guard(func() { err = d.spool.Write(records) })
@@ -122,7 +122,7 @@ func (d *disk) read() (more bool) {
 	d.sender.locked(func(now time.Time) {
 		d.sender.core.readDisk(d.spool.Stats())
 		for _, r := range records {
-			d.sender.core.readBack(&item{number: r.Number, event: r.Event, held: held.Split(r.Bytes()), since: now, file: file})
+			d.sender.core.readBack(&item{number: r.Sequence, event: r.Event, held: held.Split(r.Bytes()), since: now, file: file})
 		}
 		d.sender.begin(now)
 	})

@@ -140,8 +140,8 @@ type poster struct {
 }
 
 func (p *poster) post(e *event.Event, more ...event.Attribute) (result, error) {
-	now, buffer, response := time.Now(), memory.Buffer(smallBytes), fasthttp.AcquireResponse()
-	defer memory.Reuse(buffer)
+	now, buffer, response := time.Now(), memory.GetBuffer(smallBytes), fasthttp.AcquireResponse()
+	defer memory.PutBuffer(buffer)
 	defer fasthttp.ReleaseResponse(response)
 	head, body := e.Encode(p.token.authorize(append(buffer, p.head...), now), more...)
 	head = append(strconv.AppendInt(append(head, "Content-Length: "...), int64(len(body)), 10), "\r\n\r\n"...)

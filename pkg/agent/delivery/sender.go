@@ -31,14 +31,14 @@ const (
 	idleEnds   = time.Second            // how long a goroutine waits for its next attempt at most
 )
 
-// Settings say where events go, and how often and how long they are tried.
-type Settings struct {
+// Config say where events go, and how often and how long they are tried.
+type Config struct {
 	Sink     agentconfig.Destination
 	Delivery agentconfig.Delivery
 	// TokenDir has the tokens for both sinks (agentconfig.TokenFile).
 	TokenDir string
-	// Connections is how many each of both sinks may have. 0 is no bound of the caller's.
-	Connections int
+	// MaxConnsPerSink is how many each of both sinks may have. 0 is no bound of the caller's.
+	MaxConnsPerSink int
 	// SpoolDir is where events wait on the disk, and SpoolBytes how many. Empty: none. Only New reads
 	// them.
 	SpoolDir   string
@@ -51,7 +51,7 @@ type Settings struct {
 // Its core decides which attempts begin. Each is made in a goroutine. A Sender is safe for concurrent use,
 // and none of its methods but Run waits for anything.
 type Sender struct {
-	budget *memory.Budget
+	budget *memory.Limiter
 	log    *zap.Logger
 	disk   *disk // nil without a spool
 	// idle takes an event to a goroutine that has made an attempt before. A new one would first have to grow
@@ -70,7 +70,7 @@ type Sender struct {
 }
 
 // New returns a Sender. What it reads back from the disk has room in the budget.
-func New(settings Settings, budget *memory.Budget, log *zap.Logger) *Sender {
+func New(settings Config, budget *memory.Limiter, log *zap.Logger) *Sender {
 	s := &Sender{budget: budget, log: log, idle: make(chan *item), closed: make(chan struct{}), core: newCore(settings.Delivery, rand.Float64)}
 	if settings.SpoolDir != "" {
 		s.core.counts.SpoolLimit = cmp.Or(settings.SpoolBytes, 1<<30)
@@ -81,12 +81,12 @@ func New(settings Settings, budget *memory.Budget, log *zap.Logger) *Sender {
 }
 
 // Configure follows changed settings. Attempts in flight go on as they began.
-func (s *Sender) Configure(settings Settings) {
+func (s *Sender) Configure(settings Config) {
 	d := settings.Delivery
-	sink := newReceiver(settings.Sink, d, settings.Connections, filepath.Join(settings.TokenDir, agentconfig.TokenFile))
+	sink := newReceiver(settings.Sink, d, settings.MaxConnsPerSink, filepath.Join(settings.TokenDir, agentconfig.TokenFile))
 	deadLetterSink := sink // For letters that wait when the owner takes theirs away.
 	if d.DeadLetterSink != nil {
-		deadLetterSink = newReceiver(*d.DeadLetterSink, d, settings.Connections, filepath.Join(settings.TokenDir, agentconfig.DeadLetterTokenFile))
+		deadLetterSink = newReceiver(*d.DeadLetterSink, d, settings.MaxConnsPerSink, filepath.Join(settings.TokenDir, agentconfig.DeadLetterTokenFile))
 	}
 	s.locked(func(time.Time) {
 		s.sink, s.deadLetterSink, s.sinkURL = sink, deadLetterSink, settings.Sink.URL
@@ -94,8 +94,8 @@ func (s *Sender) Configure(settings Settings) {
 	})
 }
 
-// Send takes an event over with its data, and with the memory that it holds, or nil.
-func (s *Sender) Send(e *event.Event, held *memory.Reservation) {
+// Enqueue takes an event over with its data, and with the memory that it holds, or nil.
+func (s *Sender) Enqueue(e *event.Event, held *memory.Reservation) {
 	i := &item{event: e, held: held}
 	s.guarded(i, func(now time.Time) {
 		i.since = now
@@ -104,21 +104,21 @@ func (s *Sender) Send(e *event.Event, held *memory.Reservation) {
 	})
 }
 
-// Lose counts an event that was never made. It takes a number, and so leaves a gap.
-func (s *Sender) Lose(reason string) {
+// RecordLost counts an event that was never made. It takes a number, and so leaves a gap.
+func (s *Sender) RecordLost(reason string) {
 	s.locked(func(time.Time) {
 		s.core.counts.Numbered++
 		s.core.counts.Lost[reason]++
 	})
 }
 
-// Skip counts an event that was left out on purpose.
-func (s *Sender) Skip(reason string) {
-	s.locked(func(time.Time) { s.core.counts.LeftOut[reason]++ })
+// RecordFiltered counts an event that was left out on purpose.
+func (s *Sender) RecordFiltered(reason string) {
+	s.locked(func(time.Time) { s.core.counts.Filtered[reason]++ })
 }
 
-// Counts returns what became of all events.
-func (s *Sender) Counts() (counts Counts) {
+// Stats returns what became of all events.
+func (s *Sender) Stats() (counts Stats) {
 	s.locked(func(now time.Time) { counts = s.core.snapshot(now) })
 	return counts
 }
@@ -188,7 +188,7 @@ func (s *Sender) deliver(i *item) {
 			before = s.core.events.gate.pauses
 			s.core.attempted(now, i, r)
 			if r.verdict() == taken && !s.core.closed {
-				memory.Reuse(i.event.Data) // No attempt and no disk reads it any more.
+				memory.PutBuffer(i.event.Data) // No attempt and no disk reads it any more.
 			}
 			after = s.core.events.gate.pauses
 			if isNews = r.verdict() == refused && now.Sub(s.toldAt) > tellsEvery; isNews {
@@ -244,7 +244,7 @@ func (s *Sender) guarded(i *item, do func(now time.Time)) {
 	if !s.guard(func() { s.locked(do) }) {
 		s.locked(func(time.Time) {
 			delete(s.core.inFlight, i)
-			s.core.lose(i, event.LostToPanic)
+			s.core.lose(i, event.LostPanic)
 		})
 	}
 }

@@ -102,13 +102,13 @@ func (b *broker) events() []taken {
 type agent struct {
 	*delivery.Sender
 	t      *testing.T
-	budget *memory.Budget
+	budget *memory.Limiter
 	logs   *observer.ObservedLogs
 	end    func()
 }
 
-func run(t *testing.T, settings delivery.Settings) *agent {
-	a := &agent{t: t, budget: memory.New(1 << 20)}
+func run(t *testing.T, settings delivery.Config) *agent {
+	a := &agent{t: t, budget: memory.NewLimiter(1 << 20)}
 	seen, logs := observer.New(zap.DebugLevel)
 	a.logs = logs
 	a.Sender = delivery.New(settings, a.budget, zaptest.NewLogger(t, zaptest.WrapOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
@@ -128,21 +128,21 @@ func run(t *testing.T, settings delivery.Settings) *agent {
 	return a
 }
 
-func to(url string) delivery.Settings {
-	return delivery.Settings{Sink: agentconfig.Destination{URL: url}}
+func to(url string) delivery.Config {
+	return delivery.Config{Sink: agentconfig.Destination{URL: url}}
 }
 
 // send sends an event with this id, which is a word, and holds a KiB.
 func (a *agent) send(id string) {
 	a.t.Helper()
-	a.Send(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: id}}, DataContentType: "text/plain", Data: []byte("of " + id)}, a.budget.Reserve(1<<10))
+	a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: id}}, DataContentType: "text/plain", Data: []byte("of " + id)}, a.budget.Reserve(1<<10))
 }
 
 // await waits until the counts are so.
-func (a *agent) await(what string, so func(delivery.Counts) bool) delivery.Counts {
+func (a *agent) await(what string, so func(delivery.Stats) bool) delivery.Stats {
 	a.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
-		counts := a.Counts()
+		counts := a.Stats()
 		if so(counts) {
 			return counts
 		}
@@ -152,9 +152,9 @@ func (a *agent) await(what string, so func(delivery.Counts) bool) delivery.Count
 	}
 }
 
-func (a *agent) atRest() delivery.Counts {
+func (a *agent) atRest() delivery.Stats {
 	a.t.Helper()
-	counts := a.await("every event has ended", func(c delivery.Counts) bool { return c.Pending == 0 })
+	counts := a.await("every event has ended", func(c delivery.Stats) bool { return c.Pending == 0 })
 	if used := a.budget.Used(); used != 0 {
 		a.t.Errorf("%d bytes are held for nothing", used)
 	}
@@ -206,7 +206,7 @@ func TestTheLogHasTheStatusOfARefusal(t *testing.T) {
 	}
 	a.atRest()
 	told := func() int { return a.logs.FilterField(zap.Int("status", http.StatusRequestEntityTooLarge)).Len() }
-	a.await("the log has it", func(delivery.Counts) bool { return told() > 0 }) // It is written after the event has ended.
+	a.await("the log has it", func(delivery.Stats) bool { return told() > 0 }) // It is written after the event has ended.
 	if told() != 1 {
 		t.Errorf("the log has it %d times", told())
 	}
@@ -225,7 +225,7 @@ func TestCountsAddUpAtAnyInstant(t *testing.T) {
 	settings.SpoolDir, settings.SpoolBytes = t.TempDir(), 1<<20
 	settings.Delivery = agentconfig.Delivery{Retry: &retry, BackoffDelay: &delay, DeadLetterSink: &agentconfig.Destination{URL: letters.URL}}
 	a := run(t, settings)
-	check := func(c delivery.Counts) {
+	check := func(c delivery.Stats) {
 		ended := c.Sent + c.DeadLettered + c.Pending
 		for _, lost := range c.Lost {
 			ended += lost
@@ -240,10 +240,10 @@ func TestCountsAddUpAtAnyInstant(t *testing.T) {
 			for n := range 200 {
 				a.send(fmt.Sprintf("%d-%d", client, n))
 				if n%50 == 0 {
-					a.Lose(event.LostToMemory)
+					a.RecordLost(event.LostMemory)
 					a.Configure(settings)
 				}
-				check(a.Counts())
+				check(a.Stats())
 			}
 		})
 	}
@@ -297,7 +297,7 @@ func TestTLS(t *testing.T) {
 	sink.Config.ErrorLog = nil
 	a := run(t, to(sink.URL))
 	a.send("a")
-	a.await("the sink is not trusted", func(c delivery.Counts) bool { return c.Retried > 0 })
+	a.await("the sink is not trusted", func(c delivery.Stats) bool { return c.Retried > 0 })
 	if sink.requests > 0 {
 		t.Error("an event went to a sink that nobody trusts")
 	}
@@ -361,9 +361,9 @@ func TestStdout(t *testing.T) {
 func TestAPanicCostsOneEvent(t *testing.T) {
 	sink := newBroker(t, httptest.NewServer)
 	a := run(t, to(sink.URL))
-	a.Send(&event.Event{Attributes: []event.Attribute{{}}}, nil)
+	a.Enqueue(&event.Event{Attributes: []event.Attribute{{}}}, nil)
 	a.send("a")
-	if c := a.atRest(); c.Lost[event.LostToPanic] != 1 || c.Sent != 1 {
+	if c := a.atRest(); c.Lost[event.LostPanic] != 1 || c.Sent != 1 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -378,16 +378,16 @@ func TestTheSpoolOutlivesTheProcess(t *testing.T) {
 	for n := range 100 {
 		killed.send(fmt.Sprint("event", n))
 	}
-	killed.await("all events are on the disk", func(c delivery.Counts) bool { return c.Spooled == 100 })
+	killed.await("all events are on the disk", func(c delivery.Stats) bool { return c.Spooled == 100 })
 	killed.end()
-	if c := killed.Counts(); c.Pending != 100 || len(c.Lost) > 0 {
+	if c := killed.Stats(); c.Pending != 100 || len(c.Lost) > 0 {
 		t.Errorf("at its end the first process had %+v", c)
 	}
 
 	sink.responds(http.StatusAccepted)
 	next := run(t, settings)
 	next.send("new")
-	next.await("there was something on the disk", func(c delivery.Counts) bool { return c.Recovered == 100 })
+	next.await("there was something on the disk", func(c delivery.Stats) bool { return c.Recovered == 100 })
 	next.atRest()
 	came := make(map[string]string)
 	for _, e := range sink.events() {
@@ -409,8 +409,8 @@ func TestAFileThatIsLargerThanTheMemory(t *testing.T) {
 		}
 	}
 	a := run(t, settings)
-	a.await("there was something on the disk", func(c delivery.Counts) bool { return c.Recovered == 2 })
-	if c := a.atRest(); c.Sent != 1 || c.Lost[event.LostToSpool] != 1 {
+	a.await("there was something on the disk", func(c delivery.Stats) bool { return c.Recovered == 2 })
+	if c := a.atRest(); c.Sent != 1 || c.Lost[event.LostSpool] != 1 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -427,7 +427,7 @@ func TestTheEndWithoutASpool(t *testing.T) {
 	}
 	a.end()
 	a.send("late")
-	if c := a.atRest(); c.Lost[event.LostToEnd] != 101 {
+	if c := a.atRest(); c.Lost[event.LostShutdown] != 101 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -444,17 +444,17 @@ func TestTheEndLeavesBodiesAlone(t *testing.T) {
 	})
 	a, bodies := run(t, to(sink.URL)), make(map[*byte]bool)
 	for range events {
-		body := memory.Buffer(size)[:size]
+		body := memory.GetBuffer(size)[:size]
 		bodies[&body[0]] = true
-		a.Send(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: body}, nil)
+		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: body}, nil)
 	}
 	arrived.Wait()
 	a.end()
 	close(ended)
-	a.await("the sink has taken them", func(delivery.Counts) bool { return len(sink.events()) == events })
+	a.await("the sink has taken them", func(delivery.Stats) bool { return len(sink.events()) == events })
 	for range 100 { // Nothing says when the responses have been read.
 		time.Sleep(time.Millisecond)
-		if bodies[&memory.Buffer(size)[:1][0]] {
+		if bodies[&memory.GetBuffer(size)[:1][0]] {
 			t.Fatal("the next body would overwrite one of them")
 		}
 	}
@@ -472,7 +472,7 @@ func TestTheRequestOfAnEvent(t *testing.T) {
 	a := run(t, to(sink.URL+path))
 	for size := 0; size < 8000; size += 500 {
 		body := strings.Repeat("x", size)
-		a.Send(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: []byte(body)}, nil)
+		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: []byte(body)}, nil)
 		a.atRest()
 		if events := sink.events(); len(events) != size/500+1 || events[size/500].body != body {
 			t.Fatalf("a body of %d bytes doesn't arrive", size)
@@ -502,7 +502,7 @@ func TestASinkThatClosesIdleConnections(t *testing.T) {
 		a.atRest()
 		sink.CloseClientConnections()
 	}
-	if c := a.Counts(); c.Retried != 0 {
+	if c := a.Stats(); c.Retried != 0 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -580,7 +580,7 @@ func TestASinkThatHangsOnAKeptConnection(t *testing.T) {
 		before := a.atRest()
 		sink.does(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 		a.send("b")
-		a.await("the second attempt", func(c delivery.Counts) bool { return c.Retried > before.Retried })
+		a.await("the second attempt", func(c delivery.Stats) bool { return c.Retried > before.Retried })
 		sink.responds(http.StatusAccepted)
 		a.atRest()
 	}
@@ -612,7 +612,7 @@ func TestTheLogQuotesNoResponse(t *testing.T) {
 			connection.Close()
 		})))
 		a.send("a")
-		a.await("the second attempt", func(c delivery.Counts) bool { return c.Retried > 0 })
+		a.await("the second attempt", func(c delivery.Stats) bool { return c.Retried > 0 })
 		if said := fmt.Sprint(a.logs.All()[0].ContextMap()); strings.Contains(said, "secret") {
 			t.Error(said)
 		}
@@ -642,7 +642,7 @@ func TestAResponseIsThatOfItsEvent(t *testing.T) {
 				a.send(fmt.Sprint(n))
 				a.send(fmt.Sprint(n, "refused"))
 			}
-			if c := a.atRest(); c.Sent != 200 || c.Lost[event.LostToRejection] != 200 {
+			if c := a.atRest(); c.Sent != 200 || c.Lost[event.LostRejected] != 200 {
 				t.Errorf("%+v", c)
 			}
 		})
@@ -661,7 +661,7 @@ func TestAResponseThatNoEventAskedFor(t *testing.T) {
 		a.atRest()
 		fmt.Fprint(last, "HTTP/1.1 202 Accepted\r\nContent-Length: 0\r\n\r\n")
 	}
-	if c := a.Counts(); c.Lost[event.LostToRejection] != 10 || c.Retried != 0 {
+	if c := a.Stats(); c.Lost[event.LostRejected] != 10 || c.Retried != 0 {
 		t.Errorf("%+v", c)
 	}
 }

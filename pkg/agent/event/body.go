@@ -32,7 +32,7 @@ var (
 	errNoRoom   = errors.New("the memory for events is short")
 )
 
-func (b *Body) hasRoom(bytes int64) bool { return b.Room == nil || b.Room(bytes) }
+func (b *Body) hasRoom(bytes int64) bool { return b.TryReserve == nil || b.TryReserve(bytes) }
 
 // decoded is a body as it is decoded, as long as there is room for it.
 type decoded struct {

@@ -35,8 +35,8 @@ type Event struct {
 
 // Hops is the attribute that counts how often an event caused another, and HopsHeader its header.
 const (
-	Hops       = "agenthops"
-	HopsHeader = "Ce-Agenthops"
+	HopsAttribute = "agenthops"
+	HopsHeader    = "Ce-Agenthops"
 )
 
 // maxHeaderBytes leaves room under the 8 KiB that receivers commonly take.
@@ -72,7 +72,7 @@ func appendLine(header []byte, name, value string) []byte {
 
 func (e *Event) structured(text []byte, more []Attribute) (header, body []byte) {
 	header = appendLine(text, "Content-Type", "application/cloudevents+json; charset=utf-8")
-	if at := slices.IndexFunc(e.Attributes, func(a Attribute) bool { return a.Name == Hops }); at >= 0 {
+	if at := slices.IndexFunc(e.Attributes, func(a Attribute) bool { return a.Name == HopsAttribute }); at >= 0 {
 		// So that an agent sees it without reading the body.
 		header = appendLine(header, HopsHeader, e.Attributes[at].Value)
 	}

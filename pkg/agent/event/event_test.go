@@ -48,7 +48,7 @@ func sample(value, contentType string, data []byte) *event.Event {
 	return &event.Event{
 		Attributes: []event.Attribute{
 			{Name: "id", Value: "1-request"}, {Name: "source", Value: "churn"}, {Name: "type", Value: "x.request"},
-			{Name: "time", Value: "2026-11-22T20:01:02.241108798Z"}, {Name: "team", Value: value}, {Name: event.Hops, Value: "2"},
+			{Name: "time", Value: "2026-11-22T20:01:02.241108798Z"}, {Name: "team", Value: value}, {Name: event.HopsAttribute, Value: "2"},
 		},
 		DataContentType: contentType, Data: data,
 	}
@@ -122,7 +122,7 @@ func FuzzAReceiverReadsWhatWasMeant(f *testing.F) {
 }
 
 func TestWhichIDOfAClientIsAnAttribute(t *testing.T) {
-	m := event.NewMaker(agentconfig.Settings{}, "", "")
+	m := event.NewBuilder(agentconfig.Settings{}, "", "")
 	for id, want := range map[string]bool{"a/b:1": true, strings.Repeat("a", 128): true, strings.Repeat("a", 129): false, "a b": false, "": false} {
 		request := &http.Request{URL: new(url.URL), Header: http.Header{"X-Request-Id": {id}}}
 		made, _ := m.Request(m.NewExchange(request, "x", time.Now()), &event.Body{Complete: true})

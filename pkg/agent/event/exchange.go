@@ -24,12 +24,12 @@ type Exchange struct {
 	Path string
 	// Method is the request's.
 	Method string
-	// Received is when the request's head was there.
-	Received time.Time
+	// ReceivedAt is when the request's head was there.
+	ReceivedAt time.Time
 	// Sampled says that the exchange gives events whatever its outcome is, and Rate how many exchanges it
 	// then stands for: 0 without sampling.
-	Sampled bool
-	Rate    int
+	Sampled     bool
+	SampledRate int
 	// Hops counts the events that caused the exchange, one after the other.
 	Hops int
 
@@ -47,7 +47,7 @@ type Body struct {
 	ContentType, ContentEncoding string
 	// MessageEncoding is that of the messages in a gRPC body, and JSONBytes the length of the JSON in front
 	// of the binary tensors of a V2 body.
-	MessageEncoding, JSONBytes string
+	MessageEncoding, InferenceHeaderLength string
 
 	// Data is what was kept: the whole body or its start. Tail is the end of a body that wasn't kept whole.
 	Data, Tail []byte
@@ -57,8 +57,8 @@ type Body struct {
 	Complete bool
 	// Omitted says why no event has the body, whatever came of it: empty if one may.
 	Omitted string
-	// Room, if it is set, reports whether there is memory for so many bytes beside Data while the event is made.
-	Room func(bytes int64) bool
+	// TryReserve, if it is set, reports whether there is memory for so many bytes beside Data while the event is made.
+	TryReserve func(bytes int64) bool
 }
 
 // Response is the outcome of an exchange.
@@ -67,8 +67,8 @@ type Response struct {
 	// Status is 0 if the model gave no response, and GRPCStatus empty if it isn't gRPC.
 	Status     int
 	GRPCStatus string
-	// FirstByte and Ended are when the body began and when the exchange was over.
-	FirstByte, Ended time.Time
+	// FirstByteAt and Ended are when the body began and when the exchange was over.
+	FirstByteAt, EndedAt time.Time
 }
 
 // Why an event has no data, in its attribute omitted.
@@ -83,22 +83,22 @@ const (
 
 // Why an event was lost. It leaves a gap in agentsequence.
 const (
-	LostToMemory    = "memory"   // no room for the event, even without its body
-	LostToSpool     = "spool"    // the spool was full, or its file damaged
-	LostToRejection = "rejected" // the sink said that it will never take the event
-	LostToRetries   = "retries"  // every attempt failed, and there is no dead letter sink that took it
-	LostToEnd       = "end"      // the agent ended first
-	LostToPanic     = "panic"    // a fault of the agent
+	LostMemory   = "memory"   // no room for the event, even without its body
+	LostSpool    = "spool"    // the spool was full, or its file damaged
+	LostRejected = "rejected" // the sink said that it will never take the event
+	LostRetries  = "retries"  // every attempt failed, and there is no dead letter sink that took it
+	LostShutdown = "end"      // the agent ended first
+	LostPanic    = "panic"    // a fault of the agent
 )
 
 // Why an event was left out on purpose. It leaves no gap.
 const (
-	LeftOutBySampling = "sampling" // the exchange isn't in the sample
-	LeftOutByMode     = "mode"     // logger.mode chose the other side
-	LeftOutByPath     = "path"     // the path isn't one of a prediction, or not of those chosen
-	LeftOutByLoop     = "loop"     // the exchange was caused by three events in a row
-	LeftOutByProfile  = "profile"  // the profile kserve has no such event
-	LeftOutByOwner    = "off"      // the logger is switched off
+	FilteredSampling = "sampling" // the exchange isn't in the sample
+	FilteredMode     = "mode"     // logger.mode chose the other side
+	FilteredPath     = "path"     // the path isn't one of a prediction, or not of those chosen
+	FilteredLoop     = "loop"     // the exchange was caused by three events in a row
+	FilteredProfile  = "profile"  // the profile kserve has no such event
+	FilteredOff      = "off"      // the logger is switched off
 )
 
 // maxIDBytes bounds a client's id. As a part of idPattern, the bound would take 100 KiB of memory.
@@ -110,8 +110,8 @@ var (
 )
 
 // NewExchange reads the head of a request.
-func (m *Maker) NewExchange(r *http.Request, id string, received time.Time) *Exchange {
-	x := &Exchange{ID: id, Path: strings.Clone(pathOf(r)), Method: strings.Clone(r.Method), Received: received}
+func (m *Builder) NewExchange(r *http.Request, id string, received time.Time) *Exchange {
+	x := &Exchange{ID: id, Path: strings.Clone(pathOf(r)), Method: strings.Clone(r.Method), ReceivedAt: received}
 	if len(r.URL.RawQuery) <= metadata.MaxValueBytes {
 		x.query = strings.Clone(r.URL.RawQuery)
 	}
@@ -167,13 +167,13 @@ func (x *Exchange) HeaderBytes() int64 {
 	return int64(held)
 }
 
-// BodyOf reads what a header says of a body.
-func BodyOf(header http.Header) Body {
+// NewBody reads what a header says of a body.
+func NewBody(header http.Header) Body {
 	return Body{
-		ContentType:     header.Get("Content-Type"),
-		ContentEncoding: strings.Join(header["Content-Encoding"], ","),
-		MessageEncoding: header.Get("Grpc-Encoding"),
-		JSONBytes:       header.Get("Inference-Header-Content-Length"),
+		ContentType:           header.Get("Content-Type"),
+		ContentEncoding:       strings.Join(header["Content-Encoding"], ","),
+		MessageEncoding:       header.Get("Grpc-Encoding"),
+		InferenceHeaderLength: header.Get("Inference-Header-Content-Length"),
 	}
 }
 

@@ -16,11 +16,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-func (m *Maker) kserve() bool { return m.settings.Profile == agentconfig.ProfileKServe }
+func (m *Builder) kserve() bool { return m.settings.Profile == agentconfig.ProfileKServe }
 
 // addKServe adds the attributes that only KServe's logger has. With its types, one id for both events of an
 // exchange and binary mode, its subscribers read the events as they are.
-func (m *Maker) addKServe(attributes []Attribute, x *Exchange, at time.Time) []Attribute {
+func (m *Builder) addKServe(attributes []Attribute, x *Exchange, at time.Time) []Attribute {
 	headers := make(map[string][]string)
 	for _, source := range m.headers {
 		if at := slices.IndexFunc(x.header, func(a Attribute) bool { return a.Name == source.Name }); at >= 0 {

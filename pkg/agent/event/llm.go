@@ -43,7 +43,7 @@ func (c *counted) once(f *llm.Facts) {
 
 // mergeFrames gives a stream of a language model the data that the owner wants: one answer if nothing
 // is lost by it and the memory allows it, or the frames. Some servers call these JSON.
-func (m *Maker) mergeFrames(x *Exchange, b *Body, c *content) {
+func (m *Builder) mergeFrames(x *Exchange, b *Body, c *content) {
 	size := int64(len(c.data))
 	if m.settings.Streams == agentconfig.StreamMerged && b.hasRoom(size+llm.MergingBytes(size)) {
 		if merged, possible := llm.Merge(x.Path, c.data); possible {

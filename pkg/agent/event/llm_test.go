@@ -52,7 +52,7 @@ func TestAnswersOfLanguageModels(t *testing.T) {
 			if test.merge {
 				settings.Streams = agentconfig.StreamMerged
 			}
-			m := event.NewMaker(settings, "m-00001", "i")
+			m := event.NewBuilder(settings, "m-00001", "i")
 			x := m.NewExchange(httptest.NewRequest("POST", "/v1/chat/completions", nil), "x", time.Now())
 			x.Sampled = true
 			e, _ := m.Response(x, &event.Response{Status: 200, Body: event.Body{
@@ -83,7 +83,7 @@ func TestAnswersOfLanguageModels(t *testing.T) {
 // TestTokensOfTheBackgroundCountOnce, however often a client fetches the answer. vLLM 0.32 repeats them each time.
 func TestTokensOfTheBackgroundCountOnce(t *testing.T) {
 	const used = `{"input_tokens":31,"output_tokens":3}`
-	m := event.NewMaker(agentconfig.Settings{Service: "m", MaxPayloadBytes: 1 << 20}, "", "i")
+	m := event.NewBuilder(agentconfig.Settings{Service: "m", MaxPayloadBytes: 1 << 20}, "", "i")
 	for i, fetch := range []struct {
 		id, usage string
 		counts    bool

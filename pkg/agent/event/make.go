@@ -25,9 +25,9 @@ const (
 	kserveTypePrefix = "org.kubeflow.serving.inference."
 )
 
-// Maker makes the events of exchanges, by one document of settings. It does no I/O, and is safe for concurrent use.
+// Builder makes the events of exchanges, by one document of settings. It does no I/O, and is safe for concurrent use.
 // The event of a request comes before that of its response, which says what was called.
-type Maker struct {
+type Builder struct {
 	settings agentconfig.Settings
 	// identity says which agent it is and what it stands before, and owner has the owner's metadata.
 	identity, owner []Attribute
@@ -39,10 +39,10 @@ type Maker struct {
 	counted     counted
 }
 
-// NewMaker returns the Maker of an agent of a Revision. Instance names one start of the agent. The settings
+// NewBuilder returns the Maker of an agent of a Revision. Instance names one start of the agent. The settings
 // are valid.
-func NewMaker(settings agentconfig.Settings, revision, instance string) *Maker {
-	m := &Maker{settings: settings, headerBytes: metadata.MaxTotalBytes, denied: metadata.DefaultDeniedValues()}
+func NewBuilder(settings agentconfig.Settings, revision, instance string) *Builder {
+	m := &Builder{settings: settings, headerBytes: metadata.MaxTotalBytes, denied: metadata.DefaultDeniedValues()}
 	if len(settings.DeniedValues) > 0 {
 		m.denied, _ = metadata.ParseDeniedValues(settings.DeniedValues)
 	}
@@ -72,10 +72,10 @@ func NewMaker(settings agentconfig.Settings, revision, instance string) *Maker {
 }
 
 // Request makes the event of a request. Why says why there is none, or why it has no body.
-func (m *Maker) Request(x *Exchange, b *Body) (e *Event, why string) {
+func (m *Builder) Request(x *Exchange, b *Body) (e *Event, why string) {
 	c := m.read("", b)
 	if m.kserve() && c.omitted != "" {
-		return nil, LeftOutByProfile
+		return nil, FilteredProfile
 	}
 	var about []Attribute
 	if !m.kserve() {
@@ -83,22 +83,22 @@ func (m *Maker) Request(x *Exchange, b *Body) (e *Event, why string) {
 		about = add(about, "urlquery", queryOf(x.query))
 	}
 	about = addFacts(about, llm.ReadRequest(x.Path, c.data))
-	if IsMCP(x.Path) {
+	if IsMCPPath(x.Path) {
 		x.call = callOf(c.data)
 		about = append(about, x.call...)
 	}
-	e = m.event(x, "request", x.Received, x.Rate, &c, about)
+	e = m.event(x, "request", x.ReceivedAt, x.SampledRate, &c, about)
 	return e, c.omitted
 }
 
 // Response makes the event of a response, or of the failure in its place, as Request does.
-func (m *Maker) Response(x *Exchange, r *Response) (e *Event, why string) {
+func (m *Builder) Response(x *Exchange, r *Response) (e *Event, why string) {
 	c := m.read(x.Path, &r.Body)
 	m.counted.once(&c.facts)
-	kind, rate := "response", x.Rate
+	kind, rate := "response", x.SampledRate
 	switch failed := !c.ended || c.facts.Error != "" || r.failed(); {
 	case failed && m.kserve():
-		return nil, LeftOutByProfile
+		return nil, FilteredProfile
 	case failed:
 		kind = "failure"
 		c.keepPart()
@@ -106,31 +106,31 @@ func (m *Maker) Response(x *Exchange, r *Response) (e *Event, why string) {
 			rate = 1 // Every failure is sent.
 		}
 	case !x.Sampled:
-		return nil, LeftOutBySampling
+		return nil, FilteredSampling
 	case m.kserve() && (c.omitted != "" || c.stream):
-		return nil, LeftOutByProfile
+		return nil, FilteredProfile
 	}
-	about := []Attribute{{"durationms", milliseconds(r.Ended.Sub(x.Received))}}
+	about := []Attribute{{"durationms", milliseconds(r.EndedAt.Sub(x.ReceivedAt))}}
 	about = add(about, "statuscode", number(r.Status))
 	about = add(about, "grpcstatus", r.GRPCStatus)
 	about = append(addFacts(about, c.facts), x.call...)
-	if IsMCP(x.Path) && metadata.ValidateValue(c.facts.Error) == nil {
+	if IsMCPPath(x.Path) && metadata.ValidateValue(c.facts.Error) == nil {
 		about = add(about, "genaierrortype", c.facts.Error)
 	}
-	if c.facts.Operation != "" && c.facts.Stream && !r.FirstByte.IsZero() {
-		about = append(about, Attribute{"genaifirstchunkms", milliseconds(r.FirstByte.Sub(x.Received))})
+	if c.facts.Operation != "" && c.facts.Stream && !r.FirstByteAt.IsZero() {
+		about = append(about, Attribute{"genaifirstchunkms", milliseconds(r.FirstByteAt.Sub(x.ReceivedAt))})
 	}
 	if c.facts.Stream && kind == "response" && c.omitted == "" {
 		m.mergeFrames(x, &r.Body, &c)
 	}
-	e = m.event(x, kind, r.Ended, rate, &c, about)
+	e = m.event(x, kind, r.EndedAt, rate, &c, about)
 	return e, c.omitted
 }
 
-// Sound reports whether the response to a path is a success, whatever its body says. That of a language
+// HasSuccessStatus reports whether the response to a path is a success, whatever its body says. That of a language
 // model or a tool may be an error.
-func (r *Response) Sound(path string) bool {
-	return r.Complete && !r.failed() && !ReadsBodies(path) && mediaTypeOf(r.ContentType) != eventStream
+func (r *Response) HasSuccessStatus(path string) bool {
+	return r.Complete && !r.failed() && !DecodesBodies(path) && mediaTypeOf(r.ContentType) != eventStream
 }
 
 // failed reports whether the head of a response says so, or its absence.
@@ -158,9 +158,9 @@ type content struct {
 }
 
 // read reads the response to a path, or a request if there is none.
-func (m *Maker) read(path string, b *Body) content {
+func (m *Builder) read(path string, b *Body) content {
 	data, contentType, err := b.plain(m.settings.MaxPayloadBytes)
-	c := content{data: data, contentType: contentType, jsonBytes: b.JSONBytes, ended: b.Complete}
+	c := content{data: data, contentType: contentType, jsonBytes: b.InferenceHeaderLength, ended: b.Complete}
 	switch {
 	case path == "":
 	case len(b.Tail) > 0:
@@ -168,7 +168,7 @@ func (m *Maker) read(path string, b *Body) content {
 	default:
 		c.facts = llm.Read(path, data)
 	}
-	if IsMCP(path) {
+	if IsMCPPath(path) {
 		c.facts.Complete, c.facts.Error = outcomeOf(data)
 	}
 	c.stream = c.facts.Stream || mediaTypeOf(contentType) == eventStream
@@ -208,7 +208,7 @@ func (c *content) keepPart() {
 }
 
 // event puts an event together. About are the attributes of its own.
-func (m *Maker) event(x *Exchange, kind string, at time.Time, rate int, c *content, about []Attribute) *Event {
+func (m *Builder) event(x *Exchange, kind string, at time.Time, rate int, c *content, about []Attribute) *Event {
 	if m.settings.Payload != agentconfig.PayloadAll && (len(c.data) > 0 || c.omitted != "") {
 		c.data, c.omitted, c.partial = nil, OmittedPolicy, ""
 	}
@@ -227,7 +227,7 @@ func (m *Maker) event(x *Exchange, kind string, at time.Time, rate int, c *conte
 	attributes = append(attributes, x.header...)
 	attributes = append(attributes, m.identity...)
 	attributes = append(attributes, about...)
-	attributes = add(attributes, Hops, number(x.Hops))
+	attributes = add(attributes, HopsAttribute, number(x.Hops))
 	attributes = add(attributes, "sampledrate", number(rate))
 	attributes = add(attributes, "partial", c.partial)
 	attributes = add(attributes, "omitted", c.omitted)
@@ -250,7 +250,7 @@ func (m *Maker) event(x *Exchange, kind string, at time.Time, rate int, c *conte
 
 // Report makes the event that counts the others. It has nothing of the owner's metadata: it is for whoever
 // audits the events, not for those that they are routed to.
-func (m *Maker) Report(counts []byte, id string, at time.Time) *Event {
+func (m *Builder) Report(counts []byte, id string, at time.Time) *Event {
 	return &Event{
 		Attributes: append([]Attribute{
 			{"id", id + "-report"},

@@ -15,13 +15,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// ReadsBodies reports whether events say what the bodies at a path are about: those of language models, and of servers
+// DecodesBodies reports whether events say what the bodies at a path are about: those of language models, and of servers
 // of tools.
-func ReadsBodies(path string) bool { return llm.Operation(path) != "" || IsMCP(path) }
+func DecodesBodies(path string) bool { return llm.Operation(path) != "" || IsMCPPath(path) }
 
-// IsMCP reports whether a path is that of a server of the Model Context Protocol. It takes messages of JSON-RPC, and
+// IsMCPPath reports whether a path is that of a server of the Model Context Protocol. It takes messages of JSON-RPC, and
 // answers each with one, or with a stream that ends in it.
-func IsMCP(path string) bool { return strings.HasSuffix(strings.TrimSuffix(path, "/"), "/mcp") }
+func IsMCPPath(path string) bool { return strings.HasSuffix(strings.TrimSuffix(path, "/"), "/mcp") }
 
 // message is one of JSON-RPC, as far as events say it.
 type message struct {

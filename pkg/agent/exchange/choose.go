@@ -47,25 +47,25 @@ func sample(percent float64) (sampled bool, rate int) {
 
 // healthPaths are what a GET asks for the health, state or metrics of a server or its models by. In the V1
 // and the Open Inference Protocol a prediction is always a POST.
-var healthPaths = agentconfig.Paths{
+var healthPaths = agentconfig.PathFilter{
 	"/", "/health*", "/readyz", "/livez", "/metrics", "/ping", "/-/healthz", "/-/ready", "/version", "/v1/health/*",
 	"/v1/models", "/v1/models/*", "/v2", "/v2/*",
 }
 
 // healthMethods are the like in gRPC.
-var healthMethods = agentconfig.Paths{
+var healthMethods = agentconfig.PathFilter{
 	"/grpc.health.v1.Health/*", "/grpc.reflection.*",
 	"/inference.GRPCInferenceService/Server*", "/inference.GRPCInferenceService/ModelReady", "/inference.GRPCInferenceService/ModelMetadata",
 }
 
 // isPrediction reports whether a request is one that the settings choose. Maybe says that it is none if its
 // body turns out to be empty, of which a chunked request doesn't tell.
-func isPrediction(r *http.Request, paths agentconfig.Paths) (is, maybe bool) {
+func isPrediction(r *http.Request, paths agentconfig.PathFilter) (is, maybe bool) {
 	selected, named := paths.Match(r.URL.Path)
 	if !selected || r.Method == http.MethodOptions { // A browser asks whether it may ask.
 		return false, false
 	}
-	if r.Method != http.MethodPost && event.IsMCP(r.URL.Path) {
+	if r.Method != http.MethodPost && event.IsMCPPath(r.URL.Path) {
 		// A client waits for notices by GET, and ends its session by DELETE. Servers may refuse both.
 		return named, false
 	}

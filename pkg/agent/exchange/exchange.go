@@ -83,7 +83,7 @@ func (x *exchange) responds(response *http.Response) {
 		return
 	}
 	x.outcome.Status, x.outcome.GRPCStatus = response.StatusCode, response.Header.Get("Grpc-Status")
-	x.response.Body, x.response.expected = event.BodyOf(response.Header), response.ContentLength
+	x.response.Body, x.response.expected = event.NewBody(response.Header), response.ContentLength
 	if response.StatusCode == http.StatusSwitchingProtocols {
 		x.response.Omitted, x.response.Complete = event.OmittedUpgrade, true
 	}
@@ -97,7 +97,7 @@ func (x *exchange) responseRead(p []byte, err error) {
 		return
 	}
 	if len(p) > 0 && x.response.Size == 0 {
-		x.outcome.FirstByte = x.recorder.now()
+		x.outcome.FirstByteAt = x.recorder.now()
 	}
 	x.response.write(p)
 	x.response.ends(err)
@@ -115,7 +115,7 @@ func (x *exchange) end(trailer http.Header) {
 	if x.over {
 		return
 	}
-	x.outcome.Ended = x.recorder.now()
+	x.outcome.EndedAt = x.recorder.now()
 	if status := trailer.Get("Grpc-Status"); status != "" {
 		x.outcome.GRPCStatus = status
 	}
@@ -123,9 +123,9 @@ func (x *exchange) end(trailer http.Header) {
 	outcome.Body = x.response.Body
 	switch {
 	case x.rules.Mode == agentconfig.ModeRequest:
-		x.response.leaveOut(x.recorder.sender, event.LeftOutByMode)
-	case !x.about.Sampled && outcome.Sound(x.about.Path):
-		x.response.leaveOut(x.recorder.sender, event.LeftOutBySampling)
+		x.response.leaveOut(x.recorder.sender, event.FilteredMode)
+	case !x.about.Sampled && outcome.HasSuccessStatus(x.about.Path):
+		x.response.leaveOut(x.recorder.sender, event.FilteredSampling)
 	default:
 		x.response.Data = nil // The timer of leave may hold the exchange for longer than the event.
 		x.recorder.add(&ended{exchange: x.about, rules: x.rules, body: &outcome.Body, held: x.response.held, response: &outcome})
@@ -139,11 +139,11 @@ func (x *exchange) endRequest() {
 	case x.probe && x.request.Size == 0:
 		x.over = true
 		x.response.drop()
-		x.recorder.without(event.LeftOutByPath)
+		x.recorder.without(event.FilteredPath)
 	case x.rules.Mode == agentconfig.ModeResponse:
-		x.request.leaveOut(x.recorder.sender, event.LeftOutByMode)
+		x.request.leaveOut(x.recorder.sender, event.FilteredMode)
 	case !x.about.Sampled:
-		x.request.leaveOut(x.recorder.sender, event.LeftOutBySampling)
+		x.request.leaveOut(x.recorder.sender, event.FilteredSampling)
 	default:
 		body := x.request.Body
 		x.request.Data = nil // The exchange may go on for long after the event.
@@ -162,7 +162,7 @@ func (x *exchange) unlock() {
 		if !*over {
 			*over = true
 			side.drop()
-			x.recorder.sender.Lose(event.LostToPanic)
+			x.recorder.sender.RecordLost(event.LostPanic)
 		}
 	}
 }
@@ -213,15 +213,15 @@ func (b *body) grow(need int64) bool {
 	if b.expected >= need {
 		size = min(max(size, maxFirstBytes), b.expected)
 	}
-	size = memory.Capacity(min(size, b.most))
+	size = memory.BufferCapacity(min(size, b.most))
 	if !b.held.ResizeForBody(before + size) {
 		b.drop()
 		b.Omitted = event.OmittedMemory
 		return false
 	}
 	smaller := b.Data
-	b.Data = append(memory.Buffer(size), smaller...)
-	memory.Reuse(smaller)
+	b.Data = append(memory.GetBuffer(size), smaller...)
+	memory.PutBuffer(smaller)
 	b.held.Resize(size)
 	return true
 }
@@ -235,5 +235,5 @@ func (b *body) drop() {
 // leaveOut drops the body of an event that there is not to be.
 func (b *body) leaveOut(sender Sender, reason string) {
 	b.drop()
-	sender.Skip(reason)
+	sender.RecordFiltered(reason)
 }

@@ -28,17 +28,17 @@ const (
 
 // Sender takes the events, and counts those that there are not.
 type Sender interface {
-	// Send takes an event over with the memory that it holds.
-	Send(e *event.Event, held *memory.Reservation)
-	Lose(reason string)
-	Skip(reason string)
+	// Enqueue takes an event over with the memory that it holds.
+	Enqueue(e *event.Event, held *memory.Reservation)
+	RecordLost(reason string)
+	RecordFiltered(reason string)
 }
 
 // Recorder copies exchanges on their way through its Transport, and gives their events to a Sender. One
 // goroutine makes these, in the order in which the bodies ended, so no exchange waits for that.
 type Recorder struct {
 	sender Sender
-	budget *memory.Budget
+	budget *memory.Limiter
 	now    func() time.Time
 	rules  atomic.Pointer[rules]
 	ended  chan *ended
@@ -51,7 +51,7 @@ type Recorder struct {
 // rules are the settings that hold for an exchange from its start to its end.
 type rules struct {
 	agentconfig.Settings
-	maker *event.Maker
+	maker *event.Builder
 }
 
 // ended is a request or a response that is over.
@@ -65,7 +65,7 @@ type ended struct {
 }
 
 // NewRecorder returns a Recorder that has no rules yet: Configure gives them.
-func NewRecorder(sender Sender, budget *memory.Budget, now func() time.Time) *Recorder {
+func NewRecorder(sender Sender, budget *memory.Limiter, now func() time.Time) *Recorder {
 	return &Recorder{
 		sender: sender, budget: budget, now: now,
 		ended:   make(chan *ended, min(budget.Limit()/eventBytes+1, maxWaiting)),
@@ -75,7 +75,7 @@ func NewRecorder(sender Sender, budget *memory.Budget, now func() time.Time) *Re
 }
 
 // Configure has new exchanges follow settings, which are valid.
-func (r *Recorder) Configure(settings agentconfig.Settings, maker *event.Maker) {
+func (r *Recorder) Configure(settings agentconfig.Settings, maker *event.Builder) {
 	r.rules.Store(&rules{settings, maker})
 }
 
@@ -84,8 +84,8 @@ func (r *Recorder) begin(request *http.Request) (x *exchange) {
 	defer func() {
 		if recover() != nil {
 			x = nil
-			r.sender.Lose(event.LostToPanic)
-			r.sender.Lose(event.LostToPanic)
+			r.sender.RecordLost(event.LostPanic)
+			r.sender.RecordLost(event.LostPanic)
 		}
 	}()
 	rules := r.rules.Load()
@@ -93,19 +93,19 @@ func (r *Recorder) begin(request *http.Request) (x *exchange) {
 	is, maybe := isPrediction(request, rules.Paths)
 	switch {
 	case !is:
-		return r.without(event.LeftOutByPath)
+		return r.without(event.FilteredPath)
 	case rules.Off:
-		return r.without(event.LeftOutByOwner)
+		return r.without(event.FilteredOff)
 	case hops > maxHops:
-		return r.without(event.LeftOutByLoop)
+		return r.without(event.FilteredLoop)
 	}
 	x = &exchange{recorder: r, rules: rules, about: rules.maker.NewExchange(request, uuid.NewString(), r.now()), probe: maybe}
 	x.about.Hops = hops
-	x.about.Sampled, x.about.Rate = sample(rules.Sampling.Percent)
-	x.request = body{held: r.budget.Reserve(0), expected: request.ContentLength, Body: event.BodyOf(request.Header)}
+	x.about.Sampled, x.about.SampledRate = sample(rules.Sampling.Percent)
+	x.request = body{held: r.budget.Reserve(0), expected: request.ContentLength, Body: event.NewBody(request.Header)}
 	x.response = body{held: r.budget.Reserve(0), expected: -1}
 	// Without payloads only those bodies are read that events say something of.
-	if rules.Payload == agentconfig.PayloadAll || event.ReadsBodies(x.about.Path) {
+	if rules.Payload == agentconfig.PayloadAll || event.DecodesBodies(x.about.Path) {
 		if rules.Mode != agentconfig.ModeResponse && x.about.Sampled {
 			x.request.most = rules.MaxPayloadBytes
 		}
@@ -121,8 +121,8 @@ func (r *Recorder) begin(request *http.Request) (x *exchange) {
 
 // without counts both events of an exchange that gives none.
 func (r *Recorder) without(reason string) *exchange {
-	r.sender.Skip(reason)
-	r.sender.Skip(reason)
+	r.sender.RecordFiltered(reason)
+	r.sender.RecordFiltered(reason)
 	return nil
 }
 
@@ -136,7 +136,7 @@ func (r *Recorder) add(e *ended) {
 		}
 	}
 	e.held.Release()
-	r.sender.Lose(event.LostToMemory)
+	r.sender.RecordLost(event.LostMemory)
 }
 
 // bytes is what its event takes with such data.
@@ -164,22 +164,22 @@ func (r *Recorder) give(e *ended) {
 	defer func() {
 		if recover() != nil {
 			e.held.Release()
-			r.sender.Lose(event.LostToPanic)
+			r.sender.RecordLost(event.LostPanic)
 		}
 	}()
 	held := e.held.Bytes()
-	e.body.Room = func(more int64) bool { return e.held.ResizeForBody(held + more) }
+	e.body.TryReserve = func(more int64) bool { return e.held.ResizeForBody(held + more) }
 	made, why := e.make()
 	if made == nil {
 		e.held.Release()
-		r.sender.Skip(why)
+		r.sender.RecordFiltered(why)
 		return
 	}
 	if why != "" {
 		r.count(why)
 	}
 	e.held.Resize(e.bytes(made.Data))
-	r.sender.Send(made, e.held)
+	r.sender.Enqueue(made, e.held)
 }
 
 // make makes the event, or says why there is none.
@@ -196,8 +196,8 @@ func (r *Recorder) count(omitted string) {
 	r.omitted[omitted]++
 }
 
-// Open is how many exchanges are under way that may give events.
-func (r *Recorder) Open() int {
+// InFlight is how many exchanges are under way that may give events.
+func (r *Recorder) InFlight() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.open)
@@ -215,8 +215,8 @@ func (r *Recorder) forget(x *exchange) {
 	delete(r.open, x)
 }
 
-// Cut breaks off the exchanges that are under way. They give their events.
-func (r *Recorder) Cut() {
+// AbortAll breaks off the exchanges that are under way. They give their events.
+func (r *Recorder) AbortAll() {
 	r.mu.Lock()
 	open := maps.Clone(r.open)
 	r.mu.Unlock()
@@ -226,8 +226,8 @@ func (r *Recorder) Cut() {
 	}
 }
 
-// Omitted counts the events without their body, by the attribute omitted.
-func (r *Recorder) Omitted() map[string]uint64 {
+// OmittedCounts counts the events without their body, by the attribute omitted.
+func (r *Recorder) OmittedCounts() map[string]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.omitted)

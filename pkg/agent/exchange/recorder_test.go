@@ -35,7 +35,7 @@ type counting struct {
 	data weak.Pointer[byte]
 }
 
-func (c *counting) Send(e *event.Event, held *memory.Reservation) {
+func (c *counting) Enqueue(e *event.Event, held *memory.Reservation) {
 	if c.panics {
 		c.panics = false
 		panic("a fault of ours")
@@ -50,15 +50,15 @@ func (c *counting) Send(e *event.Event, held *memory.Reservation) {
 	}
 }
 
-func (c *counting) Lose(reason string) {
-	if reason == event.LostToPanic {
+func (c *counting) RecordLost(reason string) {
+	if reason == event.LostPanic {
 		c.lost++
 	}
-	if reason == event.LostToMemory {
+	if reason == event.LostMemory {
 		c.withoutRoom++
 	}
 }
-func (c *counting) Skip(string) {}
+func (c *counting) RecordFiltered(string) {}
 
 // model is a transport whose responses are their requests.
 type model struct{}
@@ -81,9 +81,9 @@ func TestAPanicCostsEvents(t *testing.T) {
 			}
 			return time.Now()
 		}
-		budget, sender := memory.New(1<<20), &counting{panics: test.call == 0}
+		budget, sender := memory.NewLimiter(1<<20), &counting{panics: test.call == 0}
 		recorder := exchange.NewRecorder(sender, budget, clock)
-		recorder.Configure(settings, event.NewMaker(settings, "", "x"))
+		recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
 		request, err := http.NewRequest(http.MethodPost, "http://model/v1/models/m:predict", io.NopCloser(strings.NewReader("{}")))
 		if err != nil {
 			t.Fatal(err)
@@ -111,8 +111,8 @@ func TestBodiesLeaveRoomForEvents(t *testing.T) {
 	settings := agentconfig.Default().SettingsFor("", nil)
 	settings.Off = false
 	sender := new(counting)
-	recorder := exchange.NewRecorder(sender, memory.New(16<<20), time.Now)
-	recorder.Configure(settings, event.NewMaker(settings, "", "x"))
+	recorder := exchange.NewRecorder(sender, memory.NewLimiter(16<<20), time.Now)
+	recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
 	// Ever smaller bodies fill what the larger ones leave.
 	for size := 512 << 10; size >= 4<<10; size /= 2 {
 		for range 24 {
@@ -137,17 +137,17 @@ func TestBodiesLeaveRoomForEvents(t *testing.T) {
 type late struct{ recorder *exchange.Recorder }
 
 func (l late) RoundTrip(r *http.Request) (*http.Response, error) {
-	l.recorder.Cut()
+	l.recorder.AbortAll()
 	return model{}.RoundTrip(r)
 }
 
 // TestAResponseAfterTheEndChangesNothing: the event may be under way by then.
 func TestAResponseAfterTheEndChangesNothing(t *testing.T) {
 	sender := new(counting)
-	recorder := exchange.NewRecorder(sender, memory.New(1<<20), time.Now)
+	recorder := exchange.NewRecorder(sender, memory.NewLimiter(1<<20), time.Now)
 	settings := agentconfig.Default().SettingsFor("", nil)
 	settings.Off = false
-	recorder.Configure(settings, event.NewMaker(settings, "", "x"))
+	recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
 	request, err := http.NewRequest(http.MethodPost, "http://model/v1/models/m:predict", strings.NewReader("{}"))
 	if err != nil {
 		t.Fatal(err)
@@ -168,11 +168,11 @@ func TestAResponseAfterTheEndChangesNothing(t *testing.T) {
 // TestNothingHoldsABodyAfterItsEvent, also when a client leaves with a complete answer, for whose end there is a timer.
 func TestNothingHoldsABodyAfterItsEvent(t *testing.T) {
 	const answer = `{"choices":[{"finish_reason":"stop","message":{"content":"yes"}}]}`
-	sender, budget := new(counting), memory.New(1<<20)
+	sender, budget := new(counting), memory.NewLimiter(1<<20)
 	recorder := exchange.NewRecorder(sender, budget, time.Now)
 	settings := agentconfig.Default().SettingsFor("", nil)
 	settings.Off = false
-	recorder.Configure(settings, event.NewMaker(settings, "", "x"))
+	recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
 	request, err := http.NewRequest(http.MethodPost, "http://model/v1/chat/completions", strings.NewReader(answer))
 	if err != nil {
 		t.Fatal(err)

@@ -16,9 +16,9 @@ const leastReused = 1 << 10
 // free has the buffers that nobody uses, by their capacities. The collector empties it.
 var free [64 * 8]sync.Pool
 
-// Capacity returns the capacity of a buffer for so many bytes. There are eight in each doubling, so it is at most an eighth
+// BufferCapacity returns the capacity of a buffer for so many bytes. There are eight in each doubling, so it is at most an eighth
 // more, as that of any allocation is.
-func Capacity(bytes int64) int64 {
+func BufferCapacity(bytes int64) int64 {
 	capacity, _ := classOf(bytes)
 	return capacity
 }
@@ -32,8 +32,8 @@ func classOf(bytes int64) (capacity int64, pool *sync.Pool) {
 	return steps << shift, &free[8*shift+int(steps)-9]
 }
 
-// Buffer returns an empty buffer with the Capacity for so many bytes. Behind its length there may be an earlier body.
-func Buffer(bytes int64) []byte {
+// GetBuffer returns an empty buffer with the Capacity for so many bytes. Behind its length there may be an earlier body.
+func GetBuffer(bytes int64) []byte {
 	capacity, pool := classOf(bytes)
 	if pool != nil {
 		if buffer, found := pool.Get().(*[]byte); found {
@@ -43,9 +43,9 @@ func Buffer(bytes int64) []byte {
 	return make([]byte, 0, capacity)
 }
 
-// Reuse gives a buffer to a later call of Buffer. Nothing may read or write it any more. Where that isn't certain, leave
+// PutBuffer gives a buffer to a later call of Buffer. Nothing may read or write it any more. Where that isn't certain, leave
 // the buffer to the collector.
-func Reuse(buffer []byte) {
+func PutBuffer(buffer []byte) {
 	if capacity, pool := classOf(int64(cap(buffer))); pool != nil && capacity == int64(cap(buffer)) {
 		pool.Put(&buffer)
 	}

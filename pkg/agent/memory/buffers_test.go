@@ -14,11 +14,11 @@ import (
 // TestABufferIsEmptyAndAsLargeAsItsReservation, whatever was given back before.
 func TestABufferIsEmptyAndAsLargeAsItsReservation(t *testing.T) {
 	for bytes := int64(0); bytes < 1<<20; bytes += 1 + bytes/100 {
-		memory.Reuse(make([]byte, bytes))
-		buffer, capacity := memory.Buffer(bytes), memory.Capacity(bytes)
+		memory.PutBuffer(make([]byte, bytes))
+		buffer, capacity := memory.GetBuffer(bytes), memory.BufferCapacity(bytes)
 		if len(buffer) > 0 || int64(cap(buffer)) != capacity || capacity < bytes || capacity > bytes+bytes/8 {
 			t.Fatalf("for %d bytes: a capacity of %d, and a buffer with %d of %d", bytes, capacity, len(buffer), cap(buffer))
 		}
-		memory.Reuse(buffer[:bytes])
+		memory.PutBuffer(buffer[:bytes])
 	}
 }

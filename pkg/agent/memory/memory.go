@@ -8,24 +8,24 @@ package memory
 
 import "sync/atomic"
 
-// Budget is a number of bytes that bodies and events share: those that still flow, those that are built and
+// Limiter is a number of bytes that bodies and events share: those that still flow, those that are built and
 // those that wait for the sink. It never blocks: what has no room is not kept. It is safe for concurrent use.
-type Budget struct {
+type Limiter struct {
 	limit int64
 	used  atomic.Int64
 }
 
-// New returns a budget of limit bytes.
-func New(limit int64) *Budget { return &Budget{limit: limit} }
+// NewLimiter returns a budget of limit bytes.
+func NewLimiter(limit int64) *Limiter { return &Limiter{limit: limit} }
 
 // Used is what is reserved now, in bytes.
-func (b *Budget) Used() int64 { return b.used.Load() }
+func (b *Limiter) Used() int64 { return b.used.Load() }
 
 // Limit is the size of the whole budget, in bytes.
-func (b *Budget) Limit() int64 { return b.limit }
+func (b *Limiter) Limit() int64 { return b.limit }
 
 // Reserve returns a reservation of n bytes, or nil if there is no room.
-func (b *Budget) Reserve(n int64) *Reservation {
+func (b *Limiter) Reserve(n int64) *Reservation {
 	r := &Reservation{budget: b}
 	if !r.Resize(n) {
 		return nil
@@ -36,7 +36,7 @@ func (b *Budget) Reserve(n int64) *Reservation {
 // Reservation is what a body or an event holds of a budget. It goes with the bytes from owner to owner, and the
 // last one releases it. Only one owner may use it at a time. Nil holds nothing.
 type Reservation struct {
-	budget *Budget
+	budget *Limiter
 	bytes  int64
 }
 

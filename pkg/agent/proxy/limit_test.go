@@ -85,7 +85,7 @@ func TestRequestsAboveTheBoundWait(t *testing.T) {
 			agenttest.Eventually(t, "the model has as many as may be", func() bool {
 				mu.Lock()
 				defer mu.Unlock()
-				return open >= most && p.Open() >= p.Limit()
+				return open >= most && p.InFlight() >= p.MaxInFlight()
 			})
 			close(goOn)
 			calls.Wait()
@@ -130,7 +130,7 @@ func TestShutdownCutsAFullProxy(t *testing.T) {
 		}
 	}
 	calls.Go(call)
-	agenttest.Eventually(t, "the proxy is full", func() bool { return p.Open() == 1 })
+	agenttest.Eventually(t, "the proxy is full", func() bool { return p.InFlight() == 1 })
 	// After one more connection at the latest, the proxy waits for room. A probe needs none.
 	probe, _ := http.NewRequest(http.MethodGet, at, nil)
 	probe.Header.Set("K-Network-Probe", "queue")

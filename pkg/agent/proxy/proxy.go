@@ -161,14 +161,14 @@ func (p *Proxy) closeIdle() {
 	}
 }
 
-// Open is how many requests are open, WebSockets included, and Limit how many may be.
-func (p *Proxy) Open() int { return len(p.open) }
+// InFlight is how many requests are open, WebSockets included, and Limit how many may be.
+func (p *Proxy) InFlight() int { return len(p.open) }
 
-// Limit is how many requests may be open at a time.
-func (p *Proxy) Limit() int { return cap(p.open) }
+// MaxInFlight is how many requests may be open at a time.
+func (p *Proxy) MaxInFlight() int { return cap(p.open) }
 
-// Begun counts the requests so far.
-func (p *Proxy) Begun() uint64 { return p.begun.Load() }
+// TotalRequests counts the requests so far.
+func (p *Proxy) TotalRequests() uint64 { return p.begun.Load() }
 
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get(probeHeader) == probeOfProxy {

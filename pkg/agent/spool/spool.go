@@ -44,7 +44,7 @@ var errDamaged = errors.New("the file is damaged")
 type Spool struct {
 	directory string
 	limit     int64
-	files     []*File
+	files     []*Segment
 	next      uint64
 	stats     Stats
 }
@@ -58,8 +58,8 @@ type Stats struct {
 	Bytes        int64
 }
 
-// File is one file.
-type File struct {
+// Segment is one file.
+type Segment struct {
 	number, events uint64
 	sum            uint32
 	size           int64
@@ -70,8 +70,8 @@ type File struct {
 
 // Record is an event with its number. A file has them in the format of encoding/gob.
 type Record struct {
-	Number uint64
-	Event  *event.Event
+	Sequence uint64
+	Event    *event.Event
 }
 
 // Bytes is what it takes in memory.
@@ -83,10 +83,12 @@ func (r Record) Bytes() int64 {
 	return bytes
 }
 
-func (f *File) name() string { return fmt.Sprintf("%016x-%d-%08x.events", f.number, f.events, f.sum) }
+func (f *Segment) name() string {
+	return fmt.Sprintf("%016x-%d-%08x.events", f.number, f.events, f.sum)
+}
 
 // bytes is what the file takes on the disk.
-func (f *File) bytes() int64 { return (f.size + pageBytes - 1) / pageBytes * pageBytes }
+func (f *Segment) bytes() int64 { return (f.size + pageBytes - 1) / pageBytes * pageBytes }
 
 // Open opens a directory and finds what an earlier process left there. It makes the directory if there is
 // none. Other files in it are left alone.
@@ -100,7 +102,7 @@ func Open(directory string, limit int64) (*Spool, error) {
 	}
 	s := &Spool{directory: directory, limit: limit}
 	for _, entry := range entries { // By name, so the oldest is the first.
-		f := new(File)
+		f := new(Segment)
 		_, _ = fmt.Sscanf(entry.Name(), "%x-%d-%x", &f.number, &f.events, &f.sum)
 		if info, err := entry.Info(); err == nil && entry.Name() == f.name() {
 			f.size = info.Size()
@@ -113,7 +115,7 @@ func Open(directory string, limit int64) (*Spool, error) {
 
 func (s *Spool) path(name string) string { return filepath.Join(s.directory, name) }
 
-func (s *Spool) add(f *File) {
+func (s *Spool) add(f *Segment) {
 	f.left = f.events
 	s.files, s.next = append(s.files, f), f.number+1
 	s.stats.Unread += f.events
@@ -123,7 +125,7 @@ func (s *Spool) add(f *File) {
 // Write writes a file. When it returns nil, a later process will find the events. Those that are larger than the
 // whole spool are lost.
 func (s *Spool) Write(records []Record) error {
-	f := &File{number: s.next, events: uint64(len(records))}
+	f := &Segment{number: s.next, events: uint64(len(records))}
 	if err := f.write(s.path(unfinished), records); err != nil {
 		_ = os.Remove(s.path(unfinished)) // It may have filled the disk.
 		return fmt.Errorf("writing to the spool: %w", err)
@@ -143,7 +145,7 @@ func (s *Spool) Write(records []Record) error {
 	return nil
 }
 
-func (f *File) write(path string, records []Record) error {
+func (f *Segment) write(path string, records []Record) error {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -163,7 +165,7 @@ func (f *File) write(path string, records []Record) error {
 
 // Next returns the file that is read next, and the memory that its events take at most. It returns nil if there
 // is none.
-func (s *Spool) Next() (*File, int64) {
+func (s *Spool) Next() (*Segment, int64) {
 	for _, f := range slices.Backward(s.files) {
 		if !f.read {
 			return f, f.size + int64(f.events)*recordBytes
@@ -173,7 +175,7 @@ func (s *Spool) Next() (*File, int64) {
 }
 
 // Read reads the events of a file, the oldest first. If the file is damaged, they are lost.
-func (s *Spool) Read(f *File) []Record {
+func (s *Spool) Read(f *Segment) []Record {
 	records, err := f.records(s.path(f.name()))
 	if err != nil {
 		s.Drop(f)
@@ -185,7 +187,7 @@ func (s *Spool) Read(f *File) []Record {
 }
 
 // Drop removes a file. Its events are lost, unless they were read.
-func (s *Spool) Drop(f *File) {
+func (s *Spool) Drop(f *Segment) {
 	if !f.read {
 		s.stats.Unread -= f.events
 		s.stats.Lost += f.events
@@ -193,7 +195,7 @@ func (s *Spool) Drop(f *File) {
 	s.remove(f)
 }
 
-func (f *File) records(path string) (records []Record, err error) {
+func (f *Segment) records(path string) (records []Record, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -218,14 +220,14 @@ func (f *File) records(path string) (records []Record, err error) {
 	return records, nil
 }
 
-// End says that an event of a file is not needed any more.
-func (s *Spool) End(f *File) {
+// Ack says that an event of a file is not needed any more.
+func (s *Spool) Ack(f *Segment) {
 	if f.left--; f.left == 0 {
 		s.remove(f)
 	}
 }
 
-func (s *Spool) remove(f *File) {
+func (s *Spool) remove(f *Segment) {
 	if at := slices.Index(s.files, f); at >= 0 {
 		s.files = slices.Delete(s.files, at, at+1)
 		s.stats.Bytes -= f.bytes()

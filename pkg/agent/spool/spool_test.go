@@ -46,7 +46,7 @@ func open(t *testing.T, directory string, limit int64) *spool.Spool {
 // records are the events with these numbers, for one file.
 func records(size int, numbers ...uint64) (all []spool.Record) {
 	for _, n := range numbers {
-		all = append(all, spool.Record{Number: n, Event: made(n, size)})
+		all = append(all, spool.Record{Sequence: n, Event: made(n, size)})
 	}
 	return all
 }
@@ -64,12 +64,12 @@ func readAll(t *testing.T, s *spool.Spool) (numbers []uint64) {
 	for file, bytes := s.Next(); file != nil; file, bytes = s.Next() {
 		for _, r := range s.Read(file) {
 			bytes -= r.Bytes()
-			want := made(r.Number, len(r.Event.Data))
+			want := made(r.Sequence, len(r.Event.Data))
 			if got, want := fmt.Sprint(r.Event), fmt.Sprint(want); got != want {
-				t.Fatalf("event %d came back as %.200s", r.Number, got)
+				t.Fatalf("event %d came back as %.200s", r.Sequence, got)
 			}
-			numbers = append(numbers, r.Number)
-			s.End(file)
+			numbers = append(numbers, r.Sequence)
+			s.Ack(file)
 		}
 		if bytes < 0 {
 			t.Fatalf("the events hold %d bytes more than was said", -bytes)
@@ -109,11 +109,11 @@ func TestALaterProcessHasWhatDidNotEnd(t *testing.T) {
 	write(t, s, 6, 7)
 	newest, _ := s.Next()
 	s.Read(newest)
-	s.End(newest)
+	s.Ack(newest)
 	next, _ := s.Next()
 	s.Read(next)
-	s.End(next)
-	s.End(next)
+	s.Ack(next)
+	s.Ack(next)
 	// Nobody closes it.
 	s = open(t, directory, plenty)
 	write(t, s, 8)

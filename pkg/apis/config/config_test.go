@@ -109,8 +109,8 @@ func TestTheMemoryLimitBoundsTheRest(t *testing.T) {
 		agent, err := NewAgentFromConfigMap(&corev1.ConfigMap{Data: data})
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
-		} else if agent.MostPayloadBytes() != test.most || agent.Resources.Requests.Memory().String() != test.request {
-			t.Errorf("%s: bodies of %d, memory-request %s, want %d, %s", what, agent.MostPayloadBytes(), agent.Resources.Requests.Memory(), test.most, test.request)
+		} else if agent.PayloadBytesLimit() != test.most || agent.Resources.Requests.Memory().String() != test.request {
+			t.Errorf("%s: bodies of %d, memory-request %s, want %d, %s", what, agent.PayloadBytesLimit(), agent.Resources.Requests.Memory(), test.most, test.request)
 		}
 	}
 }

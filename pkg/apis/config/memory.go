@@ -17,10 +17,10 @@ import (
 // minMemoryLimit leaves an agent something to hold events in.
 const minMemoryLimit = 32 << 20
 
-// MostPayloadBytes is the largest body that an agent with these settings can keep: half of what it holds for
+// PayloadBytesLimit is the largest body that an agent with these settings can keep: half of what it holds for
 // events, because a body that grows is there twice for a moment, and a spool has a part of its own.
-func (a *Agent) MostPayloadBytes() int64 {
-	return agentconfig.EventBytes(agentconfig.RuntimeBytes(a.Resources.Limits.Memory().Value())) / 2
+func (a *Agent) PayloadBytesLimit() int64 {
+	return agentconfig.EventMemoryLimit(agentconfig.RuntimeMemoryLimit(a.Resources.Limits.Memory().Value())) / 2
 }
 
 // checkMemory lowers a request that wasn't set to the limit, and refuses a limit that is too low.
@@ -32,7 +32,7 @@ func (a *Agent) checkMemory(requestSet bool) error {
 	if limit.Value() < minMemoryLimit {
 		return fmt.Errorf("memory-limit is %s: write at least %s", quantity(limit.Value()), quantity(minMemoryLimit))
 	}
-	if most := a.MostPayloadBytes(); a.MaxPayloadBytes > most {
+	if most := a.PayloadBytesLimit(); a.MaxPayloadBytes > most {
 		return fmt.Errorf("max-payload-bytes is %d, but memory-limit %s allows %d: write at most that, or raise memory-limit",
 			a.MaxPayloadBytes, quantity(limit.Value()), most)
 	}

@@ -72,7 +72,7 @@ func TestAServicesResourcesReplaceTheClusters(t *testing.T) {
 			t.Errorf("%s changes the cluster's", what)
 		}
 	}
-	if agent, errs := defaultAgent().WithResources(nil); errs != nil || agent.MostPayloadBytes() != 16<<20 {
+	if agent, errs := defaultAgent().WithResources(nil); errs != nil || agent.PayloadBytesLimit() != 16<<20 {
 		t.Errorf("without any: %+v, %v", agent, errs)
 	}
 }

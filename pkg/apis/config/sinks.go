@@ -34,17 +34,17 @@ const (
 	CrossNamespaceReview CrossNamespaceSinks = "review"
 )
 
-// SinkRefusal says why events may not go to a destination, and what to do.
-type SinkRefusal struct{ Message, Remedy string }
+// SinkViolation says why events may not go to a destination, and what to do.
+type SinkViolation struct{ Message, Remedy string }
 
-// RefuseSink says why a logger of a namespace may not name a destination, or
+// CheckSink says why a logger of a namespace may not name a destination, or
 // returns nil. A destination by URI belongs to no namespace.
-func (l *Logger) RefuseSink(destination duckv1.Destination, namespace string) *SinkRefusal {
+func (l *Logger) CheckSink(destination duckv1.Destination, namespace string) *SinkViolation {
 	if ref := destination.Ref; ref != nil {
-		if l.CrossNamespaceSinks != CrossNamespaceDenied || !IsForeign(ref, namespace) {
+		if l.CrossNamespaceSinks != CrossNamespaceDenied || !IsCrossNamespace(ref, namespace) {
 			return nil
 		}
-		return &SinkRefusal{
+		return &SinkViolation{
 			Message: fmt.Sprintf("%s %s/%s is in another namespace", ref.Kind, ref.Namespace, ref.Name),
 			Remedy:  fmt.Sprintf("name a sink of the namespace %s, or have the cluster's administrator change %s of Sidenote's ConfigMap %s", namespace, crossNamespaceSinksKey, LoggerConfigName),
 		}
@@ -56,14 +56,14 @@ func (l *Logger) RefuseSink(destination duckv1.Destination, namespace string) *S
 	if slices.ContainsFunc(l.AllowedURIHosts, func(pattern string) bool { return wildcard.Match(pattern, host) }) {
 		return nil
 	}
-	return &SinkRefusal{
+	return &SinkViolation{
 		Message: fmt.Sprintf("the cluster doesn't allow the host %q", host),
 		Remedy:  fmt.Sprintf("name another sink, or have the cluster's administrator add the host to %s of Sidenote's ConfigMap %s", allowedURIHostsKey, LoggerConfigName),
 	}
 }
 
-// IsForeign reports whether a ref names an object of another namespace.
-func IsForeign(ref *duckv1.KReference, namespace string) bool {
+// IsCrossNamespace reports whether a ref names an object of another namespace.
+func IsCrossNamespace(ref *duckv1.KReference, namespace string) bool {
 	return ref != nil && ref.Namespace != "" && ref.Namespace != namespace
 }
 

@@ -56,7 +56,7 @@ func TestWhichSinksTheClusterRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		refusal := logger.RefuseSink(test.destination, "models")
+		refusal := logger.CheckSink(test.destination, "models")
 		if (refusal == nil) != (test.refused == "") || (refusal != nil && !strings.Contains(refusal.Remedy, test.refused)) {
 			t.Errorf("%s: %+v, want a remedy with %q", what, refusal, test.refused)
 		}

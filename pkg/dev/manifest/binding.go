@@ -28,7 +28,7 @@ type binding struct {
 		Name     string    `json:"name"`
 		Selector *selector `json:"selector"`
 	} `json:"subject"`
-	Logger loggerspec.Logger `json:"logger"`
+	Logger loggerspec.Spec `json:"logger"`
 }
 
 // selector is a LabelSelector of Kubernetes.

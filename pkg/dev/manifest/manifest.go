@@ -33,7 +33,7 @@ type Model struct {
 	Name, Namespace, Service    string
 	InferenceService, Component string
 
-	Logger loggerspec.Logger
+	Logger loggerspec.Spec
 	// Settings are what its agent follows, apart from the sink.
 	Settings agentconfig.Settings
 	// Notes say which attributes events go without.
@@ -85,7 +85,7 @@ func (m *Manifests) addInferenceService(o *object) error {
 		return err
 	}
 	var spec map[string]struct {
-		Logger *loggerspec.Logger `json:"logger"`
+		Logger *loggerspec.Spec `json:"logger"`
 	}
 	if err := json.Unmarshal(o.Spec, &spec); err != nil {
 		return o.errorAt([]string{"spec"}, err)
@@ -115,11 +115,11 @@ func (m *Manifests) addInferenceService(o *object) error {
 // resolve says what the logger means for an object that has the annotations and labels. An error has each line for which a
 // cluster refuses the object in which the logger is.
 func (m *Model) resolve(in *object, path string, of *object) error {
-	m.Logger.Path = path
-	settings, problems := loggerspec.Resolve(m.Logger, metadata.Object{Annotations: of.Metadata.Annotations, Labels: of.Metadata.Labels}, loggerspec.DefaultRules())
+	m.Logger.FieldPath = path
+	settings, problems := loggerspec.Resolve(m.Logger, metadata.Object{Annotations: of.Metadata.Annotations, Labels: of.Metadata.Labels}, loggerspec.DefaultPolicy())
 	var errs []error
 	for _, problem := range problems {
-		if !problem.IsRefused {
+		if !problem.Blocking {
 			m.Notes = append(m.Notes, problem.String())
 			continue
 		}

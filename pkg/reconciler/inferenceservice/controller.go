@@ -25,12 +25,12 @@ import (
 // NewController makes the controller, and has it woken by what it depends on.
 func NewController(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
 	inferenceServices, services := inferenceserviceinformer.Get(ctx), servicecache.Follow(ctx)
-	r := &Reconciler{Serving: servingclient.Get(ctx), Services: services.Lister(), Bindings: binding.FromContext(ctx)}
+	r := &Reconciler{Serving: servingclient.Get(ctx), Services: services.Lister(), Bindings: binding.NewResolver(ctx)}
 	impl := inferenceservicereconciler.NewImpl(ctx, r, func(impl *controller.Impl) controller.Options {
 		resync := func() { impl.GlobalResync(inferenceServices.Informer()) }
-		return controller.Options{ConfigStore: knativeconfig.Follow(ctx, watcher, resync)}
+		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
 	})
-	r.Documents = settingsserver.WithoutTrust(ctx, impl.Tracker)
+	r.Documents = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
 
 	inferenceServices.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	services.Informer().AddEventHandler(cache.FilteringResourceEventHandler{

@@ -40,8 +40,8 @@ import (
 type Reconciler struct {
 	Serving   servingclientset.Interface
 	Services  servingv1listers.ServiceLister
-	Bindings  binding.Bindings
-	Documents *settingsserver.Documents
+	Bindings  binding.Resolver
+	Documents *settingsserver.Builder
 }
 
 // ReconcileKind implements the generated Interface.
@@ -56,7 +56,7 @@ func (r *Reconciler) ReconcileKind(ctx context.Context, is *v1beta1.InferenceSer
 		}
 	}
 	for _, component := range is.Spec.Components() {
-		c := reconciliation{Reconciler: r, Component: knativeservice.ComponentOf(is, component), problems: make(v1beta1.Problems)}
+		c := reconciliation{Reconciler: r, Component: knativeservice.NewComponent(is, component), problems: make(v1beta1.Problems)}
 		errs = append(errs, c.reconcile(ctx))
 		for condition, found := range c.problems {
 			for _, problem := range found {
@@ -73,7 +73,7 @@ func (r *Reconciler) ReconcileKind(ctx context.Context, is *v1beta1.InferenceSer
 		is.Status.ClearLogger()
 	}
 	conditions.Record(ctx, is, &before.Status, &is.Status.Status, v1beta1.LoggerConditions()...)
-	return cmp.Or(errors.Join(errs...), settingsserver.Retry(problems))
+	return cmp.Or(errors.Join(errs...), settingsserver.RequeueIfUnresolved(problems))
 }
 
 // reconciliation is that of one component.
@@ -86,17 +86,17 @@ type reconciliation struct {
 
 // reconcile makes the component's Knative Service what the owner describes, and says in the status what came of it.
 func (r *reconciliation) reconcile(ctx context.Context) error {
-	live, err := r.service(ctx, r.Of, r.Type)
+	live, err := r.service(ctx, r.InferenceService, r.Type)
 	if err != nil {
 		return err
 	}
-	if live != nil && !metav1.IsControlledBy(live, r.Of) {
-		r.Of.Status.MarkServiceNotOwned(r.Type, live.Name)
+	if live != nil && !metav1.IsControlledBy(live, r.InferenceService) {
+		r.InferenceService.Status.MarkServiceNotOwned(r.Type, live.Name)
 		return fmt.Errorf("the Knative Service %q is not owned by this InferenceService", live.Name)
 	}
 	var agent *sidecar.Agent
 	if r.Spec.Logger == nil {
-		r.Of.Status.SetLogger(r.Type, nil)
+		r.InferenceService.Status.SetLogger(r.Type, nil)
 	} else if agent, err = r.log(ctx); err != nil {
 		return err
 	}
@@ -106,28 +106,28 @@ func (r *reconciliation) reconcile(ctx context.Context) error {
 		// The informer is behind.
 		return err
 	case err != nil:
-		r.Of.Status.MarkServiceRefused(r.Type, explained(ctx, r.Of, errors.Unwrap(err)))
+		r.InferenceService.Status.MarkServiceRejected(r.Type, explained(ctx, r.InferenceService, errors.Unwrap(err)))
 		if service = live; live == nil {
 			return err
 		}
 	default:
-		r.Of.Status.PropagateService(r.Type, service)
+		r.InferenceService.Status.PropagateService(r.Type, service)
 	}
 	r.report(service, agent)
 	return err
 }
 
 // settings resolves the sinks, and returns what running agents follow, or nil if they keep what they have.
-func (r *reconciliation) settings(ctx context.Context, documents *settingsserver.Documents) (sidecar.Subject, *agentconfig.Settings, error) {
-	is, subject, cluster := r.Of, r.Subject(), config.FromContext(ctx)
+func (r *reconciliation) settings(ctx context.Context, documents *settingsserver.Builder) (sidecar.Subject, *agentconfig.Settings, error) {
+	is, subject, cluster := r.InferenceService, r.Subject(), config.FromContext(ctx)
 	subject.Logger = subject.Logger.DeepCopy()
-	if err := r.Bindings.Restrict(is, subject.Logger); err != nil {
+	if err := r.Bindings.ApplyPayloadPolicy(is, subject.Logger); err != nil {
 		return subject, nil, err
 	}
-	if last := is.Status.LoggerOf(r.Type); last != nil && is.Status.ObservedGeneration == is.Generation {
+	if last := is.Status.GetLogger(r.Type); last != nil && is.Status.ObservedGeneration == is.Generation {
 		subject.Sink, subject.DeadLetterSink = last.Sink, last.DeadLetterSink
 	}
-	documents.Resolve(ctx, is, &subject, func(url *apis.URL) bool { return leadsBack(is, url) }, cluster.Logger, r.problems)
+	documents.ResolveSinks(ctx, is, &subject, func(url *apis.URL) bool { return leadsBack(is, url) }, cluster.Logger, r.problems)
 	settings, err := documents.Settings(ctx, subject, cluster, r.problems)
 	return subject, settings, err
 }
@@ -142,13 +142,13 @@ func (r *reconciliation) log(ctx context.Context) (*sidecar.Agent, error) {
 	if settings != nil {
 		status.Attributes, status.HeaderAttributes = slices.Sorted(maps.Keys(settings.Metadata)), slices.Sorted(maps.Keys(settings.Headers))
 	}
-	r.Of.Status.SetLogger(r.Type, status)
+	r.InferenceService.Status.SetLogger(r.Type, status)
 	if subject.Sink == nil {
 		r.problems.Add(v1beta1.LoggerReady, "NoSink", "the sink has no address: the model serves, and no event is sent")
 	}
-	subject.Limits, err = r.Bindings.Limits(r.Of.Namespace)
-	agent := subject.Agent(ctx, config.FromContext(ctx))
-	if conflict := sidecar.PortConflict(r.Spec.Containers); conflict != nil && !agent.FitsQueueProxy() {
+	subject.Limits, err = r.Bindings.NamespaceLimits(r.InferenceService.Namespace)
+	agent := subject.DesiredAgent(ctx, config.FromContext(ctx))
+	if conflict := sidecar.CheckPortConflict(r.Spec.Containers); conflict != nil && !agent.FitsQueueProxy() {
 		r.problems.Add(v1beta1.LoggerReady, "NoAgent", conflict.Error()+"; until then no event is sent")
 		agent = nil
 	}
@@ -157,8 +157,8 @@ func (r *reconciliation) log(ctx context.Context) (*sidecar.Agent, error) {
 
 // apply writes the component's Knative Service, if it isn't what it is to be.
 func (r *reconciliation) apply(ctx context.Context, live *servingv1.Service, agent *sidecar.Agent) (service *servingv1.Service, err error) {
-	desired, rollout := knativeservice.Decide(ctx, r.Component, live, agent, r.problems)
-	client, done := r.Serving.ServingV1().Services(r.Of.Namespace), ""
+	desired, rollout := knativeservice.DesiredService(ctx, r.Component, live, agent, r.problems)
+	client, done := r.Serving.ServingV1().Services(r.InferenceService.Namespace), ""
 	switch {
 	case live == nil:
 		service, err = client.Create(ctx, desired, metav1.CreateOptions{})
@@ -176,24 +176,24 @@ func (r *reconciliation) apply(ctx context.Context, live *servingv1.Service, age
 		return nil, fmt.Errorf("write Knative Service %q: %w", desired.Name, err)
 	}
 	if done != "" {
-		controller.GetEventRecorder(ctx).Eventf(r.Of, corev1.EventTypeNormal, done, "%s Knative Service %q", done, desired.Name)
+		controller.GetEventRecorder(ctx).Eventf(r.InferenceService, corev1.EventTypeNormal, done, "%s Knative Service %q", done, desired.Name)
 	}
-	r.Of.Status.SetRollout(r.Type, rollout.Latest, rollout.Previous)
+	r.InferenceService.Status.SetRollout(r.Type, rollout.Latest, rollout.Previous)
 	return service, nil
 }
 
 // report says in the status what the agents of a Knative Service are.
 func (r *reconciliation) report(service *servingv1.Service, next *sidecar.Agent) {
-	record, status := sidecar.RecordOf(&service.Spec.Template), r.Of.Status.LoggerOf(r.Type)
+	record, status := sidecar.GetInjectionRecord(&service.Spec.Template), r.InferenceService.Status.GetLogger(r.Type)
 	if next == nil || record == nil || record.Agent == nil || status == nil {
 		return
 	}
-	place, err := sidecar.Place(&service.Spec.Template, next)
+	place, err := sidecar.DescribePlacement(&service.Spec.Template, next)
 	if err != nil {
 		r.problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
 	}
 	status.AgentImage, status.AgentPlace = record.Agent.Image, place
-	sidecar.Report("the template", &service.Spec.Template, next, r.problems)
+	sidecar.ReportProblems("the template", &service.Spec.Template, next, r.problems)
 }
 
 // service returns a component's Knative Service, or nil. What follows from an old state could move traffic, so it asks
@@ -237,6 +237,6 @@ func explained(ctx context.Context, is *v1beta1.InferenceService, refusal error)
 // component gets make further events of each one behind it.
 func leadsBack(is *v1beta1.InferenceService, sink *apis.URL) bool {
 	return slices.ContainsFunc(is.Spec.Components(), func(component v1beta1.ComponentType) bool {
-		return sidecar.LeadsTo(sink, is.ServiceName(component), is.Namespace, is.Status.Components[component].URL)
+		return sidecar.URLTargetsService(sink, is.ServiceName(component), is.Namespace, is.Status.Components[component].URL)
 	})
 }

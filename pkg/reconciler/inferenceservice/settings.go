@@ -22,9 +22,9 @@ import (
 )
 
 // Settings returns what the agents of InferenceServices follow.
-func Settings(inferenceServices v1beta1listers.InferenceServiceLister, bindings binding.Bindings) settingsserver.Source {
-	return func(ctx context.Context, documents *settingsserver.Documents, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
-		if !binding.IsOurs(service) {
+func Settings(inferenceServices v1beta1listers.InferenceServiceLister, bindings binding.Resolver) settingsserver.SettingsFunc {
+	return func(ctx context.Context, documents *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
+		if !binding.IsOwnedBySidenote(service) {
 			return nil, nil
 		}
 		is, err := inferenceServices.InferenceServices(service.Namespace).Get(metav1.GetControllerOfNoCopy(service).Name)
@@ -35,13 +35,13 @@ func Settings(inferenceServices v1beta1listers.InferenceServiceLister, bindings 
 			return nil, err
 		}
 		for _, component := range is.Spec.Components() {
-			c := reconciliation{&Reconciler{Bindings: bindings}, knativeservice.ComponentOf(is, component), problems}
+			c := reconciliation{&Reconciler{Bindings: bindings}, knativeservice.NewComponent(is, component), problems}
 			if is.ServiceName(component) != service.Name || c.Spec.Logger == nil {
 				continue
 			}
 			_, settings, err := c.settings(ctx, documents)
-			record := sidecar.RecordOf(&service.Spec.Template)
-			if settings != nil && (record == nil || !knativeservice.Same(ctx, &record.Template, knativeservice.Template(c.Component))) {
+			record := sidecar.GetInjectionRecord(&service.Spec.Template)
+			if settings != nil && (record == nil || !knativeservice.TemplatesEquivalent(ctx, &record.Template, knativeservice.MakeTemplate(c.Component))) {
 				// The metadata are those of a model that isn't there yet, or is refused.
 				settings.Revision = settingsserver.NoRevision
 			}

@@ -46,16 +46,16 @@ func pause(least time.Duration, status *v1alpha1.LoggerBindingStatus) time.Durat
 }
 
 func newReconciler(ctx context.Context) *Reconciler {
-	return &Reconciler{Serving: servingclient.Get(ctx), Services: servicecache.Follow(ctx).Lister(), Bindings: binding.FromContext(ctx)}
+	return &Reconciler{Serving: servingclient.Get(ctx), Services: servicecache.Follow(ctx).Lister(), Bindings: binding.NewResolver(ctx)}
 }
 
 // follow calls a function with each namespace in which something changes that the status of bindings follows from, or
 // with "" for all. If that is a Knative Service, only bindings that select it are concerned: otherwise it is nil.
 func follow(ctx context.Context, call func(namespace string, service *servingv1.Service)) {
-	decides := binding.OnChange(func(b metav1.Object) { call(b.GetNamespace(), nil) })
+	decides := binding.SelectionChangeHandler(func(b metav1.Object) { call(b.GetNamespace(), nil) })
 	loggerbindinginformer.Get(ctx).Informer().AddEventHandler(decides)
 	clusterinformer.Get(ctx).Informer().AddEventHandler(decides)
-	namespaceinformer.Get(ctx).Informer().AddEventHandler(binding.OnChange(func(namespace metav1.Object) { call(namespace.GetName(), nil) }))
+	namespaceinformer.Get(ctx).Informer().AddEventHandler(binding.SelectionChangeHandler(func(namespace metav1.Object) { call(namespace.GetName(), nil) }))
 	within := func(object any) {
 		if accessor, err := kmeta.DeletionHandlingAccessor(object); err == nil {
 			service, _ := accessor.(*servingv1.Service)
@@ -80,14 +80,14 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 	bindings, r := loggerbindinginformer.Get(ctx), newReconciler(ctx)
 	impl := loggerbindingreconciler.NewImpl(ctx, &LoggerBindings{r}, func(impl *controller.Impl) controller.Options {
 		resync := func() { impl.GlobalResync(bindings.Informer()) }
-		return controller.Options{ConfigStore: knativeconfig.Follow(ctx, watcher, resync)}
+		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
 	})
-	r.Documents = settingsserver.WithoutTrust(ctx, impl.Tracker)
+	r.Documents = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
 	bindings.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	follow(ctx, func(namespace string, service *servingv1.Service) {
 		all, _ := bindings.Lister().LoggerBindings(namespace).List(labels.Everything())
 		for _, b := range all {
-			if service == nil || binding.Selects(b, service) {
+			if service == nil || binding.BindingSelects(b, service) {
 				impl.EnqueueKeyAfter(types.NamespacedName{Namespace: b.Namespace, Name: b.Name}, pause(coalesce, &b.Status))
 			}
 		}
@@ -104,9 +104,9 @@ func NewClusterController(ctx context.Context, watcher configmap.Watcher) *contr
 	bindings, r := clusterinformer.Get(ctx), newReconciler(ctx)
 	impl := clusterreconciler.NewImpl(ctx, &ClusterLoggerBindings{r}, func(impl *controller.Impl) controller.Options {
 		resync := func() { impl.GlobalResync(bindings.Informer()) }
-		return controller.Options{ConfigStore: knativeconfig.Follow(ctx, watcher, resync)}
+		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
 	})
-	r.Documents = settingsserver.WithoutTrust(ctx, impl.Tracker)
+	r.Documents = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
 	bindings.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	follow(ctx, func(string, *servingv1.Service) {
 		all, _ := bindings.Lister().List(labels.Everything())

@@ -45,8 +45,8 @@ import (
 type Reconciler struct {
 	Serving   servingclientset.Interface
 	Services  servingv1listers.ServiceLister
-	Bindings  binding.Bindings
-	Documents *settingsserver.Documents
+	Bindings  binding.Resolver
+	Documents *settingsserver.Builder
 }
 
 // LoggerBindings reconciles LoggerBindings.
@@ -61,7 +61,9 @@ func (r LoggerBindings) ReconcileKind(ctx context.Context, b *v1alpha1.LoggerBin
 	if err != nil {
 		return err
 	}
-	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool { return !binding.Selects(b, service) || binding.IsOurs(service) })
+	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
+		return !binding.BindingSelects(b, service) || binding.IsOwnedBySidenote(service)
+	})
 	missing := ""
 	if namespace, err := r.Bindings.Namespaces.Get(b.Namespace); err == nil && namespace.Labels[bindings.IncludeLabelKey] != "true" {
 		missing = "the namespace isn't included: label it " + bindings.IncludeLabelKey + "=true"
@@ -79,7 +81,7 @@ func (r ClusterLoggerBindings) ReconcileKind(ctx context.Context, b *v1alpha1.Cl
 	}
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
 		namespace, err := r.Bindings.Namespaces.Get(service.Namespace)
-		return err != nil || !binding.SelectsInCluster(b, service, namespace)
+		return err != nil || !binding.ClusterBindingSelects(b, service, namespace)
 	})
 	return r.reconcile(ctx, subjects{b, b.ObjectMeta, &b.Spec.Binding, &b.Status, services, ""})
 }
@@ -113,7 +115,7 @@ func (r *Reconciler) reconcile(ctx context.Context, s subjects) error {
 		// Admission adds the agent, with the addresses in the stored status. To store them starts the next reconciliation.
 		due = rollout.due()
 	}
-	return cmp.Or(errors.Join(r.rollOut(ctx, s.of, due), r.discard(ctx, rollout.replaced)), settingsserver.Retry(problems))
+	return cmp.Or(errors.Join(r.rollOut(ctx, s.of, due), r.discard(ctx, rollout.replaced)), settingsserver.RequeueIfUnresolved(problems))
 }
 
 // follow returns the selected Knative Services in the order of their names, each with what binds it.
@@ -121,14 +123,14 @@ func (r *Reconciler) follow(s subjects) (followers []*follower, err error) {
 	slices.SortFunc(s.services, func(a, b *servingv1.Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
-	var in binding.InNamespace
+	var in binding.NamespaceResolver
 	for i, service := range s.services {
 		if i == 0 || service.Namespace != s.services[i-1].Namespace {
-			if in, err = r.Bindings.In(service.Namespace); err != nil {
+			if in, err = r.Bindings.ForNamespace(service.Namespace); err != nil {
 				return nil, err
 			}
 		}
-		if bound := in.Of(service); bound != nil && service.DeletionTimestamp == nil {
+		if bound := in.Resolve(service); bound != nil && service.DeletionTimestamp == nil {
 			followers = append(followers, &follower{service: service, bound: bound})
 		}
 	}
@@ -146,17 +148,17 @@ func (r *Reconciler) resolve(ctx context.Context, s subjects, followers []*follo
 	resolved := func(namespace string) sidecar.Subject {
 		subject := last
 		subject.Namespace = namespace
-		r.Documents.Resolve(ctx, s.of, &subject, func(*apis.URL) bool { return false }, cluster, problems)
+		r.Documents.ResolveSinks(ctx, s.of, &subject, func(*apis.URL) bool { return false }, cluster, problems)
 		return subject
 	}
 	var sinks sidecar.Subject
-	isShared := s.meta.Namespace != "" || !last.HasOwnSinks(cluster)
+	isShared := s.meta.Namespace != "" || !last.HasNamespaceLocalSinks(cluster)
 	if isShared {
 		sinks = resolved(s.meta.Namespace)
 		s.status.Sink, s.status.DeadLetterSink = sinks.Sink, sinks.DeadLetterSink
 	}
 	for _, f := range followers {
-		if f.bound.By.UID != s.meta.UID {
+		if f.bound.Binding.UID != s.meta.UID {
 			continue
 		}
 		if !isShared && f.service.Namespace != sinks.Namespace {
@@ -220,8 +222,8 @@ func (r *Reconciler) give(ctx context.Context, f *follower) error {
 	if updated.Generation != f.service.Generation {
 		return apierrors.NewConflict(servingv1.Resource("services"), f.service.Name, errors.New("the cache is behind"))
 	}
-	updated.Spec.Template = *sidecar.Attach(sidecar.Detach(servingContext(ctx, updated), nil, &updated.Spec.Template), f.agent)
-	sidecar.CountAttempt(updated, f.bound.By.UID)
+	updated.Spec.Template = *sidecar.Inject(sidecar.Remove(servingContext(ctx, updated), nil, &updated.Spec.Template), f.agent)
+	sidecar.RecordRolloutAttempt(updated, f.bound.Binding.UID)
 	_, err = client.Update(ctx, updated, metav1.UpdateOptions{})
 	return err
 }

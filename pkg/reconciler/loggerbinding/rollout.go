@@ -26,7 +26,7 @@ import (
 // follower is a Knative Service that a binding selects.
 type follower struct {
 	service *servingv1.Service
-	bound   *binding.Bound
+	bound   *binding.Match
 	// agent is that of its next template.
 	agent *sidecar.Agent
 }
@@ -61,10 +61,10 @@ func decide(ctx context.Context, s subjects, followers []*follower, now time.Tim
 		// Helm and Argo CD create a Knative Service some seconds before its binding.
 		isNew := f.service.Status.LatestReadyRevisionName == "" && now.Sub(f.service.CreationTimestamp.Time) < time.Minute
 		canStart := false
-		if f.bound.By.UID == s.meta.UID {
+		if f.bound.Binding.UID == s.meta.UID {
 			state.State, state.Message, canStart = f.state(ctx, isNew, problems)
 		} else {
-			state.State, state.Message = v1alpha1.SubjectNotBound, overruled(f.bound.By, s.meta)
+			state.State, state.Message = v1alpha1.SubjectNotBound, overruled(f.bound.Binding, s.meta)
 		}
 		switch isRolledOut := sidecar.IsRolledOut(f.service, s.meta.UID); {
 		case canStart && isNew:
@@ -122,25 +122,25 @@ func (r *rollout) isStarting(service *servingv1.Service) bool {
 func (f *follower) state(ctx context.Context, isNew bool, problems v1beta1.Problems) (state v1alpha1.SubjectState, message string, canStart bool) {
 	cluster, ctx := config.FromContext(ctx), servingContext(ctx, f.service)
 	template, name := &f.service.Spec.Template, f.service.Name
-	f.agent = f.bound.Agent(ctx, cluster)
+	f.agent = f.bound.DesiredAgent(ctx, cluster)
 	problems.AddResolved(name+": ", f.agent.Problems)
-	if f.bound.IsSink(f.service) {
-		return v1alpha1.SubjectNotBound, "the sink " + v1beta1.OwnSink, false
+	if f.bound.IsOwnSink(f.service) {
+		return v1alpha1.SubjectNotBound, "the sink " + v1beta1.SinkLoopMessage, false
 	}
-	if letters := f.bound.DeadLetterSink; letters != nil && sidecar.LeadsTo(letters.URL, name, f.service.Namespace, f.service.Status.URL) {
-		problems.Add(v1beta1.LoggerValid, "SinkIsSelf", name+": the dead letter sink "+v1beta1.OwnSink)
+	if letters := f.bound.DeadLetterSink; letters != nil && sidecar.URLTargetsService(letters.URL, name, f.service.Namespace, f.service.Status.URL) {
+		problems.Add(v1beta1.LoggerValid, "SinkIsSelf", name+": the dead letter sink "+v1beta1.SinkLoopMessage)
 	}
-	record := sidecar.RecordOf(template)
-	if record != nil && record.Agent != nil && record.Agent.AsksForSame(&f.agent.Container) {
-		sidecar.Report(name, template, f.agent, problems)
-		place, err := sidecar.Place(template, f.agent)
+	record := sidecar.GetInjectionRecord(template)
+	if record != nil && record.Agent != nil && record.Agent.SameUserOptions(&f.agent.ContainerOptions) {
+		sidecar.ReportProblems(name, template, f.agent, problems)
+		place, err := sidecar.DescribePlacement(template, f.agent)
 		if err != nil {
 			return v1alpha1.SubjectNotBound, err.Error(), false
 		}
 		state, message = progress(f.service)
 		return state, cmp.Or(message, place), false
 	}
-	owner := sidecar.Detach(ctx, nil, template)
+	owner := sidecar.Remove(ctx, nil, template)
 	if record != nil && record.Agent != nil {
 		// The cache has no more of the template.
 		owner = &record.Template
@@ -148,9 +148,9 @@ func (f *follower) state(ctx context.Context, isNew bool, problems v1beta1.Probl
 	if template.Name != "" {
 		return v1alpha1.SubjectWaiting, fmt.Sprintf("spec.template.metadata.name is %q, and Knative Serving refuses a changed template with the same name: set a new name, or remove it", template.Name), false
 	}
-	err := sidecar.Obstacle(ctx, owner, f.agent)
+	err := sidecar.CheckInjectable(ctx, owner, f.agent)
 	if err == nil {
-		err = sidecar.UndoneAgain(f.service, sidecar.Attach(owner, f.agent), f.bound.By.UID)
+		err = sidecar.CheckRevertLoop(f.service, sidecar.Inject(owner, f.agent), f.bound.Binding.UID)
 	}
 	if err != nil {
 		return v1alpha1.SubjectNotBound, err.Error(), false
@@ -161,13 +161,13 @@ func (f *follower) state(ctx context.Context, isNew bool, problems v1beta1.Probl
 	}
 	later := gets + " with the next change of its template"
 	switch {
-	case !sidecar.FollowsLatest(f.service):
+	case !sidecar.RoutesToLatest(f.service):
 		return v1alpha1.SubjectWaiting, "spec.traffic sends no traffic to the latest Revision: " + later, false
 	case isNew:
 		return v1alpha1.SubjectRollingOut, gets + " now, because it doesn't serve yet", true
 	case !f.service.IsReady():
 		return v1alpha1.SubjectWaiting, "it isn't ready: repair it; " + later, false
-	case binding.IsKServes(f.service):
+	case binding.IsOwnedByKServe(f.service):
 		later += "; KServe treats a Revision of rollout: Now as a rollout of its own, so a later rollback returns to the same model"
 	}
 	return v1alpha1.SubjectWaiting, later + "; to create a Revision now, set rollout: Now in the binding", true

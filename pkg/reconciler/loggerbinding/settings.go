@@ -20,12 +20,12 @@ import (
 )
 
 // Settings returns what the agents of Knative Services follow.
-func Settings(bindings binding.Bindings) settingsserver.Source {
-	return func(ctx context.Context, documents *settingsserver.Documents, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
-		if binding.IsOurs(service) {
+func Settings(bindings binding.Resolver) settingsserver.SettingsFunc {
+	return func(ctx context.Context, documents *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
+		if binding.IsOwnedBySidenote(service) {
 			return nil, nil
 		}
-		bound, err := bindings.Of(service)
+		bound, err := bindings.Resolve(service)
 		if err != nil {
 			return nil, err
 		}
@@ -35,9 +35,9 @@ func Settings(bindings binding.Bindings) settingsserver.Source {
 		}
 		cluster := config.FromContext(ctx)
 		isSelf := func(url *apis.URL) bool {
-			return sidecar.LeadsTo(url, service.Name, service.Namespace, service.Status.URL)
+			return sidecar.URLTargetsService(url, service.Name, service.Namespace, service.Status.URL)
 		}
-		documents.Resolve(ctx, service, &bound.Subject, isSelf, cluster.Logger, problems)
+		documents.ResolveSinks(ctx, service, &bound.Subject, isSelf, cluster.Logger, problems)
 		return documents.Settings(ctx, bound.Subject, cluster, problems)
 	}
 }

@@ -42,7 +42,7 @@ func Trim(object any) (any, error) {
 		for i, by := range service.ManagedFields {
 			service.ManagedFields[i] = metav1.ManagedFieldsEntry{Manager: by.Manager, Subresource: by.Subresource, Time: by.Time}
 		}
-		if record := sidecar.RecordOf(&service.Spec.Template); record != nil && record.Agent != nil && !binding.IsOurs(service) {
+		if record := sidecar.GetInjectionRecord(&service.Spec.Template); record != nil && record.Agent != nil && !binding.IsOwnedBySidenote(service) {
 			service.Spec.Template.Spec = onlyAgent
 		}
 	}

@@ -54,16 +54,16 @@ const (
 // NoRevision is no name of a Revision: those begin with that of their Knative Service and a dash.
 const NoRevision = "none"
 
-// Source returns what the agents of a Knative Service follow, or nil if they keep what they have. Without a Revision,
+// SettingsFunc returns what the agents of a Knative Service follow, or nil if they keep what they have. Without a Revision,
 // the metadata are those of the latest one.
-type Source func(context.Context, *Documents, *servingv1.Service, v1beta1.Problems) (*agentconfig.Settings, error)
+type SettingsFunc func(context.Context, *Builder, *servingv1.Service, v1beta1.Problems) (*agentconfig.Settings, error)
 
 // Server answers agents, from the caches of its process. So each replica of a controller has one.
 type Server struct {
-	Config    pkgreconciler.ConfigStore
-	Services  servingv1listers.ServiceLister
-	Documents *Documents
-	Source    Source
+	Config   pkgreconciler.ConfigStore
+	Services servingv1listers.ServiceLister
+	Builder  *Builder
+	Source   SettingsFunc
 
 	changes atomic.Int64
 	making  sync.Mutex
@@ -71,23 +71,23 @@ type Server struct {
 }
 
 // New returns a Server of the injected informers. The documents also follow from the objects of more informers.
-func New(ctx context.Context, watcher configmap.Watcher, source Source, more ...cache.SharedIndexInformer) *Server {
+func New(ctx context.Context, watcher configmap.Watcher, source SettingsFunc, more ...cache.SharedIndexInformer) *Server {
 	services := servicecache.Follow(ctx)
 	s := &Server{Services: services.Lister(), Source: source, synced: []cache.InformerSynced{services.Informer().HasSynced}}
 	// Replicas count from different numbers, so they have no tag in common.
 	s.changes.Store(time.Now().UnixNano())
-	s.Config = knativeconfig.Follow(ctx, watcher, s.changed)
-	trust, err := FollowTrust(ctx, s.changed)
+	s.Config = knativeconfig.NewStore(ctx, watcher, s.changed)
+	trust, err := WatchTrustBundles(ctx, s.changed)
 	if err != nil {
 		logging.FromContext(ctx).Fatalw("Failed to follow the cluster's trust bundles", "error", err)
 	}
 	sinks := observed{tracker.New(func(types.NamespacedName) { s.changed() }, forever)}
-	s.Documents = &Documents{Resolver: resolver.NewURIResolverFromTracker(ctx, sinks), Trust: trust}
+	s.Builder = &Builder{Resolver: resolver.NewURIResolverFromTracker(ctx, sinks), Trust: trust}
 	follow := func(informer cache.SharedIndexInformer, handler cache.ResourceEventHandler) {
 		informer.AddEventHandler(handler)
 		s.synced = append(s.synced, informer.HasSynced)
 	}
-	decides := binding.OnChange(func(metav1.Object) { s.changed() })
+	decides := binding.SelectionChangeHandler(func(metav1.Object) { s.changed() })
 	follow(loggerbindinginformer.Get(ctx).Informer(), decides)
 	follow(clusterinformer.Get(ctx).Informer(), decides)
 	follow(namespaceinformer.Get(ctx).Informer(), decides)
@@ -104,7 +104,7 @@ func (s *Server) Start(ctx context.Context) {
 	// connections would take more memory than all caches.
 	server := &fasthttp.Server{
 		Handler: func(r *fasthttp.RequestCtx) {
-			status, tag, document := s.Answer(ctx, strings.TrimPrefix(string(r.Path()), "/"), string(r.Request.Header.Peek("If-None-Match")))
+			status, tag, document := s.Lookup(ctx, strings.TrimPrefix(string(r.Path()), "/"), string(r.Request.Header.Peek("If-None-Match")))
 			r.SetStatusCode(status)
 			r.Response.Header.Set("ETag", tag)
 			r.SetBody(document)
@@ -139,10 +139,10 @@ func (o observed) TrackReference(sink tracker.Reference, _ any) error {
 	return o.Interface.TrackReference(sink, new(servingv1.Service))
 }
 
-// Answer returns the status, the tag and the document for the agents of a Knative Service, which is named as namespace/name.
+// Lookup returns the status, the tag and the document for the agents of a Knative Service, which is named as namespace/name.
 // The tag says what a document was made of, and not what it has. So nothing is made or kept for an agent that gives the
 // present one.
-func (s *Server) Answer(ctx context.Context, of, given string) (status int, tag string, document []byte) {
+func (s *Server) Lookup(ctx context.Context, of, given string) (status int, tag string, document []byte) {
 	// What changes from here on gives another tag.
 	changes := s.changes.Load()
 	namespace, name, _ := strings.Cut(of, "/")
@@ -178,7 +178,7 @@ func (s *Server) make(ctx context.Context, service *servingv1.Service) (settings
 	s.making.Lock()
 	defer s.making.Unlock()
 	problems := make(v1beta1.Problems)
-	settings, err = s.Source(s.Config.ToContext(ctx), s.Documents, service, problems)
+	settings, err = s.Source(s.Config.ToContext(ctx), s.Builder, service, problems)
 	if settings == nil || err != nil {
 		return nil, false, err
 	}
@@ -188,5 +188,5 @@ func (s *Server) make(ctx context.Context, service *servingv1.Service) (settings
 	if settings.Revision == "" || settings.Revision == NoRevision {
 		settings.Revision, settings.Metadata = NoRevision, nil
 	}
-	return settings, problems.AreTemporary(), nil
+	return settings, problems.AreTransient(), nil
 }

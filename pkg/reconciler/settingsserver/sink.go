@@ -25,12 +25,12 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Resolve sets the addresses of a subject's sinks, and says what is wrong with them. A sink that can't be resolved
+// ResolveSinks sets the addresses of a subject's sinks, and says what is wrong with them. A sink that can't be resolved
 // now keeps the address that the subject has. The controller of the parent is woken when one changes. IsSelf reports
 // whether a URL leads back to the service whose events are sent.
-func (d *Documents) Resolve(ctx context.Context, parent any, subject *sidecar.Subject, isSelf func(*apis.URL) bool, cluster *config.Logger, problems v1beta1.Problems) {
+func (d *Builder) ResolveSinks(ctx context.Context, parent any, subject *sidecar.Subject, isSelf func(*apis.URL) bool, cluster *config.Logger, problems v1beta1.Problems) {
 	destination, deadLetters := subject.Destinations(cluster)
-	sink := sink{Documents: d, who: "the sink", isSelf: isSelf, cluster: cluster, namespace: subject.Namespace, condition: v1beta1.SinkResolved, problems: problems}
+	sink := sink{Builder: d, who: "the sink", isSelf: isSelf, cluster: cluster, namespace: subject.Namespace, condition: v1beta1.SinkResolved, problems: problems}
 	if subject.Logger.Sink == nil && subject.Logger.URL == nil {
 		sink.who, sink.isDefault = "the cluster's default sink", true
 	}
@@ -43,10 +43,10 @@ func (d *Documents) Resolve(ctx context.Context, parent any, subject *sidecar.Su
 	subject.DeadLetterSink = sink.resolve(ctx, parent, *deadLetters, subject.DeadLetterSink)
 }
 
-// Retry has a reconciler look again at a sink that has no address, or returns nil. A tracked object wakes the
+// RequeueIfUnresolved has a reconciler look again at a sink that has no address, or returns nil. A tracked object wakes the
 // controller when it appears. The kind of the object doesn't, when Eventing is installed later.
-func Retry(problems v1beta1.Problems) error {
-	if problems.AreTemporary() {
+func RequeueIfUnresolved(problems v1beta1.Problems) error {
+	if problems.AreTransient() {
 		return controller.NewRequeueAfter(time.Minute)
 	}
 	return nil
@@ -54,7 +54,7 @@ func Retry(problems v1beta1.Problems) error {
 
 // sink is one destination on its way to an address.
 type sink struct {
-	*Documents
+	*Builder
 	who       string
 	isDefault bool
 	isSelf    func(*apis.URL) bool
@@ -73,7 +73,7 @@ func (s *sink) resolve(ctx context.Context, parent any, destination duckv1.Desti
 	if ref := destination.Ref; ref != nil {
 		s.who += fmt.Sprintf(", %s %s/%s,", ref.Kind, ref.Namespace, ref.Name)
 	}
-	if refusal := s.cluster.RefuseSink(destination, s.namespace); refusal != nil && !s.isDefault {
+	if refusal := s.cluster.CheckSink(destination, s.namespace); refusal != nil && !s.isDefault {
 		s.say("SinkNotAllowed", "gets no event: %s; %s", refusal.Message, refusal.Remedy)
 		return nil
 	}
@@ -82,7 +82,7 @@ func (s *sink) resolve(ctx context.Context, parent any, destination duckv1.Desti
 		s.say("SinkNotAddressable", "can't be a sink: %v", err)
 		return nil
 	}
-	if err := loggerspec.CheckURL(destination.URI.String()); err != nil {
+	if err := loggerspec.ValidateURL(destination.URI.String()); err != nil {
 		s.say("SinkUnusable", "has a URL that the agent can't use: %v", err)
 		return nil
 	}
@@ -92,7 +92,7 @@ func (s *sink) resolve(ctx context.Context, parent any, destination duckv1.Desti
 		return last
 	}
 	if s.isSelf(address.URL) {
-		s.say("SinkIsSelf", v1beta1.OwnSink)
+		s.say("SinkIsSelf", v1beta1.SinkLoopMessage)
 		return nil
 	}
 	if err := unusable(address); err != nil {
@@ -112,7 +112,7 @@ func (s *sink) resolve(ctx context.Context, parent any, destination duckv1.Desti
 
 // unusable says why an agent couldn't use an address.
 func unusable(address *duckv1.Addressable) error {
-	if err := loggerspec.CheckURL(address.URL.String()); err != nil {
+	if err := loggerspec.ValidateURL(address.URL.String()); err != nil {
 		return err
 	}
 	if _, err := agentconfig.ParseURL(address.URL.String()); err != nil {
@@ -126,7 +126,7 @@ func unusable(address *duckv1.Addressable) error {
 
 // Settings returns what running agents follow, with the certificates that arguments have no room for, or nil if
 // they keep their last settings. It says what is wrong with the logger.
-func (d *Documents) Settings(ctx context.Context, subject sidecar.Subject, cluster *config.Config, problems v1beta1.Problems) (*agentconfig.Settings, error) {
+func (d *Builder) Settings(ctx context.Context, subject sidecar.Subject, cluster *config.Config, problems v1beta1.Problems) (*agentconfig.Settings, error) {
 	settings, found := subject.Settings(cluster)
 	problems.AddResolved("", found)
 	if settings == nil {
@@ -136,7 +136,7 @@ func (d *Documents) Settings(ctx context.Context, subject sidecar.Subject, clust
 		// Their last settings may send bodies.
 		return &agentconfig.Settings{Off: true, Payload: agentconfig.PayloadNone}, nil
 	}
-	authorities, err := d.Trust.Authorities(ctx)
+	authorities, err := d.Trust.CACerts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -158,13 +158,13 @@ func certificatesFor(address *duckv1.Addressable, authorities string) string {
 	}
 }
 
-// Documents finds what a document says of its sinks.
-type Documents struct {
+// Builder finds what a document says of its sinks.
+type Builder struct {
 	Resolver *resolver.URIResolver
 	Trust    *TrustBundles
 }
 
-// WithoutTrust returns Documents for a status, which has no certificates.
-func WithoutTrust(ctx context.Context, sinks tracker.Interface) *Documents {
-	return &Documents{Resolver: resolver.NewURIResolverFromTracker(ctx, sinks), Trust: new(TrustBundles)}
+// NewStatusBuilder returns Documents for a status, which has no certificates.
+func NewStatusBuilder(ctx context.Context, sinks tracker.Interface) *Builder {
+	return &Builder{Resolver: resolver.NewURIResolverFromTracker(ctx, sinks), Trust: new(TrustBundles)}
 }

@@ -40,9 +40,9 @@ type TrustBundles struct {
 	Listers []corev1listers.ConfigMapNamespaceLister
 }
 
-// FollowTrust watches the bundles in Sidenote's own namespace and in Eventing's. It watches no other namespace,
+// WatchTrustBundles watches the bundles in Sidenote's own namespace and in Eventing's. It watches no other namespace,
 // because Eventing copies the bundles to each of them. It returns when the cache is complete.
-func FollowTrust(ctx context.Context, changed func()) (*TrustBundles, error) {
+func WatchTrustBundles(ctx context.Context, changed func()) (*TrustBundles, error) {
 	bundles := new(TrustBundles)
 	for _, namespace := range slices.Compact([]string{cmp.Or(os.Getenv(EventingNamespaceEnv), "knative-eventing"), system.Namespace()}) {
 		factory := informers.NewSharedInformerFactoryWithOptions(kubeclient.Get(ctx), controller.GetResyncPeriod(ctx),
@@ -60,9 +60,9 @@ func FollowTrust(ctx context.Context, changed func()) (*TrustBundles, error) {
 	return bundles, nil
 }
 
-// Authorities returns the certificates of all bundles in PEM, in the order of their names. It leaves out what has
+// CACerts returns the certificates of all bundles in PEM, in the order of their names. It leaves out what has
 // none, and logs what doesn't fit.
-func (b *TrustBundles) Authorities(ctx context.Context) (string, error) {
+func (b *TrustBundles) CACerts(ctx context.Context) (string, error) {
 	var all strings.Builder
 	for _, lister := range b.Listers {
 		found, err := lister.List(trustSelector)

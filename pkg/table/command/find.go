@@ -141,7 +141,7 @@ func show(to io.Writer, lines io.Reader, text string) error {
 		if x.DurationMS != nil {
 			status += fmt.Sprintf(" in %d ms", *x.DurationMS)
 		}
-		facts := fmt.Sprintf("%s  %s  %s  %s", x.Time.Time().Local().Format(time.DateTime), status, terminal.Line(x.Service), terminal.Line(x.Path))
+		facts := fmt.Sprintf("%s  %s  %s  %s", x.Time.Time().Local().Format(time.DateTime), status, terminal.Preview(x.Service), terminal.Preview(x.Path))
 		printed := strings.TrimSpace(facts) + "\n"
 		for _, said := range []*string{&x.Question, &x.Answer} {
 			const before = 40
@@ -151,10 +151,10 @@ func show(to io.Writer, lines io.Reader, text string) error {
 		}
 		question, answer := x.Lines()
 		if question != "" {
-			printed += "  question  " + terminal.Line(question) + "\n"
+			printed += "  question  " + terminal.Preview(question) + "\n"
 		}
 		if answer != "" {
-			printed += "  answer    " + terminal.Line(answer) + "\n"
+			printed += "  answer    " + terminal.Preview(answer) + "\n"
 		}
 		if _, err := io.WriteString(to, printed); err != nil {
 			return err

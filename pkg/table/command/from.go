@@ -101,7 +101,7 @@ func call(ctx context.Context, method, from, path string, query url.Values, form
 	}
 	to = page.Published(to)
 	// Errors quote the address of a request: it has no secrets.
-	request, err := http.NewRequestWithContext(ctx, method, egress.Join(to, path)+"?"+query.Encode(), body)
+	request, err := http.NewRequestWithContext(ctx, method, egress.JoinPath(to, path)+"?"+query.Encode(), body)
 	if err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ The command fails if requests fail that had an answer before.`,
 				if address.text == "" && address.flag != "--to" {
 					continue
 				}
-				if *address.to, err = egress.ParseBase(address.text); err != nil {
+				if *address.to, err = egress.ParseBaseURL(address.text); err != nil {
 					return fmt.Errorf("%s: %w. --header can have credentials", address.flag, err)
 				}
 			}
@@ -387,7 +387,7 @@ func publish(ctx context.Context, requests *requests) *publication {
 			if !term.IsTerminal(int(os.Stdout.Fd())) {
 				address.RawQuery = "" // Logs and artifacts of CI aren't for a token that opens the table.
 			}
-			p.place <- egress.Join(address, string(place)) + strings.TrimSuffix("?"+address.RawQuery, "?")
+			p.place <- egress.JoinPath(address, string(place)) + strings.TrimSuffix("?"+address.RawQuery, "?")
 		}
 	}()
 	return p

@@ -32,8 +32,8 @@ func (p *page) curl(x *table.Exchange) string {
 		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 	}
 	address := p.address(x)
-	if to, err := egress.ParseBase(address); err == nil {
-		address = egress.Join(to, inURL.Replace(x.Path))
+	if to, err := egress.ParseBaseURL(address); err == nil {
+		address = egress.JoinPath(to, inURL.Replace(x.Path))
 	}
 	command := "curl " + quoted(address)
 	if x.RequestType != "" {

@@ -210,7 +210,7 @@ func (p *page) again(w http.ResponseWriter, r *http.Request) {
 		p.fail(w, http.StatusBadRequest, fmt.Errorf("the form can't be read, use the curl command instead: %w", err))
 		return
 	}
-	to, err := egress.ParseBase(r.PostFormValue("to"))
+	to, err := egress.ParseBaseURL(r.PostFormValue("to"))
 	if why := replay.WhyNot(x); err == nil && why != "" {
 		err = fmt.Errorf("requests %s can't be sent again", why)
 	}

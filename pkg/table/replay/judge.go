@@ -104,7 +104,7 @@ var judges = http.Client{
 func (j *Judge) call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	to := *j.Address
 	to.Path = strings.TrimSuffix(strings.TrimSuffix(to.Path, "/"), "/v1")
-	request, err := http.NewRequestWithContext(ctx, method, egress.Join(&to, path), bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, egress.JoinPath(&to, path), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

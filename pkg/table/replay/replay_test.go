@@ -369,7 +369,7 @@ func TestWhatReplayNeverCalls(t *testing.T) {
 		t.Errorf("a redirect is an answer: %+v", report)
 	}
 	forbidden, _ := url.Parse(strings.Replace(never.URL, "127.0.0.1", "0.0.0.0", 1))
-	if answer := replay.Once(t.Context(), recorded(0, "/", `1`, `1`), replay.Options{To: forbidden, Timeout: time.Minute}); answer.Why == nil || answer.Why.Error() != egress.ErrForbidden.Error() {
+	if answer := replay.Once(t.Context(), recorded(0, "/", `1`, `1`), replay.Options{To: forbidden, Timeout: time.Minute}); answer.Why == nil || answer.Why.Error() != egress.ErrForbiddenAddress.Error() {
 		t.Errorf("%s: %v", forbidden, answer.Why)
 	}
 }

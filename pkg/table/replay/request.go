@@ -41,7 +41,7 @@ func WhyNot(x *table.Exchange) string {
 		return "without their body in the table"
 	case x.Path == "":
 		return "without a path, as KServe's logger gives them"
-	case !egress.IsPath(x.Path):
+	case !egress.IsRequestPath(x.Path):
 		return "whose path is none"
 	case x.Method == http.MethodDelete:
 		return "that delete something"
@@ -209,7 +209,7 @@ func (c *caller) fill(request *fasthttp.Request, recorded *table.Exchange) {
 	if recorded.Query != "" {
 		path += "?" + recorded.Query
 	}
-	request.SetRequestURI(egress.Join(&to, path))
+	request.SetRequestURI(egress.JoinPath(&to, path))
 	method := http.MethodGet
 	if len(body) > 0 {
 		method = http.MethodPost

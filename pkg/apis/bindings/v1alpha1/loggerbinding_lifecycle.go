@@ -56,11 +56,11 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 	case missing != "":
 		manager.MarkFalse(SubjectsBound, "NothingSelected", "%s", missing)
 	case s.NotBound > 0:
-		manager.MarkFalse(SubjectsBound, "NotBound", "%d of %d Knative Services don't follow the binding: %s", s.NotBound, all, v1beta1.JoinBounded(said[SubjectNotBound]))
+		manager.MarkFalse(SubjectsBound, "NotBound", "%d of %d Knative Services don't follow the binding: %s", s.NotBound, all, v1beta1.JoinTruncated(said[SubjectNotBound]))
 	case count(SubjectRollingOut) > 0:
-		manager.MarkUnknown(SubjectsBound, "RollingOut", "%d of %d Knative Services are still to serve with the agent: %s", count(SubjectRollingOut), all, v1beta1.JoinBounded(said[SubjectRollingOut]))
+		manager.MarkUnknown(SubjectsBound, "RollingOut", "%d of %d Knative Services are still to serve with the agent: %s", count(SubjectRollingOut), all, v1beta1.JoinTruncated(said[SubjectRollingOut]))
 	case s.Waiting > 0:
-		manager.MarkTrueWithReason(SubjectsBound, "Waiting", "%d of %d Knative Services follow later: %s", s.Waiting, all, v1beta1.JoinBounded(said[SubjectWaiting]))
+		manager.MarkTrueWithReason(SubjectsBound, "Waiting", "%d of %d Knative Services follow later: %s", s.Waiting, all, v1beta1.JoinTruncated(said[SubjectWaiting]))
 	case all == 0:
 		manager.MarkTrueWithReason(SubjectsBound, "NothingSelected", "no Knative Service is selected yet: one needs the labels of the selector, and a namespace with the label %s=true", bindings.IncludeLabelKey)
 	default:

@@ -17,7 +17,7 @@ import (
 
 // Validate implements apis.Validatable. The schema refuses most of what is invalid.
 func (b *LoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RefuseNew(ctx, b, (*LoggerBinding).violations)
+	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).violations)
 }
 
 func (b *LoggerBinding) violations(ctx context.Context) *apis.FieldError {
@@ -30,7 +30,7 @@ func (b *LoggerBinding) violations(ctx context.Context) *apis.FieldError {
 
 // Validate implements apis.Validatable, as that of a LoggerBinding.
 func (b *ClusterLoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RefuseNew(ctx, b, (*ClusterLoggerBinding).violations)
+	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).violations)
 }
 
 func (b *ClusterLoggerBinding) violations(ctx context.Context) *apis.FieldError {

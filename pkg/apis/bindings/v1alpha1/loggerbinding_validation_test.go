@@ -19,10 +19,10 @@ import (
 func TestWhatAdmissionRefuses(t *testing.T) {
 	const invalid = "{matchExpressions: [{key: a, operator: Is}]}"
 	own := func(spec string) apis.Validatable {
-		return Read[v1alpha1.LoggerBinding]("{metadata: {namespace: team-a}, spec: {subject: {name: iris}, logger: {}}}", "spec: {"+spec+"}")
+		return FromYAML[v1alpha1.LoggerBinding]("{metadata: {namespace: team-a}, spec: {subject: {name: iris}, logger: {}}}", "spec: {"+spec+"}")
 	}
 	general := func(spec string) apis.Validatable {
-		return Read[v1alpha1.ClusterLoggerBinding]("spec: {logger: {}}", "spec: {"+spec+"}")
+		return FromYAML[v1alpha1.ClusterLoggerBinding]("spec: {logger: {}}", "spec: {"+spec+"}")
 	}
 	for binding, want := range map[apis.Validatable]string{
 		own("subject: {name: null, selector: {matchLabels: {a: b}}}, logger: {metadataAnnotations: [team]}"): "",

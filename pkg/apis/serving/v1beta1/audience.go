@@ -13,10 +13,10 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 )
 
-// OwnAudience returns the audience that Knative Eventing gives the object that a
+// DefaultAudience returns the audience that Knative Eventing gives the object that a
 // destination names (knative.dev/eventing/pkg/auth.GetAudience), or "" for one
 // of Kubernetes' own kinds and for a URI, which have none.
-func OwnAudience(destination duckv1.Destination) string {
+func DefaultAudience(destination duckv1.Destination) string {
 	ref := destination.Ref
 	if ref == nil {
 		return ""
@@ -33,5 +33,5 @@ func OwnAudience(destination duckv1.Destination) string {
 // or the cluster allows it. Whoever writes the status of a sink would get a
 // credential of the model's for any service otherwise.
 func PermitsAudience(destination duckv1.Destination, audience string, allowed []string) bool {
-	return slices.Contains(allowed, audience) || audience != "" && audience == OwnAudience(destination)
+	return slices.Contains(allowed, audience) || audience != "" && audience == DefaultAudience(destination)
 }

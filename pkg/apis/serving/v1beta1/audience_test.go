@@ -25,7 +25,7 @@ func TestOwnAudienceIsEventings(t *testing.T) {
 		"messaging.knative.dev/inmemorychannel/other/a": refTo("messaging.knative.dev/v1", "InMemoryChannel", "other", "a"),
 		"sinks.knative.dev/jobsink/models/a":            refTo("sinks.knative.dev/v1alpha1", "JobSink", "models", "a"),
 	} {
-		if got := OwnAudience(destination); got != want {
+		if got := DefaultAudience(destination); got != want {
 			t.Errorf("it is %q, want %q", got, want)
 		}
 	}
@@ -35,7 +35,7 @@ func TestOwnAudienceIsEventings(t *testing.T) {
 		"a broken version":     refTo("a/b/c", "Broker", "models", "a"),
 		"nothing":              {},
 	} {
-		if got := OwnAudience(destination); got != "" {
+		if got := DefaultAudience(destination); got != "" {
 			t.Errorf("of %s it is %q", what, got)
 		}
 	}

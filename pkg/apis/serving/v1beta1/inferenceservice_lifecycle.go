@@ -87,9 +87,9 @@ func (s *InferenceServiceStatus) MarkServiceNotOwned(component ComponentType, na
 		"there is a Knative Service %q that this InferenceService doesn't own: delete it, or rename the InferenceService", name)
 }
 
-// MarkServiceRefused says that a component's Knative Service couldn't be
+// MarkServiceRejected says that a component's Knative Service couldn't be
 // written.
-func (s *InferenceServiceStatus) MarkServiceRefused(component ComponentType, err error) {
+func (s *InferenceServiceStatus) MarkServiceRejected(component ComponentType, err error) {
 	s.manageComponent(component).MarkFalse(component.ReadyCondition(), "ServiceNotWritten", "%s", err.Error())
 }
 
@@ -145,8 +145,8 @@ func (s *InferenceServiceStatus) SetRollout(component ComponentType, latest, pre
 	s.setComponent(component, status)
 }
 
-// LoggerOf returns what the status says of a component's logger, or nil.
-func (s *InferenceServiceStatus) LoggerOf(component ComponentType) *LoggerStatus {
+// GetLogger returns what the status says of a component's logger, or nil.
+func (s *InferenceServiceStatus) GetLogger(component ComponentType) *LoggerStatus {
 	if component == PredictorComponent {
 		return s.Logger
 	}

@@ -29,7 +29,7 @@ func said(status *v1beta1.InferenceServiceStatus, condition apis.ConditionType) 
 
 // reporting returns a Knative Service whose condition Ready has these fields.
 func reporting(ready string, patches ...string) *servingv1.Service {
-	return fixture.Patched(fixture.Read[servingv1.Service]("{metadata: {generation: 3}, status: {observedGeneration: 3, conditions: [{type: Ready, "+ready+"}]}}"), patches...)
+	return fixture.Patched(fixture.FromYAML[servingv1.Service]("{metadata: {generation: 3}, status: {observedGeneration: 3, conditions: [{type: Ready, "+ready+"}]}}"), patches...)
 }
 
 func TestReadyFollowsTheKnativeService(t *testing.T) {
@@ -99,7 +99,7 @@ func TestServingNeverDependsOnLogging(t *testing.T) {
 	}
 
 	// And logging that is well makes no model ready.
-	status.MarkServiceRefused(v1beta1.PredictorComponent, errors.New("admission says 100% no"))
+	status.MarkServiceRejected(v1beta1.PredictorComponent, errors.New("admission says 100% no"))
 	if got, want := said(&status, apis.ConditionReady), "False ServiceNotWritten admission says 100% no"; got != want {
 		t.Errorf("Ready is %q, want %q", got, want)
 	}

@@ -35,12 +35,12 @@ func WithChildValidation(ctx context.Context, validate ChildValidation) context.
 
 // Validate implements apis.Validatable.
 func (is *InferenceService) Validate(ctx context.Context) *apis.FieldError {
-	return RefuseNew(ctx, is, (*InferenceService).violations)
+	return RejectNewViolations(ctx, is, (*InferenceService).violations)
 }
 
-// RefuseNew refuses only the violations that a request adds: those that the object had before are warnings. An object
+// RejectNewViolations refuses only the violations that a request adds: those that the object had before are warnings. An object
 // that is being deleted or whose status alone is written passes.
-func RefuseNew[T metav1.Object](ctx context.Context, object T, violations func(T, context.Context) *apis.FieldError) *apis.FieldError {
+func RejectNewViolations[T metav1.Object](ctx context.Context, object T, violations func(T, context.Context) *apis.FieldError) *apis.FieldError {
 	if apis.IsInStatusUpdate(ctx) || object.GetDeletionTimestamp() != nil {
 		return nil
 	}

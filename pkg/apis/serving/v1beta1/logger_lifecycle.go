@@ -64,14 +64,14 @@ func (p Problems) AddResolved(name string, problems []loggerspec.Problem) {
 	}
 }
 
-// OwnSink says of a sink that it is the service whose events it would receive.
-const OwnSink = "is this service itself, which would receive its own events without end: name another sink"
+// SinkLoopMessage says of a sink that it is the service whose events it would receive.
+const SinkLoopMessage = "is this service itself, which would receive its own events without end: name another sink"
 
 // ReasonNotResolved is that of a sink without an address.
 const ReasonNotResolved = "NotResolved"
 
-// AreTemporary reports whether a sink may get an address later, without a change that wakes the controller.
-func (p Problems) AreTemporary() bool {
+// AreTransient reports whether a sink may get an address later, without a change that wakes the controller.
+func (p Problems) AreTransient() bool {
 	for _, problems := range p {
 		if slices.ContainsFunc(problems, func(problem Problem) bool { return problem.Reason == ReasonNotResolved }) {
 			return true
@@ -91,7 +91,7 @@ func (p Problems) Mark(manager apis.ConditionManager, conditions ...apis.Conditi
 		for _, problem := range p[condition] {
 			messages = append(messages, problem.Message)
 		}
-		manager.MarkFalse(condition, p[condition][0].Reason, "%s", JoinBounded(messages))
+		manager.MarkFalse(condition, p[condition][0].Reason, "%s", JoinTruncated(messages))
 	}
 }
 
@@ -101,9 +101,9 @@ const (
 	maxListedBytes = 400
 )
 
-// JoinBounded lists texts in a condition's message, each cut to 400 bytes, and the number of those after the
+// JoinTruncated lists texts in a condition's message, each cut to 400 bytes, and the number of those after the
 // first 8.
-func JoinBounded(texts []string) string {
+func JoinTruncated(texts []string) string {
 	listed := make([]string, 0, maxListed+1)
 	for i, text := range texts {
 		if i == maxListed {

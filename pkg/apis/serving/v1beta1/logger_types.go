@@ -18,7 +18,7 @@ import (
 
 // LoggerSpec selects the events, their attributes and their sink.
 type LoggerSpec struct {
-	loggerspec.Events `json:",inline"`
+	loggerspec.EventSpec `json:",inline"`
 
 	// Sink receives the events: an addressable object such as a Broker or a
 	// Knative Service (ref), or a URI. Default: the default-sink of the ConfigMap

@@ -32,7 +32,7 @@ var (
 // logger's in its object, as in spec.predictor.logger, and object is the one whose annotations and labels the logger reads,
 // as far as it is known.
 func (s *LoggerSpec) Resolve(path string, object metadata.Object, cluster *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
-	l := loggerspec.Logger{Path: path, Events: s.Events, Sink: withoutKubernetes(s.Sink)}
+	l := loggerspec.Spec{FieldPath: path, EventSpec: s.EventSpec, Sink: withoutKubernetes(s.Sink)}
 	if s.URL != nil {
 		l.URL = new(s.URL.String())
 	}
@@ -42,12 +42,12 @@ func (s *LoggerSpec) Resolve(path string, object metadata.Object, cluster *confi
 			BackoffDelay: d.BackoffDelay, Timeout: d.Timeout, RetryAfterMax: d.RetryAfterMax, Format: (*string)(d.Format),
 		}
 	}
-	rules := loggerspec.Rules{
+	rules := loggerspec.Policy{
 		DeniedAnnotations: cluster.Logger.DeniedAnnotations, DeniedValues: cluster.Logger.DeniedValues,
-		Payload: cluster.Logger.Payload, MaxPayloadBytes: cluster.Agent.MaxPayloadBytes,
+		Payload: cluster.Logger.Payload, DefaultMaxPayloadBytes: cluster.Agent.MaxPayloadBytes,
 	}
 	if agent, err := cluster.Agent.WithResources(s.Resources); err == nil {
-		rules.MostPayloadBytes = agent.MostPayloadBytes()
+		rules.PayloadBytesLimit = agent.PayloadBytesLimit()
 	}
 	return loggerspec.Resolve(l, object, rules)
 }
@@ -58,7 +58,7 @@ func withoutKubernetes(d *duckv1.Destination) *loggerspec.Destination {
 	}
 	destination := &loggerspec.Destination{URI: d.URI.String()}
 	if ref := d.Ref; ref != nil {
-		destination.Ref = &loggerspec.Ref{APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: ref.Namespace}
+		destination.Ref = &loggerspec.ObjectReference{APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: ref.Namespace}
 	}
 	return destination
 }
@@ -68,7 +68,7 @@ func (s *LoggerSpec) ValidateAt(ctx context.Context, path string, object metadat
 	cluster := config.FromContextOrDefaults(ctx)
 	_, problems := s.Resolve(path, object, cluster)
 	for _, problem := range problems {
-		if problem.IsRefused {
+		if problem.Blocking {
 			errs = errs.Also(&apis.FieldError{Message: problem.Message, Paths: problem.Fields, Details: problem.Remedy})
 		}
 	}

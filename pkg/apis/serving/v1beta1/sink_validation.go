@@ -49,10 +49,10 @@ func validateDestination(ctx context.Context, destination *duckv1.Destination) (
 // namespace of the object.
 func validateMaySend(ctx context.Context, destination *duckv1.Destination, field string) *apis.FieldError {
 	namespace := apis.ParentMeta(ctx).Namespace
-	if refusal := config.FromContextOrDefaults(ctx).Logger.RefuseSink(*destination, namespace); refusal != nil {
+	if refusal := config.FromContextOrDefaults(ctx).Logger.CheckSink(*destination, namespace); refusal != nil {
 		return &apis.FieldError{Message: refusal.Message, Paths: []string{field}, Details: refusal.Remedy}
 	}
-	if review, found := ctx.Value(sinkReviewKey{}).(SinkReview); found && config.IsForeign(destination.Ref, namespace) {
+	if review, found := ctx.Value(sinkReviewKey{}).(SinkReview); found && config.IsCrossNamespace(destination.Ref, namespace) {
 		if err := review(ctx, destination.Ref); err != nil {
 			return &apis.FieldError{Message: err.Error(), Paths: []string{field}}
 		}
