@@ -70,7 +70,7 @@ func TestAnEndAtOnceLosesNoCount(t *testing.T) {
 	r.Post("/", "{}")
 	agenttest.Eventually(t, "events are under way", func() bool { return r.Status().Events.Pending == 2 })
 	r.Kill()
-	if last := r.Logs.Tail(600); !strings.Contains(last, `"lost":{"end":3}`) {
+	if last := r.Logs.Tail(600); !strings.Contains(last, `"lost":{"shutdown":3}`) {
 		t.Errorf("the last line is %s", last)
 	}
 }

@@ -48,32 +48,32 @@ func TestWhatSettingsLeaveOut(t *testing.T) {
 		header         http.Header
 		model          http.HandlerFunc
 		kinds          string
-		leftOut        map[string]uint64
+		filtered       map[string]uint64
 	}{
 		{name: "nothing", kinds: "request response"},
-		{name: "the response", settings: "mode: request", kinds: "request", leftOut: map[string]uint64{"mode": 1}},
-		{name: "the request", settings: "mode: response", kinds: "response", leftOut: map[string]uint64{"mode": 1}},
-		{name: "the request of a failure", settings: "mode: response", model: fails, kinds: "failure", leftOut: map[string]uint64{"mode": 1}},
-		{name: "a failure", settings: "mode: request", model: fails, kinds: "request", leftOut: map[string]uint64{"mode": 1}},
-		{name: "everything", settings: "off: true", leftOut: map[string]uint64{"off": 2}},
-		{name: "other paths", settings: "paths: ['/v2/*']", leftOut: map[string]uint64{"path": 2}},
-		{name: "all but a sample", settings: "sampling: {percent: 0.0001}", leftOut: map[string]uint64{"sampling": 2}},
-		{name: "all but a sample of a language model", settings: "sampling: {percent: 0.0001}", path: "/v1/chat/completions", leftOut: map[string]uint64{"sampling": 2}},
-		{name: "all but a sample, and it fails", settings: "sampling: {percent: 0.0001}", model: fails, kinds: "failure", leftOut: map[string]uint64{"sampling": 1}},
+		{name: "the response", settings: "mode: request", kinds: "request", filtered: map[string]uint64{"mode": 1}},
+		{name: "the request", settings: "mode: response", kinds: "response", filtered: map[string]uint64{"mode": 1}},
+		{name: "the request of a failure", settings: "mode: response", model: fails, kinds: "failure", filtered: map[string]uint64{"mode": 1}},
+		{name: "a failure", settings: "mode: request", model: fails, kinds: "request", filtered: map[string]uint64{"mode": 1}},
+		{name: "everything", settings: "off: true", filtered: map[string]uint64{"off": 2}},
+		{name: "other paths", settings: "paths: ['/v2/*']", filtered: map[string]uint64{"path": 2}},
+		{name: "all but a sample", settings: "sampling: {percent: 0.0001}", filtered: map[string]uint64{"sampling": 2}},
+		{name: "all but a sample of a language model", settings: "sampling: {percent: 0.0001}", path: "/v1/chat/completions", filtered: map[string]uint64{"sampling": 2}},
+		{name: "all but a sample, and it fails", settings: "sampling: {percent: 0.0001}", model: fails, kinds: "failure", filtered: map[string]uint64{"sampling": 1}},
 		{name: "all but a sample, and it fails in a stream", settings: "sampling: {percent: 0.0001}", path: "/v1/chat/completions",
-			model: responds(200, "text/event-stream", "", stream(t, "error.sse")), kinds: "failure", leftOut: map[string]uint64{"sampling": 1}},
-		{name: "a health check", method: http.MethodGet, path: "/v2/health/ready", leftOut: map[string]uint64{"path": 2}},
-		{name: "a health check of Java's client", method: http.MethodGet, path: "/v2/health/ready", leftOut: map[string]uint64{"path": 2},
+			model: responds(200, "text/event-stream", "", stream(t, "error.sse")), kinds: "failure", filtered: map[string]uint64{"sampling": 1}},
+		{name: "a health check", method: http.MethodGet, path: "/v2/health/ready", filtered: map[string]uint64{"path": 2}},
+		{name: "a health check of Java's client", method: http.MethodGet, path: "/v2/health/ready", filtered: map[string]uint64{"path": 2},
 			header: http.Header{"Connection": {"Upgrade, HTTP2-Settings"}, "Upgrade": {"h2c"}, "Http2-Settings": {"AAEAAEAA"}}},
-		{name: "a client of tools that waits for notices", method: http.MethodGet, path: "/mcp", model: fails, leftOut: map[string]uint64{"path": 2}},
-		{name: "a client of tools that ends", method: http.MethodDelete, path: "/mcp", model: fails, leftOut: map[string]uint64{"path": 2}},
+		{name: "a client of tools that waits for notices", method: http.MethodGet, path: "/mcp", model: fails, filtered: map[string]uint64{"path": 2}},
+		{name: "a client of tools that ends", method: http.MethodDelete, path: "/mcp", model: fails, filtered: map[string]uint64{"path": 2}},
 		{name: "a health check that is chosen", settings: "paths: ['/v2/*']", method: http.MethodGet, path: "/v2/health/ready", kinds: "request response"},
-		{name: "a browser's question before a prediction", settings: "paths: ['/v1/*']", method: http.MethodOptions, header: http.Header{"Access-Control-Request-Method": {"POST"}}, leftOut: map[string]uint64{"path": 2}},
-		{name: "a probe of the kubelet", method: http.MethodGet, path: "/v1/x", header: http.Header{"User-Agent": {"kube-probe/1.35"}}, leftOut: map[string]uint64{"path": 2}},
+		{name: "a browser's question before a prediction", settings: "paths: ['/v1/*']", method: http.MethodOptions, header: http.Header{"Access-Control-Request-Method": {"POST"}}, filtered: map[string]uint64{"path": 2}},
+		{name: "a probe of the kubelet", method: http.MethodGet, path: "/v1/x", header: http.Header{"User-Agent": {"kube-probe/1.35"}}, filtered: map[string]uint64{"path": 2}},
 		{name: "a prediction that calls itself a probe", header: http.Header{"User-Agent": {"kube-probe/1.35"}}, kinds: "request response"},
 		{name: "an event", header: http.Header{"Ce-Id": {"1"}}, kinds: "request response"},
 		{name: "an event that two others caused", header: http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"1"}}, kinds: "request response"},
-		{name: "an event that three others caused", header: http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"2"}}, leftOut: map[string]uint64{"loop": 2}},
+		{name: "an event that three others caused", header: http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"2"}}, filtered: map[string]uint64{"loop": 2}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			if test.model == nil {
@@ -92,7 +92,7 @@ func TestWhatSettingsLeaveOut(t *testing.T) {
 			}
 			r.Do(test.method, test.path, test.header, body)
 			counts := r.WaitIdle().Events
-			if got := kinds(r); got != test.kinds || !maps.Equal(counts.LeftOut, test.leftOut) || counts.Numbered != uint64(len(strings.Fields(test.kinds))) {
+			if got := kinds(r); got != test.kinds || !maps.Equal(counts.Filtered, test.filtered) || counts.Numbered != uint64(len(strings.Fields(test.kinds))) {
 				t.Errorf("got %q; counted %+v", got, counts)
 			}
 		})
@@ -108,7 +108,7 @@ func TestAChunkedHealthCheckIsNone(t *testing.T) {
 		_, _ = io.ReadAll(connection)
 		connection.Close()
 	}
-	if counts := r.WaitIdle().Events; counts.LeftOut["path"] != 2 || counts.Numbered != 2 {
+	if counts := r.WaitIdle().Events; counts.Filtered["path"] != 2 || counts.Numbered != 2 {
 		t.Errorf("counted %+v", counts)
 	}
 }
@@ -208,7 +208,7 @@ func TestALoopEnds(t *testing.T) {
 		address.Store(r.URL + "/v1/models/m:predict")
 		r.Post("/v1/models/m:predict", "{}")
 		// Each call gives two events, and each of those a call: 1, 2, 4 and 8 calls.
-		if counts := r.WaitIdle().Events; calls.Load() != 15 || counts.LeftOut["loop"] != 16 || counts.Sent != 14 {
+		if counts := r.WaitIdle().Events; calls.Load() != 15 || counts.Filtered["loop"] != 16 || counts.Sent != 14 {
 			t.Errorf("%s: %d calls; counted %+v", team, calls.Load(), counts)
 		}
 	}

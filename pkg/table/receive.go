@@ -85,8 +85,8 @@ func (t *Table) Metrics(w http.ResponseWriter, _ *http.Request) {
 	counter := func(name, help string, value uint64) {
 		fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s counter\n%s %d\n", name, help, name, name, value)
 	}
-	counter("sidenote_table_events_refused_total", "Events that couldn't be stored. Their senders may try again.", t.refused.Load())
-	counter("sidenote_table_events_cut_total", "Events whose attributes were too long to be stored whole.", t.cut.Load())
+	counter("sidenote_table_events_rejected_total", "Events that couldn't be stored. Their senders may try again.", t.refused.Load())
+	counter("sidenote_table_events_truncated_total", "Events whose attributes were too long to be stored whole.", t.cut.Load())
 	if t.backend != nil {
 		counter("sidenote_table_spans_lost_total", "Spans that the OpenTelemetry backend didn't take.", t.backend.lost.Load())
 	}

@@ -126,7 +126,7 @@ func TestSendersThatRest(t *testing.T) {
 			t.Errorf("a large event, later: %s", response.Status)
 		}
 		page := httptest.NewRecorder()
-		if to.Metrics(page, nil); !strings.Contains(page.Body.String(), "\nsidenote_table_events_refused_total 4\n") {
+		if to.Metrics(page, nil); !strings.Contains(page.Body.String(), "\nsidenote_table_events_rejected_total 4\n") {
 			t.Error(page.Body)
 		}
 	})

@@ -355,7 +355,7 @@ func TestRefusedEventsAreCounted(t *testing.T) {
 	}
 	page := httptest.NewRecorder()
 	to.Metrics(page, nil)
-	if metrics := page.Body.String(); !strings.Contains(metrics, "\nsidenote_table_events_refused_total 2\n") {
+	if metrics := page.Body.String(); !strings.Contains(metrics, "\nsidenote_table_events_rejected_total 2\n") {
 		t.Error(metrics)
 	}
 }

@@ -138,7 +138,7 @@ type Status struct {
 	Ready  bool
 	Events struct {
 		Numbered, Recovered, Sent, DeadLettered, Pending, Retried uint64
-		Lost, LeftOut                                             map[string]uint64
+		Lost, Filtered                                            map[string]uint64
 	}
 	Omitted                  map[string]uint64
 	MemoryUsed, OpenRequests int64

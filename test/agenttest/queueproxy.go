@@ -81,12 +81,12 @@ func (a *Agent) measured() string {
 	var s Status
 	s.Events.Sent, s.Events.DeadLettered = by("events_sent_total")[""], by("events_dead_lettered_total")[""]
 	s.Events.Pending, s.Events.Retried = by("events_pending")[""], by("retries_total")[""]
-	s.Events.Lost, s.Events.LeftOut, s.Omitted = by("events_lost_total"), by("events_left_out_total"), by("events_without_body_total")
+	s.Events.Lost, s.Events.Filtered, s.Omitted = by("events_lost_total"), by("events_filtered_total"), by("events_without_body_total")
 	s.Events.Numbered = s.Events.Sent + s.Events.DeadLettered + s.Events.Pending
 	for _, lost := range s.Events.Lost {
 		s.Events.Numbered += lost
 	}
-	s.MemoryUsed, s.OpenRequests = int64(by("memory_used_bytes")[""]), int64(by("requests_open")[""])
+	s.MemoryUsed, s.OpenRequests = int64(by("memory_used_bytes")[""]), int64(by("requests_in_flight")[""])
 	s.SettingsErrors, s.Ready = by("settings_errors_total")[""], true
 	page, _ := json.Marshal(s) // They are numbers.
 	return string(page)

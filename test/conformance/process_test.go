@@ -122,7 +122,7 @@ func testContract(t *testing.T, model string, launch agenttest.Launcher) {
 		report := shared.Sink.WaitForKind("report")
 		var counts struct {
 			Numbered, Sent, Pending uint64
-			Lost, LeftOut           map[string]uint64
+			Lost, Filtered          map[string]uint64
 		}
 		if err := json.Unmarshal(report.Data(), &counts); err != nil || counts.Numbered == 0 || counts.Numbered != counts.Sent || report.Attribute("team") != "" {
 			t.Errorf("%v: %v", err, report)

@@ -179,7 +179,7 @@ func (r *tableRig) holds() {
 		r.get(http.MethodGet, html.UnescapeString(link[1]))
 	}
 	r.get(http.MethodGet, "/complete")
-	if metrics, _ := r.get(http.MethodGet, "/metrics"); r.refused.Load() && strings.Contains(metrics, "\nsidenote_table_events_refused_total 0\n") {
+	if metrics, _ := r.get(http.MethodGet, "/metrics"); r.refused.Load() && strings.Contains(metrics, "\nsidenote_table_events_rejected_total 0\n") {
 		r.t.Error("events were refused, and the metrics don't tell")
 	}
 	left := trailer.Get("Sidenote-Unreadable")

@@ -27,7 +27,7 @@ var Metrics = []Metric{
 	{"sidenote_events_sent_total", "counter", "Events that the sink took.", "", one(func(s Status) uint64 { return s.Events.Sent })},
 	{"sidenote_events_lost_total", "counter", "Events that are lost, by reason.", "reason", each(func(s Status) map[string]uint64 { return s.Events.Lost })},
 	{"sidenote_events_dead_lettered_total", "counter", "Events that the dead letter sink took.", "", one(func(s Status) uint64 { return s.Events.DeadLettered })},
-	{"sidenote_events_left_out_total", "counter", "Events that the settings leave out, by reason.", "reason", each(func(s Status) map[string]uint64 { return s.Events.Filtered })},
+	{"sidenote_events_filtered_total", "counter", "Events that the settings leave out, by reason.", "reason", each(func(s Status) map[string]uint64 { return s.Events.Filtered })},
 	{"sidenote_events_without_body_total", "counter", "Events that were sent without their body, by reason.", "reason", each(func(s Status) map[string]uint64 { return s.Omitted })},
 	{"sidenote_events_pending", "gauge", "Events that wait for a sink or are on their way, in memory or on the disk.", "", one(func(s Status) uint64 { return s.Events.Pending })},
 	{"sidenote_retries_total", "counter", "Attempts to send an event after its first one.", "", one(func(s Status) uint64 { return s.Events.Retried })},
@@ -37,7 +37,7 @@ var Metrics = []Metric{
 	{"sidenote_spool_used_bytes", "gauge", "Bytes that the spool takes on the disk.", "", one(func(s Status) int64 { return s.Events.SpoolBytes })},
 	{"sidenote_spool_limit_bytes", "gauge", "Bytes that the spool may take. 0 without a spool.", "", one(func(s Status) int64 { return s.Events.SpoolLimit })},
 	{"sidenote_spool_errors_total", "counter", "Failures of the spool's disk.", "", one(func(s Status) uint64 { return s.Events.SpoolErrors })},
-	{"sidenote_requests_open", "gauge", "Requests that are under way.", "", one(func(s Status) int64 { return s.OpenRequests })},
+	{"sidenote_requests_in_flight", "gauge", "Requests that are under way.", "", one(func(s Status) int64 { return s.OpenRequests })},
 	{"sidenote_requests_limit", "gauge", "Open requests from which on the agent accepts no new connection.", "", one(func(s Status) int64 { return s.RequestLimit })},
 	{"sidenote_settings_errors_total", "counter", "Arguments and documents of settings that could not be used.", "", one(func(s Status) uint64 { return s.SettingsErrors })},
 }

@@ -39,7 +39,7 @@ type Stats struct {
 	Spooled uint64 `json:"spooled"`
 
 	// Filtered is by reason. These events have no number.
-	Filtered map[string]uint64 `json:"leftOut"`
+	Filtered map[string]uint64 `json:"filtered"`
 	// Retried counts attempts after the first ones. FailingSeconds is how long the sink has taken nothing.
 	Retried        uint64  `json:"retried"`
 	FailingSeconds float64 `json:"failingSeconds"`

@@ -87,7 +87,7 @@ const (
 	LostSpool    = "spool"    // the spool was full, or its file damaged
 	LostRejected = "rejected" // the sink said that it will never take the event
 	LostRetries  = "retries"  // every attempt failed, and there is no dead letter sink that took it
-	LostShutdown = "end"      // the agent ended first
+	LostShutdown = "shutdown" // the agent ended first
 	LostPanic    = "panic"    // a fault of the agent
 )
 

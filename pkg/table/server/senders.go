@@ -101,7 +101,7 @@ func (s *senders) only(next http.Handler) http.Handler {
 
 func (s *senders) metrics(w io.Writer) {
 	if s != nil {
-		const name = "sidenote_table_senders_refused_total"
+		const name = "sidenote_table_events_unauthorized_total"
 		fmt.Fprintf(w, "# HELP %s Events without the token of a sender.\n# TYPE %s counter\n%s %d\n", name, name, name, s.refused.Load())
 	}
 }
