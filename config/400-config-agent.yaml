@@ -15,7 +15,7 @@ metadata:
 data:
   # The container image of the agent.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
-  # The same for Knative's queue-proxy: see docs/queue-proxy.md.
+  # The same for Knative's queue-proxy: see docs/install/queue-proxy.md.
   queue-proxy-image: ko://github.com/sidenote-dev/sidenote/cmd/queue-proxy
   _example: |
     ################################

@@ -107,7 +107,7 @@ func checkValues(example string) error {
 
 // TestTheSettingsOfAConfigMap are those that the agent knows.
 func TestTheSettingsOfAConfigMap(t *testing.T) {
-	page := read(t, "llminferenceservice.md")["../docs/llminferenceservice.md"]
+	page := read(t, "llminferenceservice.md")["../docs/install/llminferenceservice.md"]
 	_, example, _ := strings.Cut(page, "settings: |\n")
 	example, _, _ = strings.Cut(example, "```")
 	settings := []string{strings.ReplaceAll(example, "\n    ", "\n")}

@@ -15,7 +15,7 @@ import (
 // TestMonitoringAsksForMetricsThatExist: Prometheus gives nothing for others, and says nothing. The tests of the
 // agent and of the controllers compare these names with what they serve.
 func TestMonitoringAsksForMetricsThatExist(t *testing.T) {
-	known := read(t, ".md")["../docs/troubleshooting.md"]
+	known := read(t, ".md")["../docs/guides/troubleshooting.md"]
 	for _, file := range []string{"rules.yaml", "sidenote.json"} {
 		text, err := os.ReadFile("../config/monitoring/" + file)
 		if err != nil {
@@ -27,7 +27,7 @@ func TestMonitoringAsksForMetricsThatExist(t *testing.T) {
 		}
 		for _, name := range names {
 			if !strings.Contains(known, "`"+name) {
-				t.Errorf("%s asks for %s, which docs/troubleshooting.md lacks", file, name)
+				t.Errorf("%s asks for %s, which docs/guides/troubleshooting.md lacks", file, name)
 			}
 		}
 	}
@@ -35,14 +35,14 @@ func TestMonitoringAsksForMetricsThatExist(t *testing.T) {
 
 // TestEachAlertHasItsCauseAndRemedy under a heading with its name.
 func TestEachAlertHasItsCauseAndRemedy(t *testing.T) {
-	page := read(t, ".md")["../docs/troubleshooting.md"]
+	page := read(t, ".md")["../docs/guides/troubleshooting.md"]
 	rules, err := os.ReadFile("../config/monitoring/rules.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(rules), -1) {
 		anchor := strings.ToLower(alert[1])
-		if !anchors(page)[anchor] || !strings.Contains(string(rules), "docs/troubleshooting.md#"+anchor+"\n") {
+		if !anchors(page)[anchor] || !strings.Contains(string(rules), "docs/guides/troubleshooting.md#"+anchor+"\n") {
 			t.Errorf("the alert %s leads to no heading", alert[1])
 		}
 	}

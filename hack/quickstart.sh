@@ -122,7 +122,7 @@ EOF
   cat <<EOF
   curl -H 'Content-Type: application/json' -d '$instances' $(printf '%q ' "${way[@]}")
 EOF
-  echo '  # Without a second container in the pod: docs/queue-proxy.md has two commands.'
+  echo '  # Without a second container in the pod: docs/install/queue-proxy.md has two commands.'
   own_cluster || echo '  go -C hack/cluster run . down'
 }
 

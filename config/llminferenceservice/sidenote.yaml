@@ -3,7 +3,7 @@
 
 # Puts the agent in front of each LLMInferenceService of KServe that names it:
 #   spec: {baseRefs: [{name: sidenote}]}
-# KServe fills in what is in {{ }}, for each model. docs/llminferenceservice.md has more.
+# KServe fills in what is in {{ }}, for each model. docs/install/llminferenceservice.md has more.
 apiVersion: serving.kserve.io/v1alpha2
 kind: LLMInferenceServiceConfig
 metadata:

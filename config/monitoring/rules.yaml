@@ -26,14 +26,14 @@ spec:
       annotations:
         summary: Events of {{ $labels.namespace }}/{{ $labels.service }} are lost.
         description: About {{ $value | printf "%.0f" }} events were lost in 10 minutes, for the reason {{ $labels.reason }}. The model serves.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/troubleshooting.md#sidenoteeventslost
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenoteeventslost
     - alert: SidenoteSinkFails
       expr: max by (namespace, service) (sidenote_sink_failing_seconds) > 300
       labels: {severity: warning}
       annotations:
         summary: The sink of {{ $labels.namespace }}/{{ $labels.service }} takes no events.
         description: It has taken nothing for {{ $value | humanizeDuration }}. Events wait, and are lost when the agent's memory or spool is full.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/troubleshooting.md#sidenotesinkfails
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenotesinkfails
     - alert: SidenoteDown
       # What has run in the last day, so that no cluster needs all components.
       expr: |
@@ -45,7 +45,7 @@ spec:
       annotations:
         summary: No {{ $labels.component }} of Sidenote responds.
         description: Models serve and send events. Changes of loggers and models wait, or are refused while it is the webhook.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/troubleshooting.md#sidenotedown
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenotedown
     - alert: SidenoteReconcilesFail
       # An object that fails is tried again after 17 minutes at most.
       expr: |
@@ -57,4 +57,4 @@ spec:
       annotations:
         summary: Sidenote's {{ $labels.component }} can't do its work.
         description: For half an hour it has failed to reconcile an object, or it hangs. Agents keep their last settings.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/troubleshooting.md#sidenotereconcilesfail
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenotereconcilesfail

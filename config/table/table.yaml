@@ -64,7 +64,7 @@ spec:
   ports: [{port: 80, targetPort: events}]
 ---
 # Who may send events: Knative's Brokers. Other namespaces need a policy of their
-# own, see docs/inference-table.md.
+# own, see docs/guides/inference-table.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

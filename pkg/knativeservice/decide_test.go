@@ -55,7 +55,7 @@ func decided(ctx context.Context, is *v1beta1.InferenceService, live *servingv1.
 	return service
 }
 
-// Each Revision can cost a GPU. docs/revisions.md says when there is one.
+// Each Revision can cost a GPU. docs/architecture/revisions.md says when there is one.
 func TestWhatCreatesARevision(t *testing.T) {
 	newDefaults := func(ctx context.Context) context.Context {
 		serving := servingconfig.FromContextOrDefaults(ctx)

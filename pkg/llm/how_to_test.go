@@ -26,7 +26,7 @@ import (
 
 func howTo(t *testing.T) string {
 	t.Helper()
-	content, err := os.ReadFile("../../docs/language-models.md")
+	content, err := os.ReadFile("../../docs/guides/language-models.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package llm reads what clients ask of language models, and what the models answer, in the APIs of
 // OpenAI, Anthropic and Ollama. Many servers have these APIs, and each deviates a little:
-// docs/language-models.md lists them.
+// docs/guides/language-models.md lists them.
 //
 // Read gives the facts of an answer, such as its tokens. Merge makes one answer of a stream. Conversation
 // and Answer give the texts that a person reads. All are pure. A body may be cut off, or no JSON: what

@@ -22,7 +22,7 @@ var reserved = toSet(
 	"expirytime", "partitionkey", "recordedtime", "sampledrate", "sequence", "sequencetype",
 	"severitytext", "severitynumber",
 	"traceparent", "tracestate",
-	// What the agent sets itself (docs/events.md).
+	// What the agent sets itself (docs/reference/events.md).
 	"agenthops", "agentinstance", "agentsequence",
 	"clientrequestid", "component", "durationms", "grpcstatus",
 	"genaicachedtokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms", "genaiinputtokens",

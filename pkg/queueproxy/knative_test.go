@@ -40,6 +40,6 @@ func TestKnativesMainIsAsWeReadIt(t *testing.T) {
 		all.Write(content)
 	}
 	if sum := hex.EncodeToString(all.Sum(nil)); sum != read {
-		t.Errorf("it has changed: see docs/queue-proxy.md, and then write %s here", sum)
+		t.Errorf("it has changed: see docs/install/queue-proxy.md, and then write %s here", sum)
 	}
 }

@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package conformance checks the event contract: a step for each row of the tables in
-// docs/events.md. Its own test runs them against a process, and test/e2e through a Broker and a
+// docs/reference/events.md. Its own test runs them against a process, and test/e2e through a Broker and a
 // Trigger. The model behind the agent is that of test/test_images/model.
 package conformance
 

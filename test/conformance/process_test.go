@@ -27,7 +27,7 @@ var agentBinary = flag.String("agent", "", "the agent's binary; without it the a
 // readContract returns the part of the page that says what events have.
 func readContract(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/events.md")
+	text, err := os.ReadFile("../../docs/reference/events.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -80,7 +80,7 @@ func optOut(w *team) {
 	w.deployUntil("the agent to leave", w.isAsDeployed)
 }
 
-// changedQueueProxy does what docs/queue-proxy.md says, and what an upgrade of Knative does.
+// changedQueueProxy does what docs/install/queue-proxy.md says, and what an upgrade of Knative does.
 func changedQueueProxy(w *team) {
 	w.bound()
 	w.run()
@@ -155,7 +155,7 @@ func endingWebhook(w *team) {
 	w.awaitWebhooks()
 }
 
-// optOutWithoutWebhook does what docs/permissions.md says. Until the namespace opts out, nobody can deploy: otherwise KServe
+// optOutWithoutWebhook does what docs/guides/security.md says. Until the namespace opts out, nobody can deploy: otherwise KServe
 // and GitOps tools would remove all agents at once, and each service would get a Revision.
 func optOutWithoutWebhook(w *team) {
 	w.bound()
@@ -167,7 +167,7 @@ func optOutWithoutWebhook(w *team) {
 	w.deployUntil("the agent to leave", w.isAsDeployed)
 }
 
-// optOutWithSpools takes the way out of docs/bind-services.md: the owner's manifest removes the agent, and not its volume.
+// optOutWithSpools takes the way out of docs/guides/bind-services.md: the owner's manifest removes the agent, and not its volume.
 func optOutWithSpools(w *team) {
 	w.logger = "spool: {sizeLimit: 64Mi}"
 	w.bound()
@@ -202,7 +202,7 @@ func (w *team) awaitRefusal(reason string) {
 	}
 }
 
-// Somebody deletes the manifests, and skips the other steps of docs/install.md.
+// Somebody deletes the manifests, and skips the other steps of docs/install/control-plane.md.
 func uninstalled(w *team) {
 	w.bound()
 	(&team{TB: w.TB, cluster: w.cluster}).platform("", "delete", "--wait=false", "-f", "../../config", "-f", "../../config/inferenceservice")

@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestAnalysts does what docs/analysts.md says, with its files: Ada queries the table of her team in Spark, and for her that of
+// TestAnalysts does what docs/guides/iceberg-catalog.md says, with its files: Ada queries the table of her team in Spark, and for her that of
 // another one doesn't exist. SeaweedFS has its usual ports.
 func TestAnalysts(t *testing.T) {
 	weed, spark := need(t, "weed"), need(t, "spark/bin/spark-sql")
@@ -61,7 +61,7 @@ func TestAnalysts(t *testing.T) {
 	ask := func(query string) string {
 		return run("", []string{"SPARK_LOCAL_IP=127.0.0.1", "PATH=" + filepath.Dir(spark) + ":" + os.Getenv("PATH")}, spark, "--properties-file", samples+"spark.conf", "--conf", "spark.ui.enabled=false", "-e", query)
 	}
-	page, err := os.ReadFile("../../docs/analysts.md")
+	page, err := os.ReadFile("../../docs/guides/iceberg-catalog.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -70,7 +70,7 @@ func TestSpans(t *testing.T) {
 			tags + `#(key="sidenote.team").value`:              "risk",
 			tags + `#(key="error").value`:                      "true",
 		})
-		// docs/brokers.md says how to find failures.
+		// docs/guides/brokers.md says how to find failures.
 		for tag, want := range map[string]int64{"error:true": 0, "http.response.status_code:400": 1} {
 			if got := gjson.Get(get(t, list+"&tag="+tag), "data.#").Int(); got != want {
 				t.Errorf("%s finds %d traces, want %d", tag, got, want)

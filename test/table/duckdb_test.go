@@ -68,7 +68,7 @@ func TestQueriesOfTheDocumentation(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../../docs/inference-table.md")
+	page, err := os.ReadFile("../../docs/guides/inference-table.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -87,9 +87,9 @@ func TestPages(t *testing.T) {
 	documented(t, text)
 }
 
-// documented compares the metrics with the table of docs/troubleshooting.md.
+// documented compares the metrics with the table of docs/guides/troubleshooting.md.
 func documented(t *testing.T, text string) {
-	page, err := os.ReadFile("../../../docs/troubleshooting.md")
+	page, err := os.ReadFile("../../../docs/guides/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,12 +99,12 @@ func documented(t *testing.T, text string) {
 	}
 	for _, metric := range regexp.MustCompile(`(?m)^# TYPE (\w+)`).FindAllStringSubmatch(text, -1) {
 		if !rows[metric[1]] {
-			t.Errorf("docs/troubleshooting.md doesn't say when to act on %s", metric[1])
+			t.Errorf("docs/guides/troubleshooting.md doesn't say when to act on %s", metric[1])
 		}
 		delete(rows, metric[1])
 	}
 	for name := range rows {
-		t.Errorf("docs/troubleshooting.md has %s, which doesn't exist", name)
+		t.Errorf("docs/guides/troubleshooting.md has %s, which doesn't exist", name)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"slices"
 )
 
-// Metric is one metric of an agent. docs/troubleshooting.md says when to act on it.
+// Metric is one metric of an agent. docs/guides/troubleshooting.md says when to act on it.
 type Metric struct {
 	// Kind is counter or gauge.
 	Name, Type, Help string
