@@ -14,7 +14,7 @@ teamBy: ""
 tables: 1
 
 # After which time a day is deleted, such as 30d.
-keep: ""
+retention: ""
 
 # The namespaces whose events are kept, such as [team-a, team-b]. Without any, that of the table.
 namespaces: []

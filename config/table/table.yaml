@@ -37,7 +37,7 @@ spec:
         - name: table
           image: ko://github.com/sidenote-dev/sidenote/cmd/sidenote
           # The page listens inside the pod only.
-          args: [table, --dir=/data, --page-token=false]
+          args: [table, --dir=/data, --ui-token=false]
           ports: [{name: events, containerPort: 8080}]
           readinessProbe:
             httpGet: {path: /healthz, port: events}

@@ -42,7 +42,7 @@ func maskOf(names []string) (m mask, err error) {
 	for _, name := range names {
 		words := strings.FieldsFunc(humps.ReplaceAllString(name, "$1 $2"), isSign)
 		if len(words) == 0 {
-			return nil, fmt.Errorf("--mask has the name %q: write names such as password,card_number", name)
+			return nil, fmt.Errorf("--redact has the name %q: write names such as password,card_number", name)
 		}
 		m = append(m, words)
 	}

@@ -48,7 +48,7 @@ func TestAnalysts(t *testing.T) {
 		}
 	}
 	start(t, "env", "-C", t.TempDir(), "ICEBERG_CREDENTIAL=sidenote:sidenote-secret", "AWS_ACCESS_KEY_ID=sidenote", "AWS_SECRET_ACCESS_KEY=sidenote-secret",
-		programs+"/sidenote-table", "table", "--write-every=1s", "--listen=127.0.0.1:8080",
+		programs+"/sidenote-table", "table", "--flush-interval=1s", "--listen=127.0.0.1:8080",
 		"--catalog=http://localhost:8181?warehouse=warehouse&s3.endpoint=http://localhost:8333&s3.region=us-east-1")
 	get(t, "http://127.0.0.1:8080")
 	run("", nil, programs+"/sidenote", "dev", "-f", samples+"models.yaml", "--once")

@@ -10,7 +10,7 @@ values.
 {{- end }}
 {{- $digits := splitList "" "0123456789abcdef" }}
 {{- $args := .Values.args }}
-{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "keep" .Values.keep }}
+{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention }}
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
 {{- if gt (int .Values.tables) 1 }}{{ $args = append $args (printf "--tables=%d" (int .Values.tables)) }}{{ end }}

@@ -126,7 +126,7 @@ type process struct {
 
 func start(t *testing.T, dir, bucket string) *process {
 	t.Helper()
-	p := &process{Cmd: exec.Command(os.Args[0], "--dir", dir, "--bucket", bucket, "--write-every=20ms", "--listen=127.0.0.1:0", "--page=127.0.0.1:0", "--page-token=false")}
+	p := &process{Cmd: exec.Command(os.Args[0], "--dir", dir, "--bucket", bucket, "--flush-interval=20ms", "--listen=127.0.0.1:0", "--ui-address=127.0.0.1:0", "--ui-token=false")}
 	p.Env = append(os.Environ(), "SIDENOTE_TEST_TABLE=1")
 	log, err := p.StderrPipe()
 	if err != nil {

@@ -79,7 +79,7 @@ The command fails if requests fail that had an answer before.`,
 				}
 			}
 			if options.AtOnce < 1 {
-				return fmt.Errorf("--at-once %d: write 1 or more", options.AtOnce)
+				return fmt.Errorf("--concurrency %d: write 1 or more", options.AtOnce)
 			}
 			if options.Timeout <= 0 {
 				return fmt.Errorf("--timeout %v: write a duration above 0, such as 30s", options.Timeout)
@@ -156,7 +156,7 @@ The command fails if requests fail that had an answer before.`,
 	flags.StringVar(&judge, "judge", "", "`address` of a language model with OpenAI's API, which says of each changed answer which one is better. "+judgeKey+" has its key")
 	flags.StringVar(&options.Judge.Model, "judge-model", "", "`name` of that model. Default: the first one that it has")
 	flags.StringVar(&rate, "rate", "", "requests a second, as a `number`, or recorded: at the recorded times. Default: as fast as they are answered")
-	flags.IntVar(&options.AtOnce, "at-once", 8, "the most requests at a time")
+	flags.IntVar(&options.AtOnce, "concurrency", 8, "the most requests at a time")
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "the longest request, with the pauses that the model asks for")
 	flags.StringArrayVar(&headers, "header", nil, "`header` of each request to the new model, such as 'Authorization: Bearer …'. The table has none")
 	flags.StringVar(&tolerance, "tolerance", "0.01%", "`share` by which measured numbers may differ and are the same")

@@ -85,7 +85,7 @@ func TestReplayCountsWhatIsNoPath(t *testing.T) {
 
 // TestReplayNeedsSomethingToSendWith: without a connection or time, it would wait for ever or fail each request.
 func TestReplayNeedsSomethingToSendWith(t *testing.T) {
-	for _, flag := range []string{"--at-once=0", "--at-once=-1", "--timeout=0s"} {
+	for _, flag := range []string{"--concurrency=0", "--concurrency=-1", "--timeout=0s"} {
 		command := replayCommand(nil)
 		command.SilenceUsage, command.SilenceErrors = true, true
 		command.SetArgs([]string{"--to", "http://new-model", flag})

@@ -53,7 +53,7 @@ a row of Parquet files, and show them on a page.`,
 			ctx := command.Context()
 			if days, isDays := strings.CutSuffix(keep, "d"); keep != "" {
 				if options.KeepDays, err = strconv.Atoi(days); err != nil || !isDays || options.KeepDays < 1 {
-					return fmt.Errorf("--keep %s: write a number of days, such as 30d", keep)
+					return fmt.Errorf("--retention %s: write a number of days, such as 30d", keep)
 				}
 			}
 			options.Logger, err = zap.NewProduction()
@@ -111,21 +111,21 @@ a row of Parquet files, and show them on a page.`,
 	}
 	flags.IntVar(&options.Tables, "tables", 1, "`number` of tables that share the work, so that erase names the others")
 	flags.StringVar(&options.TeamBy, "team-by", "", "`attribute` whose values are the teams. Default: each Kubernetes namespace is one")
-	flags.StringVar(&teamPage, "team-page", "", "`address` of a second page, which shows each user the exchanges of their teams only. A proxy names these in X-Forwarded-Groups")
+	flags.StringVar(&teamPage, "team-ui-address", "", "`address` of a second page, which shows each user the exchanges of their teams only. A proxy names these in X-Forwarded-Groups")
 	flags.StringVar(&teamProxy, "team-proxy", "", "`address` of that proxy. Nobody else can open the second page")
-	command.MarkFlagsRequiredTogether("team-page", "team-proxy")
-	flags.DurationVar(&options.WriteEvery, "write-every", table.DefaultWriteEvery, "time until new exchanges are in a file")
+	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
+	flags.DurationVar(&options.WriteEvery, "flush-interval", table.DefaultWriteEvery, "time until new exchanges are in a file")
 	flags.StringVar(&options.OTLP, "otlp", "", "`URL` of an OpenTelemetry backend that gets each exchange as a span. OTEL_EXPORTER_OTLP_HEADERS has its keys")
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, "send the questions and answers with the spans. Whoever reads the backend reads them")
-	flags.StringVar(&keep, "keep", "", "`time` after which a day is deleted, such as 30d. Default: never")
-	flags.StringSliceVar(&options.Mask, "mask", nil, table.MaskHelp)
+	flags.StringVar(&keep, "retention", "", "`time` after which a day is deleted, such as 30d. Default: never")
+	flags.StringSliceVar(&options.Mask, "redact", nil, table.MaskHelp)
 	flags.StringVar(&listen, "listen", ":8080", "`address` that takes events")
 	flags.StringVar(&issuer, "issuer", "", "`URL` of the cluster that issues the tokens of --sender")
 	flags.StringSliceVar(&subjects, "sender", nil, "`subject` of a token whose events are taken, such as system:serviceaccount:team-a:my-sender. Default: anyone's")
 	command.MarkFlagsRequiredTogether("issuer", "sender")
-	flags.StringVar(&pageAddress, "page", "localhost:9080", "`address` of the page")
-	flags.BoolVar(&withToken, "page-token", true, "open the page only with the token in the address that is printed. With --page-token=false, whoever reaches it reads and erases everything")
-	flags.StringSliceVar(&hosts, "page-host", nil, "`name` by which browsers may call the page, beside localhost")
+	flags.StringVar(&pageAddress, "ui-address", "localhost:9080", "`address` of the page")
+	flags.BoolVar(&withToken, "ui-token", true, "open the page only with the token in the address that is printed. With --ui-token=false, whoever reaches it reads and erases everything")
+	flags.StringSliceVar(&hosts, "ui-host", nil, "`name` by which browsers may call the page, beside localhost")
 	return command
 }
 
