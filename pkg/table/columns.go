@@ -255,7 +255,7 @@ func fetch(file *parquet.File, group parquet.RowGroup, rows []int64, without []s
 
 var (
 	bodyColumns = []string{"request", "request_binary", "response", "response_binary"}
-	textColumns = append([]string{"question", "answer", "context", "reasoning"}, bodyColumns...)
+	textColumns = append([]string{"input", "output", "context", "reasoning"}, bodyColumns...)
 )
 
 // without returns the columns that the filter leaves out.

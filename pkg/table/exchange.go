@@ -64,8 +64,8 @@ type Exchange struct {
 
 	// Question and Answer are what a person reads of the bodies: the last question of a conversation, and the whole
 	// answer. Of another model's they are the texts of the bodies, up to maxTextBytes.
-	Question string `parquet:"question,optional" json:"question,omitempty"`
-	Answer   string `parquet:"answer,optional" json:"answer,omitempty"`
+	Question string `parquet:"input,optional" json:"input,omitempty"`
+	Answer   string `parquet:"output,optional" json:"output,omitempty"`
 	// Context is what else a language model was told: its instructions and tools, and the earlier messages. Reasoning is how it
 	// came to its answer.
 	Context   string `parquet:"context,optional" json:"context,omitempty"`

@@ -27,9 +27,9 @@ type question struct{ sql, filter, want string }
 
 var questions = []question{
 	{"SELECT correlation_id FROM exchanges ORDER BY 1", "{}", "chat error image kserve long older stream"},
-	{"SELECT correlation_id FROM exchanges WHERE question = 'Grüße'", "{question: 'Grüße'}", "chat"},
-	{"SELECT correlation_id FROM exchanges WHERE answer = '你好 🎉'", "{answer: '你好 🎉'}", "stream"},
-	{"SELECT correlation_id FROM exchanges WHERE answer IN ('overloaded', '[4]') ORDER BY 1", "{answer: {$in: ['overloaded', '[4]']}}", "error kserve"},
+	{"SELECT correlation_id FROM exchanges WHERE input = 'Grüße'", "{input: 'Grüße'}", "chat"},
+	{"SELECT correlation_id FROM exchanges WHERE output = '你好 🎉'", "{output: '你好 🎉'}", "stream"},
+	{"SELECT correlation_id FROM exchanges WHERE output IN ('overloaded', '[4]') ORDER BY 1", "{output: {$in: ['overloaded', '[4]']}}", "error kserve"},
 	{"SELECT correlation_id FROM exchanges WHERE request = '[1]' ORDER BY 1", "{request: '[1]'}", "error older"},
 	{"SELECT correlation_id FROM exchanges WHERE response > 'data:' ORDER BY 1", "{response: {$gt: 'data:'}}", "chat error stream"},
 	{"SELECT correlation_id FROM exchanges WHERE request LIKE '%the end'", "", "long"},

@@ -45,7 +45,7 @@ files of a table that doesn't run.`,
   sidenote find --from my-table invoice
 
   # Whole exchanges, for jq:
-  sidenote find --where service=my-model --limit 0 -o json | jq .answer`,
+  sidenote find --where service=my-model --limit 0 -o json | jq .output`,
 		RunE: func(command *cobra.Command, words []string) error {
 			if output != "" && output != "json" {
 				return fmt.Errorf("--output %s: write json, or leave it out", output)
