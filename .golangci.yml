@@ -4,7 +4,7 @@
 version: "2"
 
 run:
-  build-tags: [e2e, kserve, tls]
+  build-tags: [e2e, faults, kserve, neighbours, scale, tls]
   # Two checkouts on one machine may run it at once.
   allow-parallel-runners: true
 

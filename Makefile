@@ -1,193 +1,193 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# One set of flags for every build, or the build cache is filled twice: ko
-# builds the images with -trimpath and without cgo, too.
+# Match ko's build flags, so that images and tests share one build cache.
 export GOFLAGS := -trimpath -buildvcs=false
 export CGO_ENABLED := 0
-# The toolchain of go.mod, also where the settings of Go keep to the installed one.
+# Use the toolchain of go.mod even if the local Go configuration pins another.
 export GOTOOLCHAIN := auto
+
+# The Go modules whose binaries are released.
+SHIPPED_MODULES := . cmd/sidenote-table
+
+# The fault tests and the benchmarks need the machine to themselves.
+.NOTPARALLEL:
 
 .DEFAULT_GOAL := help
 
 .PHONY: help
-help: ## Say what can be made.
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-18s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help:
+	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} \
+	  /^[a-z0-9-]+:.*## / {printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+##@ Getting started
 
 .PHONY: quickstart
-quickstart: ## From a clone to the enriched event on the screen. Needs Go and nothing else.
-	@echo 'Building the command sidenote. The first time takes two or three minutes.'
+quickstart: ## Send one prediction and print its events. Needs only Go.
+	@echo 'Building the sidenote CLI. The first build takes a minute or two.'
 	@go build -o bin/sidenote ./cmd/sidenote
 	@bin/sidenote dev -f samples/quickstart --once
 	@echo
-	@echo 'Next, stand in front of your own model server, or do the same on a real Kubernetes with Knative:'
+	@echo 'Next, log your own model server, or run the same example on Kubernetes with Knative:'
 	@echo '  bin/sidenote dev --target http://localhost:11434 --metadata team=ai-platform'
 	@echo '  make quickstart-cluster'
 
 .PHONY: quickstart-cluster
-quickstart-cluster: ## The same on a cluster, such as kind.
+quickstart-cluster: ## Run the same example on a cluster, such as kind.
 	@./hack/quickstart.sh
 
-# One thing after the other, whatever -j says: the tests of faults need the
-# machine for themselves.
-.NOTPARALLEL:
+##@ Tests that need no cluster
+
+# Many tests wait on I/O, so four packages run at a time. make lint runs go vet.
+GO_TEST := test -p=4 -vet=off
 
 .PHONY: test
-test: quickstart verify unit cross faults ## Everything that needs no cluster.
+test: ## Run the unit and conformance tests of the shipped modules. Needs only Go.
+	go $(GO_TEST) ./...
+	go -C cmd/sidenote-table $(GO_TEST) ./...
 
-.PHONY: chart
-chart: ## The Helm chart: it installs what config has.
-	go -C test/chart test -count=1 .
+# The race detector needs cgo, and finds nothing in packages that start no goroutine.
+CONCURRENT_PACKAGES := ./cmd/... $(foreach name,agent dev queueproxy reconciler table webhook,./pkg/$(name)/...)
+
+.PHONY: race
+race: ## Run the tests of concurrent packages under the race detector. Needs a C compiler.
+	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go $(GO_TEST) -race -short $(CONCURRENT_PACKAGES)
+
+.PHONY: faults
+faults: ## Inject faults into the agent's clients, model, sink and disk, and into the table server.
+	@# Running in the package directory shows the random seed. The scenarios mostly wait, so six run at a time.
+	cd test/faults && go test -tags=faults -count=1 -parallel=6 -timeout=20m
 
 .PHONY: cross
-cross: ## Build the command sidenote for the systems of its users.
+cross: ## Cross-compile the CLI for macOS and Windows.
 	GOOS=darwin GOARCH=arm64 go build -o /dev/null ./cmd/sidenote
 	GOOS=windows GOARCH=amd64 go build -o /dev/null ./cmd/sidenote
 
-# golangci-lint is pinned in hack/tools, a module of its own: it has 200 dependencies.
-# It finds .golangci.yml from each of the modules below.
-.PHONY: lint
-lint: ## The linters of .golangci.yml; the first run builds them in a minute or two.
-	@golangci=$$(go -C hack/tools tool -n golangci-lint) || exit; \
-	for module in . hack/cluster; do \
-	  echo "golangci-lint in $$module" && (cd $$module && $$golangci run ./...) || exit; \
-	done
-	@# Not in hack/tools: golangci-lint needs a later version of the same YAML library.
-	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+.PHONY: chart
+chart: ## Check that the Helm charts render the objects of config.
+	go -C test/chart test -count=1 .
 
-# The database is a Go module, and pinned: otherwise CI could fail without a change
-# here. VULNDB=latest says what has become known since.
-.PHONY: vulncheck
-vulncheck: VULNDB ?= v0.0.0-20261105234957-e22db6528018
-vulncheck: ## Known vulnerabilities that the code reaches, in both modules that ship.
-	@vulndb=golang.org/x/vulndb@$(VULNDB) && go mod download $$vulndb && \
-	folder=$$(go list -m -f '{{.Dir}}' $$vulndb) && govulncheck=$$(go -C hack/tools tool -n govulncheck) || exit; \
-	for module in . cmd/sidenote-table; do \
-	  echo "govulncheck in $$module" && $$govulncheck -C $$module -db=file://$$folder/data/osv ./... || exit; \
-	done
+.PHONY: client
+client: ## Use the API types and the clientset from another Go module.
+	go -C test/client test -vet=off -count=1 .
 
-.PHONY: verify
-verify: lint ## Formatting, linters, generated code.
-	@./hack/verify-format.sh
-	@./hack/verify-codegen.sh
-
-# The race detector makes tests four times as slow. It needs cgo, and sees nothing where
-# nothing runs at the same time.
-concurrent := /(cmd|pkg/(agent|dev|queueproxy|table|webhook|reconciler))(/|$$)
-# These tests move megabytes, start processes or wait. The race detector makes some twenty times as slow, so it skips them.
-bulky := Kill|Killed|EveryNumberIsCounted|Erase|Mask|FiguresAre.*|FindGives.*|WhatAPersonReads.*|AClockThat.*|ALongReplay.*
-bulky := $(bulky)|SpansComeAgainLater|ABackendThatHangs.*|ATeamSeesItsOwn|OnlyTheBeginning.*|APageIsAsLarge.*|TheOldestMakeRoom
-bulky-packages := ./pkg/table ./pkg/table/page ./pkg/agent/spool
-
-# Many tests wait, so four packages run at a time, and the slowest starts first. make lint runs go vet.
-go-test := go test -p=4 -vet=off
-
-.PHONY: unit
-unit: ## Unit tests, with the race detector where it can see something. Needs no root and no cluster.
-	@if grep -sE '^func Test($(bulky))\(' $$(go list ./... | grep -E '$(concurrent)' | grep -vxF "$$(go list $(bulky-packages))" | sed "s|^$$(go list -m)/\(.*\)|\1/*_test.go|") | grep .; then \
-	  echo 'These tests would never run, because bulky matches their names: rename them, or add their package to bulky-packages.'; exit 1; \
-	fi
-	$(go-test) $(bulky-packages) $$(go list ./... | grep -vE '$(concurrent)|/test/faults')
-	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 $(go-test) -race -skip='^Test($(bulky))$$' ./pkg/table $$(go list ./... | grep -E '$(concurrent)')
-
-# Not a part of make unit, as the chart: their libraries take minutes to build.
-.PHONY: bucket
-bucket: ## The inference table with a bucket: a server of S3 in the test.
-	go -C cmd/sidenote-table test ./...
-
-# Not a part of make test: it installs 10 GB from PyPI, npm, conda-forge and Hugging Face.
-.PHONY: neighbours
-neighbours: ## Real model servers, readers of the table and backends for spans. Needs Python, Node.js, Java and micromamba.
-	@./test/neighbours/install.sh bin/neighbours
-	go test -count=1 -timeout=1h ./test/neighbours -installed=$(CURDIR)/bin/neighbours
-
-.PHONY: bench-vllm
-bench-vllm: ROUNDS ?= 60
-bench-vllm: ## What the agent adds to vLLM's times at 8 streams, in ROUNDS=60. Needs make neighbours and a quiet machine.
-	go test -v -run='^$$' -bench=VLLM -benchtime=$(ROUNDS)x -timeout=0 ./test/neighbours -installed=$(CURDIR)/bin/neighbours
-
-# Not a part of make test: KServe's controller takes minutes to build.
-.PHONY: llminferenceservice
-llminferenceservice: ## The agent in front of KServe's language models: its own controller makes the pods.
-	go -C test/llminferenceservice test -vet=off -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
-
-# Alone: it fills the machine by itself. It knows no time limits but those of a
-# test that hangs.
-.PHONY: faults
-faults: ## The agent between clients, a model, a sink and a disk that fail, and a table with hostile events: two or three minutes.
-	@# In its folder, so that its output shows: it prints its seed.
-	@# More at once than there are processors: scenarios mostly wait.
-	cd test/faults && go test -count=1 -parallel=6 -timeout=20m
-
-.PHONY: fuzz
-fuzz: FUZZ_TIME ?= 20s
-fuzz: ## Every fuzz target for a moment, FUZZ_TIME=20s each.
-	@./hack/fuzz.sh $(FUZZ_TIME)
-
-.PHONY: bench
-bench: ## What the agent costs beside a bare proxy and KServe's agent. Needs a quiet machine.
-	@go run ./test/compare -cost
-
-.PHONY: compare-kserve
-compare-kserve: ## KServe's agent and ours with a sink that is away for a while, two minutes. No cluster.
-	@go run ./test/compare
-
-.PHONY: scale
-scale: ## The controller with thousands of models, on a real API server. Five minutes, no cluster.
-	go -C hack/cluster run . build
-	go test -v -count=1 -timeout=20m ./test/scale -measure
+.PHONY: table
+table: ## Query the inference table with DuckDB, and test its web UI. Needs a C++ compiler, Chromium and npm.
+	CGO_ENABLED=1 go -C test/table test -count=1 .
 
 .PHONY: control-plane
-control-plane: ## Sidenote as a guest, on a real API server without a node. Seconds, once that and Knative are built.
+control-plane: ## Test the webhook and controller on a real API server without nodes.
 	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build
 	go test -tags=e2e -count=1 ./test/controlplane
 
+.PHONY: neighbours
+neighbours: ## Test with real model servers, query engines and trace backends. Installs 10 GB.
+	@./test/neighbours/install.sh bin/neighbours
+	go test -tags=neighbours -count=1 -timeout=1h ./test/neighbours -installed=$(CURDIR)/bin/neighbours
+
+.PHONY: llminferenceservice
+llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
+	go -C test/llminferenceservice test -vet=off -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
+
+.PHONY: fuzz
+fuzz: FUZZ_TIME ?= 20s
+fuzz: ## Run each fuzz target for FUZZ_TIME (default 20s).
+	@./hack/fuzz.sh $(FUZZ_TIME)
+
 .PHONY: soak
 soak: SOAK_TIME ?= 1h
-soak: ## Fuzzing, kills of the spool, an outage and faults in rounds, for SOAK_TIME=1h.
+soak: ## Repeat the fuzz and fault tests for SOAK_TIME (default 1h).
 	@./hack/soak.sh $(SOAK_TIME)
 
+##@ Static checks
+
+.PHONY: verify
+verify: lint ## Run the linters, and check formatting and generated files.
+	@./hack/verify-format.sh
+	@./hack/verify-codegen.sh
+
+# golangci-lint has 200 dependencies, so it is pinned in its own module, hack/tools.
+# actionlint cannot join it: the two need different versions of one YAML library.
+.PHONY: lint
+lint: ## Run golangci-lint and actionlint.
+	@golangci=$$(go -C hack/tools tool -n golangci-lint) || exit; \
+	for module in $(SHIPPED_MODULES) hack/cluster; do \
+	  echo "golangci-lint in $$module" && (cd $$module && $$golangci run ./...) || exit; \
+	done
+	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+
+# The database is pinned, so that CI cannot fail without a change in this repository.
+.PHONY: vulncheck
+vulncheck: VULNDB ?= v0.0.0-20261105234957-e22db6528018
+vulncheck: ## Run govulncheck on the shipped modules. VULNDB=latest uses the newest database.
+	@vulndb=golang.org/x/vulndb@$(VULNDB) && go mod download $$vulndb && \
+	directory=$$(go list -m -f '{{.Dir}}' $$vulndb) && govulncheck=$$(go -C hack/tools tool -n govulncheck) || exit; \
+	for module in $(SHIPPED_MODULES); do \
+	  echo "govulncheck in $$module" && $$govulncheck -C $$module -db=file://$$directory/data/osv ./... || exit; \
+	done
+
+##@ Tests on a cluster
+
 .PHONY: e2e
-e2e: ## The end-to-end suite, on a cluster such as kind.
+e2e: ## Run the end-to-end tests and the GitOps tests.
 	@./hack/e2e.sh
 
-# Not a part of make test: KServe takes minutes to build and a third of the
-# cluster's memory. The rest of the suite doesn't need it.
 .PHONY: e2e-kserve
-e2e-kserve: ## The end-to-end suite of KServe with a LoggerBinding.
+e2e-kserve: ## Run the end-to-end tests with KServe's controller.
 	@./hack/e2e-kserve.sh
 
-# Not a part of make test: it restarts Eventing with other settings, and back.
 .PHONY: e2e-tls
-e2e-tls: ## The end-to-end suite of strict TLS and OIDC in Eventing.
+e2e-tls: ## Run the end-to-end tests with strict TLS and OIDC. Restarts Knative Eventing.
 	@./hack/e2e-tls.sh
 
-# Not a part of make test: it starts the pods of all models anew.
 .PHONY: e2e-conformance
-e2e-conformance: ## Knative's own conformance tests, with its queue-proxy and with ours.
+e2e-conformance: ## Run Knative Serving's conformance tests with both queue-proxies. Restarts all models.
 	@./hack/e2e-conformance.sh
 
-.PHONY: manifests
-manifests release: export VERSION ?= v0.0.0
-manifests: ## Write the YAML files and the Helm chart into dist, with images in KO_DOCKER_REPO.
-	@./hack/release/manifests.sh
-
-.PHONY: release
-release: ## The same for VERSION=v0.1.0, signed, and the command sidenote for all systems.
-	@./hack/release/release.sh
-
-.PHONY: codegen
-codegen: ## Write everything that is generated.
-	@./hack/update-codegen.sh
-
 .PHONY: up
-up: ## Where no Docker runs: build Kubernetes with Knative, and start it.
+up: ## Build Kubernetes and Knative from source and start them, without Docker. Needs root.
 	@go -C hack/cluster run . up
 
 .PHONY: up-kserve
-up-kserve: ## The same, with KServe on top of Knative.
+up-kserve: ## Start the same cluster with KServe.
 	@go -C hack/cluster run . up --kserve
 
 .PHONY: down
-down: ## Stop it. What it built stays.
+down: ## Stop that cluster. Its binaries are kept.
 	@go -C hack/cluster run . down
+
+##@ Benchmarks (run them on an idle machine)
+
+.PHONY: bench
+bench: ## Measure CPU, latency and memory against queue-proxy alone and KServe's agent.
+	@go run ./test/compare -cost
+
+.PHONY: compare-kserve
+compare-kserve: ## Compare the agent with KServe's during a sink outage.
+	@go run ./test/compare
+
+.PHONY: bench-vllm
+bench-vllm: ROUNDS ?= 60
+bench-vllm: ## Measure the latency added to 8 vLLM streams over ROUNDS (default 60). Needs make neighbours.
+	go test -tags=neighbours -v -run='^$$' -bench=VLLM -benchtime=$(ROUNDS)x -timeout=0 ./test/neighbours \
+	  -installed=$(CURDIR)/bin/neighbours
+
+.PHONY: scale
+scale: ## Measure the controller with 10,000 Knative Services on a real API server.
+	go -C hack/cluster run . build
+	go test -tags=scale -v -count=1 -timeout=20m ./test/scale
+
+##@ Code generation and releases
+
+.PHONY: codegen
+codegen: ## Regenerate clients, CRDs and reference pages.
+	@./hack/update-codegen.sh
+
+.PHONY: manifests
+manifests release: export VERSION ?= v0.0.0
+manifests: ## Push images to KO_DOCKER_REPO, and write manifests and Helm charts to dist.
+	@./hack/release/manifests.sh
+
+.PHONY: release
+release: ## Build the signed release VERSION: images, manifests, charts and the CLI.
+	@./hack/release/release.sh

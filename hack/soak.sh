@@ -41,7 +41,7 @@ step() { printf '== soak: %dm of %dm, round %d: %s\n' $((SECONDS / 60)) $((secon
 round=1
 while left; do
   step 'the spool, killed again and again'
-  (cd test/faults && go test -count=1 -timeout=2h -run='Kills|Disks|Damaged|Newest' -faults.rounds="${rounds}")
+  (cd test/faults && go test -tags=faults -count=1 -timeout=2h -run='Kills|Disks|Damaged|Newest' -faults.rounds="${rounds}")
   if ((seconds < 600)); then
     break
   fi
@@ -51,7 +51,7 @@ while left; do
   fi
   if left; then
     step 'the battery'
-    (cd test/faults && go test -count=1 -timeout=2h -faults.rounds=2)
+    (cd test/faults && go test -tags=faults -count=1 -timeout=2h -faults.rounds=2)
   fi
   round=$((round + 1))
 done

@@ -215,6 +215,9 @@ func TestContentOnRequest(t *testing.T) {
 
 // TestABackendThatHangsHoldsUpNoEvent, and what has no room is counted.
 func TestABackendThatHangsHoldsUpNoEvent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	hangs := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hangs }))
 	defer server.Close()
@@ -269,6 +272,9 @@ func TestWhatABackendResponds(t *testing.T) {
 
 // TestSpansComeAgainLater to a backend that asks for a pause, or doesn't respond in time.
 func TestSpansComeAgainLater(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	t.Parallel()
 	asked := make(chan time.Time, 3)
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

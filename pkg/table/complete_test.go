@@ -111,6 +111,9 @@ func verdicts(t *testing.T, of *table.Table) string {
 
 // TestEveryNumberIsCounted over the borders of what is kept together.
 func TestEveryNumberIsCounted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	to, clock := open(t, func(o *table.Options) { o.NoSync = true })
 	clock.Time = noon.Add(time.Hour)
 	missing := 0

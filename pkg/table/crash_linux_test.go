@@ -164,6 +164,9 @@ func finish(t *testing.T, dir string) []row {
 // TestKilled kills the table again and again. A reader finds no exchange twice at any time, and each of
 // them in the end.
 func TestKilled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	dir := t.TempDir()
 	p := start(t, dir)
 	s := begin(t, p)

@@ -60,6 +60,9 @@ var person = table.Filter{Where: map[string]string{"user_id": "42"}}
 // their other half. Then they are nowhere, and all others are there once. So it is after a failure at any moment, a
 // restart, and a second call.
 func TestErase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	for failAt, failed := 0, true; failed; failAt++ {
 		for _, after := range []bool{false, true} {
 			failed = erase(t, &breaking{Folder: table.Folder(t.TempDir()), after: after}, failAt)
@@ -267,6 +270,9 @@ func TestKeepWaitsForTheBucket(t *testing.T) {
 // TestAClockThatIsWrongForAMoment deletes nothing, and parts no exchange. One that is behind may be so for longer: a machine
 // starts with the time of its last end, or without any.
 func TestAClockThatIsWrongForAMoment(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	for years, looks := range map[int]int{1: 1, -1: 2, -50: 5} {
 		to, clock := open(t, func(o *table.Options) { o.KeepDays, o.NoSync = 2, true })
 		exchanges := 0

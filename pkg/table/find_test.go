@@ -32,6 +32,9 @@ type asked struct {
 // TestFindGivesWhatTheFilterChooses, the newest first, wherever the exchanges are: waiting, in the store, or in
 // finished files.
 func TestFindGivesWhatTheFilterChooses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	to, clock := open(t, func(o *table.Options) { o.FileBytes = 20_000 })
 	random := rand.New(rand.NewPCG(1, 2))
 	var all []asked

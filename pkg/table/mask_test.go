@@ -19,6 +19,9 @@ import (
 // TestMask: a secret in a named member reaches neither the files nor the store, and the rest of the body stays as it
 // was, byte for byte. An empty result means that the body was left out.
 func TestMask(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const none = ""
 	for name, test := range map[string][2]string{
 		"every depth":   {`{ "a":[{"password" : "SECRET" , "b":1.0}],"c":"é"}`, `{ "a":[{"password" : "***" , "b":1.0}],"c":"é"}`},

@@ -33,6 +33,9 @@ func exchanges(all ...*table.Exchange) func(func(*table.Exchange, error) bool) {
 
 // TestALongReplayIsWrittenInParts, so that it needs no memory for all of it. Readers find each row by its text.
 func TestALongReplayIsWrittenInParts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	var file bytes.Buffer
 	long := strings.Repeat("a long answer ", 5<<20)
 	if err := table.WriteParquet(&file, exchanges(&table.Exchange{Response: long}, &table.Exchange{Response: long}, &table.Exchange{Response: long}), func() string { return "report" }); err != nil {

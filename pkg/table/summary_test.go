@@ -18,6 +18,9 @@ import (
 
 // TestFiguresAreThoseOfTheExchanges that the same filter finds, in finished files, in the store, and while they wait.
 func TestFiguresAreThoseOfTheExchanges(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	to, clock := open(t, func(o *table.Options) { o.NoSync = true })
 	random := rand.New(rand.NewPCG(1, 2))
 	for n := 1; n <= 300; n++ {

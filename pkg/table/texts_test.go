@@ -15,6 +15,9 @@ import (
 
 // TestWhatAPersonReadsIsStoredFoundAndErased, in the store and in a finished file.
 func TestWhatAPersonReadsIsStoredFoundAndErased(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const chat = "/v1/chat/completions"
 	for name, test := range map[string]struct {
 		path, request, response string

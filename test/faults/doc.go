@@ -19,7 +19,7 @@ SPDX-License-Identifier: Apache-2.0
 // and nothing of what was erased.
 //
 //	make faults                                             each scenario once
-//	go test ./test/faults -faults.rounds=50 -timeout 60m    fifty times, with other random choices
+//	go test -tags=faults ./test/faults -faults.rounds=50 -timeout 60m    fifty times, with other random choices
 //
 // Every run prints its seed, and -faults.seed=N makes the same choices again. The timing of processes and
 // networks stays their own, so no property is a time. It reads /proc, so it runs on Linux only.

@@ -1,3 +1,5 @@
+//go:build neighbours
+
 /*
 Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0

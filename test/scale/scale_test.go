@@ -1,3 +1,5 @@
+//go:build scale
+
 /*
 Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
@@ -7,7 +9,6 @@ SPDX-License-Identifier: Apache-2.0
 package scale
 
 import (
-	"flag"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -74,8 +75,6 @@ func TestManyServices(t *testing.T) {
 	t.Logf("payload None has reached all agents after %s", time.Since(start).Round(time.Second))
 }
 
-var measure = flag.Bool("measure", false, "run an API server, and fill it: several minutes of two processors")
-
 type world struct {
 	*testing.T
 	kube       *kubernetes.Clientset
@@ -87,9 +86,6 @@ type world struct {
 // newWorld has the kinds that the controller reads, and its configuration.
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	if !*measure {
-		t.Skip("-measure isn't given")
-	}
 	server := apiserver.Start(t)
 	w := &world{
 		t, kubernetes.NewForConfigOrDie(server.Config), servingclientset.NewForConfigOrDie(server.Config),

@@ -126,6 +126,9 @@ func TestALaterProcessHasWhatDidNotEnd(t *testing.T) {
 }
 
 func TestTheOldestMakeRoom(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const limit = 3 << 20
 	s := open(t, t.TempDir(), limit)
 	for n := range uint64(1000) {
@@ -202,6 +205,9 @@ func TestADiskThatFailsIsUsedAgain(t *testing.T) {
 // TestKill kills processes while they write, one after the other. What each had written, the next one
 // finds.
 func TestKill(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const variable = "SPOOL_OF_THIS_TEST"
 	if directory := os.Getenv(variable); directory != "" {
 		s := open(t, directory, plenty)

@@ -380,6 +380,9 @@ func TestSendAgain(t *testing.T) {
 
 // TestErase: a hostile page in the same browser can delete nothing, and neither can a condition that was written wrongly.
 func TestErase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	server, opened := serve(t, nil)
 	if err := opened.Add(event("request", map[string]string{"userid": "42", "team": "risk"}, "application/json", []byte(`{}`))); err != nil {
 		t.Fatal(err)

@@ -20,6 +20,9 @@ import (
 
 // TestAPageIsAsLargeAsWhatItShows: whatever clients sent, no view is many times as large, or takes many times the memory.
 func TestAPageIsAsLargeAsWhatItShows(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const size, depth = 200_000, 5000
 	deep := func(begin, inside, end string) string {
 		return strings.Repeat(begin, depth) + inside + strings.Repeat(end, depth)
@@ -64,6 +67,9 @@ func TestAPageIsAsLargeAsWhatItShows(t *testing.T) {
 
 // TestOnlyTheBeginningOfALongBodyIsShown, and all of it can be saved.
 func TestOnlyTheBeginningOfALongBodyIsShown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	const size, most = 8 << 20, 5 << 20
 	long := strings.Repeat("0123456 ", size/8)
 	request, response := `{"messages":[{"role":"system","content":"`+long+`"},{"role":"user","content":"`+long+`"}]}`, `{"choices":[{"message":{"content":"`+long+`"}}]}`

@@ -26,6 +26,9 @@ import (
 
 // TestATeamSeesItsOwn follows every address that the page of a team has, and tries those of another team.
 func TestATeamSeesItsOwn(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for the race detector")
+	}
 	for name, by := range map[string]string{"namespaces": "", "an attribute": "team"} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
