@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package main
+package cli
 
 import (
 	"fmt"
@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
-func devCommand() *cobra.Command {
+func newDevCommand() *cobra.Command {
 	var options dev.Options
 	var output string
 	var printYAML bool

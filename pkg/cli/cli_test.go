@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package main
+package cli
 
 import (
 	"bytes"
@@ -45,7 +45,7 @@ func TestATerminalObeysNothing(t *testing.T) {
 	defer server.Close()
 	for _, arguments := range []string{"find", "find -o json", "find --where team=risk", "replay --to " + server.URL, "erase --yes --where team=risk"} {
 		var said, notes bytes.Buffer
-		command := sidenote(&said, &notes)
+		command := NewCommand("test", &said, &notes)
 		command.SetArgs(append(strings.Fields(arguments), "--from", server.URL))
 		_ = command.Execute()
 		obeyed := func(r rune) bool { return r != '\n' && unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
