@@ -188,7 +188,7 @@ func (s *Sender) deliver(i *item) {
 			before = s.core.events.gate.pauses
 			s.core.attempted(now, i, r)
 			if r.verdict() == taken && !s.core.closed {
-				memory.PutBuffer(i.event.Data) // No attempt and no disk reads it any more.
+				memory.PutBuffer(i.event.Data()) // No attempt and no disk reads it any more.
 			}
 			after = s.core.events.gate.pauses
 			if isNews = r.verdict() == refused && now.Sub(s.toldAt) > tellsEvery; isNews {

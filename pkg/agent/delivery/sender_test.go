@@ -135,7 +135,7 @@ func to(url string) delivery.Config {
 // send sends an event with this id, which is a word, and holds a KiB.
 func (a *agent) send(id string) {
 	a.t.Helper()
-	a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: id}}, DataContentType: "text/plain", Data: []byte("of " + id)}, a.budget.Reserve(1<<10))
+	a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: id}}, DataContentType: "text/plain", DataEncoded: []byte("of " + id)}, a.budget.Reserve(1<<10))
 }
 
 // await waits until the counts are so.
@@ -404,7 +404,7 @@ func TestAFileThatIsLargerThanTheMemory(t *testing.T) {
 	settings.SpoolDir = t.TempDir()
 	earlier, err := spool.Open(settings.SpoolDir, 1<<30)
 	for _, size := range []int{1, 2 << 20} {
-		if err != nil || earlier.Write([]spool.Record{{Event: &event.Event{Data: make([]byte, size)}}}) != nil {
+		if err != nil || earlier.Write([]spool.Record{{Event: &event.Event{DataEncoded: make([]byte, size)}}}) != nil {
 			t.Fatal("the spool can't be written", err)
 		}
 	}
@@ -446,7 +446,7 @@ func TestTheEndLeavesBodiesAlone(t *testing.T) {
 	for range events {
 		body := memory.GetBuffer(size)[:size]
 		bodies[&body[0]] = true
-		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: body}, nil)
+		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, DataEncoded: body}, nil)
 	}
 	arrived.Wait()
 	a.end()
@@ -472,7 +472,7 @@ func TestTheRequestOfAnEvent(t *testing.T) {
 	a := run(t, to(sink.URL+path))
 	for size := 0; size < 8000; size += 500 {
 		body := strings.Repeat("x", size)
-		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, Data: []byte(body)}, nil)
+		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, DataEncoded: []byte(body)}, nil)
 		a.atRest()
 		if events := sink.events(); len(events) != size/500+1 || events[size/500].body != body {
 			t.Fatalf("a body of %d bytes doesn't arrive", size)

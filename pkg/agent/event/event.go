@@ -26,11 +26,23 @@ type Event struct {
 	Attributes []Attribute
 	// DataContentType is empty without data.
 	DataContentType string
-	// Data is nil if there is none.
-	Data []byte
+	// DataEncoded is nil if there is none.
+	DataEncoded []byte
 	// Binary says that the event is sent in binary mode, whatever its values. Those of the profile kserve
 	// are.
 	Binary bool
+}
+
+// Data returns the event's data, or nil if it has none.
+func (e *Event) Data() []byte { return e.DataEncoded }
+
+// Extensions returns the attributes by name.
+func (e *Event) Extensions() map[string]any {
+	extensions := make(map[string]any, len(e.Attributes))
+	for _, attribute := range e.Attributes {
+		extensions[attribute.Name] = attribute.Value
+	}
+	return extensions
 }
 
 // Hops is the attribute that counts how often an event caused another, and HopsHeader its header.
@@ -63,7 +75,7 @@ func (e *Event) Encode(text []byte, more ...Attribute) (header, body []byte) {
 	if e.DataContentType != "" {
 		header = appendLine(header, "Content-Type", e.DataContentType)
 	}
-	return header, e.Data
+	return header, e.DataEncoded
 }
 
 func appendLine(header []byte, name, value string) []byte {
@@ -89,7 +101,7 @@ func (e *Event) Line(more ...Attribute) []byte {
 
 func (e *Event) json(more []Attribute) []byte {
 	var b bytes.Buffer
-	b.Grow(512 + len(e.Data)*4/3)
+	b.Grow(512 + len(e.DataEncoded)*4/3)
 	b.WriteString(`{"specversion":"1.0"`)
 	member := func(name string, value any) {
 		text, _ := json.Marshal(value) // It is a text, or bytes.
@@ -103,13 +115,13 @@ func (e *Event) json(more []Attribute) []byte {
 		member("datacontenttype", e.DataContentType)
 	}
 	switch {
-	case len(e.Data) == 0:
-	case isJSON(e.DataContentType) && utf8.Valid(e.Data) && json.Valid(e.Data):
+	case len(e.DataEncoded) == 0:
+	case isJSON(e.DataContentType) && utf8.Valid(e.DataEncoded) && json.Valid(e.DataEncoded):
 		// As it is, so that a receiver gets the same bytes.
 		b.WriteString(`,"data":`)
-		b.Write(e.Data)
+		b.Write(e.DataEncoded)
 	default:
-		member("data_base64", e.Data)
+		member("data_base64", e.DataEncoded)
 	}
 	b.WriteByte('}')
 	return b.Bytes()

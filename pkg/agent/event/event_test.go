@@ -50,7 +50,7 @@ func sample(value, contentType string, data []byte) *event.Event {
 			{Name: "id", Value: "1-request"}, {Name: "source", Value: "churn"}, {Name: "type", Value: "x.request"},
 			{Name: "time", Value: "2026-11-22T20:01:02.241108798Z"}, {Name: "team", Value: value}, {Name: event.HopsAttribute, Value: "2"},
 		},
-		DataContentType: contentType, Data: data,
+		DataContentType: contentType, DataEncoded: data,
 	}
 }
 

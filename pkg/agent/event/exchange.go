@@ -158,9 +158,12 @@ func queryOf(raw string) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(raw, "&"), func(parameter string) bool { return !parameters.MatchString(parameter) }), "&")
 }
 
-// HeaderBytes is what the exchange holds of the request's header.
-func (x *Exchange) HeaderBytes() int64 {
-	held := len(x.Path) + len(x.Method) + len(x.query) + len(x.clientEventID)
+// MinOverhead is the memory, in bytes, to reserve for an event with few attributes, in addition to its data.
+const MinOverhead = 2 << 10
+
+// EventOverhead returns the memory, in bytes, to reserve for one event of the exchange, in addition to its data.
+func (x *Exchange) EventOverhead() int64 {
+	held := MinOverhead + len(x.Path) + len(x.Method) + len(x.query) + len(x.clientEventID)
 	for _, attribute := range x.header {
 		held += len(attribute.Value)
 	}

@@ -70,7 +70,7 @@ func TestAnswersOfLanguageModels(t *testing.T) {
 					said = append(said, a.Value)
 				}
 			}
-			said = append(said, e.DataContentType, string(e.Data))
+			said = append(said, e.DataContentType, string(e.Data()))
 			for _, want := range strings.Fields(test.want) {
 				if !slices.Contains(said, want) {
 					t.Errorf("%q is not in %q", want, said)

@@ -243,7 +243,7 @@ func (m *Builder) event(x *Exchange, kind string, at time.Time, rate int, c *con
 	}
 	e := &Event{Attributes: attributes, Binary: m.kserve()}
 	if len(c.data) > 0 {
-		e.Data, e.DataContentType = c.data, dataContentType(c.contentType)
+		e.DataEncoded, e.DataContentType = c.data, dataContentType(c.contentType)
 	}
 	return e
 }
@@ -259,7 +259,7 @@ func (m *Builder) Report(counts []byte, id string, at time.Time) *Event {
 			{"time", at.UTC().Format(time.RFC3339Nano)},
 		}, m.identity...),
 		DataContentType: "application/json",
-		Data:            counts,
+		DataEncoded:     counts,
 	}
 }
 

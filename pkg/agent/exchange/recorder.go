@@ -21,10 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-const (
-	eventBytes = 2 << 10 // of an event, beside its body and the values of the request's header
-	maxWaiting = 1 << 16 // bodies that wait to become events, whatever the budget is
-)
+const maxWaiting = 1 << 16 // bodies that wait to become events, whatever the budget is
 
 // Sender takes the events, and counts those that there are not.
 type Sender interface {
@@ -68,7 +65,7 @@ type ended struct {
 func NewRecorder(sender Sender, budget *memory.Limiter, now func() time.Time) *Recorder {
 	return &Recorder{
 		sender: sender, budget: budget, now: now,
-		ended:   make(chan *ended, min(budget.Limit()/eventBytes+1, maxWaiting)),
+		ended:   make(chan *ended, min(budget.Limit()/event.MinOverhead+1, maxWaiting)),
 		open:    make(map[*exchange]bool),
 		omitted: make(map[string]uint64),
 	}
@@ -141,7 +138,7 @@ func (r *Recorder) add(e *ended) {
 
 // bytes is what its event takes with such data.
 func (e *ended) bytes(data []byte) int64 {
-	return eventBytes + e.exchange.HeaderBytes() + int64(cap(data))
+	return e.exchange.EventOverhead() + int64(cap(data))
 }
 
 // Run makes events until ctx is done, and then those that are left.
@@ -178,7 +175,7 @@ func (r *Recorder) give(e *ended) {
 	if why != "" {
 		r.count(why)
 	}
-	e.held.Resize(e.bytes(made.Data))
+	e.held.Resize(e.bytes(made.Data()))
 	r.sender.Enqueue(made, e.held)
 }
 

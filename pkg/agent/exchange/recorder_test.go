@@ -42,11 +42,9 @@ func (c *counting) Enqueue(e *event.Event, held *memory.Reservation) {
 	}
 	held.Release()
 	c.sent++
-	c.data = weak.Make(unsafe.SliceData(e.Data))
-	for _, a := range e.Attributes {
-		if a.Name == "statuscode" {
-			c.status = a.Value
-		}
+	c.data = weak.Make(unsafe.SliceData(e.Data()))
+	if status, ok := e.Extensions()["statuscode"].(string); ok {
+		c.status = status
 	}
 }
 

@@ -76,7 +76,7 @@ type Record struct {
 
 // Bytes is what it takes in memory.
 func (r Record) Bytes() int64 {
-	bytes := recordBytes + int64(len(r.Event.Data))
+	bytes := recordBytes + int64(len(r.Event.Data()))
 	for _, a := range r.Event.Attributes {
 		bytes += int64(len(a.Name) + len(a.Value))
 	}

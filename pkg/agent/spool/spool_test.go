@@ -30,7 +30,7 @@ func made(number uint64, size int) *event.Event {
 	return &event.Event{
 		Attributes:      []event.Attribute{{Name: "id", Value: fmt.Sprint(number)}, {Name: "team", Value: "東京"}},
 		DataContentType: "text/plain",
-		Data:            bytes.Repeat([]byte{byte(number)}, size),
+		DataEncoded:     bytes.Repeat([]byte{byte(number)}, size),
 	}
 }
 
@@ -64,7 +64,7 @@ func readAll(t *testing.T, s *spool.Spool) (numbers []uint64) {
 	for file, bytes := s.Next(); file != nil; file, bytes = s.Next() {
 		for _, r := range s.Read(file) {
 			bytes -= r.Bytes()
-			want := made(r.Sequence, len(r.Event.Data))
+			want := made(r.Sequence, len(r.Event.Data()))
 			if got, want := fmt.Sprint(r.Event), fmt.Sprint(want); got != want {
 				t.Fatalf("event %d came back as %.200s", r.Sequence, got)
 			}
