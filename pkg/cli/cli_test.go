@@ -26,7 +26,7 @@ func TestATerminalObeysNothing(t *testing.T) {
 	const odd = "odd \x1b[1m \u009b1m \x7f \u202e \a"
 	failed, size := false, int64(len(odd))
 	x := page.Line{Exchange: &table.Exchange{
-		Service: odd, Path: "/", Question: odd, Answer: odd, Request: odd, Response: odd, RequestBytes: &size, ResponseBytes: &size, Failed: &failed,
+		Service: odd, Path: "/", Input: odd, Output: odd, Request: odd, Response: odd, RequestBytes: &size, ResponseBytes: &size, Failed: &failed,
 		Metadata: map[string]string{"team": odd},
 	}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -44,10 +44,10 @@ type Options struct {
 	// OTLP and OTLPContent are those of the table.
 	OTLP        string
 	OTLPContent bool
-	// Mask has members of JSON bodies whose values aren't kept.
-	Mask []string
-	// PagePort is where the page is, or on the next free port.
-	PagePort int
+	// Redact has members of JSON bodies whose values aren't kept.
+	Redact []string
+	// UIPort is where the page is, or on the next free port.
+	UIPort int
 	// Once sends a prediction to each model without a target, shows its events and
 	// ends.
 	Once bool

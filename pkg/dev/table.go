@@ -31,8 +31,8 @@ func openTable(o Options) (opened *table.Table, finish func() error, err error) 
 		}
 	}
 	opened, err = table.Open(table.Options{
-		Dir: dir, Files: table.Folder(dir), JoinWithin: table.DefaultJoinWithin, WriteEvery: time.Minute, FileBytes: table.DefaultFileBytes,
-		Mask: o.Mask, OTLP: o.OTLP, OTLPContent: o.OTLPContent, NoSync: true, Now: time.Now, Logger: loggerOf(o),
+		Dir: dir, Files: table.Folder(dir), JoinWithin: table.DefaultJoinWithin, FlushInterval: time.Minute, FileBytes: table.DefaultFileBytes,
+		Redact: o.Redact, OTLP: o.OTLP, OTLPContent: o.OTLPContent, NoSync: true, Now: time.Now, Logger: loggerOf(o),
 	})
 	if err != nil {
 		if o.Save == "" {
@@ -50,7 +50,7 @@ func openTable(o Options) (opened *table.Table, finish func() error, err error) 
 
 // servePage serves the page until ctx is done, and returns its URL.
 func (p *plan) servePage(ctx context.Context, parts *sync.WaitGroup, t *table.Table, o Options) (string, error) {
-	listener, err := listen(o.PagePort)
+	listener, err := listen(o.UIPort)
 	if err != nil {
 		return "", err
 	}

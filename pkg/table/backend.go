@@ -341,13 +341,13 @@ func attributesOf(x *Exchange) (a attributes) {
 func contentOf(x *Exchange) (a attributes) {
 	asked := x.asked()
 	if len(asked) == 0 {
-		a.text("input.value", x.Question)
-		a.text("output.value", x.Answer)
+		a.text("input.value", x.Input)
+		a.text("output.value", x.Output)
 		return a
 	}
 	a.text("gen_ai.input.messages", messagesOf("", asked...))
-	if x.Answer != "" {
-		a.text("gen_ai.output.messages", messagesOf(cmp.Or(x.FinishReason, "error"), llm.Message{Role: "assistant", Text: x.Answer}))
+	if x.Output != "" {
+		a.text("gen_ai.output.messages", messagesOf(cmp.Or(x.FinishReason, "error"), llm.Message{Role: "assistant", Text: x.Output}))
 	}
 	return a
 }

@@ -77,7 +77,7 @@ type turn struct {
 }
 
 func turnOf(x *Exchange) turn {
-	t := turn{x, "user: " + strings.TrimSpace(x.Question), "assistant: " + strings.TrimSpace(x.Answer), make(map[string]bool)}
+	t := turn{x, "user: " + strings.TrimSpace(x.Input), "assistant: " + strings.TrimSpace(x.Output), make(map[string]bool)}
 	for begin, at := 0, 0; begin < len(x.Context); {
 		const between = "\n\n"
 		end := strings.Index(x.Context[at:], between)

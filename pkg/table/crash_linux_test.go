@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 // serve is a table in a process of its own. It writes files all the time.
 func serve(dir string) {
 	opened, err := table.Open(table.Options{
-		Dir: dir, Files: table.Folder(dir), JoinWithin: time.Hour, WriteEvery: time.Millisecond, FileBytes: 20_000,
+		Dir: dir, Files: table.Folder(dir), JoinWithin: time.Hour, FlushInterval: time.Millisecond, FileBytes: 20_000,
 		Now: time.Now, Logger: zap.NewNop(),
 	})
 	if err != nil {

@@ -255,7 +255,7 @@ func (t *Table) tidy(ctx context.Context, first string) error {
 	if err := t.Claim(ctx); err != nil {
 		return err
 	}
-	if t.KeepDays > 0 {
+	if t.RetentionDays > 0 {
 		files, err := t.Files.List(ctx, "day=")
 		if err != nil {
 			return err

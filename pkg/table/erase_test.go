@@ -158,7 +158,7 @@ func erase(t *testing.T, files *breaking, failAt int) (failed bool) {
 
 // TestEraseMeanwhile: events come and files are written while a person's exchanges are erased. All others are there once.
 func TestEraseMeanwhile(t *testing.T) {
-	to, _ := open(t, func(o *table.Options) { o.FileBytes, o.WriteEvery, o.NoSync = 2000, 0, true })
+	to, _ := open(t, func(o *table.Options) { o.FileBytes, o.FlushInterval, o.NoSync = 2000, 0, true })
 	var senders sync.WaitGroup
 	var done atomic.Bool
 	const each, atOnce = 20, 4
@@ -200,7 +200,7 @@ func TestEraseMeanwhile(t *testing.T) {
 
 // TestKeep deletes whole days, and what the table knows of agents that ended before.
 func TestKeep(t *testing.T) {
-	to, clock := open(t, func(o *table.Options) { o.KeepDays, o.NoSync = 2, true })
+	to, clock := open(t, func(o *table.Options) { o.RetentionDays, o.NoSync = 2, true })
 	for n := range 5 {
 		agent := fmt.Sprint("agent-of-day-", n)
 		add(t, to, event("request", 1, clock.Time, "{}", "agentinstance", agent), event("response", 1, clock.Time, "{}", "agentinstance", agent),
@@ -253,7 +253,7 @@ func (u *unreachable) Claim(ctx context.Context, owner string) (string, error) {
 // TestKeepWaitsForTheBucket, and deletes an old day as soon as it is there again.
 func TestKeepWaitsForTheBucket(t *testing.T) {
 	files := &unreachable{Folder: table.Folder(t.TempDir())}
-	to, clock := open(t, func(o *table.Options) { o.Files, o.KeepDays, o.NoSync = files, 2, true })
+	to, clock := open(t, func(o *table.Options) { o.Files, o.RetentionDays, o.NoSync = files, 2, true })
 	add(t, to, event("request", 1, noon, "{}"))
 	write(t, to)
 	clock.Time = clock.AddDate(0, 0, 5)
@@ -274,7 +274,7 @@ func TestAClockThatIsWrongForAMoment(t *testing.T) {
 		t.Skip("too slow for the race detector")
 	}
 	for years, looks := range map[int]int{1: 1, -1: 2, -50: 5} {
-		to, clock := open(t, func(o *table.Options) { o.KeepDays, o.NoSync = 2, true })
+		to, clock := open(t, func(o *table.Options) { o.RetentionDays, o.NoSync = 2, true })
 		exchanges := 0
 		for n := range 200 {
 			right, isWrong := clock.Time, n%70 >= 5 && n%70 < 5+looks

@@ -62,10 +62,10 @@ type Exchange struct {
 	FinishReason    string `parquet:"finish_reason,optional,dict" json:"finish_reason,omitempty"`
 	ErrorType       string `parquet:"error_type,optional,dict" json:"error_type,omitempty"`
 
-	// Question and Answer are what a person reads of the bodies: the last question of a conversation, and the whole
+	// Input and Output are what a person reads of the bodies: the last question of a conversation, and the whole
 	// answer. Of another model's they are the texts of the bodies, up to maxTextBytes.
-	Question string `parquet:"input,optional" json:"input,omitempty"`
-	Answer   string `parquet:"output,optional" json:"output,omitempty"`
+	Input  string `parquet:"input,optional" json:"input,omitempty"`
+	Output string `parquet:"output,optional" json:"output,omitempty"`
 	// Context is what else a language model was told: its instructions and tools, and the earlier messages. Reasoning is how it
 	// came to its answer.
 	Context   string `parquet:"context,optional" json:"context,omitempty"`
@@ -166,7 +166,7 @@ func (x *Exchange) clean() (whole bool) {
 
 // longTexts are as long as a body.
 func (x *Exchange) longTexts() []*string {
-	return []*string{&x.Question, &x.Answer, &x.Context, &x.Reasoning, &x.Request, &x.Response}
+	return []*string{&x.Input, &x.Output, &x.Context, &x.Reasoning, &x.Request, &x.Response}
 }
 
 // texts are the fields of an exchange with other texts.
@@ -197,7 +197,7 @@ func encode(x *Exchange) ([]byte, error) {
 		return nil, err
 	}
 	bodies, err := cbor.Marshal([][]byte{
-		[]byte(x.Request), x.RequestBinary, []byte(x.Response), x.ResponseBinary, []byte(x.Question), []byte(x.Answer), []byte(x.Context), []byte(x.Reasoning),
+		[]byte(x.Request), x.RequestBinary, []byte(x.Response), x.ResponseBinary, []byte(x.Input), []byte(x.Output), []byte(x.Context), []byte(x.Reasoning),
 	})
 	return append(about, bodies...), err
 }
@@ -211,7 +211,7 @@ func decode(value []byte) (x *Exchange, read func() error, err error) {
 		err := cbor.Unmarshal(rest, &bodies)
 		bodies = append(bodies, make([][]byte, 8)...) // A row may be older than the texts.
 		x.Request, x.RequestBinary, x.Response, x.ResponseBinary = string(bodies[0]), bodies[1], string(bodies[2]), bodies[3]
-		x.Question, x.Answer, x.Context, x.Reasoning = string(bodies[4]), string(bodies[5]), string(bodies[6]), string(bodies[7])
+		x.Input, x.Output, x.Context, x.Reasoning = string(bodies[4]), string(bodies[5]), string(bodies[6]), string(bodies[7])
 		return err
 	}, err
 }
@@ -255,16 +255,16 @@ var firstID = regexp.MustCompile(`"id"\s*:\s*"([^"\\]+)"`)
 
 // ReadTexts makes the texts that a person reads, of what the bodies are now.
 func (x *Exchange) ReadTexts() {
-	x.ReadAnswer()
-	x.Question = ""
+	x.ReadOutput()
+	x.Input = ""
 	conversation := x.asked()
 	if len(conversation) == 0 {
-		x.Question = plain(cmp.Or(tensorsIn(x.Path, x.Request, x.RequestBinary, true), x.Request))
+		x.Input = plain(cmp.Or(tensorsIn(x.Path, x.Request, x.RequestBinary, true), x.Request))
 	}
 	var context []string
 	for _, m := range slices.Backward(conversation) {
-		if m.Role == "user" && x.Question == "" {
-			x.Question = m.Text
+		if m.Role == "user" && x.Input == "" {
+			x.Input = m.Text
 		} else {
 			context = append(context, m.Role+": "+m.Text)
 		}
@@ -273,21 +273,21 @@ func (x *Exchange) ReadTexts() {
 	x.Context = strings.Join(context, "\n\n")
 }
 
-// ReadAnswer makes the answer that a person reads, of what the response is now.
-func (x *Exchange) ReadAnswer() {
+// ReadOutput makes the answer that a person reads, of what the response is now.
+func (x *Exchange) ReadOutput() {
 	if text := tensorsIn(x.Path, x.Response, x.ResponseBinary, false); text != "" {
-		x.Answer = plain(text)
+		x.Output = plain(text)
 		return
 	}
 	if x.Response == "" {
 		return
 	}
-	if x.Answer, x.Reasoning = llm.AnswerAndReasoning(x.Path, []byte(x.Response)); x.Answer == "" && x.Reasoning == "" {
+	if x.Output, x.Reasoning = llm.AnswerAndReasoning(x.Path, []byte(x.Response)); x.Output == "" && x.Reasoning == "" {
 		isStream := strings.Contains(strings.ToLower(x.Path), "stream") || strings.HasPrefix(x.ResponseType, "text/event-stream") || strings.HasPrefix(x.Response, "data:")
 		if isStream {
-			x.Answer = llm.Frames([]byte(x.Response))
+			x.Output = llm.Frames([]byte(x.Response))
 		}
-		x.Answer = cmp.Or(x.Answer, plain(x.Response))
+		x.Output = cmp.Or(x.Output, plain(x.Response))
 	}
 	if id := firstID.FindStringSubmatch(x.Response[:min(len(x.Response), 1<<10)]); id != nil {
 		x.ResponseID = id[1]
@@ -310,15 +310,15 @@ func (x *Exchange) asked() []llm.Message {
 // Conversation returns what was said in an exchange with a language model, the answer last, and nothing for any other.
 func (x *Exchange) Conversation() []llm.Message {
 	messages := x.asked()
-	if len(messages) > 0 && x.Answer != "" {
-		messages = append(messages, llm.Message{Role: "assistant", Text: x.Answer})
+	if len(messages) > 0 && x.Output != "" {
+		messages = append(messages, llm.Message{Role: "assistant", Text: x.Output})
 	}
 	return messages
 }
 
 // Lines returns the question and the answer, each on a line that may be cut. Characters that turn a part of a text aren't there:
 // the one that ends the part may be cut off.
-func (x *Exchange) Lines() (question, answer string) { return line(x.Question), line(x.Answer) }
+func (x *Exchange) Lines() (question, answer string) { return line(x.Input), line(x.Output) }
 
 func line(text string) string {
 	const most = 300

@@ -20,15 +20,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
-// MaskHelp describes the flag that sets Options.Mask.
-const MaskHelp = "`names` of values in bodies that are never kept, such as password,card_number. A text or a body that may have one is hidden or left out as a whole"
+// RedactHelp describes the flag that sets Options.Redact.
+const RedactHelp = "`names` of values in bodies that are never kept, such as password,card_number. A text or a body that may have one is hidden or left out as a whole"
 
 // mask has the names whose values never reach the disk, each as its words.
 type mask [][]string
 
 const (
 	// omittedByMask says that a body was left out: it isn't JSON, and may have such a name.
-	omittedByMask = "mask"
+	omittedByMask = "redaction"
 	// longestName is how long a text may be to be taken for the name of what is beside it.
 	longestName = 64
 	// deepest is how deep JSON may be nested. encoding/json reads none that is deeper.

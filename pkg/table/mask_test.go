@@ -69,11 +69,11 @@ func TestMask(t *testing.T) {
 		"very deep in a value":          {`{"password":` + strings.Repeat(`[`, 1e5) + `"SECRET"`, none},
 	} {
 		t.Run(name, func(t *testing.T) {
-			to, _ := open(t, func(o *table.Options) { o.Mask = []string{"password", "pin", "card_number"} })
+			to, _ := open(t, func(o *table.Options) { o.Redact = []string{"password", "pin", "card_number"} })
 			request, response := event("request", 1, noon, test[0]), event("response", 1, noon, test[0])
 			add(t, to, request, response)
 			write(t, to)
-			omitted := map[bool]string{true: "mask", false: "NULL"}[test[1] == none]
+			omitted := map[bool]string{true: "redaction", false: "NULL"}[test[1] == none]
 			for _, r := range rowsIn(t, to.Dir) {
 				if r.Request == nil {
 					r.Request = new(string)
@@ -111,7 +111,7 @@ func TestMaskPieces(t *testing.T) {
 		{stream(`The pass`, `word is SECRET`) + end, `{"choices":[{"finish_reason":"tool_calls","index":0,"message":{"content":null,"tool_calls":[{"function":"***"}]}}]}`},
 		{`{"choices":[{"message":{"content":"\"data:\""}}]}`, `{"choices":[{"message":{"content":"\"data:\""}}]}`},
 	} {
-		to, _ := open(t, func(o *table.Options) { o.Mask = []string{"password"} })
+		to, _ := open(t, func(o *table.Options) { o.Redact = []string{"password"} })
 		answer := event("response", 1, noon, test.body)
 		answer.SetSubject("/v1/chat/completions")
 		add(t, to, answer)

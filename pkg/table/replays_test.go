@@ -78,13 +78,13 @@ func (d *fullDisk) Write(ctx context.Context, file table.File, write func(io.Wri
 // TestWhatIsErasedIsInNoReplay: neither what a replay has of it, nor what one brings that began before.
 func TestWhatIsErasedIsInNoReplay(t *testing.T) {
 	full := &fullDisk{}
-	to, _ := open(t, func(o *table.Options) { full.Files, o.Files, o.Mask = o.Files, full, []string{"card"} })
+	to, _ := open(t, func(o *table.Options) { full.Files, o.Files, o.Redact = o.Files, full, []string{"card"} })
 	add(t, to, event("request", 1, noon, `{"patient":"Erika"}`), event("response", 1, noon, `{"diagnosis":"flu"}`),
 		event("request", 2, noon, `{"patient":"Max"}`), event("response", 2, noon, `{"diagnosis":"none"}`))
 	replay := func(before func()) (string, error) {
 		return to.AddReplay(t.Context(), "new-model", func(yield func(*table.Exchange, error) bool) {
 			for x, err := range to.Find(t.Context(), table.Filter{}) {
-				x.Response, x.Answer = `{"card":"4111"}`, `{"card":"4111"}`
+				x.Response, x.Output = `{"card":"4111"}`, `{"card":"4111"}`
 				yield(x, err)
 			}
 			before()
@@ -99,7 +99,7 @@ func TestWhatIsErasedIsInNoReplay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			all += x.Question + x.Answer + x.Response
+			all += x.Input + x.Output + x.Response
 		}
 		return all
 	}

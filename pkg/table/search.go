@@ -330,7 +330,7 @@ func unescaped(text string) string {
 
 // has reports whether a word is anywhere in an exchange.
 func (x *Exchange) has(w word) bool {
-	if w.in(x.Question) || w.in(x.Answer) || w.in(x.Context) || w.in(x.Reasoning) || w.inJSON(x.Request) || w.inJSON(x.Response) {
+	if w.in(x.Input) || w.in(x.Output) || w.in(x.Context) || w.in(x.Reasoning) || w.inJSON(x.Request) || w.inJSON(x.Response) {
 		return true
 	}
 	fields := reflect.ValueOf(x).Elem()

@@ -34,20 +34,20 @@ type Options struct {
 	Files Files
 	// JoinWithin is how long an event waits for the other one of its exchange.
 	JoinWithin time.Duration
-	// WriteEvery is the time after which new rows are in a file. A file is written again until it
+	// FlushInterval is the time after which new rows are in a file. A file is written again until it
 	// is finished.
-	WriteEvery time.Duration
+	FlushInterval time.Duration
 	// FileBytes finishes a file, counted before compression. So does the end of its day.
 	FileBytes int64
-	// KeepDays is after how many days a day is deleted. 0: never.
-	KeepDays int
+	// RetentionDays is after how many days a day is deleted. 0: never.
+	RetentionDays int
 	// TeamBy is an attribute that owners choose. The exchanges of each of its values have files of their own. Empty: those of each
 	// namespace, which they always have.
 	TeamBy string
 	// Tables is how many tables share the work, each with files of its own in one catalog. Whoever erases must ask each. 0: one.
 	Tables int
-	// Mask has names whose values in bodies never reach the disk.
-	Mask []string
+	// Redact has names whose values in bodies never reach the disk.
+	Redact []string
 	// NoSync is for a table on a developer's machine: Add doesn't wait for the disk, so the table survives
 	// the end of the process, and not that of the machine.
 	NoSync bool
@@ -66,9 +66,9 @@ const StoreName = "sidenote.db"
 
 // Defaults of Options.
 const (
-	DefaultJoinWithin = time.Hour
-	DefaultWriteEvery = time.Hour
-	DefaultFileBytes  = 64 << 20
+	DefaultJoinWithin    = time.Hour
+	DefaultFlushInterval = time.Hour
+	DefaultFileBytes     = 64 << 20
 )
 
 // Table takes events, and keeps and finds exchanges. It is safe for concurrent use.
@@ -115,7 +115,7 @@ type written struct {
 
 // Open opens a table. Its folder is made if it isn't there.
 func Open(o Options) (*Table, error) {
-	mask, err := maskOf(o.Mask)
+	mask, err := maskOf(o.Redact)
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +266,7 @@ func (t *Table) readTexts(x *Exchange) {
 
 // Run writes files until ctx is done.
 func (t *Table) Run(ctx context.Context) {
-	ticker := time.NewTicker(min(t.WriteEvery, time.Minute))
+	ticker := time.NewTicker(min(t.FlushInterval, time.Minute))
 	defer ticker.Stop()
 	for {
 		if err := t.Write(ctx, false); err != nil && ctx.Err() == nil {

@@ -81,7 +81,7 @@ func open(t testing.TB, change func(*table.Options)) (*table.Table, *clock) {
 	t.Helper()
 	c := &clock{noon}
 	o := table.Options{
-		Dir: t.TempDir(), JoinWithin: table.DefaultJoinWithin, WriteEvery: table.DefaultWriteEvery, FileBytes: table.DefaultFileBytes,
+		Dir: t.TempDir(), JoinWithin: table.DefaultJoinWithin, FlushInterval: table.DefaultFlushInterval, FileBytes: table.DefaultFileBytes,
 		Now: c.now, Logger: zap.NewNop(),
 	}
 	o.Files = table.Folder(o.Dir)

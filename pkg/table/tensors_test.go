@@ -32,8 +32,8 @@ func TestTensorsOverGRPC(t *testing.T) {
 			request, _ := hex.DecodeString(test.request)
 			response, _ := hex.DecodeString(test.response)
 			x := Exchange{Path: path, RequestType: "application/grpc", RequestBinary: request, ResponseBinary: response}
-			if x.ReadTexts(); x.Question != test.question || x.Answer != test.answer {
-				t.Errorf("question %s\nanswer %s", x.Question, x.Answer)
+			if x.ReadTexts(); x.Input != test.question || x.Output != test.answer {
+				t.Errorf("question %s\nanswer %s", x.Input, x.Output)
 			}
 		})
 	}

@@ -60,8 +60,8 @@ func TestWhatAPersonReadsIsStoredFoundAndErased(t *testing.T) {
 					}
 					found := 0
 					for x, err := range to.Find(t.Context(), table.Filter{Text: word}) {
-						if found++; err != nil || x.Question != test.question || x.Answer != test.answer || x.Request != test.request {
-							t.Errorf("%v: question %q, answer %q", err, x.Question, x.Answer)
+						if found++; err != nil || x.Input != test.question || x.Output != test.answer || x.Request != test.request {
+							t.Errorf("%v: question %q, answer %q", err, x.Input, x.Output)
 						}
 					}
 					if found != 1 {
@@ -81,8 +81,8 @@ func TestWhatAPersonReadsIsStoredFoundAndErased(t *testing.T) {
 
 // TestALineTurnsNothing: the character that ends a turned part may be cut off.
 func TestALineTurnsNothing(t *testing.T) {
-	x := table.Exchange{Question: "Where is \u202ethe\u2066 invoice?", Answer: "\u05d0 \u200f1"}
-	if question, answer := x.Lines(); question != "Where is the invoice?" || answer != x.Answer {
+	x := table.Exchange{Input: "Where is \u202ethe\u2066 invoice?", Output: "\u05d0 \u200f1"}
+	if question, answer := x.Lines(); question != "Where is the invoice?" || answer != x.Output {
 		t.Errorf("%q, %q", question, answer)
 	}
 }

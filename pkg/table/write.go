@@ -66,7 +66,7 @@ func (t *Table) Write(ctx context.Context, all bool) error {
 		if !known {
 			last.at = createdAt(name)
 		}
-		if since := now.Sub(last.at); !all && bytes < uint64(t.FileBytes) && since >= 0 && since < t.WriteEvery {
+		if since := now.Sub(last.at); !all && bytes < uint64(t.FileBytes) && since >= 0 && since < t.FlushInterval {
 			continue
 		}
 		if last.bytes != bytes {
@@ -99,7 +99,7 @@ func (t *Table) look(now time.Time) (earlier time.Time, err error) {
 		earlier = now
 	}
 	t.looked = now
-	if first := dayPrefix(earlier.AddDate(0, 0, -t.KeepDays)); first != t.first {
+	if first := dayPrefix(earlier.AddDate(0, 0, -t.RetentionDays)); first != t.first {
 		t.first, t.looks = first, 0
 	}
 	t.looks++

@@ -44,7 +44,7 @@ func serveTable(dir string) {
 	var ahead atomic.Int64
 	logger := zap.Must(zap.NewProduction())
 	to, err := table.Open(table.Options{
-		Dir: dir, Files: table.Folder(dir), JoinWithin: table.DefaultJoinWithin, FileBytes: 20_000, KeepDays: 30, Logger: logger,
+		Dir: dir, Files: table.Folder(dir), JoinWithin: table.DefaultJoinWithin, FileBytes: 20_000, RetentionDays: 30, Logger: logger,
 		Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) },
 	})
 	if err != nil {

@@ -141,7 +141,7 @@ func TestModels(t *testing.T) {
 			rows := find(t, sidenote, page, len(server.asked))
 			var changed []string
 			for name, asked := range server.asked {
-				if row := rows[name]; *row.Failed || !strings.Contains(row.Answer, asked.answer) || asked.tokens > 0 && value(row.OutputTokens) != asked.tokens {
+				if row := rows[name]; *row.Failed || !strings.Contains(row.Output, asked.answer) || asked.tokens > 0 && value(row.OutputTokens) != asked.tokens {
 					t.Errorf("%s: %+v", name, row)
 				}
 				if asked.changed {

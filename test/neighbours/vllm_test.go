@@ -100,7 +100,7 @@ func TestVLLM(t *testing.T) {
 
 	for name, row := range find(t, sidenote, page, len(want)) {
 		got := tokensOf(row)
-		if got != want[name] || *row.Failed != (name == "refused") || got[2] > 0 && !strings.Contains(row.Answer, "France") {
+		if got != want[name] || *row.Failed != (name == "refused") || got[2] > 0 && !strings.Contains(row.Output, "France") {
 			t.Errorf("%s: %v tokens, want %v: %+v", name, got, want[name], row)
 		}
 	}
@@ -120,7 +120,7 @@ func TestTranscriptions(t *testing.T) {
 		same(t, stream, ask(t, server, stream, asked), ask(t, agent, stream, asked))
 	}
 	for stream, row := range find(t, sidenote, page, len(want)) {
-		if *row.Failed || row.Answer != " you" || row.RequestModel != "my-llm" || tokensOf(row) != want[stream] {
+		if *row.Failed || row.Output != " you" || row.RequestModel != "my-llm" || tokensOf(row) != want[stream] {
 			t.Errorf("stream %s: %v tokens of %q: %s", stream, tokensOf(row), row.RequestModel, row.Response)
 		}
 	}

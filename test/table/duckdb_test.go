@@ -59,8 +59,8 @@ func TestQueriesOfTheDocumentation(t *testing.T) {
 	if err := table.Folder(replayed).Write(t.Context(), table.File{Name: "answers.parquet"}, func(to io.Writer) error {
 		return table.WriteParquet(to, func(yield func(*table.Exchange, error) bool) {
 			for x, err := range s.Find(t.Context(), table.Filter{Where: map[string]string{"service": "my-model", "status": "2xx"}, OldestFirst: true}) {
-				if x.Outcome = "same"; x.Answer != "Hi" {
-					x.Answer, x.Outcome = "Hi", "changed"
+				if x.Outcome = "same"; x.Output != "Hi" {
+					x.Output, x.Outcome = "Hi", "changed"
 				}
 				yield(x, err)
 			}

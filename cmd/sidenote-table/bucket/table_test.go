@@ -260,7 +260,7 @@ func TestFindWithoutATable(t *testing.T) {
 	}
 	if err := table.Save(t.Context(), files, func(yield func(*table.Exchange, error) bool) {
 		for _, answer := range []string{"Nobody called.", "Erika Mustermann called."} {
-			if !yield(&table.Exchange{Time: table.MicrosOf(time.Now()), Question: "Who called?", Answer: answer}, nil) {
+			if !yield(&table.Exchange{Time: table.MicrosOf(time.Now()), Input: "Who called?", Output: answer}, nil) {
 				return
 			}
 		}

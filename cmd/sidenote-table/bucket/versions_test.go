@@ -94,7 +94,7 @@ func TestLockedBucket(t *testing.T) {
 	}
 	now := time.Now()
 	opened, err := table.Open(table.Options{
-		Dir: t.TempDir(), Files: files, FileBytes: table.DefaultFileBytes, KeepDays: 3, Now: func() time.Time { return now }, Logger: zap.NewNop(),
+		Dir: t.TempDir(), Files: files, FileBytes: table.DefaultFileBytes, RetentionDays: 3, Now: func() time.Time { return now }, Logger: zap.NewNop(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -144,8 +144,8 @@ func TestTheExitStatusDecides(t *testing.T) {
 	}
 	for _, name := range names {
 		for x, err := range opened.FindAnswers(t.Context(), name, table.Filter{}) {
-			if err != nil || strings.Contains(x.Answer, "London") {
-				t.Errorf("%s still has %q, %v", name, x.Answer, err)
+			if err != nil || strings.Contains(x.Output, "London") {
+				t.Errorf("%s still has %q, %v", name, x.Output, err)
 			}
 		}
 		if report, err := opened.Report(t.Context(), name); err != nil || report == "" {

@@ -143,7 +143,7 @@ func show(to io.Writer, lines io.Reader, text string) error {
 		}
 		facts := fmt.Sprintf("%s  %s  %s  %s", x.Time.Time().Local().Format(time.DateTime), status, terminal.Preview(x.Service), terminal.Preview(x.Path))
 		printed := strings.TrimSpace(facts) + "\n"
-		for _, said := range []*string{&x.Question, &x.Answer} {
+		for _, said := range []*string{&x.Input, &x.Output} {
 			const before = 40
 			if at := wanted.FindStringIndex(*said); at != nil && at[0] > before {
 				*said = "…" + (*said)[at[0]-before:]

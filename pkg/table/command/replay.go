@@ -78,8 +78,8 @@ The command fails if requests fail that had an answer before.`,
 					return fmt.Errorf("--rate %s: write a number of requests a second, or recorded", rate)
 				}
 			}
-			if options.AtOnce < 1 {
-				return fmt.Errorf("--concurrency %d: write 1 or more", options.AtOnce)
+			if options.Concurrency < 1 {
+				return fmt.Errorf("--concurrency %d: write 1 or more", options.Concurrency)
 			}
 			if options.Timeout <= 0 {
 				return fmt.Errorf("--timeout %v: write a duration above 0, such as 30s", options.Timeout)
@@ -156,7 +156,7 @@ The command fails if requests fail that had an answer before.`,
 	flags.StringVar(&judge, "judge", "", "`address` of a language model with OpenAI's API, which says of each changed answer which one is better. "+judgeKey+" has its key")
 	flags.StringVar(&options.Judge.Model, "judge-model", "", "`name` of that model. Default: the first one that it has")
 	flags.StringVar(&rate, "rate", "", "requests a second, as a `number`, or recorded: at the recorded times. Default: as fast as they are answered")
-	flags.IntVar(&options.AtOnce, "concurrency", 8, "the most requests at a time")
+	flags.IntVar(&options.Concurrency, "concurrency", 8, "the most requests at a time")
 	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "the longest request, with the pauses that the model asks for")
 	flags.StringArrayVar(&headers, "header", nil, "`header` of each request to the new model, such as 'Authorization: Bearer …'. The table has none")
 	flags.StringVar(&tolerance, "tolerance", "0.01%", "`share` by which measured numbers may differ and are the same")
@@ -190,7 +190,7 @@ const judgeKey = "OPENAI_API_KEY"
 // leftOut says why requests weren't sent.
 func leftOut(report *replay.Report) string {
 	var reasons []string
-	for why, count := range report.LeftOut {
+	for why, count := range report.Skipped {
 		reasons = append(reasons, fmt.Sprintf("%d %s", count, why))
 	}
 	if len(reasons) == 0 {
@@ -252,7 +252,7 @@ func (r *requests) all(ctx context.Context) iter.Seq2[*table.Exchange, error] {
 				why = "recorded from the same model: to send them, add --to-same-model"
 			}
 			if why != "" {
-				r.leftOut.LeaveOut(why)
+				r.leftOut.Skip(why)
 				continue
 			}
 			if sent++; !yield(line.Exchange, nil) {
@@ -314,7 +314,7 @@ func run(command *cobra.Command, requests *requests, options replay.Options, sav
 		}
 	}
 	finish := func() string {
-		report.LeftOut = requests.leftOut.LeftOut
+		report.Skipped = requests.leftOut.Skipped
 		report.Finish()
 		return report.Summary()
 	}

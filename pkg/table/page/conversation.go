@@ -34,7 +34,7 @@ func (p *page) newest(ctx context.Context, f table.Filter, enough func([]*table.
 		case len(found) == most || bytes > mostBytes || enough(found):
 			return found, true, unreadable, nil
 		}
-		found, bytes = append(found, x), bytes+len(x.Question)+len(x.Answer)+len(x.Context)
+		found, bytes = append(found, x), bytes+len(x.Input)+len(x.Output)+len(x.Context)
 	}
 	return found, false, unreadable, nil
 }
@@ -86,19 +86,19 @@ func (p *page) conversation(w http.ResponseWriter, r *http.Request, v view) {
 	}
 	shown := room(maxShown)
 	for _, x := range exchanges { // The newest one comes first.
-		x.Answer, x.Question = shown.take(x.Answer), shown.take(x.Question)
+		x.Output, x.Input = shown.take(x.Output), shown.take(x.Input)
 	}
 	slices.Reverse(exchanges)
 	var turns []turn
 	left := maxMarkdown
 	readable := func(text string) said { return said{Text: text, HTML: rendered(text, &left)} }
 	for i, x := range exchanges {
-		t := turn{Exchange: x, Address: link(x, v.Filter, ""), Answer: readable(x.Answer)}
+		t := turn{Exchange: x, Address: link(x, v.Filter, ""), Answer: readable(x.Output)}
 		if i == 0 {
 			x.Context = shown.take(x.Context)
 		}
-		if i == 0 || x.Question != exchanges[i-1].Question {
-			t.Question = readable(x.Question)
+		if i == 0 || x.Input != exchanges[i-1].Input {
+			t.Question = readable(x.Input)
 		}
 		turns = append(turns, t)
 	}

@@ -27,8 +27,8 @@ func compare(before, now *table.Exchange) comparison {
 		return left.take(indented(text))
 	}
 	return comparison{
-		Question: differences(shown(before.Question), shown(now.Question)),
-		Answer:   differences(shown(before.Answer), shown(now.Answer)),
+		Question: differences(shown(before.Input), shown(now.Input)),
+		Answer:   differences(shown(before.Output), shown(now.Output)),
 	}
 }
 

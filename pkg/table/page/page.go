@@ -225,7 +225,7 @@ func (p *page) again(w http.ResponseWriter, r *http.Request) {
 	// A browser sends line ends of its own.
 	changed.Request = strings.ReplaceAll(r.PostFormValue("request"), "\r\n", "\n")
 	changed.ReadTexts()
-	options := replay.Options{To: to, AtOnce: 1, Timeout: longest}
+	options := replay.Options{To: to, Concurrency: 1, Timeout: longest}
 	if key := strings.TrimSpace(r.PostFormValue("key")); key != "" {
 		if !strings.Contains(key, " ") {
 			key = "Bearer " + key

@@ -50,17 +50,17 @@ func read(x *table.Exchange) *reading {
 	if len(messages) == 0 {
 		return nil
 	}
-	if x.Answer != "" {
+	if x.Output != "" {
 		messages = messages[:len(messages)-1]
 	}
-	r := &reading{Question: said{Text: x.Question}, Title: "Answer", Answer: said{Text: x.Answer}, Reasoning: said{Text: x.Reasoning}}
+	r := &reading{Question: said{Text: x.Input}, Title: "Answer", Answer: said{Text: x.Output}, Reasoning: said{Text: x.Reasoning}}
 	switch outcome := outcomeOf(x); {
 	case outcome.Class == "bad" && x.Status/100 == 2:
 		r.Broken = outcome.Title
 	case outcome.Class == "bad":
 		r.Title = "Error"
 	}
-	if last := len(messages) - 1; messages[last].Text == x.Question {
+	if last := len(messages) - 1; messages[last].Text == x.Input {
 		messages = messages[:last]
 	}
 	for _, message := range messages {

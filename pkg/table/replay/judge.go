@@ -44,11 +44,11 @@ var verdict = regexp.MustCompile(`\b(A|B|TIE)\b`)
 // judge returns Better, Worse or Tie. The judge is asked twice, with the places exchanged: many prefer the first answer. If it
 // says something else the second time, that is a tie.
 func (j *Judge) judge(ctx context.Context, a Answer) (outcome string, err error) {
-	first, err := j.prefers(ctx, a.Before, a.Before.Answer, a.Now.Answer)
+	first, err := j.prefers(ctx, a.Before, a.Before.Output, a.Now.Output)
 	if err != nil || first == "TIE" {
 		return Tie, err
 	}
-	second, err := j.prefers(ctx, a.Before, a.Now.Answer, a.Before.Answer)
+	second, err := j.prefers(ctx, a.Before, a.Now.Output, a.Before.Output)
 	switch {
 	case err != nil || first == second || second == "TIE":
 		return Tie, err
@@ -65,7 +65,7 @@ func (j *Judge) prefers(ctx context.Context, x *table.Exchange, a, b string) (st
 		"model": j.Model, "temperature": 0,
 		"messages": []map[string]string{
 			{"role": "system", "content": instructions},
-			{"role": "user", "content": fmt.Sprintf("The request:\n\n%s\n\n%s\n\nAnswer A:\n\n%s\n\nAnswer B:\n\n%s", cut(x.Context), cut(x.Question), cut(a), cut(b))},
+			{"role": "user", "content": fmt.Sprintf("The request:\n\n%s\n\n%s\n\nAnswer A:\n\n%s\n\nAnswer B:\n\n%s", cut(x.Context), cut(x.Input), cut(a), cut(b))},
 		},
 	})
 	answer, err := j.call(ctx, http.MethodPost, "/v1/chat/completions", request)

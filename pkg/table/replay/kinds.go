@@ -97,7 +97,7 @@ func read(x *table.Exchange) any {
 		operation = "chat" // KServe's logger doesn't tell the path.
 	}
 	if operation == "chat" || operation == "text_completion" {
-		text, tools := said(x.Answer)
+		text, tools := said(x.Output)
 		return []any{text, tools}
 	}
 	value := decode(x)

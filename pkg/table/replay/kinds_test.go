@@ -102,7 +102,7 @@ func TestCompare(t *testing.T) {
 			if strings.HasPrefix(what, "CSV") || what == "a cell" {
 				x.ResponseType = "text/csv; charset=utf-8"
 			}
-			x.ReadAnswer()
+			x.ReadOutput()
 			return x
 		}
 		got := replay.Rules{Tolerance: 0.01, Ignore: []string{"request.id"}}.Compare(exchange(test.before), exchange(test.now))

@@ -26,8 +26,8 @@ type Options struct {
 	To *url.URL
 	// AsModel is the name that the new model has there, or empty if it is the recorded one.
 	AsModel string
-	// AtOnce bounds the open requests.
-	AtOnce int
+	// Concurrency bounds the open requests.
+	Concurrency int
 	// Rate is how many requests are sent in a second. 0: as fast as they are answered.
 	Rate float64
 	// AsRecorded sends each request at its recorded distance from the first one.
@@ -168,7 +168,7 @@ func Run(ctx context.Context, requests iter.Seq2[*table.Exchange, error], o Opti
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		jobs := make(chan job)
-		for range o.AtOnce {
+		for range o.Concurrency {
 			go func() {
 				w := o.worker()
 				defer w.close()

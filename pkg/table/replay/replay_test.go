@@ -35,8 +35,8 @@ func recorded(i int, path, request, response string) *table.Exchange {
 		Request: request, RequestType: "application/json", RequestBytes: &sizes[0], Response: response, ResponseBytes: &sizes[1],
 		Failed: &failed, DurationMS: &duration, CorrelationID: fmt.Sprint("c-", i),
 	}
-	x.Question = request
-	x.ReadAnswer()
+	x.Input = request
+	x.ReadOutput()
 	return x
 }
 
@@ -46,7 +46,7 @@ func play(t *testing.T, model http.HandlerFunc, o replay.Options, exchanges ...*
 	server := httptest.NewServer(model)
 	defer server.Close()
 	o.To, _ = url.Parse(server.URL)
-	o.AtOnce, o.Timeout = max(o.AtOnce, 1), time.Minute
+	o.Concurrency, o.Timeout = max(o.Concurrency, 1), time.Minute
 	for answer, err := range replay.Run(t.Context(), all(exchanges...), o) {
 		if err != nil {
 			t.Fatal(err)
@@ -88,7 +88,7 @@ func TestTheReportNamesWhatChanged(t *testing.T) {
 		default:
 			fmt.Fprintf(w, `{"predictions": [%d]}`, 2*i)
 		}
-	}, replay.Options{AtOnce: 8, Header: map[string]string{"Authorization": "Bearer x"}}, exchanges...)
+	}, replay.Options{Concurrency: 8, Header: map[string]string{"Authorization": "Bearer x"}}, exchanges...)
 	want := map[string]int{replay.Same: 97, replay.Changed: 1, replay.Failed: 1, replay.New: 1}
 	if report.Requests != 100 || !maps.Equal(report.Outcomes, want) || !maps.Equal(report.Failures, map[string]int{"503 no": 1}) {
 		t.Errorf("%+v", report)
@@ -321,7 +321,7 @@ func TestAnInterruptedReplayIsAnError(t *testing.T) {
 	for range 20 {
 		ctx, interrupt := context.WithCancel(t.Context())
 		var last error
-		for _, last = range replay.Run(ctx, all(exchanges...), replay.Options{To: to, AtOnce: 2, Rate: 200, Timeout: time.Minute}) {
+		for _, last = range replay.Run(ctx, all(exchanges...), replay.Options{To: to, Concurrency: 2, Rate: 200, Timeout: time.Minute}) {
 			interrupt()
 		}
 		interrupt()

@@ -27,9 +27,9 @@ type Report struct {
 	// ByChance is how many of the changed answers are no sign of another model: the baseline's own differ as often, for the
 	// same API of the same service.
 	ByChance int `json:"byChance,omitempty"`
-	// Failures has how many failed for a reason, and LeftOut how many weren't sent for one.
+	// Failures has how many failed for a reason, and Skipped how many weren't sent for one.
 	Failures map[string]int `json:"failures,omitempty"`
-	LeftOut  map[string]int `json:"leftOut,omitempty"`
+	Skipped  map[string]int `json:"skipped,omitempty"`
 	// Problems has how often the baseline or the judge didn't help, by the reason.
 	Problems map[string]int `json:"problems,omitempty"`
 	// Where has in how many answers a member changed.
@@ -77,12 +77,12 @@ type Tokens struct {
 
 // Finding is an answer to look at.
 type Finding struct {
-	ID       string  `json:"id"`
-	Outcome  string  `json:"outcome"`
-	Changed  float64 `json:"changed,omitempty"`
-	Question string  `json:"question"`
-	Before   string  `json:"before"`
-	Now      string  `json:"now"`
+	ID      string  `json:"id"`
+	Outcome string  `json:"outcome"`
+	Changed float64 `json:"changed,omitempty"`
+	Input   string  `json:"input"`
+	Before  string  `json:"before"`
+	Now     string  `json:"now"`
 }
 
 const (
@@ -95,8 +95,8 @@ const (
 // rank is the order in which a reader wants to see outcomes.
 var rank = map[string]int{Failed: 1, Worse: 2, Changed: 3, Tie: 4, Better: 5}
 
-// LeaveOut counts a request that isn't sent.
-func (r *Report) LeaveOut(why string) { count(&r.LeftOut, why) }
+// Skip counts a request that isn't sent.
+func (r *Report) Skip(why string) { count(&r.Skipped, why) }
 
 func count(reasons *map[string]int, why string) {
 	if *reasons == nil {
@@ -227,8 +227,8 @@ func (r *Report) Write(to io.Writer) {
 	for i, why := range byCount(r.Failures) {
 		line([]string{"failures", ""}[min(i, 1)], "%d × %s", r.Failures[why], why)
 	}
-	for i, why := range byCount(r.LeftOut) {
-		line([]string{"left out", ""}[min(i, 1)], "%d %s", r.LeftOut[why], why)
+	for i, why := range byCount(r.Skipped) {
+		line([]string{"left out", ""}[min(i, 1)], "%d %s", r.Skipped[why], why)
 	}
 	chance := ""
 	if r.ByChance > 0 {
@@ -271,7 +271,7 @@ func (r *Report) Write(to io.Writer) {
 		if label == Changed {
 			label = percent(found.Changed)
 		}
-		fmt.Fprintf(to, "\n%-7s %s\n        before  %s\n        now     %s\n", label, found.Question, found.Before, found.Now)
+		fmt.Fprintf(to, "\n%-7s %s\n        before  %s\n        now     %s\n", label, found.Input, found.Before, found.Now)
 	}
 }
 

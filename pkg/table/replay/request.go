@@ -272,7 +272,7 @@ func (c *caller) result(recorded *table.Exchange, response *fasthttp.Response, s
 		Time: recorded.Time, CorrelationID: recorded.CorrelationID, RequestID: recorded.RequestID, Metadata: recorded.Metadata,
 		User: recorded.User, Session: recorded.Session, Namespace: recorded.Namespace, Service: recorded.Service, Source: c.to.Host,
 		Method: recorded.Method, Path: recorded.Path, Query: recorded.Query, RequestModel: recorded.RequestModel,
-		Question: recorded.Question, Context: recorded.Context, Request: recorded.Request, RequestBinary: recorded.RequestBinary,
+		Input: recorded.Input, Context: recorded.Context, Request: recorded.Request, RequestBinary: recorded.RequestBinary,
 		RequestType: recorded.RequestType, RequestBytes: recorded.RequestBytes, RequestJSONBytes: recorded.RequestJSONBytes,
 	}
 	duration := time.Since(start).Milliseconds()
@@ -293,7 +293,7 @@ func (c *caller) result(recorded *table.Exchange, response *fasthttp.Response, s
 	} else {
 		now.ResponseBinary = answer
 	}
-	now.ReadAnswer()
+	now.ReadOutput()
 	facts := llm.Read(recorded.Path, answer)
 	now.Model, now.FinishReason, now.ErrorType = facts.ResponseModel, strings.Join(facts.FinishReasons, ","), facts.Error
 	for _, count := range []struct {

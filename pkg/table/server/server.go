@@ -52,7 +52,7 @@ a row of Parquet files, and show them on a page.`,
 		RunE: func(command *cobra.Command, _ []string) (err error) {
 			ctx := command.Context()
 			if days, isDays := strings.CutSuffix(keep, "d"); keep != "" {
-				if options.KeepDays, err = strconv.Atoi(days); err != nil || !isDays || options.KeepDays < 1 {
+				if options.RetentionDays, err = strconv.Atoi(days); err != nil || !isDays || options.RetentionDays < 1 {
 					return fmt.Errorf("--retention %s: write a number of days, such as 30d", keep)
 				}
 			}
@@ -114,11 +114,11 @@ a row of Parquet files, and show them on a page.`,
 	flags.StringVar(&teamPage, "team-ui-address", "", "`address` of a second page, which shows each user the exchanges of their teams only. A proxy names these in X-Forwarded-Groups")
 	flags.StringVar(&teamProxy, "team-proxy", "", "`address` of that proxy. Nobody else can open the second page")
 	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
-	flags.DurationVar(&options.WriteEvery, "flush-interval", table.DefaultWriteEvery, "time until new exchanges are in a file")
+	flags.DurationVar(&options.FlushInterval, "flush-interval", table.DefaultFlushInterval, "time until new exchanges are in a file")
 	flags.StringVar(&options.OTLP, "otlp", "", "`URL` of an OpenTelemetry backend that gets each exchange as a span. OTEL_EXPORTER_OTLP_HEADERS has its keys")
 	flags.BoolVar(&options.OTLPContent, "otlp-content", false, "send the questions and answers with the spans. Whoever reads the backend reads them")
 	flags.StringVar(&keep, "retention", "", "`time` after which a day is deleted, such as 30d. Default: never")
-	flags.StringSliceVar(&options.Mask, "redact", nil, table.MaskHelp)
+	flags.StringSliceVar(&options.Redact, "redact", nil, table.RedactHelp)
 	flags.StringVar(&listen, "listen", ":8080", "`address` that takes events")
 	flags.StringVar(&issuer, "issuer", "", "`URL` of the cluster that issues the tokens of --sender")
 	flags.StringSliceVar(&subjects, "sender", nil, "`subject` of a token whose events are taken, such as system:serviceaccount:team-a:my-sender. Default: anyone's")
