@@ -50,6 +50,8 @@ type Environment struct {
 	Service string
 	// PollInterval replaces the time between two questions for the settings.
 	PollInterval time.Duration
+	// DrainTimeout overrides how long a draining agent keeps delivering its remaining events.
+	DrainTimeout time.Duration
 	// Listener and AdminListener replace the ports of the configuration.
 	Listener, AdminListener net.Listener
 }
@@ -66,6 +68,9 @@ type Agent struct {
 	ready    atomic.Bool
 	draining chan struct{}
 	drain    sync.Once
+	// servingStopped is canceled by StopServing.
+	servingStopped context.Context
+	stopServing    context.CancelFunc
 }
 
 // New returns an agent that does nothing yet. Problems are those of its arguments: the agent runs
@@ -75,11 +80,16 @@ func New(config agentconfig.Config, problems []error, environment Environment) *
 	events := capture.New(config, problems, capture.Environment{
 		Logger: environment.Logger, Revision: environment.Revision, Service: environment.Service,
 		MaxConnsPerSink: max(files/16, 1), PollInterval: environment.PollInterval,
+		DrainTimeout: environment.DrainTimeout,
 	})
+	servingStopped, stopServing := context.WithCancel(context.Background())
 	return &Agent{
 		config: config, environment: environment, logger: environment.Logger, capture: events,
 		proxy:    proxy.New(config.Target, events.Transport, maxOpen(events.Status().MemoryLimit, files), files/2, environment.Logger),
 		draining: make(chan struct{}),
+
+		servingStopped: servingStopped,
+		stopServing:    stopServing,
 	}
 }
 
@@ -141,16 +151,21 @@ func (a *Agent) Run(ctx context.Context) error {
 	go func() { served <- a.proxy.Serve(listener) }()
 	a.logger.Info("agent serves", zap.Stringer("address", listener.Addr()), zap.Stringer("admin", adminListener.Addr()), zap.String("agentinstance", a.capture.InstanceID()))
 
+	// serveCtx bounds the wait for requests. Event delivery is bounded by ctx only.
+	serveCtx, cancelServe := context.WithCancel(ctx)
+	defer cancelServe()
+	defer context.AfterFunc(a.servingStopped, cancelServe)()
+
 	select {
 	case err := <-served:
 		return fmt.Errorf("serving the model: %w", err)
 	case <-ctx.Done():
 	case <-a.draining:
 		a.logger.Info("agent drains")
-		a.awaitQuiet(ctx)
+		a.awaitQuiet(serveCtx)
 	}
-	a.proxy.Shutdown(ctx)
-	capture.PollUntil(ctx, func() bool { return a.proxy.InFlight() == 0 })
+	a.proxy.Shutdown(serveCtx)
+	capture.PollUntil(serveCtx, func() bool { return a.proxy.InFlight() == 0 })
 	defer context.AfterFunc(ctx, endEvents)()
 	a.capture.Drain()
 	return nil
@@ -158,6 +173,13 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // Drain has the agent end when no request is open and the events are delivered. Until then it serves.
 func (a *Agent) Drain() { a.drain.Do(func() { close(a.draining) }) }
+
+// StopServing is like Drain, but closes the port and aborts in-flight requests immediately. Unlike canceling the
+// context of Run, it still lets the agent deliver the remaining events, including those of the aborted requests.
+func (a *Agent) StopServing() {
+	a.Drain()
+	a.stopServing()
+}
 
 func listen(given net.Listener, address string, port int) (net.Listener, error) {
 	if given != nil {

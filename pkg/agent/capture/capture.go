@@ -57,6 +57,8 @@ type Environment struct {
 	MaxConnsPerSink int
 	// PollInterval replaces the time between two questions for the settings.
 	PollInterval time.Duration
+	// DrainTimeout overrides how long Drain keeps delivering the remaining events. The default is 30 s.
+	DrainTimeout time.Duration
 }
 
 // Capture sends the exchanges of one model as events, by settings that it follows while it runs.
@@ -147,7 +149,7 @@ func (c *Capture) Run(ctx context.Context) {
 	c.exchanges.AbortAll()
 	stopExchanges()
 	c.guard(func() { c.report(true) })
-	ctx, cancel := context.WithTimeout(ctx, lastEventsWithin)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.environment.DrainTimeout, lastEventsWithin))
 	defer cancel()
 	PollUntil(ctx, func() bool { return c.sender.Stats().Pending == 0 })
 	stopSink()
