@@ -25,8 +25,8 @@ type T interface {
 	Fatalf(format string, arguments ...any)
 }
 
-// Place is where an agent runs.
-type Place interface {
+// Environment is where an agent runs.
+type Environment interface {
 	// URL is the model's, without a path.
 	URL() string
 	Client() *http.Client
@@ -50,10 +50,10 @@ type Exchange struct {
 // Events are those of an exchange, by their kind.
 type Events map[string]agenttest.Event
 
-// Stage is a place with one step's test.
-type Stage struct {
+// Fixture is a place with one step's test.
+type Fixture struct {
 	T
-	Place
+	Environment
 }
 
 // Prediction is a request of the V1 protocol, and Predicted the beginning of its response.
@@ -63,7 +63,7 @@ const (
 )
 
 // Call makes an exchange and returns its two events.
-func (s *Stage) Call(x Exchange) Events {
+func (s *Fixture) Call(x Exchange) Events {
 	if x.Path == "" {
 		x.Path, x.Body = "/v1/models/m:predict", Prediction
 	}
@@ -101,7 +101,7 @@ func (s *Stage) Call(x Exchange) Events {
 }
 
 // Expect compares attributes of an event. An empty value means none.
-func (s *Stage) Expect(e agenttest.Event, attributes map[string]string) {
+func (s *Fixture) Expect(e agenttest.Event, attributes map[string]string) {
 	for name, want := range attributes {
 		got := e.Attribute(name)
 		switch name {

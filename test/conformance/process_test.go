@@ -112,7 +112,7 @@ func testContract(t *testing.T, model string, launch agenttest.Launcher) {
 				if step.Settings != nil {
 					at = startAgent(t, launch, model, step.Settings...)
 				}
-				step.Check(&Stage{T: t, Place: &process{at, agenttest.HTTP1Client(t)}})
+				step.Check(&Fixture{T: t, Environment: &process{at, agenttest.HTTP1Client(t)}})
 			})
 		}
 	})

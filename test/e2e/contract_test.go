@@ -33,7 +33,7 @@ func TestContract(t *testing.T) {
 	m.eventsAt("all")
 	for _, step := range conformance.Steps {
 		if step.Settings == nil {
-			t.Run(step.Row, func(t *testing.T) { step.Check(&conformance.Stage{T: t, Place: throughBroker{m}}) })
+			t.Run(step.Row, func(t *testing.T) { step.Check(&conformance.Fixture{T: t, Environment: throughBroker{m}}) })
 		}
 	}
 }
