@@ -10,28 +10,28 @@ import (
 	"sync"
 )
 
-// SyncBuffer is a bytes.Buffer that several goroutines may use.
+// SyncBuffer is a bytes.Buffer that is safe for concurrent use. The zero value is an empty buffer.
 type SyncBuffer struct {
-	mu      sync.Mutex
-	content bytes.Buffer
+	mu  sync.Mutex
+	buf bytes.Buffer
 }
 
-// Write appends to the buffer.
+// Write implements io.Writer.
 func (b *SyncBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.content.Write(p)
+	return b.buf.Write(p)
 }
 
-// String is everything written so far.
+// String returns everything written so far.
 func (b *SyncBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.content.String()
+	return b.buf.String()
 }
 
-// Tail is the last bytes written, at most so many.
-func (b *SyncBuffer) Tail(most int) string {
-	text := b.String()
-	return text[max(0, len(text)-most):]
+// Tail returns the last maxBytes bytes written, or all of them if there are fewer.
+func (b *SyncBuffer) Tail(maxBytes int) string {
+	content := b.String()
+	return content[max(0, len(content)-maxBytes):]
 }

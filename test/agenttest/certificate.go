@@ -18,22 +18,28 @@ import (
 	"time"
 )
 
-// NewCertificate returns a certificate for the loopback that is its own authority,
-// and the authority as PEM.
-func NewCertificate(t testing.TB, until time.Time) (*tls.Certificate, string) {
+// NewCertificate returns a self-signed certificate for 127.0.0.1 that is valid for the 24 hours before notAfter.
+// The second result is the same certificate in PEM format, for clients to use as their CA bundle.
+func NewCertificate(t testing.TB, notAfter time.Time) (*tls.Certificate, string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		t.Fatal("making a key:", err)
+		t.Fatal("failed to generate key:", err)
 	}
+
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotBefore: until.Add(-24 * time.Hour), NotAfter: until,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true,
+		SerialNumber:          big.NewInt(1),
+		NotBefore:             notAfter.Add(-24 * time.Hour),
+		NotAfter:              notAfter,
+		IPAddresses:           []net.IP{net.IPv4(127, 0, 0, 1)},
+		IsCA:                  true,
+		BasicConstraintsValid: true,
 	}
-	raw, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
-		t.Fatal("making a certificate:", err)
+		t.Fatal("failed to create certificate:", err)
 	}
-	return &tls.Certificate{Certificate: [][]byte{raw}, PrivateKey: key},
-		string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}))
+
+	caPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, string(caPEM)
 }

@@ -12,89 +12,108 @@ import (
 	"testing"
 )
 
-// Source is the source of the events of a rig's agent.
+// Source is the CloudEvents source of the events that a Harness's agent emits.
 const Source = "my-model-predictor-default"
 
-// Revision is the Revision of a rig's agent.
+// Revision is the name of the Knative Revision that a Harness's agent belongs to.
 const Revision = Source + "-00001"
 
-// Harness is an agent between a model and a sink, each on the loopback.
+// Harness wires an agent to a model and a sink, all on loopback.
 type Harness struct {
 	*Agent
 	Model *Server
 	Sink  *Sink
-	// DeadLetterSink is the dead letter sink, or nil.
+	// DeadLetterSink is nil unless an option sets it.
 	DeadLetterSink *Sink
 
-	t       testing.TB
-	launch  Launcher
-	handler http.Handler
-	noSink  bool
-	// settings are lines of YAML.
-	settings, line []string
+	t            testing.TB
+	launch       Launcher
+	modelHandler http.Handler
+	omitSinkFlag bool
+	// settings holds the YAML lines of the --settings flag.
+	settings []string
+	args     []string
 }
 
-// Option changes a rig before its agent starts.
+// Option configures a Harness before its agent starts.
 type Option func(*Harness)
 
-// WithArgs gives the agent arguments. Of two that set the same, the last counts.
-func WithArgs(line ...string) Option { return func(r *Harness) { r.line = append(r.line, line...) } }
-
-// WithSettings gives the agent settings, as lines of YAML.
-func WithSettings(settings ...string) Option {
-	return func(r *Harness) { r.settings = append(r.settings, settings...) }
+// WithArgs appends command-line arguments for the agent. They follow the default arguments, so they override them.
+func WithArgs(args ...string) Option {
+	return func(h *Harness) { h.args = append(h.args, args...) }
 }
 
-// WithModel sets the model. Without it the model is Predictor.
-func WithModel(model http.Handler) Option { return func(r *Harness) { r.handler = model } }
+// WithSettings appends lines of YAML to the agent's --settings flag.
+func WithSettings(lines ...string) Option {
+	return func(h *Harness) { h.settings = append(h.settings, lines...) }
+}
 
-// WithSink sets the sink. Without it the sink accepts everything.
-func WithSink(sink *Sink) Option { return func(r *Harness) { r.Sink = sink } }
+// WithModel sets the model. The default is Predictor.
+func WithModel(model http.Handler) Option {
+	return func(h *Harness) { h.modelHandler = model }
+}
 
-// WithSinkResponder has the sink respond in this way.
-func WithSinkResponder(respond Responder) Option {
-	return func(r *Harness) { WithSink(NewSink(r.t, WithResponder(respond)))(r) }
+// WithSink sets the sink. The default sink accepts every event.
+func WithSink(sink *Sink) Option {
+	return func(h *Harness) { h.Sink = sink }
+}
+
+// WithSinkResponder creates a sink that uses the given Responder.
+func WithSinkResponder(responder Responder) Option {
+	return func(h *Harness) { h.Sink = NewSink(h.t, WithResponder(responder)) }
 }
 
 // WithDeadLetterSink sets the dead letter sink.
-func WithDeadLetterSink(letters *Sink) Option { return func(r *Harness) { r.DeadLetterSink = letters } }
-
-// WithDeadLetterResponder has a dead letter sink respond in this way.
-func WithDeadLetterResponder(respond Responder) Option {
-	return func(r *Harness) { WithDeadLetterSink(NewSink(r.t, WithResponder(respond)))(r) }
+func WithDeadLetterSink(sink *Sink) Option {
+	return func(h *Harness) { h.DeadLetterSink = sink }
 }
 
-// WithoutSink gives the agent no --sink.
-func WithoutSink(r *Harness) { r.noSink = true }
+// WithDeadLetterResponder creates a dead letter sink that uses the given Responder.
+func WithDeadLetterResponder(responder Responder) Option {
+	return func(h *Harness) { h.DeadLetterSink = NewSink(h.t, WithResponder(responder)) }
+}
 
-// NewHarness starts an agent. Its sink is the rig's, unless the arguments have
-// another --sink.
-func NewHarness(t testing.TB, launch Launcher, options ...Option) *Harness {
+// WithoutSink is an Option that starts the agent without the --sink flag.
+func WithoutSink(h *Harness) {
+	h.omitSinkFlag = true
+}
+
+// NewHarness starts a model, a sink and an agent, which run until the test finishes. The agent delivers to
+// Harness.Sink unless the options include WithoutSink or a --sink argument.
+func NewHarness(t testing.TB, launch Launcher, opts ...Option) *Harness {
 	t.Helper()
-	r := &Harness{t: t, launch: launch, handler: Predictor()}
-	for _, set := range options {
-		set(r)
+	h := &Harness{t: t, launch: launch, modelHandler: Predictor()}
+	for _, opt := range opts {
+		opt(h)
 	}
-	r.Model = Serve(t, r.handler)
-	if r.Sink == nil {
-		r.Sink = NewSink(t)
+
+	h.Model = Serve(t, h.modelHandler)
+	if h.Sink == nil {
+		h.Sink = NewSink(t)
 	}
-	if r.DeadLetterSink != nil {
-		r.settings = append(r.settings, "delivery: {deadLetterSink: {url: "+r.DeadLetterSink.URL+"}}")
-	}
-	settings := append([]string{"service: " + Source}, r.settings...)
-	line := []string{"--target=" + r.Model.URL, "--log-level=debug", "--settings=" + strings.Join(settings, "\n")}
-	if !r.noSink && !slices.ContainsFunc(r.line, func(argument string) bool { return strings.HasPrefix(argument, "--sink=") }) {
-		line = append(line, "--sink="+r.Sink.URL)
-	}
-	r.line = append(line, r.line...)
-	r.Agent = launch(t, r.line)
-	return r
+
+	h.args = append(h.defaultArgs(), h.args...)
+	h.Agent = launch(t, h.args)
+	return h
 }
 
-// Restart starts another agent with the same arguments, after the one before
-// has ended.
-func (r *Harness) Restart() {
-	r.t.Helper()
-	r.Agent = r.launch(r.t, r.line)
+// defaultArgs returns the arguments that connect the agent to the model and the sinks.
+func (h *Harness) defaultArgs() []string {
+	settings := append([]string{"service: " + Source}, h.settings...)
+	if h.DeadLetterSink != nil {
+		settings = append(settings, "delivery: {deadLetterSink: {url: "+h.DeadLetterSink.URL+"}}")
+	}
+	args := []string{"--target=" + h.Model.URL, "--log-level=debug", "--settings=" + strings.Join(settings, "\n")}
+
+	hasSinkFlag := slices.ContainsFunc(h.args, func(arg string) bool { return strings.HasPrefix(arg, "--sink=") })
+	if !h.omitSinkFlag && !hasSinkFlag {
+		args = append(args, "--sink="+h.Sink.URL)
+	}
+	return args
+}
+
+// Restart starts a new agent with the same arguments. The previous agent must have exited.
+func (h *Harness) Restart() {
+	h.t.Helper()
+	h.Agent = h.launch(h.t, h.args)
 }

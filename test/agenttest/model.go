@@ -12,10 +12,10 @@ import (
 	"sync"
 )
 
-// Prediction is the response of Predictor.
+// Prediction is the response body of Predictor.
 const Prediction = `{"predictions":[0.8,0.2]}`
 
-// Predictor is a model that responds to every request with Prediction.
+// Predictor returns a model that responds to every request with Prediction.
 func Predictor() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -24,80 +24,86 @@ func Predictor() http.Handler {
 	})
 }
 
-// BlockingModel is Predictor, but responds to requests for a path when goOn is closed.
-func BlockingModel(path string, goOn <-chan struct{}) http.Handler {
+// BlockingModel is like Predictor, but blocks requests for path until release is closed.
+func BlockingModel(path string, release <-chan struct{}) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == path {
-			<-goOn
+			<-release
 		}
 		Predictor().ServeHTTP(w, r)
 	})
 }
 
-// Echo is a model that responds with the request's body, and with its headers of
-// these names.
-func Echo(names ...string) http.Handler {
+// Echo returns a model that copies the request body and the named request headers to the response.
+// The names must be in canonical form.
+func Echo(headerNames ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			return
 		}
-		for _, name := range names {
+		for _, name := range headerNames {
 			w.Header()[name] = r.Header[name]
 		}
 		_, _ = w.Write(body)
 	})
 }
 
-// EchoTunnel opens a WebSocket and responds to each line. It knows no frames.
+// EchoTunnel accepts a WebSocket upgrade and then sends back each line it reads, prefixed with "echo ".
+// It does not implement WebSocket framing.
 func EchoTunnel(w http.ResponseWriter, _ *http.Request) {
-	connection, buffered, err := http.NewResponseController(w).Hijack()
+	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return
 	}
-	defer connection.Close()
-	_, _ = buffered.WriteString("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
-	_ = buffered.Flush()
+	defer conn.Close()
+
+	_, _ = rw.WriteString("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+	_ = rw.Flush()
+
 	for {
-		line, err := buffered.ReadString('\n')
+		line, err := rw.ReadString('\n')
 		if err != nil {
 			return
 		}
-		_, _ = buffered.WriteString("echo " + line)
-		_ = buffered.Flush()
+		_, _ = rw.WriteString("echo " + line)
+		_ = rw.Flush()
 	}
 }
 
-// RecordingModel is a model that keeps its last request.
+// RecordingModel is a model that records the most recent request.
 type RecordingModel struct {
-	// Handler responds.
+	// Handler writes the response.
 	http.Handler
 
-	mu   sync.Mutex
-	last Request
+	mu          sync.Mutex
+	lastRequest Request
 }
 
-// Request is a request as a model read it.
+// Request is a request recorded by RecordingModel.
 type Request struct {
 	*http.Request
+	// BodyBytes is the part of the body that could be read.
 	BodyBytes []byte
-	// Err is the error at the end of the body.
+	// Err is the error from reading the body, or nil if the body was complete.
 	Err error
 }
 
-// ServeHTTP reads the request's body before Handler responds.
+// ServeHTTP reads and records the whole request, then passes it to Handler.
 func (m *RecordingModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	content, err := io.ReadAll(r.Body)
+	body, err := io.ReadAll(r.Body)
+
 	m.mu.Lock()
-	m.last = Request{r, content, err}
+	m.lastRequest = Request{Request: r, BodyBytes: body, Err: err}
 	m.mu.Unlock()
-	r.Body = io.NopCloser(bytes.NewReader(content))
+
+	r.Body = io.NopCloser(bytes.NewReader(body))
 	m.Handler.ServeHTTP(w, r)
 }
 
-// Last is the last request.
+// Last returns the most recent request, or the zero value if there was none.
 func (m *RecordingModel) Last() Request {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.last
+	return m.lastRequest
 }

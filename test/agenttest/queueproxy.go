@@ -7,7 +7,6 @@ package agenttest
 
 import (
 	"encoding/json"
-	"net"
 	"net/url"
 	"strconv"
 	"strings"
@@ -19,55 +18,77 @@ import (
 	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )
 
-// QueueProxy runs queue-proxies that do what an agent does with these arguments. The path is that of a program which
-// queueproxy.Build has built.
-func QueueProxy(path, service string) Launcher {
-	return func(t testing.TB, line []string) *Agent {
+// queueProxyDrainLogMessage is what Knative's queue-proxy logs when it receives SIGTERM.
+const queueProxyDrainLogMessage = "Received TERM signal"
+
+// QueueProxy returns a Launcher that runs Sidenote's queue-proxy instead of an agent, and passes it the agent's
+// arguments in a pod annotation. binary is the output of queueproxy.Build, and service is "namespace/name".
+func QueueProxy(binary, service string) Launcher {
+	return func(t testing.TB, args []string) *Agent {
 		t.Helper()
-		pod := queueproxy.Pod{Directory: t.TempDir(), Service: service, Revision: Revision, Annotations: queueproxy.CaptureAnnotations(line)}
-		for _, argument := range line {
-			if target, found := strings.CutPrefix(argument, "--target="); found {
-				if parsed, err := url.Parse(target); err == nil {
-					pod.Port, _ = strconv.Atoi(parsed.Port())
-				}
-			}
-		}
-		return RunQueueProxy(t, path, pod)
+		return RunQueueProxy(t, binary, queueproxy.Pod{
+			Directory:   t.TempDir(),
+			Service:     service,
+			Revision:    Revision,
+			Port:        targetPort(args),
+			Annotations: queueproxy.CaptureAnnotations(args),
+		})
 	}
 }
 
-// RunQueueProxy runs the queue-proxy of a pod until the test ends.
-func RunQueueProxy(t testing.TB, path string, pod queueproxy.Pod) *Agent {
+// targetPort returns the port of the last --target argument.
+func targetPort(args []string) int {
+	var port int
+	for _, arg := range args {
+		target, ok := strings.CutPrefix(arg, "--target=")
+		if !ok {
+			continue
+		}
+		if targetURL, err := url.Parse(target); err == nil {
+			port, _ = strconv.Atoi(targetURL.Port())
+		}
+	}
+	return port
+}
+
+// RunQueueProxy runs the queue-proxy of pod until the test finishes. The result's AdminURL is the metrics endpoint,
+// and its Status is derived from the metrics.
+func RunQueueProxy(t testing.TB, binary string, pod queueproxy.Pod) *Agent {
 	t.Helper()
-	command, at, metrics, err := pod.Command(path)
+	cmd, servingAddress, metricsAddress, err := pod.Command(binary)
 	if err != nil {
-		t.Fatal("preparing a pod:", err)
+		t.Fatal("failed to prepare the queue-proxy command:", err)
 	}
-	a := run(t, command)
-	a.URL, a.AdminURL = "http://"+at, "http://"+metrics
-	a.status, a.drains = a.measured, "Received TERM signal"
-	Eventually(t, "queue-proxy serves", func() bool { return a.Exited() || a.IsListening() })
-	Eventually(t, "queue-proxy serves its metrics", func() bool { // A goroutine of its own opens that port.
-		connection, err := net.Dial("tcp", metrics)
-		if err == nil {
-			connection.Close()
-		}
-		return err == nil || a.Exited()
+
+	agent := startProcess(t, cmd)
+	agent.URL = "http://" + servingAddress
+	agent.AdminURL = "http://" + metricsAddress
+	agent.statusJSON = agent.statusFromMetrics
+	agent.drainLogMessage = queueProxyDrainLogMessage
+
+	Eventually(t, "queue-proxy is listening", func() bool {
+		return agent.Exited() || agent.IsListening()
 	})
-	return a
+	// A separate goroutine opens the metrics port, so it may lag behind the serving port.
+	Eventually(t, "queue-proxy's metrics port is open", func() bool {
+		return acceptsConnections(metricsAddress) || agent.Exited()
+	})
+	return agent
 }
 
-// measured returns what /status says of an agent, from the metrics of a queue-proxy.
-func (a *Agent) measured() string {
+// statusFromMetrics builds the equivalent of the agent's /status response from queue-proxy's metrics.
+func (a *Agent) statusFromMetrics() string {
 	a.t.Helper()
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(strings.NewReader(a.AdminBody("/metrics")))
 	if err != nil {
-		a.t.Fatal("/metrics is no text of Prometheus:", err)
+		a.t.Fatal("failed to parse /metrics:", err)
 	}
-	by := func(name string) map[string]uint64 {
+
+	// byReason sums the series of a counter or gauge by their reason label.
+	byReason := func(name string) map[string]uint64 {
 		values := make(map[string]uint64)
-		for _, metric := range families["sidenote_"+name].GetMetric() {
+		for _, metric := range families[name].GetMetric() {
 			reason := ""
 			for _, label := range metric.GetLabel() {
 				if label.GetName() == "reason" {
@@ -78,16 +99,30 @@ func (a *Agent) measured() string {
 		}
 		return values
 	}
-	var s Status
-	s.Events.Sent, s.Events.DeadLettered = by("events_sent_total")[""], by("events_dead_lettered_total")[""]
-	s.Events.Pending, s.Events.Retried = by("events_pending")[""], by("retries_total")[""]
-	s.Events.Lost, s.Events.Filtered, s.Omitted = by("events_lost_total"), by("events_filtered_total"), by("events_without_body_total")
-	s.Events.Numbered = s.Events.Sent + s.Events.DeadLettered + s.Events.Pending
-	for _, lost := range s.Events.Lost {
-		s.Events.Numbered += lost
+	// value returns a metric that has no reason label.
+	value := func(name string) uint64 { return byReason(name)[""] }
+
+	status := Status{
+		Ready:          true,
+		Omitted:        byReason("sidenote_events_without_body_total"),
+		MemoryUsed:     int64(value("sidenote_memory_used_bytes")),
+		OpenRequests:   int64(value("sidenote_requests_in_flight")),
+		SettingsErrors: value("sidenote_settings_errors_total"),
 	}
-	s.MemoryUsed, s.OpenRequests = int64(by("memory_used_bytes")[""]), int64(by("requests_in_flight")[""])
-	s.SettingsErrors, s.Ready = by("settings_errors_total")[""], true
-	page, _ := json.Marshal(s) // They are numbers.
-	return string(page)
+	events := &status.Events
+	events.Sent = value("sidenote_events_sent_total")
+	events.DeadLettered = value("sidenote_events_dead_lettered_total")
+	events.Pending = value("sidenote_events_pending")
+	events.Retried = value("sidenote_retries_total")
+	events.Lost = byReason("sidenote_events_lost_total")
+	events.Filtered = byReason("sidenote_events_filtered_total")
+
+	// No metric exposes the last sequence number, so add up the outcomes.
+	events.Numbered = events.Sent + events.DeadLettered + events.Pending
+	for _, count := range events.Lost {
+		events.Numbered += count
+	}
+
+	body, _ := json.Marshal(status) // Status has no field that can fail to marshal.
+	return string(body)
 }

@@ -17,85 +17,115 @@ import (
 	"time"
 )
 
-// Server is an HTTP server on the loopback, over HTTP/1.1 and HTTP/2.
+// anyLoopbackPort lets the kernel pick a free port.
+const anyLoopbackPort = "127.0.0.1:0"
+
+// Server is an HTTP server on loopback that accepts HTTP/1.1 and cleartext HTTP/2 (h2c).
 type Server struct {
-	// URL has no path; Address is its host and port.
-	URL, Address string
+	// URL is the base URL, without a trailing slash.
+	URL string
+	// Address is the host:port of URL.
+	Address string
 
 	server *http.Server
-	group  sync.WaitGroup
+	wg     sync.WaitGroup
 }
 
-// Serve runs a handler without TLS until the test ends.
+// Serve serves handler on a free port, without TLS, until the test finishes.
 func Serve(t testing.TB, handler http.Handler) *Server {
 	t.Helper()
 	return ServeTLS(t, handler, nil)
 }
 
-// ServeAt is Serve at an address.
+// ServeAt is like Serve, but listens on the given host:port.
 func ServeAt(t testing.TB, address string, handler http.Handler) *Server {
 	t.Helper()
-	return serveAt(t, address, handler, nil)
+	return startServer(t, address, handler, nil)
 }
 
-// ServeTLS runs a handler until the test ends, without TLS where certificate is
-// nil.
-func ServeTLS(t testing.TB, handler http.Handler, certificate *tls.Certificate) *Server {
+// ServeTLS is like Serve, but uses TLS unless cert is nil.
+func ServeTLS(t testing.TB, handler http.Handler, cert *tls.Certificate) *Server {
 	t.Helper()
-	return serveAt(t, "127.0.0.1:0", handler, certificate)
+	return startServer(t, anyLoopbackPort, handler, cert)
 }
 
-func serveAt(t testing.TB, address string, handler http.Handler, certificate *tls.Certificate) *Server {
+func startServer(t testing.TB, address string, handler http.Handler, cert *tls.Certificate) *Server {
 	t.Helper()
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal("listen:", err)
+	listener := listen(t, address)
+	scheme := "http"
+	if cert != nil {
+		scheme = "https"
+		listener = tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{*cert}})
 	}
-	s := &Server{Address: listener.Addr().String()}
-	s.URL = "http://" + s.Address
-	s.server = &http.Server{
-		Handler: handler, Protocols: protocols(true, true), DisableGeneralOptionsHandler: true,
-		ErrorLog: log.New(io.Discard, "", 0),
+
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	protocols.SetUnencryptedHTTP2(true)
+
+	s := &Server{
+		URL:     scheme + "://" + listener.Addr().String(),
+		Address: listener.Addr().String(),
+		server: &http.Server{
+			Handler:                      handler,
+			Protocols:                    &protocols,
+			DisableGeneralOptionsHandler: true,
+			ErrorLog:                     log.New(io.Discard, "", 0),
+		},
 	}
-	if certificate != nil {
-		s.URL = "https://" + s.Address
-		listener = tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{*certificate}})
-	}
-	s.group.Go(func() { _ = s.server.Serve(listener) })
+	s.wg.Go(func() { _ = s.server.Serve(listener) })
 	t.Cleanup(s.Close)
 	return s
 }
 
-// Port is the server's port.
-func (s *Server) Port() string { return s.Address[strings.LastIndexByte(s.Address, ':')+1:] }
-
-// Close cuts every connection and waits for the server's end.
-func (s *Server) Close() {
-	s.server.Close()
-	s.group.Wait()
+func listen(t testing.TB, address string) net.Listener {
+	t.Helper()
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal("failed to listen:", err)
+	}
+	return listener
 }
 
-// HTTP1Client follows no redirects and decodes no bodies.
-func HTTP1Client(t testing.TB) *http.Client { return client(t, protocols(true, false)) }
+// Port returns the port that the server listens on.
+func (s *Server) Port() string {
+	return s.Address[strings.LastIndexByte(s.Address, ':')+1:]
+}
 
-// HTTP2Client is the same over HTTP/2 without TLS.
-func HTTP2Client(t testing.TB) *http.Client { return client(t, protocols(false, true)) }
+// Close closes the listener and all connections, and waits for the accept loop to return.
+func (s *Server) Close() {
+	s.server.Close()
+	s.wg.Wait()
+}
 
-// Clients are both kinds of client by their protocol.
-var Clients = map[string]func(testing.TB) *http.Client{"HTTP/1.1": HTTP1Client, "HTTP/2": HTTP2Client}
+// HTTP1Client returns an HTTP/1.1 client that neither follows redirects nor decompresses bodies.
+func HTTP1Client(t testing.TB) *http.Client {
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	return newClient(t, &protocols)
+}
 
-func client(t testing.TB, over *http.Protocols) *http.Client {
-	transport := &http.Transport{Protocols: over, DisableCompression: true, ExpectContinueTimeout: 5 * time.Second}
+// HTTP2Client is like HTTP1Client, but uses cleartext HTTP/2 (h2c).
+func HTTP2Client(t testing.TB) *http.Client {
+	var protocols http.Protocols
+	protocols.SetUnencryptedHTTP2(true)
+	return newClient(t, &protocols)
+}
+
+// Clients maps each protocol name to its client constructor, for tests that run over both protocols.
+var Clients = map[string]func(testing.TB) *http.Client{
+	"HTTP/1.1": HTTP1Client,
+	"HTTP/2":   HTTP2Client,
+}
+
+func newClient(t testing.TB, protocols *http.Protocols) *http.Client {
+	transport := &http.Transport{
+		Protocols:             protocols,
+		DisableCompression:    true,
+		ExpectContinueTimeout: 5 * time.Second,
+	}
 	t.Cleanup(transport.CloseIdleConnections)
 	return &http.Client{
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-}
-
-func protocols(http1, http2 bool) *http.Protocols {
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(http1)
-	protocols.SetUnencryptedHTTP2(http2)
-	return protocols
 }

@@ -8,6 +8,7 @@ package agenttest
 import (
 	"bytes"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -22,20 +23,25 @@ import (
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 )
 
-// TypePrefix begins the type of every event of the agent.
+// TypePrefix is the common prefix of the agent's event types.
 const TypePrefix = "io.kubeflow.serving.inference."
 
-// Event is an event as a sink read it.
+// Event is a CloudEvent that a Sink received.
 type Event struct {
 	cloudevents.Event
-	Header     http.Header
+	// Header holds the headers of the HTTP request that carried the event.
+	Header http.Header
+	// Structured is true for structured content mode and false for binary content mode.
 	Structured bool
 }
 
-// Kind is the event's type without its prefix.
-func (e Event) Kind() string { return strings.TrimPrefix(e.Type(), TypePrefix) }
+// Kind returns the event type without TypePrefix: "request", "response", "failure" or "report".
+func (e Event) Kind() string {
+	return strings.TrimPrefix(e.Type(), TypePrefix)
+}
 
-// Attribute is an extension attribute as text, empty where it is absent.
+// Attribute returns an extension attribute as a string. It returns "" if the attribute is absent, and "?" if it is
+// neither a string nor an integer.
 func (e Event) Attribute(name string) string {
 	switch value := e.Extensions()[name].(type) {
 	case nil:
@@ -49,189 +55,221 @@ func (e Event) Attribute(name string) string {
 	}
 }
 
-// Attempt is one attempt to deliver an event to a sink.
+// Attempt describes one attempt to deliver an event to a Sink.
 type Attempt struct {
 	Event Event
-	// Total counts the attempts of all events, Try those of this one. Both
-	// begin at 1.
-	Total, Try int
+	// Total is the number of attempts that the sink has received for all events, including this attempt.
+	Total int
+	// Try is the number of attempts for this event ID, including this attempt.
+	Try int
 }
 
-// Responder responds to an attempt. The request's body can be read again. A
-// responder that writes nothing accepts the event.
+// Responder writes the sink's response to a delivery attempt. It may read the request body.
+// If it writes nothing, the sink responds with 202 Accepted.
 type Responder func(attempt Attempt, w http.ResponseWriter, r *http.Request)
 
-// Accept takes the event.
-func Accept(_ Attempt, w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) }
+// Accept is a Responder that responds with 202 Accepted.
+func Accept(_ Attempt, w http.ResponseWriter, _ *http.Request) {
+	w.WriteHeader(http.StatusAccepted)
+}
 
-// Hang gives no response.
+// Hang is a Responder that never responds. It blocks until the request is canceled.
 func Hang(_ Attempt, _ http.ResponseWriter, r *http.Request) {
 	<-r.Context().Done()
 	panic(http.ErrAbortHandler)
 }
 
-// RespondWithStatuses responds to the first attempt with the first status, and to any
-// attempt after the last one with the last one.
+// RespondWithStatuses returns a Responder that uses the given status codes in order, one per attempt,
+// and then repeats the last one.
 func RespondWithStatuses(statuses ...int) Responder {
 	return func(attempt Attempt, w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(statuses[min(attempt.Total, len(statuses))-1])
 	}
 }
 
-// Sink reads events by the CloudEvents SDK, as Knative's receivers do, and
-// keeps those that it responded to with 2xx.
+// Sink is a CloudEvents receiver that records every event it accepts with a 2xx status. Like Knative's receivers,
+// it decodes requests with the CloudEvents SDK. An invalid event fails the test.
 type Sink struct {
 	*Server
-	t           testing.TB
-	certificate *tls.Certificate
-	// down has every attempt fail with 503.
-	down atomic.Bool
+	t    testing.TB
+	cert *tls.Certificate
+	// unavailable makes every attempt fail with 503.
+	unavailable atomic.Bool
 
-	mu       sync.Mutex
-	respond  Responder
-	keep     func(Event)
-	requests int
-	tries    map[string]int
-	accepted []Event
+	// mu guards the fields below, and is held while onAccept runs.
+	mu           sync.Mutex
+	responder    Responder
+	onAccept     func(Event)
+	attemptCount int
+	attemptsByID map[string]int
+	events       []Event
 }
 
-// SinkOption changes a sink before it serves.
+// SinkOption configures a Sink before it starts.
 type SinkOption func(*Sink)
 
-// WithResponder has the sink respond to attempts in this way; nil accepts everything.
-func WithResponder(respond Responder) SinkOption { return func(s *Sink) { s.SetResponder(respond) } }
-
-// StartUnavailable has the sink fail every attempt with 503, until Recover.
-func StartUnavailable(s *Sink) { s.down.Store(true) }
-
-// WithEventHandler returns every event that the sink accepts to keep, and the sink keeps
-// none itself.
-func WithEventHandler(keep func(Event)) SinkOption { return func(s *Sink) { s.keep = keep } }
-
-// WithTLS has the sink serve with a certificate, unless that is nil.
-func WithTLS(certificate *tls.Certificate) SinkOption {
-	return func(s *Sink) { s.certificate = certificate }
+// WithResponder sets the sink's Responder. A nil responder accepts every event.
+func WithResponder(responder Responder) SinkOption {
+	return func(s *Sink) { s.SetResponder(responder) }
 }
 
-// NewSink returns a sink that serves until the test ends.
-func NewSink(t testing.TB, options ...SinkOption) *Sink {
+// StartUnavailable is a SinkOption that makes the sink respond with 503 until Recover is called.
+func StartUnavailable(s *Sink) {
+	s.unavailable.Store(true)
+}
+
+// WithEventHandler passes accepted events to handler instead of recording them. Calls to handler are serialized.
+func WithEventHandler(handler func(Event)) SinkOption {
+	return func(s *Sink) { s.onAccept = handler }
+}
+
+// WithTLS makes the sink serve TLS, unless cert is nil.
+func WithTLS(cert *tls.Certificate) SinkOption {
+	return func(s *Sink) { s.cert = cert }
+}
+
+// NewSink starts a sink that runs until the test finishes.
+func NewSink(t testing.TB, opts ...SinkOption) *Sink {
 	t.Helper()
-	s := &Sink{t: t, respond: Accept, tries: make(map[string]int)}
-	s.keep = func(e Event) { s.accepted = append(s.accepted, e) }
-	for _, set := range options {
-		set(s)
+	s := &Sink{t: t, responder: Accept, attemptsByID: make(map[string]int)}
+	s.onAccept = func(event Event) { s.events = append(s.events, event) }
+	for _, opt := range opts {
+		opt(s)
 	}
-	s.Server = ServeTLS(t, s, s.certificate)
+	s.Server = ServeTLS(t, s, s.cert)
 	return s
 }
 
-// Restart ends the sink's server and starts another one elsewhere.
+// Restart closes the sink's server and starts a new one on a fresh port. The recorded events are kept.
 func (s *Sink) Restart() {
 	s.t.Helper()
 	s.Server.Close()
-	s.Server = ServeTLS(s.t, s, s.certificate)
+	s.Server = ServeTLS(s.t, s, s.cert)
 }
 
-// SetResponder changes how the sink responds from now on; nil accepts everything.
-func (s *Sink) SetResponder(respond Responder) {
-	if respond == nil {
-		respond = Accept
+// SetResponder replaces the Responder for future attempts. A nil responder accepts every event.
+func (s *Sink) SetResponder(responder Responder) {
+	if responder == nil {
+		responder = Accept
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.respond = respond
+	s.responder = responder
 }
 
-// Recover ends the failure that Down began.
-func (s *Sink) Recover() { s.down.Store(false) }
+// Recover undoes StartUnavailable.
+func (s *Sink) Recover() {
+	s.unavailable.Store(false)
+}
 
-// ServeHTTP keeps an accepted event before its sender has the response.
+// ServeHTTP handles one delivery attempt. It records an accepted event before it sends the response, so an event that
+// the agent counts as sent is always visible to the test.
 func (s *Sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return
 	}
-	event, err := readEvent(r, body)
+	event, err := decodeEvent(r, body)
 	if err != nil {
-		s.t.Errorf("the CloudEvents SDK rejects an event: %v\n%v\n%.4096s", err, r.Header, body)
+		s.t.Errorf("sink received an invalid CloudEvent: %v\n%v\n%.4096s", err, r.Header, body)
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	s.mu.Lock()
-	s.requests++
-	s.tries[event.ID()]++
-	attempt := Attempt{Event: event, Total: s.requests, Try: s.tries[event.ID()]}
-	respond := s.respond
-	s.mu.Unlock()
-	response := &response{ResponseWriter: w, accept: func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.keep(event)
-	}}
-	if s.down.Load() {
-		response.WriteHeader(http.StatusServiceUnavailable)
+
+	attempt, responder := s.recordAttempt(event)
+	if s.unavailable.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
-	respond(attempt, response, r)
-	if !response.begun {
-		response.WriteHeader(http.StatusAccepted)
+
+	writer := &statusWatcher{ResponseWriter: w, onSuccess: func() { s.recordAccepted(event) }}
+	responder(attempt, writer, r)
+	if !writer.wroteHeader {
+		writer.WriteHeader(http.StatusAccepted)
 	}
 }
 
-func readEvent(r *http.Request, body []byte) (Event, error) {
+// recordAttempt counts an attempt, and returns it with the Responder that must handle it.
+func (s *Sink) recordAttempt(event Event) (Attempt, Responder) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.attemptCount++
+	s.attemptsByID[event.ID()]++
+	return Attempt{Event: event, Total: s.attemptCount, Try: s.attemptsByID[event.ID()]}, s.responder
+}
+
+func (s *Sink) recordAccepted(event Event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.onAccept(event)
+}
+
+func decodeEvent(r *http.Request, body []byte) (Event, error) {
 	message := cehttp.NewMessage(r.Header, io.NopCloser(bytes.NewReader(body)))
 	event, err := binding.ToEvent(r.Context(), message)
 	if err != nil {
-		return Event{}, err
+		return Event{}, fmt.Errorf("decode event: %w", err)
 	}
-	return Event{Event: *event, Header: r.Header, Structured: message.ReadEncoding() == binding.EncodingStructured}, event.Validate()
+	if err := event.Validate(); err != nil {
+		return Event{}, fmt.Errorf("validate event: %w", err)
+	}
+	structured := message.ReadEncoding() == binding.EncodingStructured
+	return Event{Event: *event, Header: r.Header, Structured: structured}, nil
 }
 
-// response calls accept when a response of 2xx begins.
-type response struct {
+// statusWatcher is an http.ResponseWriter that calls onSuccess just before it writes a 2xx status.
+type statusWatcher struct {
 	http.ResponseWriter
-	accept func()
-	begun  bool
+	onSuccess func()
+	// wroteHeader is true once a final (non-1xx) status has been written.
+	wroteHeader bool
 }
 
-func (r *response) WriteHeader(status int) {
-	if status >= 200 && !r.begun {
-		r.begun = true
-		if status < 300 {
-			r.accept()
+func (w *statusWatcher) WriteHeader(status int) {
+	if status >= http.StatusOK && !w.wroteHeader {
+		w.wroteHeader = true
+		if status < http.StatusMultipleChoices {
+			w.onSuccess()
 		}
 	}
-	r.ResponseWriter.WriteHeader(status)
+	w.ResponseWriter.WriteHeader(status)
 }
 
-func (r *response) Write(p []byte) (int, error) {
-	if !r.begun {
-		r.WriteHeader(http.StatusOK)
+func (w *statusWatcher) Write(p []byte) (int, error) {
+	if !w.wroteHeader {
+		w.WriteHeader(http.StatusOK)
 	}
-	return r.ResponseWriter.Write(p)
+	return w.ResponseWriter.Write(p)
 }
 
-func (r *response) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+// Unwrap supports http.ResponseController.
+func (w *statusWatcher) Unwrap() http.ResponseWriter {
+	return w.ResponseWriter
+}
 
-// AttemptCount is the number of attempts so far.
+// AttemptCount returns the number of delivery attempts so far, whether accepted or not.
 func (s *Sink) AttemptCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.requests
+	return s.attemptCount
 }
 
-// Events are the events that the sink accepted, in order.
+// Events returns the accepted events in arrival order.
 func (s *Sink) Events() []Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.accepted)
+	return slices.Clone(s.events)
 }
 
-// WaitForEvents waits for n events in all, and gives them by their numbers: two that are sent at a time arrive in any order.
+// WaitForEvents waits until the sink has accepted at least n events. It returns all of them sorted by sequence number,
+// because concurrent deliveries arrive in any order.
 func (s *Sink) WaitForEvents(n int) []Event {
 	s.t.Helper()
-	Eventually(s.t, strconv.Itoa(n)+" events have arrived", func() bool { return len(s.Events()) >= n })
+	Eventually(s.t, fmt.Sprintf("the sink has received %d events", n), func() bool {
+		return len(s.Events()) >= n
+	})
+
 	events := s.Events()
 	slices.SortStableFunc(events, func(a, b Event) int {
 		return strings.Compare(a.Attribute("agentsequence"), b.Attribute("agentsequence"))
@@ -239,17 +277,18 @@ func (s *Sink) WaitForEvents(n int) []Event {
 	return events
 }
 
-// WaitForKind waits for an event of a kind, and gives the first.
+// WaitForKind waits until the sink has accepted an event of the given Kind, and returns the first such event.
 func (s *Sink) WaitForKind(kind string) Event {
 	s.t.Helper()
-	var found Event
-	Eventually(s.t, "a "+kind+" event has arrived", func() bool {
-		events := s.Events()
-		at := slices.IndexFunc(events, func(e Event) bool { return e.Kind() == kind })
-		if at >= 0 {
-			found = events[at]
+	var match Event
+	Eventually(s.t, "the sink has received a "+kind+" event", func() bool {
+		for _, event := range s.Events() {
+			if event.Kind() == kind {
+				match = event
+				return true
+			}
 		}
-		return at >= 0
+		return false
 	})
-	return found
+	return match
 }

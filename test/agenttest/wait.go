@@ -10,26 +10,41 @@ import (
 	"time"
 )
 
-// Eventually waits until a condition holds. Its limit ends a test that hangs;
-// no test measures time by it.
-func Eventually(t testing.TB, what string, condition func() bool) {
+const (
+	defaultTimeout = 5 * time.Minute
+	// wallClockTimeout bounds a wait however busy the machine is.
+	wallClockTimeout = 10 * time.Minute
+
+	minPollInterval = time.Millisecond
+	maxPollInterval = 10 * time.Millisecond
+)
+
+// Eventually polls condition until it returns true, and fails the test after five minutes. The timeout only stops a
+// hung test; it is not a timing assertion. description states the condition, for the failure message.
+func Eventually(t testing.TB, description string, condition func() bool) {
 	t.Helper()
-	EventuallyWithin(t, 5*time.Minute, what, condition)
+	EventuallyWithin(t, defaultTimeout, description, condition)
 }
 
-// EventuallyWithin waits until a condition holds, for at most limit of the time in which
-// this process runs: on a busy machine both it and the agent wait, and hardly
-// any of that time passes.
-func EventuallyWithin(t testing.TB, limit time.Duration, what string, condition func() bool) {
+// EventuallyWithin is like Eventually with a custom timeout.
+//
+// Only the sleeps between polls count towards the timeout, each for at most twice its intended length. On an overloaded
+// machine the agent is starved of CPU just like the test, so that time is not held against it. Regardless of timeout,
+// the wait fails after ten minutes of wall-clock time.
+func EventuallyWithin(t testing.TB, timeout time.Duration, description string, condition func() bool) {
 	t.Helper()
-	step, used := time.Millisecond, time.Duration(0)
-	for deadline := time.Now().Add(10 * time.Minute); !condition(); {
-		begun := time.Now()
-		if used > limit || begun.After(deadline) {
-			t.Fatalf("not seen within %s: %s", limit, what)
+	deadline := time.Now().Add(wallClockTimeout)
+	interval := minPollInterval
+	var elapsed time.Duration
+
+	for !condition() {
+		sleepStart := time.Now()
+		if elapsed > timeout || sleepStart.After(deadline) {
+			t.Fatalf("condition not met within %s: %s", timeout, description)
 		}
-		time.Sleep(step)
-		used += min(time.Since(begun), 2*step)
-		step = min(2*step, 10*time.Millisecond)
+
+		time.Sleep(interval)
+		elapsed += min(time.Since(sleepStart), 2*interval)
+		interval = min(2*interval, maxPollInterval)
 	}
 }
