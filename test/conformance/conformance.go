@@ -3,9 +3,11 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package conformance checks the event contract: a step for each row of the tables in
-// docs/reference/events.md. Its own test runs them against a process, and test/e2e through a Broker and a
-// Trigger. The model behind the agent is that of test/test_images/model.
+// Package conformance verifies the event contract in docs/reference/events.md. Every row of the contract's tables of
+// event types and attributes has a Step.
+//
+// The tests in this package run the steps against local agent and queue-proxy processes, and test/e2e runs them on a
+// cluster, through a Broker and a Trigger. In both cases the model must be test/test_images/model.
 package conformance
 
 import (
@@ -19,113 +21,129 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// T is what a step needs of a test. testing.T and reconciler-test's feature.T have it.
+const (
+	predictPath = "/v1/models/m:predict"
+	// predictRequest is a request body in KServe's V1 protocol.
+	predictRequest = `{"instances":[[6.8,2.8,4.8,1.4]]}`
+	// predictResponsePrefix is how the model's response to predictRequest starts.
+	predictResponsePrefix = `{"predictions":[`
+)
+
+// T is the subset of testing.T that steps use. The feature.T of knative.dev/reconciler-test also implements it.
 type T interface {
-	Errorf(format string, arguments ...any)
-	Fatalf(format string, arguments ...any)
+	Errorf(format string, args ...any)
+	Fatalf(format string, args ...any)
 }
 
-// Environment is where an agent runs.
+// Environment is a deployed model with an agent and an event subscriber.
 type Environment interface {
-	// URL is the model's, without a path.
+	// URL returns the model's base URL, without a trailing slash.
 	URL() string
+	// Client returns the HTTP client for requests to URL.
 	Client() *http.Client
-	// Received are the agent's events that the subscriber got so far.
+	// Received returns the events that the subscriber has received so far.
 	Received() []agenttest.Event
-	// Await calls check until it gives no error.
-	Await(t T, what string, check func() error)
-	// Identity are attributes that every event has.
+	// Await polls check until it returns nil, and fails the test on timeout.
+	Await(t T, description string, check func() error)
+	// Identity returns the attributes that identify the model, which every event must carry.
 	Identity() map[string]string
 }
 
-// Exchange is a call of the model.
-type Exchange struct {
-	// Path is that of a prediction if it is empty.
-	Path, Body string
-	Header     http.Header
-	// Aborts says that the model breaks off.
-	Aborts bool
-}
-
-// Events are those of an exchange, by their kind.
-type Events map[string]agenttest.Event
-
-// Fixture is a place with one step's test.
+// Fixture is what a Step runs against.
 type Fixture struct {
 	T
 	Environment
 }
 
-// Prediction is a request of the V1 protocol, and Predicted the beginning of its response.
-const (
-	Prediction = `{"instances":[[6.8,2.8,4.8,1.4]]}`
-	Predicted  = `{"predictions":[`
-)
+// Exchange describes a POST request to the model.
+type Exchange struct {
+	// Path may include a query. If it is empty, Path and Body default to a V1 prediction request.
+	Path string
+	Body string
+	// Header is merged into the default headers, which are Content-Type: application/json and a unique X-Request-Id.
+	Header http.Header
+	// WantAbort is true if the model is expected to abort its response.
+	WantAbort bool
+}
 
-// Call makes an exchange and returns its two events.
-func (s *Fixture) Call(x Exchange) Events {
-	if x.Path == "" {
-		x.Path, x.Body = "/v1/models/m:predict", Prediction
-	}
-	request, err := http.NewRequest(http.MethodPost, s.URL()+x.Path, strings.NewReader(x.Body))
-	if err != nil {
-		s.Fatalf("%v", err)
-	}
-	id := uuid.NewString()
-	request.Header = http.Header{"Content-Type": {"application/json"}, "X-Request-Id": {id}}
-	for name, values := range x.Header {
-		request.Header[name] = values
-	}
-	response, err := s.Client().Do(request)
-	if err == nil {
-		_, err = io.Copy(io.Discard, response.Body)
-		response.Body.Close()
-	}
-	// An ingress that has passed nothing on yet responds itself.
-	if broke := err != nil || response.StatusCode == http.StatusBadGateway; broke != x.Aborts {
-		s.Errorf("the client got %v", err)
-	}
-	found := make(Events)
-	s.Await(s.T, "two events", func() error {
-		for _, e := range s.Received() {
-			if e.Attribute("clientrequestid") == id {
-				found[e.Kind()] = e
+// Events holds the two events of an exchange, keyed by kind: "request", and either "response" or "failure".
+type Events map[string]agenttest.Event
+
+// Call sends a request to the model, waits for the two events of the exchange, and returns them.
+func (f *Fixture) Call(exchange Exchange) Events {
+	requestID := uuid.NewString()
+	f.sendRequest(exchange, requestID)
+
+	events := make(Events)
+	f.Await(f.T, "both events of the exchange", func() error {
+		for _, event := range f.Received() {
+			if event.Attribute("clientrequestid") == requestID {
+				events[event.Kind()] = event
 			}
 		}
-		if len(found) != 2 {
-			return fmt.Errorf("there are %d", len(found))
+		if len(events) != 2 {
+			return fmt.Errorf("got %d events, want 2", len(events))
 		}
 		return nil
 	})
-	return found
+	return events
 }
 
-// Expect compares attributes of an event. An empty value means none.
-func (s *Fixture) Expect(e agenttest.Event, attributes map[string]string) {
+func (f *Fixture) sendRequest(exchange Exchange, requestID string) {
+	if exchange.Path == "" {
+		exchange.Path = predictPath
+		exchange.Body = predictRequest
+	}
+	req, err := http.NewRequest(http.MethodPost, f.URL()+exchange.Path, strings.NewReader(exchange.Body))
+	if err != nil {
+		f.Fatalf("failed to create request: %v", err)
+	}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "X-Request-Id": {requestID}}
+	for name, values := range exchange.Header {
+		req.Header[name] = values
+	}
+
+	resp, err := f.Client().Do(req)
+	if err == nil {
+		_, err = io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+	}
+
+	// If the model aborts before the ingress has forwarded anything, the ingress responds with 502.
+	aborted := err != nil || resp.StatusCode == http.StatusBadGateway
+	if aborted != exchange.WantAbort {
+		f.Errorf("response aborted: got %t, want %t (client error: %v)", aborted, exchange.WantAbort, err)
+	}
+}
+
+// Expect checks the attributes of an event. An empty value means that the attribute must be absent.
+// The key "data" stands for the event's data.
+func (f *Fixture) Expect(event agenttest.Event, attributes map[string]string) {
 	for name, want := range attributes {
-		got := e.Attribute(name)
-		switch name {
-		case "source":
-			got = e.Source()
-		case "subject":
-			got = e.Subject()
-		case "datacontenttype":
-			got = e.DataContentType()
-		case "data":
-			got = string(e.Data())
-		}
-		if got != want {
-			s.Errorf("%s of the %s is %.200q, want %.200q", name, e.Kind(), got, want)
+		if got := attributeValue(event, name); got != want {
+			f.Errorf("%s of the %s event: got %.200q, want %.200q", name, event.Kind(), got, want)
 		}
 	}
 }
 
-// Rows returns the first cells of the tables in the contract, without their marks.
-func Rows(contract string) (rows []string) {
-	for line := range strings.Lines(contract) {
-		if cells := strings.Split(line, "|"); len(cells) > 2 && strings.Contains(cells[1], "`") || strings.HasPrefix(line, "| your ") {
-			rows = append(rows, strings.TrimSpace(strings.ReplaceAll(strings.Split(line, "|")[1], "`", "")))
-		}
+// ExpectAll calls Expect for both events of an exchange.
+func (f *Fixture) ExpectAll(events Events, attributes map[string]string) {
+	for _, event := range events {
+		f.Expect(event, attributes)
 	}
-	return rows
+}
+
+func attributeValue(event agenttest.Event, name string) string {
+	switch name {
+	case "source":
+		return event.Source()
+	case "subject":
+		return event.Subject()
+	case "datacontenttype":
+		return event.DataContentType()
+	case "data":
+		return string(event.Data())
+	default:
+		return event.Attribute(name)
+	}
 }

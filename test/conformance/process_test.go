@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -22,161 +21,153 @@ import (
 	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )
 
-var agentBinary = flag.String("agent", "", "the agent's binary; without it the agent of this tree is built")
+var agentFlag = flag.String("agent", "", "path of the agent binary to test (default: build cmd/agent)")
 
-// readContract returns the part of the page that says what events have.
-func readContract(t *testing.T) string {
-	t.Helper()
-	text, err := os.ReadFile("../../docs/reference/events.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	contract, _, found := strings.Cut(string(text), "\n## Delivery\n")
-	if !found {
-		t.Fatal("the page has no section about delivery")
-	}
-	return contract
-}
+// modelPortPattern extracts the port from the test model's log.
+var modelPortPattern = regexp.MustCompile(`"address":"[^"]*:(\d+)"`)
 
-func TestEveryRowHasAStep(t *testing.T) {
-	rows := Rows(readContract(t))
-	checked := []string{"report"}
-	for _, step := range Steps {
-		checked = append(checked, step.Row)
-	}
-	slices.Sort(rows)
-	slices.Sort(checked)
-	if !slices.Equal(rows, checked) {
-		t.Errorf("the contract has the rows\n%q, and there are steps for\n%q", rows, checked)
-	}
-}
-
-// TestTheExamplesAreEvents of the contract: with the attributes that it names, and no other.
-func TestTheExamplesAreEvents(t *testing.T) {
-	text := readContract(t)
-	known := strings.Join(Rows(text), ", ") + ", specversion, type, data, data_base64, team"
-	examples := regexp.MustCompile("(?m)^{\"specversion.*}$").FindAllString(text, -1)
-	if len(examples) != 4 {
-		t.Fatalf("there are %d examples, want one of each type", len(examples))
-	}
-	for _, example := range examples {
-		var event map[string]any
-		if err := json.Unmarshal([]byte(example), &event); err != nil {
-			t.Fatalf("%s: %v", example, err)
-		}
-		for name := range event {
-			if !slices.Contains(strings.Split(known, ", "), name) {
-				t.Errorf("the contract doesn't name %s", name)
-			}
-		}
-	}
-}
-
-// TestContract runs every step against both programs that make events.
+// TestContract runs every step against the agent and against Sidenote's queue-proxy.
 func TestContract(t *testing.T) {
-	directory := t.TempDir()
+	binDir := t.TempDir()
 	packages := []string{"github.com/sidenote-dev/sidenote/test/test_images/model"}
-	if *agentBinary == "" {
-		*agentBinary = filepath.Join(directory, "agent")
+	agentBinary := *agentFlag
+	if agentBinary == "" {
+		agentBinary = filepath.Join(binDir, "agent")
 		packages = append(packages, "github.com/sidenote-dev/sidenote/cmd/agent")
 	}
-	build := exec.Command("go", append([]string{"build", "-o", directory}, packages...)...)
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("building the agent and the model: %v\n%s", err, output)
-	}
-	model := startModel(t, filepath.Join(directory, "model"))
+	buildBinaries(t, binDir, packages)
+	modelURL := startModel(t, filepath.Join(binDir, "model"))
+
 	t.Run("agent", func(t *testing.T) {
-		testContract(t, model, agenttest.Process(func(line []string) *exec.Cmd {
-			command := exec.Command(*agentBinary, line...)
-			command.Env = append(os.Environ(), "K_REVISION="+agenttest.Revision)
-			return command
+		testContract(t, modelURL, agenttest.Process(func(args []string) *exec.Cmd {
+			cmd := exec.Command(agentBinary, args...)
+			cmd.Env = append(os.Environ(), "K_REVISION="+agenttest.Revision)
+			return cmd
 		}))
 	})
+
 	t.Run("queue-proxy", func(t *testing.T) {
-		binary := filepath.Join(directory, "queue-proxy")
+		binary := filepath.Join(binDir, "queue-proxy")
 		if err := queueproxy.Build(t.Context(), "../..", binary); err != nil {
-			t.Fatal(err)
+			t.Fatal("failed to build queue-proxy:", err)
 		}
-		testContract(t, model, agenttest.QueueProxy(binary, "shop/"+agenttest.Source))
+		testContract(t, modelURL, agenttest.QueueProxy(binary, "shop/"+agenttest.Source))
 	})
 }
 
-func testContract(t *testing.T, model string, launch agenttest.Launcher) {
-	shared := startAgent(t, launch, model)
+func testContract(t *testing.T, modelURL string, launch agenttest.Launcher) {
+	sharedHarness := startAgent(t, launch, modelURL)
+
+	// The enclosing subtest waits for the parallel steps, so they finish before the shared agent shuts down.
 	t.Run("steps", func(t *testing.T) {
 		for _, step := range Steps {
 			t.Run(step.Row, func(t *testing.T) {
 				t.Parallel()
-				at := shared
+				harness := sharedHarness
 				if step.Settings != nil {
-					at = startAgent(t, launch, model, step.Settings...)
+					harness = startAgent(t, launch, modelURL, step.Settings...)
 				}
-				step.Check(&Fixture{T: t, Environment: &process{at, agenttest.HTTP1Client(t)}})
+				env := &localEnvironment{harness: harness, client: agenttest.HTTP1Client(t)}
+				step.Check(&Fixture{T: t, Environment: env})
 			})
 		}
 	})
-	t.Run("report", func(t *testing.T) {
-		shared.Terminate()
-		shared.Wait()
-		report := shared.Sink.WaitForKind("report")
-		var counts struct {
-			Numbered, Sent, Pending uint64
-			Lost, Filtered          map[string]uint64
-		}
-		if err := json.Unmarshal(report.Data(), &counts); err != nil || counts.Numbered == 0 || counts.Numbered != counts.Sent || report.Attribute("team") != "" {
-			t.Errorf("%v: %v", err, report)
-		}
-		if number := fmt.Sprintf("%012d", counts.Numbered+1); report.Attribute("agentsequence") != number {
-			t.Errorf("the report has the number %s, want %s", report.Attribute("agentsequence"), number)
-		}
-	})
+
+	t.Run("report", func(t *testing.T) { testReportEvent(t, sharedHarness) })
 }
 
-// startModel runs the test model until the test ends, and returns its URL.
+// testReportEvent shuts the agent down and checks the report that it sends.
+func testReportEvent(t *testing.T, harness *agenttest.Harness) {
+	harness.Terminate()
+	harness.Wait()
+	report := harness.Sink.WaitForKind("report")
+
+	var stats struct {
+		Numbered uint64
+		Sent     uint64
+		Pending  uint64
+		Lost     map[string]uint64
+		Filtered map[string]uint64
+	}
+	if err := json.Unmarshal(report.Data(), &stats); err != nil {
+		t.Fatalf("failed to decode report %s: %v", report.Data(), err)
+	}
+	if stats.Numbered == 0 || stats.Numbered != stats.Sent {
+		t.Errorf("got report %s, want numbered > 0 and sent = numbered", report.Data())
+	}
+
+	if got := report.Attribute("team"); got != "" {
+		t.Errorf("got team %q, want no custom attributes on a report", got)
+	}
+	wantSequence := fmt.Sprintf("%012d", stats.Numbered+1)
+	if got := report.Attribute("agentsequence"); got != wantSequence {
+		t.Errorf("agentsequence: got %s, want %s", got, wantSequence)
+	}
+}
+
+func buildBinaries(t *testing.T, outputDir string, packages []string) {
+	t.Helper()
+	cmd := exec.Command("go", append([]string{"build", "-o", outputDir}, packages...)...)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("failed to build %v: %v\n%s", packages, err, output)
+	}
+}
+
+// startModel runs the test model until the test finishes, and returns its URL.
 func startModel(t *testing.T, binary string) string {
 	t.Helper()
-	log := new(agenttest.SyncBuffer)
-	command := exec.Command(binary)
-	command.Env = append(os.Environ(), "PORT=0")
-	command.Stdout, command.Stderr = log, log
-	if err := command.Start(); err != nil {
-		t.Fatal(err)
+	logs := new(agenttest.SyncBuffer)
+	cmd := exec.Command(binary)
+	cmd.Env = append(os.Environ(), "PORT=0")
+	cmd.Stdout = logs
+	cmd.Stderr = logs
+	if err := cmd.Start(); err != nil {
+		t.Fatal("failed to start the model:", err)
 	}
 	t.Cleanup(func() {
-		_ = command.Process.Kill()
-		_ = command.Wait()
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
 	})
-	address := regexp.MustCompile(`"address":"[^"]*:(\d+)"`)
-	agenttest.Eventually(t, "the model is loaded", func() bool { return strings.Contains(log.String(), `"loaded"`) })
-	return "http://127.0.0.1:" + address.FindStringSubmatch(log.String())[1]
+
+	agenttest.Eventually(t, "the model is loaded", func() bool { return strings.Contains(logs.String(), `"loaded"`) })
+	return "http://127.0.0.1:" + modelPortPattern.FindStringSubmatch(logs.String())[1]
 }
 
-func startAgent(t *testing.T, launch agenttest.Launcher, model string, settings ...string) *agenttest.Harness {
+// startAgent starts an agent with the custom attributes in Metadata and the identity that localEnvironment reports.
+func startAgent(t *testing.T, launch agenttest.Launcher, modelURL string, settings ...string) *agenttest.Harness {
 	t.Helper()
-	line := []string{"--target=" + model}
+	args := []string{"--target=" + modelURL}
 	for name, value := range Metadata {
-		line = append(line, "--metadata="+name+"="+value)
+		args = append(args, "--metadata="+name+"="+value)
 	}
-	settings = append(settings, "inferenceService: my-model", "namespace: shop", "component: predictor")
-	return agenttest.NewHarness(t, launch, agenttest.WithArgs(line...), agenttest.WithSettings(settings...))
+	return agenttest.NewHarness(t, launch,
+		agenttest.WithArgs(args...),
+		agenttest.WithSettings(settings...),
+		agenttest.WithSettings("inferenceService: my-model", "namespace: shop", "component: predictor"),
+	)
 }
 
-// process is a place at an agent's process.
-type process struct {
-	rig    *agenttest.Harness
-	client *http.Client
+// localEnvironment implements Environment for an agent or queue-proxy process on loopback.
+type localEnvironment struct {
+	harness *agenttest.Harness
+	client  *http.Client
 }
 
-func (p *process) URL() string                 { return p.rig.URL }
-func (p *process) Client() *http.Client        { return p.client }
-func (p *process) Received() []agenttest.Event { return p.rig.Sink.Events() }
-func (p *process) Identity() map[string]string {
+func (e *localEnvironment) URL() string                 { return e.harness.URL }
+func (e *localEnvironment) Client() *http.Client        { return e.client }
+func (e *localEnvironment) Received() []agenttest.Event { return e.harness.Sink.Events() }
+
+func (e *localEnvironment) Await(t T, description string, check func() error) {
+	agenttest.Eventually(t.(testing.TB), description, func() bool { return check() == nil })
+}
+
+func (e *localEnvironment) Identity() map[string]string {
 	return map[string]string{
-		"source": agenttest.Source, "inferenceservicename": "my-model", "namespace": "shop", "component": "predictor", "revision": agenttest.Revision,
+		"source":               agenttest.Source,
+		"inferenceservicename": "my-model",
+		"namespace":            "shop",
+		"component":            "predictor",
+		"revision":             agenttest.Revision,
 	}
-}
-
-func (p *process) Await(t T, what string, check func() error) {
-	agenttest.Eventually(t.(testing.TB), what, func() bool { return check() == nil })
 }

@@ -12,165 +12,292 @@ import (
 	"time"
 )
 
-// Step checks a row.
+// Step verifies one table row of the event contract.
 type Step struct {
-	// Row is the row's first cell.
+	// Row is the first cell of the row, without backticks.
 	Row string
-	// Settings are those of an agent of its own. The other steps share one, with the Metadata.
+	// Settings are YAML lines for the agent's --settings flag. A step with Settings needs a dedicated agent;
+	// all other steps can share one.
 	Settings []string
-	Check    func(*Fixture)
+	// Check sends requests and verifies their events.
+	Check func(*Fixture)
 }
 
-// Metadata is what the owner of the shared agent's model has chosen.
+// Metadata holds the custom attributes that the agent under test must be configured to add to events.
 var Metadata = map[string]string{"team": "ai-platform", "region": "東京 50%"}
 
-// echoes has the model respond with the request's body.
-var echoes = http.Header{"X-Model-Echo": {"true"}}
-
-const chat = `{"model":"m-1","choices":[{"index":0,"finish_reason":"stop"}],"usage":{"prompt_tokens":40,"completion_tokens":3,"completion_tokens_details":{"reasoning_tokens":1},"prompt_tokens_details":{"cached_tokens":20}}}`
-
-// Steps has a step for each row. Report is apart: a minute passes, or the agent ends.
+// Steps covers every row of the contract except "report". The agent sends a report only once a minute and at shutdown,
+// so that row is tested separately.
 var Steps = []Step{
-	{Row: "request", Check: func(s *Fixture) {
-		s.Expect(s.Call(Exchange{})["request"], map[string]string{"data": Prediction, "omitted": "", "partial": ""})
-	}},
-	{Row: "response", Check: func(s *Fixture) {
-		answer := s.Call(Exchange{})["response"]
-		if data := string(answer.Data()); len(data) < len(Predicted) || data[:len(Predicted)] != Predicted {
-			s.Errorf("the data is %s", data)
-		}
-	}},
-	{Row: "failure", Check: func(s *Fixture) {
-		refused := s.Call(Exchange{Header: http.Header{"X-Model-Status": {"503"}}})
-		s.Expect(refused["failure"], map[string]string{"statuscode": "503", "partial": "", "datacontenttype": "application/json"})
-		broken := s.Call(Exchange{Header: http.Header{"X-Model-Abort": {"0"}}, Aborts: true})
-		s.Expect(broken["failure"], map[string]string{"data": "", "datacontenttype": ""})
-	}},
+	// Event types.
+	{Row: "request", Check: checkRequestEvent},
+	{Row: "response", Check: checkResponseEvent},
+	{Row: "failure", Check: checkFailureEvent},
 
-	{Row: "id", Check: func(s *Fixture) {
-		if events := s.Call(Exchange{}); events["request"].ID() == events["response"].ID() || events["request"].ID() == "" {
-			s.Errorf("the ids are %q and %q", events["request"].ID(), events["response"].ID())
-		}
-	}},
-	{Row: "source", Check: func(s *Fixture) {
-		for _, e := range s.Call(Exchange{}) {
-			s.Expect(e, map[string]string{"source": s.Identity()["source"]})
-		}
-	}},
-	{Row: "time", Check: func(s *Fixture) {
-		events := s.Call(Exchange{Header: http.Header{"X-Model-Delay": {"10ms"}}})
-		if took := events["response"].Time().Sub(events["request"].Time()); took < 10*time.Millisecond || took > time.Minute {
-			s.Errorf("between the events are %s", took)
-		}
-	}},
-	{Row: "subject", Check: func(s *Fixture) {
-		for _, e := range s.Call(Exchange{Path: "/v1/models/a%2Fb:predict?x=1", Body: Prediction}) {
-			s.Expect(e, map[string]string{"subject": "/v1/models/a%2Fb:predict"})
-		}
-	}},
-	{Row: "httpmethod, urlquery", Check: func(s *Fixture) {
-		const query = "api-version=2024-10-21&stream=true"
-		events := s.Call(Exchange{Path: "/v1/models/m:predict?api_key=x&" + query + "&sig=x&version=1%3Btoken&session=x", Body: Prediction})
-		s.Expect(events["request"], map[string]string{"httpmethod": "POST", "urlquery": query})
-		s.Expect(events["response"], map[string]string{"httpmethod": "", "urlquery": ""})
-	}},
-	{Row: "datacontenttype", Check: func(s *Fixture) {
-		header := http.Header{"X-Model-Echo": {"true"}, "Content-Type": {"text/plain;charset=UTF-8"}}
-		for _, e := range s.Call(Exchange{Path: "/x", Body: "text", Header: header}) {
-			s.Expect(e, map[string]string{"datacontenttype": "text/plain; charset=UTF-8", "data": "text"})
-		}
-	}},
-	{Row: "correlationid", Check: func(s *Fixture) {
-		events := s.Call(Exchange{})
-		if id := events["request"].Attribute("correlationid"); id == "" || id != events["response"].Attribute("correlationid") {
-			s.Errorf("the correlationid is %q", id)
-		}
-	}},
-	{Row: "your annotations", Check: func(s *Fixture) {
-		for _, e := range s.Call(Exchange{}) {
-			s.Expect(e, Metadata)
-		}
-	}},
-	{Row: "inferenceservicename, namespace, component, revision", Check: func(s *Fixture) {
-		for _, e := range s.Call(Exchange{}) {
-			s.Expect(e, s.Identity())
-		}
-	}},
-	{Row: "statuscode, grpcstatus, durationms", Check: func(s *Fixture) {
-		answer := s.Call(Exchange{Header: http.Header{"X-Model-Delay": {"10ms"}}})["response"]
-		s.Expect(answer, map[string]string{"statuscode": "200", "grpcstatus": ""})
-		if took, err := strconv.Atoi(answer.Attribute("durationms")); err != nil || took < 10 {
-			s.Errorf("durationms is %q", answer.Attribute("durationms"))
-		}
-	}},
-	{Row: "omitted", Check: func(s *Fixture) {
-		header := http.Header{"X-Model-Echo": {"true"}, "Content-Encoding": {"compress"}}
-		for _, e := range s.Call(Exchange{Path: "/x", Body: "\x1f\x9d", Header: header}) {
-			s.Expect(e, map[string]string{"omitted": "encoding", "data": "", "datacontenttype": ""})
-		}
-		large := s.Call(Exchange{Path: "/v1/models/m:predict", Body: strings.Repeat(" ", 800_000) + Prediction})
-		s.Expect(large["request"], map[string]string{"omitted": "size", "data": ""})
-	}},
-	{Row: "partial", Check: func(s *Fixture) {
-		broken := s.Call(Exchange{Header: http.Header{"X-Model-Abort": {"10"}}, Aborts: true})["failure"]
-		s.Expect(broken, map[string]string{"partial": "true", "data": Predicted[:10], "datacontenttype": "application/octet-stream"})
-	}},
-	{Row: "genairequestmodel", Check: func(s *Fixture) {
-		events := s.Call(Exchange{Path: "/v1/chat/completions", Body: chat, Header: echoes})
-		s.Expect(events["request"], map[string]string{"genairequestmodel": "m-1"})
-	}},
-	{Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaioutputtokens, genaireasoningtokens, genaifinishreasons, genaifirstchunkms, genaierrortype", Check: func(s *Fixture) {
-		events := s.Call(Exchange{Path: "/v1/chat/completions", Body: chat, Header: echoes})
-		s.Expect(events["response"], map[string]string{
-			"genairesponsemodel": "m-1", "genaiinputtokens": "40", "genaicachedtokens": "20", "genaioutputtokens": "3",
-			"genaireasoningtokens": "1", "genaifinishreasons": "stop", "genaierrortype": "",
-		})
-		failed := s.Call(Exchange{Path: "/v1/chat/completions", Body: `{"model":"m-1","error":{"type":"overloaded"}}`, Header: echoes})
-		s.Expect(failed["failure"], map[string]string{"statuscode": "200", "genaierrortype": "overloaded"})
-	}},
-	{Row: "genaioperation", Check: func(s *Fixture) {
-		for _, e := range s.Call(Exchange{Path: "/v1/chat/completions", Body: chat, Header: echoes}) {
-			s.Expect(e, map[string]string{"genaioperation": "chat"})
-		}
-	}},
-	{Row: "mcpmethod, genaitool", Check: func(s *Fixture) {
-		body := `{"method":"tools/call","params":{"name":"delete_user"},"result":{"isError":true}}`
-		events := s.Call(Exchange{Path: "/mcp", Body: body, Header: echoes})
-		s.Expect(events["request"], map[string]string{"mcpmethod": "tools/call", "genaitool": "delete_user"})
-		s.Expect(events["failure"], map[string]string{"mcpmethod": "tools/call", "genaitool": "delete_user", "genaierrortype": "tool_error", "statuscode": "200"})
-	}},
-	{Row: "inferenceheaderlen", Check: func(s *Fixture) {
-		header := http.Header{"Inference-Header-Content-Length": {"13"}}
-		events := s.Call(Exchange{Path: "/v2/models/m/infer", Body: `{"inputs":[]}` + "\x00\x01", Header: header})
-		s.Expect(events["request"], map[string]string{"inferenceheaderlen": "13", "datacontenttype": "application/octet-stream"})
-	}},
-	{Row: "clientrequestid, traceparent", Check: func(s *Fixture) {
-		// The events are found by their clientrequestid.
-		const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-		for _, e := range s.Call(Exchange{Header: http.Header{"Traceparent": {parent}}}) {
-			s.Expect(e, map[string]string{"traceparent": parent})
-		}
-	}},
-	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: func(s *Fixture) {
-		for _, e := range s.Call(Exchange{}) {
-			s.Expect(e, map[string]string{"sampledrate": "1"})
-		}
-	}},
-	{Row: "agenthops", Check: func(s *Fixture) {
-		for _, e := range s.Call(Exchange{}) {
-			s.Expect(e, map[string]string{"agenthops": ""})
-		}
-		caused := http.Header{"Ce-Specversion": {"1.0"}, "Ce-Id": {"1"}, "Ce-Source": {"x"}, "Ce-Type": {"x"}, "Ce-Agenthops": {"1"}, "X-Model-Echo": {"true"}}
-		for _, e := range s.Call(Exchange{Path: "/x", Body: "{}", Header: caused}) {
-			s.Expect(e, map[string]string{"agenthops": "2"})
-		}
-	}},
-	{Row: "agentinstance, agentsequence", Check: func(s *Fixture) {
-		events := s.Call(Exchange{})
-		first, second := events["request"], events["response"]
-		if first.Attribute("agentinstance") == "" || first.Attribute("agentinstance") != second.Attribute("agentinstance") ||
-			first.Attribute("agentsequence") >= second.Attribute("agentsequence") {
-			s.Errorf("the events are %v and %v", first, second)
-		}
-	}},
+	// Attributes.
+	{Row: "id", Check: checkID},
+	{Row: "source", Check: checkSource},
+	{Row: "time", Check: checkTime},
+	{Row: "subject", Check: checkSubject},
+	{Row: "httpmethod, urlquery", Check: checkMethodAndQuery},
+	{Row: "datacontenttype", Check: checkDataContentType},
+	{Row: "correlationid", Check: checkCorrelationID},
+	{Row: annotationsRow, Check: checkMetadata},
+	{Row: "inferenceservicename, namespace, component, revision", Check: checkModelIdentity},
+	{Row: "statuscode, grpcstatus, durationms", Check: checkStatusAndDuration},
+	{Row: "omitted", Check: checkOmitted},
+	{Row: "partial", Check: checkPartial},
+	{Row: "genairequestmodel", Check: checkGenAIRequest},
+	{
+		Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaioutputtokens, " +
+			"genaireasoningtokens, genaifinishreasons, genaifirstchunkms, genaierrortype",
+		Check: checkGenAIResponse,
+	},
+	{Row: "genaioperation", Check: checkGenAIOperation},
+	{Row: "mcpmethod, genaitool", Check: checkMCPToolCall},
+	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
+	{Row: "clientrequestid, traceparent", Check: checkTraceContext},
+	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
+	{Row: "agenthops", Check: checkAgentHops},
+	{Row: "agentinstance, agentsequence", Check: checkInstanceAndSequence},
+}
+
+// annotationsRow is the row about custom attributes. It is the only row whose first cell has no backticks.
+const annotationsRow = "your annotations"
+
+const (
+	chatPath = "/v1/chat/completions"
+
+	// chatBody serves as both the request and the response of an echoed chat completion.
+	chatBody = `{"model":"m-1","choices":[{"index":0,"finish_reason":"stop"}],` +
+		`"usage":{"prompt_tokens":40,"completion_tokens":3,` +
+		`"completion_tokens_details":{"reasoning_tokens":1},"prompt_tokens_details":{"cached_tokens":20}}}`
+
+	modelDelay = 10 * time.Millisecond
+)
+
+// echoExchange makes the model respond with the request body.
+func echoExchange(path, body string) Exchange {
+	return Exchange{Path: path, Body: body, Header: http.Header{"X-Model-Echo": {"true"}}}
+}
+
+// delayedExchange makes the model wait for modelDelay before it responds.
+func delayedExchange() Exchange {
+	return Exchange{Header: http.Header{"X-Model-Delay": {modelDelay.String()}}}
+}
+
+// abortedExchange makes the model abort its response after bodyBytes bytes of the body.
+func abortedExchange(bodyBytes int) Exchange {
+	return Exchange{Header: http.Header{"X-Model-Abort": {strconv.Itoa(bodyBytes)}}, WantAbort: true}
+}
+
+func checkRequestEvent(f *Fixture) {
+	events := f.Call(Exchange{})
+	f.Expect(events["request"], map[string]string{"data": predictRequest, "omitted": "", "partial": ""})
+}
+
+func checkResponseEvent(f *Fixture) {
+	events := f.Call(Exchange{})
+	if data := string(events["response"].Data()); !strings.HasPrefix(data, predictResponsePrefix) {
+		f.Errorf("data of the response event: got %q, want prefix %q", data, predictResponsePrefix)
+	}
+}
+
+func checkFailureEvent(f *Fixture) {
+	events := f.Call(Exchange{Header: http.Header{"X-Model-Status": {"503"}}})
+	f.Expect(events["failure"], map[string]string{
+		"statuscode":      "503",
+		"partial":         "",
+		"datacontenttype": "application/json",
+	})
+
+	events = f.Call(abortedExchange(0))
+	f.Expect(events["failure"], map[string]string{"data": "", "datacontenttype": ""})
+}
+
+func checkID(f *Fixture) {
+	events := f.Call(Exchange{})
+	requestID := events["request"].ID()
+	responseID := events["response"].ID()
+	if requestID == "" || requestID == responseID {
+		f.Errorf("got IDs %q and %q, want distinct, non-empty IDs", requestID, responseID)
+	}
+}
+
+func checkSource(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"source": f.Identity()["source"]})
+}
+
+func checkTime(f *Fixture) {
+	events := f.Call(delayedExchange())
+	elapsed := events["response"].Time().Sub(events["request"].Time())
+	if elapsed < modelDelay || elapsed > time.Minute {
+		f.Errorf("time between the events: got %s, want between %s and %s", elapsed, modelDelay, time.Minute)
+	}
+}
+
+func checkSubject(f *Fixture) {
+	events := f.Call(Exchange{Path: "/v1/models/a%2Fb:predict?x=1", Body: predictRequest})
+	f.ExpectAll(events, map[string]string{"subject": "/v1/models/a%2Fb:predict"})
+}
+
+func checkMethodAndQuery(f *Fixture) {
+	const (
+		allowedQuery = "api-version=2024-10-21&stream=true"
+		fullQuery    = "api_key=x&" + allowedQuery + "&sig=x&version=1%3Btoken&session=x"
+	)
+	events := f.Call(Exchange{Path: predictPath + "?" + fullQuery, Body: predictRequest})
+	f.Expect(events["request"], map[string]string{"httpmethod": "POST", "urlquery": allowedQuery})
+	f.Expect(events["response"], map[string]string{"httpmethod": "", "urlquery": ""})
+}
+
+func checkDataContentType(f *Fixture) {
+	exchange := echoExchange("/x", "text")
+	exchange.Header.Set("Content-Type", "text/plain;charset=UTF-8")
+	f.ExpectAll(f.Call(exchange), map[string]string{"datacontenttype": "text/plain; charset=UTF-8", "data": "text"})
+}
+
+func checkCorrelationID(f *Fixture) {
+	events := f.Call(Exchange{})
+	requestID := events["request"].Attribute("correlationid")
+	responseID := events["response"].Attribute("correlationid")
+	if requestID == "" || requestID != responseID {
+		f.Errorf("correlationid: got %q and %q, want the same non-empty value", requestID, responseID)
+	}
+}
+
+func checkMetadata(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), Metadata)
+}
+
+func checkModelIdentity(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), f.Identity())
+}
+
+func checkStatusAndDuration(f *Fixture) {
+	response := f.Call(delayedExchange())["response"]
+	f.Expect(response, map[string]string{"statuscode": "200", "grpcstatus": ""})
+
+	value := response.Attribute("durationms")
+	millis, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || millis < modelDelay.Milliseconds() {
+		f.Errorf("durationms: got %q, want an integer of at least %d", value, modelDelay.Milliseconds())
+	}
+}
+
+func checkOmitted(f *Fixture) {
+	// The agent cannot decode the "compress" content coding.
+	compressed := echoExchange("/x", "\x1f\x9d")
+	compressed.Header.Set("Content-Encoding", "compress")
+	f.ExpectAll(f.Call(compressed), map[string]string{"omitted": "encoding", "data": "", "datacontenttype": ""})
+
+	oversized := Exchange{Path: predictPath, Body: strings.Repeat(" ", 800_000) + predictRequest}
+	f.Expect(f.Call(oversized)["request"], map[string]string{"omitted": "size", "data": ""})
+}
+
+func checkPartial(f *Fixture) {
+	const bodyBytes = 10
+	events := f.Call(abortedExchange(bodyBytes))
+	f.Expect(events["failure"], map[string]string{
+		"partial":         "true",
+		"data":            predictResponsePrefix[:bodyBytes],
+		"datacontenttype": "application/octet-stream",
+	})
+}
+
+func checkGenAIRequest(f *Fixture) {
+	events := f.Call(echoExchange(chatPath, chatBody))
+	f.Expect(events["request"], map[string]string{"genairequestmodel": "m-1"})
+}
+
+func checkGenAIResponse(f *Fixture) {
+	events := f.Call(echoExchange(chatPath, chatBody))
+	f.Expect(events["response"], map[string]string{
+		"genairesponsemodel":   "m-1",
+		"genaiinputtokens":     "40",
+		"genaicachedtokens":    "20",
+		"genaioutputtokens":    "3",
+		"genaireasoningtokens": "1",
+		"genaifinishreasons":   "stop",
+		"genaierrortype":       "",
+	})
+
+	// An error in the body is a failure even though the status is 200.
+	events = f.Call(echoExchange(chatPath, `{"model":"m-1","error":{"type":"overloaded"}}`))
+	f.Expect(events["failure"], map[string]string{"statuscode": "200", "genaierrortype": "overloaded"})
+}
+
+func checkGenAIOperation(f *Fixture) {
+	f.ExpectAll(f.Call(echoExchange(chatPath, chatBody)), map[string]string{"genaioperation": "chat"})
+}
+
+func checkMCPToolCall(f *Fixture) {
+	const body = `{"method":"tools/call","params":{"name":"delete_user"},"result":{"isError":true}}`
+	events := f.Call(echoExchange("/mcp", body))
+	f.Expect(events["request"], map[string]string{"mcpmethod": "tools/call", "genaitool": "delete_user"})
+	f.Expect(events["failure"], map[string]string{
+		"mcpmethod":      "tools/call",
+		"genaitool":      "delete_user",
+		"genaierrortype": "tool_error",
+		"statuscode":     "200",
+	})
+}
+
+func checkInferenceHeaderLength(f *Fixture) {
+	events := f.Call(Exchange{
+		Path:   "/v2/models/m/infer",
+		Body:   `{"inputs":[]}` + "\x00\x01",
+		Header: http.Header{"Inference-Header-Content-Length": {"13"}},
+	})
+	f.Expect(events["request"], map[string]string{
+		"inferenceheaderlen": "13",
+		"datacontenttype":    "application/octet-stream",
+	})
+}
+
+// checkTraceContext covers clientrequestid implicitly, because Call finds the events by that attribute.
+func checkTraceContext(f *Fixture) {
+	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+	events := f.Call(Exchange{Header: http.Header{"Traceparent": {traceparent}}})
+	f.ExpectAll(events, map[string]string{"traceparent": traceparent})
+}
+
+func checkSampledRate(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sampledrate": "1"})
+}
+
+func checkAgentHops(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"agenthops": ""})
+
+	// A request that is itself a CloudEvent increments the hop count.
+	events := f.Call(Exchange{
+		Path: "/x",
+		Body: "{}",
+		Header: http.Header{
+			"Ce-Specversion": {"1.0"},
+			"Ce-Id":          {"1"},
+			"Ce-Source":      {"x"},
+			"Ce-Type":        {"x"},
+			"Ce-Agenthops":   {"1"},
+			"X-Model-Echo":   {"true"},
+		},
+	})
+	f.ExpectAll(events, map[string]string{"agenthops": "2"})
+}
+
+func checkInstanceAndSequence(f *Fixture) {
+	events := f.Call(Exchange{})
+
+	requestInstance := events["request"].Attribute("agentinstance")
+	responseInstance := events["response"].Attribute("agentinstance")
+	if requestInstance == "" || requestInstance != responseInstance {
+		f.Errorf("agentinstance: got %q and %q, want the same non-empty value", requestInstance, responseInstance)
+	}
+
+	// Sequence numbers are zero-padded, so they can be compared as strings.
+	requestSequence := events["request"].Attribute("agentsequence")
+	responseSequence := events["response"].Attribute("agentsequence")
+	if requestSequence >= responseSequence {
+		f.Errorf("agentsequence: got %q and then %q, want increasing values", requestSequence, responseSequence)
+	}
 }

@@ -1,0 +1,96 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package conformance
+
+import (
+	"encoding/json"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const (
+	contractPath = "../../docs/reference/events.md"
+	// deliveryHeading follows the part of the page that defines event types and attributes.
+	deliveryHeading = "## Delivery"
+)
+
+// exampleEventPattern matches an example event, which the page shows as one line of JSON.
+var exampleEventPattern = regexp.MustCompile(`(?m)^{"specversion.*}$`)
+
+func TestStepsCoverContract(t *testing.T) {
+	// testReportEvent covers the "report" row.
+	got := []string{"report"}
+	for _, step := range Steps {
+		got = append(got, step.Row)
+	}
+	want := contractRows(readContract(t))
+
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("steps do not match the table rows in %s:\n got %q\nwant %q", contractPath, got, want)
+	}
+}
+
+func TestExamplesUseDocumentedAttributes(t *testing.T) {
+	contract := readContract(t)
+
+	// These fields have no row: CloudEvents defines the first four, and "team" is the examples' custom attribute.
+	allowedFields := []string{"specversion", "type", "data", "data_base64", "team"}
+	for _, row := range contractRows(contract) {
+		allowedFields = append(allowedFields, strings.Split(row, ", ")...)
+	}
+
+	examples := exampleEventPattern.FindAllString(contract, -1)
+	if len(examples) != 4 {
+		t.Fatalf("got %d example events, want 4 (one for each event type)", len(examples))
+	}
+	for _, example := range examples {
+		var event map[string]any
+		if err := json.Unmarshal([]byte(example), &event); err != nil {
+			t.Fatalf("failed to decode example %s: %v", example, err)
+		}
+		for name := range event {
+			if !slices.Contains(allowedFields, name) {
+				t.Errorf("example uses the undocumented attribute %q", name)
+			}
+		}
+	}
+}
+
+// readContract returns the reference page up to deliveryHeading.
+func readContract(t *testing.T) string {
+	t.Helper()
+	page, err := os.ReadFile(contractPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	contract, _, ok := strings.Cut(string(page), "\n"+deliveryHeading+"\n")
+	if !ok {
+		t.Fatalf("%s has no heading %q", contractPath, deliveryHeading)
+	}
+	return contract
+}
+
+// contractRows returns the first cell, without backticks, of every Markdown table row that defines event types or
+// attributes. Header and separator rows are skipped.
+func contractRows(contract string) []string {
+	var rows []string
+	for line := range strings.Lines(contract) {
+		cells := strings.Split(line, "|")
+		if len(cells) <= 2 {
+			continue
+		}
+		firstCell := strings.TrimSpace(cells[1])
+		if strings.Contains(firstCell, "`") || firstCell == annotationsRow {
+			rows = append(rows, strings.ReplaceAll(firstCell, "`", ""))
+		}
+	}
+	return rows
+}
