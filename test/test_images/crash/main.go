@@ -3,10 +3,11 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Crash ends the first process of a container that it shares the processes of,
-// as an ephemeral container with that target does. The kernel keeps SIGKILL
-// from the first process of a container; on SIGABRT a Go program ends at once,
-// without a chance to do anything.
+// Crash simulates a crash of a container by aborting its PID 1. Run it as an ephemeral container that targets that
+// container, so that the two share a PID namespace.
+//
+// It sends SIGABRT because the kernel does not deliver SIGKILL to PID 1 from inside the same namespace. A Go program
+// exits immediately on SIGABRT, without any cleanup.
 package main
 
 import (
@@ -15,12 +16,13 @@ import (
 	"syscall"
 )
 
+const targetPID = 1
+
 func main() {
-	const first = 1
-	if os.Getpid() == first {
-		log.Fatal("this is a container's first process itself: make it an ephemeral container with a targetContainerName")
+	if os.Getpid() == targetPID {
+		log.Fatal("crash is running as PID 1: run it as an ephemeral container with targetContainerName set")
 	}
-	if err := syscall.Kill(first, syscall.SIGABRT); err != nil {
-		log.Fatal(err)
+	if err := syscall.Kill(targetPID, syscall.SIGABRT); err != nil {
+		log.Fatalf("failed to send SIGABRT to PID %d: %v", targetPID, err)
 	}
 }

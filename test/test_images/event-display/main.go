@@ -3,9 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Event-display prints each CloudEvent that it gets as indented JSON, all its
-// attributes beside each other and its data where that is JSON itself, as a
-// subscriber's view for the samples.
+// Event-display is the subscriber used in the samples. It prints each CloudEvent that it receives to stdout in the
+// CloudEvents JSON format, indented: all attributes are top-level fields, and JSON data appears inline.
 package main
 
 import (
@@ -23,19 +22,25 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+
 	client, err := cloudevents.NewClientHTTP()
 	if err != nil {
-		log.Fatal(err)
+		log.Fatalf("failed to create CloudEvents client: %v", err)
 	}
-	out := json.NewEncoder(os.Stdout)
-	out.SetIndent("", "  ")
-	out.SetEscapeHTML(false)
-	var printing sync.Mutex // Events come at the same time.
-	if err := client.StartReceiver(ctx, func(event cloudevents.Event) error {
-		printing.Lock()
-		defer printing.Unlock()
-		return out.Encode(event)
-	}); err != nil {
-		log.Fatal(err)
+
+	encoder := json.NewEncoder(os.Stdout)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+
+	// The SDK calls printEvent concurrently.
+	var mu sync.Mutex
+	printEvent := func(event cloudevents.Event) error {
+		mu.Lock()
+		defer mu.Unlock()
+		return encoder.Encode(event)
+	}
+
+	if err := client.StartReceiver(ctx, printEvent); err != nil {
+		log.Fatalf("failed to receive events: %v", err)
 	}
 }

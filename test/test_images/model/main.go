@@ -3,26 +3,26 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Model is the model server of the samples and of tests on a cluster. On one port it
-// speaks the V1 and V2 protocols of inference by REST, and gRPC: each message of any
-// method comes back. Every model name is served.
+// Model is the fake model server used by the samples, the conformance tests and the end-to-end tests. On a single port
+// it serves KServe's V1 and V2 REST protocols for any model name, and a gRPC service that echoes the messages of any
+// method.
 //
-// The environment says how it starts:
+// Environment variables control startup:
 //
-//	PORT                where to listen, 8080
-//	MODEL_LISTEN_DELAY  a duration without a listener, as of a large import
-//	MODEL_LOAD_DELAY    a duration after that in which it isn't ready, as of large weights
-//	MODEL_DIR           a folder in which something must be, as of a storage initializer
+//	PORT                port to listen on (default 8080)
+//	MODEL_LISTEN_DELAY  duration to wait before listening, to simulate slow imports
+//	MODEL_LOAD_DELAY    duration to stay unready after that, to simulate loading large weights
+//	MODEL_DIR           directory that must not be empty, to verify that a storage initializer ran
 //
-// A request selects its response by headers. In gRPC they are metadata.
+// Request headers, or gRPC metadata, control the response:
 //
-//	X-Model-Delay    a duration to wait before the response
-//	X-Model-Status   the status to respond with
-//	X-Model-Abort    the number of bytes of the body after which to break off; not in gRPC
-//	X-Model-Echo     "true": respond with the request's own body and Content-Type, on any path
-//	X-Model-Trailer  the value of a trailer with this name, in gRPC
+//	X-Model-Delay    duration to wait before responding
+//	X-Model-Status   HTTP or gRPC status code to respond with
+//	X-Model-Abort    number of body bytes after which to abort the response (REST only)
+//	X-Model-Echo     if "true", echo the request's body, Content-Type and Content-Encoding on any path (REST only)
+//	X-Model-Trailer  value to return in the trailer of the same name (gRPC only)
 //
-// After SIGTERM it goes on with what is in flight, for as long as that takes.
+// On SIGTERM the server waits for in-flight requests, without a timeout.
 package main
 
 import (
@@ -39,58 +39,65 @@ import (
 )
 
 func main() {
-	log := slog.New(slog.NewJSONHandler(os.Stdout, nil))
+	logger := slog.New(slog.NewJSONHandler(os.Stdout, nil))
+
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	// A second signal ends it at once.
+	// Restore the default handlers after the first signal, so that a second one terminates the process.
 	context.AfterFunc(ctx, stop)
-	if err := run(ctx, log); err != nil {
-		log.Error("the model server ended", "error", err)
+
+	if err := run(ctx, logger); err != nil {
+		logger.Error("model server failed", "error", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, log *slog.Logger) error {
-	if folder := os.Getenv("MODEL_DIR"); folder != "" {
-		if files, _ := os.ReadDir(folder); len(files) == 0 {
-			return fmt.Errorf("MODEL_DIR: a storage initializer should have filled %s", folder)
+func run(ctx context.Context, logger *slog.Logger) error {
+	if dir := os.Getenv("MODEL_DIR"); dir != "" {
+		if entries, _ := os.ReadDir(dir); len(entries) == 0 {
+			return fmt.Errorf("MODEL_DIR %s is empty or unreadable: a storage initializer must populate it", dir)
 		}
 	}
-	if err := wait(ctx, os.Getenv("MODEL_LISTEN_DELAY")); err != nil {
-		return err
+
+	if err := sleep(ctx, os.Getenv("MODEL_LISTEN_DELAY")); err != nil {
+		return fmt.Errorf("wait for MODEL_LISTEN_DELAY: %w", err)
 	}
 	listener, err := net.Listen("tcp", ":"+cmp.Or(os.Getenv("PORT"), "8080"))
 	if err != nil {
 		return err
 	}
-	m := newModel()
-	server := &http.Server{Handler: m, Protocols: new(http.Protocols), ReadHeaderTimeout: time.Minute}
+
+	handler := newModel()
+	server := &http.Server{Handler: handler, Protocols: new(http.Protocols), ReadHeaderTimeout: time.Minute}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
-	served := make(chan error, 1)
-	go func() { served <- server.Serve(listener) }()
-	log.Info("listening", "address", listener.Addr().String())
-	if err := wait(ctx, os.Getenv("MODEL_LOAD_DELAY")); err != nil {
-		return err
+
+	serveErr := make(chan error, 1)
+	go func() { serveErr <- server.Serve(listener) }()
+	logger.Info("listening", "address", listener.Addr().String())
+
+	if err := sleep(ctx, os.Getenv("MODEL_LOAD_DELAY")); err != nil {
+		return fmt.Errorf("wait for MODEL_LOAD_DELAY: %w", err)
 	}
-	m.load()
-	log.Info("loaded")
+	handler.markLoaded()
+	logger.Info("loaded")
+
 	select {
-	case err := <-served:
-		return err
+	case err := <-serveErr:
+		return fmt.Errorf("serve: %w", err)
 	case <-ctx.Done():
 	}
-	// What takes longer than the pod may take to end, the kubelet kills.
+	// No timeout is needed: the kubelet kills the process after the pod's termination grace period.
 	return server.Shutdown(context.Background())
 }
 
-// wait waits for a duration, such as 10s. An empty one is none.
-func wait(ctx context.Context, duration string) error {
-	d, err := time.ParseDuration(cmp.Or(duration, "0"))
+// sleep parses a duration such as "10s" and waits that long, or until ctx is done. An empty string means zero.
+func sleep(ctx context.Context, duration string) error {
+	delay, err := time.ParseDuration(cmp.Or(duration, "0"))
 	if err != nil {
 		return err
 	}
 	select {
-	case <-time.After(d):
+	case <-time.After(delay):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -25,112 +25,146 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
 )
 
-// model refuses predictions until load is called.
+// Request headers that control the response. The package comment describes them.
+const (
+	delayHeader   = "X-Model-Delay"
+	statusHeader  = "X-Model-Status"
+	abortHeader   = "X-Model-Abort"
+	echoHeader    = "X-Model-Echo"
+	trailerHeader = "X-Model-Trailer"
+)
+
+const (
+	livenessPath   = "/v2/health/live"
+	loadingMessage = "the model is loading"
+)
+
+// model serves REST and gRPC. It reports itself as unavailable until markLoaded is called.
 type model struct {
-	loaded atomic.Bool
-	rest   http.Handler
-	grpc   *grpc.Server
-	health *health.Server
+	loaded       atomic.Bool
+	restHandler  http.Handler
+	grpcServer   *grpc.Server
+	healthServer *health.Server
 }
 
 func newModel() *model {
-	m := &model{rest: samplemodel.New(), health: health.NewServer()}
-	m.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
-	m.grpc = grpc.NewServer(grpc.UnknownServiceHandler(m.echo))
-	healthpb.RegisterHealthServer(m.grpc, m.health)
+	m := &model{restHandler: samplemodel.New(), healthServer: health.NewServer()}
+	m.healthServer.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
+	m.grpcServer = grpc.NewServer(grpc.UnknownServiceHandler(m.echoGRPC))
+	healthpb.RegisterHealthServer(m.grpcServer, m.healthServer)
 	return m
 }
 
-func (m *model) load() {
+func (m *model) markLoaded() {
 	m.loaded.Store(true)
-	m.health.SetServingStatus("", healthpb.HealthCheckResponse_SERVING)
+	m.healthServer.SetServingStatus("", healthpb.HealthCheckResponse_SERVING)
 }
 
 func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	isGRPC := r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc")
 	switch {
-	case r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
-		m.grpc.ServeHTTP(w, r)
-	case !m.loaded.Load() && r.URL.Path != "/v2/health/live":
-		http.Error(w, "the model is loading", http.StatusServiceUnavailable)
+	case isGRPC:
+		m.grpcServer.ServeHTTP(w, r)
+	case !m.loaded.Load() && r.URL.Path != livenessPath:
+		http.Error(w, loadingMessage, http.StatusServiceUnavailable)
 	default:
-		m.serveAsAsked(w, r)
+		m.serveREST(w, r)
 	}
 }
 
-func (m *model) serveAsAsked(w http.ResponseWriter, r *http.Request) {
-	if err := wait(r.Context(), r.Header.Get("X-Model-Delay")); err != nil {
+func (m *model) serveREST(w http.ResponseWriter, r *http.Request) {
+	if err := sleep(r.Context(), r.Header.Get(delayHeader)); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	asked := &askedWriter{ResponseWriter: w, limit: -1}
-	if value := r.Header.Get("X-Model-Abort"); value != "" {
-		asked.limit, _ = strconv.Atoi(value)
-	}
-	asked.status, _ = strconv.Atoi(r.Header.Get("X-Model-Status"))
-	if r.Header.Get("X-Model-Echo") != "true" {
-		m.rest.ServeHTTP(asked, r)
+
+	writer := newFaultWriter(w, r.Header)
+	if r.Header.Get(echoHeader) == "true" {
+		echoREST(writer, r)
 		return
 	}
+	m.restHandler.ServeHTTP(writer, r)
+}
+
+func echoREST(w http.ResponseWriter, r *http.Request) {
 	for _, name := range []string{"Content-Type", "Content-Encoding"} {
 		if value := r.Header.Get(name); value != "" {
 			w.Header().Set(name, value)
 		}
 	}
-	_, _ = io.Copy(asked, r.Body)
+	_, _ = io.Copy(w, r.Body)
 }
 
-// askedWriter replaces the status, unless it is 0, and breaks off after limit bytes, unless
-// that is negative.
-type askedWriter struct {
-	http.ResponseWriter
-	status, limit, written int
-	begun                  bool
-}
-
-func (w *askedWriter) WriteHeader(status int) {
-	if !w.begun {
-		w.begun = true
-		w.ResponseWriter.WriteHeader(cmp.Or(w.status, status))
-	}
-}
-
-func (w *askedWriter) Write(p []byte) (int, error) {
-	w.WriteHeader(http.StatusOK)
-	if w.limit >= 0 && w.written+len(p) >= w.limit {
-		_, _ = w.ResponseWriter.Write(p[:w.limit-w.written])
-		_ = http.NewResponseController(w.ResponseWriter).Flush()
-		panic(http.ErrAbortHandler)
-	}
-	w.written += len(p)
-	return w.ResponseWriter.Write(p)
-}
-
-// echo gives each message of a call back.
-func (m *model) echo(_ any, stream grpc.ServerStream) error {
-	asked := func(name string) string {
-		header, _ := metadata.FromIncomingContext(stream.Context())
-		return strings.Join(header.Get(name), "")
-	}
+// echoGRPC handles any gRPC method by sending each message back.
+func (m *model) echoGRPC(_ any, stream grpc.ServerStream) error {
 	if !m.loaded.Load() {
-		return status.Error(codes.Unavailable, "the model is loading")
+		return status.Error(codes.Unavailable, loadingMessage)
 	}
-	if err := wait(stream.Context(), asked("X-Model-Delay")); err != nil {
+
+	md, _ := metadata.FromIncomingContext(stream.Context())
+	header := func(name string) string { return strings.Join(md.Get(name), "") }
+
+	if err := sleep(stream.Context(), header(delayHeader)); err != nil {
 		return err
 	}
-	stream.SetTrailer(metadata.Pairs("X-Model-Trailer", asked("X-Model-Trailer")))
-	if code, _ := strconv.Atoi(asked("X-Model-Status")); code != 0 {
-		return status.Error(codes.Code(code), "this code was asked for")
+	stream.SetTrailer(metadata.Pairs(trailerHeader, header(trailerHeader)))
+	if code, _ := strconv.Atoi(header(statusHeader)); code != 0 {
+		return status.Error(codes.Code(code), "status requested by "+statusHeader)
 	}
+
 	for {
-		// It keeps the fields that it doesn't know, which are all.
+		// Protobuf preserves unknown fields, so Empty can round-trip any message.
 		message := new(emptypb.Empty)
-		if err := stream.RecvMsg(message); errors.Is(err, io.EOF) {
+		err := stream.RecvMsg(message)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		if err := stream.SendMsg(message); err != nil {
 			return err
 		}
 	}
+}
+
+// faultWriter is an http.ResponseWriter that implements statusHeader and abortHeader.
+type faultWriter struct {
+	http.ResponseWriter
+	// statusOverride replaces the handler's status code, unless it is 0.
+	statusOverride int
+	// abortAfterBytes is the number of body bytes after which to abort. A negative value never aborts.
+	abortAfterBytes int
+
+	bytesWritten int
+	wroteHeader  bool
+}
+
+func newFaultWriter(w http.ResponseWriter, requestHeader http.Header) *faultWriter {
+	writer := &faultWriter{ResponseWriter: w, abortAfterBytes: -1}
+	writer.statusOverride, _ = strconv.Atoi(requestHeader.Get(statusHeader))
+	if value := requestHeader.Get(abortHeader); value != "" {
+		writer.abortAfterBytes, _ = strconv.Atoi(value)
+	}
+	return writer
+}
+
+func (w *faultWriter) WriteHeader(statusCode int) {
+	if !w.wroteHeader {
+		w.wroteHeader = true
+		w.ResponseWriter.WriteHeader(cmp.Or(w.statusOverride, statusCode))
+	}
+}
+
+func (w *faultWriter) Write(p []byte) (int, error) {
+	w.WriteHeader(http.StatusOK)
+
+	if w.abortAfterBytes >= 0 && w.bytesWritten+len(p) >= w.abortAfterBytes {
+		_, _ = w.ResponseWriter.Write(p[:w.abortAfterBytes-w.bytesWritten])
+		_ = http.NewResponseController(w.ResponseWriter).Flush()
+		panic(http.ErrAbortHandler)
+	}
+
+	w.bytesWritten += len(p)
+	return w.ResponseWriter.Write(p)
 }

@@ -3,9 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Storage-initializer stands for the storage initializer of KServe, which
-// downloads a model before its server starts. It takes the same arguments,
-// pairs of a URI and a folder, and writes one small file to each folder.
+// Storage-initializer is a fake of KServe's storage initializer, the init container that downloads a model before the
+// model server starts. It accepts the same arguments, pairs of a source URI and a destination directory. Instead of
+// downloading anything, it writes the URI to a file named "model" in each directory.
 package main
 
 import (
@@ -21,19 +21,25 @@ func main() {
 	}
 }
 
-func run(arguments []string) error {
-	if len(arguments) == 0 || len(arguments)%2 != 0 {
-		return fmt.Errorf("the arguments are %q; name pairs of a URI and a folder", arguments)
+func run(args []string) error {
+	if len(args) == 0 || len(args)%2 != 0 {
+		return fmt.Errorf("invalid arguments %q: must be pairs of a URI and a directory", args)
 	}
-	for i := 0; i < len(arguments); i += 2 {
-		uri, folder := arguments[i], arguments[i+1]
-		if err := os.MkdirAll(folder, 0o755); err != nil {
-			return err
+	for i := 0; i < len(args); i += 2 {
+		if err := writeFakeModel(args[i], args[i+1]); err != nil {
+			return fmt.Errorf("write model: %w", err)
 		}
-		if err := os.WriteFile(filepath.Join(folder, "model"), []byte(uri+"\n"), 0o644); err != nil {
-			return err
-		}
-		fmt.Printf("wrote the model of %s to %s\n", uri, folder)
 	}
+	return nil
+}
+
+func writeFakeModel(uri, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "model"), []byte(uri+"\n"), 0o644); err != nil {
+		return err
+	}
+	fmt.Printf("wrote a fake model for %s to %s\n", uri, dir)
 	return nil
 }

@@ -3,9 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Transformer stands in front of a predictor, and passes each request on. The response
-// also has the header X-Transformed. It takes the arguments that KServe gives to a
-// transformer.
+// Transformer is a fake KServe transformer. It forwards each request to the predictor and adds the X-Transformed header
+// to the response. It accepts the flags that KServe passes to a transformer.
 package main
 
 import (
@@ -20,21 +19,21 @@ import (
 )
 
 func main() {
-	predictor := flag.String("predictor_host", os.Getenv("PREDICTOR_HOST"), "host of the predictor")
+	predictorHost := flag.String("predictor_host", os.Getenv("PREDICTOR_HOST"), "host of the predictor")
 	port := flag.String("http_port", cmp.Or(os.Getenv("PORT"), "8080"), "port to listen on")
-	name := flag.String("model_name", "", "value of the header X-Transformed")
-	flag.String("workers", "", "not used")
+	modelName := flag.String("model_name", "", "value of the X-Transformed response header")
+	flag.String("workers", "", "ignored; accepted for compatibility with KServe")
 	flag.Parse()
-	server := &http.Server{
-		Addr: ":" + *port,
-		Handler: &httputil.ReverseProxy{
-			Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: *predictor}) },
-			ModifyResponse: func(r *http.Response) error {
-				r.Header.Set("X-Transformed", *name)
-				return nil
-			},
+
+	proxy := &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(&url.URL{Scheme: "http", Host: *predictorHost})
 		},
-		ReadHeaderTimeout: time.Minute,
+		ModifyResponse: func(resp *http.Response) error {
+			resp.Header.Set("X-Transformed", *modelName)
+			return nil
+		},
 	}
+	server := &http.Server{Addr: ":" + *port, Handler: proxy, ReadHeaderTimeout: time.Minute}
 	log.Fatal(server.ListenAndServe())
 }
