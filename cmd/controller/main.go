@@ -9,10 +9,10 @@ package main
 import (
 	"knative.dev/pkg/injection/sharedmain"
 
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/failures"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/metrics"
 )
 
 func main() {
-	sharedmain.Main("controller", failures.Counted(loggerbinding.NewController), failures.Counted(loggerbinding.NewClusterController))
+	sharedmain.Main("controller", metrics.Counted(loggerbinding.NewController), metrics.Counted(loggerbinding.NewClusterController))
 }

@@ -10,10 +10,10 @@ package main
 import (
 	"knative.dev/pkg/injection/sharedmain"
 
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/failures"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/metrics"
 )
 
 func main() {
-	sharedmain.Main("inferenceservice-controller", failures.Counted(inferenceservice.NewController))
+	sharedmain.Main("inferenceservice-controller", metrics.Counted(inferenceservice.NewController))
 }

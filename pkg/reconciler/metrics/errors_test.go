@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package failures_test
+package metrics_test
 
 import (
 	"context"
@@ -25,11 +25,11 @@ import (
 	"knative.dev/pkg/configmap"
 	"knative.dev/pkg/controller"
 	logtesting "knative.dev/pkg/logging/testing"
-	"knative.dev/pkg/observability/metrics"
+	knativemetrics "knative.dev/pkg/observability/metrics"
 	"knative.dev/pkg/observability/metrics/k8s"
 	"knative.dev/pkg/reconciler"
 
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/failures"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/metrics"
 )
 
 type returns struct {
@@ -41,7 +41,7 @@ func (r *returns) Reconcile(context.Context, string) error { return r.err }
 
 // TestMetrics exports them as the controllers do, and finds all that config/monitoring asks for.
 func TestMetrics(t *testing.T) {
-	provider, err := metrics.NewMeterProvider(t.Context(), metrics.Config{Protocol: metrics.ProtocolPrometheus, Endpoint: "127.0.0.1:9090"})
+	provider, err := knativemetrics.NewMeterProvider(t.Context(), knativemetrics.Config{Protocol: knativemetrics.ProtocolPrometheus, Endpoint: "127.0.0.1:9090"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestMetrics(t *testing.T) {
 	controller.SetMetricsProvider(queues)
 
 	inner := new(returns)
-	impl := failures.Counted(func(ctx context.Context, _ configmap.Watcher) *controller.Impl {
+	impl := metrics.Counted(func(ctx context.Context, _ configmap.Watcher) *controller.Impl {
 		return controller.NewContext(ctx, inner, controller.ControllerOptions{WorkQueueName: "test", Logger: logtesting.TestLogger(t)})
 	})(t.Context(), nil)
 	if _, ok := impl.Reconciler.(reconciler.LeaderAware); !ok {

@@ -3,9 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package failures counts the reconciles that end in an error. Knative's own metrics count them together
+// Package metrics counts the reconciles that end in an error. Knative's own metrics count them together
 // with the keys that a reconciler wants to see again later.
-package failures
+package metrics
 
 import (
 	"context"
