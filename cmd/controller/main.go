@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Command controller reconciles bindings.
+// Command controller reconciles LoggerBindings and ClusterLoggerBindings, and serves dynamic settings to the agents
+// that they inject.
 package main
 
 import (
@@ -14,5 +15,8 @@ import (
 )
 
 func main() {
-	sharedmain.Main("controller", metrics.Counted(loggerbinding.NewController), metrics.Counted(loggerbinding.NewClusterController))
+	sharedmain.Main("controller",
+		metrics.WithErrorCounter(loggerbinding.NewController),
+		metrics.WithErrorCounter(loggerbinding.NewClusterController),
+	)
 }

@@ -14,21 +14,23 @@ import (
 	"knative.dev/pkg/system"
 )
 
-// TestKnativeAndOpenTelemetryAgree calls a function of Knative that panics if
-// its schema is not that of the OpenTelemetry SDK in go.mod. Controller and webhook
-// call it when they start.
-func TestKnativeAndOpenTelemetryAgree(t *testing.T) {
+// The controller and the webhook call resource.Default at startup. It panics if Knative's semantic conventions schema
+// differs from that of the OpenTelemetry SDK version in go.mod.
+func TestOpenTelemetrySchemaMatchesKnative(t *testing.T) {
 	t.Setenv(system.NamespaceEnvKey, "sidenote-system")
 	resource.Default("controller")
 }
 
-// TestNoInferenceServicesAreNeeded: a controller that imports an informer waits for its kind before it starts.
-func TestNoInferenceServicesAreNeeded(t *testing.T) {
-	imported, err := exec.Command("go", "list", "-deps", ".").Output()
+// Importing an injected informer registers it, and the process then waits for its cache to sync. That never happens in
+// a cluster without the InferenceService CRD.
+func TestNoInferenceServiceInformerDependency(t *testing.T) {
+	const informerPackage = "injection/informers/serving/v1beta1"
+
+	dependencies, err := exec.Command("go", "list", "-deps", ".").Output()
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("go list: %v", err)
 	}
-	if strings.Contains(string(imported), "injection/informers/serving/v1beta1") {
-		t.Error("the controller imports the informer of InferenceServices, which a cluster may lack")
+	if strings.Contains(string(dependencies), informerPackage) {
+		t.Errorf("got a dependency on %s, want none: the InferenceService CRD is optional", informerPackage)
 	}
 }

@@ -3,8 +3,10 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Command inferenceservice-controller reconciles InferenceServices. It is a process of its own because a
-// cluster may have no such kind: the caches of a process are filled before any of its controllers starts.
+// Command inferenceservice-controller reconciles InferenceServices and serves dynamic settings to their agents.
+//
+// It is a separate process because the InferenceService CRD is optional, and sharedmain waits for every informer in a
+// process to sync before it starts any controller.
 package main
 
 import (
@@ -15,5 +17,5 @@ import (
 )
 
 func main() {
-	sharedmain.Main("inferenceservice-controller", metrics.Counted(inferenceservice.NewController))
+	sharedmain.Main("inferenceservice-controller", metrics.WithErrorCounter(inferenceservice.NewController))
 }

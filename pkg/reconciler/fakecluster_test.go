@@ -126,23 +126,23 @@ func (w *world) restart() {
 		Ranges:     corev1listers.NewLimitRangeLister(w.informer(new(corev1.LimitRange))), Quotas: corev1listers.NewResourceQuotaLister(w.informer(new(corev1.ResourceQuota))),
 	}
 	services, inferenceServices := servingv1listers.NewServiceLister(w.informer(new(servingv1.Service))), v1beta1listers.NewInferenceServiceLister(owned)
-	r := loggerbinding.Reconciler{Serving: serving, Services: services, Bindings: all, Documents: settingsserver.NewStatusBuilder(w.ctx, w.tracker)}
+	r := loggerbinding.Reconciler{ServingClient: serving, ServiceLister: services, BindingResolver: all, SettingsBuilder: settingsserver.NewStatusBuilder(w.ctx, w.tracker)}
 	log := logging.FromContext(w.ctx)
 	w.bindings, w.reconcilers = all, map[cache.Indexer]controller.Reconciler{
 		owned:      isreconciler.NewReconciler(w.ctx, log, sidenote, inferenceServices, w.recorder, (*inferenceservice.Reconciler)(&r)),
-		namespaced: bindingreconciler.NewReconciler(w.ctx, log, sidenote, all.Namespaced, w.recorder, loggerbinding.LoggerBindings{Reconciler: &r}),
-		cluster:    clusterreconciler.NewReconciler(w.ctx, log, sidenote, all.Cluster, w.recorder, loggerbinding.ClusterLoggerBindings{Reconciler: &r}),
+		namespaced: bindingreconciler.NewReconciler(w.ctx, log, sidenote, all.Namespaced, w.recorder, loggerbinding.NamespacedReconciler{Reconciler: &r}),
+		cluster:    clusterreconciler.NewReconciler(w.ctx, log, sidenote, all.Cluster, w.recorder, loggerbinding.ClusterReconciler{Reconciler: &r}),
 	}
 	for _, r := range w.reconcilers {
 		w.must(r.(reconciler.LeaderAware).Promote(reconciler.UniversalBucket(), func(reconciler.Bucket, types.NamespacedName) {}))
 	}
-	w.agents = &settingsserver.Server{Config: w, Services: services, Builder: settingsserver.NewStatusBuilder(w.ctx, new(reconcilertesting.FakeTracker))}
+	w.agents = &settingsserver.Server{ConfigStore: w, ServiceLister: services, Builder: settingsserver.NewStatusBuilder(w.ctx, new(reconcilertesting.FakeTracker))}
 	bundles := corev1listers.NewConfigMapLister(w.informer(new(corev1.ConfigMap)))
-	w.agents.Builder.Trust.Listers = append(w.agents.Builder.Trust.Listers, bundles.ConfigMaps("knative-eventing"), bundles.ConfigMaps("sidenote-system"))
-	w.agents.Source = func(ctx context.Context, d *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
-		first, err := inferenceservice.Settings(inferenceServices, all)(ctx, d, service, problems)
+	w.agents.Builder.TrustBundles.Listers = append(w.agents.Builder.TrustBundles.Listers, bundles.ConfigMaps("knative-eventing"), bundles.ConfigMaps("sidenote-system"))
+	w.agents.SettingsFunc = func(ctx context.Context, d *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
+		first, err := inferenceservice.NewSettingsFunc(inferenceServices, all)(ctx, d, service, problems)
 		w.must(err)
-		second, err := loggerbinding.Settings(all)(ctx, d, service, problems)
+		second, err := loggerbinding.NewSettingsFunc(all)(ctx, d, service, problems)
 		w.assert("both controllers answer", first != nil && second != nil, false)
 		if first != nil {
 			return first, err

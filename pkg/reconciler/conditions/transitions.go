@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package conditions makes Kubernetes events of conditions that change.
+// Package conditions records Kubernetes events for status condition transitions.
 package conditions
 
 import (
@@ -16,16 +16,23 @@ import (
 	"knative.dev/pkg/controller"
 )
 
-// Record records an event about an object for each of some conditions that turned false, or true again.
-func Record(ctx context.Context, object runtime.Object, before, after *duckv1.Status, of ...apis.ConditionType) {
+// RecordTransitions compares the listed conditions in two statuses of an object. It records a Warning event for each
+// one that is False with a new message, and a Normal event for each one that went from False to True. ctx must carry
+// an event recorder.
+func RecordTransitions(
+	ctx context.Context, object runtime.Object, oldStatus, newStatus *duckv1.Status, types ...apis.ConditionType,
+) {
 	recorder := controller.GetEventRecorder(ctx)
-	for _, condition := range of {
-		was, now := before.GetCondition(condition), after.GetCondition(condition)
+	for _, conditionType := range types {
+		previous := oldStatus.GetCondition(conditionType)
+		current := newStatus.GetCondition(conditionType)
+
 		switch {
-		case now.IsFalse() && (was == nil || was.Message != now.Message):
-			recorder.Event(object, corev1.EventTypeWarning, now.Reason, now.Message)
-		case now.IsTrue() && was.IsFalse():
-			recorder.Event(object, corev1.EventTypeNormal, string(condition), string(condition)+" is true again")
+		case current.IsFalse() && (previous == nil || previous.Message != current.Message):
+			recorder.Event(object, corev1.EventTypeWarning, current.Reason, current.Message)
+		case current.IsTrue() && previous.IsFalse():
+			recorder.Eventf(object, corev1.EventTypeNormal, string(conditionType),
+				"Condition %s changed from False to True", conditionType)
 		}
 	}
 }

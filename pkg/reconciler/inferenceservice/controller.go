@@ -22,21 +22,30 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
 )
 
-// NewController makes the controller, and has it woken by what it depends on.
+// NewController creates the InferenceService controller and registers its event handlers. It also starts the settings
+// server for the agents of InferenceServices.
 func NewController(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
-	inferenceServices, services := inferenceserviceinformer.Get(ctx), servicecache.Follow(ctx)
-	r := &Reconciler{Serving: servingclient.Get(ctx), Services: services.Lister(), Bindings: binding.NewResolver(ctx)}
+	isvcInformer := inferenceserviceinformer.Get(ctx)
+	serviceInformer := servicecache.Get(ctx)
+
+	r := &Reconciler{
+		ServingClient:   servingclient.Get(ctx),
+		ServiceLister:   serviceInformer.Lister(),
+		BindingResolver: binding.NewResolver(ctx),
+	}
 	impl := inferenceservicereconciler.NewImpl(ctx, r, func(impl *controller.Impl) controller.Options {
-		resync := func() { impl.GlobalResync(inferenceServices.Informer()) }
+		resync := func() { impl.GlobalResync(isvcInformer.Informer()) }
 		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
 	})
-	r.Documents = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
+	r.SettingsBuilder = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
 
-	inferenceServices.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
-	services.Informer().AddEventHandler(cache.FilteringResourceEventHandler{
+	isvcInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
+	serviceInformer.Informer().AddEventHandler(cache.FilteringResourceEventHandler{
 		FilterFunc: controller.FilterController(&v1beta1.InferenceService{}),
 		Handler:    controller.HandleAll(impl.EnqueueControllerOf),
 	})
-	settingsserver.New(ctx, watcher, Settings(inferenceServices.Lister(), r.Bindings), inferenceServices.Informer()).Start(ctx)
+
+	settingsFunc := NewSettingsFunc(isvcInformer.Lister(), r.BindingResolver)
+	settingsserver.New(ctx, watcher, settingsFunc, isvcInformer.Informer()).Start(ctx)
 	return impl
 }

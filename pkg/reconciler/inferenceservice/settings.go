@@ -7,12 +7,16 @@ package inferenceservice
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/binding"
 	v1beta1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/serving/v1beta1"
@@ -21,33 +25,100 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Settings returns what the agents of InferenceServices follow.
-func Settings(inferenceServices v1beta1listers.InferenceServiceLister, bindings binding.Resolver) settingsserver.SettingsFunc {
-	return func(ctx context.Context, documents *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
+// NewSettingsFunc returns the function that builds the dynamic settings for Knative Services owned by an
+// InferenceService. For any other Knative Service, that function returns nil.
+func NewSettingsFunc(
+	lister v1beta1listers.InferenceServiceLister, resolver binding.Resolver,
+) settingsserver.SettingsFunc {
+	return func(
+		ctx context.Context, builder *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems,
+	) (*agentconfig.Settings, error) {
 		if !binding.IsOwnedBySidenote(service) {
 			return nil, nil
 		}
-		is, err := inferenceServices.InferenceServices(service.Namespace).Get(metav1.GetControllerOfNoCopy(service).Name)
+
+		ownerName := metav1.GetControllerOfNoCopy(service).Name
+		isvc, err := lister.InferenceServices(service.Namespace).Get(ownerName)
 		if apierrors.IsNotFound(err) {
-			return nil, nil // It is being deleted.
+			// The InferenceService was deleted, and the Knative Service is about to be garbage collected.
+			return nil, nil
 		}
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("get InferenceService %q: %w", ownerName, err)
 		}
-		for _, component := range is.Spec.Components() {
-			c := reconciliation{&Reconciler{Bindings: bindings}, knativeservice.NewComponent(is, component), problems}
-			if is.ServiceName(component) != service.Name || c.Spec.Logger == nil {
-				continue
-			}
-			_, settings, err := c.settings(ctx, documents)
-			record := sidecar.GetInjectionRecord(&service.Spec.Template)
-			if settings != nil && (record == nil || !knativeservice.TemplatesEquivalent(ctx, &record.Template, knativeservice.MakeTemplate(c.Component))) {
-				// The metadata are those of a model that isn't there yet, or is refused.
-				settings.Revision = settingsserver.NoRevision
-			}
-			return settings, err
+
+		component, found := findComponent(isvc, service.Name)
+		if !found || component.Spec.Logger == nil {
+			// Removing a logger does not create a Revision. The agents stay, disabled, until the user's next one.
+			return &agentconfig.Settings{Off: true}, nil
 		}
-		// To switch the logger off costs nothing: the agents stay until the owner's next Revision, and send nothing.
-		return &agentconfig.Settings{Off: true}, nil
+
+		_, settings, err := resolveLogger(ctx, component, resolver, builder, problems)
+		if settings != nil && !isTemplateCurrent(ctx, service, component) {
+			// The metadata describes a model whose template has not been written yet, or was rejected.
+			settings.Revision = settingsserver.NoRevision
+		}
+		return settings, err
 	}
+}
+
+// findComponent returns the component whose Knative Service is named serviceName.
+func findComponent(isvc *v1beta1.InferenceService, serviceName string) (knativeservice.Component, bool) {
+	for _, componentType := range isvc.Spec.Components() {
+		if isvc.ServiceName(componentType) == serviceName {
+			return knativeservice.NewComponent(isvc, componentType), true
+		}
+	}
+	return knativeservice.Component{}, false
+}
+
+// isTemplateCurrent reports whether the Knative Service's template reflects the component's current spec.
+func isTemplateCurrent(ctx context.Context, service *servingv1.Service, component knativeservice.Component) bool {
+	record := sidecar.GetInjectionRecord(&service.Spec.Template)
+	if record == nil {
+		return false
+	}
+	return knativeservice.TemplatesEquivalent(ctx, &record.Template, knativeservice.MakeTemplate(component))
+}
+
+// resolveLogger applies the cluster's payload policy to a component's logger and resolves its sinks. It returns the
+// component as a subject with those sinks, and its dynamic settings. The settings are nil if running agents should keep
+// their current ones.
+func resolveLogger(
+	ctx context.Context,
+	component knativeservice.Component,
+	resolver binding.Resolver,
+	builder *settingsserver.Builder,
+	problems v1beta1.Problems,
+) (sidecar.Subject, *agentconfig.Settings, error) {
+	isvc := component.InferenceService
+	clusterConfig := config.FromContext(ctx)
+
+	subject := component.Subject()
+	subject.Logger = subject.Logger.DeepCopy()
+	if err := resolver.ApplyPayloadPolicy(isvc, subject.Logger); err != nil {
+		return subject, nil, fmt.Errorf("apply payload policy: %w", err)
+	}
+
+	// The addresses in the status are the fallback for sinks that cannot be resolved now. Those of an older generation
+	// may belong to different sinks.
+	status := isvc.Status.GetLogger(component.Type)
+	if status != nil && isvc.Status.ObservedGeneration == isvc.Generation {
+		subject.Sink = status.Sink
+		subject.DeadLetterSink = status.DeadLetterSink
+	}
+	isSelf := func(url *apis.URL) bool { return targetsAnyComponent(isvc, url) }
+	builder.ResolveSinks(ctx, isvc, &subject, isSelf, clusterConfig.Logger, problems)
+
+	settings, err := builder.Build(ctx, subject, clusterConfig, problems)
+	return subject, settings, err
+}
+
+// targetsAnyComponent reports whether a sink URL points at any component of the InferenceService. Such a sink forms a
+// loop, because an event sent to one component is logged again by each component behind it.
+func targetsAnyComponent(isvc *v1beta1.InferenceService, sinkURL *apis.URL) bool {
+	return slices.ContainsFunc(isvc.Spec.Components(), func(componentType v1beta1.ComponentType) bool {
+		externalURL := isvc.Status.Components[componentType].URL
+		return sidecar.URLTargetsService(sinkURL, isvc.ServiceName(componentType), isvc.Namespace, externalURL)
+	})
 }

@@ -26,93 +26,141 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/binding"
-	clusterinformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding"
+	clusterbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding"
 	loggerbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
-	clusterreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
+	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
 	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
 )
 
-// coalesce is how long a binding waits at least for more changes of Knative Services: each reconciliation looks at all
-// that it selects.
-const coalesce = time.Second
+// Each reconcile visits every Knative Service that the binding selects. Bindings are therefore enqueued with a delay,
+// which coalesces changes to the objects that they depend on.
+const (
+	minEnqueueDelay = time.Second
+	// minClusterEnqueueDelay is longer because a ClusterLoggerBinding may select thousands of Knative Services.
+	minClusterEnqueueDelay = 10 * time.Second
+	// enqueueDelayPerService limits a binding to about 5% of a CPU, however often objects change. Evaluating a Knative
+	// Service without the agent costs about 1 ms of CPU time, and a binding may select 10,000 of them.
+	enqueueDelayPerService = 20 * time.Millisecond
+)
 
-// pause returns how long a binding waits. To look at a Knative Service without the agent takes a millisecond of
-// processor time, and there may be ten thousand: so a binding takes a twentieth of a processor, whatever changes.
-func pause(least time.Duration, status *v1alpha1.LoggerBindingStatus) time.Duration {
-	return max(least, time.Duration(status.Waiting+status.NotBound)*20*time.Millisecond)
-}
-
-func newReconciler(ctx context.Context) *Reconciler {
-	return &Reconciler{Serving: servingclient.Get(ctx), Services: servicecache.Follow(ctx).Lister(), Bindings: binding.NewResolver(ctx)}
-}
-
-// follow calls a function with each namespace in which something changes that the status of bindings follows from, or
-// with "" for all. If that is a Knative Service, only bindings that select it are concerned: otherwise it is nil.
-func follow(ctx context.Context, call func(namespace string, service *servingv1.Service)) {
-	decides := binding.SelectionChangeHandler(func(b metav1.Object) { call(b.GetNamespace(), nil) })
-	loggerbindinginformer.Get(ctx).Informer().AddEventHandler(decides)
-	clusterinformer.Get(ctx).Informer().AddEventHandler(decides)
-	namespaceinformer.Get(ctx).Informer().AddEventHandler(binding.SelectionChangeHandler(func(namespace metav1.Object) { call(namespace.GetName(), nil) }))
-	within := func(object any) {
-		if accessor, err := kmeta.DeletionHandlingAccessor(object); err == nil {
-			service, _ := accessor.(*servingv1.Service)
-			call(accessor.GetNamespace(), service)
-		}
-	}
-	servicecache.Follow(ctx).Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: within, DeleteFunc: within, UpdateFunc: func(before, after any) {
-		within(before) // Its labels may have been others.
-		within(after)
-	}})
-	limitrangeinformer.Get(ctx).Informer().AddEventHandler(controller.HandleAll(within))
-	resourcequotainformer.Get(ctx).Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: within, DeleteFunc: within, UpdateFunc: func(before, after any) {
-		// What a quota has left changes with each pod.
-		if !equality.Semantic.DeepEqual(before.(*corev1.ResourceQuota).Spec, after.(*corev1.ResourceQuota).Spec) {
-			within(after)
-		}
-	}})
-}
-
-// NewController makes the controller of LoggerBindings, and has it woken by what it depends on.
+// NewController creates the LoggerBinding controller and registers its event handlers. It also starts the settings
+// server for the agents of both kinds of binding.
 func NewController(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
-	bindings, r := loggerbindinginformer.Get(ctx), newReconciler(ctx)
-	impl := loggerbindingreconciler.NewImpl(ctx, &LoggerBindings{r}, func(impl *controller.Impl) controller.Options {
-		resync := func() { impl.GlobalResync(bindings.Informer()) }
-		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
-	})
-	r.Documents = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
-	bindings.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
-	follow(ctx, func(namespace string, service *servingv1.Service) {
-		all, _ := bindings.Lister().LoggerBindings(namespace).List(labels.Everything())
-		for _, b := range all {
+	bindingInformer := loggerbindinginformer.Get(ctx)
+
+	r := newReconciler(ctx)
+	options := resyncOnConfigChange(ctx, watcher, bindingInformer.Informer())
+	impl := loggerbindingreconciler.NewImpl(ctx, &NamespacedReconciler{r}, options)
+	r.SettingsBuilder = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
+
+	bindingInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
+	watchDependencies(ctx, func(namespace string, service *servingv1.Service) {
+		// Listing from the cache does not fail.
+		loggerBindings, _ := bindingInformer.Lister().LoggerBindings(namespace).List(labels.Everything())
+		for _, b := range loggerBindings {
 			if service == nil || binding.BindingSelects(b, service) {
-				impl.EnqueueKeyAfter(types.NamespacedName{Namespace: b.Namespace, Name: b.Name}, pause(coalesce, &b.Status))
+				key := types.NamespacedName{Namespace: b.Namespace, Name: b.Name}
+				impl.EnqueueKeyAfter(key, enqueueDelay(minEnqueueDelay, &b.Status))
 			}
 		}
 	})
-	settingsserver.New(ctx, watcher, Settings(r.Bindings)).Start(ctx)
+
+	settingsserver.New(ctx, watcher, NewSettingsFunc(r.BindingResolver)).Start(ctx)
 	return impl
 }
 
-// coalesceCluster is longer, because a ClusterLoggerBinding may select thousands of Knative Services.
-const coalesceCluster = 10 * time.Second
-
-// NewClusterController makes the controller of ClusterLoggerBindings.
+// NewClusterController creates the ClusterLoggerBinding controller and registers its event handlers.
 func NewClusterController(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
-	bindings, r := clusterinformer.Get(ctx), newReconciler(ctx)
-	impl := clusterreconciler.NewImpl(ctx, &ClusterLoggerBindings{r}, func(impl *controller.Impl) controller.Options {
-		resync := func() { impl.GlobalResync(bindings.Informer()) }
-		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
-	})
-	r.Documents = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
-	bindings.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
-	follow(ctx, func(string, *servingv1.Service) {
-		all, _ := bindings.Lister().List(labels.Everything())
-		for _, b := range all {
-			impl.EnqueueKeyAfter(types.NamespacedName{Name: b.Name}, pause(coalesceCluster, &b.Status))
+	bindingInformer := clusterbindinginformer.Get(ctx)
+
+	r := newReconciler(ctx)
+	options := resyncOnConfigChange(ctx, watcher, bindingInformer.Informer())
+	impl := clusterbindingreconciler.NewImpl(ctx, &ClusterReconciler{r}, options)
+	r.SettingsBuilder = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
+
+	bindingInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
+	watchDependencies(ctx, func(string, *servingv1.Service) {
+		// Listing from the cache does not fail.
+		clusterBindings, _ := bindingInformer.Lister().List(labels.Everything())
+		for _, b := range clusterBindings {
+			impl.EnqueueKeyAfter(types.NamespacedName{Name: b.Name}, enqueueDelay(minClusterEnqueueDelay, &b.Status))
 		}
 	})
 	return impl
+}
+
+func newReconciler(ctx context.Context) *Reconciler {
+	return &Reconciler{
+		ServingClient:   servingclient.Get(ctx),
+		ServiceLister:   servicecache.Get(ctx).Lister(),
+		BindingResolver: binding.NewResolver(ctx),
+	}
+}
+
+// resyncOnConfigChange gives a controller a config store and enqueues all objects of informer when the configuration
+// changes.
+func resyncOnConfigChange(
+	ctx context.Context, watcher configmap.Watcher, informer cache.SharedInformer,
+) controller.OptionsFn {
+	return func(impl *controller.Impl) controller.Options {
+		resync := func() { impl.GlobalResync(informer) }
+		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
+	}
+}
+
+// enqueueDelay returns how long to wait before reconciling a binding after one of its dependencies changed.
+func enqueueDelay(minDelay time.Duration, status *v1alpha1.LoggerBindingStatus) time.Duration {
+	unboundServices := status.Waiting + status.NotBound
+	return max(minDelay, time.Duration(unboundServices)*enqueueDelayPerService)
+}
+
+// watchDependencies calls onChange whenever an object changes that can affect the status of a binding. namespace is the
+// affected namespace, or "" for all namespaces. service is the changed object if that is a Knative Service, which only
+// affects the bindings that select it. Otherwise it is nil.
+func watchDependencies(ctx context.Context, onChange func(namespace string, service *servingv1.Service)) {
+	// Bindings affect each other through their precedence.
+	onBindingChange := binding.SelectionChangeHandler(func(b metav1.Object) {
+		onChange(b.GetNamespace(), nil)
+	})
+	loggerbindinginformer.Get(ctx).Informer().AddEventHandler(onBindingChange)
+	clusterbindinginformer.Get(ctx).Informer().AddEventHandler(onBindingChange)
+
+	onNamespaceChange := binding.SelectionChangeHandler(func(namespace metav1.Object) {
+		onChange(namespace.GetName(), nil)
+	})
+	namespaceinformer.Get(ctx).Informer().AddEventHandler(onNamespaceChange)
+
+	onObjectChange := func(object any) {
+		accessor, err := kmeta.DeletionHandlingAccessor(object)
+		if err != nil {
+			return
+		}
+		service, _ := accessor.(*servingv1.Service)
+		onChange(accessor.GetNamespace(), service)
+	}
+	servicecache.Get(ctx).Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc:    onObjectChange,
+		DeleteFunc: onObjectChange,
+		UpdateFunc: func(oldObject, newObject any) {
+			// If the labels changed, different bindings select the old and the new object.
+			onObjectChange(oldObject)
+			onObjectChange(newObject)
+		},
+	})
+	limitrangeinformer.Get(ctx).Informer().AddEventHandler(controller.HandleAll(onObjectChange))
+	resourcequotainformer.Get(ctx).Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc:    onObjectChange,
+		DeleteFunc: onObjectChange,
+		UpdateFunc: func(oldObject, newObject any) {
+			// Ignore status updates: the usage of a quota changes with every pod.
+			oldQuota := oldObject.(*corev1.ResourceQuota)
+			newQuota := newObject.(*corev1.ResourceQuota)
+			if !equality.Semantic.DeepEqual(oldQuota.Spec, newQuota.Spec) {
+				onObjectChange(newQuota)
+			}
+		},
+	})
 }

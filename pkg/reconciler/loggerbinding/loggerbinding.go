@@ -3,9 +3,11 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package loggerbinding reconciles LoggerBindings and ClusterLoggerBindings: it says how far Knative Services follow,
-// and gives them the agent if the owner of the binding asks for that now. Admission gives it together with the changes
-// of their owners.
+// Package loggerbinding reconciles LoggerBindings and ClusterLoggerBindings. It resolves their sinks and reports the
+// state of each selected Knative Service.
+//
+// Normally the webhook injects the agent sidecar when the user next changes a template. The reconciler triggers the
+// injection itself in two cases: the binding has rollout: Now, or the Knative Service is new and not serving yet.
 package loggerbinding
 
 import (
@@ -41,189 +43,262 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Reconciler has what both kinds of bindings need.
+// Reconciler holds the dependencies and logic that both kinds of binding share.
 type Reconciler struct {
-	Serving   servingclientset.Interface
-	Services  servingv1listers.ServiceLister
-	Bindings  binding.Resolver
-	Documents *settingsserver.Builder
+	ServingClient   servingclientset.Interface
+	ServiceLister   servingv1listers.ServiceLister
+	BindingResolver binding.Resolver
+	SettingsBuilder *settingsserver.Builder
 }
 
-// LoggerBindings reconciles LoggerBindings.
-type LoggerBindings struct{ *Reconciler }
+// NamespacedReconciler reconciles LoggerBindings.
+type NamespacedReconciler struct {
+	*Reconciler
+}
 
-// ClusterLoggerBindings reconciles ClusterLoggerBindings.
-type ClusterLoggerBindings struct{ *Reconciler }
-
-// ReconcileKind implements the generated Interface.
-func (r LoggerBindings) ReconcileKind(ctx context.Context, b *v1alpha1.LoggerBinding) pkgreconciler.Event {
-	services, err := r.Services.Services(b.Namespace).List(labels.Everything())
+// ReconcileKind implements the generated reconciler interface.
+func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.LoggerBinding) pkgreconciler.Event {
+	services, err := r.ServiceLister.Services(b.Namespace).List(labels.Everything())
 	if err != nil {
-		return err
+		return fmt.Errorf("list Knative Services: %w", err)
 	}
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
 		return !binding.BindingSelects(b, service) || binding.IsOwnedBySidenote(service)
 	})
-	missing := ""
-	if namespace, err := r.Bindings.Namespaces.Get(b.Namespace); err == nil && namespace.Labels[bindings.IncludeLabelKey] != "true" {
-		missing = "the namespace isn't included: label it " + bindings.IncludeLabelKey + "=true"
-	} else if name := b.Spec.Subject.Name; name != "" && len(services) == 0 {
-		missing = fmt.Sprintf("spec.subject.name is %q, and there is no such Knative Service that can be bound: create it, or write another name", name)
-	}
-	return r.reconcile(ctx, subjects{b, b.ObjectMeta, &b.Spec.Binding, &b.Status, services, missing})
+
+	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.Binding, status: &b.Status}
+	return r.reconcile(ctx, view, services, r.describeSelectionProblem(b, services))
 }
 
-// ReconcileKind implements the generated Interface.
-func (r ClusterLoggerBindings) ReconcileKind(ctx context.Context, b *v1alpha1.ClusterLoggerBinding) pkgreconciler.Event {
-	services, err := r.Services.List(labels.Everything())
+// describeSelectionProblem explains what prevents a LoggerBinding from binding any Knative Service. It returns "" if
+// nothing does. A selector that currently matches nothing is not a problem.
+func (r *Reconciler) describeSelectionProblem(b *v1alpha1.LoggerBinding, services []*servingv1.Service) string {
+	namespace, err := r.BindingResolver.Namespaces.Get(b.Namespace)
+	if err == nil && namespace.Labels[bindings.IncludeLabelKey] != "true" {
+		return "the namespace has not opted in to bindings: add the label " + bindings.IncludeLabelKey + "=true"
+	}
+	if b.Spec.Subject.Name != "" && len(services) == 0 {
+		return fmt.Sprintf("Knative Service %q does not exist or cannot be bound: "+
+			"create it or change spec.subject.name", b.Spec.Subject.Name)
+	}
+	return ""
+}
+
+// ClusterReconciler reconciles ClusterLoggerBindings.
+type ClusterReconciler struct {
+	*Reconciler
+}
+
+// ReconcileKind implements the generated reconciler interface.
+func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.ClusterLoggerBinding) pkgreconciler.Event {
+	services, err := r.ServiceLister.List(labels.Everything())
 	if err != nil {
-		return err
+		return fmt.Errorf("list Knative Services: %w", err)
 	}
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
-		namespace, err := r.Bindings.Namespaces.Get(service.Namespace)
+		namespace, err := r.BindingResolver.Namespaces.Get(service.Namespace)
 		return err != nil || !binding.ClusterBindingSelects(b, service, namespace)
 	})
-	return r.reconcile(ctx, subjects{b, b.ObjectMeta, &b.Spec.Binding, &b.Status, services, ""})
+
+	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.Binding, status: &b.Status}
+	return r.reconcile(ctx, view, services, "")
 }
 
-// subjects are the Knative Services that a binding selects.
-type subjects struct {
-	of       runtime.Object
-	meta     metav1.ObjectMeta
-	spec     *v1alpha1.Binding
-	status   *v1alpha1.LoggerBindingStatus
-	services []*servingv1.Service
-	// missing says what there has to be before the binding can select any, or is empty.
-	missing string
+// bindingView gives uniform access to a LoggerBinding or a ClusterLoggerBinding.
+type bindingView struct {
+	object runtime.Object
+	meta   metav1.ObjectMeta
+	spec   *v1alpha1.Binding
+	status *v1alpha1.LoggerBindingStatus
 }
 
-func (r *Reconciler) reconcile(ctx context.Context, s subjects) error {
-	before, problems := s.status.DeepCopy(), make(v1beta1.Problems)
-	followers, err := r.follow(s)
+func (b bindingView) isClusterScoped() bool {
+	return b.meta.Namespace == ""
+}
+
+// reconcile updates the status of a binding and advances its rollout. services are the Knative Services that it
+// selects. selectionProblem explains why it cannot bind any, or is empty.
+func (r *Reconciler) reconcile(
+	ctx context.Context, b bindingView, services []*servingv1.Service, selectionProblem string,
+) error {
+	oldStatus := b.status.DeepCopy()
+	problems := make(v1beta1.Problems)
+
+	subjects, err := r.matchSubjects(services)
 	if err != nil {
 		return err
 	}
-	r.resolve(ctx, s, followers, problems)
-	rollout := decide(ctx, s, followers, time.Now(), problems)
-	s.status.MarkLogger(problems)
-	s.status.MarkSubjects(rollout.states, rollout.newRevisions, s.missing)
-	conditions.Record(ctx, s.of, &before.Status, &s.status.Status, v1beta1.SinkResolved, v1alpha1.SubjectsBound)
-	// The addresses are those of this generation.
-	s.status.ObservedGeneration = s.meta.Generation
-	var due []*follower
-	if before.ObservedGeneration == s.meta.Generation {
-		// Admission adds the agent, with the addresses in the stored status. To store them starts the next reconciliation.
-		due = rollout.due()
+	r.resolveSinks(ctx, b, subjects, problems)
+	plan := planRollout(ctx, b, subjects, time.Now(), problems)
+
+	b.status.MarkLogger(problems)
+	b.status.MarkSubjects(plan.statuses, plan.pendingNames(), selectionProblem)
+	conditions.RecordTransitions(ctx, b.object, &oldStatus.Status, &b.status.Status,
+		v1beta1.SinkResolved, v1alpha1.SubjectsBound)
+	// The sink addresses in the status now belong to this generation.
+	b.status.ObservedGeneration = b.meta.Generation
+
+	// The webhook performs the injection and reads the sink addresses from the stored status. For a new generation,
+	// wait until the status has been stored. That update triggers another reconcile.
+	var injectErr error
+	if oldStatus.ObservedGeneration == b.meta.Generation {
+		injectErr = r.injectAgents(ctx, b, plan.nextBatch())
 	}
-	return cmp.Or(errors.Join(r.rollOut(ctx, s.of, due), r.discard(ctx, rollout.replaced)), settingsserver.RequeueIfUnresolved(problems))
+	deleteErr := r.deleteFirstRevisions(ctx, plan.injectedBeforeServing)
+
+	if err := errors.Join(injectErr, deleteErr); err != nil {
+		return err
+	}
+	return settingsserver.RequeueIfUnresolved(problems)
 }
 
-// follow returns the selected Knative Services in the order of their names, each with what binds it.
-func (r *Reconciler) follow(s subjects) (followers []*follower, err error) {
-	slices.SortFunc(s.services, func(a, b *servingv1.Service) int {
+// matchSubjects pairs each Knative Service with the binding that takes precedence for it, sorted by namespace and name.
+// It skips those that are being deleted or that no binding applies to.
+func (r *Reconciler) matchSubjects(services []*servingv1.Service) ([]*subject, error) {
+	slices.SortFunc(services, func(a, b *servingv1.Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
-	var in binding.NamespaceResolver
-	for i, service := range s.services {
-		if i == 0 || service.Namespace != s.services[i-1].Namespace {
-			if in, err = r.Bindings.ForNamespace(service.Namespace); err != nil {
-				return nil, err
+
+	var subjects []*subject
+	var resolver binding.NamespaceResolver
+	for i, service := range services {
+		isFirstInNamespace := i == 0 || service.Namespace != services[i-1].Namespace
+		if isFirstInNamespace {
+			var err error
+			resolver, err = r.BindingResolver.ForNamespace(service.Namespace)
+			if err != nil {
+				return nil, fmt.Errorf("resolve bindings in namespace %q: %w", service.Namespace, err)
 			}
 		}
-		if bound := in.Resolve(service); bound != nil && service.DeletionTimestamp == nil {
-			followers = append(followers, &follower{service: service, bound: bound})
+
+		match := resolver.Resolve(service)
+		if match != nil && service.DeletionTimestamp == nil {
+			subjects = append(subjects, &subject{service: service, match: match})
 		}
 	}
-	return followers, nil
+	return subjects, nil
 }
 
-// resolve sets the sinks of the followers, and says which have no address. If all namespaces have the same sinks, the
-// status shows them.
-func (r *Reconciler) resolve(ctx context.Context, s subjects, followers []*follower, problems v1beta1.Problems) {
-	cluster, last := config.FromContext(ctx).Logger, sidecar.Subject{Logger: cmp.Or(s.spec.Logger, new(v1beta1.LoggerSpec))}
-	if s.status.ObservedGeneration == s.meta.Generation {
-		last.Sink, last.DeadLetterSink = s.status.Sink, s.status.DeadLetterSink
+// resolveSinks resolves the sinks of a binding, sets them on the subjects that it governs, and adds any failure to
+// problems. The status shows the addresses only if they are the same in every namespace. subjects must be sorted by
+// namespace.
+func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects []*subject, problems v1beta1.Problems) {
+	loggerConfig := config.FromContext(ctx).Logger
+
+	// The addresses in the status are the fallback for sinks that cannot be resolved now. Those of an older generation
+	// may belong to different sinks.
+	base := sidecar.Subject{Logger: cmp.Or(b.spec.Logger, new(v1beta1.LoggerSpec))}
+	if b.status.ObservedGeneration == b.meta.Generation {
+		base.Sink = b.status.Sink
+		base.DeadLetterSink = b.status.DeadLetterSink
 	}
-	s.status.Sink, s.status.DeadLetterSink = nil, nil
-	resolved := func(namespace string) sidecar.Subject {
-		subject := last
-		subject.Namespace = namespace
-		r.Documents.ResolveSinks(ctx, s.of, &subject, func(*apis.URL) bool { return false }, cluster, problems)
-		return subject
+	resolveInNamespace := func(namespace string) sidecar.Subject {
+		result := base
+		result.Namespace = namespace
+		// Sink loops are detected per Knative Service, in subject.evaluate.
+		isSelf := func(*apis.URL) bool { return false }
+		r.SettingsBuilder.ResolveSinks(ctx, b.object, &result, isSelf, loggerConfig, problems)
+		return result
 	}
+
 	var sinks sidecar.Subject
-	isShared := s.meta.Namespace != "" || !last.HasNamespaceLocalSinks(cluster)
-	if isShared {
-		sinks = resolved(s.meta.Namespace)
-		s.status.Sink, s.status.DeadLetterSink = sinks.Sink, sinks.DeadLetterSink
+	hasPerNamespaceSinks := b.isClusterScoped() && base.HasNamespaceLocalSinks(loggerConfig)
+	if !hasPerNamespaceSinks {
+		sinks = resolveInNamespace(b.meta.Namespace)
 	}
-	for _, f := range followers {
-		if f.bound.Binding.UID != s.meta.UID {
+	b.status.Sink = sinks.Sink
+	b.status.DeadLetterSink = sinks.DeadLetterSink
+
+	// NeedsTokens is sticky: it stays set while no Knative Service is selected, so that the next one gets its token
+	// when it is created.
+	needsTokens := b.status.NeedsTokens
+	for _, s := range subjects {
+		if !s.isGovernedBy(b) {
 			continue
 		}
-		if !isShared && f.service.Namespace != sinks.Namespace {
-			sinks = resolved(f.service.Namespace)
+		if hasPerNamespaceSinks && s.service.Namespace != sinks.Namespace {
+			sinks = resolveInNamespace(s.service.Namespace)
 		}
-		f.bound.Sink, f.bound.DeadLetterSink = sinks.Sink, sinks.DeadLetterSink
-		s.status.NeedsTokens = s.status.NeedsTokens || asksForToken(sinks.Sink) || asksForToken(sinks.DeadLetterSink)
+		s.match.Sink = sinks.Sink
+		s.match.DeadLetterSink = sinks.DeadLetterSink
+		if requiresToken(sinks.Sink) || requiresToken(sinks.DeadLetterSink) {
+			needsTokens = true
+		}
 	}
-	// It stays while no Knative Service follows, so the next one gets its token at once.
-	s.status.NeedsTokens = s.status.NeedsTokens && !isShared
-	for _, f := range followers {
-		f.bound.NeedsTokens = s.status.NeedsTokens
+
+	b.status.NeedsTokens = needsTokens && hasPerNamespaceSinks
+	for _, s := range subjects {
+		s.match.NeedsTokens = b.status.NeedsTokens
 	}
 }
 
-func asksForToken(sink *duckv1.Addressable) bool { return sink != nil && sink.Audience != nil }
-
-// rollOut adds the agent to Knative Services. Their status changes when they become ready, and that starts the next
-// reconciliation.
-func (r *Reconciler) rollOut(ctx context.Context, of runtime.Object, due []*follower) (err error) {
-	for _, f := range due {
-		if failure := r.give(ctx, f); failure != nil {
-			err = errors.Join(err, fmt.Errorf("update Knative Service %q: %w", f.service.Name, failure))
-			continue
-		}
-		controller.GetEventRecorder(ctx).Eventf(of, corev1.EventTypeNormal, "AgentAdded", "Added the agent to Knative Service %s/%s", f.service.Namespace, f.service.Name)
-	}
-	return err
+func requiresToken(sink *duckv1.Addressable) bool {
+	return sink != nil && sink.Audience != nil
 }
 
-// discard deletes the first Revision of new Knative Services, which have another one with the agent. It hasn't served,
-// and may hold the GPU that the other one waits for: with a min-scale Knative Serving keeps its pods until they have
-// loaded the model, and a minute longer.
-func (r *Reconciler) discard(ctx context.Context, replaced []*servingv1.Service) (err error) {
-	for _, service := range replaced {
-		latest := sidecar.LatestRevision(service)
-		if latest == "" || service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady).IsFalse() {
-			// There is no other one yet, or it failed.
+// injectAgents injects the agent into a batch of Knative Services, continuing after errors. No requeue is needed for
+// the next batch: their status changes when they become ready, which triggers a reconcile.
+func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, batch []*subject) error {
+	var errs []error
+	for _, s := range batch {
+		if err := r.injectAgent(ctx, s); err != nil {
+			errs = append(errs, fmt.Errorf("inject the agent into Knative Service %q: %w", s.service.Name, err))
 			continue
 		}
-		first := metav1.ListOptions{
-			LabelSelector: labels.Set{serving.ServiceLabelKey: service.Name, serving.ConfigurationGenerationLabelKey: "1"}.String(),
-			// The first one has the agent if somebody copied the Knative Service with its annotations.
-			FieldSelector: fields.OneTermNotEqualSelector(metav1.ObjectNameField, latest).String(),
-		}
-		if failure := r.Serving.ServingV1().Revisions(service.Namespace).DeleteCollection(ctx, metav1.DeleteOptions{}, first); failure != nil {
-			err = errors.Join(err, fmt.Errorf("delete the first Revision of Knative Service %q: %w", service.Name, failure))
-		}
+		controller.GetEventRecorder(ctx).Eventf(b.object, corev1.EventTypeNormal, "AgentAdded",
+			"Injected the agent into Knative Service %s/%s", s.service.Namespace, s.service.Name)
 	}
-	return err
+	return errors.Join(errs...)
 }
 
-// give updates the template of a Knative Service. It reads the Knative Service first, because the cache leaves out some
-// annotations.
-func (r *Reconciler) give(ctx context.Context, f *follower) error {
-	client := r.Serving.ServingV1().Services(f.service.Namespace)
-	updated, err := client.Get(ctx, f.service.Name, metav1.GetOptions{})
+// injectAgent updates the template of one Knative Service. It fetches the object from the API server first, because the
+// cached copy is trimmed.
+func (r *Reconciler) injectAgent(ctx context.Context, s *subject) error {
+	client := r.ServingClient.ServingV1().Services(s.service.Namespace)
+
+	service, err := client.Get(ctx, s.service.Name, metav1.GetOptions{})
 	if err != nil {
 		return err
 	}
-	if updated.Generation != f.service.Generation {
-		return apierrors.NewConflict(servingv1.Resource("services"), f.service.Name, errors.New("the cache is behind"))
+	if service.Generation != s.service.Generation {
+		cause := errors.New("the informer cache is stale")
+		return apierrors.NewConflict(servingv1.Resource("services"), service.Name, cause)
 	}
-	updated.Spec.Template = *sidecar.Inject(sidecar.Remove(servingContext(ctx, updated), nil, &updated.Spec.Template), f.agent)
-	sidecar.RecordRolloutAttempt(updated, f.bound.Binding.UID)
-	_, err = client.Update(ctx, updated, metav1.UpdateOptions{})
+
+	userTemplate := sidecar.Remove(withServingContext(ctx, service), nil, &service.Spec.Template)
+	service.Spec.Template = *sidecar.Inject(userTemplate, s.desiredAgent)
+	sidecar.RecordRolloutAttempt(service, s.match.Binding.UID)
+
+	_, err = client.Update(ctx, service, metav1.UpdateOptions{})
 	return err
+}
+
+// deleteFirstRevisions deletes the first Revision of new Knative Services that already have a second one with the
+// agent. The first Revision has never served, but it may hold the GPU that the second one is waiting for: with a
+// min-scale, Knative Serving keeps its pods until they have loaded the model, and for another minute after that.
+func (r *Reconciler) deleteFirstRevisions(ctx context.Context, services []*servingv1.Service) error {
+	var errs []error
+	for _, service := range services {
+		// Keep the first Revision if its replacement does not exist yet or has failed.
+		latestRevision := sidecar.LatestRevision(service)
+		hasFailed := service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady).IsFalse()
+		if latestRevision == "" || hasFailed {
+			continue
+		}
+
+		listOptions := metav1.ListOptions{
+			LabelSelector: labels.Set{
+				serving.ServiceLabelKey:                 service.Name,
+				serving.ConfigurationGenerationLabelKey: "1",
+			}.String(),
+			// If the Knative Service was copied together with its annotations, the first Revision is the one with the
+			// agent.
+			FieldSelector: fields.OneTermNotEqualSelector(metav1.ObjectNameField, latestRevision).String(),
+		}
+		client := r.ServingClient.ServingV1().Revisions(service.Namespace)
+		if err := client.DeleteCollection(ctx, metav1.DeleteOptions{}, listOptions); err != nil {
+			errs = append(errs, fmt.Errorf("delete the first Revision of Knative Service %q: %w", service.Name, err))
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ package loggerbinding
 
 import (
 	"context"
+	"fmt"
 
 	"knative.dev/pkg/apis"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
@@ -19,25 +20,33 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Settings returns what the agents of Knative Services follow.
-func Settings(bindings binding.Resolver) settingsserver.SettingsFunc {
-	return func(ctx context.Context, documents *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
+// NewSettingsFunc returns the function that builds the dynamic settings for a Knative Service from the binding that
+// applies to it. For a Knative Service owned by a Sidenote InferenceService, that function returns nil.
+func NewSettingsFunc(resolver binding.Resolver) settingsserver.SettingsFunc {
+	return func(
+		ctx context.Context, builder *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems,
+	) (*agentconfig.Settings, error) {
 		if binding.IsOwnedBySidenote(service) {
 			return nil, nil
 		}
-		bound, err := bindings.Resolve(service)
+
+		match, err := resolver.Resolve(service)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("resolve binding: %w", err)
 		}
-		if bound == nil {
-			// To switch the logger off costs nothing: the agents stay until the owner's next Revision, and send nothing.
+		if match == nil {
+			// Removing a binding does not create a Revision. The agents stay, disabled, until the user's next one.
 			return &agentconfig.Settings{Off: true}, nil
 		}
-		cluster := config.FromContext(ctx)
-		isSelf := func(url *apis.URL) bool {
-			return sidecar.URLTargetsService(url, service.Name, service.Namespace, service.Status.URL)
-		}
-		documents.ResolveSinks(ctx, service, &bound.Subject, isSelf, cluster.Logger, problems)
-		return documents.Settings(ctx, bound.Subject, cluster, problems)
+
+		clusterConfig := config.FromContext(ctx)
+		isSelf := func(url *apis.URL) bool { return targetsService(url, service) }
+		builder.ResolveSinks(ctx, service, &match.Subject, isSelf, clusterConfig.Logger, problems)
+		return builder.Build(ctx, match.Subject, clusterConfig, problems)
 	}
+}
+
+// targetsService reports whether a sink URL points at the Knative Service.
+func targetsService(sinkURL *apis.URL, service *servingv1.Service) bool {
+	return sidecar.URLTargetsService(sinkURL, service.Name, service.Namespace, service.Status.URL)
 }

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package metrics counts the reconciles that end in an error. Knative's own metrics count them together
-// with the keys that a reconciler wants to see again later.
+// Package metrics counts reconcile errors. Knative's built-in metrics do not distinguish errors from deliberate
+// requeues.
 package metrics
 
 import (
@@ -21,37 +21,52 @@ import (
 	"knative.dev/pkg/reconciler"
 )
 
-// Counted returns a controller whose errors are in the metric sidenote_reconcile_errors_total.
-func Counted(construct injection.ControllerConstructor) injection.ControllerConstructor {
+// WithErrorCounter wraps a controller constructor so that the controller counts unexpected reconcile errors in the
+// metric sidenote_reconcile_errors_total. The controller's reconciler must implement reconciler.LeaderAware.
+func WithErrorCounter(newController injection.ControllerConstructor) injection.ControllerConstructor {
 	return func(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
-		impl := construct(ctx, watcher)
-		errors, err := otel.Meter("sidenote").Int64Counter("sidenote.reconcile.errors", metric.WithDescription("Reconciles that ended in an error."))
+		impl := newController(ctx, watcher)
+
+		errorCounter, err := otel.Meter("sidenote").Int64Counter("sidenote.reconcile.errors",
+			metric.WithDescription("Number of reconciles that failed with an error."))
 		if err != nil {
-			logging.FromContext(ctx).Fatalw("there is no metric of errors", "error", err)
+			logging.FromContext(ctx).Fatalw("Failed to create the reconcile error counter", "error", err)
 		}
-		errors.Add(ctx, 0) // Prometheus sees a growth only from a value that it has seen.
-		impl.Reconciler = &counted{impl.Reconciler, impl.Reconciler.(reconciler.LeaderAware), errors}
+		// Export the series from the start. Prometheus cannot see the first increase without an earlier sample.
+		errorCounter.Add(ctx, 0)
+
+		impl.Reconciler = &countingReconciler{
+			Reconciler:   impl.Reconciler,
+			LeaderAware:  impl.Reconciler.(reconciler.LeaderAware),
+			errorCounter: errorCounter,
+		}
 		return impl
 	}
 }
 
-type counted struct {
+// countingReconciler counts the errors of the reconciler that it wraps. It embeds LeaderAware so that the controller
+// still takes part in leader election.
+type countingReconciler struct {
 	controller.Reconciler
 	reconciler.LeaderAware
-	errors metric.Int64Counter
+	errorCounter metric.Int64Counter
 }
 
-func (c *counted) Reconcile(ctx context.Context, key string) error {
-	err := c.Reconciler.Reconcile(ctx, key)
-	if err != nil && !isOrdinary(err) {
-		c.errors.Add(ctx, 1)
+// Reconcile implements controller.Reconciler.
+func (r *countingReconciler) Reconcile(ctx context.Context, key string) error {
+	err := r.Reconciler.Reconcile(ctx, key)
+	if err != nil && !isExpectedError(err) {
+		r.errorCounter.Add(ctx, 1)
 	}
 	return err
 }
 
-// isOrdinary tells what happens in a cluster that works: an object is to be looked at later or by another
-// replica, somebody else has changed it, or its namespace is being deleted.
-func isOrdinary(err error) bool {
-	isLater, _ := controller.IsRequeueKey(err)
-	return isLater || controller.IsSkipKey(err) || apierrors.IsConflict(err) || apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
+// isExpectedError reports whether err also occurs in a healthy cluster: a requeue, a key that another replica leads, an
+// update conflict, or a write to a terminating namespace.
+func isExpectedError(err error) bool {
+	isRequeue, _ := controller.IsRequeueKey(err)
+	return isRequeue ||
+		controller.IsSkipKey(err) ||
+		apierrors.IsConflict(err) ||
+		apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
 }

@@ -53,7 +53,7 @@ func TestMetrics(t *testing.T) {
 	controller.SetMetricsProvider(queues)
 
 	inner := new(returns)
-	impl := metrics.Counted(func(ctx context.Context, _ configmap.Watcher) *controller.Impl {
+	impl := metrics.WithErrorCounter(func(ctx context.Context, _ configmap.Watcher) *controller.Impl {
 		return controller.NewContext(ctx, inner, controller.ControllerOptions{WorkQueueName: "test", Logger: logtesting.TestLogger(t)})
 	})(t.Context(), nil)
 	if _, ok := impl.Reconciler.(reconciler.LeaderAware); !ok {

@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package servicecache has the cache of Knative Services that all controllers share.
+// Package servicecache provides the Knative Service informer that the controllers share. A cluster may have thousands
+// of Knative Services, so its cache keeps only the fields that the controllers read.
 package servicecache
 
 import (
@@ -21,30 +22,49 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Follow returns the informer. There may be thousands of Knative Services, so it keeps only what controllers read.
-// Before you update one that somebody else made, read it again.
-func Follow(ctx context.Context) informers.ServiceInformer {
-	services := serviceinformer.Get(ctx)
-	if err := services.Informer().SetTransform(Trim); err != nil {
-		logging.FromContext(ctx).Fatalw("Failed to bound the cache of Knative Services", "error", err)
+// Get returns the injected Knative Service informer with Trim as its transform. It must be called before the informer
+// starts.
+//
+// Cached objects are incomplete. Before updating a Knative Service that Sidenote does not own, fetch it from the API
+// server.
+func Get(ctx context.Context) informers.ServiceInformer {
+	informer := serviceinformer.Get(ctx)
+	if err := informer.Informer().SetTransform(Trim); err != nil {
+		logging.FromContext(ctx).Fatalw("Failed to set the transform of the Knative Service informer", "error", err)
 	}
-	return services
+	return informer
 }
 
-// onlyAgent is shared by all templates that have the agent.
-var onlyAgent = servingv1.RevisionSpec{PodSpec: corev1.PodSpec{Containers: []corev1.Container{{Name: v1beta1.AgentContainerName}}}}
+// placeholderSpec stands in for the spec of every injected template. It keeps the name of the agent container so that
+// the template still counts as injected.
+var placeholderSpec = servingv1.RevisionSpec{
+	PodSpec: corev1.PodSpec{Containers: []corev1.Container{{Name: v1beta1.AgentContainerName}}},
+}
 
-// Trim removes what kubectl applied last, and which fields each manager has written. Bindings read no more of a template with
-// the agent than its record, which is half of the memory.
+// Trim is a cache.TransformFunc that shrinks a Knative Service in place. It drops kubectl's last-applied annotation,
+// the field sets in managedFields, and the template spec of a Service that a binding has injected. Other objects are
+// returned unchanged. It never returns an error.
 func Trim(object any) (any, error) {
-	if service, isService := object.(*servingv1.Service); isService {
-		delete(service.Annotations, corev1.LastAppliedConfigAnnotation)
-		for i, by := range service.ManagedFields {
-			service.ManagedFields[i] = metav1.ManagedFieldsEntry{Manager: by.Manager, Subresource: by.Subresource, Time: by.Time}
-		}
-		if record := sidecar.GetInjectionRecord(&service.Spec.Template); record != nil && record.Agent != nil && !binding.IsOwnedBySidenote(service) {
-			service.Spec.Template.Spec = onlyAgent
+	service, ok := object.(*servingv1.Service)
+	if !ok {
+		return object, nil
+	}
+
+	delete(service.Annotations, corev1.LastAppliedConfigAnnotation)
+	for i, entry := range service.ManagedFields {
+		service.ManagedFields[i] = metav1.ManagedFieldsEntry{
+			Manager:     entry.Manager,
+			Subresource: entry.Subresource,
+			Time:        entry.Time,
 		}
 	}
-	return object, nil
+
+	// The binding reconcilers read an injected template from its injection record. Dropping the spec halves the memory
+	// use.
+	record := sidecar.GetInjectionRecord(&service.Spec.Template)
+	isInjected := record != nil && record.Agent != nil
+	if isInjected && !binding.IsOwnedBySidenote(service) {
+		service.Spec.Template.Spec = placeholderSpec
+	}
+	return service, nil
 }

@@ -3,7 +3,10 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package settingsserver makes the documents that running agents follow, and answers the agents that ask for them.
+// Package settingsserver builds the agents' dynamic settings and serves them over HTTP. Running agents poll the server,
+// so a change to a logger takes effect without a new Revision.
+//
+// An agent sends GET /<namespace>/<Knative Service name>, with the ETag of its current settings in If-None-Match.
 package settingsserver
 
 import (
@@ -34,7 +37,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/binding"
-	clusterinformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding"
+	clusterbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding"
 	loggerbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
@@ -42,151 +45,213 @@ import (
 )
 
 const (
-	// address is that of the port "settings" in the Deployments.
-	address = ":8081"
-	// timeout bounds the time to read a request, and to write an answer. More than maxRequests at a time are refused.
-	timeout     = 5 * time.Second
-	maxRequests = 1000
-	// forever is the time for which a sink is tracked.
-	forever = 100 * 365 * 24 * time.Hour
+	// listenAddress must match the container port named "settings" in the controller Deployments.
+	listenAddress = ":8081"
+	// ioTimeout applies separately to reading a request and to writing its response.
+	ioTimeout = 5 * time.Second
+	// maxConcurrentRequests is the limit above which requests are rejected.
+	maxConcurrentRequests = 1000
+	// sinkTrackerLease is effectively infinite. A poll that returns 304 does not resolve sinks, so it would not renew a
+	// shorter lease.
+	sinkTrackerLease = 100 * 365 * 24 * time.Hour
 )
 
-// NoRevision is no name of a Revision: those begin with that of their Knative Service and a dash.
+// NoRevision is a value for agentconfig.Settings.Revision that matches no Revision, so every agent keeps its current
+// metadata. It cannot collide with a real name, which starts with the name of the Knative Service and a dash.
 const NoRevision = "none"
 
-// SettingsFunc returns what the agents of a Knative Service follow, or nil if they keep what they have. Without a Revision,
-// the metadata are those of the latest one.
-type SettingsFunc func(context.Context, *Builder, *servingv1.Service, v1beta1.Problems) (*agentconfig.Settings, error)
+// SettingsFunc builds the dynamic settings for the agents of a Knative Service and adds anything wrong with the logger
+// to problems. It returns nil if the agents should keep their current settings. If it leaves Settings.Revision empty,
+// the metadata applies to the latest Revision.
+type SettingsFunc func(
+	ctx context.Context, builder *Builder, service *servingv1.Service, problems v1beta1.Problems,
+) (*agentconfig.Settings, error)
 
-// Server answers agents, from the caches of its process. So each replica of a controller has one.
+// Server serves dynamic settings from the informer caches of its process. Every controller replica runs one, whether
+// or not it is the leader.
 type Server struct {
-	Config   pkgreconciler.ConfigStore
-	Services servingv1listers.ServiceLister
-	Builder  *Builder
-	Source   SettingsFunc
+	ConfigStore   pkgreconciler.ConfigStore
+	ServiceLister servingv1listers.ServiceLister
+	Builder       *Builder
+	SettingsFunc  SettingsFunc
 
-	changes atomic.Int64
-	making  sync.Mutex
-	synced  []cache.InformerSynced
+	// inputVersion is part of every ETag. It is incremented when an input of the settings changes, other than the
+	// Knative Service itself.
+	inputVersion atomic.Int64
+	// buildMu serializes calls to SettingsFunc, because resolving a sink whose CRD is not installed queries the API
+	// server.
+	buildMu     sync.Mutex
+	cacheSynced []cache.InformerSynced
 }
 
-// New returns a Server of the injected informers. The documents also follow from the objects of more informers.
-func New(ctx context.Context, watcher configmap.Watcher, source SettingsFunc, more ...cache.SharedIndexInformer) *Server {
-	services := servicecache.Follow(ctx)
-	s := &Server{Services: services.Lister(), Source: source, synced: []cache.InformerSynced{services.Informer().HasSynced}}
-	// Replicas count from different numbers, so they have no tag in common.
-	s.changes.Store(time.Now().UnixNano())
-	s.Config = knativeconfig.NewStore(ctx, watcher, s.changed)
-	trust, err := WatchTrustBundles(ctx, s.changed)
+// New returns a Server backed by the injected informers. extraInformers watch any further objects that settingsFunc
+// reads: every event from them invalidates all ETags.
+func New(
+	ctx context.Context,
+	watcher configmap.Watcher,
+	settingsFunc SettingsFunc,
+	extraInformers ...cache.SharedIndexInformer,
+) *Server {
+	serviceInformer := servicecache.Get(ctx)
+	s := &Server{
+		ServiceLister: serviceInformer.Lister(),
+		SettingsFunc:  settingsFunc,
+		cacheSynced:   []cache.InformerSynced{serviceInformer.Informer().HasSynced},
+	}
+	// Start from the clock so that the ETags of different replicas do not collide.
+	s.inputVersion.Store(time.Now().UnixNano())
+	s.ConfigStore = knativeconfig.NewStore(ctx, watcher, s.invalidateETags)
+
+	trustBundles, err := WatchTrustBundles(ctx, s.invalidateETags)
 	if err != nil {
-		logging.FromContext(ctx).Fatalw("Failed to follow the cluster's trust bundles", "error", err)
+		logging.FromContext(ctx).Fatalw("Failed to watch trust bundles", "error", err)
 	}
-	sinks := observed{tracker.New(func(types.NamespacedName) { s.changed() }, forever)}
-	s.Builder = &Builder{Resolver: resolver.NewURIResolverFromTracker(ctx, sinks), Trust: trust}
-	follow := func(informer cache.SharedIndexInformer, handler cache.ResourceEventHandler) {
-		informer.AddEventHandler(handler)
-		s.synced = append(s.synced, informer.HasSynced)
+	sinkTracker := tracker.New(func(types.NamespacedName) { s.invalidateETags() }, sinkTrackerLease)
+	s.Builder = &Builder{
+		URIResolver:  resolver.NewURIResolverFromTracker(ctx, singleObserverTracker{sinkTracker}),
+		TrustBundles: trustBundles,
 	}
-	decides := binding.SelectionChangeHandler(func(metav1.Object) { s.changed() })
-	follow(loggerbindinginformer.Get(ctx).Informer(), decides)
-	follow(clusterinformer.Get(ctx).Informer(), decides)
-	follow(namespaceinformer.Get(ctx).Informer(), decides)
-	for _, informer := range more {
-		follow(informer, controller.HandleAll(func(any) { s.changed() }))
+
+	onSelectionChange := binding.SelectionChangeHandler(func(metav1.Object) { s.invalidateETags() })
+	s.watch(loggerbindinginformer.Get(ctx).Informer(), onSelectionChange)
+	s.watch(clusterbindinginformer.Get(ctx).Informer(), onSelectionChange)
+	s.watch(namespaceinformer.Get(ctx).Informer(), onSelectionChange)
+	for _, informer := range extraInformers {
+		s.watch(informer, controller.HandleAll(func(any) { s.invalidateETags() }))
 	}
 	return s
 }
 
-// Start answers agents from the time when the caches are full until ctx is done.
+// watch registers an event handler and makes Start wait for the informer's cache.
+func (s *Server) watch(informer cache.SharedIndexInformer, handler cache.ResourceEventHandler) {
+	informer.AddEventHandler(handler)
+	s.cacheSynced = append(s.cacheSynced, informer.HasSynced)
+}
+
+func (s *Server) invalidateETags() {
+	s.inputVersion.Add(1)
+}
+
+// Start runs the server in the background until ctx is done. It starts listening once the caches have synced. A failure
+// to listen or serve is logged.
 func (s *Server) Start(ctx context.Context) {
-	logger := logging.FromContext(ctx)
-	// Of ten thousand agents, a thousand ask each second. This server takes two thirds of the CPU time of net/http, and open
-	// connections would take more memory than all caches.
-	server := &fasthttp.Server{
-		Handler: func(r *fasthttp.RequestCtx) {
-			status, tag, document := s.Lookup(ctx, strings.TrimPrefix(string(r.Path()), "/"), string(r.Request.Header.Peek("If-None-Match")))
-			r.SetStatusCode(status)
-			r.Response.Header.Set("ETag", tag)
-			r.SetBody(document)
-		},
-		Logger: zap.NewStdLog(logger.Desugar()), GetOnly: true, DisableKeepalive: true, SecureErrorLogMessage: true,
-		ReadTimeout: timeout, WriteTimeout: timeout, Concurrency: maxRequests,
-	}
 	go func() {
-		if !cache.WaitForCacheSync(ctx.Done(), s.synced...) {
+		if !cache.WaitForCacheSync(ctx.Done(), s.cacheSynced...) {
 			return
 		}
-		// Connections end at once, so none has to be kept alive.
-		listener, err := (&net.ListenConfig{KeepAlive: -1}).Listen(ctx, "tcp", address)
-		if err == nil {
-			context.AfterFunc(ctx, func() { listener.Close() })
-			err = server.Serve(listener)
-		}
-		if err != nil && ctx.Err() == nil {
-			logger.Errorw("Failed to answer agents", "error", err)
+		if err := s.listenAndServe(ctx); err != nil && ctx.Err() == nil {
+			logging.FromContext(ctx).Errorw("Failed to run the settings server", "error", err)
 		}
 	}()
 }
 
-// changed says that something has changed that documents follow from, other than the Knative Service itself.
-func (s *Server) changed() { s.changes.Add(1) }
+func (s *Server) listenAndServe(ctx context.Context) error {
+	// 10,000 agents send 1,000 polls per second. fasthttp serves them with two thirds of the CPU time of net/http. HTTP
+	// keep-alive is disabled because the idle connections would use more memory than all informer caches together.
+	server := &fasthttp.Server{
+		Handler:               func(request *fasthttp.RequestCtx) { s.handlePoll(ctx, request) },
+		Logger:                zap.NewStdLog(logging.FromContext(ctx).Desugar()),
+		GetOnly:               true,
+		DisableKeepalive:      true,
+		SecureErrorLogMessage: true,
+		ReadTimeout:           ioTimeout,
+		WriteTimeout:          ioTimeout,
+		Concurrency:           maxConcurrentRequests,
+	}
 
-// observed has one observer of all sinks: a new one would say that a sink has changed.
-type observed struct{ tracker.Interface }
-
-// TrackReference implements tracker.Interface.
-func (o observed) TrackReference(sink tracker.Reference, _ any) error {
-	return o.Interface.TrackReference(sink, new(servingv1.Service))
+	// Each connection is closed after one response, so TCP keep-alive probes are not needed either.
+	listenConfig := net.ListenConfig{KeepAlive: -1}
+	listener, err := listenConfig.Listen(ctx, "tcp", listenAddress)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { listener.Close() })
+	return server.Serve(listener)
 }
 
-// Lookup returns the status, the tag and the document for the agents of a Knative Service, which is named as namespace/name.
-// The tag says what a document was made of, and not what it has. So nothing is made or kept for an agent that gives the
-// present one.
-func (s *Server) Lookup(ctx context.Context, of, given string) (status int, tag string, document []byte) {
-	// What changes from here on gives another tag.
-	changes := s.changes.Load()
-	namespace, name, _ := strings.Cut(of, "/")
-	service, err := s.Services.Services(namespace).Get(name)
+func (s *Server) handlePoll(ctx context.Context, request *fasthttp.RequestCtx) {
+	serviceKey := strings.TrimPrefix(string(request.Path()), "/")
+	ifNoneMatch := string(request.Request.Header.Peek("If-None-Match"))
+
+	status, etag, body := s.Lookup(ctx, serviceKey, ifNoneMatch)
+	request.SetStatusCode(status)
+	request.Response.Header.Set("ETag", etag)
+	request.SetBody(body)
+}
+
+// Lookup returns the response to a poll for the Knative Service with the key "namespace/name". The status is:
+//
+//   - 200, with the settings as the body;
+//   - 304 if ifNoneMatch is the current ETag;
+//   - 404 if the Knative Service does not exist or its agents should keep their current settings;
+//   - 503 if building the settings failed.
+//
+// The ETag identifies the inputs of the settings, not their content. A 304 therefore needs no settings to be built or
+// cached.
+func (s *Server) Lookup(ctx context.Context, serviceKey, ifNoneMatch string) (status int, etag string, body []byte) {
+	// Load the version before reading any input, so that a concurrent change invalidates the ETag returned here.
+	inputVersion := s.inputVersion.Load()
+
+	namespace, name, _ := strings.Cut(serviceKey, "/")
+	service, err := s.ServiceLister.Services(namespace).Get(name)
 	if err != nil {
 		return http.StatusNotFound, "", nil
 	}
-	tag = fmt.Sprintf(`"%s-%x"`, service.ResourceVersion, changes)
-	// Nobody says when the kind of a sink appears, because Eventing is installed later.
-	untilRetry := fmt.Sprintf(`"%s-%x-%d"`, service.ResourceVersion, changes, time.Now().Unix()/60)
-	if given == tag || given == untilRetry {
-		return http.StatusNotModified, given, nil
+
+	// Settings with an unresolved sink get an ETag that expires every minute. Nothing notifies the server when the
+	// sink's CRD appears, for example because Knative Eventing is installed later.
+	unixMinute := time.Now().Unix() / 60
+	stableETag := fmt.Sprintf(`"%s-%x"`, service.ResourceVersion, inputVersion)
+	expiringETag := fmt.Sprintf(`"%s-%x-%d"`, service.ResourceVersion, inputVersion, unixMinute)
+	if ifNoneMatch == stableETag || ifNoneMatch == expiringETag {
+		return http.StatusNotModified, ifNoneMatch, nil
 	}
-	settings, isTemporary, err := s.make(ctx, service)
+
+	problems := make(v1beta1.Problems)
+	settings, err := s.buildSettings(ctx, service, problems)
 	switch {
 	case err != nil:
-		logging.FromContext(ctx).Errorw("Failed to make the settings of agents", "service", of, "error", err)
+		logging.FromContext(ctx).Errorw("Failed to build dynamic settings", "service", serviceKey, "error", err)
 		return http.StatusServiceUnavailable, "", nil
 	case settings == nil:
 		return http.StatusNotFound, "", nil
-	case isTemporary:
-		tag = untilRetry
+	case problems.AreTransient():
+		return http.StatusOK, expiringETag, settings.Marshal()
+	default:
+		return http.StatusOK, stableETag, settings.Marshal()
 	}
-	return http.StatusOK, tag, settings.Marshal()
 }
 
-// make returns the settings for a Knative Service, or nil, and whether a sink may get an address later. It makes one at a time,
-// because to look for a kind that isn't there asks the API server.
-//
-// Metadata belong to the latest Revision. The others keep what they had, so the events of a canary never have the
-// metadata of the other model.
-func (s *Server) make(ctx context.Context, service *servingv1.Service) (settings *agentconfig.Settings, isTemporary bool, err error) {
-	s.making.Lock()
-	defer s.making.Unlock()
-	problems := make(v1beta1.Problems)
-	settings, err = s.Source(s.Config.ToContext(ctx), s.Builder, service, problems)
+// buildSettings calls SettingsFunc and scopes the metadata in its result to the latest Revision. The agents of older
+// Revisions keep their metadata, so during a canary rollout no event carries the metadata of the other model.
+func (s *Server) buildSettings(
+	ctx context.Context, service *servingv1.Service, problems v1beta1.Problems,
+) (*agentconfig.Settings, error) {
+	s.buildMu.Lock()
+	defer s.buildMu.Unlock()
+
+	settings, err := s.SettingsFunc(s.ConfigStore.ToContext(ctx), s.Builder, service, problems)
 	if settings == nil || err != nil {
-		return nil, false, err
+		return nil, err
 	}
+
 	if settings.Revision == "" {
 		settings.Revision = sidecar.LatestRevision(service)
 	}
 	if settings.Revision == "" || settings.Revision == NoRevision {
-		settings.Revision, settings.Metadata = NoRevision, nil
+		settings.Revision = NoRevision
+		settings.Metadata = nil
 	}
-	return settings, problems.AreTransient(), nil
+	return settings, nil
+}
+
+// singleObserverTracker tracks every sink on behalf of the same placeholder object. A tracker invokes its callback
+// whenever a new observer registers, which would needlessly invalidate all ETags for each new Knative Service.
+type singleObserverTracker struct {
+	tracker.Interface
+}
+
+// TrackReference implements tracker.Interface.
+func (t singleObserverTracker) TrackReference(sink tracker.Reference, _ any) error {
+	return t.Interface.TrackReference(sink, new(servingv1.Service))
 }

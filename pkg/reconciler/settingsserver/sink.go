@@ -16,7 +16,6 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/controller"
 	"knative.dev/pkg/resolver"
-	"knative.dev/pkg/tracker"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
@@ -25,26 +24,56 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// ResolveSinks sets the addresses of a subject's sinks, and says what is wrong with them. A sink that can't be resolved
-// now keeps the address that the subject has. The controller of the parent is woken when one changes. IsSelf reports
-// whether a URL leads back to the service whose events are sent.
-func (d *Builder) ResolveSinks(ctx context.Context, parent any, subject *sidecar.Subject, isSelf func(*apis.URL) bool, cluster *config.Logger, problems v1beta1.Problems) {
-	destination, deadLetters := subject.Destinations(cluster)
-	sink := sink{Builder: d, who: "the sink", isSelf: isSelf, cluster: cluster, namespace: subject.Namespace, condition: v1beta1.SinkResolved, problems: problems}
-	if subject.Logger.Sink == nil && subject.Logger.URL == nil {
-		sink.who, sink.isDefault = "the cluster's default sink", true
+// ResolveSinks sets subject.Sink and subject.DeadLetterSink to the addresses of the logger's destinations, and adds any
+// failure to problems. A sink that cannot be resolved at the moment keeps the address that the subject already has.
+//
+// The sinks are tracked on behalf of parent, so its controller is notified when they change. isSelf reports whether a
+// URL points back at the service that is being logged.
+func (b *Builder) ResolveSinks(
+	ctx context.Context,
+	parent any,
+	subject *sidecar.Subject,
+	isSelf func(*apis.URL) bool,
+	loggerConfig *config.Logger,
+	problems v1beta1.Problems,
+) {
+	r := sinkResolver{
+		uriResolver:  b.URIResolver,
+		parent:       parent,
+		namespace:    subject.Namespace,
+		isSelf:       isSelf,
+		loggerConfig: loggerConfig,
+		problems:     problems,
 	}
-	subject.Sink = sink.resolve(ctx, parent, *destination, subject.Sink)
-	if deadLetters == nil {
+	destination, deadLetterDestination := subject.Destinations(loggerConfig)
+
+	sink := sinkTarget{
+		role:          "the sink",
+		destination:   *destination,
+		lastAddress:   subject.Sink,
+		conditionType: v1beta1.SinkResolved,
+	}
+	if subject.Logger.Sink == nil && subject.Logger.URL == nil {
+		sink.role = "the cluster's default sink"
+		sink.isClusterDefault = true
+	}
+	subject.Sink = r.resolve(ctx, sink)
+
+	if deadLetterDestination == nil {
 		subject.DeadLetterSink = nil
 		return
 	}
-	sink.who, sink.isDefault, sink.condition = "the dead letter sink", false, v1beta1.LoggerValid
-	subject.DeadLetterSink = sink.resolve(ctx, parent, *deadLetters, subject.DeadLetterSink)
+	subject.DeadLetterSink = r.resolve(ctx, sinkTarget{
+		role:          "the dead letter sink",
+		destination:   *deadLetterDestination,
+		lastAddress:   subject.DeadLetterSink,
+		conditionType: v1beta1.LoggerValid,
+	})
 }
 
-// RequeueIfUnresolved has a reconciler look again at a sink that has no address, or returns nil. A tracked object wakes the
-// controller when it appears. The kind of the object doesn't, when Eventing is installed later.
+// RequeueIfUnresolved returns an error that requeues the key after a minute if a sink is unresolved, and nil otherwise.
+// The tracker notifies a controller when a sink object appears, but not when its CRD does, for example because Knative
+// Eventing is installed later.
 func RequeueIfUnresolved(problems v1beta1.Problems) error {
 	if problems.AreTransient() {
 		return controller.NewRequeueAfter(time.Minute)
@@ -52,119 +81,117 @@ func RequeueIfUnresolved(problems v1beta1.Problems) error {
 	return nil
 }
 
-// sink is one destination on its way to an address.
-type sink struct {
-	*Builder
-	who       string
-	isDefault bool
-	isSelf    func(*apis.URL) bool
-	cluster   *config.Logger
-	namespace string
-	condition apis.ConditionType
-	problems  v1beta1.Problems
+// sinkTarget is a sink or dead letter sink to be resolved.
+type sinkTarget struct {
+	// role starts every message about the sink, for example "the dead letter sink".
+	role        string
+	destination duckv1.Destination
+	// lastAddress is the last known address, or nil.
+	lastAddress *duckv1.Addressable
+	// isClusterDefault exempts the sink from the cluster's restrictions on sinks.
+	isClusterDefault bool
+	// conditionType is the condition that reports problems with the sink.
+	conditionType apis.ConditionType
 }
 
-func (s *sink) say(reason, format string, args ...any) {
-	s.problems.Add(s.condition, reason, s.who+" "+fmt.Sprintf(format, args...))
+// description names the sink in messages, for example "the sink (Broker models/default)".
+func (t sinkTarget) description() string {
+	ref := t.destination.Ref
+	if ref == nil {
+		return t.role
+	}
+	return fmt.Sprintf("%s (%s %s/%s)", t.role, ref.Kind, ref.Namespace, ref.Name)
 }
 
-// resolve returns the address of a destination, or the last one if it can't be resolved now.
-func (s *sink) resolve(ctx context.Context, parent any, destination duckv1.Destination, last *duckv1.Addressable) *duckv1.Addressable {
-	if ref := destination.Ref; ref != nil {
-		s.who += fmt.Sprintf(", %s %s/%s,", ref.Kind, ref.Namespace, ref.Name)
-	}
-	if refusal := s.cluster.CheckSink(destination, s.namespace); refusal != nil && !s.isDefault {
-		s.say("SinkNotAllowed", "gets no event: %s; %s", refusal.Message, refusal.Remedy)
+// sinkResolver resolves the sinks of one subject. See Builder.ResolveSinks for its fields.
+type sinkResolver struct {
+	uriResolver  *resolver.URIResolver
+	parent       any
+	namespace    string
+	isSelf       func(*apis.URL) bool
+	loggerConfig *config.Logger
+	problems     v1beta1.Problems
+}
+
+// resolve returns the address of a sink. It returns the last known address if the sink has no usable one at the moment,
+// and nil if the sink must not receive events.
+func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) *duckv1.Addressable {
+	if !r.checkDestination(sink) {
 		return nil
 	}
-	// To resolve an object of a kind lists all objects of that kind.
-	if err := v1beta1.ValidateAddressable(destination.Ref); err != nil {
-		s.say("SinkNotAddressable", "can't be a sink: %v", err)
-		return nil
-	}
-	if err := loggerspec.ValidateURL(destination.URI.String()); err != nil {
-		s.say("SinkUnusable", "has a URL that the agent can't use: %v", err)
-		return nil
-	}
-	address, err := s.Resolver.AddressableFromDestinationV1(ctx, destination, parent)
+
+	address, err := r.uriResolver.AddressableFromDestinationV1(ctx, sink.destination, r.parent)
 	if err != nil || address == nil {
-		s.say(v1beta1.ReasonNotResolved, "has no address: create it, or name another (%v)", err)
-		return last
+		r.addProblem(sink, v1beta1.ReasonNotResolved,
+			"could not be resolved: create it or specify a different sink (%v)", err)
+		return sink.lastAddress
 	}
-	if s.isSelf(address.URL) {
-		s.say("SinkIsSelf", v1beta1.SinkLoopMessage)
+	if r.isSelf(address.URL) {
+		r.addProblem(sink, "SinkIsSelf", "%s", v1beta1.SinkLoopMessage)
 		return nil
 	}
-	if err := unusable(address); err != nil {
-		s.say("SinkUnusable", "has an address that the agent can't use: %v", err)
-		return last
+	if err := validateAddress(address); err != nil {
+		r.addProblem(sink, "SinkUnusable", "resolved to an invalid address: %v", err)
+		return sink.lastAddress
 	}
+
 	address = address.DeepCopy()
-	if audience := address.Audience; audience != nil && !v1beta1.PermitsAudience(destination, *audience, s.cluster.AllowedAudiences) {
-		address.Audience = nil
-		if *audience != "" {
-			s.say("AudienceRefused", "asks for a token for the audience %q, which is not its own: events go out without a token, and a sink that requires one responds with 401; "+
-				"correct the audience, or add it to allowed-audiences of the ConfigMap %s", *audience, config.LoggerConfigName)
-		}
-	}
+	address.Audience = r.permittedAudience(sink, address.Audience)
 	return address
 }
 
-// unusable says why an agent couldn't use an address.
-func unusable(address *duckv1.Addressable) error {
+// checkDestination reports whether a sink may be resolved. If not, it records the reason as a problem.
+func (r *sinkResolver) checkDestination(sink sinkTarget) bool {
+	violation := r.loggerConfig.CheckSink(sink.destination, r.namespace)
+	if violation != nil && !sink.isClusterDefault {
+		r.addProblem(sink, "SinkNotAllowed",
+			"is not allowed and receives no events: %s; %s", violation.Message, violation.Remedy)
+		return false
+	}
+
+	// Resolving a reference starts an informer that lists every object of its kind, so check the kind first.
+	if err := v1beta1.ValidateAddressable(sink.destination.Ref); err != nil {
+		r.addProblem(sink, "SinkNotAddressable", "is invalid: %v", err)
+		return false
+	}
+
+	if err := loggerspec.ValidateURL(sink.destination.URI.String()); err != nil {
+		r.addProblem(sink, "SinkUnusable", "has an invalid URL: %v", err)
+		return false
+	}
+	return true
+}
+
+// permittedAudience returns the OIDC audience of a sink if agents may request a token for it, and nil otherwise.
+func (r *sinkResolver) permittedAudience(sink sinkTarget, audience *string) *string {
+	if audience == nil || v1beta1.PermitsAudience(sink.destination, *audience, r.loggerConfig.AllowedAudiences) {
+		return audience
+	}
+	if *audience != "" {
+		r.addProblem(sink, "AudienceRefused",
+			"requests a token for audience %q, which is not its own: events are sent without a token, "+
+				"and a sink that requires one responds with 401; "+
+				"correct the audience or add it to allowed-audiences in ConfigMap %s",
+			*audience, config.LoggerConfigName)
+	}
+	return nil
+}
+
+// addProblem records a problem whose message starts with the description of the sink.
+func (r *sinkResolver) addProblem(sink sinkTarget, reason, format string, args ...any) {
+	r.problems.Add(sink.conditionType, reason, sink.description()+" "+fmt.Sprintf(format, args...))
+}
+
+// validateAddress returns an error if an agent could not use the address.
+func validateAddress(address *duckv1.Addressable) error {
 	if err := loggerspec.ValidateURL(address.URL.String()); err != nil {
 		return err
 	}
 	if _, err := agentconfig.ParseURL(address.URL.String()); err != nil {
 		return err
 	}
-	if certificates := address.CACerts; certificates != nil && !x509.NewCertPool().AppendCertsFromPEM([]byte(*certificates)) {
-		return errors.New("its CACerts contain no certificate in PEM")
+	if address.CACerts != nil && !x509.NewCertPool().AppendCertsFromPEM([]byte(*address.CACerts)) {
+		return errors.New("CACerts must contain a PEM-encoded certificate")
 	}
 	return nil
-}
-
-// Settings returns what running agents follow, with the certificates that arguments have no room for, or nil if
-// they keep their last settings. It says what is wrong with the logger.
-func (d *Builder) Settings(ctx context.Context, subject sidecar.Subject, cluster *config.Config, problems v1beta1.Problems) (*agentconfig.Settings, error) {
-	settings, found := subject.Settings(cluster)
-	problems.AddResolved("", found)
-	if settings == nil {
-		if cluster.Logger.Payload != agentconfig.PayloadNone && subject.Logger.Payload != agentconfig.PayloadNone {
-			return nil, nil
-		}
-		// Their last settings may send bodies.
-		return &agentconfig.Settings{Off: true, Payload: agentconfig.PayloadNone}, nil
-	}
-	authorities, err := d.Trust.CACerts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	settings.Sink.CACerts = certificatesFor(subject.Sink, authorities)
-	if letters := settings.Delivery.DeadLetterSink; letters != nil {
-		letters.CACerts = certificatesFor(subject.DeadLetterSink, authorities)
-	}
-	return settings, nil
-}
-
-func certificatesFor(address *duckv1.Addressable, authorities string) string {
-	switch {
-	case address == nil || address.URL.Scheme != "https":
-		return ""
-	case address.CACerts != nil:
-		return authorities + *address.CACerts
-	default:
-		return authorities
-	}
-}
-
-// Builder finds what a document says of its sinks.
-type Builder struct {
-	Resolver *resolver.URIResolver
-	Trust    *TrustBundles
-}
-
-// NewStatusBuilder returns Documents for a status, which has no certificates.
-func NewStatusBuilder(ctx context.Context, sinks tracker.Interface) *Builder {
-	return &Builder{Resolver: resolver.NewURIResolverFromTracker(ctx, sinks), Trust: new(TrustBundles)}
 }

@@ -26,62 +26,86 @@ import (
 	"knative.dev/pkg/system"
 )
 
-// EventingNamespaceEnv names the environment variable with the namespace that Knative Eventing is installed in.
+// EventingNamespaceEnv is the environment variable that holds the namespace of Knative Eventing. The default is
+// knative-eventing.
 const EventingNamespaceEnv = "EVENTING_NAMESPACE"
 
-// maxTrustBytes leaves an answer room for the authorities of two sinks: an agent reads 1 MiB of it.
-const maxTrustBytes = 400_000
+const (
+	defaultEventingNamespace = "knative-eventing"
 
-var trustSelector = labels.SelectorFromSet(labels.Set{netapi.TrustBundleLabelKey: "true"})
+	// maxTrustBundleBytes limits the total size of the trust bundles. The settings can contain them twice, for the sink
+	// and the dead letter sink, and an agent reads at most 1 MiB of settings.
+	maxTrustBundleBytes = 400_000
 
-// TrustBundles are Knative's: ConfigMaps with the certificate authorities that the administrators of the cluster
-// trust.
+	pemCertificateHeader = "-----BEGIN CERTIFICATE-----"
+)
+
+var trustBundleSelector = labels.SelectorFromSet(labels.Set{netapi.TrustBundleLabelKey: "true"})
+
+// TrustBundles reads Knative trust bundles: ConfigMaps labeled networking.knative.dev/trust-bundle=true, which hold the
+// CA certificates that the cluster's administrators trust. The zero value has no bundles.
 type TrustBundles struct {
+	// Listers has one lister per watched namespace.
 	Listers []corev1listers.ConfigMapNamespaceLister
 }
 
-// WatchTrustBundles watches the bundles in Sidenote's own namespace and in Eventing's. It watches no other namespace,
-// because Eventing copies the bundles to each of them. It returns when the cache is complete.
-func WatchTrustBundles(ctx context.Context, changed func()) (*TrustBundles, error) {
+// WatchTrustBundles watches the trust bundles in the namespaces of Knative Eventing and Sidenote, and calls onChange
+// after every change. Other namespaces are not watched, because Eventing copies the bundles into them. It blocks until
+// the caches have synced.
+func WatchTrustBundles(ctx context.Context, onChange func()) (*TrustBundles, error) {
+	eventingNamespace := cmp.Or(os.Getenv(EventingNamespaceEnv), defaultEventingNamespace)
+	namespaces := slices.Compact([]string{eventingNamespace, system.Namespace()})
+
 	bundles := new(TrustBundles)
-	for _, namespace := range slices.Compact([]string{cmp.Or(os.Getenv(EventingNamespaceEnv), "knative-eventing"), system.Namespace()}) {
+	for _, namespace := range namespaces {
 		factory := informers.NewSharedInformerFactoryWithOptions(kubeclient.Get(ctx), controller.GetResyncPeriod(ctx),
 			informers.WithNamespace(namespace),
-			informers.WithTweakListOptions(func(options *metav1.ListOptions) { options.LabelSelector = trustSelector.String() }))
+			informers.WithTweakListOptions(func(options *metav1.ListOptions) {
+				options.LabelSelector = trustBundleSelector.String()
+			}))
 		configMaps := factory.Core().V1().ConfigMaps()
-		if _, err := configMaps.Informer().AddEventHandler(controller.HandleAll(func(any) { changed() })); err != nil {
-			return nil, fmt.Errorf("follow the trust bundles in %s: %w", namespace, err)
+
+		if _, err := configMaps.Informer().AddEventHandler(controller.HandleAll(func(any) { onChange() })); err != nil {
+			return nil, fmt.Errorf("watch trust bundles in namespace %q: %w", namespace, err)
 		}
 		if err := controller.StartInformers(ctx.Done(), configMaps.Informer()); err != nil {
-			return nil, fmt.Errorf("read the trust bundles in %s: %w", namespace, err)
+			return nil, fmt.Errorf("sync trust bundles in namespace %q: %w", namespace, err)
 		}
 		bundles.Listers = append(bundles.Listers, configMaps.Lister().ConfigMaps(namespace))
 	}
 	return bundles, nil
 }
 
-// CACerts returns the certificates of all bundles in PEM, in the order of their names. It leaves out what has
-// none, and logs what doesn't fit.
+// CACerts returns the concatenated PEM certificates of all bundles, ordered by lister, ConfigMap name and key. Entries
+// without a certificate are skipped. Entries that would take the total above 400,000 bytes are logged and skipped.
 func (b *TrustBundles) CACerts(ctx context.Context) (string, error) {
-	var all strings.Builder
+	var certs strings.Builder
 	for _, lister := range b.Listers {
-		found, err := lister.List(trustSelector)
+		bundles, err := lister.List(trustBundleSelector)
 		if err != nil {
-			return "", fmt.Errorf("list the trust bundles: %w", err)
+			return "", fmt.Errorf("list trust bundles: %w", err)
 		}
-		slices.SortFunc(found, func(a, b *corev1.ConfigMap) int { return strings.Compare(a.Name, b.Name) })
-		for _, bundle := range found {
-			for _, key := range slices.Sorted(maps.Keys(bundle.Data)) {
-				certificates := strings.TrimSpace(bundle.Data[key]) + "\n"
-				switch {
-				case !strings.Contains(certificates, "-----BEGIN CERTIFICATE-----"):
-				case all.Len()+len(certificates) > maxTrustBytes:
-					logging.FromContext(ctx).Errorf("Agents don't trust the certificates of %s/%s: all bundles together may have %d bytes", bundle.Namespace, bundle.Name, maxTrustBytes)
-				default:
-					all.WriteString(certificates)
-				}
-			}
+		slices.SortFunc(bundles, func(a, b *corev1.ConfigMap) int { return strings.Compare(a.Name, b.Name) })
+
+		for _, bundle := range bundles {
+			appendBundle(ctx, &certs, bundle)
 		}
 	}
-	return all.String(), nil
+	return certs.String(), nil
+}
+
+func appendBundle(ctx context.Context, certs *strings.Builder, bundle *corev1.ConfigMap) {
+	for _, key := range slices.Sorted(maps.Keys(bundle.Data)) {
+		entry := strings.TrimSpace(bundle.Data[key]) + "\n"
+		if !strings.Contains(entry, pemCertificateHeader) {
+			continue
+		}
+		if certs.Len()+len(entry) > maxTrustBundleBytes {
+			logging.FromContext(ctx).Errorf(
+				"Skipping certificates in trust bundle %s/%s: the total size of all bundles must not exceed %d bytes",
+				bundle.Namespace, bundle.Name, maxTrustBundleBytes)
+			continue
+		}
+		certs.WriteString(entry)
+	}
 }

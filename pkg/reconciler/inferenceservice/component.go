@@ -1,0 +1,178 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package inferenceservice
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
+	"knative.dev/pkg/controller"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/knativeservice"
+	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+)
+
+// componentReconciler holds the state of one reconcile of one component.
+type componentReconciler struct {
+	*Reconciler
+	knativeservice.Component
+	// problems collects the problems of the component's logger.
+	problems v1beta1.Problems
+}
+
+// reconcile creates or updates the component's Knative Service and records the outcome in the status.
+func (r *componentReconciler) reconcile(ctx context.Context) error {
+	isvc := r.InferenceService
+
+	existing, err := r.getService(ctx, isvc, r.Type)
+	if err != nil {
+		return err
+	}
+	if existing != nil && !metav1.IsControlledBy(existing, isvc) {
+		isvc.Status.MarkServiceNotOwned(r.Type, existing.Name)
+		return fmt.Errorf("the Knative Service %q is not owned by this InferenceService", existing.Name)
+	}
+
+	desiredAgent, err := r.reconcileLogger(ctx)
+	if err != nil {
+		return err
+	}
+
+	service, err := r.applyService(ctx, existing, desiredAgent)
+	if err != nil {
+		// A conflict only means that the informer cache is stale. It is retried without being reported in the status.
+		if !apierrors.IsConflict(err) {
+			isvc.Status.MarkServiceRejected(r.Type, withValidationErrors(ctx, isvc, err))
+			if existing != nil {
+				r.updateAgentStatus(existing, desiredAgent)
+			}
+		}
+		return fmt.Errorf("create or update Knative Service %q: %w", isvc.ServiceName(r.Type), err)
+	}
+
+	isvc.Status.PropagateService(r.Type, service)
+	r.updateAgentStatus(service, desiredAgent)
+	return nil
+}
+
+// reconcileLogger resolves the component's logger and records its sinks and event attributes in the status. It returns
+// the agent to inject into a new template, or nil if there is no logger or the agent cannot be injected.
+func (r *componentReconciler) reconcileLogger(ctx context.Context) (*sidecar.Agent, error) {
+	isvc := r.InferenceService
+	if r.Spec.Logger == nil {
+		isvc.Status.SetLogger(r.Type, nil)
+		return nil, nil
+	}
+
+	subject, settings, err := resolveLogger(ctx, r.Component, r.BindingResolver, r.SettingsBuilder, r.problems)
+	if err != nil {
+		return nil, err
+	}
+
+	status := &v1beta1.LoggerStatus{
+		Mode:           r.Spec.Logger.Mode,
+		Sink:           subject.Sink,
+		DeadLetterSink: subject.DeadLetterSink,
+	}
+	if settings != nil {
+		status.Attributes = slices.Sorted(maps.Keys(settings.Metadata))
+		status.HeaderAttributes = slices.Sorted(maps.Keys(settings.Headers))
+	}
+	isvc.Status.SetLogger(r.Type, status)
+	if subject.Sink == nil {
+		r.problems.Add(v1beta1.LoggerReady, "NoSink",
+			"the sink is not resolved: the model is served, but no events are sent")
+	}
+
+	subject.Limits, err = r.BindingResolver.NamespaceLimits(isvc.Namespace)
+	if err != nil {
+		return nil, fmt.Errorf("get resource limits of namespace %q: %w", isvc.Namespace, err)
+	}
+	agent := subject.DesiredAgent(ctx, config.FromContext(ctx))
+
+	// An agent that runs inside queue-proxy does not listen on the ports of the agent container.
+	if err := sidecar.CheckPortConflict(r.Spec.Containers); err != nil && !agent.FitsQueueProxy() {
+		r.problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error()+"; no events are sent until this is fixed")
+		return nil, nil
+	}
+	return agent, nil
+}
+
+// applyService creates the component's Knative Service if existing is nil, or updates it if it differs from the desired
+// state. It returns the resulting object. API errors are not wrapped, because the caller copies them into the status.
+func (r *componentReconciler) applyService(
+	ctx context.Context, existing *servingv1.Service, agent *sidecar.Agent,
+) (*servingv1.Service, error) {
+	isvc := r.InferenceService
+	client := r.ServingClient.ServingV1().Services(isvc.Namespace)
+	recorder := controller.GetEventRecorder(ctx)
+	desired, rollout := knativeservice.DesiredService(ctx, r.Component, existing, agent, r.problems)
+
+	service := existing
+	var err error
+	switch {
+	case existing == nil:
+		service, err = client.Create(ctx, desired, metav1.CreateOptions{})
+		if err != nil {
+			return nil, err
+		}
+		recorder.Eventf(isvc, corev1.EventTypeNormal, "Created", "Created Knative Service %q", desired.Name)
+
+	case !equality.Semantic.DeepEqual(existing, desired):
+		// The cached managedFields are trimmed. If an update omits them, the API server keeps the stored ones.
+		desired.ManagedFields = nil
+		service, err = client.Update(ctx, desired, metav1.UpdateOptions{})
+		if err != nil {
+			return nil, err
+		}
+		if service.ResourceVersion != existing.ResourceVersion {
+			recorder.Eventf(isvc, corev1.EventTypeNormal, "Updated", "Updated Knative Service %q", desired.Name)
+		}
+	}
+
+	isvc.Status.SetRollout(r.Type, rollout.Latest, rollout.Previous)
+	return service, nil
+}
+
+// updateAgentStatus records the image and placement of the agent in the Knative Service's template, and reports where
+// that agent differs from desiredAgent.
+func (r *componentReconciler) updateAgentStatus(service *servingv1.Service, desiredAgent *sidecar.Agent) {
+	template := &service.Spec.Template
+	record := sidecar.GetInjectionRecord(template)
+	isInjected := record != nil && record.Agent != nil
+	status := r.InferenceService.Status.GetLogger(r.Type)
+	if desiredAgent == nil || !isInjected || status == nil {
+		return
+	}
+
+	placement, err := sidecar.DescribePlacement(template, desiredAgent)
+	if err != nil {
+		r.problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
+	}
+	status.AgentImage = record.Agent.Image
+	status.AgentPlace = placement
+	sidecar.ReportProblems("the template", template, desiredAgent, r.problems)
+}
+
+// withValidationErrors appends the InferenceService's current validation errors, if any, to the API error for its
+// Knative Service. Unlike the API error, they name fields of the InferenceService and a remedy. A stored object can be
+// invalid if Knative Serving's configuration changed after admission, or if it bypassed the webhook.
+func withValidationErrors(ctx context.Context, isvc *v1beta1.InferenceService, apiErr error) error {
+	if fieldErrs := knativeservice.Validate(ctx, isvc).Filter(apis.ErrorLevel); fieldErrs != nil {
+		return fmt.Errorf("%w; %w", apiErr, fieldErrs)
+	}
+	return apiErr
+}

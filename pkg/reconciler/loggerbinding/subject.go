@@ -1,0 +1,189 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package loggerbinding
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"knative.dev/pkg/apis"
+	servingconfig "knative.dev/serving/pkg/apis/config"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/binding"
+	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+)
+
+// maxNewServiceAge is how long a Knative Service without a ready Revision counts as new. Helm and Argo CD create a
+// Knative Service a few seconds before its binding.
+const maxNewServiceAge = time.Minute
+
+// subject is a Knative Service that a binding selects.
+type subject struct {
+	service *servingv1.Service
+	// match is the binding that takes precedence for the Knative Service. It may differ from the one being reconciled.
+	match *binding.Match
+	// desiredAgent is the agent to inject into the next template. It is set by evaluate.
+	desiredAgent *sidecar.Agent
+}
+
+// isGovernedBy reports whether b is the binding that takes precedence for the subject.
+func (s *subject) isGovernedBy(b bindingView) bool {
+	return s.match.Binding.UID == b.meta.UID
+}
+
+// evaluation is the state of a subject with respect to a binding.
+type evaluation struct {
+	state   v1alpha1.SubjectState
+	message string
+	// canInject is true if the template needs the desired agent and the controller could inject it now.
+	canInject bool
+}
+
+func notBound(message string) evaluation {
+	return evaluation{state: v1alpha1.SubjectNotBound, message: message}
+}
+
+func waiting(message string) evaluation {
+	return evaluation{state: v1alpha1.SubjectWaiting, message: message}
+}
+
+// evaluate computes the subject's desired agent and compares it with the current template. It adds anything wrong with
+// the logger to problems.
+func (s *subject) evaluate(ctx context.Context, isNew bool, problems v1beta1.Problems) evaluation {
+	service := s.service
+	ctx = withServingContext(ctx, service)
+
+	s.desiredAgent = s.match.DesiredAgent(ctx, config.FromContext(ctx))
+	problems.AddResolved(service.Name+": ", s.desiredAgent.Problems)
+
+	if s.match.IsOwnSink(service) {
+		return notBound("the sink " + v1beta1.SinkLoopMessage)
+	}
+	if s.match.DeadLetterSink != nil && targetsService(s.match.DeadLetterSink.URL, service) {
+		problems.Add(v1beta1.LoggerValid, "SinkIsSelf", service.Name+": the dead letter sink "+v1beta1.SinkLoopMessage)
+	}
+
+	record := sidecar.GetInjectionRecord(&service.Spec.Template)
+	switch {
+	case record == nil || record.Agent == nil:
+		return s.evaluateInjection(ctx, sidecar.Remove(ctx, nil, &service.Spec.Template), isNew)
+	case !record.Agent.SameUserOptions(&s.desiredAgent.ContainerOptions):
+		// The cached spec of an injected template is trimmed, so take the user's template from the record.
+		return s.evaluateInjection(ctx, &record.Template, isNew)
+	default:
+		return s.evaluateServing(problems)
+	}
+}
+
+// evaluateServing handles a subject whose template needs no update. The subject is bound once all its traffic goes to
+// the Revision with the agent.
+func (s *subject) evaluateServing(problems v1beta1.Problems) evaluation {
+	service := s.service
+
+	sidecar.ReportProblems(service.Name, &service.Spec.Template, s.desiredAgent, problems)
+	placement, err := sidecar.DescribePlacement(&service.Spec.Template, s.desiredAgent)
+	if err != nil {
+		return notBound(err.Error())
+	}
+
+	if !hasLatestRevisionBeenReady(service) {
+		message := "the latest Revision is not ready"
+		if ready := service.Status.GetCondition(servingv1.ServiceConditionReady); ready != nil && ready.Message != "" {
+			message += ": " + ready.Message
+		}
+		return waiting(message)
+	}
+
+	for _, target := range service.Status.Traffic {
+		hasTraffic := target.Percent != nil && *target.Percent > 0
+		if hasTraffic && target.RevisionName != service.Status.LatestReadyRevisionName {
+			return waiting(fmt.Sprintf("%d%% of the traffic goes to Revision %s, which may not have the agent: "+
+				"route all traffic to the latest Revision", *target.Percent, target.RevisionName))
+		}
+	}
+	return evaluation{state: v1alpha1.SubjectBound, message: placement}
+}
+
+// evaluateInjection handles a subject whose template has no agent, or an agent with outdated resources or spool. It
+// determines whether the desired agent can be injected into userTemplate, and when.
+func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.Template, isNew bool) evaluation {
+	service := s.service
+
+	if revisionName := service.Spec.Template.Name; revisionName != "" {
+		return waiting(fmt.Sprintf("spec.template.metadata.name is %q, and Knative Serving rejects a template change "+
+			"that keeps the same name: change or remove the name", revisionName))
+	}
+	if err := sidecar.CheckInjectable(ctx, userTemplate, s.desiredAgent); err != nil {
+		return notBound(err.Error())
+	}
+	injectedTemplate := sidecar.Inject(userTemplate, s.desiredAgent)
+	if err := sidecar.CheckRevertLoop(service, injectedTemplate, s.match.Binding.UID); err != nil {
+		return notBound(err.Error())
+	}
+
+	action := "the agent will be injected"
+	if sidecar.HasAgent(&service.Spec.Template) {
+		action = "the agent's resources or spool will be updated"
+	}
+	onNextChange := action + " on the next template change"
+
+	switch {
+	case !sidecar.RoutesToLatest(service):
+		return waiting("spec.traffic routes no traffic to the latest Revision: " + onNextChange)
+	case isNew:
+		message := action + " immediately, because the Knative Service is not serving yet"
+		return evaluation{state: v1alpha1.SubjectRollingOut, message: message, canInject: true}
+	case !service.IsReady():
+		return waiting("the Knative Service is not ready: fix it first; " + onNextChange)
+	}
+
+	message := onNextChange + "; to create a Revision now, set rollout: Now in the binding"
+	if binding.IsOwnedByKServe(service) {
+		message += "; KServe counts that Revision as a rollout, so a later rollback returns to the same model"
+	}
+	return evaluation{state: v1alpha1.SubjectWaiting, message: message, canInject: true}
+}
+
+// precedenceMessage explains that the binding winner overrides the binding b for a Knative Service that both select.
+func precedenceMessage(winner metav1.ObjectMeta, b bindingView) string {
+	winnerIsNamespaced := winner.Namespace != ""
+	switch {
+	case winnerIsNamespaced:
+		return fmt.Sprintf("the older LoggerBinding %q takes precedence: "+
+			"change spec.subject in one of the two bindings", winner.Name)
+	case b.isClusterScoped():
+		return fmt.Sprintf("the older ClusterLoggerBinding %q takes precedence, but payload: None in either binding "+
+			"applies: change the selectors in one of the two bindings", winner.Name)
+	default:
+		return fmt.Sprintf("the ClusterLoggerBinding %q takes precedence: "+
+			"to receive its events, add a Trigger to its Broker", winner.Name)
+	}
+}
+
+// isNewService reports whether a Knative Service was just created and is not serving yet.
+func isNewService(service *servingv1.Service, now time.Time) bool {
+	age := now.Sub(service.CreationTimestamp.Time)
+	return service.Status.LatestReadyRevisionName == "" && age < maxNewServiceAge
+}
+
+// hasLatestRevisionBeenReady reports whether the Revision of the current template has become ready. It may have failed
+// since.
+func hasLatestRevisionBeenReady(service *servingv1.Service) bool {
+	latestRevision := sidecar.LatestRevision(service)
+	return latestRevision != "" && latestRevision == service.Status.LatestReadyRevisionName
+}
+
+// withServingContext returns a context in which Knative Serving can default and validate the template of service.
+func withServingContext(ctx context.Context, service *servingv1.Service) context.Context {
+	ctx = servingconfig.ToContext(ctx, servingconfig.FromContextOrDefaults(ctx))
+	return apis.WithinParent(ctx, service.ObjectMeta)
+}
