@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Command webhook admits InferenceServices, LoggerBindings and Sidenote's
-// ConfigMaps, and adds the agent to Knative Services.
+// Command webhook validates InferenceServices, LoggerBindings, ClusterLoggerBindings and Sidenote's ConfigMaps, and
+// injects the agent sidecar into Knative Services.
 package main
 
 import (
@@ -19,27 +19,34 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/webhook"
 )
 
-// replacedWithin is how long the API server may go on asking a pod that ends.
-const replacedWithin = 10 * time.Second
+const (
+	defaultPort = 8443
+	// shutdownDelay is how long the API server may keep sending requests to a terminating pod.
+	shutdownDelay = 10 * time.Second
+)
 
 func main() {
-	webhook.FollowOneSecret()
-	// The end of the context stops the caches from which Admit answers, and the server only after that. So both go on
-	// until another pod has taken over. Otherwise a Knative Service would get its agent with a second Revision.
-	ctx, end := context.WithCancel(context.Background())
-	context.AfterFunc(signals.NewContext(), func() { time.AfterFunc(replacedWithin, end) })
+	webhook.RestrictSecretInformer()
+
+	// Canceling the context stops the informers first and the server later, so requests in between would be admitted
+	// from stale caches. A Knative Service could then miss its sidecar and need a second Revision to get it. Keep both
+	// running after the shutdown signal until another pod has taken over.
+	ctx, cancel := context.WithCancel(context.Background())
+	context.AfterFunc(signals.NewContext(), func() { time.AfterFunc(shutdownDelay, cancel) })
+
 	ctx = knativewebhook.WithOptions(ctx, knativewebhook.Options{
 		GracePeriod: time.Second,
 		ServiceName: knativewebhook.NameFromEnv(),
-		Port:        knativewebhook.PortFromEnv(8443),
+		Port:        knativewebhook.PortFromEnv(defaultPort),
 		SecretName:  webhook.SecretName,
 	})
-	// The webhook responds to probes on its own port, by TLS.
+	// The webhook serves health probes on its own TLS port.
 	ctx = sharedmain.WithHealthProbesDisabled(ctx)
+
 	sharedmain.WebhookMainWithContext(ctx, "webhook",
 		certificates.NewController,
 		webhook.NewValidationController,
 		webhook.NewConfigValidationController,
-		webhook.NewServicesController,
+		webhook.NewInjectionController,
 	)
 }

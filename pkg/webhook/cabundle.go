@@ -26,46 +26,51 @@ import (
 	certresources "knative.dev/pkg/webhook/certificates/resources"
 )
 
-// caBundle keeps the certificate authority in a MutatingWebhookConfiguration, by
-// which the API server knows this webhook, and has the configuration go with
-// Sidenote's namespace. The manifest has the rest: the reconcilers of
-// knative.dev/pkg would write rules that include the status.
-type caBundle struct {
+// workQueueName also appears in metrics and in the name of the leader election Lease.
+const workQueueName = "ServicesWebhook"
+
+// caBundleReconciler copies the webhook's CA certificate into a MutatingWebhookConfiguration, so that the API server
+// trusts the webhook. It also makes Sidenote's namespace the owner of the configuration, so that both are deleted
+// together.
+//
+// The rest of the configuration comes from the manifest. The reconcilers in knative.dev/pkg are not used because they
+// would write rules that also match the status subresource.
+type caBundleReconciler struct {
 	pkgreconciler.LeaderAwareFuncs
-	// key is the name of the configuration, and of its webhook.
-	key            types.NamespacedName
-	client         kubernetes.Interface
-	configurations admissionlisters.MutatingWebhookConfigurationLister
-	secrets        corev1listers.SecretLister
+
+	// key identifies the MutatingWebhookConfiguration.
+	key                 types.NamespacedName
+	kubeClient          kubernetes.Interface
+	webhookConfigLister admissionlisters.MutatingWebhookConfigurationLister
+	secretLister        corev1listers.SecretLister
 }
 
-func newCABundle(ctx context.Context, name string) *caBundle {
-	key := types.NamespacedName{Name: name}
-	return &caBundle{
-		LeaderAwareFuncs: pkgreconciler.LeaderAwareFuncs{
-			PromoteFunc: func(bucket pkgreconciler.Bucket, enqueue func(pkgreconciler.Bucket, types.NamespacedName)) error {
-				enqueue(bucket, key)
-				return nil
-			},
-		},
-		key:            key,
-		client:         kubeclient.Get(ctx),
-		configurations: mwhinformer.Get(ctx).Lister(),
-		secrets:        secretinformer.Get(ctx).Lister(),
+func newCABundleReconciler(ctx context.Context, webhookConfigName string) *caBundleReconciler {
+	key := types.NamespacedName{Name: webhookConfigName}
+	onPromote := func(bucket pkgreconciler.Bucket, enqueue func(pkgreconciler.Bucket, types.NamespacedName)) error {
+		enqueue(bucket, key)
+		return nil
+	}
+	return &caBundleReconciler{
+		LeaderAwareFuncs:    pkgreconciler.LeaderAwareFuncs{PromoteFunc: onPromote},
+		key:                 key,
+		kubeClient:          kubeclient.Get(ctx),
+		webhookConfigLister: mwhinformer.Get(ctx).Lister(),
+		secretLister:        secretinformer.Get(ctx).Lister(),
 	}
 }
 
-// servicesQueue is the name of the work queue, in metrics and in a Lease.
-const servicesQueue = "ServicesWebhook"
-
-// newController makes the controller of an admission that keeps this bundle.
-func (b *caBundle) newController(ctx context.Context, admission controller.Reconciler) *controller.Impl {
+// newController creates the controller for an admission controller that embeds r. Knative discovers admission
+// controllers by inspecting the reconciler of each controller, so the outer type has to be registered, not r.
+func (r *caBundleReconciler) newController(ctx context.Context, admission controller.Reconciler) *controller.Impl {
 	impl := controller.NewContext(ctx, admission, controller.ControllerOptions{
-		WorkQueueName: servicesQueue, Logger: logging.FromContext(ctx).Named(servicesQueue),
+		WorkQueueName: workQueueName,
+		Logger:        logging.FromContext(ctx).Named(workQueueName),
 	})
-	// Whatever is enqueued, the one configuration is reconciled.
+
+	// The enqueued key does not matter: Reconcile always reconciles the same configuration.
 	mwhinformer.Get(ctx).Informer().AddEventHandler(cache.FilteringResourceEventHandler{
-		FilterFunc: controller.FilterWithName(b.key.Name),
+		FilterFunc: controller.FilterWithName(r.key.Name),
 		Handler:    controller.HandleAll(impl.Enqueue),
 	})
 	secretinformer.Get(ctx).Informer().AddEventHandler(cache.FilteringResourceEventHandler{
@@ -76,39 +81,46 @@ func (b *caBundle) newController(ctx context.Context, admission controller.Recon
 }
 
 // Reconcile implements controller.Reconciler.
-func (b *caBundle) Reconcile(ctx context.Context, key string) error {
-	if !b.IsLeaderFor(b.key) {
+func (r *caBundleReconciler) Reconcile(ctx context.Context, key string) error {
+	if !r.IsLeaderFor(r.key) {
 		return controller.NewSkipKey(key)
 	}
-	secret, err := b.secrets.Secrets(system.Namespace()).Get(SecretName)
+
+	secret, err := r.secretLister.Secrets(system.Namespace()).Get(SecretName)
 	if err != nil {
-		return fmt.Errorf("get the Secret %q: %w", SecretName, err)
+		return fmt.Errorf("get Secret %q: %w", SecretName, err)
 	}
-	authority := secret.Data[certresources.CACert]
-	if len(authority) == 0 {
-		return fmt.Errorf("the Secret %q has no %s yet", SecretName, certresources.CACert)
+	caCert := secret.Data[certresources.CACert]
+	if len(caCert) == 0 {
+		return fmt.Errorf("secret %q is missing key %q", SecretName, certresources.CACert)
 	}
-	configuration, err := b.configurations.Get(b.key.Name)
+
+	existing, err := r.webhookConfigLister.Get(r.key.Name)
 	if err != nil {
-		return fmt.Errorf("get the MutatingWebhookConfiguration %q: %w", b.key.Name, err)
+		return fmt.Errorf("get MutatingWebhookConfiguration %q: %w", r.key.Name, err)
 	}
-	namespace, err := b.client.CoreV1().Namespaces().Get(ctx, system.Namespace(), metav1.GetOptions{})
+	namespace, err := r.kubeClient.CoreV1().Namespaces().Get(ctx, system.Namespace(), metav1.GetOptions{})
 	if err != nil {
-		return fmt.Errorf("get the namespace %q: %w", system.Namespace(), err)
+		return fmt.Errorf("get namespace %q: %w", system.Namespace(), err)
 	}
-	desired := configuration.DeepCopy()
+
+	desired := existing.DeepCopy()
 	desired.OwnerReferences = []metav1.OwnerReference{{
-		APIVersion: "v1", Kind: "Namespace", Name: namespace.Name, UID: namespace.UID,
+		APIVersion: "v1",
+		Kind:       "Namespace",
+		Name:       namespace.Name,
+		UID:        namespace.UID,
 	}}
 	for i := range desired.Webhooks {
-		desired.Webhooks[i].ClientConfig.CABundle = authority
+		desired.Webhooks[i].ClientConfig.CABundle = caCert
 	}
-	if equality.Semantic.DeepEqual(configuration, desired) {
+	if equality.Semantic.DeepEqual(existing, desired) {
 		return nil
 	}
-	_, err = b.client.AdmissionregistrationV1().MutatingWebhookConfigurations().Update(ctx, desired, metav1.UpdateOptions{})
-	if err != nil {
-		return fmt.Errorf("update the MutatingWebhookConfiguration %q: %w", b.key.Name, err)
+
+	client := r.kubeClient.AdmissionregistrationV1().MutatingWebhookConfigurations()
+	if _, err := client.Update(ctx, desired, metav1.UpdateOptions{}); err != nil {
+		return fmt.Errorf("update MutatingWebhookConfiguration %q: %w", r.key.Name, err)
 	}
 	return nil
 }

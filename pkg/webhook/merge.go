@@ -11,66 +11,103 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 )
 
-// carryOver applies the difference between two states of a Go value to the JSON
-// that the first was read from. What the Go type doesn't have, or writes otherwise,
-// stays as it was written.
-func carryOver(written, before, after any) (any, error) {
-	var plain [2]any
-	for i, value := range []any{before, after} {
-		text, err := json.Marshal(value)
-		if err != nil {
-			return nil, err
-		}
-		if err := json.Unmarshal(text, &plain[i]); err != nil {
-			return nil, err
-		}
+// mergeChanges is a three-way merge. original is generic JSON (maps, slices and scalars), before is the Go value that
+// was decoded from it, and after is a modified copy of before. The result is original with only those modifications
+// applied.
+//
+// Encoding after directly would drop fields that the Go type does not know, and would normalize values, for example
+// the quantity "1000m" to "1".
+func mergeChanges(original, before, after any) (any, error) {
+	beforeJSON, err := toGenericJSON(before)
+	if err != nil {
+		return nil, err
 	}
-	return carried(written, plain[0], plain[1]), nil
+	afterJSON, err := toGenericJSON(after)
+	if err != nil {
+		return nil, err
+	}
+	return mergeValue(original, beforeJSON, afterJSON), nil
 }
 
-func carried(written, before, after any) any {
-	if reflect.DeepEqual(before, after) {
-		return written
+func toGenericJSON(value any) (any, error) {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return nil, err
 	}
+	var result any
+	if err := json.Unmarshal(data, &result); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// mergeValue is mergeChanges for three generic JSON values.
+func mergeValue(original, before, after any) any {
+	if reflect.DeepEqual(before, after) {
+		return original
+	}
+
 	switch after := after.(type) {
 	case map[string]any:
-		before, wasObject := before.(map[string]any)
-		if name := before["name"]; !wasObject || name != nil && name != "" && name != after["name"] {
-			// It is another one of a list.
+		before, ok := before.(map[string]any)
+		if !ok || hasDifferentName(before, after) {
 			return after
 		}
-		return carriedFields(written, before, after)
+		originalObject, _ := original.(map[string]any)
+		return mergeObject(originalObject, before, after)
+
 	case []any:
-		before, wasList := before.([]any)
-		present, isList := written.([]any)
-		if !wasList || !isList || len(present) != len(before) {
+		before, beforeIsList := before.([]any)
+		originalList, originalIsList := original.([]any)
+		if !beforeIsList || !originalIsList || len(originalList) != len(before) {
 			return after
 		}
-		items := make([]any, len(after))
-		for i := range after {
-			if items[i] = after[i]; i < len(before) {
-				items[i] = carried(present[i], before[i], after[i])
-			}
-		}
-		return items
+		return mergeList(originalList, before, after)
+
 	default:
 		return after
 	}
 }
 
-func carriedFields(written any, before, after map[string]any) map[string]any {
-	fields := make(map[string]any)
-	present, _ := written.(map[string]any)
-	for key, value := range present {
-		_, was := before[key]
-		if _, is := after[key]; is || !was {
-			fields[key] = value
+// hasDifferentName reports whether before has a name and after has another one. They are then different list items,
+// such as two containers at the same index, and must not be merged.
+func hasDifferentName(before, after map[string]any) bool {
+	name := before["name"]
+	return name != nil && name != "" && name != after["name"]
+}
+
+// mergeObject merges by key. original may be nil.
+func mergeObject(original, before, after map[string]any) map[string]any {
+	result := make(map[string]any)
+
+	// Keep every original field that was not removed.
+	for key, value := range original {
+		_, inBefore := before[key]
+		_, inAfter := after[key]
+		if inAfter || !inBefore {
+			result[key] = value
 		}
 	}
-	for key, value := range after {
-		if was, found := before[key]; !found || !reflect.DeepEqual(was, value) {
-			fields[key] = carried(present[key], was, value)
+
+	// Apply the fields that were added or changed.
+	for key, afterValue := range after {
+		beforeValue, inBefore := before[key]
+		if !inBefore || !reflect.DeepEqual(beforeValue, afterValue) {
+			result[key] = mergeValue(original[key], beforeValue, afterValue)
 		}
 	}
-	return fields
+	return result
+}
+
+// mergeList merges by index. original and before must have the same length.
+func mergeList(original, before, after []any) []any {
+	result := make([]any, len(after))
+	for i := range after {
+		if i < len(before) {
+			result[i] = mergeValue(original[i], before[i], after[i])
+		} else {
+			result[i] = after[i]
+		}
+	}
+	return result
 }

@@ -29,7 +29,7 @@ func TestADifferenceIsCarriedOver(t *testing.T) {
 		"a list that is shorter":         {`[]`, `[1]`, `[3]`, `[3]`},
 		"another type":                   {`{"a": "x"}`, `{"a": 1}`, `{"a": [1]}`, `{"a": [1]}`},
 	} {
-		got := carried(parsed(t, test.written), parsed(t, test.before), parsed(t, test.after))
+		got := mergeValue(parsed(t, test.written), parsed(t, test.before), parsed(t, test.after))
 		if diff := cmp.Diff(parsed(t, test.want), got); diff != "" {
 			t.Errorf("%s (-want, +got): %s", what, diff)
 		}

@@ -18,23 +18,23 @@ import (
 	"knative.dev/pkg/system"
 )
 
-// SecretName is the Secret with the webhook's certificate.
+// SecretName is the name of the Secret that holds the webhook's TLS certificate.
 const SecretName = "webhook-certs"
 
-// FollowOneSecret has every informer of Secrets follow the webhook's
-// certificate alone: knative.dev/pkg would list all Secrets of the system
-// namespace, and so would need the permission to read them.
-func FollowOneSecret() {
-	injection.Default.RegisterInformerFactory(withSecretFactory)
+// RestrictSecretInformer limits the injected Secret informer to the Secret named SecretName. By default knative.dev/pkg
+// lists every Secret in the system namespace, which requires permission to read them all. Call it before sharedmain
+// sets up the informers.
+func RestrictSecretInformer() {
+	injection.Default.RegisterInformerFactory(withSecretInformerFactory)
 }
 
-// withSecretFactory replaces the factory that knative.dev/pkg registered when
-// its package was loaded. Of that factory the webhook uses Secrets only.
-func withSecretFactory(ctx context.Context) context.Context {
-	return context.WithValue(ctx, factory.Key{},
-		informers.NewSharedInformerFactoryWithOptions(kubeclient.Get(ctx), controller.GetResyncPeriod(ctx),
-			informers.WithNamespace(system.Namespace()),
-			informers.WithTweakListOptions(func(options *metav1.ListOptions) {
-				options.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, SecretName).String()
-			})))
+// withSecretInformerFactory replaces the namespaced informer factory that knative.dev/pkg registers in an init
+// function. The field selector applies to every informer of the factory, but the webhook only uses it for Secrets.
+func withSecretInformerFactory(ctx context.Context) context.Context {
+	secretFactory := informers.NewSharedInformerFactoryWithOptions(kubeclient.Get(ctx), controller.GetResyncPeriod(ctx),
+		informers.WithNamespace(system.Namespace()),
+		informers.WithTweakListOptions(func(options *metav1.ListOptions) {
+			options.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, SecretName).String()
+		}))
+	return context.WithValue(ctx, factory.Key{}, secretFactory)
 }

@@ -31,184 +31,257 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// servicesName is the name of the webhook of Knative Services. The API server calls
-// webhooks in the order of the names of their configurations: this one must come
-// after Serving's defaulting, webhook.serving.knative.dev.
-const servicesName = "webhook.sidenote.dev"
+const (
+	// injectionWebhookName is the name of the MutatingWebhookConfiguration and of its webhook. The API server calls
+	// mutating webhooks in the order of their configuration names, so this name must sort after that of Knative
+	// Serving's defaulting webhook, webhook.serving.knative.dev.
+	injectionWebhookName = "webhook.sidenote.dev"
+	// injectionWebhookPath must match the path in the MutatingWebhookConfiguration.
+	injectionWebhookPath = "/services"
+)
 
-// servicesPath is in the configuration, too.
-const servicesPath = "/services"
+// NewInjectionController creates the mutating webhook that injects the agent sidecar into the Knative Services that a
+// LoggerBinding or ClusterLoggerBinding selects.
+func NewInjectionController(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
+	configStore := config.NewStore(logging.FromContext(ctx).Named("config-store"))
+	configStore.WatchConfigs(watcher)
 
-// NewServicesController makes the mutating webhook that gives Knative Services the
-// agent of a LoggerBinding.
-func NewServicesController(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
-	store := config.NewStore(logging.FromContext(ctx).Named("config-store"))
-	store.WatchConfigs(watcher)
-	services := &servicesAdmission{
-		caBundle: newCABundle(ctx, servicesName),
-		bindings: binding.NewResolver(ctx),
-		cluster:  store.Load,
-		serving:  knativeconfig.NewServingStore(ctx),
+	injector := &sidecarInjector{
+		caBundleReconciler: newCABundleReconciler(ctx, injectionWebhookName),
+		bindingResolver:    binding.NewResolver(ctx),
+		loadClusterConfig:  configStore.Load,
+		servingConfigStore: knativeconfig.NewServingStore(ctx),
 	}
-	return services.newController(ctx, services)
+	return injector.newController(ctx, injector)
 }
 
-// servicesAdmission gives Knative Services the agent. It isn't a
-// StatelessAdmissionController, so no request reaches it before its caches are
-// complete.
-type servicesAdmission struct {
-	*caBundle
-	bindings binding.Resolver
-	cluster  func() *config.Config
-	serving  pkgreconciler.ConfigStore
+// sidecarInjector is the admission controller for Knative Services. It deliberately does not implement
+// webhook.StatelessAdmissionController, so Knative holds back requests until the informer caches have synced.
+type sidecarInjector struct {
+	*caBundleReconciler
+	bindingResolver    binding.Resolver
+	loadClusterConfig  func() *config.Config
+	servingConfigStore pkgreconciler.ConfigStore
 }
 
-// Path implements AdmissionController.
-func (*servicesAdmission) Path() string { return servicesPath }
+// Path implements webhook.AdmissionController.
+func (*sidecarInjector) Path() string {
+	return injectionWebhookPath
+}
 
-// Admit implements AdmissionController. It refuses only what our own controller may
-// not do: logging must not stand in the way of serving.
-func (s *servicesAdmission) Admit(ctx context.Context, request *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
-	response := &admissionv1.AdmissionResponse{Allowed: true}
-	patch, err := s.patch(request)
+// Admit implements webhook.AdmissionController. It fails open, because logging must never block serving: after an
+// error, the Knative Service is admitted unchanged. Only requests from Sidenote's own controller can be rejected.
+func (s *sidecarInjector) Admit(
+	ctx context.Context, request *admissionv1.AdmissionRequest,
+) *admissionv1.AdmissionResponse {
+	patch, err := s.createPatch(request)
 	switch {
-	case err != nil && isOfController(request):
-		refusal := apierrors.NewForbidden(servingv1.Resource("services"), request.Name, err).Status()
-		return &admissionv1.AdmissionResponse{Result: &refusal}
-	case err != nil:
-		logging.FromContext(ctx).Errorw("A Knative Service is admitted as it is", "namespace", request.Namespace, "name", request.Name, "error", err)
-	case len(patch) > 0:
-		response.Patch, response.PatchType = patch, new(admissionv1.PatchTypeJSONPatch)
-	}
-	return response
-}
+	case err != nil && isFromController(request):
+		status := apierrors.NewForbidden(servingv1.Resource("services"), request.Name, err).Status()
+		return &admissionv1.AdmissionResponse{Result: &status}
 
-// patch returns the JSON patch that makes the template of a Knative Service what it
-// is stored as, or nothing.
-func (s *servicesAdmission) patch(request *admissionv1.AdmissionRequest) ([]byte, error) {
-	if request.SubResource != "" || (request.Operation != admissionv1.Create && request.Operation != admissionv1.Update) {
-		return nil, nil
-	}
-	updated, err := serviceOf(request, request.Object.Raw)
-	if err != nil || updated == nil || updated.DeletionTimestamp != nil {
-		return nil, err
-	}
-	old, err := serviceOf(request, request.OldObject.Raw)
-	if err != nil {
-		return nil, err
-	}
-	if old != nil {
-		// A client may leave it out.
-		updated.Status = old.Status
-	}
-	var before, after map[string]any
-	for _, object := range []*map[string]any{&before, &after} {
-		if err := json.Unmarshal(request.Object.Raw, object); err != nil {
-			return nil, fmt.Errorf("read the Knative Service: %w", err)
+	case err != nil:
+		logging.FromContext(ctx).Errorw("Failed to mutate Knative Service, admitting it unchanged",
+			"namespace", request.Namespace, "name", request.Name, "error", err)
+		return &admissionv1.AdmissionResponse{Allowed: true}
+
+	case len(patch) == 0:
+		return &admissionv1.AdmissionResponse{Allowed: true}
+
+	default:
+		return &admissionv1.AdmissionResponse{
+			Allowed:   true,
+			Patch:     patch,
+			PatchType: new(admissionv1.PatchTypeJSONPatch),
 		}
 	}
-	spec, isObject := after["spec"].(map[string]any)
-	if !isObject {
-		// Serving refuses it.
+}
+
+// createPatch returns the JSON patch that turns the submitted template into the one to store, or nil if no change is
+// needed.
+func (s *sidecarInjector) createPatch(request *admissionv1.AdmissionRequest) ([]byte, error) {
+	isCreateOrUpdate := request.Operation == admissionv1.Create || request.Operation == admissionv1.Update
+	if !isCreateOrUpdate || request.SubResource != "" {
 		return nil, nil
 	}
-	var template *sidecar.Template
-	if isOfController(request) {
-		template, err = s.rollOut(request, spec, old, updated)
-	} else {
-		template, err = s.admit(old, updated)
-	}
+
+	service, err := decodeService(request.Object.Raw, request.Namespace)
 	if err != nil {
+		return nil, fmt.Errorf("decode object: %w", err)
+	}
+	if service == nil || service.DeletionTimestamp != nil {
+		return nil, nil
+	}
+	oldService, err := decodeService(request.OldObject.Raw, request.Namespace)
+	if err != nil {
+		return nil, fmt.Errorf("decode old object: %w", err)
+	}
+	if oldService != nil {
+		// Clients may omit the status from an update.
+		service.Status = oldService.Status
+	}
+
+	// The patch is computed on generic JSON, to preserve fields that the Go types do not know.
+	var original, mutated map[string]any
+	if err := json.Unmarshal(request.Object.Raw, &original); err != nil {
+		return nil, fmt.Errorf("decode object: %w", err)
+	}
+	if err := json.Unmarshal(request.Object.Raw, &mutated); err != nil {
+		return nil, fmt.Errorf("decode object: %w", err)
+	}
+	if err := s.mutate(request, oldService, service, mutated); err != nil {
 		return nil, err
 	}
-	if spec["template"], err = carryOver(spec["template"], &updated.Spec.Template, template); err != nil {
-		return nil, fmt.Errorf("write the template: %w", err)
+
+	patch, err := duck.CreatePatch(original, mutated)
+	if err != nil {
+		return nil, fmt.Errorf("create patch: %w", err)
 	}
-	updated.Spec.Template = *template
-	if old != nil && equality.Semantic.DeepEqual(old.Spec, updated.Spec) {
-		keepModifier(after, old)
-	}
-	patch, err := duck.CreatePatch(before, after)
-	if err != nil || len(patch) == 0 {
-		return nil, err
+	if len(patch) == 0 {
+		return nil, nil
 	}
 	return patch.MarshalJSON()
 }
 
-// isOfController reports whether the controller of bindings sends a request.
-func isOfController(request *admissionv1.AdmissionRequest) bool {
-	return request.UserInfo.Username == "system:serviceaccount:"+system.Namespace()+":controller"
+// mutate sets the template to store, both in service and in rawService, which is the same object as generic JSON.
+// oldService is nil for a create request.
+func (s *sidecarInjector) mutate(
+	request *admissionv1.AdmissionRequest, oldService, service *servingv1.Service, rawService map[string]any,
+) error {
+	rawSpec, ok := rawService["spec"].(map[string]any)
+	if !ok {
+		// Knative Serving's validation rejects the object.
+		return nil
+	}
+
+	var template *sidecar.Template
+	var err error
+	if isFromController(request) {
+		template, err = s.rolloutTemplate(request, oldService, service, rawSpec)
+	} else {
+		template, err = s.desiredTemplate(oldService, service)
+	}
+	if err != nil {
+		return err
+	}
+
+	rawSpec["template"], err = mergeChanges(rawSpec["template"], &service.Spec.Template, template)
+	if err != nil {
+		return fmt.Errorf("merge template changes: %w", err)
+	}
+	service.Spec.Template = *template
+
+	if oldService != nil && equality.Semantic.DeepEqual(oldService.Spec, service.Spec) {
+		restoreLastModifier(rawService, oldService)
+	}
+	return nil
 }
 
-// rollOut returns the template that a Knative Service gets when the controller asks
-// for a Revision: the stored one, with what a binding gives it now. The template that
-// the controller sends has to agree, and is dropped. So its token can't change a model.
-func (s *servicesAdmission) rollOut(request *admissionv1.AdmissionRequest, spec map[string]any, old, updated *servingv1.Service) (*sidecar.Template, error) {
-	var stored struct {
+// desiredTemplate returns the template to store for a Knative Service. oldService is nil if there is no previous
+// template to preserve.
+func (s *sidecarInjector) desiredTemplate(oldService, service *servingv1.Service) (*sidecar.Template, error) {
+	ctx := apis.WithinParent(s.servingConfigStore.ToContext(context.Background()), service.ObjectMeta)
+
+	var oldTemplate *sidecar.Template
+	if oldService != nil {
+		oldTemplate = &oldService.Spec.Template
+	}
+
+	var agentErr error
+	selectAgent := func(userTemplate *sidecar.Template) *sidecar.Agent {
+		agent, err := s.desiredAgent(ctx, service, userTemplate)
+		agentErr = err
+		return agent
+	}
+	template := sidecar.Admit(ctx, oldTemplate, &service.Spec.Template, selectAgent)
+	return template, agentErr
+}
+
+// desiredAgent returns the agent to inject into userTemplate, or nil if no binding applies or injection is not
+// possible. The controller reports the latter in the status of the binding.
+func (s *sidecarInjector) desiredAgent(
+	ctx context.Context, service *servingv1.Service, userTemplate *sidecar.Template,
+) (*sidecar.Agent, error) {
+	// Resolve the binding against the user's template, because KServe puts the metadata for events there.
+	userService := service.DeepCopy()
+	userService.Spec.Template = *userTemplate
+
+	match, err := s.bindingResolver.Resolve(userService)
+	if err != nil {
+		return nil, fmt.Errorf("resolve binding: %w", err)
+	}
+	if match == nil || match.IsOwnSink(userService) {
+		return nil, nil
+	}
+
+	agent := match.DesiredAgent(ctx, s.loadClusterConfig())
+	if sidecar.CheckInjectable(ctx, userTemplate, agent) != nil {
+		return nil, nil
+	}
+	return agent, nil
+}
+
+// rolloutTemplate returns the template to store for an update by the controller: the stored template with the agent
+// that the bindings specify now.
+//
+// The submitted template is discarded: it is reset to the stored one in service and in rawSpec. Only its injection
+// record is checked against the result. The controller's credentials therefore cannot be used to change a model.
+func (s *sidecarInjector) rolloutTemplate(
+	request *admissionv1.AdmissionRequest, oldService, service *servingv1.Service, rawSpec map[string]any,
+) (*sidecar.Template, error) {
+	var rawOldService struct {
 		Spec map[string]any `json:"spec"`
 	}
-	if err := json.Unmarshal(request.OldObject.Raw, &stored); err != nil {
-		return nil, fmt.Errorf("read the stored Knative Service: %w", err)
+	if err := json.Unmarshal(request.OldObject.Raw, &rawOldService); err != nil {
+		return nil, fmt.Errorf("decode old object: %w", err)
 	}
-	asked := updated.Spec.Template.Annotations[bindings.RecordAnnotationKey]
-	spec["template"], updated.Spec.Template = stored.Spec["template"], *old.Spec.Template.DeepCopy()
-	template, err := s.admit(nil, updated)
+
+	submittedRecord := service.Spec.Template.Annotations[bindings.RecordAnnotationKey]
+	rawSpec["template"] = rawOldService.Spec["template"]
+	service.Spec.Template = *oldService.Spec.Template.DeepCopy()
+
+	// With the old object, the unchanged template would be preserved instead of injected.
+	template, err := s.desiredTemplate(nil, service)
 	if err != nil {
 		return nil, err
 	}
-	if template.Annotations[bindings.RecordAnnotationKey] != asked || equality.Semantic.DeepEqual(template, &old.Spec.Template) {
-		return nil, errors.New("the controller may only add the agent that a binding asks for")
+
+	recordMatches := template.Annotations[bindings.RecordAnnotationKey] == submittedRecord
+	isUnchanged := equality.Semantic.DeepEqual(template, &oldService.Spec.Template)
+	if !recordMatches || isUnchanged {
+		return nil, errors.New("the controller may only inject the agent that a binding specifies")
 	}
 	return template, nil
 }
 
-// keepModifier takes back who changed the Knative Service last. Serving's defaulting
-// saw the template without the agent and wrote another user, and its validation
-// refuses another one where the specification stays as it was.
-func keepModifier(object map[string]any, old *servingv1.Service) {
-	metadata, _ := object["metadata"].(map[string]any)
+// isFromController reports whether the request was made by the service account of the binding controller.
+func isFromController(request *admissionv1.AdmissionRequest) bool {
+	return request.UserInfo.Username == "system:serviceaccount:"+system.Namespace()+":controller"
+}
+
+// restoreLastModifier resets the lastModifier annotation after an update that leaves the spec unchanged. Knative
+// Serving's defaulting saw the template without the agent, took that for a change and recorded the requesting user.
+// Its validation rejects a new lastModifier if the spec has not changed.
+func restoreLastModifier(rawService map[string]any, oldService *servingv1.Service) {
+	metadata, _ := rawService["metadata"].(map[string]any)
 	annotations, _ := metadata["annotations"].(map[string]any)
 	if annotations[serving.UpdaterAnnotation] != nil {
-		annotations[serving.UpdaterAnnotation] = old.Annotations[serving.UpdaterAnnotation]
+		annotations[serving.UpdaterAnnotation] = oldService.Annotations[serving.UpdaterAnnotation]
 	}
 }
 
-// admit returns the template that a Knative Service is stored with.
-func (s *servicesAdmission) admit(old, updated *servingv1.Service) (template *sidecar.Template, err error) {
-	ctx := apis.WithinParent(s.serving.ToContext(context.Background()), updated.ObjectMeta)
-	var stored *sidecar.Template
-	if old != nil {
-		stored = &old.Spec.Template
-	}
-	template = sidecar.Admit(ctx, stored, &updated.Spec.Template, func(owner *sidecar.Template) *sidecar.Agent {
-		// KServe's metadata is in the template.
-		bare := updated.DeepCopy()
-		bare.Spec.Template = *owner
-		var bound *binding.Match
-		if bound, err = s.bindings.Resolve(bare); bound == nil || bound.IsOwnSink(bare) {
-			return nil
-		}
-		agent := bound.DesiredAgent(ctx, s.cluster())
-		if sidecar.CheckInjectable(ctx, owner, agent) != nil {
-			// The controller says so in the status of the binding.
-			return nil
-		}
-		return agent
-	})
-	return template, err
-}
-
-// serviceOf reads the Knative Service of a request, or returns nil if there is none.
-func serviceOf(request *admissionv1.AdmissionRequest, raw []byte) (*servingv1.Service, error) {
-	if len(raw) == 0 {
+// decodeService decodes a Knative Service from an admission request. It returns nil if data is empty.
+func decodeService(data []byte, defaultNamespace string) (*servingv1.Service, error) {
+	if len(data) == 0 {
 		return nil, nil
 	}
+
 	service := new(servingv1.Service)
-	if err := json.Unmarshal(raw, service); err != nil {
-		return nil, fmt.Errorf("read the Knative Service: %w", err)
+	if err := json.Unmarshal(data, service); err != nil {
+		return nil, err
 	}
 	if service.Namespace == "" {
-		service.Namespace = request.Namespace
+		service.Namespace = defaultNamespace
 	}
 	return service, nil
 }

@@ -67,7 +67,7 @@ func newAPIServer(t *testing.T, agentImage string, all ...*v1alpha1.LoggerBindin
 		}
 	}
 	apiServer{T: t, ctx: ctx}.include("team-a", "true")
-	return apiServer{t, ctx, NewServicesController(ctx, configmap.NewStaticWatcher(
+	return apiServer{t, ctx, NewInjectionController(ctx, configmap.NewStaticWatcher(
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: config.LoggerConfigName}},
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: config.AgentConfigName}, Data: map[string]string{"image": agentImage}},
 	))}
@@ -163,7 +163,7 @@ func setServingsDefaults(t *testing.T, old, updated *unstructured.Unstructured) 
 	}
 	service.Spec.Template.SetDefaults(ctx)
 	spec := updated.Object["spec"].(map[string]any)
-	template, err := carryOver(spec["template"], &before.Spec.Template, &service.Spec.Template)
+	template, err := mergeChanges(spec["template"], &before.Spec.Template, &service.Spec.Template)
 	if err != nil {
 		t.Fatal(err)
 	}

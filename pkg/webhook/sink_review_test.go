@@ -39,7 +39,7 @@ func TestTheUserOfARequestMayGetEachSink(t *testing.T) {
 		failure error
 		says    string
 	}{
-		"one of another namespace":       {config.CrossNamespaceReview, nil, foreign, false, nil, `the user "jane" may not get Broker a/default`},
+		"one of another namespace":       {config.CrossNamespaceReview, nil, foreign, false, nil, `user "jane" cannot get Broker a/default`},
 		"a dead letter sink":             {config.CrossNamespaceReview, nil, deadLetters, false, nil, "Broker a/default"},
 		"that of a cluster's binding":    {config.CrossNamespaceReview, nil, binding, false, nil, "Broker a/default"},
 		"a permitted one":                {config.CrossNamespaceReview, nil, foreign, true, nil, ""},

@@ -3,9 +3,11 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package webhook admits InferenceServices, LoggerBindings and Sidenote's
-// ConfigMaps: it defaults, and refuses with a message that names the field and the
-// remedy. It also adds the agent of a LoggerBinding to Knative Services.
+// Package webhook implements Sidenote's admission webhooks.
+//
+// The validating webhooks reject invalid InferenceServices, LoggerBindings, ClusterLoggerBindings and Sidenote
+// ConfigMaps, with a message that names the field and the remedy. The mutating webhook injects the agent sidecar into
+// the Knative Services that a binding selects.
 package webhook
 
 import (
@@ -29,37 +31,47 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/knativeservice"
 )
 
-// NewValidationController makes the validating webhook. It also asks Knative
-// Serving's own validation, as the cluster has configured it.
+// NewValidationController creates the validating webhook for Sidenote's custom resources. For an InferenceService, it
+// also runs Knative Serving's own validation, with the cluster's Serving configuration, on the Knative Services that
+// would be created.
 func NewValidationController(ctx context.Context, watcher configmap.Watcher) *controller.Impl {
-	logger := logging.FromContext(ctx)
-	store := config.NewStore(logger.Named("config-store"))
-	store.WatchConfigs(watcher)
-	serving := knativeconfig.NewServingStore(ctx)
+	configStore := config.NewStore(logging.FromContext(ctx).Named("config-store"))
+	configStore.WatchConfigs(watcher)
+	servingConfigStore := knativeconfig.NewServingStore(ctx)
+
+	resources := map[schema.GroupVersionKind]resourcesemantics.GenericCRD{
+		v1beta1.SchemeGroupVersion.WithKind("InferenceService"):      &v1beta1.InferenceService{},
+		v1alpha1.SchemeGroupVersion.WithKind("LoggerBinding"):        &v1alpha1.LoggerBinding{},
+		v1alpha1.SchemeGroupVersion.WithKind("ClusterLoggerBinding"): &v1alpha1.ClusterLoggerBinding{},
+	}
+	withValidationContext := func(ctx context.Context) context.Context {
+		ctx = configStore.ToContext(ctx)
+		ctx = servingConfigStore.ToContext(ctx)
+		ctx = apis.AllowDifferentNamespace(ctx)
+		ctx = v1beta1.WithSinkReview(ctx, reviewSink)
+		return v1beta1.WithChildValidation(ctx, knativeservice.Validate)
+	}
+	const disallowUnknownFields = false
 
 	return validation.NewAdmissionController(ctx,
 		"validation.webhook.serving.kubeflow.org",
 		"/resource-validation",
-		map[schema.GroupVersionKind]resourcesemantics.GenericCRD{
-			v1beta1.SchemeGroupVersion.WithKind("InferenceService"):      &v1beta1.InferenceService{},
-			v1alpha1.SchemeGroupVersion.WithKind("LoggerBinding"):        &v1alpha1.LoggerBinding{},
-			v1alpha1.SchemeGroupVersion.WithKind("ClusterLoggerBinding"): &v1alpha1.ClusterLoggerBinding{},
-		},
-		func(ctx context.Context) context.Context {
-			ctx = serving.ToContext(store.ToContext(ctx))
-			ctx = v1beta1.WithSinkReview(apis.AllowDifferentNamespace(ctx), reviewSink)
-			return v1beta1.WithChildValidation(ctx, knativeservice.Validate)
-		},
-		false,
+		resources,
+		withValidationContext,
+		disallowUnknownFields,
 	)
 }
 
-// NewConfigValidationController makes the webhook that refuses a ConfigMap of
-// Sidenote's that can't be read.
+// NewConfigValidationController creates the validating webhook that rejects Sidenote ConfigMaps that fail to parse.
 func NewConfigValidationController(ctx context.Context, _ configmap.Watcher) *controller.Impl {
 	constructors := config.AdmissionConstructors()
 	constructors[logging.ConfigMapName()] = logging.NewConfigFromConfigMap
 	constructors[observability.Name()] = observability.Parse
 	constructors[leaderelection.ConfigMapName()] = leaderelection.NewConfigFromConfigMap
-	return configmaps.NewAdmissionController(ctx, "config.webhook.serving.kubeflow.org", "/config-validation", constructors)
+
+	return configmaps.NewAdmissionController(ctx,
+		"config.webhook.serving.kubeflow.org",
+		"/config-validation",
+		constructors,
+	)
 }
