@@ -7,6 +7,9 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -47,6 +50,9 @@ screen, and on a page that can be searched. Ctrl-C ends everything.`,
 			if printYAML {
 				return dev.PrintYAML(options)
 			}
+			abort, stop := notifyOnSecondSignal()
+			defer stop()
+			options.Abort = abort
 			return dev.Run(command.Context(), options)
 		},
 	}
@@ -65,4 +71,28 @@ screen, and on a page that can be searched. Ctrl-C ends everything.`,
 	flags.BoolVar(&options.Once, "once", false, "send one prediction to the sample model, show who gets its events, and end")
 	flags.BoolVar(&printYAML, "print-yaml", false, "print what does the same on a cluster, and end")
 	return command
+}
+
+// notifyOnSecondSignal returns a channel that is closed at the second SIGINT or SIGTERM. The first one cancels the
+// command's context. Handling the second one lets the command count what it discards and remove its temporary files.
+// A third one terminates the process.
+func notifyOnSecondSignal() (received <-chan struct{}, stop func()) {
+	const signalCount = 2
+	signals := make(chan os.Signal, signalCount)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+
+	secondSignal := make(chan struct{})
+	stopped := make(chan struct{})
+	go func() {
+		defer signal.Stop(signals)
+		for range signalCount {
+			select {
+			case <-signals:
+			case <-stopped:
+				return
+			}
+		}
+		close(secondSignal)
+	}()
+	return secondSignal, func() { close(stopped) }
 }

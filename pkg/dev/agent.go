@@ -7,10 +7,12 @@ package dev
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,13 +20,16 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent"
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
 const (
-	// lastRequests is how long requests may go on after the end has come, and lastEvents how long their events may take.
-	lastRequests = 700 * time.Millisecond
-	lastEvents   = 10 * time.Second
+	// requestGracePeriod is how long in-flight requests may continue at shutdown. A request that takes longer is
+	// aborted, and is logged as a failure.
+	requestGracePeriod = 700 * time.Millisecond
+	// noTimeout disables a timeout of the agent for which zero would select the default.
+	noTimeout = 365 * 24 * time.Hour
 )
 
 // No Kafka bounds events here, and there is more memory than in a pod. So a prompt keeps its photos.
@@ -33,52 +38,89 @@ const (
 	bufferBytes     = 8 * maxPayloadBytes
 )
 
-// runAgent runs the agent of a model until ctx is done, and returns its URL.
-func runAgent(ctx context.Context, parts *sync.WaitGroup, m *model, brokers string, o Options) (string, error) {
+// localAgent is an agent that runs in this process, in front of one model server.
+type localAgent struct {
+	*agent.Agent
+	modelName string
+	// url is where clients call the model.
+	url string
+	// done is closed when Run has returned err.
+	done chan struct{}
+	err  error
+}
+
+// startAgent starts the agent for a model. Canceling ctx stops it immediately and loses its pending events.
+func startAgent(ctx context.Context, m *model, brokerURL string, options Options) (*localAgent, error) {
 	config := agentconfig.Default()
 	config.BufferBytes = bufferBytes
+	config.Settings = settingsOf(m, brokerURL)
 	if err := config.SetTarget(m.target); err != nil {
-		return "", err
+		return nil, err
 	}
-	config.Settings = settingsOf(m, brokers)
-	listener, err := listen(o.Port)
+
+	listener, err := listen(options.Port)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	admin, err := listen(0)
+	adminListener, err := listen(0)
 	if err != nil {
 		listener.Close()
-		return "", err
+		return nil, err
 	}
-	runner := agent.New(config, nil, agent.Environment{Logger: loggerOf(o), Listener: listener, AdminListener: admin})
-	// It drains first, and then it ends at once.
-	ended, end := context.WithCancel(context.WithoutCancel(ctx))
-	parts.Go(func() {
-		<-ctx.Done()
-		runner.Drain()
-		select {
-		case <-time.After(lastRequests):
-		case <-ended.Done():
+
+	a := &localAgent{
+		Agent: agent.New(config, nil, agent.Environment{
+			Logger:        loggerOf(options),
+			Listener:      listener,
+			AdminListener: adminListener,
+			DrainTimeout:  noTimeout,
+		}),
+		modelName: m.Name,
+		url:       "http://" + listener.Addr().String(),
+		done:      make(chan struct{}),
+	}
+	go func() {
+		defer close(a.done)
+		if a.err = a.Run(ctx); a.err != nil {
+			fmt.Fprintf(options.Stderr, "The agent for %s has stopped: %v\n", m.Name, a.err)
 		}
-		delivered, stop := context.WithTimeout(ended, lastEvents)
-		defer stop()
-		capture.PollUntil(delivered, func() bool { return runner.Status().Events.Pending == 0 })
-		end()
-	})
-	parts.Go(func() {
-		defer end()
-		if err := runner.Run(ended); err != nil {
-			fmt.Fprintln(o.Stderr, err)
+	}()
+	return a, nil
+}
+
+// shutdown stops serving and blocks until the Broker has accepted all events of the agent.
+func (a *localAgent) shutdown(ctx context.Context) {
+	a.Drain()
+
+	graceCtx, cancel := context.WithTimeout(ctx, requestGracePeriod)
+	defer cancel()
+	capture.PollUntil(graceCtx, func() bool { return a.Status().OpenRequests == 0 })
+
+	a.StopServing()
+	<-a.done
+}
+
+// lossError describes what the agent has lost, or returns nil. It must be called after shutdown.
+func (a *localAgent) lossError() error {
+	const bufferFull = "its buffer was full; send fewer requests, or speed up the subscribers"
+
+	status := a.Status()
+	errs := []error{a.err}
+	for _, reason := range slices.Sorted(maps.Keys(status.Events.Lost)) {
+		explanation := "reason: " + reason
+		switch reason {
+		case event.LostMemory:
+			explanation = bufferFull
+		case event.LostShutdown:
+			explanation = "the shutdown was interrupted"
 		}
-		lost := uint64(0)
-		for _, events := range runner.Status().Events.Lost {
-			lost += events
-		}
-		if lost > 0 {
-			fmt.Fprintf(o.Stderr, "%d events were lost, because they came faster than they can be kept: send fewer requests at a time\n", lost)
-		}
-	})
-	return "http://" + listener.Addr().String(), nil
+		count := status.Events.Lost[reason]
+		errs = append(errs, fmt.Errorf("the agent for %s lost %d events: %s", a.modelName, count, explanation))
+	}
+	if count := status.Omitted[event.OmittedMemory]; count > 0 {
+		errs = append(errs, fmt.Errorf("the agent for %s omitted %d bodies: %s", a.modelName, count, bufferFull))
+	}
+	return errors.Join(errs...)
 }
 
 // loggerOf returns one that writes what is wrong, each on a line.
@@ -103,6 +145,8 @@ func settingsOf(m *model, brokers string) agentconfig.Settings {
 	s := m.Settings
 	s.Service, s.InferenceService, s.Namespace, s.Component = m.Service, m.InferenceService, m.Namespace, m.Component
 	s.Sink.URL = brokers + m.broker
+	// The Broker applies backpressure by responding late. A timeout would turn that into retries and lost events.
+	s.Delivery.Timeout = noTimeout
 	if m.Logger.MaxPayloadBytes == nil {
 		s.MaxPayloadBytes = maxPayloadBytes
 	}

@@ -13,17 +13,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"net/url"
-	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/dev/manifest"
-	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
@@ -57,78 +51,31 @@ type Options struct {
 	JSON bool
 
 	Stdout, Stderr io.Writer
+	// Abort interrupts the shutdown when it is closed. Events that are still pending are then lost. It may be nil.
+	Abort <-chan struct{}
 }
 
-// Run serves until ctx is done. An error says what the user must change.
-func Run(ctx context.Context, o Options) (err error) {
-	plan, err := planOf(o)
+// Run serves until ctx is done, or until the prediction of Options.Once is complete. It then shuts down gracefully,
+// which takes as long as it takes to deliver all events. It returns an error if the options are invalid or if any
+// event was lost.
+func Run(ctx context.Context, options Options) error {
+	plan, err := planOf(options)
 	if err != nil {
 		return err
 	}
-	kept, finish, err := openTable(o)
+	p, err := newPipeline(ctx, plan, options)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, finish()) }()
-	// The agents end first, and the Brokers take their last events.
-	var agents, brokers sync.WaitGroup
-	agentsContext, stopAgents := context.WithCancel(ctx)
-	brokersContext, stopBrokers := context.WithCancel(context.WithoutCancel(ctx))
-	defer func() {
-		stopAgents()
-		agents.Wait()
-		stopBrokers()
-		brokers.Wait()
-	}()
 
-	screen := newScreen(o, plan)
-	b := broker.New(slices.Concat(plan.subscriptions(screen), screen.subscriptions(), plan.keep(kept)))
-	address, err := serve(brokersContext, &brokers, b)
-	if err != nil {
-		return err
-	}
-	brokers.Go(func() { b.Run(brokersContext) })
-
-	for i := range plan.models {
-		model := &plan.models[i]
-		if model.sample {
-			if model.target, err = serve(brokersContext, &brokers, samplemodel.New()); err != nil {
-				return err
-			}
-		}
-		if model.address, err = runAgent(agentsContext, &agents, model, address, o); err != nil {
-			return err
+	runErr := p.run(ctx)
+	shutdownErr := p.shutdown()
+	if options.Once && runErr == nil {
+		for _, trigger := range plan.triggers {
+			p.screen.showDeliveries(trigger)
 		}
 	}
-	if o.Once {
-		return screen.once(ctx)
-	}
-	page, err := plan.servePage(brokersContext, &brokers, kept, o)
-	if err != nil {
-		return err
-	}
-	screen.greet(page)
-	for _, model := range plan.models {
-		agents.Go(func() { screen.introduce(agentsContext, model) })
-	}
-	<-ctx.Done()
-	return nil
-}
-
-// serve serves on a free port of the loopback until ctx is done, and returns the URL.
-func serve(ctx context.Context, parts *sync.WaitGroup, handler http.Handler) (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	serveOn(ctx, parts, listener, handler)
-	return "http://" + listener.Addr().String(), nil
-}
-
-func serveOn(ctx context.Context, parts *sync.WaitGroup, listener net.Listener, handler http.Handler) {
-	server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
-	parts.Go(func() { _ = server.Serve(listener) })
-	context.AfterFunc(ctx, func() { server.Close() })
+	return errors.Join(runErr, shutdownErr)
 }
 
 // plan is what runs.

@@ -15,7 +15,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
@@ -23,19 +22,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
 )
 
-// onceTimeout bounds the time until the events of a prediction have come.
-const onceTimeout = 30 * time.Second
-
 // delivery is an event that a subscriber got.
 type delivery struct {
 	trigger string
 	event   *cloudevents.Event
 }
 
-// once sends a prediction to each sample model, and shows what the subscribers get.
+// once sends a prediction to each sample model.
 func (s *screen) once(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, onceTimeout)
-	defer cancel()
 	sent := 0
 	for _, m := range s.plan.models {
 		if !m.sample {
@@ -48,12 +42,6 @@ func (s *screen) once(ctx context.Context) error {
 	}
 	if sent == 0 {
 		return errors.New("--once sends a prediction to the sample model: leave out --target")
-	}
-	if err := s.settle(ctx, sent); err != nil {
-		return err
-	}
-	for _, t := range s.plan.triggers {
-		s.showDeliveries(t)
 	}
 	return nil
 }
@@ -77,29 +65,6 @@ func (s *screen) predict(ctx context.Context, m model) error {
 	}
 	fmt.Fprintf(s.notes(), "%s\n%s\n", curl(address, samplemodel.Request), bytes.TrimSpace(body))
 	return nil
-}
-
-// settle waits until the Brokers have both events of so many exchanges, and the
-// subscribers what their Triggers pass.
-func (s *screen) settle(ctx context.Context, exchanges int) error {
-	for !s.settled(exchanges) {
-		select {
-		case <-ctx.Done():
-			return errors.New("the events of the prediction don't come")
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
-	return nil
-}
-
-func (s *screen) settled(exchanges int) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	expected := 0
-	for _, e := range s.seen {
-		expected += len(s.plan.subscribersOf(s.modelOf(e), e))
-	}
-	return len(s.seen) >= 2*exchanges && len(s.deliveries) >= expected
 }
 
 // showDeliveries shows what the subscriber of a Trigger got.

@@ -21,6 +21,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
 
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
@@ -28,11 +29,12 @@ import (
 )
 
 const (
-	// maxHalves bounds the exchanges of which one event has come.
-	maxHalves = 1000
-	// otherHalf is how long the event of a response waits for that of its request,
-	// which may have been overtaken.
-	otherHalf = time.Second
+	// maxIncompleteExchanges limits the exchanges that wait for their second event. Beyond it, the oldest one is
+	// printed as it is.
+	maxIncompleteExchanges = 1000
+	// sampledFailureDelay is how long a failure event waits for its request event when sampling is enabled. Failures
+	// are exempt from sampling, so the request event may not exist.
+	sampledFailureDelay = time.Second
 )
 
 // screen shows exchanges as their events arrive at the Brokers. It is safe for
@@ -44,14 +46,24 @@ type screen struct {
 	mu sync.Mutex
 	// halves has exchanges of which one event has come, by their correlationid.
 	halves map[string]exchange
-	// seen has every event, and deliveries what each subscriber got. Only Once keeps
-	// them.
-	seen       []*cloudevents.Event
+	// deliveries records what each subscriber received. It is only used with Options.Once.
 	deliveries []delivery
 }
 
 // exchange has the events of a request and its response. Each may be nil.
-type exchange struct{ request, response *cloudevents.Event }
+type exchange struct {
+	model             *model
+	request, response *cloudevents.Event
+}
+
+// lastEvent returns the response event, or the request event if there is none.
+func (x exchange) lastEvent() *cloudevents.Event {
+	return cmp.Or(x.response, x.request)
+}
+
+func compareByTime(a, b exchange) int {
+	return a.lastEvent().Time().Compare(b.lastEvent().Time())
+}
 
 func newScreen(o Options, p *plan) *screen {
 	return &screen{Options: o, plan: p, halves: make(map[string]exchange)}
@@ -60,10 +72,9 @@ func newScreen(o Options, p *plan) *screen {
 // subscriptions subscribe the screen to every Broker.
 func (s *screen) subscriptions() (triggers []broker.Trigger) {
 	for _, m := range s.plan.models {
-		if !slices.ContainsFunc(triggers, func(t broker.Trigger) bool { return t.Broker == m.broker }) {
-			triggers = append(triggers, broker.Trigger{Broker: m.broker, Send: func(_ context.Context, e *cloudevents.Event) *cloudevents.Event {
-				s.show(e)
-				return nil
+		if !slices.ContainsFunc(triggers, func(t broker.Trigger) bool { return t.BrokerPath == m.broker }) {
+			triggers = append(triggers, broker.Trigger{Name: "the terminal", BrokerPath: m.broker, Deliver: func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) {
+				return nil, s.show(e)
 			}})
 		}
 	}
@@ -71,18 +82,16 @@ func (s *screen) subscriptions() (triggers []broker.Trigger) {
 }
 
 // show shows an event as a line of JSON, or an exchange when both events have come.
-func (s *screen) show(e *cloudevents.Event) {
+func (s *screen) show(e *cloudevents.Event) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.Once {
-		s.seen = append(s.seen, e)
-	}
 	if s.JSON {
 		line, _ := json.Marshal(e)
-		fmt.Fprintf(s.Stdout, "%s\n", line)
+		_, err := fmt.Fprintf(s.Stdout, "%s\n", line)
+		return err
 	}
-	if s.Once || s.JSON {
-		return
+	if s.Once {
+		return nil
 	}
 	id := attribute(e, "correlationid")
 	x := s.halves[id]
@@ -93,29 +102,50 @@ func (s *screen) show(e *cloudevents.Event) {
 	case "response", "failure":
 		x.response = e
 	default: // A subscriber's reply, or a report.
-		return
+		return nil
 	}
+	if id == "" || m == nil {
+		return nil
+	}
+	x.model = m
+	s.halves[id] = x
+
+	mode := m.Settings.Mode
+	expectsRequest := x.request == nil && mode != agentconfig.ModeResponse
+	expectsResponse := x.response == nil && mode != agentconfig.ModeRequest
+	isSampledFailure := m.Settings.Sampling.Percent > 0 && strings.HasSuffix(e.Type(), ".failure")
 	switch {
-	case id == "" || m == nil:
-	case x.request != nil && x.response != nil, x.request != nil && m.Logger.Mode == "request":
-		delete(s.halves, id)
-		s.print(m, x)
-	case len(s.halves) < maxHalves:
-		s.halves[id] = x
-		if x.response != nil {
-			time.AfterFunc(otherHalf, func() { s.showHalf(m, id) })
-		}
+	case !expectsRequest && !expectsResponse:
+		s.printAndRemove(id)
+	case len(s.halves) > maxIncompleteExchanges:
+		oldest := slices.MinFunc(slices.Collect(maps.Values(s.halves)), compareByTime)
+		s.printAndRemove(attribute(oldest.lastEvent(), "correlationid"))
+	case isSampledFailure:
+		time.AfterFunc(sampledFailureDelay, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.printAndRemove(id)
+		})
+	}
+	return nil
+}
+
+// printAndRemove prints an exchange unless it has been printed already. The caller must hold mu.
+func (s *screen) printAndRemove(correlationID string) {
+	if x, found := s.halves[correlationID]; found {
+		delete(s.halves, correlationID)
+		s.print(x)
 	}
 }
 
-// showHalf shows an exchange whose request has no event.
-func (s *screen) showHalf(m *model, id string) {
+// flush prints the exchanges that are still waiting for their second event.
+func (s *screen) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if x, waits := s.halves[id]; waits {
-		delete(s.halves, id)
-		s.print(m, x)
+	for _, x := range slices.SortedFunc(maps.Values(s.halves), compareByTime) {
+		s.print(x)
 	}
+	clear(s.halves)
 }
 
 func (s *screen) modelOf(e *cloudevents.Event) *model {
@@ -128,8 +158,8 @@ func (s *screen) modelOf(e *cloudevents.Event) *model {
 }
 
 // print prints an exchange: what was asked and answered, then the facts.
-func (s *screen) print(m *model, x exchange) {
-	last := cmp.Or(x.response, x.request)
+func (s *screen) print(x exchange) {
+	m, last := x.model, x.lastEvent()
 	var text strings.Builder
 	fmt.Fprintf(&text, "\n%s  %s", last.Time().Local().Format(time.TimeOnly), last.Subject())
 	if status := attribute(last, "statuscode"); status != "" {

@@ -8,6 +8,7 @@ package dev
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -28,26 +29,40 @@ import (
 // subscriberTimeout leaves time to look around in a debugger.
 const subscriberTimeout = 10 * time.Minute
 
-// subscriptions are those of the Triggers. A subscriber that is a URL gets its events
-// posted. Any other is a name on the screen.
-func (p *plan) subscriptions(s *screen) (triggers []broker.Trigger) {
-	for _, t := range p.triggers {
-		send := func(context.Context, *cloudevents.Event) *cloudevents.Event { return nil }
-		if address := postable(t.Subscriber); address != "" {
-			send = s.poster(t.Name, address)
+// errSubscriberStalled is returned for every event of a subscriber that has stopped responding during the shutdown.
+var errSubscriberStalled = fmt.Errorf("no response within %s during shutdown", stallTimeout)
+
+// subscriberTriggers returns the Broker subscriptions for the user's Triggers, and for sinks that are not Brokers.
+// Events are posted to subscribers with a reachable URL. Other subscribers only appear on the screen.
+func (p *pipeline) subscriberTriggers() []broker.Trigger {
+	var triggers []broker.Trigger
+	for _, trigger := range p.plan.triggers {
+		name := "Trigger " + trigger.Name
+		subscriber := p.newHTTPSubscriber(name, trigger.Subscriber)
+		deliver := func(ctx context.Context, event *cloudevents.Event) (reply *cloudevents.Event, err error) {
+			if subscriber != nil {
+				reply, err = subscriber.deliver(ctx, event)
+			}
+			if err == nil {
+				p.screen.delivered(trigger.Name, event)
+			}
+			return reply, err
 		}
-		triggers = append(triggers, broker.Trigger{Broker: brokerOf(t), Passes: passes(t), Send: func(ctx context.Context, e *cloudevents.Event) *cloudevents.Event {
-			reply := send(ctx, e)
-			s.delivered(t.Name, e)
-			return reply
-		}})
+		triggers = append(triggers, broker.Trigger{
+			Name:       name,
+			BrokerPath: brokerOf(trigger),
+			Filter:     passes(trigger),
+			Deliver:    deliver,
+		})
 	}
-	for _, m := range p.models {
+
+	for _, m := range p.plan.models {
 		if m.direct == nil {
 			continue
 		}
-		if address := postable(*m.direct); address != "" {
-			triggers = append(triggers, broker.Trigger{Broker: m.broker, Send: s.poster(m.Name, address)})
+		name := "the sink of " + m.Name
+		if subscriber := p.newHTTPSubscriber(name, *m.direct); subscriber != nil {
+			triggers = append(triggers, broker.Trigger{Name: name, BrokerPath: m.broker, Deliver: subscriber.deliver})
 		}
 	}
 	return triggers
@@ -57,7 +72,8 @@ func (p *plan) subscriptions(s *screen) (triggers []broker.Trigger) {
 func (s *screen) delivered(trigger string, e *cloudevents.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.Once {
+	// The agent's final report arrives during the shutdown, and is not part of the prediction.
+	if s.Once && !strings.HasSuffix(e.Type(), ".inference.report") {
 		s.deliveries = append(s.deliveries, delivery{trigger, e})
 	}
 }
@@ -98,16 +114,67 @@ func postable(to loggerspec.Destination) string {
 	return to.URI
 }
 
-// poster returns what posts events to a subscriber and reads its replies. A failure is
-// shown, and the event is not sent again.
-func (s *screen) poster(name, address string) func(context.Context, *cloudevents.Event) *cloudevents.Event {
-	client := &http.Client{Timeout: subscriberTimeout}
-	return func(ctx context.Context, e *cloudevents.Event) *cloudevents.Event {
-		reply, err := post(ctx, client, address, e)
-		if err != nil {
-			fmt.Fprintf(s.Stderr, "%s: the subscriber doesn't take %s: %v\n", name, e.ID(), err)
-		}
-		return reply
+// httpSubscriber posts events to a subscriber outside this process. It is not safe for concurrent use.
+type httpSubscriber struct {
+	name   string
+	url    string
+	client *http.Client
+	stderr io.Writer
+	// shuttingDown is closed when the shutdown begins. From then on, the subscriber must respond within stallTimeout.
+	shuttingDown <-chan struct{}
+	// stalled is set once it has failed to do so. Its remaining events are dropped, which unblocks the Broker for the
+	// other subscribers.
+	stalled bool
+}
+
+// newHTTPSubscriber returns nil if the destination is only reachable inside a cluster.
+func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destination) *httpSubscriber {
+	subscriberURL := postable(destination)
+	if subscriberURL == "" {
+		return nil
+	}
+	return &httpSubscriber{
+		name:         name,
+		url:          subscriberURL,
+		client:       &http.Client{Timeout: subscriberTimeout},
+		stderr:       p.options.Stderr,
+		shuttingDown: p.shuttingDown,
+	}
+}
+
+// deliver posts an event and returns the subscriber's reply, if any. A failure is printed, and is not retried.
+func (s *httpSubscriber) deliver(ctx context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+	if s.stalled {
+		return nil, errSubscriberStalled
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go s.cancelIfStalled(ctx, cancel)
+
+	reply, err := post(ctx, s.client, s.url, event)
+	if err == nil {
+		return reply, nil
+	}
+	if errors.Is(context.Cause(ctx), errSubscriberStalled) {
+		s.stalled = true
+		fmt.Fprintf(s.stderr, "Dropping the remaining events for %s: %v\n", s.name, errSubscriberStalled)
+	} else {
+		fmt.Fprintf(s.stderr, "Failed to deliver event %s to %s: %v\n", event.ID(), s.name, err)
+	}
+	return nil, err
+}
+
+// cancelIfStalled cancels a delivery that has lasted for stallTimeout while shutting down.
+func (s *httpSubscriber) cancelIfStalled(ctx context.Context, cancel context.CancelCauseFunc) {
+	select {
+	case <-s.shuttingDown:
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case <-time.After(stallTimeout):
+		cancel(errSubscriberStalled)
+	case <-ctx.Done():
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"sync"
@@ -16,36 +17,82 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
-// openTable opens the table behind the page. What finishes it writes the files of --save, or deletes
-// everything.
-func openTable(o Options) (opened *table.Table, finish func() error, err error) {
-	dir := o.Save
-	if dir == "" {
+// localTable is the inference table behind the web UI.
+type localTable struct {
+	*table.Table
+	// temporary is true without --save. The table's directory is then removed by close.
+	temporary bool
+}
+
+// openTable opens the table in the directory of --save, or in a temporary directory.
+func openTable(options Options) (*localTable, error) {
+	t := &localTable{temporary: options.Save == ""}
+	dir := options.Save
+	var err error
+	if t.temporary {
 		if dir, err = os.MkdirTemp("", "sidenote-"); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
-	opened, err = table.Open(table.Options{
-		Dir: dir, Files: table.Folder(dir), JoinWithin: table.DefaultJoinWithin, FlushInterval: time.Minute, FileBytes: table.DefaultFileBytes,
-		Redact: o.Redact, OTLP: o.OTLP, OTLPContent: o.OTLPContent, NoSync: true, Now: time.Now, Logger: loggerOf(o),
+
+	t.Table, err = table.Open(table.Options{
+		Dir:           dir,
+		Files:         table.Folder(dir),
+		JoinWithin:    table.DefaultJoinWithin,
+		FlushInterval: time.Minute,
+		FileBytes:     table.DefaultFileBytes,
+		Redact:        options.Redact,
+		OTLP:          options.OTLP,
+		OTLPContent:   options.OTLPContent,
+		NoSync:        true,
+		Now:           time.Now,
+		Logger:        loggerOf(options),
 	})
 	if err != nil {
-		if o.Save == "" {
+		if t.temporary {
 			os.RemoveAll(dir)
 		}
-		return nil, nil, err
+		return nil, err
 	}
-	return opened, func() error {
-		if o.Save == "" {
-			return errors.Join(opened.Close(), os.RemoveAll(dir))
+	return t, nil
+}
+
+// close flushes and closes the table. Canceling ctx ends the wait for the OTLP endpoint, but never skips the flush.
+func (t *localTable) close(ctx context.Context) error {
+	var errs []error
+	// The flush also creates the spans of exchanges that have only one event.
+	if !t.temporary || t.OTLP != "" {
+		errs = append(errs, t.Write(context.WithoutCancel(ctx), true))
+	}
+	waitWhileProgressing(ctx, func() uint64 { return t.SpanStats().Pending() })
+
+	errs = append(errs, t.Close())
+	if spans := t.SpanStats(); spans.Exported < spans.Total {
+		errs = append(errs, fmt.Errorf("%d spans were not exported to the OTLP endpoint", spans.Total-spans.Exported))
+	}
+	if t.temporary {
+		errs = append(errs, os.RemoveAll(t.Dir))
+	}
+	return errors.Join(errs...)
+}
+
+// waitWhileProgressing blocks until pending returns zero, its result has not changed for stallTimeout, or ctx is done.
+func waitWhileProgressing(ctx context.Context, pending func() uint64) {
+	lastCount := pending()
+	lastProgress := time.Now()
+	capture.PollUntil(ctx, func() bool {
+		if count := pending(); count != lastCount {
+			lastCount = count
+			lastProgress = time.Now()
 		}
-		return errors.Join(opened.Write(context.Background(), true), opened.Close())
-	}, nil
+		return lastCount == 0 || time.Since(lastProgress) >= stallTimeout
+	})
 }
 
 // servePage serves the page until ctx is done, and returns its URL.
@@ -84,12 +131,13 @@ func (p *plan) servePage(ctx context.Context, parts *sync.WaitGroup, t *table.Ta
 // keep subscribes a table to every Broker.
 func (p *plan) keep(t *table.Table) (triggers []broker.Trigger) {
 	for _, m := range p.models {
-		if !slices.ContainsFunc(triggers, func(t broker.Trigger) bool { return t.Broker == m.broker }) {
-			triggers = append(triggers, broker.Trigger{Broker: m.broker, Send: func(_ context.Context, e *cloudevents.Event) *cloudevents.Event {
-				if err := t.Add(e); err != nil {
+		if !slices.ContainsFunc(triggers, func(t broker.Trigger) bool { return t.BrokerPath == m.broker }) {
+			triggers = append(triggers, broker.Trigger{Name: "the inference table", BrokerPath: m.broker, Deliver: func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) {
+				err := t.Add(e)
+				if err != nil {
 					t.Logger.Error("an event can't be kept: " + err.Error())
 				}
-				return nil
+				return nil, err
 			}})
 		}
 	}

@@ -65,8 +65,29 @@ type backend struct {
 	logger  *zap.Logger
 	queue   chan *Exchange
 	room    *semaphore.Weighted
-	lost    atomic.Uint64
 	stop    context.CancelFunc
+
+	// These count spans. See SpanStats.
+	total, exported, lost atomic.Uint64
+}
+
+// SpanStats counts the spans that the table has created for the OTLP endpoint since it was opened.
+type SpanStats struct {
+	Total    uint64
+	Exported uint64
+	Lost     uint64
+}
+
+// Pending returns the number of spans that are queued or being exported.
+func (s SpanStats) Pending() uint64 { return s.Total - s.Exported - s.Lost }
+
+// SpanStats returns the current counts. They are zero without Options.OTLP.
+func (t *Table) SpanStats() SpanStats {
+	if t.backend == nil {
+		return SpanStats{}
+	}
+	// Total is read last, so that Pending cannot underflow.
+	return SpanStats{Exported: t.backend.exported.Load(), Lost: t.backend.lost.Load(), Total: t.backend.total.Load()}
 }
 
 func newBackend(o Options) (*backend, error) {
@@ -125,13 +146,15 @@ func sizeOf(x *Exchange) int64 {
 
 // take queues an exchange. One of a trace that the client doesn't record would be alone in the backend.
 func (b *backend) take(x *Exchange) {
-	switch {
-	case x.TraceID != "" && x.SpanID == "":
-	case b.room.TryAcquire(sizeOf(x)):
-		b.queue <- x // There is a place for each that has room.
-	default:
-		b.lost.Add(1)
+	if x.TraceID != "" && x.SpanID == "" {
+		return
 	}
+	b.total.Add(1)
+	if !b.room.TryAcquire(sizeOf(x)) {
+		b.lost.Add(1)
+		return
+	}
+	b.queue <- x // There is a place for each that has room.
 }
 
 // run sends what is in the queue, until ctx is done. What comes during a request is the next one.
@@ -151,6 +174,7 @@ func (b *backend) run(ctx context.Context) {
 		}
 		lost, err := b.export(ctx, batch)
 		b.lost.Add(lost)
+		b.exported.Add(uint64(len(batch)) - lost)
 		if err != nil && !failing {
 			b.logger.Error("the OpenTelemetry backend doesn't take spans, they are lost until it does", zap.Error(err))
 		}

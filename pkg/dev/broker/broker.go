@@ -3,9 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package broker is a Knative Broker in one process, without a cluster. It answers
-// as the ingress of Eventing's Broker does, evaluates the filters of Triggers, and
-// sends replies back to the Broker.
+// Package broker is an in-memory implementation of a Knative Broker. It responds with the same status codes as the
+// ingress of Eventing's Broker, evaluates Trigger filters, and routes subscribers' replies back into the Broker.
 package broker
 
 import (
@@ -21,82 +20,173 @@ import (
 )
 
 const (
-	// maxWaiting bounds the events that wait for one Trigger. A sender waits up to roomWithin for room, because after a 503
-	// it pauses for longer than most subscribers need.
-	maxWaiting = 100
-	roomWithin = time.Second
-	look       = time.Millisecond
-	maxBytes   = 64 << 20
+	// backpressureThreshold is the queue length at which senders start to block.
+	backpressureThreshold = 100
+	// maxQueueLength is the queue length at which replies are dropped. A reply cannot block, because the goroutine
+	// that enqueues it may be the one that has to drain the queue. Only a reply loop gets near this limit.
+	maxQueueLength = 10_000
+	// maxEventBytes limits the body of an incoming request.
+	maxEventBytes = 64 << 20
 
-	// What Eventing's Broker adds to an event. The TTL bounds how often replies to
-	// replies pass it. Neither filters nor subscribers see it.
-	arrivalTime = "knativearrivaltime"
-	ttl         = "knativebrokerttl"
-	firstTTL    = 255
+	// Eventing's Broker adds these extensions to every event. The TTL ends reply loops, and is hidden from filters and
+	// subscribers.
+	arrivalTimeExtension = "knativearrivaltime"
+	ttlExtension         = "knativebrokerttl"
+	defaultTTL           = 255
 )
 
 // Trigger is a subscription to the events of one Broker.
 type Trigger struct {
-	// Broker is the path of the Broker: Path.
-	Broker string
-	// Passes reports whether an event passes the filters. Nil passes all.
-	Passes func(*cloudevents.Event) bool
-	// Send gives an event to the subscriber and returns its reply, or nil. Events come
-	// one after the other.
-	Send func(context.Context, *cloudevents.Event) *cloudevents.Event
+	// Name identifies the subscriber in the result of Lost.
+	Name string
+	// BrokerPath selects the Broker. See Path.
+	BrokerPath string
+	// Filter reports whether the subscriber receives an event. Nil matches all events.
+	Filter func(*cloudevents.Event) bool
+	// Deliver passes an event to the subscriber and returns its reply, or nil. Calls for one Trigger are sequential.
+	// After an error the event is counted as lost and is not retried.
+	Deliver func(context.Context, *cloudevents.Event) (*cloudevents.Event, error)
 }
 
-// Path is the path to which events for a Broker are posted.
-func Path(namespace, name string) string { return "/" + namespace + "/" + name }
+// Path returns the URL path to which the events for a Broker are posted.
+func Path(namespace, name string) string {
+	return "/" + namespace + "/" + name
+}
 
-// Broker is every Broker of the process that a Trigger names. It is safe for
-// concurrent use.
+// Broker serves all the Brokers that its Triggers refer to. Each Trigger has its own queue. A slow subscriber slows
+// the senders down instead of causing errors, so no sender has to retry. A Broker is safe for concurrent use.
 type Broker struct {
-	triggers []Trigger
-	waiting  []chan accepted
-	// accepting is held while an event is given to all of its Triggers, or to none.
-	accepting sync.Mutex
+	// mu guards stopped and the mutable fields of the queues.
+	mu sync.Mutex
+	// changed is signaled when a queue grows or shrinks, and when the Broker stops.
+	changed *sync.Cond
+	queues  []*triggerQueue
+	stopped bool
 }
 
-// accepted is an event on its way to a Trigger.
-type accepted struct {
+// triggerQueue holds the undelivered events of one Trigger.
+type triggerQueue struct {
+	Trigger
+	// events is in arrival order. An event stays at the head until its delivery has finished.
+	events []queuedEvent
+	lost   uint64
+}
+
+type queuedEvent struct {
 	event cloudevents.Event
-	// ttl is how often a reply may still pass the Broker.
+	// ttl is inherited by the subscriber's reply.
 	ttl int32
 }
 
-// New returns a Broker that waits for Run.
+// New returns a Broker. It accepts events immediately, and delivers them while Run is running.
 func New(triggers []Trigger) *Broker {
-	b := &Broker{triggers: triggers}
-	for range triggers {
-		b.waiting = append(b.waiting, make(chan accepted, maxWaiting))
+	b := new(Broker)
+	b.changed = sync.NewCond(&b.mu)
+	for _, trigger := range triggers {
+		b.queues = append(b.queues, &triggerQueue{Trigger: trigger})
 	}
 	return b
 }
 
-// Run sends events to the Triggers until ctx is done. What waits then is sent with
-// the ctx that is done.
+// Run delivers events until ctx is done. Events that are still queued then are counted as lost, so call Drain first.
 func (b *Broker) Run(ctx context.Context) {
-	var senders sync.WaitGroup
-	for i, trigger := range b.triggers {
-		senders.Go(func() {
-			for ctx.Err() == nil || len(b.waiting[i]) > 0 {
-				select {
-				case next := <-b.waiting[i]:
-					if reply := trigger.Send(ctx, &next.event); reply != nil {
-						reply.SetExtension(ttl, next.ttl)
-						b.accept(trigger.Broker, *reply)
-					}
-				case <-ctx.Done():
-				}
-			}
-		})
+	var dispatchers sync.WaitGroup
+	for _, queue := range b.queues {
+		dispatchers.Go(func() { b.dispatch(ctx, queue) })
 	}
-	senders.Wait()
+
+	<-ctx.Done()
+	b.mu.Lock()
+	b.stopped = true
+	b.changed.Broadcast()
+	b.mu.Unlock()
+	dispatchers.Wait()
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, queue := range b.queues {
+		queue.lost += uint64(len(queue.events))
+		queue.events = nil
+	}
 }
 
-// ServeHTTP takes an event in binary or structured mode, posted to Path. The status
-// is that of Eventing's ingress: 202 says that the event is accepted.
+// Drain blocks until every accepted event and every reply to it has been processed, or until Run is stopped.
+func (b *Broker) Drain() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for !b.stopped && b.longestQueueLocked() > 0 {
+		b.changed.Wait()
+	}
+}
+
+// Backlog returns the number of events that the slowest Trigger has yet to process.
+func (b *Broker) Backlog() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.longestQueueLocked()
+}
+
+// Lost returns the number of accepted events that did not reach a subscriber, by Trigger name. Triggers without
+// losses have no entry.
+func (b *Broker) Lost() map[string]uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	lost := make(map[string]uint64)
+	for _, queue := range b.queues {
+		if queue.lost > 0 {
+			lost[queue.Name] += queue.lost
+		}
+	}
+	return lost
+}
+
+func (b *Broker) longestQueueLocked() int {
+	longest := 0
+	for _, queue := range b.queues {
+		longest = max(longest, len(queue.events))
+	}
+	return longest
+}
+
+// dispatch delivers the events of one queue until the Broker stops.
+func (b *Broker) dispatch(ctx context.Context, queue *triggerQueue) {
+	for {
+		head, ok := b.waitForEvent(queue)
+		if !ok {
+			return
+		}
+		reply, err := queue.Deliver(ctx, &head.event)
+
+		// Dequeue the event and enqueue its reply atomically, so that Drain cannot return in between.
+		b.mu.Lock()
+		queue.events[0] = queuedEvent{}
+		queue.events = queue.events[1:]
+		if err != nil {
+			queue.lost++
+		} else if reply != nil {
+			reply.SetExtension(ttlExtension, head.ttl)
+			b.enqueueLocked(queue.BrokerPath, *reply)
+		}
+		b.changed.Broadcast()
+		b.mu.Unlock()
+	}
+}
+
+// waitForEvent returns the head of a queue without removing it. It returns false once the Broker has stopped.
+func (b *Broker) waitForEvent(queue *triggerQueue) (queuedEvent, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for !b.stopped && len(queue.events) == 0 {
+		b.changed.Wait()
+	}
+	if b.stopped {
+		return queuedEvent{}, false
+	}
+	return queue.events[0], true
+}
+
+// ServeHTTP receives an event in binary or structured mode at Path, and responds with 202 once it is queued. It blocks
+// while a subscriber of that Broker is too far behind, and responds with 503 after Run has been stopped.
 func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Allow", "POST, OPTIONS")
 	path := strings.TrimSuffix(r.URL.Path, "/")
@@ -109,59 +199,83 @@ func (b *Broker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "":
 		w.WriteHeader(http.StatusNotFound)
 	case strings.Count(path, "/") != 2:
-		http.Error(w, "post to /NAMESPACE/BROKER", http.StatusBadRequest)
+		http.Error(w, "invalid path: must be /NAMESPACE/BROKER", http.StatusBadRequest)
 	default:
-		r.Body = http.MaxBytesReader(w, r.Body, maxBytes)
-		e, err := cehttp.NewEventFromHTTPRequest(r)
+		r.Body = http.MaxBytesReader(w, r.Body, maxEventBytes)
+		event, err := cehttp.NewEventFromHTTPRequest(r)
 		if err == nil {
-			err = e.Validate()
+			err = event.Validate()
 		}
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		status := b.accept(path, *e)
-		for since := time.Now(); status == http.StatusServiceUnavailable && time.Since(since) < roomWithin; status = b.accept(path, *e) {
-			time.Sleep(look)
-		}
-		w.WriteHeader(status)
+		w.WriteHeader(b.accept(path, *event))
 	}
 }
 
-// accept gives an event to the Triggers that it passes, and returns the status for
-// its sender.
-func (b *Broker) accept(path string, e cloudevents.Event) int {
-	left := int32(firstTTL)
-	if before, found := e.Extensions()[ttl]; found {
-		if n, err := types.ToInteger(before); err == nil {
-			left = n - 1
+// accept waits for queue capacity, enqueues an event, and returns the HTTP status for its sender.
+func (b *Broker) accept(path string, event cloudevents.Event) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for !b.stopped && b.isBackloggedLocked(path) {
+		b.changed.Wait()
+	}
+	if b.stopped {
+		return http.StatusServiceUnavailable
+	}
+
+	defer b.changed.Broadcast()
+	return b.enqueueLocked(path, event)
+}
+
+// isBackloggedLocked reports whether any Trigger of a Broker is too far behind. It ignores filters, because an event
+// that does not match a Trigger can still cause a reply that does.
+func (b *Broker) isBackloggedLocked(path string) bool {
+	for _, queue := range b.queues {
+		if queue.BrokerPath == path && len(queue.events) >= backpressureThreshold {
+			return true
 		}
 	}
-	if left <= 0 {
+	return false
+}
+
+// enqueueLocked adds an event to the queue of every matching Trigger, and returns the HTTP status for its sender.
+func (b *Broker) enqueueLocked(path string, event cloudevents.Event) int {
+	ttl := remainingTTL(event)
+	if ttl <= 0 {
 		return http.StatusBadRequest
 	}
-	e.SetExtension(ttl, nil)
-	e.SetExtension(arrivalTime, types.Timestamp{Time: time.Now()})
+	event.SetExtension(ttlExtension, nil)
+	event.SetExtension(arrivalTimeExtension, types.Timestamp{Time: time.Now()})
 
-	b.accepting.Lock()
-	defer b.accepting.Unlock()
 	status := http.StatusNotFound
-	var to []chan accepted
-	for i, trigger := range b.triggers {
-		if trigger.Broker != path {
+	for _, queue := range b.queues {
+		if queue.BrokerPath != path {
 			continue
 		}
 		status = http.StatusAccepted
-		if trigger.Passes != nil && !trigger.Passes(&e) {
+		if queue.Filter != nil && !queue.Filter(&event) {
 			continue
 		}
-		if len(b.waiting[i]) == maxWaiting {
-			return http.StatusServiceUnavailable
+		if len(queue.events) >= maxQueueLength {
+			queue.lost++
+			continue
 		}
-		to = append(to, b.waiting[i])
-	}
-	for _, queue := range to {
-		queue <- accepted{e.Clone(), left}
+		queue.events = append(queue.events, queuedEvent{event: event.Clone(), ttl: ttl})
 	}
 	return status
+}
+
+// remainingTTL returns the decremented TTL of an event, or the default if it has no valid TTL.
+func remainingTTL(event cloudevents.Event) int32 {
+	value, found := event.Extensions()[ttlExtension]
+	if !found {
+		return defaultTTL
+	}
+	ttl, err := types.ToInteger(value)
+	if err != nil {
+		return defaultTTL
+	}
+	return ttl - 1
 }

@@ -49,7 +49,7 @@ func post(t *testing.T, url string, headers ...string) int {
 
 // TestStatuses has the statuses of Eventing 0.50, pkg/broker/ingress/ingress_handler.go.
 func TestStatuses(t *testing.T) {
-	server := serve(t, broker.Trigger{Broker: broker.Path("team", "default"), Send: func(context.Context, *cloudevents.Event) *cloudevents.Event { return nil }})
+	server := serve(t, broker.Trigger{BrokerPath: broker.Path("team", "default"), Deliver: func(context.Context, *cloudevents.Event) (*cloudevents.Event, error) { return nil, nil }})
 	for name, test := range map[string]struct {
 		path, header string
 		want         int
@@ -81,16 +81,16 @@ func TestRepliesPassTheBrokerAgain(t *testing.T) {
 	got := make(chan *cloudevents.Event, 1000)
 	other := make(chan *cloudevents.Event, 1000)
 	server := serve(t,
-		broker.Trigger{Broker: path, Send: func(_ context.Context, e *cloudevents.Event) *cloudevents.Event {
+		broker.Trigger{BrokerPath: path, Deliver: func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) {
 			got <- e
 			reply := e.Clone()
 			reply.SetType("reply")
-			return &reply
+			return &reply, nil
 		}},
 		broker.Trigger{
-			Broker: path,
-			Passes: func(e *cloudevents.Event) bool { return e.Type() == "t" },
-			Send:   func(_ context.Context, e *cloudevents.Event) *cloudevents.Event { other <- e; return nil },
+			BrokerPath: path,
+			Filter:     func(e *cloudevents.Event) bool { return e.Type() == "t" },
+			Deliver:    func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) { other <- e; return nil, nil },
 		})
 	if status := post(t, server.URL+path); status != http.StatusAccepted {
 		t.Fatal("status", status)
@@ -111,32 +111,5 @@ func TestRepliesPassTheBrokerAgain(t *testing.T) {
 	}
 	if len(other) > 0 {
 		t.Error("a filtered event came")
-	}
-}
-
-// TestASlowSubscriberLosesNothing fills the queue of a subscriber: the sender is told
-// to try again.
-func TestASlowSubscriberLosesNothing(t *testing.T) {
-	const path = "/team/default"
-	goOn := make(chan struct{})
-	got := make(chan string, 1000)
-	server := serve(t, broker.Trigger{Broker: path, Send: func(ctx context.Context, e *cloudevents.Event) *cloudevents.Event {
-		select {
-		case <-goOn:
-		case <-ctx.Done():
-		}
-		got <- e.ID()
-		return nil
-	}})
-	accepted := 0
-	for post(t, server.URL+path) == http.StatusAccepted {
-		accepted++
-	}
-	close(goOn)
-	for range accepted {
-		<-got
-	}
-	if status := post(t, server.URL+path); status != http.StatusAccepted {
-		t.Error("status after the queue is empty:", status)
 	}
 }

@@ -1,0 +1,227 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
+	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
+)
+
+const (
+	// stallTimeout is how long the shutdown waits for an external subscriber or OTLP endpoint that makes no progress.
+	// It does not apply to the components in this process, however slow they are.
+	stallTimeout = 30 * time.Second
+	// A shutdown that takes longer than progressDelay prints what it is waiting for, once per progressInterval.
+	progressDelay    = time.Second
+	progressInterval = 3 * time.Second
+)
+
+// pipeline holds the running components. Events flow from left to right, and shutdown drains them in that order:
+//
+//	client -> agent -> Broker -+-> subscribers of Triggers
+//	            |              +-> screen
+//	            v              +-> inference table -> Parquet files, OTLP endpoint
+//	       model server
+//
+// Agents respond to clients without waiting for the Broker. After a burst of requests, their backlog can therefore
+// take much longer to process than the requests took.
+type pipeline struct {
+	options Options
+	plan    *plan
+
+	agents []*localAgent
+	broker *broker.Broker
+	screen *screen
+	table  *localTable
+
+	// shuttingDown is closed when the shutdown begins.
+	shuttingDown chan struct{}
+	// abortCtx is canceled to skip the rest of the graceful shutdown.
+	abortCtx context.Context
+	abort    context.CancelFunc
+	// backgroundCtx stops the goroutines in background: the Broker, the HTTP servers and the table's flush loop.
+	backgroundCtx  context.Context
+	stopBackground context.CancelFunc
+	background     sync.WaitGroup
+}
+
+// newPipeline opens the inference table and starts the Broker. The caller must call shutdown.
+func newPipeline(ctx context.Context, plan *plan, options Options) (*pipeline, error) {
+	table, err := openTable(options)
+	if err != nil {
+		return nil, err
+	}
+	p := &pipeline{
+		options:      options,
+		plan:         plan,
+		screen:       newScreen(options, plan),
+		table:        table,
+		shuttingDown: make(chan struct{}),
+	}
+	p.abortCtx, p.abort = context.WithCancel(context.WithoutCancel(ctx))
+	p.backgroundCtx, p.stopBackground = context.WithCancel(p.abortCtx)
+	go func() {
+		select {
+		case <-options.Abort:
+			p.abort()
+		case <-p.abortCtx.Done():
+		}
+	}()
+
+	p.broker = broker.New(slices.Concat(p.subscriberTriggers(), p.screen.subscriptions(), plan.keep(table.Table)))
+	p.background.Go(func() { p.broker.Run(p.backgroundCtx) })
+	return p, nil
+}
+
+// run starts the agents, and then either sends the prediction of Options.Once or serves until ctx is done.
+func (p *pipeline) run(ctx context.Context) error {
+	if err := p.startAgents(); err != nil {
+		return err
+	}
+	if p.options.Once {
+		// The shutdown starts without a signal here, so the first one already interrupts it.
+		context.AfterFunc(ctx, p.abort)
+		return p.screen.once(ctx)
+	}
+
+	uiURL, err := p.plan.servePage(p.backgroundCtx, &p.background, p.table.Table, p.options)
+	if err != nil {
+		return err
+	}
+	p.screen.greet(uiURL)
+
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	for _, m := range p.plan.models {
+		probes.Go(func() { p.screen.introduce(ctx, m) })
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// startAgents starts an agent for every model, and a sample model server for every model without a target.
+func (p *pipeline) startAgents() error {
+	brokerURL, err := serve(p.backgroundCtx, &p.background, p.broker)
+	if err != nil {
+		return err
+	}
+	for i := range p.plan.models {
+		m := &p.plan.models[i]
+		if m.sample {
+			if m.target, err = serve(p.backgroundCtx, &p.background, samplemodel.New()); err != nil {
+				return err
+			}
+		}
+		agent, err := startAgent(p.abortCtx, m, brokerURL, p.options)
+		if err != nil {
+			return err
+		}
+		m.address = agent.url
+		p.agents = append(p.agents, agent)
+	}
+	return nil
+}
+
+// shutdown drains each stage before it stops the next one, and returns an error that counts everything that was lost.
+func (p *pipeline) shutdown() error {
+	defer p.abort()
+	close(p.shuttingDown)
+	stopProgress := p.startProgressReports()
+	defer stopProgress()
+
+	// Stop serving, and move the agents' backlog into the Broker.
+	var agents sync.WaitGroup
+	for _, agent := range p.agents {
+		agents.Go(func() { agent.shutdown(p.abortCtx) })
+	}
+	agents.Wait()
+
+	// Deliver the Broker's backlog, including the replies that this causes.
+	p.broker.Drain()
+	p.stopBackground()
+	p.background.Wait()
+
+	// No more events can arrive. Flush the exchanges that are still waiting for their second event.
+	p.screen.flush()
+	tableErr := p.table.close(p.abortCtx)
+
+	return errors.Join(p.lossError(), tableErr)
+}
+
+// lossError describes the events that the agents and the Broker have lost, or returns nil.
+func (p *pipeline) lossError() error {
+	var errs []error
+	for _, agent := range p.agents {
+		errs = append(errs, agent.lossError())
+	}
+	lost := p.broker.Lost()
+	for _, name := range slices.Sorted(maps.Keys(lost)) {
+		errs = append(errs, fmt.Errorf("%d events were not delivered to %s", lost[name], name))
+	}
+	return errors.Join(errs...)
+}
+
+// startProgressReports periodically prints what the shutdown is waiting for, until stop is called.
+func (p *pipeline) startProgressReports() (stop func()) {
+	ctx, cancel := context.WithCancel(p.abortCtx)
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for delay := progressDelay; ; delay = progressInterval {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(delay):
+			}
+			fmt.Fprintf(p.options.Stderr, "Shutting down: %s\n", p.describeProgress())
+		}
+	})
+	return func() {
+		cancel()
+		reporter.Wait()
+	}
+}
+
+func (p *pipeline) describeProgress() string {
+	const hint = "Press Ctrl-C to discard them."
+
+	events := uint64(p.broker.Backlog())
+	for _, agent := range p.agents {
+		events += agent.Status().Events.Pending
+	}
+	if events > 0 {
+		return fmt.Sprintf("waiting for %d events to be delivered. %s", events, hint)
+	}
+	if spans := p.table.SpanStats().Pending(); spans > 0 {
+		return fmt.Sprintf("waiting for %d spans to be exported. %s", spans, hint)
+	}
+	return "closing the inference table."
+}
+
+// serve serves on a free port of the loopback until ctx is done, and returns the URL.
+func serve(ctx context.Context, parts *sync.WaitGroup, handler http.Handler) (string, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	serveOn(ctx, parts, listener, handler)
+	return "http://" + listener.Addr().String(), nil
+}
+
+func serveOn(ctx context.Context, parts *sync.WaitGroup, listener net.Listener, handler http.Handler) {
+	server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
+	parts.Go(func() { _ = server.Serve(listener) })
+	context.AfterFunc(ctx, func() { server.Close() })
+}

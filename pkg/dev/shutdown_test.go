@@ -1,0 +1,192 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/dev"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+)
+
+// backlogExchanges produce more events than fit into a queue of the Broker, so that some remain in the agent.
+const backlogExchanges = 150
+
+// blockedWriter simulates an arbitrarily slow consumer. Its writes block until unblock is closed.
+type blockedWriter struct {
+	agenttest.SyncBuffer
+	unblock chan struct{}
+}
+
+func (w *blockedWriter) Write(p []byte) (int, error) {
+	<-w.unblock
+	return w.SyncBuffer.Write(p)
+}
+
+// backloggedRun is a call of dev.Run that has served backlogExchanges predictions and has been told to shut down.
+type backloggedRun struct {
+	stderr agenttest.SyncBuffer
+	result chan error
+}
+
+// shutDownWithBacklog returns once the shutdown has printed something about events. It sets Options.JSON.
+func shutDownWithBacklog(t *testing.T, options dev.Options) *backloggedRun {
+	t.Helper()
+	run := &backloggedRun{result: make(chan error, 1)}
+	options.JSON = true
+	options.Stderr = &run.stderr
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	go func() { run.result <- dev.Run(ctx, options) }()
+
+	predictURL := waitForMatch(t, &run.stderr, `curl (\S+)`)
+	for range backlogExchanges {
+		post(t, predictURL, `{"instances": [[1, 2]]}`)
+	}
+	cancel()
+
+	progress := waitForMatch(t, &run.stderr, `.*\d+ events.*`)
+	if !strings.Contains(progress, "Shutting down: waiting for") {
+		t.Errorf("got %q, want a progress report", progress)
+	}
+	return run
+}
+
+// waitForMatch waits until the output matches a regular expression, and returns the last submatch.
+func waitForMatch(t *testing.T, output *agenttest.SyncBuffer, pattern string) string {
+	t.Helper()
+	expression := regexp.MustCompile(pattern)
+	var match []string
+	agenttest.Eventually(t, "the output matches "+pattern, func() bool {
+		match = expression.FindStringSubmatch(output.String())
+		return match != nil
+	})
+	return match[len(match)-1]
+}
+
+// writeManifest writes YAML to a temporary file and returns its path.
+func writeManifest(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "manifest.yaml")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// startSubscriber serves handler, and returns manifests with a model and a Trigger "audit" that delivers to it.
+func startSubscriber(t *testing.T, handler http.HandlerFunc) (files []string) {
+	t.Helper()
+	subscriber := httptest.NewServer(handler)
+	t.Cleanup(subscriber.Close)
+	return []string{writeManifest(t, fmt.Sprintf(`
+apiVersion: serving.kubeflow.org/v1beta1
+kind: InferenceService
+metadata: {name: m}
+spec: {predictor: {logger: {}, containers: [{image: x}]}}
+---
+apiVersion: eventing.knative.dev/v1
+kind: Trigger
+metadata: {name: audit}
+spec: {broker: default, subscriber: {uri: %q}}
+`, subscriber.URL))}
+}
+
+// wantEvents is a request and a response event for each exchange, plus the agent's final report. On a very slow
+// machine, periodic reports add to it.
+const wantEvents = 2*backlogExchanges + 1
+
+func TestShutdownWaitsForSlowOutput(t *testing.T) {
+	stdout := &blockedWriter{unblock: make(chan struct{})}
+	run := shutDownWithBacklog(t, dev.Options{Stdout: stdout})
+
+	close(stdout.unblock)
+	if err := <-run.result; err != nil {
+		t.Errorf("got error %v, want none", err)
+	}
+	for _, eventType := range []string{"request", "response"} {
+		if got := strings.Count(stdout.String(), `.inference.`+eventType+`"`); got != backlogExchanges {
+			t.Errorf("got %d %s events, want %d", got, eventType, backlogExchanges)
+		}
+	}
+	if got := strings.Count(stdout.String(), `"final":true`); got != 1 {
+		t.Errorf("got %d final reports, want 1", got)
+	}
+}
+
+func TestShutdownWaitsForSlowSubscriber(t *testing.T) {
+	unblock := make(chan struct{})
+	var received atomic.Int64
+	files := startSubscriber(t, func(_ http.ResponseWriter, r *http.Request) {
+		<-unblock
+		if !strings.HasSuffix(r.Header.Get("Ce-Type"), ".report") {
+			received.Add(1)
+		}
+	})
+	run := shutDownWithBacklog(t, dev.Options{Files: files, Stdout: io.Discard})
+
+	close(unblock)
+	if err := <-run.result; err != nil {
+		t.Errorf("got error %v, want none", err)
+	}
+	if got, want := received.Load(), int64(2*backlogExchanges); got != want {
+		t.Errorf("got %d events, want %d", got, want)
+	}
+}
+
+func TestAbortedShutdownReportsLostEvents(t *testing.T) {
+	files := startSubscriber(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+	abort := make(chan struct{})
+	run := shutDownWithBacklog(t, dev.Options{Files: files, Stdout: io.Discard, Abort: abort})
+
+	close(abort)
+	err := <-run.result
+	if err == nil {
+		t.Fatal("got no error, want the number of lost events")
+	}
+
+	// The subscriber has received nothing, so every event was lost in either the agent or the Broker.
+	lossPattern := regexp.MustCompile(`lost (\d+) events|(\d+) events were not delivered to Trigger audit`)
+	lost := 0
+	for _, match := range lossPattern.FindAllStringSubmatch(err.Error(), -1) {
+		count, _ := strconv.Atoi(match[1] + match[2])
+		lost += count
+	}
+	if lost < wantEvents {
+		t.Errorf("got %d lost events in %q, want at least %d", lost, err, wantEvents)
+	}
+}
+
+func TestRunReportsFailedDeliveries(t *testing.T) {
+	reject := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) }
+	otlpEndpoint := httptest.NewServer(http.HandlerFunc(reject))
+	defer otlpEndpoint.Close()
+
+	err := dev.Run(t.Context(), dev.Options{
+		Files:  startSubscriber(t, reject),
+		OTLP:   otlpEndpoint.URL,
+		Once:   true,
+		Stdout: io.Discard,
+		Stderr: io.Discard,
+	})
+
+	for _, want := range []string{"3 events were not delivered to Trigger audit", "1 spans were not exported"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got error %v, want it to contain %q", err, want)
+		}
+	}
+}
