@@ -7,24 +7,37 @@ package agentconfig
 
 import "math"
 
-// leastOutside is what the kernel counts and the Go runtime doesn't, however small the container is.
-const leastOutside = 16 << 20
+const (
+	// minHeadroomBytes is the minimum reserved for memory that the kernel charges to the container but the Go runtime
+	// does not track.
+	minHeadroomBytes = 16 << 20
 
-// mostEvents is what events may hold however large the limit is. Without one of the container, cgroup v1 shows that of
-// all pods, which is almost the node's memory.
-const mostEvents = 1 << 30
+	// defaultEventMemoryBytes is the memory limit for events if the Go runtime has no memory limit.
+	defaultEventMemoryBytes = 32 << 20
 
-// RuntimeMemoryLimit is the Go runtime's part (GOMEMLIMIT) of the memory limit of an agent's container. A quarter stays
-// outside: the program's pages, buffers of sockets and the page cache of a spool are the kernel's to count, and a
-// runtime at its limit may overshoot it until a collection ends.
-func RuntimeMemoryLimit(limit int64) int64 { return max(0, limit-max(limit/4, leastOutside)) }
+	// maxEventMemoryBytes caps the memory limit for events. For a container without a limit, cgroup v1 reports the
+	// limit of all pods together, which is almost the whole memory of the node.
+	maxEventMemoryBytes = 1 << 30
+)
 
-// EventMemoryLimit is the part of the runtime's memory that events may hold. What they have released takes as much again
-// until it is collected, and the rest is for exchanges that are under way. A runtime without a limit has that of
-// math.MaxInt64.
-func EventMemoryLimit(runtime int64) int64 {
-	if runtime == math.MaxInt64 {
-		return 32 << 20
+// RuntimeMemoryLimit returns the GOMEMLIMIT for an agent container with the given memory limit, both in bytes.
+//
+// A quarter of the limit, and at least 16 MiB, is left as headroom. The kernel also charges the container for the
+// binary's pages, socket buffers and the spool's page cache, and the runtime can exceed its limit until a garbage
+// collection finishes.
+func RuntimeMemoryLimit(containerLimit int64) int64 {
+	headroom := max(containerLimit/4, minHeadroomBytes)
+	return max(0, containerLimit-headroom)
+}
+
+// EventMemoryLimit returns how many bytes events may use under the given GOMEMLIMIT. As in debug.SetMemoryLimit,
+// math.MaxInt64 means that the runtime has no limit.
+//
+// Events get a third. Released events can occupy another third until they are garbage collected, and the rest is for
+// in-flight exchanges.
+func EventMemoryLimit(runtimeLimit int64) int64 {
+	if runtimeLimit == math.MaxInt64 {
+		return defaultEventMemoryBytes
 	}
-	return min(runtime/3, mostEvents)
+	return min(runtimeLimit/3, maxEventMemoryBytes)
 }

@@ -19,150 +19,170 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/wildcard"
 )
 
-// Settings is the document that the controller serves for each Knative Service, in YAML. Every field is
-// optional, and none is a secret.
+// Settings control which events an agent creates and where it delivers them. The settings server serves them as YAML
+// for each Knative Service, and the --settings flag accepts the same format. All fields are optional, and none
+// contains a secret.
 type Settings struct {
-	// Revision is the one that Metadata is for: the latest one. Pods of other Revisions keep what they had.
-	// Empty means every Revision.
+	// Revision is the Revision that Metadata applies to, which is the latest one. Pods of other Revisions keep their
+	// previous metadata. Empty means all Revisions.
 	Revision string `yaml:"revision,omitempty"`
-	// Metadata has the value of each attribute that the owner chose.
+	// Metadata maps the names of user-defined extension attributes to their values.
 	Metadata map[string]string `yaml:"metadata,omitempty"`
-	// Annotations are what the profile kserve has under this name. Default: Metadata. Only KServe's arguments
-	// have the annotations' own keys.
+	// Annotations is the content of the "annotations" attribute in the kserve profile. It defaults to Metadata. Only
+	// KServe's arguments set it, because only they carry the original annotation keys.
 	Annotations map[string]string `yaml:"-"`
-	// Headers names the request's header that gives the value of an attribute.
+	// Headers maps the name of an extension attribute to the request header that provides its value.
 	Headers map[string]string `yaml:"headers,omitempty"`
-	// DeniedValues are regular expressions. A value of Metadata or of a header that matches one becomes no
-	// attribute.
-	// Default: those of metadata.DefaultDeniedValues.
+	// DeniedValues are regular expressions. An attribute from Metadata or Headers is dropped if its value matches one
+	// of them. Defaults to metadata.DefaultDeniedValues.
 	DeniedValues []string `yaml:"deniedValues,omitempty"`
 
-	// Service is the source of the events. Default: sidenote-agent.
+	// Service is the CloudEvents "source" attribute. Defaults to "sidenote-agent".
 	Service string `yaml:"service,omitempty"`
-	// InferenceService, Namespace and Component say which model it is.
+	// InferenceService, Namespace and Component identify the model in the events.
 	InferenceService string `yaml:"inferenceService,omitempty"`
 	Namespace        string `yaml:"namespace,omitempty"`
 	Component        string `yaml:"component,omitempty"`
 
-	// Sink receives the events. Without a URL it is that of the arguments.
+	// Sink receives the events. If it has no URL, the sink from the agent's arguments is used.
 	Sink Destination `yaml:"sink,omitempty"`
-	// Off says that no events are sent.
+	// Off disables logging. The agent still proxies requests.
 	Off bool `yaml:"off,omitempty"`
-	// Mode selects a side of the exchange. Default: all.
+	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
 	Mode Mode `yaml:"mode,omitempty"`
-	// Paths selects requests. Default: all but probes.
+	// Paths selects the requests to log. By default, all requests except health checks and probes are logged.
 	Paths PathFilter `yaml:"paths,omitempty"`
-	// Payload says whether events have bodies. Default: All.
+	// Payload selects whether events include bodies. Defaults to PayloadAll.
 	Payload Payload `yaml:"payload,omitempty"`
-	// MaxPayloadBytes is the largest body that an event has. Default: 716800.
-	MaxPayloadBytes int64    `yaml:"maxPayloadBytes,omitempty"`
-	Sampling        Sampling `yaml:"sampling,omitempty"`
-	// Streams selects the data of a response that is a stream. Default: frames.
+	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to DefaultMaxPayloadBytes.
+	MaxPayloadBytes int64 `yaml:"maxPayloadBytes,omitempty"`
+	// Sampling logs only a random fraction of the exchanges.
+	Sampling Sampling `yaml:"sampling,omitempty"`
+	// Streams selects how a streaming response is logged. Defaults to StreamFrames.
 	Streams Streams `yaml:"streams,omitempty"`
-	// Profile selects the form of the events. Default: sidenote.
-	Profile  Profile  `yaml:"profile,omitempty"`
+	// Profile selects the event format. Defaults to ProfileSidenote.
+	Profile Profile `yaml:"profile,omitempty"`
+	// Delivery configures retries and the dead letter sink.
 	Delivery Delivery `yaml:"delivery,omitempty"`
 }
 
-// Destination is a receiver of events.
+// Stdout is the special Destination URL that prints each event to standard output as one line of JSON.
+const Stdout = "stdout"
+
+// Destination is a resolved sink or dead letter sink.
 type Destination struct {
 	// URL is an absolute http or https URL, or Stdout.
 	URL string `yaml:"url,omitempty"`
-	// CACerts are certificates in PEM that are trusted beside those of the system.
+	// CACerts are PEM-encoded CA certificates to trust in addition to the system roots.
 	CACerts string `yaml:"caCerts,omitempty"`
-	// SkipVerify takes any certificate. Only KServe sets it.
+	// SkipVerify disables TLS certificate verification. Only KServe's arguments set it.
 	SkipVerify bool `yaml:"skipVerify,omitempty"`
-	// Audience is that of the token which the receiver asks for.
+	// Audience is the OIDC audience of the token that the sink requires.
 	Audience string `yaml:"audience,omitempty"`
 }
 
-// Sampling selects exchanges by chance. The zero value selects all.
+// Sampling selects exchanges at random. The zero value selects all of them.
 type Sampling struct {
-	// Percent is the share of the exchanges that give events, above 0 and up to 100.
+	// Percent is the percentage of exchanges to log, greater than 0 and at most 100.
 	Percent float64 `yaml:"percent,omitempty"`
 }
 
-// Delivery says how often and how long an event is tried, as DeliverySpec of Knative Eventing does.
-// Durations are written as 200ms or 1m30s.
+// Delivery is the retry and dead letter policy. It mirrors Knative Eventing's DeliverySpec, except that durations use
+// Go syntax, such as "200ms" or "1m30s".
 type Delivery struct {
-	// Retry is the number of attempts after the first. Nil: as many as there is time for.
+	// Retry is the maximum number of retries after the first attempt. If nil, retries are limited only by time.
 	Retry *int `yaml:"retry,omitempty"`
-	// BackoffPolicy is linear or exponential. Default: exponential.
+	// BackoffPolicy defaults to BackoffExponential.
 	BackoffPolicy BackoffPolicy `yaml:"backoffPolicy,omitempty"`
-	// BackoffDelay is the wait before the first retry. Nil: 200ms.
+	// BackoffDelay is the delay before the first retry. Defaults to 200ms.
 	BackoffDelay *time.Duration `yaml:"backoffDelay,omitempty"`
-	// Timeout is that of one attempt. Zero: the agent's default.
+	// Timeout is the timeout of a single attempt. Zero selects the agent's default.
 	Timeout time.Duration `yaml:"timeout,omitempty"`
-	// RetryAfterMax bounds what the sink asks for by Retry-After. Nil: the agent's default. Zero:
-	// Retry-After is ignored.
+	// RetryAfterMax caps the delay that a sink can request with a Retry-After header. Nil selects the agent's default,
+	// and zero ignores the header.
 	RetryAfterMax *time.Duration `yaml:"retryAfterMax,omitempty"`
-	// DeadLetterSink receives the events that the sink never takes.
+	// DeadLetterSink receives the events that could not be delivered to the sink.
 	DeadLetterSink *Destination `yaml:"deadLetterSink,omitempty"`
 }
 
-type (
-	// Mode selects sides of an exchange, as in KServe. A failure belongs to the side of the response.
-	Mode string
-	// Payload says whether events have bodies. Every value but PayloadAll means PayloadNone.
-	Payload string
-	// Streams selects the data of a response that is a stream: the frames as the model sent them, or the
-	// one answer that they make together.
-	Streams string
-	// Profile selects the types, ids and attributes of events. That of KServe is for subscribers of its
-	// logger.
-	Profile string
-	// BackoffPolicy says how the wait before a retry grows, as in Knative Eventing.
-	BackoffPolicy string
-)
+// Mode selects which side of an exchange is logged, like the mode of KServe's logger. A failure event counts as a
+// response.
+type Mode string
 
-// The values of Settings.
+// Valid values of Mode.
 const (
 	ModeAll      Mode = "all"
 	ModeRequest  Mode = "request"
 	ModeResponse Mode = "response"
-
-	PayloadAll  Payload = "All"
-	PayloadNone Payload = "None"
-
-	StreamFrames Streams = "frames"
-	StreamMerged Streams = "merged"
-
-	ProfileSidenote Profile = "sidenote"
-	ProfileKServe   Profile = "kserve"
-
-	BackoffLinear      BackoffPolicy = "linear"
-	BackoffExponential BackoffPolicy = "exponential"
-
-	// Stdout is the URL of a sink that prints one line of JSON for each event.
-	Stdout = "stdout"
 )
 
-// ParseSettings reads a document and validates it. It ignores fields that it doesn't know. Errors have no
-// values of the document.
-func ParseSettings(document []byte) (Settings, error) {
-	var s Settings
-	if err := yaml.Unmarshal(document, &s); err != nil {
-		// The decoder's own message may quote the document.
-		return Settings{}, errors.New("it is not the YAML of Sidenote's settings: see pkg/agentconfig/settings.go")
+// Payload selects whether events include bodies. Unknown values are treated as PayloadNone.
+type Payload string
+
+// Known values of Payload.
+const (
+	PayloadAll  Payload = "All"
+	PayloadNone Payload = "None"
+)
+
+// Streams selects how the body of a streaming response is logged.
+type Streams string
+
+const (
+	// StreamFrames logs the frames as the model server sent them.
+	StreamFrames Streams = "frames"
+	// StreamMerged merges the frames into a single response.
+	StreamMerged Streams = "merged"
+)
+
+// Profile selects the types, IDs and attributes of the events.
+type Profile string
+
+const (
+	// ProfileSidenote is Sidenote's own event format.
+	ProfileSidenote Profile = "sidenote"
+	// ProfileKServe is compatible with existing subscribers of KServe's logger.
+	ProfileKServe Profile = "kserve"
+)
+
+// BackoffPolicy selects how the delay between retries grows, as in Knative Eventing.
+type BackoffPolicy string
+
+// Valid values of BackoffPolicy.
+const (
+	BackoffLinear      BackoffPolicy = "linear"
+	BackoffExponential BackoffPolicy = "exponential"
+)
+
+// ParseSettings decodes and validates settings in YAML. Unknown fields are ignored, so that an agent can read the
+// settings of a newer control plane. Errors do not include values from the input.
+func ParseSettings(settingsYAML []byte) (Settings, error) {
+	var settings Settings
+	if err := yaml.Unmarshal(settingsYAML, &settings); err != nil {
+		// Do not wrap err, which may quote the input.
+		return Settings{}, errors.New("must be valid YAML that matches the schema in pkg/agentconfig/settings.go")
 	}
-	return s, s.Validate()
+	return settings, settings.Validate()
 }
 
-// Marshal returns the document.
+// Marshal encodes the settings as YAML.
 func (s Settings) Marshal() []byte {
-	document, _ := yaml.Marshal(s) // They are texts, numbers and lists.
-	return document
+	settingsYAML, _ := yaml.Marshal(s) // Cannot fail: all fields have plain data types.
+	return settingsYAML
 }
 
-// Validate says why an agent wouldn't take the document.
+// Validate returns all reasons why an agent would reject the settings, joined into one error, or nil.
 func (s Settings) Validate() error {
 	errs := []error{
-		oneOf("mode", s.Mode, ModeAll, ModeRequest, ModeResponse),
-		oneOf("streams", s.Streams, StreamFrames, StreamMerged),
-		oneOf("profile", s.Profile, ProfileSidenote, ProfileKServe),
-		oneOf("delivery.backoffPolicy", s.Delivery.BackoffPolicy, BackoffLinear, BackoffExponential),
-		s.Sink.validate("sink"),
+		validateEnum("mode", s.Mode, ModeAll, ModeRequest, ModeResponse),
+		validateEnum("streams", s.Streams, StreamFrames, StreamMerged),
+		validateEnum("profile", s.Profile, ProfileSidenote, ProfileKServe),
+		validateEnum("delivery.backoffPolicy", s.Delivery.BackoffPolicy, BackoffLinear, BackoffExponential),
 	}
+	if err := s.Sink.validateURL(); err != nil {
+		errs = append(errs, fmt.Errorf("sink.url: %w", err))
+	}
+
 	attributes := make(metadata.Set)
 	for name, value := range s.Metadata {
 		errs = append(errs, attributes.Add(name, value))
@@ -170,69 +190,90 @@ func (s Settings) Validate() error {
 	for name, header := range s.Headers {
 		errs = append(errs, metadata.ValidateName(name), metadata.ValidateHeader(header))
 	}
-	if letters := s.Delivery.DeadLetterSink; letters != nil {
-		errs = append(errs, letters.validate("delivery.deadLetterSink"))
+
+	if deadLetterSink := s.Delivery.DeadLetterSink; deadLetterSink != nil {
+		if err := deadLetterSink.validateURL(); err != nil {
+			errs = append(errs, fmt.Errorf("delivery.deadLetterSink.url: %w", err))
+		}
 	}
-	if s.MaxPayloadBytes < 0 || s.Sampling.Percent < 0 || s.Sampling.Percent > 100 {
-		errs = append(errs, errors.New("write maxPayloadBytes above 0, and sampling.percent above 0 and up to 100"))
+	if s.MaxPayloadBytes < 0 {
+		errs = append(errs, errors.New("maxPayloadBytes: must be greater than 0"))
 	}
-	_, deniedError := metadata.ParseDeniedValues(s.DeniedValues)
-	return errors.Join(append(errs, s.Paths.Validate(), deniedError)...)
+	if s.Sampling.Percent < 0 || s.Sampling.Percent > 100 {
+		errs = append(errs, errors.New("sampling.percent: must be greater than 0 and at most 100"))
+	}
+	errs = append(errs, s.Paths.Validate())
+	if _, err := metadata.ParseDeniedValues(s.DeniedValues); err != nil {
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }
 
-// oneOf takes a value that is empty or one of values.
-func oneOf[V ~string](field string, value V, values ...V) error {
-	if value == "" || slices.Contains(values, value) {
+// validateEnum checks that value is empty or one of the allowed values.
+func validateEnum[V ~string](field string, value V, allowed ...V) error {
+	if value == "" || slices.Contains(allowed, value) {
 		return nil
 	}
-	return fmt.Errorf("%s: write one of %q", field, values)
+	return fmt.Errorf("%s: must be one of %q", field, allowed)
 }
 
-func (d Destination) validate(field string) error {
+func (d Destination) validateURL() error {
 	if d.URL == "" || d.URL == Stdout {
 		return nil
 	}
-	if _, err := ParseURL(d.URL); err != nil {
-		return fmt.Errorf("%s.url: %w", field, err)
-	}
-	return nil
+	_, err := ParseURL(d.URL)
+	return err
 }
 
-// ParseURL reads the URL of a receiver. Its errors don't quote it: a query may be a secret.
-func ParseURL(text string) (*url.URL, error) {
-	parsed, err := url.Parse(text)
-	if err != nil || parsed.Scheme != "http" && parsed.Scheme != "https" || parsed.Host == "" || parsed.User != nil || parsed.Fragment != "" || strings.Contains(parsed.RawQuery, " ") {
-		return nil, errors.New("write an absolute http or https URL without credentials, a fragment or a space")
+// ParseURL parses and validates the URL of a sink. The error does not include the URL, because its query string may
+// contain a secret.
+func ParseURL(rawURL string) (*url.URL, error) {
+	sinkURL, err := url.Parse(rawURL)
+	if err != nil || !isValidSinkURL(sinkURL) {
+		return nil, errors.New("must be an absolute http or https URL without credentials, a fragment or spaces")
 	}
-	return parsed, nil
+	return sinkURL, nil
 }
 
-// PathFilter selects requests by patterns such as "/v1/models/*:predict". Each * stands for any characters, slashes included.
-// A leading ! excludes paths. Without a pattern that includes paths, all are selected that none excludes.
+func isValidSinkURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Host != "" && u.User == nil && u.Fragment == "" && !strings.Contains(u.RawQuery, " ")
+}
+
+// PathFilter selects requests by path, with patterns such as "/v1/models/*:predict". A "*" matches any sequence of
+// characters, including slashes. A pattern that starts with "!" excludes the matching paths. If there are no include
+// patterns, every path that is not excluded is selected.
 type PathFilter []string
 
-// Validate says which pattern can match no path.
-func (p PathFilter) Validate() error {
-	for i, pattern := range p {
-		path := strings.TrimPrefix(pattern, "!")
-		if !strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "*") || strings.ContainsAny(path, "?#%") {
-			return fmt.Errorf("paths: pattern %d: write a path without a query or %%, such as /v1/models/*:predict", i+1)
+// Validate returns an error for the first pattern that can never match a path.
+func (f PathFilter) Validate() error {
+	for i, pattern := range f {
+		pattern = strings.TrimPrefix(pattern, "!")
+		hasValidPrefix := strings.HasPrefix(pattern, "/") || strings.HasPrefix(pattern, "*")
+		if !hasValidPrefix || strings.ContainsAny(pattern, "?#%") {
+			return fmt.Errorf("paths: pattern %d: must start with / or * and must not contain ?, # or %%, "+
+				"for example /v1/models/*:predict", i+1)
 		}
 	}
 	return nil
 }
 
-// Match reports whether a path is selected, which is without percent-encoding. Named says that a pattern
-// asks for it, so that it is selected even if it looks like a probe.
-func (p PathFilter) Match(path string) (selected, named bool) {
-	includesSome := false
-	for _, pattern := range p {
-		pattern, excludes := strings.CutPrefix(pattern, "!")
-		matches := wildcard.Match(pattern, path)
-		if excludes && matches {
+// Match reports whether the filter selects a percent-decoded path. explicit is true if an include pattern matches the
+// path, in which case the request is logged even if the path looks like a health check.
+func (f PathFilter) Match(path string) (selected, explicit bool) {
+	hasIncludes := false
+	for _, pattern := range f {
+		pattern, isExclude := strings.CutPrefix(pattern, "!")
+		if !isExclude {
+			hasIncludes = true
+		}
+		if !wildcard.Match(pattern, path) {
+			continue
+		}
+		if isExclude {
 			return false, false
 		}
-		includesSome, named = includesSome || !excludes, named || matches
+		explicit = true
 	}
-	return named || !includesSome, named
+	return explicit || !hasIncludes, explicit
 }

@@ -12,57 +12,78 @@ import (
 	"strings"
 )
 
-// SettingsTracker decides which settings hold for an agent: those of its arguments, and then those of the last valid
-// document. It does no I/O.
+// SettingsTracker tracks the effective settings of an agent: first those from its arguments, then the most recent
+// valid dynamic settings. It does no I/O and is not safe for concurrent use.
 type SettingsTracker struct {
 	revision string
-	// arguments are those of the container, with the metadata that its Revision had last.
-	arguments Config
-	// last is the last document, valid or not.
-	last     []byte
-	settings Settings
+	// config comes from the container's arguments. Its metadata is replaced whenever dynamic settings for this
+	// Revision arrive.
+	config Config
+	// lastYAML is the input of the previous call to Update, whether or not it was valid.
+	lastYAML []byte
+	current  Settings
 }
 
-// NewSettingsTracker follows arguments in a pod of a Revision of a Knative Service, which is written as namespace/name,
-// or as name. A template that was copied to another Knative Service has an agent that would send to the first
-// one's sink. Then it returns an error, and a Follower that sends nothing.
-func NewSettingsTracker(arguments Config, revision, service string) (*SettingsTracker, error) {
-	isServed := arguments.SettingsURL != "" && !strings.HasPrefix(arguments.SettingsURL, "file:")
-	if isServed && strings.HasSuffix(arguments.SettingsURL, "/") {
+// NewSettingsTracker returns a tracker for an agent in a pod of the given Revision and Knative Service. service is
+// "<namespace>/<name>", or "<name>" if the namespace is unknown.
+//
+// If a pod template with an injected agent is copied to another Knative Service, the copy would send its events to
+// the sink of the original. NewSettingsTracker detects this from config.SettingsURL. It then returns an error together
+// with a usable tracker that has logging turned off.
+func NewSettingsTracker(config Config, revision, service string) (*SettingsTracker, error) {
+	usesSettingsServer := config.SettingsURL != "" && !strings.HasPrefix(config.SettingsURL, "file:")
+	if usesSettingsServer && strings.HasSuffix(config.SettingsURL, "/") {
+		// The Knative Service uses generateName, so its name was not known when the agent was injected.
 		name := service[strings.LastIndex(service, "/")+1:]
-		arguments.SettingsURL += name
-		arguments.Settings.Service, arguments.Settings.InferenceService = name, cmp.Or(arguments.Settings.InferenceService, name)
+		config.SettingsURL += name
+		config.Settings.Service = name
+		config.Settings.InferenceService = cmp.Or(config.Settings.InferenceService, name)
 	}
-	f := &SettingsTracker{revision: revision, arguments: arguments, settings: arguments.SettingsFor(revision, nil)}
-	// A pod of a bare Configuration has no name of a Knative Service.
-	if isServed && (strings.HasSuffix(arguments.SettingsURL, "/") || !strings.HasSuffix(arguments.SettingsURL, "/"+service)) {
-		f.settings.Off, f.arguments.SettingsURL = true, ""
-		return f, fmt.Errorf("no event is sent, because --settings-url is for another Knative Service than %q: remove the agent from the template", service)
+
+	tracker := &SettingsTracker{
+		revision: revision,
+		config:   config,
+		current:  config.SettingsFor(revision, nil),
 	}
-	return f, nil
+	if usesSettingsServer && !isSettingsURLForService(config.SettingsURL, service) {
+		tracker.current.Off = true
+		tracker.config.SettingsURL = ""
+		return tracker, fmt.Errorf("logging is disabled because --settings-url does not belong to Knative Service %q: "+
+			"remove the agent container from the template", service)
+	}
+	return tracker, nil
 }
 
-// URL is where the documents are, or empty if there are none to follow.
-func (f *SettingsTracker) URL() string { return f.arguments.SettingsURL }
+func isSettingsURLForService(settingsURL, service string) bool {
+	// The name is empty in a pod of a standalone Configuration, which has no Knative Service.
+	hasName := !strings.HasSuffix(settingsURL, "/")
+	return hasName && strings.HasSuffix(settingsURL, "/"+service)
+}
 
-// Current are those that hold now. Every field whose zero value isn't its default has a value.
-func (f *SettingsTracker) Current() Settings { return f.settings }
+// URL returns the URL to poll for dynamic settings, or "" if the agent must not poll.
+func (t *SettingsTracker) URL() string { return t.config.SettingsURL }
 
-// Update takes an answer of the URL, and reports whether it is another one than before. An invalid document
-// changes nothing.
-func (f *SettingsTracker) Update(document []byte) (changed bool, err error) {
-	if f.last != nil && bytes.Equal(document, f.last) {
+// Current returns the effective settings, with defaults applied as in Config.SettingsFor.
+func (t *SettingsTracker) Current() Settings { return t.current }
+
+// Update applies polled dynamic settings and reports whether they differ from those of the previous call. Invalid
+// settings leave the current ones in effect. Repeating the previous input is a no-op, so each error is returned once.
+func (t *SettingsTracker) Update(settingsYAML []byte) (changed bool, err error) {
+	if t.lastYAML != nil && bytes.Equal(settingsYAML, t.lastYAML) {
 		return false, nil
 	}
-	f.last = document
-	settings, err := ParseSettings(document)
+	t.lastYAML = settingsYAML
+
+	dynamic, err := ParseSettings(settingsYAML)
 	if err != nil {
-		return false, fmt.Errorf("the answer of --settings-url: %w", err)
+		return false, fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
 	}
-	f.settings = f.arguments.SettingsFor(f.revision, &settings)
-	if settings.Revision != "" && settings.Revision == f.revision && !settings.Off {
-		// A later document may be for another Revision.
-		f.arguments.Settings.Metadata = f.settings.Metadata
+	t.current = t.config.SettingsFor(t.revision, &dynamic)
+
+	isForThisRevision := dynamic.Revision != "" && dynamic.Revision == t.revision
+	if isForThisRevision && !dynamic.Off {
+		// Keep this metadata as the fallback, because later settings may be for a newer Revision.
+		t.config.Settings.Metadata = t.current.Metadata
 	}
 	return true, nil
 }

@@ -1,0 +1,218 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
+)
+
+const (
+	maxPort        = 65535
+	maxBufferBytes = 1 << 40
+	maxSpoolBytes  = 1 << 50
+
+	// emptySettingsYAML is what Settings.Marshal returns for the zero value.
+	emptySettingsYAML = "{}\n"
+)
+
+// ErrHelp is the only error that Parse returns if the arguments contain --help or -h.
+var ErrHelp = flag.ErrHelp
+
+// settingsFlags holds the values of the three flags that are merged into Config.Settings.
+type settingsFlags struct {
+	settingsYAML string
+	sinkURL      string
+	metadata     metadata.Set
+}
+
+func newSettingsFlags() *settingsFlags {
+	return &settingsFlags{metadata: make(metadata.Set)}
+}
+
+// FlagSet returns the agent's flags with their defaults and usage strings, for help texts and generated
+// documentation. To parse arguments, use Parse.
+func FlagSet() *flag.FlagSet {
+	config := Default()
+	return config.bindFlags(newSettingsFlags())
+}
+
+// Usage writes the agent's help text to w.
+func Usage(w io.Writer) {
+	fmt.Fprint(w, "The Sidenote agent is a sidecar proxy that logs the requests and responses of a model server "+
+		"as CloudEvents.\n\n")
+	flags := FlagSet()
+	flags.SetOutput(w)
+	flags.PrintDefaults()
+}
+
+// bindFlags returns a flag set whose flags read and write the fields of c and settings.
+func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
+	flags := flag.NewFlagSet("agent", flag.ContinueOnError)
+
+	flags.StringVar(&settings.sinkURL, "sink", "",
+		"The http or https `URL` that receives the events, or \"stdout\" to print them as JSON lines. "+
+			"Overrides the sink in --settings.")
+	flags.StringVar(&settings.settingsYAML, "settings", "",
+		"The logger settings as inline `YAML`, such as the mode, path filters, sampling and delivery options.")
+	flags.Func("metadata",
+		"An extension attribute to add to every event, as `name=value`. Can be repeated.",
+		settings.metadata.AddArgument)
+	flags.StringVar(&c.SettingsURL, "settings-url", c.SettingsURL,
+		"The `URL` to poll for dynamic settings, which replace --settings. "+
+			"Can be a file URL, such as file:///etc/sidenote/settings.")
+
+	flags.Var(funcValue{set: c.SetTarget, get: func() string { return c.Target.String() }}, "target",
+		"The `URL` of the model server. An https URL must have a loopback address.")
+	flags.StringVar(&c.Listen, "listen", c.Listen,
+		"The IP `address` that --port binds to. Empty means all interfaces.")
+	flags.Var(boundedInt(&c.Port, maxPort), "port",
+		"The `port` that proxies requests to the model server. 0 picks a free port.")
+	flags.StringVar(&c.TLSDir, "tls-dir", c.TLSDir,
+		"A `directory` that contains tls.crt and tls.key. If set, --port serves TLS.")
+	flags.Var(boundedInt(&c.AdminPort, maxPort), "admin-port",
+		"The `port` that serves /metrics, /healthz, /readyz and /status on all interfaces. 0 picks a free port.")
+
+	flags.StringVar(&c.TokenDir, "token-dir", c.TokenDir,
+		"A `directory` that contains the bearer tokens for the sinks, in files named "+
+			strconv.Quote(TokenFile)+" and "+strconv.Quote(DeadLetterTokenFile)+".")
+	flags.Var(boundedInt(&c.BufferBytes, maxBufferBytes), "buffer-bytes",
+		"The memory limit for buffered events, in `bytes`. "+
+			"0 means about a quarter of the container's memory limit, up to 1 GiB, or 32 MiB if it has no limit.")
+	flags.StringVar(&c.SpoolDir, "spool-dir", c.SpoolDir,
+		"The `directory` to which undelivered events overflow when memory is low. Empty disables the spool.")
+	flags.Var(boundedInt(&c.SpoolBytes, maxSpoolBytes), "spool-bytes",
+		"The maximum size of the spool on disk, in `bytes`.")
+
+	flags.Var(&c.LogLevel, "log-level", "The log `level`: debug, info, warn or error.")
+	return flags
+}
+
+// Parse parses command-line arguments of the form --name=value or --name value.
+//
+// It always returns a usable Config, so that a bad argument cannot take the model down. Each invalid argument
+// produces an error and keeps its default. The exception is an invalid --settings, which fails closed: events are
+// sent without bodies. Errors never include a value that could be a secret.
+func Parse(args []string) (Config, []error) {
+	config := Default()
+	settings := newSettingsFlags()
+	flags := config.bindFlags(settings)
+
+	// flag.FlagSet.Parse would stop at the first error and quote the value.
+	var errs []error
+	for len(args) > 0 {
+		name, value, hasValue := strings.Cut(args[0], "=")
+		name = strings.TrimLeft(name, "-")
+		args = args[1:]
+		if name == "help" || name == "h" {
+			return config, []error{ErrHelp}
+		}
+
+		definition := flags.Lookup(name)
+		if definition == nil {
+			errs = append(errs, fmt.Errorf("unknown flag --%s: see --help", name))
+			continue
+		}
+		if !hasValue && len(args) > 0 {
+			value = args[0]
+			args = args[1:]
+		}
+		if err := definition.Value.Set(value); err != nil {
+			errs = append(errs, fmt.Errorf("invalid --%s: %w", name, err))
+		}
+	}
+
+	errs = append(errs, config.mergeSettingsFlags(settings)...)
+	return config, errs
+}
+
+// mergeSettingsFlags builds c.Settings from --settings, then overrides it with --sink and --metadata.
+func (c *Config) mergeSettingsFlags(flags *settingsFlags) []error {
+	var errs []error
+	if flags.settingsYAML != "" {
+		settings, err := ParseSettings([]byte(flags.settingsYAML))
+		if err != nil {
+			settings = Settings{Payload: PayloadNone}
+			errs = append(errs, fmt.Errorf("invalid --settings: %w", err))
+		}
+		c.Settings = settings
+	}
+
+	if flags.sinkURL != "" {
+		sink := Destination{URL: flags.sinkURL}
+		if err := sink.validateURL(); err != nil {
+			errs = append(errs, fmt.Errorf("invalid --sink: %w", err))
+		} else {
+			c.Settings.Sink = sink
+		}
+	}
+
+	if c.Settings.Metadata == nil && len(flags.metadata) > 0 {
+		c.Settings.Metadata = make(map[string]string)
+	}
+	maps.Copy(c.Settings.Metadata, flags.metadata)
+	return errs
+}
+
+// Args is the inverse of Parse: it returns the arguments for c, omitting flags that have their default value. The
+// result is deterministic, so equal configurations produce equal arguments.
+func (c Config) Args() []string {
+	var args []string
+	defaults := FlagSet()
+	c.bindFlags(newSettingsFlags()).VisitAll(func(f *flag.Flag) {
+		if value := f.Value.String(); value != defaults.Lookup(f.Name).DefValue {
+			args = append(args, "--"+f.Name+"="+value)
+		}
+	})
+
+	for _, name := range slices.Sorted(maps.Keys(c.Settings.Metadata)) {
+		args = append(args, "--metadata="+name+"="+c.Settings.Metadata[name])
+	}
+
+	withoutMetadata := c.Settings
+	withoutMetadata.Metadata = nil
+	if settingsYAML := string(withoutMetadata.Marshal()); settingsYAML != emptySettingsYAML {
+		args = append(args, "--settings="+settingsYAML)
+	}
+	return args
+}
+
+// funcValue adapts a setter and a getter to flag.Value.
+type funcValue struct {
+	set func(value string) error
+	get func() string
+}
+
+func (v funcValue) Set(value string) error { return v.set(value) }
+
+func (v funcValue) String() string {
+	if v.get == nil { // The flag package calls String on the zero value.
+		return ""
+	}
+	return v.get()
+}
+
+// boundedInt returns a flag.Value that stores an integer between 0 and maxValue in *target.
+func boundedInt[N int | int64](target *N, maxValue int64) flag.Value {
+	return funcValue{
+		set: func(value string) error {
+			n, err := strconv.ParseInt(value, 10, 64)
+			if err != nil || n < 0 || n > maxValue {
+				return fmt.Errorf("must be an integer between 0 and %d", maxValue)
+			}
+			*target = N(n)
+			return nil
+		},
+		get: func() string { return strconv.FormatInt(int64(*target), 10) },
+	}
+}
