@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package admin serves the agent's own pages, beside the model's port.
+// Package admin serves the agent's health, metrics and status endpoints on the admin port.
 package admin
 
 import (
@@ -20,58 +20,78 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
-// Status is an agent at one instant. /status has it as JSON, and /metrics reads it. It doesn't have the agent's
-// attribute agentinstance: with that, any pod could send events in the agent's name.
+// Any pod can reach the admin port, so the server limits connections, their duration and the size of requests.
+const (
+	maxConnections = 64
+	maxHeaderBytes = 16 << 10
+	// readTimeout is generous because a CPU-throttled agent can be slow to read a request.
+	readTimeout  = 10 * time.Second
+	writeTimeout = time.Minute
+	idleTimeout  = time.Minute
+)
+
+// Status is a snapshot of the agent's state. It is the JSON body of /status and the source of /metrics.
+//
+// It deliberately omits the instance ID (the agentinstance attribute), which would let any pod forge events from this
+// agent.
 type Status struct {
+	// Revision is the Knative Revision of the pod, or empty.
 	Revision string `json:"revision"`
-	// Ready says that the model's port answers, and Model is its address.
-	Ready  bool           `json:"ready"`
-	Model  string         `json:"model"`
+	// Ready is true once the model server has accepted a connection and the agent has opened its proxy port.
+	Ready bool `json:"ready"`
+	// Model is the address of the model server.
+	Model string `json:"model"`
+	// Events are the delivery statistics.
 	Events delivery.Stats `json:"events"`
-	// Omitted has the events without their body, by the value of their attribute omitted.
+	// Omitted counts the events whose body was omitted, keyed by the value of their "omitted" attribute.
 	Omitted map[string]uint64 `json:"omitted"`
-	// MemoryUsed and MemoryLimit are the bytes that events hold, and may hold.
-	MemoryUsed  int64 `json:"memoryUsed"`
+	// MemoryUsed is the memory reserved for events, in bytes.
+	MemoryUsed int64 `json:"memoryUsed"`
+	// MemoryLimit is the upper bound of MemoryUsed.
 	MemoryLimit int64 `json:"memoryLimit"`
-	// OpenRequests are under way. From RequestLimit on, no new connection is accepted.
+	// OpenRequests is the number of in-flight requests.
 	OpenRequests int64 `json:"openRequests"`
+	// RequestLimit is the number of in-flight requests at which the agent stops accepting connections.
 	RequestLimit int64 `json:"requestLimit"`
-	// SettingsErrors counts documents and arguments that could not be used.
+	// SettingsErrors counts invalid arguments and invalid dynamic settings.
 	SettingsErrors uint64 `json:"settingsErrors"`
 }
 
-const maxConnections = 64
+// Serve serves /healthz, /readyz, /metrics and /status on listener until ctx is done. getStatus must be safe for
+// concurrent use.
+func Serve(ctx context.Context, listener net.Listener, getStatus func() Status, logger *zap.Logger) {
+	server := &http.Server{
+		Handler:        newHandler(getStatus),
+		ErrorLog:       zap.NewStdLog(logger.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
+		ReadTimeout:    readTimeout,
+		WriteTimeout:   writeTimeout,
+		IdleTimeout:    idleTimeout,
+		MaxHeaderBytes: maxHeaderBytes,
+	}
+	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
+	defer stop()
 
-// Serve serves /healthz, /readyz, /metrics and /status until ctx is done. Any pod can reach them, so
-// connections, their time and the size of a request have bounds.
-func Serve(ctx context.Context, listener net.Listener, state func() Status, log *zap.Logger) {
+	err := server.Serve(netutil.LimitListener(listener, maxConnections))
+	if !errors.Is(err, http.ErrServerClosed) {
+		logger.Error("admin server failed", zap.Error(err))
+	}
+}
+
+func newHandler(getStatus func() Status) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if state := state(); !state.Ready {
-			http.Error(w, "the model doesn't answer yet at "+state.Model, http.StatusServiceUnavailable)
+		if status := getStatus(); !status.Ready {
+			http.Error(w, "waiting for the model server at "+status.Model, http.StatusServiceUnavailable)
 		}
 	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-		write(w, state())
+		writeMetrics(w, getStatus())
 	})
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(state()) // The client is gone.
+		_ = json.NewEncoder(w).Encode(getStatus()) // Fails only if the client has disconnected.
 	})
-	server := &http.Server{
-		Handler:  mux,
-		ErrorLog: zap.NewStdLog(log.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
-		// Long, because an agent that is short of CPU time reads late.
-		ReadTimeout:    10 * time.Second,
-		WriteTimeout:   time.Minute,
-		IdleTimeout:    time.Minute,
-		MaxHeaderBytes: 16 << 10,
-	}
-	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
-	defer stop()
-	if err := server.Serve(netutil.LimitListener(listener, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
-		log.Error("the admin port has failed", zap.Error(err))
-	}
+	return mux
 }

@@ -11,9 +11,8 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,100 +24,134 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
-func serve(t *testing.T, state func() admin.Status) string {
+// startServer runs an admin server until the test finishes and returns its address.
+func startServer(t *testing.T, getStatus func() admin.Status) string {
+	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
-		admin.Serve(ctx, listener, state, zaptest.NewLogger(t))
+		defer close(done)
+		admin.Serve(ctx, listener, getStatus, zaptest.NewLogger(t))
 	}()
 	t.Cleanup(func() {
 		cancel()
-		<-ended
+		<-done
 	})
 	return listener.Addr().String()
 }
 
-func get(t *testing.T, url string) (int, string) {
+// get requests path, checks the status code and returns the body.
+func get(t *testing.T, address, path string, wantCode int) string {
 	t.Helper()
-	response, err := http.Get(url)
+	response, err := http.Get("http://" + address + path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
+
+	if response.StatusCode != wantCode {
+		t.Errorf("GET %s: got status %d, want %d", path, response.StatusCode, wantCode)
+	}
 	body, err := io.ReadAll(response.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return response.StatusCode, string(body)
+	return string(body)
 }
 
-func TestPages(t *testing.T) {
-	now := admin.Status{Events: delivery.Stats{Sent: 7, Lost: map[string]uint64{"memory": 2, "retries": 1}}}
-	address := "http://" + serve(t, func() admin.Status { return now })
-	if status, _ := get(t, address+"/healthz"); status != http.StatusOK {
-		t.Errorf("/healthz gives %d", status)
+// exampleStatus has at least one sample for every labeled metric.
+func exampleStatus() admin.Status {
+	return admin.Status{
+		Events: delivery.Stats{
+			Sent:     7,
+			Lost:     map[string]uint64{"memory": 2, "retries": 1},
+			Filtered: map[string]uint64{"path": 4},
+		},
+		Omitted: map[string]uint64{"size": 3},
 	}
-	if status, _ := get(t, address+"/readyz"); status != http.StatusServiceUnavailable {
-		t.Errorf("/readyz gives %d while the model isn't there", status)
+}
+
+func TestHealthEndpoints(t *testing.T) {
+	var ready atomic.Bool
+	address := startServer(t, func() admin.Status { return admin.Status{Ready: ready.Load()} })
+
+	get(t, address, "/healthz", http.StatusOK)
+	get(t, address, "/readyz", http.StatusServiceUnavailable)
+
+	ready.Store(true)
+	get(t, address, "/readyz", http.StatusOK)
+}
+
+func TestStatusEndpoint(t *testing.T) {
+	body := get(t, startServer(t, exampleStatus), "/status", http.StatusOK)
+
+	var status admin.Status
+	if err := json.Unmarshal([]byte(body), &status); err != nil {
+		t.Fatalf("failed to decode %s: %v", body, err)
 	}
-	now.Ready = true
-	if status, _ := get(t, address+"/readyz"); status != http.StatusOK {
-		t.Errorf("/readyz gives %d", status)
+	if status.Events.Sent != 7 {
+		t.Errorf("got %d sent events, want 7", status.Events.Sent)
 	}
-	var told admin.Status
-	if _, body := get(t, address+"/status"); json.Unmarshal([]byte(body), &told) != nil || told.Events.Sent != 7 {
-		t.Errorf("/status gives %s", body)
-	}
-	_, text := get(t, address+"/metrics")
+}
+
+// The metrics reference is generated from admin.Metrics, so /metrics must serve exactly that list.
+func TestMetricsEndpoint(t *testing.T) {
+	body := get(t, startServer(t, exampleStatus), "/metrics", http.StatusOK)
+
 	parser := expfmt.NewTextParser(model.LegacyValidation)
-	families, err := parser.TextToMetricFamilies(strings.NewReader(text))
+	families, err := parser.TextToMetricFamilies(strings.NewReader(body))
 	if err != nil {
-		t.Fatal("/metrics is no text of Prometheus:", err)
+		t.Fatalf("failed to parse /metrics: %v", err)
 	}
-	lost := families["sidenote_events_lost_total"].GetMetric()
-	if len(lost) != 2 || lost[0].GetLabel()[0].GetValue() != "memory" || lost[0].GetCounter().GetValue() != 2 {
-		t.Errorf("of lost events /metrics has %v", lost)
+	if got, want := strings.Count(body, "# TYPE "), len(admin.Metrics); got != want || len(families) != want {
+		t.Errorf("got %d TYPE lines and %d metric families, want %d of each", got, len(families), want)
 	}
-	documented(t, text)
-}
 
-// documented compares the metrics with the table of docs/guides/troubleshooting.md.
-func documented(t *testing.T, text string) {
-	page, err := os.ReadFile("../../../docs/guides/troubleshooting.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := make(map[string]bool)
-	for _, row := range regexp.MustCompile("(?m)^\\| `(sidenote_\\w+)").FindAllStringSubmatch(string(page), -1) {
-		rows[row[1]] = true
-	}
-	for _, metric := range regexp.MustCompile(`(?m)^# TYPE (\w+)`).FindAllStringSubmatch(text, -1) {
-		if !rows[metric[1]] {
-			t.Errorf("docs/guides/troubleshooting.md doesn't say when to act on %s", metric[1])
+	for _, want := range admin.Metrics {
+		family, found := families[want.Name]
+		if !found {
+			t.Errorf("metric %s is missing", want.Name)
+			continue
 		}
-		delete(rows, metric[1])
+		if got := strings.ToLower(family.GetType().String()); got != want.Type {
+			t.Errorf("%s: got type %q, want %q", want.Name, got, want.Type)
+		}
+		if got := family.GetHelp(); got != want.Help {
+			t.Errorf("%s: got help %q, want %q", want.Name, got, want.Help)
+		}
+		var labelNames []string
+		for _, label := range family.GetMetric()[0].GetLabel() {
+			labelNames = append(labelNames, label.GetName())
+		}
+		if got := strings.Join(labelNames, ","); got != want.Label {
+			t.Errorf("%s: got labels %q, want %q", want.Name, got, want.Label)
+		}
 	}
-	for name := range rows {
-		t.Errorf("docs/guides/troubleshooting.md has %s, which doesn't exist", name)
+
+	lost := families["sidenote_events_lost_total"].GetMetric()
+	if len(lost) != 2 {
+		t.Fatalf("got %d samples of sidenote_events_lost_total, want 2", len(lost))
+	}
+	if lost[0].GetLabel()[0].GetValue() != "memory" || lost[0].GetCounter().GetValue() != 2 {
+		t.Errorf("got first sample %v, want reason=memory with value 2", lost[0])
 	}
 }
 
-// TestIdleClientsTakeNoRoom: who connects and says nothing is cut off, and others are served.
-func TestIdleClientsTakeNoRoom(t *testing.T) {
-	address := serve(t, func() admin.Status { return admin.Status{} })
+// Connections that never send a request time out, so they cannot exhaust the connection limit.
+func TestIdleConnectionsDoNotBlockServer(t *testing.T) {
+	address := startServer(t, exampleStatus)
 	for range 100 {
-		connection, err := net.DialTimeout("tcp", address, time.Second)
+		conn, err := net.DialTimeout("tcp", address, time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer connection.Close()
+		defer conn.Close()
 	}
-	if status, _ := get(t, "http://"+address+"/healthz"); status != http.StatusOK {
-		t.Errorf("/healthz gives %d", status)
-	}
+
+	get(t, address, "/healthz", http.StatusOK)
 }

@@ -12,63 +12,152 @@ import (
 	"slices"
 )
 
-// Metric is one metric of an agent. docs/guides/troubleshooting.md says when to act on it.
+// Values of Metric.Type, as in the Prometheus text format.
+const (
+	TypeCounter = "counter"
+	TypeGauge   = "gauge"
+)
+
+// Metric describes one Prometheus metric family of the agent.
 type Metric struct {
-	// Kind is counter or gauge.
-	Name, Type, Help string
-	// Label is the name of its label, or empty.
+	Name string
+	// Type is TypeCounter or TypeGauge.
+	Type string
+	Help string
+	// Label is the name of the metric's only label, or empty if it has none.
 	Label string
-	// Read returns the value for each value of the label.
+	// Read returns the samples keyed by label value. A metric without a label has one sample with an empty key.
 	Read func(Status) map[string]float64
 }
 
-// Metrics are all of them.
+// Metrics lists every metric that the agent exports. The metrics reference in the documentation is generated from it.
 var Metrics = []Metric{
-	{"sidenote_events_sent_total", "counter", "Events that the sink took.", "", one(func(s Status) uint64 { return s.Events.Sent })},
-	{"sidenote_events_lost_total", "counter", "Events that are lost, by reason.", "reason", each(func(s Status) map[string]uint64 { return s.Events.Lost })},
-	{"sidenote_events_dead_lettered_total", "counter", "Events that the dead letter sink took.", "", one(func(s Status) uint64 { return s.Events.DeadLettered })},
-	{"sidenote_events_filtered_total", "counter", "Events that the settings leave out, by reason.", "reason", each(func(s Status) map[string]uint64 { return s.Events.Filtered })},
-	{"sidenote_events_without_body_total", "counter", "Events that were sent without their body, by reason.", "reason", each(func(s Status) map[string]uint64 { return s.Omitted })},
-	{"sidenote_events_pending", "gauge", "Events that wait for a sink or are on their way, in memory or on the disk.", "", one(func(s Status) uint64 { return s.Events.Pending })},
-	{"sidenote_retries_total", "counter", "Attempts to send an event after its first one.", "", one(func(s Status) uint64 { return s.Events.Retried })},
-	{"sidenote_sink_failing_seconds", "gauge", "How long the sink has taken nothing. 0 if it takes events.", "", one(func(s Status) float64 { return s.Events.FailingSeconds })},
-	{"sidenote_memory_used_bytes", "gauge", "Memory that events hold.", "", one(func(s Status) int64 { return s.MemoryUsed })},
-	{"sidenote_memory_limit_bytes", "gauge", "Memory that events may hold.", "", one(func(s Status) int64 { return s.MemoryLimit })},
-	{"sidenote_spool_used_bytes", "gauge", "Bytes that the spool takes on the disk.", "", one(func(s Status) int64 { return s.Events.SpoolBytes })},
-	{"sidenote_spool_limit_bytes", "gauge", "Bytes that the spool may take. 0 without a spool.", "", one(func(s Status) int64 { return s.Events.SpoolLimit })},
-	{"sidenote_spool_errors_total", "counter", "Failures of the spool's disk.", "", one(func(s Status) uint64 { return s.Events.SpoolErrors })},
-	{"sidenote_requests_in_flight", "gauge", "Requests that are under way.", "", one(func(s Status) int64 { return s.OpenRequests })},
-	{"sidenote_requests_limit", "gauge", "Open requests from which on the agent accepts no new connection.", "", one(func(s Status) int64 { return s.RequestLimit })},
-	{"sidenote_settings_errors_total", "counter", "Arguments and documents of settings that could not be used.", "", one(func(s Status) uint64 { return s.SettingsErrors })},
+	{
+		Name: "sidenote_events_sent_total",
+		Type: TypeCounter,
+		Help: "Total number of events delivered to the sink.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.Sent) },
+	},
+	{
+		Name:  "sidenote_events_lost_total",
+		Type:  TypeCounter,
+		Help:  "Total number of events that were neither delivered nor dead-lettered, by reason.",
+		Label: "reason",
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Events.Lost) },
+	},
+	{
+		Name: "sidenote_events_dead_lettered_total",
+		Type: TypeCounter,
+		Help: "Total number of events delivered to the dead letter sink.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.DeadLettered) },
+	},
+	{
+		Name:  "sidenote_events_filtered_total",
+		Type:  TypeCounter,
+		Help:  "Total number of events that were intentionally not sent, for example because of sampling, by reason.",
+		Label: "reason",
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Events.Filtered) },
+	},
+	{
+		Name:  "sidenote_events_without_body_total",
+		Type:  TypeCounter,
+		Help:  "Total number of events whose request or response body was omitted, by reason.",
+		Label: "reason",
+		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Omitted) },
+	},
+	{
+		Name: "sidenote_events_pending",
+		Type: TypeGauge,
+		Help: "Current number of events that are queued or being delivered, including those in the spool.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.Pending) },
+	},
+	{
+		Name: "sidenote_retries_total",
+		Type: TypeCounter,
+		Help: "Total number of delivery retries. The first attempt to deliver an event is not counted.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.Retried) },
+	},
+	{
+		Name: "sidenote_sink_failing_seconds",
+		Type: TypeGauge,
+		Help: "Number of seconds for which deliveries to the sink have been failing. It is 0 if the sink is healthy.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.FailingSeconds) },
+	},
+	{
+		Name: "sidenote_memory_used_bytes",
+		Type: TypeGauge,
+		Help: "Number of bytes of memory currently reserved for captured bodies and buffered events.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.MemoryUsed) },
+	},
+	{
+		Name: "sidenote_memory_limit_bytes",
+		Type: TypeGauge,
+		Help: "Maximum number of bytes of memory that captured bodies and buffered events can use.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.MemoryLimit) },
+	},
+	{
+		Name: "sidenote_spool_used_bytes",
+		Type: TypeGauge,
+		Help: "Current size of the spool on disk, in bytes.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.SpoolBytes) },
+	},
+	{
+		Name: "sidenote_spool_limit_bytes",
+		Type: TypeGauge,
+		Help: "Maximum size of the spool on disk, in bytes. It is 0 if the spool is disabled.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.SpoolLimit) },
+	},
+	{
+		Name: "sidenote_spool_errors_total",
+		Type: TypeCounter,
+		Help: "Total number of failed disk operations on the spool.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.Events.SpoolErrors) },
+	},
+	{
+		Name: "sidenote_requests_in_flight",
+		Type: TypeGauge,
+		Help: "Current number of requests being proxied to the model server.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.OpenRequests) },
+	},
+	{
+		Name: "sidenote_requests_limit",
+		Type: TypeGauge,
+		Help: "Maximum number of in-flight requests. At this limit, the agent stops accepting new connections.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.RequestLimit) },
+	},
+	{
+		Name: "sidenote_settings_errors_total",
+		Type: TypeCounter,
+		Help: "Total number of invalid command-line arguments and dynamic settings that the agent ignored.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.SettingsErrors) },
+	},
 }
 
-type number interface{ int64 | uint64 | float64 }
-
-func one[N number](read func(Status) N) func(Status) map[string]float64 {
-	return func(s Status) map[string]float64 { return map[string]float64{"": float64(read(s))} }
+func singleSample[N int64 | uint64 | float64](value N) map[string]float64 {
+	return map[string]float64{"": float64(value)}
 }
 
-func each(read func(Status) map[string]uint64) func(Status) map[string]float64 {
-	return func(s Status) map[string]float64 {
-		values := make(map[string]float64)
-		for label, value := range read(s) {
-			values[label] = float64(value)
-		}
-		return values
+func labeledSamples(counts map[string]uint64) map[string]float64 {
+	samples := make(map[string]float64, len(counts))
+	for labelValue, count := range counts {
+		samples[labelValue] = float64(count)
 	}
+	return samples
 }
 
-// write writes all metrics in the text format of Prometheus.
-func write(w io.Writer, s Status) {
-	for _, m := range Metrics {
-		fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s %s\n", m.Name, m.Help, m.Name, m.Type)
-		values := m.Read(s)
-		for _, label := range slices.Sorted(maps.Keys(values)) {
+// writeMetrics writes all metrics in the Prometheus text exposition format.
+func writeMetrics(w io.Writer, status Status) {
+	for _, metric := range Metrics {
+		fmt.Fprintf(w, "# HELP %s %s\n", metric.Name, metric.Help)
+		fmt.Fprintf(w, "# TYPE %s %s\n", metric.Name, metric.Type)
+
+		samples := metric.Read(status)
+		for _, labelValue := range slices.Sorted(maps.Keys(samples)) {
 			labels := ""
-			if m.Label != "" {
-				labels = fmt.Sprintf("{%s=%q}", m.Label, label)
+			if metric.Label != "" {
+				labels = fmt.Sprintf("{%s=%q}", metric.Label, labelValue)
 			}
-			fmt.Fprintf(w, "%s%s %v\n", m.Name, labels, values[label])
+			fmt.Fprintf(w, "%s%s %v\n", metric.Name, labels, samples[labelValue])
 		}
 	}
 }
