@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package egress has the rules for what leaves Sidenote: where it may connect to, and how an address is made.
+// Package egress protects Sidenote's outbound requests against server-side request forgery (SSRF). It restricts the
+// IP addresses that can be dialed, and builds URLs from untrusted paths.
 package egress
 
 import (
@@ -16,56 +17,68 @@ import (
 	"time"
 )
 
-// dialTimeout bounds the time until a connection is open.
 const dialTimeout = 5 * time.Second
 
-// forbidden are the networks that no receiver is in. Some have services that give a machine's credentials to
-// any of its processes: whoever may name a receiver must not reach those.
-var forbidden = []netip.Prefix{
-	netip.MustParsePrefix("169.254.0.0/16"), // link-local, with most metadata services
-	netip.MustParsePrefix("fe80::/10"),
-	netip.MustParsePrefix("100.100.100.200/32"), // Alibaba Cloud's metadata service
-	netip.MustParsePrefix("168.63.129.16/32"),   // Azure's
-	netip.MustParsePrefix("192.0.0.192/32"),     // Oracle Cloud's
-	netip.MustParsePrefix("fd00:ec2::/32"),      // AWS's
-	netip.MustParsePrefix("fd20:ce::254/128"),   // Google Cloud's
-	netip.MustParsePrefix("0.0.0.0/8"),          // this machine
-	netip.MustParsePrefix("::/128"),
-	netip.MustParsePrefix("224.0.0.0/3"), // multicast
-	netip.MustParsePrefix("ff00::/8"),
+// forbiddenNetworks never contain a legitimate destination. Some of them host cloud metadata services, which hand out
+// the node's credentials to any local process, so a user who can configure a sink must not be able to reach them.
+var forbiddenNetworks = []netip.Prefix{
+	netip.MustParsePrefix("169.254.0.0/16"),     // IPv4 link-local, used by most metadata services
+	netip.MustParsePrefix("fe80::/10"),          // IPv6 link-local
+	netip.MustParsePrefix("100.100.100.200/32"), // Alibaba Cloud metadata service
+	netip.MustParsePrefix("168.63.129.16/32"),   // Azure platform services
+	netip.MustParsePrefix("192.0.0.192/32"),     // Oracle Cloud metadata service
+	netip.MustParsePrefix("fd00:ec2::/32"),      // AWS metadata service
+	netip.MustParsePrefix("fd20:ce::254/128"),   // Google Cloud metadata service
+	netip.MustParsePrefix("0.0.0.0/8"),          // IPv4 "this network", which reaches the local host
+	netip.MustParsePrefix("::/128"),             // IPv6 unspecified address
+	netip.MustParsePrefix("224.0.0.0/3"),        // IPv4 multicast and reserved
+	netip.MustParsePrefix("ff00::/8"),           // IPv6 multicast
 }
 
-// ErrForbiddenAddress says that a host's name leads to an address that Sidenote doesn't connect to.
-var ErrForbiddenAddress = errors.New("the name leads to an address that Sidenote never calls: a metadata service, or this machine under another name than localhost")
+// ErrForbiddenAddress is wrapped by the error of Dial if the host resolves to an address that must not be dialed.
+var ErrForbiddenAddress = errors.New("host resolves to a forbidden address, " +
+	"such as a cloud metadata service or a loopback address under a name other than localhost")
 
-// IsLoopback reports whether a host's name itself says that it is this machine.
+// IsLoopback reports whether host is "localhost", a subdomain of it, or a literal loopback address. It does not
+// resolve names.
 func IsLoopback(host string) bool {
-	named, _ := netip.ParseAddr(host)
-	return host == "localhost" || strings.HasSuffix(host, ".localhost") || named.Unmap().IsLoopback()
+	if host == "localhost" || strings.HasSuffix(host, ".localhost") {
+		return true
+	}
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// Dial connects to the host and port of a URL, but not to forbidden networks, whatever the name resolves to. The
-// loopback is forbidden, too, unless the URL itself names it.
+// Dial is like net.Dialer.DialContext with a timeout of five seconds, but does not connect to forbidden networks.
+// Loopback addresses are allowed only if IsLoopback is true for the host in address. The check runs after name
+// resolution, so DNS cannot bypass it.
 func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
-	d := net.Dialer{Timeout: dialTimeout, Control: func(_, resolved string, _ syscall.RawConn) error {
-		return check(resolved, IsLoopback(host))
-	}}
-	return d.DialContext(ctx, network, address)
+	dialer := net.Dialer{
+		Timeout: dialTimeout,
+		Control: func(_, resolvedAddress string, _ syscall.RawConn) error {
+			return checkAddress(resolvedAddress, IsLoopback(host))
+		},
+	}
+	return dialer.DialContext(ctx, network, address)
 }
 
-// check returns ErrForbidden if nothing may connect to an address.
-func check(resolved string, loopback bool) error {
-	to, err := netip.ParseAddrPort(resolved)
-	address := to.Addr().WithZone("").Unmap()
-	if err != nil || address.IsLoopback() && !loopback {
+// checkAddress returns ErrForbiddenAddress if the resolved "ip:port" must not be dialed.
+func checkAddress(resolvedAddress string, allowLoopback bool) error {
+	addrPort, err := netip.ParseAddrPort(resolvedAddress)
+	if err != nil {
 		return ErrForbiddenAddress
 	}
-	for _, network := range forbidden {
-		if network.Contains(address) {
+
+	ip := addrPort.Addr().WithZone("").Unmap()
+	if ip.IsLoopback() && !allowLoopback {
+		return ErrForbiddenAddress
+	}
+	for _, network := range forbiddenNetworks {
+		if network.Contains(ip) {
 			return ErrForbiddenAddress
 		}
 	}

@@ -11,28 +11,30 @@ import (
 	"testing"
 )
 
-// TestForbiddenAddresses: a name may resolve to anything, so the address itself is checked.
-func TestForbiddenAddresses(t *testing.T) {
-	for _, test := range []struct {
-		host, resolved string
-		allowed        bool
+// A name can resolve to anything, so the check applies to the resolved address.
+func TestCheckAddress(t *testing.T) {
+	tests := []struct {
+		host    string
+		address string
+		wantErr error
 	}{
-		{"127.0.0.1", "127.0.0.1:80", true},
-		{"localhost", "[::1]:80", true},
-		{"receiver.example", "10.0.0.1:80", true},
-		{"receiver.example", "127.0.0.1:80", false},
-		{"receiver.example", "[::ffff:127.0.0.1]:80", false},
-		{"receiver.example", "169.254.169.254:80", false},
-		{"169.254.169.254", "169.254.169.254:80", false},
-		{"receiver.example", "[fe80::1%lo]:80", false},
-		{"receiver.example", "100.100.100.200:80", false},
-		{"receiver.example", "[fd00:ec2::254]:80", false},
-		{"receiver.example", "0.0.0.0:80", false},
-		{"localhost", "224.0.0.1:80", false},
-	} {
-		err := check(test.resolved, IsLoopback(test.host))
-		if test.allowed && err != nil || !test.allowed && !errors.Is(err, ErrForbiddenAddress) {
-			t.Errorf("%s at %s: %v", test.host, test.resolved, err)
+		{host: "127.0.0.1", address: "127.0.0.1:80"},
+		{host: "localhost", address: "[::1]:80"},
+		{host: "sink.example", address: "10.0.0.1:80"},
+		{host: "sink.example", address: "127.0.0.1:80", wantErr: ErrForbiddenAddress},
+		{host: "sink.example", address: "[::ffff:127.0.0.1]:80", wantErr: ErrForbiddenAddress},
+		{host: "sink.example", address: "169.254.169.254:80", wantErr: ErrForbiddenAddress},
+		{host: "169.254.169.254", address: "169.254.169.254:80", wantErr: ErrForbiddenAddress},
+		{host: "sink.example", address: "[fe80::1%lo]:80", wantErr: ErrForbiddenAddress},
+		{host: "sink.example", address: "100.100.100.200:80", wantErr: ErrForbiddenAddress},
+		{host: "sink.example", address: "[fd00:ec2::254]:80", wantErr: ErrForbiddenAddress},
+		{host: "sink.example", address: "0.0.0.0:80", wantErr: ErrForbiddenAddress},
+		{host: "localhost", address: "224.0.0.1:80", wantErr: ErrForbiddenAddress},
+	}
+	for _, test := range tests {
+		err := checkAddress(test.address, IsLoopback(test.host))
+		if !errors.Is(err, test.wantErr) {
+			t.Errorf("host %s resolved to %s: got error %v, want %v", test.host, test.address, err, test.wantErr)
 		}
 	}
 }
@@ -44,13 +46,22 @@ func TestDial(t *testing.T) {
 	}
 	defer listener.Close()
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	for host, allowed := range map[string]bool{"localhost": true, "127.0.0.1": true, "0.0.0.0": false} {
-		connection, err := Dial(t.Context(), "tcp", net.JoinHostPort(host, port))
+
+	tests := []struct {
+		host    string
+		wantErr error
+	}{
+		{host: "localhost"},
+		{host: "127.0.0.1"},
+		{host: "0.0.0.0", wantErr: ErrForbiddenAddress},
+	}
+	for _, test := range tests {
+		conn, err := Dial(t.Context(), "tcp", net.JoinHostPort(test.host, port))
 		if err == nil {
-			connection.Close()
+			conn.Close()
 		}
-		if allowed && err != nil || !allowed && !errors.Is(err, ErrForbiddenAddress) {
-			t.Errorf("%s: %v", host, err)
+		if !errors.Is(err, test.wantErr) {
+			t.Errorf("Dial(%s) error = %v, want %v", test.host, err, test.wantErr)
 		}
 	}
 }

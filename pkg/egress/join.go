@@ -11,28 +11,41 @@ import (
 	"strings"
 )
 
-// ParseBaseURL reads an address that paths follow. Its errors don't quote it: it may have a password.
-func ParseBaseURL(text string) (*url.URL, error) {
-	base, err := url.Parse(text)
-	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Host == "" || base.User != nil || base.RawQuery != "" || base.Fragment != "" {
-		return nil, errors.New("write an http or https address without credentials and without a query, such as http://my-model")
+// ParseBaseURL parses a URL for use with JoinPath. It may have a path prefix, but no credentials, query or fragment.
+// The error does not include the URL, which may contain a password.
+func ParseBaseURL(rawURL string) (*url.URL, error) {
+	base, err := url.Parse(rawURL)
+	if err != nil || !isValidBaseURL(base) {
+		return nil, errors.New("must be an http or https URL without credentials or a query, such as http://my-model")
 	}
 	return base, nil
 }
 
-// IsRequestPath reports whether a text of somebody else is the path and query of a request, or nothing. After the host of an
-// address, any other text could make another host of it.
-func IsRequestPath(text string) bool {
-	odd := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '#' }
-	return text == "" || text[0] == '/' && !strings.ContainsFunc(text, odd)
+func isValidBaseURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Host != "" && u.User == nil && u.RawQuery == "" && u.Fragment == ""
 }
 
-// JoinPath returns the address of a path and query behind a base. It leaves out what is no path. All others stay byte for
-// byte: a model may tell apart what means the same.
+// IsRequestPath reports whether the untrusted string s is empty or an absolute path with an optional query. Anything
+// else, such as "@other/x", could change the host of a URL that it is appended to.
+func IsRequestPath(s string) bool {
+	if s == "" {
+		return true
+	}
+	return s[0] == '/' && !strings.ContainsFunc(s, isForbiddenInPath)
+}
+
+// isForbiddenInPath matches ASCII control characters, the space and the fragment delimiter.
+func isForbiddenInPath(r rune) bool {
+	return r <= ' ' || r == 0x7f || r == '#'
+}
+
+// JoinPath appends a path with an optional query to base. A path that fails IsRequestPath is ignored. Unlike
+// url.JoinPath, it does not clean or re-encode the path, because a model server may treat equivalent forms differently.
 func JoinPath(base *url.URL, path string) string {
 	if !IsRequestPath(path) {
 		path = ""
 	}
-	host := url.URL{Scheme: base.Scheme, Host: base.Host}
-	return host.String() + strings.TrimSuffix(base.EscapedPath(), "/") + path
+	origin := url.URL{Scheme: base.Scheme, Host: base.Host}
+	return origin.String() + strings.TrimSuffix(base.EscapedPath(), "/") + path
 }

@@ -3,26 +3,28 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package wildcard matches texts with patterns in which "*" stands for any run
-// of characters, slashes included. The standard library's path.Match stops at a
-// slash.
+// Package wildcard matches strings against patterns in which "*" matches any sequence of characters. Unlike in
+// path.Match, that includes slashes.
 package wildcard
 
 import "strings"
 
-// Match reports whether a whole text matches a pattern. Its time grows only with the length of the text, whatever the
-// pattern.
-func Match(pattern, text string) bool {
-	part, pattern, hasMore := strings.Cut(pattern, "*")
-	text, found := strings.CutPrefix(text, part)
-	if !hasMore {
-		return found && text == ""
+// Match reports whether all of s matches pattern. It never backtracks, so no pattern can make it take exponential time.
+func Match(pattern, s string) bool {
+	prefix, pattern, hasWildcard := strings.Cut(pattern, "*")
+	if !hasWildcard {
+		return s == prefix
 	}
+
+	rest, found := strings.CutPrefix(s, prefix)
 	for found {
-		if part, pattern, hasMore = strings.Cut(pattern, "*"); !hasMore {
-			return strings.HasSuffix(text, part)
+		var literal string
+		literal, pattern, hasWildcard = strings.Cut(pattern, "*")
+		if !hasWildcard {
+			return strings.HasSuffix(rest, literal)
 		}
-		_, text, found = strings.Cut(text, part)
+		// The leftmost match leaves the most input for the remaining literals.
+		_, rest, found = strings.Cut(rest, literal)
 	}
 	return false
 }

@@ -8,27 +8,29 @@ package wildcard
 import "testing"
 
 func TestMatch(t *testing.T) {
-	for _, test := range []struct {
-		pattern, text string
-		want          bool
+	tests := []struct {
+		pattern string
+		input   string
+		want    bool
 	}{
-		{"", "", true},
-		{"", "a", false},
-		{"a", "a", true},
-		{"a", "ab", false},
-		{"*", "", true},
-		{"*", "a/b", true},
-		{"a*", "a/b", true},
-		{"a*", "ba", false},
-		{"*b", "a/b", true},
-		{"a*b", "a/x/b", true},
-		{"a*a", "a", false},
-		{"a*b*c", "a-b-c", true},
-		{"a*b*c", "a-c-b", false},
-		{"a*bc*c", "abc", false},
-	} {
-		if got := Match(test.pattern, test.text); got != test.want {
-			t.Errorf("%q matches %q: %t, want %t", test.pattern, test.text, got, test.want)
+		{pattern: "", input: "", want: true},
+		{pattern: "", input: "a", want: false},
+		{pattern: "a", input: "a", want: true},
+		{pattern: "a", input: "ab", want: false},
+		{pattern: "*", input: "", want: true},
+		{pattern: "*", input: "a/b", want: true},
+		{pattern: "a*", input: "a/b", want: true},
+		{pattern: "a*", input: "ba", want: false},
+		{pattern: "*b", input: "a/b", want: true},
+		{pattern: "a*b", input: "a/x/b", want: true},
+		{pattern: "a*a", input: "a", want: false},
+		{pattern: "a*b*c", input: "a-b-c", want: true},
+		{pattern: "a*b*c", input: "a-c-b", want: false},
+		{pattern: "a*bc*c", input: "abc", want: false},
+	}
+	for _, test := range tests {
+		if got := Match(test.pattern, test.input); got != test.want {
+			t.Errorf("Match(%q, %q) = %t, want %t", test.pattern, test.input, got, test.want)
 		}
 	}
 }
