@@ -89,7 +89,7 @@ func Default() Config {
 func (c *Config) SetTarget(rawURL string) error {
 	target, err := url.Parse(rawURL)
 	if err != nil || !isValidTarget(target) {
-		return errors.New("must be an http URL such as http://127.0.0.1:8080, or an https URL with a loopback address")
+		return errors.New("URL must use http, such as http://127.0.0.1:8080, or https with a loopback address")
 	}
 	c.Target = &url.URL{Scheme: target.Scheme, Host: target.Host}
 	return nil
