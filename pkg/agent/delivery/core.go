@@ -111,6 +111,7 @@ func (c *core) add(i *item) {
 	c.counts.Numbered++
 	c.held++
 	i.number, i.queue = c.counts.Numbered, &c.events
+	event.SetSequence(i.event, i.number)
 	if c.closed {
 		c.lose(i, event.LostShutdown)
 		return

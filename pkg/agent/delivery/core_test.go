@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
@@ -170,7 +171,7 @@ func (s *story) play(t *testing.T, d *datadriven.TestData) {
 }
 
 func (s *story) send() {
-	i := &item{held: memory.NewLimiter(1).Reserve(1), since: s.now}
+	i := &item{event: event.New(nil, "", nil), held: memory.NewLimiter(1).Reserve(1), since: s.now}
 	s.core.add(i)
 	s.items[strconv.FormatUint(i.number, 10)] = i
 }

@@ -23,6 +23,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cloudevents/sdk-go/v2/binding"
+	"github.com/cloudevents/sdk-go/v2/protocol"
 	"github.com/valyala/fasthttp"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -36,8 +38,6 @@ const (
 	defaultRetryAfterMax = 20 * time.Second
 	// A connection that is kept forever never reaches a Broker's new replicas.
 	connectionAge = 5 * time.Minute
-	// smallBytes is the size up to which a request is put together before it is written.
-	smallBytes = 4 << 10
 	// maxResponseBytes bounds the body of a response, and a dead letter has so much of it.
 	maxResponseBytes  = 64 << 10
 	keptResponseBytes = 768 // 1 KiB in base64
@@ -76,22 +76,53 @@ func (r result) verdict() verdict {
 	}
 }
 
-// receiver makes one attempt to deliver an event.
-type receiver func(e *event.Event, more ...event.Attribute) (result, error)
+// Error implements protocol.Result.
+func (r *result) Error() string { return "HTTP status " + strconv.Itoa(r.status) }
+
+// Unwrap makes protocol.IsACK and protocol.IsNACK work on a result.
+func (r *result) Unwrap() error {
+	if r.verdict() == taken {
+		return protocol.ResultACK
+	}
+	return protocol.ResultNACK
+}
+
+// senderFunc adapts a function that sends one event to protocol.Sender.
+type senderFunc func(context.Context, *event.Event) protocol.Result
+
+// Send implements protocol.Sender.
+func (send senderFunc) Send(ctx context.Context, m binding.Message, transformers ...binding.Transformer) error {
+	e, err := binding.ToEvent(ctx, m, transformers...)
+	if err == nil {
+		err = send(ctx, e)
+	}
+	return cmp.Or(m.Finish(err), err)
+}
+
+// stdoutMu ensures that only one line, which holds a copy of an event's data, is in memory while stdout blocks.
+var stdoutMu sync.Mutex
+
+func writeToStdout(ctx context.Context, e *event.Event) protocol.Result {
+	stdoutMu.Lock()
+	defer stdoutMu.Unlock()
+	line, err := event.EncodeJSONLine(ctx, e)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stdout.Write(line); err != nil {
+		return err
+	}
+	return &result{status: http.StatusOK}
+}
 
 // newReceiver returns the receiver at a destination. Without a valid URL, events wait.
-func newReceiver(to agentconfig.Destination, d agentconfig.Delivery, connections int, tokenFile string) receiver {
+func newReceiver(to agentconfig.Destination, d agentconfig.Delivery, connections int, tokenFile string) protocol.Sender {
 	if to.URL == agentconfig.Stdout {
-		return func(e *event.Event, more ...event.Attribute) (result, error) {
-			if _, err := os.Stdout.Write(e.Line(more...)); err != nil {
-				return result{}, err
-			}
-			return result{status: http.StatusOK}, nil
-		}
+		return senderFunc(writeToStdout)
 	}
 	address, err := agentconfig.ParseURL(to.URL)
 	if err != nil {
-		return func(*event.Event, ...event.Attribute) (result, error) { return result{}, err }
+		return senderFunc(func(context.Context, *event.Event) protocol.Result { return err })
 	}
 	p := &poster{timeout: cmp.Or(d.Timeout, defaultTimeout), retryAfterMax: defaultRetryAfterMax}
 	if d.RetryAfterMax != nil {
@@ -114,7 +145,7 @@ func newReceiver(to agentconfig.Destination, d agentconfig.Delivery, connections
 	if overTLS {
 		p.client.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots(to.CACerts), InsecureSkipVerify: to.SkipVerify}
 	}
-	return p.post
+	return senderFunc(p.post)
 }
 
 // roots are the system's certificate authorities, and those of the document.
@@ -139,36 +170,35 @@ type poster struct {
 	retryAfterMax time.Duration
 }
 
-func (p *poster) post(e *event.Event, more ...event.Attribute) (result, error) {
-	now, buffer, response := time.Now(), memory.GetBuffer(smallBytes), fasthttp.AcquireResponse()
+func (p *poster) post(ctx context.Context, e *event.Event) protocol.Result {
+	now, buffer, response := time.Now(), memory.GetBuffer(event.SmallMessageBytes), fasthttp.AcquireResponse()
 	defer memory.PutBuffer(buffer)
 	defer fasthttp.ReleaseResponse(response)
-	head, body := e.Encode(p.token.authorize(append(buffer, p.head...), now), more...)
-	head = append(strconv.AppendInt(append(head, "Content-Length: "...), int64(len(body)), 10), "\r\n\r\n"...)
-	if len(head)+len(body) <= smallBytes {
-		head, body = append(head, body...), nil
+	request, err := event.EncodeHTTP(ctx, p.token.authorize(append(buffer, p.head...), now), e)
+	if err != nil {
+		return err
 	}
-	err := p.roundTrip(now, head, body, response)
+	err = p.roundTrip(now, request, response)
 	if errors.Is(err, io.EOF) {
 		// Where a kept connection ends without a response, the server has closed it as idle.
-		err = p.roundTrip(now, head, body, response)
+		err = p.roundTrip(now, request, response)
 	}
 	if err != nil && !errors.Is(err, fasthttp.ErrBodyTooLarge) {
-		return result{}, err
+		return err
 	}
-	r := result{status: response.StatusCode()}
+	r := &result{status: response.StatusCode()}
 	if r.verdict() != taken {
 		r.retryAfter = parseRetryAfter(r.status, string(response.Header.Peek("Retry-After")), time.Now(), p.retryAfterMax)
 		r.body = append(r.body, response.Body()[:min(len(response.Body()), keptResponseBytes)]...)
 	}
-	return r, nil
+	return r
 }
 
 // errUnfit says that a kept connection is too old or not silent, and that nothing was written to it.
 var errUnfit = errors.New("the connection can't be used again")
 
 // roundTrip sends a request and reads its response. The timeout counts from began.
-func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthttp.Response) error {
+func (p *poster) roundTrip(began time.Time, request *event.HTTPMessage, response *fasthttp.Response) error {
 	connection, err := p.client.AcquireConn(p.timeout, false)
 	if err != nil {
 		return err
@@ -176,14 +206,7 @@ func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthtt
 	to, deadline := connection.Conn(), began.Add(p.timeout)
 	reader := p.client.AcquireReader(to)
 	defer p.client.ReleaseReader(reader)
-	write := func() (err error) {
-		if len(body) == 0 {
-			_, err = to.Write(head)
-		} else {
-			_, err = (&net.Buffers{head, body}).WriteTo(to)
-		}
-		return err
-	}
+	write := func() error { return request.Write(to) }
 	switch err = to.SetDeadline(deadline); {
 	case err != nil:
 	case connection.LastUseTime().IsZero():
@@ -202,7 +225,7 @@ func (p *poster) roundTrip(began time.Time, head, body []byte, response *fasthtt
 		p.client.ReleaseConn(connection)
 	}
 	if errors.Is(err, errUnfit) {
-		return p.roundTrip(began, head, body, response)
+		return p.roundTrip(began, request, response)
 	}
 	return err
 }

@@ -10,12 +10,15 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
 	"math/rand/v2"
 	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/cloudevents/sdk-go/v2/binding"
+	"github.com/cloudevents/sdk-go/v2/protocol"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -63,7 +66,7 @@ type Sender struct {
 	mu   sync.Mutex
 	core *core
 	// sink and deadLetterSink make the attempts, and sinkURL is for dead letters.
-	sink, deadLetterSink receiver
+	sink, deadLetterSink protocol.Sender
 	sinkURL              string
 	// toldAt is when the log last had a refusal.
 	toldAt time.Time
@@ -216,21 +219,22 @@ func (s *Sender) attempt(i *item) result {
 		to = s.deadLetterSink
 	}
 	s.mu.Unlock()
-	digits := strconv.FormatUint(i.number, 10)
-	more := []event.Attribute{{Name: "agentsequence", Value: "000000000000"[min(len(digits), 12):] + digits}}
+	e := i.event
 	if isLetter {
 		// As Eventing's own dispatchers do. The code is -1 without a response.
-		more = append(more, event.Attribute{Name: "knativeerrordest", Value: url},
-			event.Attribute{Name: "knativeerrorcode", Value: strconv.Itoa(cmp.Or(i.refusal.status, -1))})
+		e = event.ShallowClone(e)
+		e.SetExtension("knativeerrordest", url)
+		e.SetExtension("knativeerrorcode", strconv.Itoa(cmp.Or(i.refusal.status, -1)))
 		if body := i.refusal.body; len(body) > 0 {
-			more = append(more, event.Attribute{Name: "knativeerrordata", Value: base64.StdEncoding.EncodeToString(body)})
+			e.SetExtension("knativeerrordata", base64.StdEncoding.EncodeToString(body))
 		}
 	}
-	r, err := to(i.event, more...)
-	if err != nil {
-		s.log.Debug("no response to an event", zap.Error(err))
+	err := to.Send(context.Background(), binding.ToMessage(e))
+	if r, ok := errors.AsType[*result](err); ok {
+		return *r
 	}
-	return r
+	s.log.Debug("no response to an event", zap.Error(err))
+	return result{}
 }
 
 func (s *Sender) locked(do func(now time.Time)) {

@@ -135,7 +135,7 @@ func to(url string) delivery.Config {
 // send sends an event with this id, which is a word, and holds a KiB.
 func (a *agent) send(id string) {
 	a.t.Helper()
-	a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: id}}, DataContentType: "text/plain", DataEncoded: []byte("of " + id)}, a.budget.Reserve(1<<10))
+	a.Enqueue(event.New([]event.Attribute{{Name: "id", Value: id}}, "text/plain", []byte("of "+id)), a.budget.Reserve(1<<10))
 }
 
 // await waits until the counts are so.
@@ -273,8 +273,12 @@ func TestDeadLetters(t *testing.T) {
 	settings := to(sink.URL + "/path")
 	settings.Delivery.DeadLetterSink = &agentconfig.Destination{URL: letters.URL}
 	a := run(t, settings)
-	a.send("a")
+	e := event.New([]event.Attribute{{Name: "id", Value: "a"}}, "text/plain", []byte("of a"))
+	a.Enqueue(e, a.budget.Reserve(1<<10))
 	a.atRest()
+	if got := e.Extensions(); len(got) != 1 {
+		t.Errorf("got extensions %v on the original event, want only agentsequence", got)
+	}
 	got := letters.events()[0]
 	want := map[string]string{
 		"Ce-Id": "a", "Ce-Agentsequence": "000000000001", "Ce-Knativeerrordest": sink.URL + "/path",
@@ -361,7 +365,7 @@ func TestStdout(t *testing.T) {
 func TestAPanicCostsOneEvent(t *testing.T) {
 	sink := newBroker(t, httptest.NewServer)
 	a := run(t, to(sink.URL))
-	a.Enqueue(&event.Event{Attributes: []event.Attribute{{}}}, nil)
+	a.Enqueue(event.New([]event.Attribute{{}}, "", nil), nil)
 	a.send("a")
 	if c := a.atRest(); c.Lost[event.LostPanic] != 1 || c.Sent != 1 {
 		t.Errorf("%+v", c)
@@ -404,7 +408,7 @@ func TestAFileThatIsLargerThanTheMemory(t *testing.T) {
 	settings.SpoolDir = t.TempDir()
 	earlier, err := spool.Open(settings.SpoolDir, 1<<30)
 	for _, size := range []int{1, 2 << 20} {
-		if err != nil || earlier.Write([]spool.Record{{Event: &event.Event{DataEncoded: make([]byte, size)}}}) != nil {
+		if err != nil || earlier.Write([]spool.Record{{Event: event.New(nil, "", make([]byte, size))}}) != nil {
 			t.Fatal("the spool can't be written", err)
 		}
 	}
@@ -446,7 +450,7 @@ func TestTheEndLeavesBodiesAlone(t *testing.T) {
 	for range events {
 		body := memory.GetBuffer(size)[:size]
 		bodies[&body[0]] = true
-		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, DataEncoded: body}, nil)
+		a.Enqueue(event.New([]event.Attribute{{Name: "id", Value: "a"}}, "", body), nil)
 	}
 	arrived.Wait()
 	a.end()
@@ -472,7 +476,7 @@ func TestTheRequestOfAnEvent(t *testing.T) {
 	a := run(t, to(sink.URL+path))
 	for size := 0; size < 8000; size += 500 {
 		body := strings.Repeat("x", size)
-		a.Enqueue(&event.Event{Attributes: []event.Attribute{{Name: "id", Value: "a"}}, DataEncoded: []byte(body)}, nil)
+		a.Enqueue(event.New([]event.Attribute{{Name: "id", Value: "a"}}, "", []byte(body)), nil)
 		a.atRest()
 		if events := sink.events(); len(events) != size/500+1 || events[size/500].body != body {
 			t.Fatalf("a body of %d bytes doesn't arrive", size)

@@ -3,157 +3,153 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package event makes CloudEvents of exchanges, and HTTP messages of CloudEvents.
+// Package event builds CloudEvents from HTTP exchanges and encodes them with the CloudEvents SDK.
 package event
 
 import (
-	"bytes"
-	"encoding/json"
-	"fmt"
-	"slices"
+	"iter"
+	"net/url"
+	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/cloudevents/sdk-go/v2/types"
 )
 
-// Attribute is one context attribute or extension of a CloudEvent. Every value is a String of CloudEvents,
-// numbers included.
-type Attribute struct{ Name, Value string }
+// Event is the CloudEvents SDK's event. All extension values are strings, including numbers.
+//
+// An event must not be modified after SetSequence: at shutdown, a delivery attempt and the spool may read it
+// concurrently.
+type Event = cloudevents.Event
 
-// Event is one CloudEvent, complete but for its number. It is not changed after it was made.
-type Event struct {
-	// Attributes are in the order in which they are sent, from id on: no specversion, no datacontenttype,
-	// no empty value.
-	Attributes []Attribute
-	// DataContentType is empty without data.
-	DataContentType string
-	// DataEncoded is nil if there is none.
-	DataEncoded []byte
-	// Binary says that the event is sent in binary mode, whatever its values. Those of the profile kserve
-	// are.
-	Binary bool
+// Attribute is a context attribute or an extension, with its value in the canonical string encoding of CloudEvents.
+type Attribute struct {
+	Name  string
+	Value string
 }
 
-// Data returns the event's data, or nil if it has none.
-func (e *Event) Data() []byte { return e.DataEncoded }
-
-// Extensions returns the attributes by name.
-func (e *Event) Extensions() map[string]any {
-	extensions := make(map[string]any, len(e.Attributes))
-	for _, attribute := range e.Attributes {
-		extensions[attribute.Name] = attribute.Value
-	}
-	return extensions
-}
-
-// Hops is the attribute that counts how often an event caused another, and HopsHeader its header.
 const (
+	// HopsAttribute is the extension that counts the chain of events that caused an exchange. It breaks event loops.
 	HopsAttribute = "agenthops"
-	HopsHeader    = "Ce-Agenthops"
+	// HopsHeader is the HTTP header for HopsAttribute. It is sent in both content modes.
+	HopsHeader = "Ce-Agenthops"
+
+	sequenceAttribute = "agentsequence"
+	// sequencePadding pads sequence numbers to 12 digits.
+	sequencePadding = "000000000000"
 )
 
-// maxHeaderBytes leaves room under the 8 KiB that receivers commonly take.
-const maxHeaderBytes = 7 << 10
+// New returns a CloudEvents 1.0 event. The attributes id, source, type, subject and time (RFC 3339) become context
+// attributes, and all others become extensions. The event references data without copying it. Empty data is the
+// same as no data.
+//
+// Values are stored verbatim and are not validated. New avoids the SDK's setters because they alter values that
+// Triggers filter on: SetSource percent-encodes or rejects them, and SetSubject trims Unicode white space.
+func New(attributes []Attribute, dataContentType string, data []byte) *Event {
+	// Every event has an id, a source, a type and a time. One more entry is for the sequence number.
+	extensionCount := max(len(attributes)-4, 0) + 1
+	eventContext := &cloudevents.EventContextV1{Extensions: make(map[string]any, extensionCount)}
 
-// Encode appends the lines of the event's HTTP/1.1 header to a text, with more attributes at the end, and returns the
-// body. The message is in binary mode, and in structured mode where a header can't carry a value: neither Brokers nor
-// the SDKs decode percent-encoding, so no Trigger would match it.
-func (e *Event) Encode(text []byte, more ...Attribute) (header, body []byte) {
-	header = append(text, "Ce-Specversion: 1.0\r\n"...)
-	first, fits := len(header), true
-	for _, attributes := range [][]Attribute{e.Attributes, more} {
-		for _, a := range attributes {
-			if !headerSafe(a.Value) {
-				a.Value, fits = printable(a.Value), false
+	for _, attribute := range attributes {
+		switch attribute.Name {
+		case "id":
+			eventContext.ID = attribute.Value
+		case "source":
+			// url.URL prints an opaque reference unchanged.
+			eventContext.Source = types.URIRef{URL: url.URL{Opaque: attribute.Value}}
+		case "type":
+			eventContext.Type = attribute.Value
+		case "subject":
+			eventContext.Subject = optionalString(attribute.Value)
+		case "time":
+			if timestamp, err := types.ParseTimestamp(attribute.Value); err == nil {
+				eventContext.Time = timestamp
 			}
-			// The name is as net/http writes it.
-			header = appendLine(append(header, 'C', 'e', '-', a.Name[0]-'a'+'A'), a.Name[1:], a.Value)
+		default:
+			eventContext.Extensions[attribute.Name] = attribute.Value
 		}
 	}
-	if !e.Binary && (!fits || len(header)-first > maxHeaderBytes) {
-		return e.structured(text, more)
+	eventContext.DataContentType = optionalString(dataContentType)
+
+	e := &Event{Context: eventContext}
+	if len(data) > 0 {
+		e.DataEncoded = data
 	}
-	if e.DataContentType != "" {
-		header = appendLine(header, "Content-Type", e.DataContentType)
-	}
-	return header, e.DataEncoded
+	return e
 }
 
-func appendLine(header []byte, name, value string) []byte {
-	return append(append(append(append(header, name...), ": "...), value...), "\r\n"...)
+// optionalString returns nil for an empty string, which is how the SDK represents an absent attribute.
+func optionalString(value string) *string {
+	if value == "" {
+		return nil
+	}
+	return &value
 }
 
-func (e *Event) structured(text []byte, more []Attribute) (header, body []byte) {
-	header = appendLine(text, "Content-Type", "application/cloudevents+json; charset=utf-8")
-	if at := slices.IndexFunc(e.Attributes, func(a Attribute) bool { return a.Name == HopsAttribute }); at >= 0 {
-		// So that an agent sees it without reading the body.
-		header = appendLine(header, HopsHeader, e.Attributes[at].Value)
-	}
-	return header, e.json(more)
-}
+// Attributes iterates over the names and values that New needs to recreate e: all attributes except specversion
+// and datacontenttype. The order of the extensions is unspecified.
+func Attributes(e *Event) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		timestamp := ""
+		if !e.Time().IsZero() {
+			timestamp = types.FormatTime(e.Time())
+		}
+		contextAttributes := [...]Attribute{
+			{Name: "id", Value: e.ID()},
+			{Name: "source", Value: e.Source()},
+			{Name: "type", Value: e.Type()},
+			{Name: "subject", Value: e.Subject()},
+			{Name: "time", Value: timestamp},
+		}
+		for _, attribute := range contextAttributes {
+			if attribute.Value != "" && !yield(attribute.Name, attribute.Value) {
+				return
+			}
+		}
 
-// Line returns the event in the JSON format of CloudEvents, on one line with its newline.
-func (e *Event) Line(more ...Attribute) []byte {
-	var line bytes.Buffer
-	_ = json.Compact(&line, e.json(more)) // It is JSON.
-	line.WriteByte('\n')
-	return line.Bytes()
-}
-
-func (e *Event) json(more []Attribute) []byte {
-	var b bytes.Buffer
-	b.Grow(512 + len(e.DataEncoded)*4/3)
-	b.WriteString(`{"specversion":"1.0"`)
-	member := func(name string, value any) {
-		text, _ := json.Marshal(value) // It is a text, or bytes.
-		b.WriteString(`,"` + name + `":`)
-		b.Write(text)
-	}
-	for _, a := range slices.Concat(e.Attributes, more) {
-		member(a.Name, a.Value)
-	}
-	if e.DataContentType != "" {
-		member("datacontenttype", e.DataContentType)
-	}
-	switch {
-	case len(e.DataEncoded) == 0:
-	case isJSON(e.DataContentType) && utf8.Valid(e.DataEncoded) && json.Valid(e.DataEncoded):
-		// As it is, so that a receiver gets the same bytes.
-		b.WriteString(`,"data":`)
-		b.Write(e.DataEncoded)
-	default:
-		member("data_base64", e.DataEncoded)
-	}
-	b.WriteByte('}')
-	return b.Bytes()
-}
-
-// isJSON reports whether the SDKs read data of a content type as JSON: they take that of any other for a
-// text.
-func isJSON(contentType string) bool {
-	mediaType, _, _ := strings.Cut(contentType, ";")
-	return mediaType == "application/json" || mediaType == "text/json"
-}
-
-// headerSafe reports whether the HTTP binding (3.1.3.2) leaves a value as it is.
-func headerSafe(value string) bool {
-	for i := range len(value) {
-		if c := value[i]; c <= ' ' || c > '~' || c == '"' || c == '%' {
-			return false
+		for name, value := range e.Extensions() {
+			// Format fails only for types that the SDK's SetExtension rejects.
+			formatted, _ := types.Format(value)
+			if !yield(name, formatted) {
+				return
+			}
 		}
 	}
-	return true
 }
 
-// printable percent-encodes what no header can have. It leaves spaces, quotes and percent signs as KServe's
-// logger does: its subscribers decode nothing.
-func printable(value string) string {
-	var b strings.Builder
-	for i := range len(value) {
-		if c := value[i]; c < ' ' || c > '~' {
-			fmt.Fprintf(&b, "%%%02X", c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return b.String()
+// SetSequence sets the agentsequence extension, padded with zeros so that string order equals numeric order.
+func SetSequence(e *Event, sequence uint64) {
+	digits := strconv.FormatUint(sequence, 10)
+	padding := sequencePadding[min(len(digits), len(sequencePadding)):]
+	e.SetExtension(sequenceAttribute, padding+digits)
+}
+
+// ShallowClone returns an event whose attributes can be modified independently of e's. Unlike the SDK's
+// Clone, it shares the data with e.
+func ShallowClone(e *Event) *Event {
+	return &Event{Context: e.Context.Clone(), DataEncoded: e.DataEncoded}
+}
+
+const (
+	// MinOverhead is the memory, in bytes, to reserve for an event with up to baseExtensions extensions, in addition
+	// to its data. It covers the SDK's structs, the extension map, short values and the delivery queue's entry.
+	MinOverhead = 2 << 10
+
+	// baseExtensions is the most extensions that an event has without user metadata, request headers, LLM or MCP
+	// attributes, and the kserve profile.
+	baseExtensions = 14
+	// extensionOverhead is the cost of each further extension: its boxed value, and its slot in a map that may have
+	// just doubled in size.
+	extensionOverhead = 128
+)
+
+// Overhead returns the memory, in bytes, to reserve for an event with the given number of extensions, in addition to
+// its data and to long attribute values.
+func Overhead(extensions int) int64 {
+	return MinOverhead + int64(max(extensions-baseExtensions, 0))*extensionOverhead
+}
+
+// hasKServeProfile reports whether e was built with the kserve profile.
+func hasKServeProfile(e *Event) bool {
+	return strings.HasPrefix(e.Type(), kserveTypePrefix)
 }

@@ -6,128 +6,174 @@ SPDX-License-Identifier: Apache-2.0
 package event_test
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/json"
-	"io"
+	"fmt"
+	"maps"
 	"net/http"
-	"net/textproto"
-	"net/url"
+	"net/http/httptest"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/cloudevents/sdk-go/v2/binding"
-	sdk "github.com/cloudevents/sdk-go/v2/event"
-	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
-
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// receive reads an event by the CloudEvents SDK, as a Broker does.
-func receive(t *testing.T, header, body []byte) (*sdk.Event, binding.Encoding) {
-	t.Helper()
-	fields, err := textproto.NewReader(bufio.NewReader(strings.NewReader(string(header) + "\r\n"))).ReadMIMEHeader()
-	if err != nil {
-		t.Fatalf("%q is no header: %v", header, err)
+func TestClientRequestID(t *testing.T) {
+	builder := event.NewBuilder(agentconfig.Settings{}, "", "")
+	wantAttribute := map[string]bool{
+		"a/b:1":                  true,
+		strings.Repeat("a", 128): true,
+		strings.Repeat("a", 129): false,
+		"a b":                    false,
+		"":                       false,
 	}
-	message := cehttp.NewMessage(http.Header(fields), io.NopCloser(bytes.NewReader(body)))
-	read, err := binding.ToEvent(t.Context(), message)
-	if err == nil {
-		err = read.Validate()
-	}
-	if err != nil {
-		t.Fatalf("the SDK rejects %q %.300s: %v", header, body, err)
-	}
-	return read, message.ReadEncoding()
-}
+	for id, want := range wantAttribute {
+		request := httptest.NewRequest(http.MethodPost, "/", nil)
+		request.Header.Set("X-Request-Id", id)
 
-func sample(value, contentType string, data []byte) *event.Event {
-	return &event.Event{
-		Attributes: []event.Attribute{
-			{Name: "id", Value: "1-request"}, {Name: "source", Value: "churn"}, {Name: "type", Value: "x.request"},
-			{Name: "time", Value: "2026-11-22T20:01:02.241108798Z"}, {Name: "team", Value: value}, {Name: event.HopsAttribute, Value: "2"},
-		},
-		DataContentType: contentType, DataEncoded: data,
-	}
-}
-
-// TestAReceiverReadsWhatWasMeant, whatever an owner, a client or a model writes.
-func TestAReceiverReadsWhatWasMeant(t *testing.T) {
-	for _, test := range []struct {
-		name, value, contentType, data string
-		structured                     bool
-	}{
-		{"plain", "ai-platform", "application/json", `{"a": 1}`, false},
-		{"no data", "ai-platform", "", "", false},
-		{"text", "a=b,c", "text/plain; charset=utf-8", "héllo", false},
-		{"unicode", "東京 50%", "application/json", `{"a": [1, 2]}`, true},
-		{"quotes", `a"b\c`, "application/json", `{"a": 1}`, true},
-		{"markup", "<a&b>", "text/plain", "<a&b>", false},
-		{"a space", "a b", "application/json", "no JSON", true},
-		{"text in structured mode", "é", "text/plain", "text", true},
-		{"bytes in structured mode", "é", "application/octet-stream", "\x00\xff\x01", true},
-		{"broken text as JSON", "é", "application/json", "\"\xff\"", true},
-		{"a long value", strings.Repeat("x", 8000), "application/json", `{}`, true},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			var data []byte
-			if test.data != "" {
-				data = []byte(test.data)
-			}
-			made := sample(test.value, test.contentType, data)
-			header, body := made.Encode(nil, event.Attribute{Name: "agentsequence", Value: "000000000007"})
-			read, encoding := receive(t, header, body)
-			if structured := encoding == binding.EncodingStructured; structured != test.structured {
-				t.Errorf("structured: %t", structured)
-			}
-			extensions := read.Extensions()
-			if read.ID() != "1-request" || extensions["team"] != test.value || extensions["agentsequence"] != "000000000007" ||
-				string(read.Data()) != test.data || read.DataContentType() != test.contentType {
-				t.Errorf("read %v", read)
-			}
-			if !bytes.Contains(header, []byte(event.HopsHeader+": 2\r\n")) {
-				t.Errorf("an agent doesn't see the hops in %q", header)
-			}
-			line := made.Line()
-			if bytes.IndexByte(line, '\n') != len(line)-1 || json.Unmarshal(line, new(sdk.Event)) != nil {
-				t.Errorf("not one line of JSON: %q", line)
-			}
-		})
-	}
-}
-
-func FuzzAReceiverReadsWhatWasMeant(f *testing.F) {
-	f.Add("a b", "application/json", []byte(`{"a":1}`))
-	f.Add("é", "text/plain", []byte("\xff"))
-	f.Fuzz(func(t *testing.T, value, contentType string, data []byte) {
-		value = strings.Map(func(r rune) rune { // What pkg/metadata takes.
-			if r < ' ' || r >= 0x7f && r <= 0x9f || r == '\ufffd' || r&0xfffe == 0xfffe || r >= 0xfdd0 && r <= 0xfdef {
-				return -1
-			}
-			return r
-		}, value)
-		if strings.TrimSpace(value) == "" || len(data) == 0 {
-			return
+		e, _ := builder.Request(builder.NewExchange(request, "x", time.Now()), &event.Body{Complete: true})
+		if got := e.Extensions()["clientrequestid"] == id; got != want {
+			t.Errorf("ID %q: got clientrequestid attribute %t, want %t", id, got, want)
 		}
-		for _, known := range []string{"application/json", "text/plain", "application/octet-stream"} {
-			header, body := sample(value, known, data).Encode(nil)
-			if read, _ := receive(t, header, body); read.Extensions()["team"] != value || !bytes.Equal(bytes.TrimSpace(read.Data()), bytes.TrimSpace(data)) {
-				t.Errorf("%q %q became %v", value, data, read)
-			}
-		}
-	})
+	}
 }
 
-func TestWhichIDOfAClientIsAnAttribute(t *testing.T) {
-	m := event.NewBuilder(agentconfig.Settings{}, "", "")
-	for id, want := range map[string]bool{"a/b:1": true, strings.Repeat("a", 128): true, strings.Repeat("a", 129): false, "a b": false, "": false} {
-		request := &http.Request{URL: new(url.URL), Header: http.Header{"X-Request-Id": {id}}}
-		made, _ := m.Request(m.NewExchange(request, "x", time.Now()), &event.Body{Complete: true})
-		if got := slices.Contains(made.Attributes, event.Attribute{Name: "clientrequestid", Value: id}); got != want {
-			t.Errorf("%q is an attribute: %v", id, got)
+func TestSetSequence(t *testing.T) {
+	tests := map[uint64]string{
+		7:                 "000000000007",
+		999_999_999_999:   "999999999999",
+		1_000_000_000_000: "1000000000000",
+	}
+	for sequence, want := range tests {
+		e := event.New(nil, "", nil)
+		event.SetSequence(e, sequence)
+		if got := e.Extensions()["agentsequence"]; got != want {
+			t.Errorf("got agentsequence %q, want %q", got, want)
 		}
+	}
+}
+
+func TestShallowClone(t *testing.T) {
+	original := newEvent(map[string]string{"source": "my model: 50%"}, "text/plain", "data")
+	want := maps.Collect(event.Attributes(original))
+
+	clone := event.ShallowClone(original)
+	if got := maps.Collect(event.Attributes(clone)); !maps.Equal(got, want) {
+		t.Errorf("got clone with attributes %q, want %q", got, want)
+	}
+	if &clone.Data()[0] != &original.Data()[0] {
+		t.Error("got a copy of the data, want the original slice")
+	}
+
+	clone.SetExtension("knativeerrorcode", "400")
+	if got := maps.Collect(event.Attributes(original)); !maps.Equal(got, want) {
+		t.Errorf("got original with attributes %q after modifying the clone, want %q", got, want)
+	}
+}
+
+// heapBytesPerEvent measures the heap memory that each result of build retains.
+func heapBytesPerEvent(build func() *event.Event) int64 {
+	liveHeapBytes := func() int64 {
+		// The second collection empties the sync.Pools.
+		runtime.GC()
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+
+	events := make([]*event.Event, 100)
+	before := liveHeapBytes()
+	for i := range events {
+		events[i] = build()
+	}
+	after := liveHeapBytes()
+	runtime.KeepAlive(events)
+	return (after - before) / int64(len(events))
+}
+
+// The extension map grows in steps, so the test covers every number of metadata attributes.
+func TestEventOverheadCoversHeapUsage(t *testing.T) {
+	// queueEntryBytes is the part of the overhead for the delivery queue's entry and the memory reservation.
+	const queueEntryBytes = 256
+	const completion = `{"model":"m","choices":[{"finish_reason":"stop"}],"usage":{"prompt_tokens":40,` +
+		`"completion_tokens":30,"prompt_tokens_details":{"cached_tokens":20},` +
+		`"completion_tokens_details":{"reasoning_tokens":10}}}`
+	body := event.Body{ContentType: "application/json", Data: []byte(completion), Complete: true}
+	// The exchanges with the fewest and the most extensions of the agent's own.
+	pathByProfile := map[agentconfig.Profile]string{
+		agentconfig.ProfileSidenote: "/v1/models/m:predict",
+		agentconfig.ProfileKServe:   "/v1/chat/completions",
+	}
+
+	for profile, path := range pathByProfile {
+		settings := agentconfig.Settings{
+			Service:          "m-predictor",
+			InferenceService: "m",
+			Namespace:        "default",
+			Component:        "predictor",
+			Metadata:         make(map[string]string),
+			Payload:          agentconfig.PayloadAll,
+			Profile:          profile,
+		}
+		for count := range metadata.MaxAttributes + 1 {
+			builder := event.NewBuilder(settings, "m-00001", "instance")
+			request := httptest.NewRequest(http.MethodPost, path, nil)
+			exchange := builder.NewExchange(request, "bae259fe-2868-4126-a1c8-d7a0adb8b640", time.Now())
+			exchange.Sampled = true
+			exchange.SampledRate = 10
+			exchange.Hops = 1
+			response := &event.Response{Status: http.StatusOK, EndedAt: time.Now(), Body: body}
+
+			got := queueEntryBytes + heapBytesPerEvent(func() *event.Event {
+				e, _ := builder.Response(exchange, response)
+				event.SetSequence(e, 1)
+				return e
+			})
+			if want := exchange.EventOverhead(); got > want {
+				t.Errorf("profile %s with %d metadata attributes: got %d bytes per event, want at most %d",
+					profile, count, got, want)
+			}
+
+			settings.Metadata[fmt.Sprint("attribute", count)] = "value"
+		}
+	}
+}
+
+func TestKServeProfileExtensions(t *testing.T) {
+	builder := event.NewBuilder(agentconfig.Settings{
+		Service:  "m",
+		Profile:  agentconfig.ProfileKServe,
+		Metadata: map[string]string{"team": "東京"},
+		Headers:  map[string]string{"user": "x-user"},
+	}, "", "")
+	request := httptest.NewRequest(http.MethodPost, "/v1/models/m:predict", nil)
+	request.Header.Set("X-User", "a b")
+	receivedAt := time.Date(2026, 11, 22, 20, 1, 2, 241108798, time.UTC)
+
+	e, _ := builder.Request(builder.NewExchange(request, "x", receivedAt), &event.Body{Complete: true})
+	got := strings.Split(strings.TrimSpace(string(encodeHTTP(t, e))), "\r\n")[1:]
+	slices.Sort(got)
+
+	want := []string{
+		`Ce-Annotations: {"team":"\u6771\u4eac"}`,
+		`Ce-Correlationid: x`,
+		`Ce-Id: x`,
+		`Ce-Metadata: {"X-User":["a b"]}`,
+		`Ce-Recordedtime: 2026-11-22T20:01:02.241108798Z`,
+		`Ce-Source: m`,
+		`Ce-Specversion: 1.0`,
+		`Ce-Subject: /v1/models/m:predict`,
+		`Ce-Team: %E6%9D%B1%E4%BA%AC`,
+		`Ce-Time: 2026-11-22T20:01:02.241108798Z`,
+		`Ce-Type: org.kubeflow.serving.inference.request`,
+		`Ce-User: a b`,
+		`Content-Length: 0`,
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got headers\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

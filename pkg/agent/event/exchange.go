@@ -40,6 +40,8 @@ type Exchange struct {
 	clientEventID string
 	// call is what the request's event says of a call of a tool. The response's event, which comes later, has it, too.
 	call []Attribute
+	// maxExtensions is an upper bound for the number of extensions of each event.
+	maxExtensions int
 }
 
 // Body is what was seen of the body of a request or a response, and what its header says.
@@ -137,7 +139,21 @@ func (m *Builder) NewExchange(r *http.Request, id string, received time.Time) *E
 		left -= size
 		x.header = append(x.header, Attribute{source.Name, strings.Clone(value)})
 	}
+	x.maxExtensions = m.maxExtensions(x)
 	return x
+}
+
+// maxExtensions returns an upper bound for the number of extensions of each event of an exchange.
+func (m *Builder) maxExtensions(x *Exchange) int {
+	const llmExtensions, kserveExtensions = 10, 3
+	count := baseExtensions + len(m.owner) + len(x.header)
+	if DecodesBodies(x.Path) {
+		count += llmExtensions
+	}
+	if m.kserve() {
+		count += kserveExtensions
+	}
+	return count
 }
 
 // pathOf returns the path of a request as the client wrote it, which net/http may escape otherwise, if an
@@ -158,16 +174,13 @@ func queryOf(raw string) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(raw, "&"), func(parameter string) bool { return !parameters.MatchString(parameter) }), "&")
 }
 
-// MinOverhead is the memory, in bytes, to reserve for an event with few attributes, in addition to its data.
-const MinOverhead = 2 << 10
-
 // EventOverhead returns the memory, in bytes, to reserve for one event of the exchange, in addition to its data.
 func (x *Exchange) EventOverhead() int64 {
-	held := MinOverhead + len(x.Path) + len(x.Method) + len(x.query) + len(x.clientEventID)
+	held := len(x.Path) + len(x.Method) + len(x.query) + len(x.clientEventID)
 	for _, attribute := range x.header {
 		held += len(attribute.Value)
 	}
-	return int64(held)
+	return Overhead(x.maxExtensions) + int64(held)
 }
 
 // NewBody reads what a header says of a body.

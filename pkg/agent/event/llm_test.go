@@ -60,17 +60,17 @@ func TestAnswersOfLanguageModels(t *testing.T) {
 				Size: int64(len(test.body) + len(test.tail)), Complete: !test.brokeOff,
 			}})
 			var said []string
-			for _, a := range e.Attributes {
-				switch a.Name {
+			for name, value := range event.Attributes(e) {
+				switch name {
 				case "type":
-					said = append(said, a.Value[strings.LastIndexByte(a.Value, '.')+1:])
+					said = append(said, value[strings.LastIndexByte(value, '.')+1:])
 				case "partial":
-					said = append(said, a.Name)
+					said = append(said, name)
 				case "omitted", "genaiinputtokens", "genaioutputtokens", "genaierrortype":
-					said = append(said, a.Value)
+					said = append(said, value)
 				}
 			}
-			said = append(said, e.DataContentType, string(e.Data()))
+			said = append(said, e.DataContentType(), string(e.Data()))
 			for _, want := range strings.Fields(test.want) {
 				if !slices.Contains(said, want) {
 					t.Errorf("%q is not in %q", want, said)
@@ -92,8 +92,8 @@ func TestTokensOfTheBackgroundCountOnce(t *testing.T) {
 		x.Sampled = true
 		body := []byte(`{"id":"` + fetch.id + `","background":true,"usage":` + fetch.usage + `}`)
 		e, _ := m.Response(x, &event.Response{Status: 200, Body: event.Body{Data: body, Size: int64(len(body)), Complete: true}})
-		if slices.Contains(e.Attributes, event.Attribute{Name: "genaioutputtokens", Value: "3"}) != fetch.counts {
-			t.Errorf("fetch %d: %v", i, e.Attributes)
+		if (e.Extensions()["genaioutputtokens"] == "3") != fetch.counts {
+			t.Errorf("fetch %d: %v", i, e.Extensions())
 		}
 	}
 }

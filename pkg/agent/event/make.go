@@ -241,26 +241,21 @@ func (m *Builder) event(x *Exchange, kind string, at time.Time, rate int, c *con
 	if m.kserve() {
 		attributes = m.addKServe(attributes, x, at)
 	}
-	e := &Event{Attributes: attributes, Binary: m.kserve()}
-	if len(c.data) > 0 {
-		e.DataEncoded, e.DataContentType = c.data, dataContentType(c.contentType)
+	if len(c.data) == 0 {
+		return New(attributes, "", nil)
 	}
-	return e
+	return New(attributes, dataContentType(c.contentType), c.data)
 }
 
 // Report makes the event that counts the others. It has nothing of the owner's metadata: it is for whoever
 // audits the events, not for those that they are routed to.
 func (m *Builder) Report(counts []byte, id string, at time.Time) *Event {
-	return &Event{
-		Attributes: append([]Attribute{
-			{"id", id + "-report"},
-			{"source", m.settings.Service},
-			{"type", typePrefix + "report"},
-			{"time", at.UTC().Format(time.RFC3339Nano)},
-		}, m.identity...),
-		DataContentType: "application/json",
-		DataEncoded:     counts,
-	}
+	return New(append([]Attribute{
+		{"id", id + "-report"},
+		{"source", m.settings.Service},
+		{"type", typePrefix + "report"},
+		{"time", at.UTC().Format(time.RFC3339Nano)},
+	}, m.identity...), "application/json", counts)
 }
 
 func milliseconds(d time.Duration) string { return strconv.FormatInt(max(d.Milliseconds(), 0), 10) }

@@ -22,8 +22,6 @@ import (
 
 const (
 	pageBytes = 4 << 10
-	// recordBytes is what an event holds in memory beside its data and the text of its attributes.
-	recordBytes = 2 << 10
 	// unfinished is the file that is being written.
 	unfinished = "unfinished"
 )
@@ -66,21 +64,6 @@ type Segment struct {
 	read           bool
 	// left are the events that haven't ended.
 	left uint64
-}
-
-// Record is an event with its number. A file has them in the format of encoding/gob.
-type Record struct {
-	Sequence uint64
-	Event    *event.Event
-}
-
-// Bytes is what it takes in memory.
-func (r Record) Bytes() int64 {
-	bytes := recordBytes + int64(len(r.Event.Data()))
-	for _, a := range r.Event.Attributes {
-		bytes += int64(len(a.Name) + len(a.Value))
-	}
-	return bytes
 }
 
 func (f *Segment) name() string {
@@ -154,7 +137,7 @@ func (f *Segment) write(path string, records []Record) error {
 	content, sum := io.NewOffsetWriter(file, 0), crc32.NewIEEE()
 	encoder := gob.NewEncoder(io.MultiWriter(content, sum))
 	for _, r := range records {
-		if err := encoder.Encode(r); err != nil {
+		if err := encoder.Encode(r.toStored()); err != nil {
 			return err
 		}
 	}
@@ -168,7 +151,7 @@ func (f *Segment) write(path string, records []Record) error {
 func (s *Spool) Next() (*Segment, int64) {
 	for _, f := range slices.Backward(s.files) {
 		if !f.read {
-			return f, f.size + int64(f.events)*recordBytes
+			return f, f.size + int64(f.events)*event.Overhead(maxExtensions)
 		}
 	}
 	return nil, 0
@@ -211,11 +194,11 @@ func (f *Segment) records(path string) (records []Record, err error) {
 	}
 	decoder := gob.NewDecoder(io.NewSectionReader(file, 0, f.size))
 	for range f.events {
-		var r Record
+		var r storedRecord
 		if err := decoder.Decode(&r); err != nil {
 			return nil, err
 		}
-		records = append(records, r)
+		records = append(records, r.toRecord())
 	}
 	return records, nil
 }

@@ -27,11 +27,10 @@ const plenty = 1 << 30
 
 // made returns an event whose data follow from its number.
 func made(number uint64, size int) *event.Event {
-	return &event.Event{
-		Attributes:      []event.Attribute{{Name: "id", Value: fmt.Sprint(number)}, {Name: "team", Value: "東京"}},
-		DataContentType: "text/plain",
-		DataEncoded:     bytes.Repeat([]byte{byte(number)}, size),
-	}
+	e := event.New([]event.Attribute{{Name: "id", Value: fmt.Sprint(number)}, {Name: "team", Value: "東京"}},
+		"text/plain", bytes.Repeat([]byte{byte(number)}, size))
+	event.SetSequence(e, number)
+	return e
 }
 
 func open(t *testing.T, directory string, limit int64) *spool.Spool {

@@ -1,0 +1,225 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+
+	"github.com/cloudevents/sdk-go/v2/binding"
+	"github.com/cloudevents/sdk-go/v2/binding/spec"
+	"github.com/cloudevents/sdk-go/v2/types"
+)
+
+const (
+	// SmallMessageBytes is the size up to which an HTTPMessage is assembled in one buffer before it is written.
+	SmallMessageBytes = 4 << 10
+
+	// maxAttributeHeaderBytes limits the headers that carry attributes in binary mode. It leaves space for the other
+	// headers within the 8 KiB that servers commonly accept.
+	maxAttributeHeaderBytes = 7 << 10
+	// base64BufferBytes is the size of the writes of large base64-encoded data.
+	base64BufferBytes = 32 << 10
+
+	attributeHeaderPrefix = "Ce-"
+	structuredContentType = "application/cloudevents+json; charset=utf-8"
+)
+
+// chooseEncoding returns binary mode, unless the attributes are too large for headers or a value would need
+// percent-encoding. Neither Brokers nor the SDKs decode percent-encoding, so no Trigger would match such a value.
+// The kserve profile always uses binary mode, as KServe's logger does.
+func chooseEncoding(e *Event) binding.Encoding {
+	if hasKServeProfile(e) {
+		return binding.EncodingBinary
+	}
+
+	headerBytes := 0
+	for name, value := range Attributes(e) {
+		headerBytes += len(attributeHeaderPrefix) + len(name) + len(": ") + len(value) + len("\r\n")
+		if headerBytes > maxAttributeHeaderBytes || needsPercentEncoding(value) {
+			return binding.EncodingStructured
+		}
+	}
+	return binding.EncodingBinary
+}
+
+// needsPercentEncoding reports whether the CloudEvents HTTP binding (section 3.1.3.2) requires percent-encoding for
+// a header value.
+func needsPercentEncoding(value string) bool {
+	for i := range len(value) {
+		if c := value[i]; !isPrintableASCII(c) || c == ' ' || c == '"' || c == '%' {
+			return true
+		}
+	}
+	return false
+}
+
+func isPrintableASCII(c byte) bool {
+	return c >= ' ' && c <= '~'
+}
+
+// HTTPMessage is an event encoded as an HTTP/1.1 message. It references the event's data, which must not be modified
+// or reused while the message is in use.
+type HTTPMessage struct {
+	// header includes the empty line that ends it.
+	header []byte
+	body   payload
+}
+
+// EncodeHTTP encodes e in binary or structured mode. It appends the event's headers and Content-Length to
+// headerPrefix, which holds the request line and the caller's own headers. The message uses the spare capacity of
+// headerPrefix, which ideally is SmallMessageBytes. EncodeHTTP does not modify e or copy its data.
+func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessage, error) {
+	message := &HTTPMessage{header: headerPrefix}
+
+	var err error
+	if chooseEncoding(e) == binding.EncodingBinary {
+		err = message.setBinary(ctx, e)
+	} else {
+		err = message.setStructured(ctx, e)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	message.addHeader("Content-Length", strconv.Itoa(message.body.size()))
+	message.header = append(message.header, "\r\n"...)
+	return message, nil
+}
+
+func (m *HTTPMessage) setBinary(ctx context.Context, e *Event) error {
+	if _, err := binding.Write(ctx, binding.ToMessage(e), nil, (*binaryWriter)(m)); err != nil {
+		return fmt.Errorf("encode event in binary mode: %w", err)
+	}
+	return nil
+}
+
+func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
+	body, err := encodeStructured(ctx, e)
+	if err != nil {
+		return err
+	}
+	m.body = body
+	m.addHeader("Content-Type", structuredContentType)
+
+	// If the receiver is another model, its agent has to see the hop count without parsing the body.
+	if hops, ok := e.Extensions()[HopsAttribute].(string); ok {
+		m.addHeader(HopsHeader, hops)
+	}
+	return nil
+}
+
+func (m *HTTPMessage) addHeader(name, value string) {
+	m.header = append(m.header, name...)
+	m.header = append(m.header, ": "...)
+	m.header = append(m.header, value...)
+	m.header = append(m.header, "\r\n"...)
+}
+
+// Write writes the whole message to w, without copying large data. It can be called again to resend the message,
+// but not concurrently.
+func (m *HTTPMessage) Write(w io.Writer) error {
+	switch {
+	case len(m.header)+m.body.size() <= SmallMessageBytes:
+		// Writes to a bytes.Buffer cannot fail.
+		buffer := bytes.NewBuffer(m.header)
+		_ = m.body.writeTo(buffer)
+		_, err := w.Write(buffer.Bytes())
+		return err
+
+	case m.body.base64:
+		// A bufio.Writer reports its first error again on every later call.
+		buffered := bufio.NewWriterSize(w, base64BufferBytes)
+		_, _ = buffered.Write(m.header)
+		_ = m.body.writeTo(buffered)
+		return buffered.Flush()
+
+	default:
+		buffers := net.Buffers{m.header, m.body.prefix, m.body.data, m.body.suffix}
+		_, err := buffers.WriteTo(w)
+		return err
+	}
+}
+
+// binaryWriter is the binding.BinaryWriter for an HTTPMessage. The SDK's own writer needs a net/http request.
+type binaryWriter HTTPMessage
+
+var _ binding.BinaryWriter = (*binaryWriter)(nil)
+
+// Start implements binding.BinaryWriter.
+func (*binaryWriter) Start(context.Context) error { return nil }
+
+// End implements binding.BinaryWriter.
+func (*binaryWriter) End(context.Context) error { return nil }
+
+// SetAttribute implements binding.BinaryWriter.
+func (w *binaryWriter) SetAttribute(attribute spec.Attribute, value any) error {
+	if attribute.Kind() != spec.DataContentType {
+		return w.SetExtension(attribute.Name(), value)
+	}
+
+	contentType, err := types.ToString(value)
+	if err != nil {
+		return fmt.Errorf("attribute %q: %w", attribute.Name(), err)
+	}
+	(*HTTPMessage)(w).addHeader("Content-Type", contentType)
+	return nil
+}
+
+// SetExtension implements binding.BinaryWriter. The name must start with a lowercase letter.
+func (w *binaryWriter) SetExtension(name string, value any) error {
+	formatted, err := types.Format(value)
+	if err != nil {
+		return fmt.Errorf("attribute %q: %w", name, err)
+	}
+
+	// Capitalize the name as net/http does.
+	w.header = append(w.header, attributeHeaderPrefix...)
+	w.header = append(w.header, name[0]-'a'+'A')
+	(*HTTPMessage)(w).addHeader(name[1:], escapeUnprintable(formatted))
+	return nil
+}
+
+// SetData implements binding.BinaryWriter.
+func (w *binaryWriter) SetData(data io.Reader) error {
+	// The SDK wraps an event's data in a bytes.Buffer.
+	if buffer, ok := data.(*bytes.Buffer); ok {
+		w.body.data = buffer.Bytes()
+		return nil
+	}
+
+	var err error
+	w.body.data, err = io.ReadAll(data)
+	return err
+}
+
+// escapeUnprintable percent-encodes the bytes outside printable ASCII, which reach binary mode only with the kserve
+// profile. Like KServe's logger, it leaves spaces, quotes and percent signs unchanged, because subscribers of that
+// logger do not decode values.
+func escapeUnprintable(value string) string {
+	start := 0
+	for start < len(value) && isPrintableASCII(value[start]) {
+		start++
+	}
+	if start == len(value) {
+		return value
+	}
+
+	escaped := []byte(value[:start])
+	for _, c := range []byte(value[start:]) {
+		if isPrintableASCII(c) {
+			escaped = append(escaped, c)
+		} else {
+			escaped = fmt.Appendf(escaped, "%%%02X", c)
+		}
+	}
+	return string(escaped)
+}

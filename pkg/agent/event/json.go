@@ -1,0 +1,160 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/cloudevents/sdk-go/v2/binding"
+	"github.com/cloudevents/sdk-go/v2/binding/format"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+)
+
+// payload is an event's data with the bytes that surround it on the wire. In binary mode, prefix and suffix are
+// empty. In structured mode, they are the JSON document before and after the data.
+type payload struct {
+	prefix []byte
+	// data is the event's own slice, not a copy.
+	data   []byte
+	suffix []byte
+	// base64 is true if data has to be base64-encoded when it is written.
+	base64 bool
+}
+
+// size returns the number of bytes that writeTo writes.
+func (p *payload) size() int {
+	dataSize := len(p.data)
+	if p.base64 {
+		dataSize = base64.StdEncoding.EncodedLen(dataSize)
+	}
+	return len(p.prefix) + dataSize + len(p.suffix)
+}
+
+// writeTo writes the payload in many small writes, so w should be buffered.
+func (p *payload) writeTo(w io.Writer) error {
+	if _, err := w.Write(p.prefix); err != nil {
+		return err
+	}
+	if err := p.writeData(w); err != nil {
+		return err
+	}
+	_, err := w.Write(p.suffix)
+	return err
+}
+
+func (p *payload) writeData(w io.Writer) error {
+	if !p.base64 {
+		_, err := w.Write(p.data)
+		return err
+	}
+
+	encoder := base64.NewEncoder(base64.StdEncoding, w)
+	if _, err := encoder.Write(p.data); err != nil {
+		return err
+	}
+	return encoder.Close()
+}
+
+// encodeStructured encodes e in the CloudEvents JSON format.
+//
+// The SDK encodes the event with a placeholder for its data, and the real data is written in the placeholder's
+// position. Given the real data, the SDK would remove white space from JSON and escape <, > and &, so subscribers
+// would not get the original bytes. It would also make several copies that the memory limiter does not know about.
+func encodeStructured(ctx context.Context, e *Event) (payload, error) {
+	result := payload{data: e.Data()}
+	envelope := Event{Context: e.Context}
+
+	// In the SDK's output, the data starts after marker. Quotes in values are escaped, so no value can contain it.
+	var marker, placeholder string
+	switch {
+	case len(result.data) == 0:
+	case canEmbedAsJSON(e):
+		marker = `,"data":`
+		placeholder = "null"
+		envelope.DataEncoded = []byte(placeholder)
+	default:
+		marker = `,"data_base64":"`
+		envelope.DataEncoded = []byte{}
+		envelope.DataBase64 = true
+		result.base64 = true
+	}
+
+	var writer documentWriter
+	if _, err := binding.Write(ctx, binding.ToMessage(&envelope), &writer, nil); err != nil {
+		return payload{}, fmt.Errorf("encode event in structured mode: %w", err)
+	}
+	document := replaceInvalidUTF8(writer.document.Bytes())
+
+	markerStart := bytes.Index(document, []byte(marker+placeholder))
+	if markerStart < 0 {
+		return payload{}, errors.New("encode event in structured mode: data field not found")
+	}
+	dataStart := markerStart + len(marker)
+	result.prefix = document[:dataStart]
+	result.suffix = document[dataStart+len(placeholder):]
+	return result, nil
+}
+
+// canEmbedAsJSON reports whether e's data can be the JSON value of the data field. The SDKs read that field as JSON
+// only for these two media types, and as a string for any other.
+func canEmbedAsJSON(e *Event) bool {
+	mediaType, _, _ := strings.Cut(e.DataContentType(), ";")
+	if mediaType != cloudevents.ApplicationJSON && mediaType != cloudevents.TextJSON {
+		return false
+	}
+	return utf8.Valid(e.Data()) && json.Valid(e.Data())
+}
+
+// replaceInvalidUTF8 replaces each invalid byte with U+FFFD, as encoding/json does. The SDK passes such bytes
+// through, which makes the document invalid JSON (RFC 8259, section 8.1).
+func replaceInvalidUTF8(document []byte) []byte {
+	if utf8.Valid(document) {
+		return document
+	}
+	return []byte(string(bytes.Runes(document)))
+}
+
+// documentWriter is a binding.StructuredWriter that collects the encoded event.
+type documentWriter struct {
+	document bytes.Buffer
+}
+
+// SetStructuredEvent implements binding.StructuredWriter.
+func (w *documentWriter) SetStructuredEvent(_ context.Context, _ format.Format, document io.Reader) error {
+	_, err := io.Copy(&w.document, document)
+	return err
+}
+
+// EncodeJSONLine returns e in the CloudEvents JSON format as a single line that ends in a newline. To fit on one
+// line, JSON data loses the white space between its tokens. The result holds a copy of the data.
+func EncodeJSONLine(ctx context.Context, e *Event) ([]byte, error) {
+	document, err := encodeStructured(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+
+	// Writes to a bytes.Buffer cannot fail.
+	line := bytes.NewBuffer(make([]byte, 0, document.size()+len("\n")))
+	if document.base64 || len(document.data) == 0 {
+		_ = document.writeTo(line)
+	} else {
+		line.Write(document.prefix)
+		if err := json.Compact(line, document.data); err != nil {
+			return nil, fmt.Errorf("compact JSON data: %w", err)
+		}
+		line.Write(document.suffix)
+	}
+	line.WriteByte('\n')
+	return line.Bytes(), nil
+}

@@ -1,0 +1,61 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package spool
+
+import "github.com/sidenote-dev/sidenote/pkg/agent/event"
+
+// maxExtensions caps the number of extensions that count toward a record's memory size, so that the size of a
+// segment's records can be bounded before it is read. It is more than the agent's own extensions plus
+// metadata.MaxAttributes each for fixed values and for request headers.
+const maxExtensions = 96
+
+// Record is an event with its sequence number.
+type Record struct {
+	Sequence uint64
+	Event    *event.Event
+}
+
+// Bytes returns the memory, in bytes, to reserve for a record that was read from disk. Such a record shares no
+// strings with other events.
+func (r Record) Bytes() int64 {
+	size := event.Overhead(min(len(r.Event.Extensions()), maxExtensions))
+	size += int64(len(r.Event.Data()))
+	for name, value := range event.Attributes(r.Event) {
+		size += int64(len(name) + len(value))
+	}
+	return size
+}
+
+// storedRecord is the on-disk form of a Record. A segment is a stream of these in encoding/gob format, which matches
+// fields by name, so renaming a field changes the format.
+//
+// The CloudEvents JSON format is not used because it would enlarge binary data by a third, and because the SDK
+// normalizes some attributes when it decodes them.
+type storedRecord struct {
+	Sequence uint64
+	Event    storedEvent
+}
+
+type storedEvent struct {
+	Attributes      []event.Attribute
+	DataContentType string
+	Data            []byte
+}
+
+func (r Record) toStored() storedRecord {
+	stored := storedEvent{DataContentType: r.Event.DataContentType(), Data: r.Event.Data()}
+	for name, value := range event.Attributes(r.Event) {
+		stored.Attributes = append(stored.Attributes, event.Attribute{Name: name, Value: value})
+	}
+	return storedRecord{Sequence: r.Sequence, Event: stored}
+}
+
+func (s storedRecord) toRecord() Record {
+	e := event.New(s.Event.Attributes, s.Event.DataContentType, s.Event.Data)
+	// Segments from earlier versions do not have the sequence number among the attributes.
+	event.SetSequence(e, s.Sequence)
+	return Record{Sequence: s.Sequence, Event: e}
+}

@@ -1,0 +1,111 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package spool_test
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"os"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
+)
+
+// readOnlyRecord opens the spool in directory and returns its only record.
+func readOnlyRecord(t *testing.T, directory string) spool.Record {
+	t.Helper()
+	s, err := spool.Open(directory, 1<<30)
+	if err != nil {
+		t.Fatal(err)
+	}
+	segment, maxBytes := s.Next()
+	if segment == nil {
+		t.Fatal("got no segment, want one")
+	}
+	records := s.Read(segment)
+	if len(records) != 1 {
+		t.Fatalf("got %d records, want 1", len(records))
+	}
+	if got := records[0].Bytes(); got > maxBytes {
+		t.Errorf("got a record of %d bytes, want at most the %d that Next returned", got, maxBytes)
+	}
+	return records[0]
+}
+
+func checkEventsEqual(t *testing.T, got, want *event.Event) {
+	t.Helper()
+	gotAttributes := maps.Collect(event.Attributes(got))
+	wantAttributes := maps.Collect(event.Attributes(want))
+	if !maps.Equal(gotAttributes, wantAttributes) {
+		t.Errorf("got attributes %q, want %q", gotAttributes, wantAttributes)
+	}
+	if got.DataContentType() != want.DataContentType() {
+		t.Errorf("got content type %q, want %q", got.DataContentType(), want.DataContentType())
+	}
+	if !bytes.Equal(got.Data(), want.Data()) || (got.Data() == nil) != (want.Data() == nil) {
+		t.Errorf("got data %#v, want %#v", got.Data(), want.Data())
+	}
+}
+
+// unusualAttributes returns attributes that the SDK's setters or its JSON format would alter.
+func unusualAttributes() []event.Attribute {
+	return []event.Attribute{
+		{Name: "id", Value: "1"},
+		{Name: "source", Value: "my model: 50%"},
+		{Name: "type", Value: "org.kubeflow.serving.inference.request"},
+		{Name: "subject", Value: "/v1/models/modèle\u00a0"},
+		{Name: "time", Value: "2026-11-22T20:01:02.241108798Z"},
+		{Name: "team", Value: " <東京> "},
+		{Name: "revision", Value: "a\xffb"},
+	}
+}
+
+func TestRecordRoundTrip(t *testing.T) {
+	manyAttributes := unusualAttributes()
+	for i := range 200 {
+		manyAttributes = append(manyAttributes, event.Attribute{Name: fmt.Sprint("a", i), Value: "x"})
+	}
+
+	tests := map[string]*event.Event{
+		"JSON with white space": event.New(unusualAttributes(), "application/json", []byte(" {\n\"a\": \"<\"}\n")),
+		"binary data":           event.New(unusualAttributes(), `text/plain; a="b c"`, []byte("\x00\xff")),
+		"no data":               event.New(unusualAttributes(), "", nil),
+		"many extensions":       event.New(manyAttributes, "", nil),
+	}
+	for name, want := range tests {
+		t.Run(name, func(t *testing.T) {
+			event.SetSequence(want, 42)
+			directory := t.TempDir()
+			s, err := spool.Open(directory, 1<<30)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := s.Write([]spool.Record{{Sequence: 42, Event: want}}); err != nil {
+				t.Fatal(err)
+			}
+
+			record := readOnlyRecord(t, directory)
+			if record.Sequence != 42 {
+				t.Errorf("got sequence number %d, want 42", record.Sequence)
+			}
+			checkEventsEqual(t, record.Event, want)
+		})
+	}
+}
+
+// The segment in testdata was written by the agent before it used the CloudEvents SDK.
+func TestReadSegmentFromEarlierVersion(t *testing.T) {
+	directory := t.TempDir()
+	if err := os.CopyFS(directory, os.DirFS("testdata")); err != nil {
+		t.Fatal(err)
+	}
+
+	want := event.New(unusualAttributes(), "text/plain", []byte("\x00\xff"))
+	event.SetSequence(want, 42)
+	checkEventsEqual(t, readOnlyRecord(t, directory).Event, want)
+}
