@@ -8,9 +8,7 @@ package loggerspec
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/rickb777/date/period"
@@ -18,130 +16,88 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
+// Bounds of the delivery fields.
 const (
-	// MaxURLBytes bounds the URL of a sink, which goes into an argument of the agent and into annotations.
-	MaxURLBytes = 4 << 10
-
-	maxRetry        = 1000
-	maxDeliveryTime = 10 * time.Minute
-	minTimeout      = 100 * time.Millisecond
+	maxRetries          = 1000
+	maxDeliveryDuration = 10 * time.Minute
+	minDeliveryTimeout  = 100 * time.Millisecond
 )
 
-// checkSinks refuses sinks that no request can be sent to. Only a cluster knows the addresses of objects.
-func (r *resolution) checkSinks() {
-	if r.URL != nil && r.Sink != nil {
-		r.refuse(SinkUnusable, "sink and url both name the sink", "remove one of them", "sink", "url")
-	}
-	if r.URL != nil {
-		r.checkURL("url", *r.URL, false)
-	}
-	r.checkDestination("sink", r.Sink)
-	if r.Delivery != nil {
-		r.checkDestination("delivery.deadLetterSink", r.Delivery.DeadLetterSink)
-	}
-}
-
-func (r *resolution) checkDestination(field string, to *Destination) {
-	switch {
-	case to == nil:
-	case to.URI != "":
-		r.checkURL(field+".uri", to.URI, to.Ref != nil)
-	case to.Ref == nil:
-		r.refuse(SinkUnusable, "the sink is missing", "write a ref or a uri", field+".ref", field+".uri")
-	}
-}
-
-// checkURL refuses a URL of a sink. Beside a ref it is relative to the address of the object.
-func (r *resolution) checkURL(field, text string, isRelative bool) {
-	address, err := url.Parse(text)
-	message, remedy := "", "remove it"
-	switch unusable := ValidateURL(text); {
-	case unusable != nil:
-		message, remedy = unusable.Error(), ""
-	case err == nil && address.Fragment != "":
-		message = "a fragment is never sent"
-	case err == nil && address.User != nil:
-		message, remedy = "credentials in a URL would be visible in every pod's arguments", "remove them"
-	case err != nil, !isRelative && (address.Scheme != "http" && address.Scheme != "https" || address.Host == ""):
-		message, remedy = "it isn't an absolute http or https URL", "write one such as http://name.namespace.svc.cluster.local/path"
-	default:
+// resolveDelivery translates the delivery fields. It is stricter than Knative Eventing: it also rejects values that
+// the agent does not support.
+func (r *resolver) resolveDelivery() {
+	spec := r.spec.Delivery
+	if spec == nil {
 		return
 	}
-	r.refuse(SinkUnusable, message, remedy, field)
-}
+	delivery := &r.settings.Delivery
 
-// ValidateURL says why a URL can't be passed on: it is too long, or has characters for which Knative's JSON of it is none.
-func ValidateURL(text string) error {
-	if len(text) > MaxURLBytes {
-		return fmt.Errorf("it has %d bytes: write at most %d", len(text), MaxURLBytes)
+	if spec.Format != nil {
+		r.reject(Ignored, "delivery.format is not supported, because the agent selects the encoding",
+			"remove the field", "delivery.format")
 	}
-	if strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return errors.New("it has characters that a URL can't have: percent-encode them, as %20")
-	}
-	return nil
-}
 
-// setDelivery is stricter than Eventing: it refuses what the agent can't hold.
-func (r *resolution) setDelivery() {
-	wanted, delivery := r.Delivery, &r.settings.Delivery
-	if wanted == nil {
-		return
-	}
-	if wanted.Format != nil {
-		r.refuse(Ignored, "the agent selects the encoding", "remove it", "delivery.format")
-	}
-	if wanted.Retry != nil {
-		if *wanted.Retry < 0 || *wanted.Retry > maxRetry {
-			r.invalid("delivery.retry", "the number is out of bounds", fmt.Sprintf("write one from 0 to %d", maxRetry))
+	if spec.Retry != nil {
+		if *spec.Retry < 0 || *spec.Retry > maxRetries {
+			remedy := fmt.Sprintf("must be between 0 and %d", maxRetries)
+			r.rejectInvalid("delivery.retry", "invalid retry count", remedy)
 		}
-		delivery.Retry = new(int(*wanted.Retry))
+		delivery.Retry = new(int(*spec.Retry))
 	}
-	if wanted.BackoffPolicy != nil {
-		delivery.BackoffPolicy = agentconfig.BackoffPolicy(*wanted.BackoffPolicy)
-		if delivery.BackoffPolicy != agentconfig.BackoffLinear && delivery.BackoffPolicy != agentconfig.BackoffExponential {
-			r.invalid("delivery.backoffPolicy", "there is no such policy", "write linear or exponential")
+
+	if spec.BackoffPolicy != nil {
+		policy := agentconfig.BackoffPolicy(*spec.BackoffPolicy)
+		if policy != agentconfig.BackoffLinear && policy != agentconfig.BackoffExponential {
+			r.rejectInvalid("delivery.backoffPolicy", "invalid backoff policy", "must be linear or exponential")
 		}
+		delivery.BackoffPolicy = policy
 	}
-	delivery.BackoffDelay = r.duration("delivery.backoffDelay", wanted.BackoffDelay, 0)
-	delivery.RetryAfterMax = r.duration("delivery.retryAfterMax", wanted.RetryAfterMax, 0)
-	if timeout := r.duration("delivery.timeout", wanted.Timeout, minTimeout); timeout != nil {
+
+	delivery.BackoffDelay = r.resolveDuration("delivery.backoffDelay", spec.BackoffDelay, 0)
+	delivery.RetryAfterMax = r.resolveDuration("delivery.retryAfterMax", spec.RetryAfterMax, 0)
+	if timeout := r.resolveDuration("delivery.timeout", spec.Timeout, minDeliveryTimeout); timeout != nil {
 		delivery.Timeout = *timeout
 	}
 }
 
-// duration returns a duration of the delivery, or nil without one.
-func (r *resolution) duration(field string, text *string, least time.Duration) *time.Duration {
-	if text == nil {
+// resolveDuration parses and range-checks an optional duration field. It returns nil if the field is unset.
+func (r *resolver) resolveDuration(field string, value *string, minDuration time.Duration) *time.Duration {
+	if value == nil {
 		return nil
 	}
-	duration, err := parseDuration(*text)
-	if err == nil && (duration < least || duration > maxDeliveryTime) {
-		err = fmt.Errorf("it is not from %s to %s", least, maxDeliveryTime)
+
+	duration, err := parseISODuration(*value)
+	if err == nil && (duration < minDuration || duration > maxDeliveryDuration) {
+		err = fmt.Errorf("duration must be between %s and %s", minDuration, maxDeliveryDuration)
 	}
 	if err != nil {
-		r.invalid(field, err.Error(), "write for example PT0.5S, PT30S or PT2M")
+		r.rejectInvalid(field, err.Error(), "use a value such as PT0.5S, PT30S or PT2M")
 	}
 	return &duration
 }
 
-var moreThanTenths = regexp.MustCompile(`[.,][0-9]{2}`)
+var twoDecimalPlaces = regexp.MustCompile(`[.,][0-9]{2}`)
 
-// parseDuration reads a duration of ISO 8601 in weeks, days, hours, minutes and seconds, as Knative does.
-func parseDuration(text string) (time.Duration, error) {
-	if moreThanTenths.MatchString(text) {
-		return 0, errors.New("it has more than the one decimal that Knative reads")
+// parseISODuration parses an ISO 8601 duration made of weeks, days, hours, minutes and seconds, with the same parser
+// as Knative.
+func parseISODuration(value string) (time.Duration, error) {
+	if twoDecimalPlaces.MatchString(value) {
+		return 0, errors.New("duration must have at most one decimal place, which is all that Knative parses")
 	}
-	if text == "+" || text == "-" {
-		// The parser panics at a sign alone.
-		text = ""
+
+	errSyntax := errors.New("invalid ISO 8601 duration")
+	if value == "+" || value == "-" {
+		// period.Parse panics on a bare sign.
+		return 0, errSyntax
 	}
-	parsed, err := period.Parse(text)
+	isoPeriod, err := period.Parse(value)
 	if err != nil {
-		return 0, errors.New("it is not an ISO 8601 duration")
+		return 0, errSyntax
 	}
-	duration, isPrecise := parsed.Duration()
+
+	duration, isPrecise := isoPeriod.Duration()
 	if !isPrecise {
-		return 0, errors.New("a month or a year has no fixed length")
+		return 0, errors.New("duration must not use months or years, which have no fixed length")
 	}
 	return duration, nil
 }

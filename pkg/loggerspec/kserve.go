@@ -18,124 +18,217 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// kserveCertificates is where KServe mounts the certificate authorities of its logger.
-const kserveCertificates = "/etc/tls/logger/"
+const (
+	// kserveCACertDir is where KServe mounts the CA bundle for its logger.
+	kserveCACertDir         = "/etc/tls/logger/"
+	kserveDefaultCACertFile = "service-ca.crt"
+)
 
-// kserveUnused says what becomes of a model without the parts of KServe's agent that this one doesn't
-// have.
-var kserveUnused = map[string]string{
-	"enable-batcher": "requests are not batched: they pass one by one",
-	"enable-puller":  "models are not downloaded: use KServe's own agent for this model",
-	"log-store-path": "events don't go to a bucket: write the URL of a Broker or another receiver of events",
+// unsupportedKServeFlags maps the flags of the KServe agent features that Sidenote lacks to their warnings.
+var unsupportedKServeFlags = map[string]string{
+	"enable-batcher": "batching is not supported: requests are forwarded individually",
+	"enable-puller":  "model pulling is not supported: use KServe's own agent for this model",
+	"log-store-path": "logging to a bucket is not supported: use the URL of a Broker or another CloudEvents sink",
 }
 
-// kserveArguments are those of KServe that become fields of a logger.
-var kserveArguments = map[string]string{"url": "log-url", "metadataAnnotations": "metadata-annotations", "metadata": "metadata-headers"}
+// kserveFlagByField maps logger fields to the KServe flags that they are built from.
+var kserveFlagByField = map[string]string{
+	"url":                 "log-url",
+	"metadataAnnotations": "metadata-annotations",
+	"metadata":            "metadata-headers",
+}
 
-// withoutConfigMap takes out the names of ours, which KServe's users don't have.
-var withoutConfigMap = strings.NewReplacer("denied-annotations of config-logger denies", "Sidenote denies", "denied-values of config-logger denies", "Sidenote denies")
+// configMapNameReplacer removes references to config-logger from messages, because KServe users do not have that
+// ConfigMap.
+var configMapNameReplacer = strings.NewReplacer(
+	deniedAnnotationsSetting, "Sidenote's deny list",
+	deniedValuesSetting, "Sidenote's deny list",
+)
 
-// ParseArguments reads the arguments of an agent, as agentconfig.Parse does, and those that KServe 0.17 to 0.20 gives to the
-// agent of its ConfigMap (pkg/webhook/admission/pod/agent_injector.go). Only KServe writes component-port.
+// ParseArguments parses the agent's command line, which may be in either of two formats:
+//
+//   - the agent's own flags, as accepted by agentconfig.Parse;
+//   - the flags that KServe 0.17 to 0.20 passes to the agent image named in its ConfigMap (see KServe's
+//     pkg/webhook/admission/pod/agent_injector.go). They are recognized by --component-port, which only KServe sets.
+//
+// It returns a configuration even if there are problems, so that the agent can still proxy requests.
 func ParseArguments(arguments []string) (config agentconfig.Config, problems []error) {
-	given := make(map[string]string)
-	for i, argument := range arguments {
-		name, value, joined := strings.Cut(argument, "=")
-		if !strings.HasPrefix(name, "--") {
-			continue
-		}
-		if !joined && i+1 < len(arguments) && !strings.HasPrefix(arguments[i+1], "--") {
-			value = arguments[i+1]
-		}
-		given[name[len("--"):]] = value
-	}
-	port, isKServes := given["component-port"]
-	if !isKServes {
+	flags := splitFlags(arguments)
+	if _, isKServe := flags["component-port"]; !isKServe {
 		return agentconfig.Parse(arguments)
 	}
-	complain := func(name string, err error) {
-		if err != nil {
-			problems = append(problems, fmt.Errorf("argument --%s of KServe: %w", name, err))
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(kserveUnused)) {
-		if _, found := given[name]; found {
-			complain(name, errors.New(kserveUnused[name]))
-		}
-	}
-	config = agentconfig.Default()
-	// Without Knative the clients dial the pod.
-	config.Listen = ""
-	complain("component-port", config.SetTarget("http://127.0.0.1:"+port))
-	if own, found := given["port"]; found {
-		number, err := strconv.ParseUint(own, 10, 16)
-		if err != nil {
-			number, err = agentconfig.DefaultPort, errors.New("write a number up to 65535")
-		}
-		config.Port = int(number)
-		complain("port", err)
-	}
-	config.CACertsFile = kserveCertificates + cmp.Or(given["logger-ca-cert-file"], "service-ca.crt")
 
-	// The profile stands in the URL's fragment, which is never sent: #kserve.
-	sink, profile, _ := strings.Cut(strings.ReplaceAll(given["log-url"], "{namespace}", given["namespace"]), "#")
-	l := Spec{EventSpec: EventSpec{Mode: agentconfig.Mode(given["log-mode"]), Profile: agentconfig.Profile(cmp.Or(profile, string(agentconfig.ProfileSidenote)))}}
-	if !slices.Contains([]agentconfig.Mode{"", agentconfig.ModeAll, agentconfig.ModeRequest, agentconfig.ModeResponse}, l.Mode) {
-		complain("log-mode", errors.New("write all, request or response; everything is sent"))
-		l.Mode = agentconfig.ModeAll
-	}
-	if l.Profile != agentconfig.ProfileSidenote && l.Profile != agentconfig.ProfileKServe {
-		complain("log-url", errors.New("write sidenote or kserve as the profile after #"))
-		l.Profile = agentconfig.ProfileSidenote
-	}
-	if sink != "" {
-		l.URL = &sink
-	}
-	annotations := kserveAnnotations(given["metadata-annotations"])
-	l.MetadataAnnotations = slices.Sorted(maps.Keys(annotations))
-	for _, name := range strings.FieldsFunc(given["metadata-headers"], func(r rune) bool { return r == ',' || r == ' ' }) {
-		l.Metadata = append(l.Metadata, MetadataSource{Attribute: metadata.DefaultName(name), Header: name})
-	}
-	rules := DefaultPolicy()
-	settings, found := Resolve(l, metadata.Object{Annotations: annotations}, rules)
-	for _, problem := range found {
-		field, _, _ := strings.Cut(problem.Fields[len(problem.Fields)-1], "[")
-		text := problem.String()
-		if problem.Reason == AttributeMissing { // The remedy may be our field metadata, which KServe's logger lacks.
-			text = withoutConfigMap.Replace(problem.Message) + ": change what the model's logger lists"
-		}
-		complain(kserveArguments[field], errors.New(text))
-		if problem.Reason == SinkUnusable {
-			sink = ""
-		}
-	}
-	// The agent serves in any case.
-	settings = cmp.Or(settings, &agentconfig.Settings{Payload: agentconfig.PayloadNone})
-	settings.Sink = agentconfig.Destination{URL: sink, SkipVerify: given["logger-tls-skip-verify"] == "true"}
-	settings.InferenceService, settings.Namespace, settings.Component = given["inference-service"], given["namespace"], given["component"]
-	// The name that KServe gives the component's Service. Its own agent has the pod's name, which is
-	// empty when the arguments are written.
-	settings.Service = strings.Trim(settings.InferenceService+"-"+settings.Component, "-")
-	maps.DeleteFunc(annotations, func(key, value string) bool {
-		_, isDenied := rules.DeniedAnnotations.Match(key)
-		_, isSecret := rules.DeniedValues.Match(value)
-		return isDenied || isSecret
-	})
-	settings.Annotations = annotations
-	config.Settings = *settings
-	return config, problems
+	parser := &kserveParser{flags: flags}
+	parser.reportUnsupportedFlags()
+	config = parser.parseProxyConfig()
+	config.Settings = parser.parseSettings()
+	return config, parser.problems
 }
 
-// kserveAnnotations reads key=value,key=value. A part without an equals sign belongs to the value
-// before it, which had a comma.
-func kserveAnnotations(text string) map[string]string {
-	annotations, last := make(map[string]string), ""
-	for part := range strings.SplitSeq(text, ",") {
-		if key, value, found := strings.Cut(part, "="); found && validKey.MatchString(key) {
-			annotations[key], last = value, key
-		} else if last != "" {
-			annotations[last] += "," + part
+// splitFlags returns the value of each "--name=value" or "--name value" argument by name. A flag without a value maps
+// to the empty string.
+func splitFlags(arguments []string) map[string]string {
+	flags := make(map[string]string)
+	for i, argument := range arguments {
+		flag, isFlag := strings.CutPrefix(argument, "--")
+		if !isFlag {
+			continue
+		}
+		name, value, hasInlineValue := strings.Cut(flag, "=")
+		nextIsValue := i+1 < len(arguments) && !strings.HasPrefix(arguments[i+1], "--")
+		if !hasInlineValue && nextIsValue {
+			value = arguments[i+1]
+		}
+		flags[name] = value
+	}
+	return flags
+}
+
+// kserveParser translates the flags of KServe's agent and collects the problems that it finds.
+type kserveParser struct {
+	flags    map[string]string
+	problems []error
+}
+
+func (p *kserveParser) report(flag string, err error) {
+	p.problems = append(p.problems, fmt.Errorf("KServe flag --%s: %w", flag, err))
+}
+
+func (p *kserveParser) reportUnsupportedFlags() {
+	for _, flag := range slices.Sorted(maps.Keys(unsupportedKServeFlags)) {
+		if _, isSet := p.flags[flag]; isSet {
+			p.report(flag, errors.New(unsupportedKServeFlags[flag]))
+		}
+	}
+}
+
+// parseProxyConfig returns the agent configuration without its Settings.
+func (p *kserveParser) parseProxyConfig() agentconfig.Config {
+	config := agentconfig.Default()
+	// Listen on all interfaces: when KServe runs without Knative, clients connect to the pod IP directly.
+	config.Listen = ""
+	config.CACertsFile = kserveCACertDir + cmp.Or(p.flags["logger-ca-cert-file"], kserveDefaultCACertFile)
+
+	if err := config.SetTarget("http://127.0.0.1:" + p.flags["component-port"]); err != nil {
+		p.report("component-port", err)
+	}
+
+	if value, isSet := p.flags["port"]; isSet {
+		port, err := strconv.ParseUint(value, 10, 16)
+		if err != nil {
+			p.report("port", errors.New("invalid port: must be a number between 0 and 65535"))
+			port = agentconfig.DefaultPort
+		}
+		config.Port = int(port)
+	}
+	return config
+}
+
+// parseSettings builds a logger from the flags and resolves it with the default policy.
+func (p *kserveParser) parseSettings() agentconfig.Settings {
+	// KServe has no field for the profile, so users put it in the URL fragment ("#kserve"), which is never sent.
+	logURL := strings.ReplaceAll(p.flags["log-url"], "{namespace}", p.flags["namespace"])
+	sinkURL, fragment, _ := strings.Cut(logURL, "#")
+	annotations := parseKServeAnnotations(p.flags["metadata-annotations"])
+
+	var spec Spec
+	spec.Mode = p.parseMode()
+	spec.Profile = p.parseProfile(fragment)
+	spec.MetadataAnnotations = slices.Sorted(maps.Keys(annotations))
+	spec.Metadata = parseKServeHeaders(p.flags["metadata-headers"])
+	if sinkURL != "" {
+		spec.URL = new(sinkURL)
+	}
+
+	policy := DefaultPolicy()
+	settings, problems := Resolve(spec, metadata.Object{Annotations: annotations}, policy)
+	for _, problem := range problems {
+		p.reportLoggerProblem(problem)
+		if problem.Reason == SinkUnusable {
+			sinkURL = ""
+		}
+	}
+	if settings == nil {
+		// The agent must proxy requests even with an invalid logger. Omit the bodies to be safe.
+		settings = &agentconfig.Settings{Payload: agentconfig.PayloadNone}
+	}
+
+	settings.Sink = agentconfig.Destination{URL: sinkURL, SkipVerify: p.flags["logger-tls-skip-verify"] == "true"}
+	settings.InferenceService = p.flags["inference-service"]
+	settings.Namespace = p.flags["namespace"]
+	settings.Component = p.flags["component"]
+	// The event source is the name that KServe gives the component's Service. KServe's own agent uses the pod name,
+	// but that is still empty when KServe writes the flags.
+	settings.Service = strings.Trim(settings.InferenceService+"-"+settings.Component, "-")
+
+	maps.DeleteFunc(annotations, func(key, value string) bool {
+		_, isKeyDenied := policy.DeniedAnnotations.Match(key)
+		_, isValueDenied := policy.DeniedValues.Match(value)
+		return isKeyDenied || isValueDenied
+	})
+	settings.Annotations = annotations
+	return *settings
+}
+
+func (p *kserveParser) parseMode() agentconfig.Mode {
+	switch mode := agentconfig.Mode(p.flags["log-mode"]); mode {
+	case "", agentconfig.ModeAll, agentconfig.ModeRequest, agentconfig.ModeResponse:
+		return mode
+	default:
+		p.report("log-mode", errors.New("invalid mode: must be all, request or response; using all"))
+		return agentconfig.ModeAll
+	}
+}
+
+func (p *kserveParser) parseProfile(fragment string) agentconfig.Profile {
+	switch agentconfig.Profile(fragment) {
+	case "", agentconfig.ProfileSidenote:
+		return agentconfig.ProfileSidenote
+	case agentconfig.ProfileKServe:
+		return agentconfig.ProfileKServe
+	default:
+		p.report("log-url", errors.New("invalid profile in the URL fragment: must be #sidenote or #kserve"))
+		return agentconfig.ProfileSidenote
+	}
+}
+
+// reportLoggerProblem reports a problem from Resolve in terms of KServe's flags.
+func (p *kserveParser) reportLoggerProblem(problem Problem) {
+	loggerField := problem.Fields[len(problem.Fields)-1]
+	fieldName, _, _ := strings.Cut(loggerField, "[")
+
+	message := problem.String()
+	if problem.Reason == AttributeMissing {
+		// The usual remedy may refer to logger.metadata, which KServe's logger does not have.
+		message = configMapNameReplacer.Replace(problem.Message) + ": update the list in the model's logger"
+	}
+	p.report(kserveFlagByField[fieldName], errors.New(message))
+}
+
+// parseKServeAnnotations parses "key=value,key=value". KServe does not escape commas, so a part that does not start
+// with a valid key and an equals sign is a continuation of the previous value.
+func parseKServeAnnotations(list string) map[string]string {
+	annotations := make(map[string]string)
+	var lastKey string
+	for part := range strings.SplitSeq(list, ",") {
+		key, value, found := strings.Cut(part, "=")
+		if found && metadataKeyPattern.MatchString(key) {
+			annotations[key] = value
+			lastKey = key
+		} else if lastKey != "" {
+			annotations[lastKey] += "," + part
 		}
 	}
 	return annotations
+}
+
+// parseKServeHeaders parses a list of header names separated by commas or spaces.
+func parseKServeHeaders(list string) []MetadataSource {
+	isSeparator := func(r rune) bool { return r == ',' || r == ' ' }
+
+	var sources []MetadataSource
+	for _, header := range strings.FieldsFunc(list, isSeparator) {
+		sources = append(sources, MetadataSource{Attribute: metadata.DefaultName(header), Header: header})
+	}
+	return sources
 }

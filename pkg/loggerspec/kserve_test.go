@@ -11,66 +11,160 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// injected are the arguments as KServe 0.17 writes them for a predictor with a logger.
-func injected(changes ...string) []string {
-	arguments := []string{
+// kserveArgs returns the arguments that KServe 0.17 passes for a predictor with a logger. overrides are pairs of a flag
+// and a value, each of which replaces the default value or adds the flag.
+func kserveArgs(overrides ...string) []string {
+	args := []string{
 		"--log-url", "http://broker-ingress.knative-eventing.svc.cluster.local/{namespace}/default",
-		"--source-uri", "", "--log-mode", "all", "--inference-service", "iris", "--namespace", "ml",
-		"--endpoint", "", "--component", "predictor", "--logger-tls-skip-verify", "false", "--component-port", "8080",
+		"--source-uri", "",
+		"--log-mode", "all",
+		"--inference-service", "iris",
+		"--namespace", "ml",
+		"--endpoint", "",
+		"--component", "predictor",
+		"--logger-tls-skip-verify", "false",
+		"--component-port", "8080",
 	}
-	for i := 0; i < len(changes); i += 2 {
-		if at := slices.Index(arguments, changes[i]); at >= 0 {
-			arguments[at+1] = changes[i+1]
+	for override := range slices.Chunk(overrides, 2) {
+		if i := slices.Index(args, override[0]); i >= 0 {
+			args[i+1] = override[1]
 		} else {
-			arguments = append(changes[i:i+2:i+2], arguments...)
+			args = slices.Concat(override, args)
 		}
 	}
-	return arguments
+	return args
 }
 
-func TestArgumentsOfKServe(t *testing.T) {
-	const annotations, headers = "--metadata-annotations", "--metadata-headers"
-	for name, test := range map[string]struct {
-		arguments []string
-		// want is a part of the configuration, and problem of the only problem.
-		want, problem string
+// formatConfig prints the fields under test on one line. The last three are the metadata, headers and annotations.
+func formatConfig(config agentconfig.Config) string {
+	settings := config.Settings
+	return fmt.Sprintf("target=%s listen=%s:%d %s %s %s %s mode=%s sink=%s profile=%s skipVerify=%t %v %v %v",
+		config.Target, config.Listen, config.Port,
+		settings.Service, settings.InferenceService, settings.Namespace, settings.Component,
+		settings.Mode, settings.Sink.URL, settings.Profile, settings.Sink.SkipVerify,
+		settings.Metadata, settings.Headers, settings.Annotations)
+}
+
+func TestParseKServeArguments(t *testing.T) {
+	tests := map[string]struct {
+		args []string
+		// wantConfig is a substring of the output of formatConfig.
+		wantConfig string
+		// wantProblem is a substring of the problems. If it is empty, there must be none.
+		wantProblem string
 	}{
-		"the model's port":                {injected("--component-port", "8085"), "target=http://127.0.0.1:8085", ""},
-		"every address of the pod":        {injected(), "listen=:9081", ""},
-		"a namespace in the URL":          {injected(), "sink=http://broker-ingress.knative-eventing.svc.cluster.local/ml/default ", ""},
-		"the names":                       {injected(), "iris-predictor iris ml predictor", ""},
-		"Sidenote's events":               {injected(), "profile=sidenote", ""},
-		"KServe's events":                 {injected("--log-url", "http://old.ml#kserve"), "sink=http://old.ml profile=kserve", ""},
-		"an unknown profile":              {injected("--log-url", "http://old.ml#other"), "sink=http://old.ml profile=sidenote", "log-url"},
-		"false":                           {injected(), "skip=false", ""},
-		"true":                            {injected("--logger-tls-skip-verify", "true"), "skip=true", ""},
-		"annotations":                     {injected(annotations, "team=risk,example.com/Owner=ml-ops"), "map[owner:ml-ops team:risk]", ""},
-		"commas, quotes and equals signs": {injected(annotations, `note=a, "b",c,x y=z,team=risk`), `map[note:a, "b",c,x y=z team:risk]`, ""},
-		"a secret among annotations":      {injected(annotations, "api-token=x,team=risk"), "map[team:risk]", "metadata-annotations"},
-		"a secret as a value":             {injected(annotations, "note=Bearer 0123456789abcdefghij,team=risk"), "map[team:risk] map[] map[team:risk]", "metadata-annotations"},
-		"headers":                         {injected(headers, "x-tenant,Authorization"), "map[xtenant:X-Tenant]", "metadata-headers"},
-		"a bucket":                        {injected("--log-url", "s3://bucket"), "sink= ", "log-url"},
-		"a name that events have":         {injected(annotations, "example.com/id=7,team=risk"), "map[team:risk]", "metadata-annotations"},
-		"two of one name":                 {injected(headers, "x-tenant,X-Tenant"), "map[xtenant:X-Tenant]", "metadata-headers"},
-		"an unknown mode":                 {injected("--log-mode", "some"), "mode=all", "log-mode"},
-		"the batcher":                     {append([]string{"--enable-batcher", "--max-batchsize", "32"}, injected()...), "target=http://127.0.0.1:8080", "enable-batcher"},
-		"the puller":                      {append([]string{"--enable-puller", "--config-dir", "/mnt"}, injected()...), "target=http://127.0.0.1:8080", "enable-puller"},
-	} {
+		"model port": {
+			args:       kserveArgs("--component-port", "8085"),
+			wantConfig: "target=http://127.0.0.1:8085",
+		},
+		"listens on all interfaces": {
+			args:       kserveArgs(),
+			wantConfig: "listen=:9081",
+		},
+		"namespace placeholder in URL": {
+			args:       kserveArgs(),
+			wantConfig: "sink=http://broker-ingress.knative-eventing.svc.cluster.local/ml/default ",
+		},
+		"service identity": {
+			args:       kserveArgs(),
+			wantConfig: "iris-predictor iris ml predictor",
+		},
+		"default profile": {
+			args:       kserveArgs(),
+			wantConfig: "profile=sidenote",
+		},
+		"kserve profile": {
+			args:       kserveArgs("--log-url", "http://old.ml#kserve"),
+			wantConfig: "sink=http://old.ml profile=kserve",
+		},
+		"unknown profile": {
+			args:        kserveArgs("--log-url", "http://old.ml#other"),
+			wantConfig:  "sink=http://old.ml profile=sidenote",
+			wantProblem: "log-url",
+		},
+		"TLS verification enabled": {
+			args:       kserveArgs(),
+			wantConfig: "skipVerify=false",
+		},
+		"TLS verification skipped": {
+			args:       kserveArgs("--logger-tls-skip-verify", "true"),
+			wantConfig: "skipVerify=true",
+		},
+		"annotations": {
+			args:       kserveArgs("--metadata-annotations", "team=risk,example.com/Owner=ml-ops"),
+			wantConfig: "map[owner:ml-ops team:risk]",
+		},
+		"annotation value with commas, quotes and equals signs": {
+			args:       kserveArgs("--metadata-annotations", `note=a, "b",c,x y=z,team=risk`),
+			wantConfig: `map[note:a, "b",c,x y=z team:risk]`,
+		},
+		"denied annotation key": {
+			args:        kserveArgs("--metadata-annotations", "api-token=x,team=risk"),
+			wantConfig:  "map[team:risk]",
+			wantProblem: "metadata-annotations",
+		},
+		"denied annotation value": {
+			args:        kserveArgs("--metadata-annotations", "note=Bearer 0123456789abcdefghij,team=risk"),
+			wantConfig:  "map[team:risk] map[] map[team:risk]",
+			wantProblem: "metadata-annotations",
+		},
+		"credential header": {
+			args:        kserveArgs("--metadata-headers", "x-tenant,Authorization"),
+			wantConfig:  "map[xtenant:X-Tenant]",
+			wantProblem: "metadata-headers",
+		},
+		"bucket URL": {
+			args:        kserveArgs("--log-url", "s3://bucket"),
+			wantConfig:  "sink= ",
+			wantProblem: "log-url",
+		},
+		"reserved attribute name": {
+			args:        kserveArgs("--metadata-annotations", "example.com/id=7,team=risk"),
+			wantConfig:  "map[team:risk]",
+			wantProblem: "metadata-annotations",
+		},
+		"duplicate header": {
+			args:        kserveArgs("--metadata-headers", "x-tenant,X-Tenant"),
+			wantConfig:  "map[xtenant:X-Tenant]",
+			wantProblem: "metadata-headers",
+		},
+		"unknown mode": {
+			args:        kserveArgs("--log-mode", "some"),
+			wantConfig:  "mode=all",
+			wantProblem: "log-mode",
+		},
+		"unsupported batcher": {
+			args:        append([]string{"--enable-batcher", "--max-batchsize", "32"}, kserveArgs()...),
+			wantConfig:  "target=http://127.0.0.1:8080",
+			wantProblem: "enable-batcher",
+		},
+		"unsupported puller": {
+			args:        append([]string{"--enable-puller", "--config-dir", "/mnt"}, kserveArgs()...),
+			wantConfig:  "target=http://127.0.0.1:8080",
+			wantProblem: "enable-puller",
+		},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			c, problems := loggerspec.ParseArguments(test.arguments)
-			s := c.Settings
-			got := fmt.Sprintf("target=%s listen=%s:%d %s %s %s %s mode=%s sink=%s profile=%s skip=%t %v %v %v",
-				c.Target, c.Listen, c.Port, s.Service, s.InferenceService, s.Namespace, s.Component, s.Mode, s.Sink.URL, s.Profile, s.Sink.SkipVerify, s.Metadata, s.Headers, s.Annotations)
-			if !strings.Contains(got, test.want) {
-				t.Errorf("%s\nwant %s", got, test.want)
+			config, problems := loggerspec.ParseArguments(test.args)
+
+			if got := formatConfig(config); !strings.Contains(got, test.wantConfig) {
+				t.Errorf("got config %q, want it to contain %q", got, test.wantConfig)
 			}
-			if text := fmt.Sprint(problems); (len(problems) > 0) != (test.problem != "") || !strings.Contains(text, test.problem) {
-				t.Errorf("problems %v, want one of %q", problems, test.problem)
-			} else if strings.Contains(text, "config-logger") || strings.Contains(text, "{attribute") {
-				t.Errorf("KServe has nothing of what is named here: %v", problems)
+
+			messages := fmt.Sprint(problems)
+			if test.wantProblem == "" && len(problems) > 0 {
+				t.Errorf("got problems %s, want none", messages)
+			}
+			if !strings.Contains(messages, test.wantProblem) {
+				t.Errorf("got problems %s, want one about %q", messages, test.wantProblem)
+			}
+			if strings.Contains(messages, "config-logger") || strings.Contains(messages, "{attribute") {
+				t.Errorf("got problems %s, want no mention of a ConfigMap or field that KServe lacks", messages)
 			}
 		})
 	}

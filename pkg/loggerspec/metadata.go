@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package loggerspec
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -16,217 +17,343 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// source is an entry of the logger. One of metadataAnnotations may be a pattern, which has no attribute.
-type source struct {
+// The names of the cluster's deny lists, as messages refer to them.
+const (
+	deniedAnnotationsSetting = "denied-annotations of config-logger"
+	deniedValuesSetting      = "denied-values of config-logger"
+)
+
+// matchNothing is a regular expression that no string matches.
+const matchNothing = `[^\s\S]`
+
+// metadataKeyPattern is the syntax of a Kubernetes annotation or label key, without the length limits.
+var metadataKeyPattern = regexp.MustCompile(
+	`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$`)
+
+// metadataEntry is one element of a logger's metadataAnnotations or metadata list. An element of metadataAnnotations
+// may be a pattern, in which case Attribute is empty.
+type metadataEntry struct {
 	MetadataSource
+	// field is the path of the element relative to the logger, such as "metadata[0]".
 	field string
-	// isKey says that it is one of metadataAnnotations.
-	isKey bool
+	// isShorthand is true for an element of metadataAnnotations, which consists of an annotation key only.
+	isShorthand bool
 }
 
-// String names the source: an annotation, which is the usual one, by its key alone. It never has a fixed value.
-func (s source) String() string {
+// metadataEntries returns the elements of metadataAnnotations, followed by those of metadata.
+func (s Spec) metadataEntries() []metadataEntry {
+	var entries []metadataEntry
+	for i, key := range s.MetadataAnnotations {
+		entry := metadataEntry{
+			MetadataSource: MetadataSource{Annotation: key},
+			field:          fmt.Sprintf("metadataAnnotations[%d]", i),
+			isShorthand:    true,
+		}
+		if !entry.isPattern() {
+			entry.Attribute = metadata.DefaultName(key)
+		}
+		entries = append(entries, entry)
+	}
+	for i, source := range s.Metadata {
+		entries = append(entries, metadataEntry{MetadataSource: source, field: fmt.Sprintf("metadata[%d]", i)})
+	}
+	return entries
+}
+
+// String identifies the entry in messages. An annotation, the most common source, is identified by its bare key. The
+// result never includes a literal value.
+func (e metadataEntry) String() string {
 	switch {
-	case s.Label != "":
-		return "label " + s.Label
-	case s.Header != "":
-		return "header " + s.Header
-	case s.Annotation != "":
-		return s.Annotation
+	case e.Label != "":
+		return "label " + e.Label
+	case e.Header != "":
+		return "header " + e.Header
+	case e.Annotation != "":
+		return e.Annotation
 	default:
-		return "attribute " + s.Attribute
+		return "attribute " + e.Attribute
 	}
 }
 
-func (s source) isPattern() bool { return strings.Contains(s.Annotation, "*") }
-
-// matches reports whether a pattern stands for the key of an annotation.
-func (s source) matches(key string) bool {
-	return strings.HasPrefix(key, strings.TrimSuffix(s.Annotation, "*"))
+// sourceKinds returns the JSON names of the source fields that are set. A valid entry has exactly one.
+func (e metadataEntry) sourceKinds() []string {
+	var kinds []string
+	if e.Annotation != "" {
+		kinds = append(kinds, "annotation")
+	}
+	if e.Label != "" {
+		kinds = append(kinds, "label")
+	}
+	if e.Header != "" {
+		kinds = append(kinds, "header")
+	}
+	if e.Value != "" {
+		kinds = append(kinds, "value")
+	}
+	return kinds
 }
 
-// sources returns the entries in the order of their fields.
-func (l Spec) sources() (sources []source) {
-	for i, key := range l.MetadataAnnotations {
-		s := source{MetadataSource{Annotation: key}, fmt.Sprintf("metadataAnnotations[%d]", i), true}
-		if !s.isPattern() {
-			s.Attribute = metadata.DefaultName(key)
-		}
-		sources = append(sources, s)
-	}
-	for i, s := range l.Metadata {
-		sources = append(sources, source{s, fmt.Sprintf("metadata[%d]", i), false})
-	}
-	return sources
+// sourceKey returns the annotation key, label key or header name of an entry with a single source. It is empty for a
+// literal value.
+func (e metadataEntry) sourceKey() string {
+	return cmp.Or(e.Annotation, e.Label, e.Header)
 }
 
-// setMetadata selects the attributes that the logger lists, and then the annotations that its patterns match. Those that
-// come first take precedence.
-func (r *resolution) setMetadata() {
-	set := make(metadata.Set)
-	var patterns []source
-	owners := make(map[string]source)
-	for _, s := range r.sources() {
-		if !r.isValid(s) {
+// subfields returns the paths of the named fields of the entry, relative to the logger.
+func (e metadataEntry) subfields(names ...string) []string {
+	var fields []string
+	for _, name := range names {
+		fields = append(fields, e.field+"."+name)
+	}
+	return fields
+}
+
+func (e metadataEntry) isPattern() bool {
+	return strings.Contains(e.Annotation, "*")
+}
+
+// matchesKey reports whether a pattern entry matches an annotation key.
+func (e metadataEntry) matchesKey(key string) bool {
+	return strings.HasPrefix(key, strings.TrimSuffix(e.Annotation, "*"))
+}
+
+// resolveMetadata computes the event attributes: first those that the logger lists explicitly, then the annotations
+// that its patterns match. When names collide or a limit is reached, earlier attributes take precedence.
+func (r *resolver) resolveMetadata() {
+	attributes := make(metadata.Set)
+	entryByAttribute := make(map[string]metadataEntry)
+	var patterns []metadataEntry
+
+	for _, entry := range r.spec.metadataEntries() {
+		if !r.validateEntry(entry) {
 			continue
 		}
-		if s.isPattern() {
-			patterns = append(patterns, s)
+		if entry.isPattern() {
+			patterns = append(patterns, entry)
 			continue
 		}
-		if first, isTaken := owners[s.Attribute]; isTaken {
-			r.refuse(AttributeMissing, fmt.Sprintf("%s and %s both give the attribute %q", first, s, s.Attribute), "remove one, or "+r.renaming(s), first.field, s.field)
+		if first, isDuplicate := entryByAttribute[entry.Attribute]; isDuplicate {
+			message := fmt.Sprintf("%s and %s both map to attribute %q", first, entry, entry.Attribute)
+			r.reject(AttributeMissing, message, "remove one, or "+r.renameRemedy(entry), first.field, entry.field)
 			continue
 		}
-		owners[s.Attribute] = s
-		if len(owners) <= metadata.MaxAttributes {
-			r.add(set, s)
+		entryByAttribute[entry.Attribute] = entry
+		if len(entryByAttribute) <= metadata.MaxAttributes {
+			r.addEntry(attributes, entry)
 		}
 	}
-	if count := len(owners); count > metadata.MaxAttributes {
-		r.refuse(AttributeMissing, fmt.Sprintf("%d attributes are listed, and at most %d can go into an event", count, metadata.MaxAttributes), "list fewer", "metadataAnnotations", "metadata")
+	if count := len(entryByAttribute); count > metadata.MaxAttributes {
+		remedy := fmt.Sprintf("list at most %d", metadata.MaxAttributes)
+		r.reject(AttributeMissing, fmt.Sprintf("too many attributes (%d)", count), remedy,
+			"metadataAnnotations", "metadata")
 	}
-	r.addMatches(set, patterns)
-	maps.DeleteFunc(set, func(name, _ string) bool { return r.settings.Headers[name] != "" })
-	r.settings.Metadata = set
-	if denied := r.rules.DeniedValues; !denied.Equal(metadata.DefaultDeniedValues()) {
-		if r.settings.DeniedValues = denied.Patterns(); len(denied) == 0 {
-			r.settings.DeniedValues = []string{`[^\s\S]`} // No value matches it.
-		}
-	}
+
+	r.addPatternMatches(attributes, patterns)
+
+	// Drop the placeholders of header attributes. The agent gets those through Headers.
+	maps.DeleteFunc(attributes, func(name, _ string) bool { return r.settings.Headers[name] != "" })
+	r.settings.Metadata = attributes
+	r.settings.DeniedValues = deniedValuePatterns(r.policy.DeniedValues)
 }
 
-// isValid refuses a source for what it is, whatever the others and the value are.
-func (r *resolution) isValid(s source) bool {
-	var given []string
-	for _, each := range [][2]string{{"annotation", s.Annotation}, {"label", s.Label}, {"header", s.Header}, {"value", s.Value}} {
-		if each[1] != "" {
-			given = append(given, each[0])
-		}
-	}
-	within := func(names ...string) (fields []string) {
-		for _, name := range names {
-			fields = append(fields, s.field+"."+name)
-		}
-		return fields
-	}
-	pattern, isDenied := r.rules.DeniedAnnotations.Match(s.Annotation + s.Label + s.Header)
-	message, remedy, fields := "", "", []string{s.field}
+// deniedValuePatterns encodes a deny list for the agent settings. There an empty list means the default list, so an
+// empty deny list is encoded as a pattern that matches nothing.
+func deniedValuePatterns(denyList metadata.DeniedValues) []string {
 	switch {
-	case len(given) == 0 && s.isKey:
-		message, remedy = "the key is empty", "write the key of an annotation, or remove the entry"
-	case len(given) == 0:
-		message, remedy, fields = s.String()+" has no source", "write one of annotation, label, header and value", within("annotation", "label", "header", "value")
-	case len(given) > 1:
-		message, remedy, fields = s.String()+" has several sources", "write one of them", within(given...)
-	case isDenied && s.Value == "":
-		message, remedy = fmt.Sprintf("%s: denied-annotations of config-logger denies %q", s, pattern), "list another "+given[0]
-	case s.isKey && s.isPattern():
-		if prefix, isPrefix := strings.CutSuffix(s.Annotation, "/*"); isPrefix && prefix != "" && !strings.ContainsAny(prefix, "*/") {
-			return true
-		}
-		message, remedy = fmt.Sprintf("the pattern %q is not of the form prefix/*", s.Annotation), "write one such as example.com/*, or list each key"
-	case strings.Contains(s.Annotation+s.Label, "*"):
-		message, remedy, fields = s.String()+" is a pattern, and an attribute has one value", "write a key; metadataAnnotations takes patterns", within(given...)
+	case denyList.Equal(metadata.DefaultDeniedValues()):
+		return nil
+	case len(denyList) == 0:
+		return []string{matchNothing}
 	default:
-		err := metadata.ValidateName(s.Attribute)
-		if err != nil {
-			remedy = r.renaming(s)
-		} else if s.Header != "" {
-			err = metadata.ValidateHeader(s.Header)
-		}
-		if err == nil {
-			return true
-		}
-		message = s.String() + ": " + err.Error()
+		return denyList.Patterns()
 	}
-	r.refuse(AttributeMissing, message, remedy, fields...)
+}
+
+// validateEntry checks an entry on its own, regardless of its value and of other entries. It records at most one
+// problem and reports whether the entry is valid.
+func (r *resolver) validateEntry(entry metadataEntry) bool {
+	kinds := entry.sourceKinds()
+	denyPattern, isDenied := r.policy.DeniedAnnotations.Match(entry.sourceKey())
+
+	switch {
+	case len(kinds) == 0 && entry.isShorthand:
+		r.reject(AttributeMissing, "annotation key is empty", "specify a key, or remove the entry", entry.field)
+	case len(kinds) == 0:
+		r.reject(AttributeMissing, entry.String()+" has no source", "set one of annotation, label, header or value",
+			entry.subfields("annotation", "label", "header", "value")...)
+	case len(kinds) > 1:
+		r.reject(AttributeMissing, entry.String()+" has multiple sources", "set only one", entry.subfields(kinds...)...)
+	case isDenied && entry.Value == "":
+		message := fmt.Sprintf("%s: %v", entry, deniedKeyError(denyPattern))
+		r.reject(AttributeMissing, message, "use a different "+kinds[0], entry.field)
+	case entry.isShorthand && entry.isPattern():
+		return r.validatePattern(entry)
+	case strings.Contains(entry.Annotation+entry.Label, "*"):
+		r.reject(AttributeMissing, entry.String()+" is a pattern, but an attribute has a single value",
+			"specify an exact key; only metadataAnnotations accepts patterns", entry.subfields(kinds...)...)
+	default:
+		return r.validateNames(entry)
+	}
 	return false
 }
 
-// renaming says how a source gets another attribute.
-func (r *resolution) renaming(s source) string {
-	for kind, key := range map[string]string{"annotation": s.Annotation, "label": s.Label, "header": s.Header} {
-		if key != "" {
-			return fmt.Sprintf("name it in %s: {attribute: NAME, %s: %s}", r.at("metadata"), kind, key)
-		}
+// validatePattern checks that a pattern has the form "prefix/*".
+func (r *resolver) validatePattern(entry metadataEntry) bool {
+	prefix, hasSuffix := strings.CutSuffix(entry.Annotation, "/*")
+	if hasSuffix && prefix != "" && !strings.ContainsAny(prefix, "*/") {
+		return true
 	}
-	return "write another attribute"
+	r.reject(AttributeMissing, fmt.Sprintf("invalid pattern %q", entry.Annotation),
+		"use the form prefix/*, such as example.com/*, or list each key", entry.field)
+	return false
 }
 
-// validKey is what Kubernetes takes as the key of an annotation or a label, without its bounds.
-var validKey = regexp.MustCompile(`^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$`)
-
-// add adds the attribute of a source, or says why events go without it.
-func (r *resolution) add(set metadata.Set, s source) {
-	value, isFound, place := s.Value, true, ""
-	switch {
-	case s.Header != "":
-		if r.settings.Headers == nil {
-			r.settings.Headers = make(map[string]string)
-		}
-		r.settings.Headers[s.Attribute] = http.CanonicalHeaderKey(s.Header)
-		_ = set.Add(s.Attribute, "") // It keeps the place of a value that each request brings.
-		return
-	case s.Annotation != "":
-		value, isFound = r.object.Annotations[s.Annotation]
-		place = "metadata.annotations[" + s.Annotation + "]"
-	case s.Label != "":
-		value, isFound = r.object.Labels[s.Label]
-		place = "metadata.labels[" + s.Label + "]"
+// validateNames checks the attribute name of an entry, and its header name if it has one.
+func (r *resolver) validateNames(entry metadataEntry) bool {
+	if err := metadata.ValidateName(entry.Attribute); err != nil {
+		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), r.renameRemedy(entry), entry.field)
+		return false
 	}
-	problem := Problem{Fields: []string{r.at(s.field)}, Reason: AttributeMissing}
-	if !isFound {
-		problem.Message = s.String() + ": not on the object"
-		if !validKey.MatchString(s.Annotation + s.Label) {
-			problem.Message, problem.Remedy = s.String()+": no annotation or label can have this key", "write each key by itself, such as example.com/team"
-		}
-	} else if err := r.permit(set, s.Attribute, value); err == nil {
+	if entry.Header == "" {
+		return true
+	}
+	if err := metadata.ValidateHeader(entry.Header); err != nil {
+		r.reject(AttributeMissing, fmt.Sprintf("%s: %v", entry, err), "", entry.field)
+		return false
+	}
+	return true
+}
+
+// renameRemedy explains how to give an entry with a single source a different attribute name.
+func (r *resolver) renameRemedy(entry metadataEntry) string {
+	if entry.Value != "" {
+		return "choose a different attribute name"
+	}
+	return fmt.Sprintf("set the attribute name in %s: {attribute: NAME, %s: %s}",
+		r.fieldPath("metadata"), entry.sourceKinds()[0], entry.sourceKey())
+}
+
+// addEntry adds the attribute of a valid entry that is not a pattern, or records why it cannot be added.
+func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
+	if entry.Header != "" {
+		r.addHeaderEntry(attributes, entry)
 		return
-	} else {
-		problem.Message, problem.Remedy, problem.Blocking = s.String()+": "+err.Error(), "change the value, or don't list it", true
-		if place != "" {
-			problem.Fields = []string{place, r.at(s.field)}
+	}
+
+	value, objectField, found := r.lookupValue(entry)
+	if !found {
+		r.warnKeyNotFound(entry)
+		return
+	}
+
+	if err := r.addAttribute(attributes, entry.Attribute, value); err != nil {
+		fields := []string{r.fieldPath(entry.field)}
+		if objectField != "" {
+			fields = slices.Insert(fields, 0, objectField)
 		}
+		r.problems = append(r.problems, Problem{
+			Fields:   fields,
+			Reason:   AttributeMissing,
+			Message:  fmt.Sprintf("%s: %v", entry, err),
+			Remedy:   "change the value, or remove the entry from the logger",
+			Blocking: true,
+		})
+	}
+}
+
+// addHeaderEntry configures an attribute whose value comes from each request. An empty placeholder in attributes
+// makes it count toward the maximum number of attributes.
+func (r *resolver) addHeaderEntry(attributes metadata.Set, entry metadataEntry) {
+	if r.settings.Headers == nil {
+		r.settings.Headers = make(map[string]string)
+	}
+	r.settings.Headers[entry.Attribute] = http.CanonicalHeaderKey(entry.Header)
+	_ = attributes.Add(entry.Attribute, "") // The caller has checked the name and the count.
+}
+
+// lookupValue returns the value of an annotation, label or literal entry. objectField is the path of the annotation
+// or label in the object, and is empty for a literal.
+func (r *resolver) lookupValue(entry metadataEntry) (value, objectField string, found bool) {
+	switch {
+	case entry.Annotation != "":
+		value, found = r.object.Annotations[entry.Annotation]
+		return value, "metadata.annotations[" + entry.Annotation + "]", found
+	case entry.Label != "":
+		value, found = r.object.Labels[entry.Label]
+		return value, "metadata.labels[" + entry.Label + "]", found
+	default:
+		return entry.Value, "", true
+	}
+}
+
+// warnKeyNotFound records a non-blocking problem for an annotation or label that the object does not have.
+func (r *resolver) warnKeyNotFound(entry metadataEntry) {
+	problem := Problem{
+		Fields:  []string{r.fieldPath(entry.field)},
+		Reason:  AttributeMissing,
+		Message: entry.String() + ": not found on the object",
+	}
+	if !metadataKeyPattern.MatchString(entry.sourceKey()) {
+		problem.Message = entry.String() + ": not a valid annotation or label key"
+		problem.Remedy = "list each key separately, such as example.com/team"
 	}
 	r.problems = append(r.problems, problem)
 }
 
-// permit adds an attribute unless its value must not be sent, or an event has no room for it.
-func (r *resolution) permit(set metadata.Set, name, value string) error {
-	if pattern, isDenied := r.rules.DeniedValues.Match(value); isDenied {
-		return fmt.Errorf("denied-values of config-logger denies the value by the pattern %q", pattern)
+// addAttribute adds an attribute, unless its value is denied or invalid or the attribute would exceed a limit.
+func (r *resolver) addAttribute(attributes metadata.Set, name, value string) error {
+	if denyPattern, isDenied := r.policy.DeniedValues.Match(value); isDenied {
+		return fmt.Errorf("value is denied by the pattern %q in %s", denyPattern, deniedValuesSetting)
 	}
-	return set.Add(name, value)
+	return attributes.Add(name, value)
 }
 
-// addMatches adds the annotations that patterns match, in the order of their keys. An annotation that is also listed by its
-// key isn't a match. None is refused: another tool may have written it.
-func (r *resolution) addMatches(set metadata.Set, patterns []source) {
-	listed, names := make(map[string]bool), make(map[string]string)
-	for _, s := range r.sources() {
-		listed[s.Annotation] = true
-		names[s.Attribute] = s.String()
+// addPatternMatches adds the annotations that the patterns match, in key order. It skips annotations that the logger
+// also lists explicitly. Problems are never blocking, because another tool may have written the annotation.
+func (r *resolver) addPatternMatches(attributes metadata.Set, patterns []metadataEntry) {
+	isListed := make(map[string]bool)
+	sourceByAttribute := make(map[string]string)
+	for _, entry := range r.spec.metadataEntries() {
+		isListed[entry.Annotation] = true
+		sourceByAttribute[entry.Attribute] = entry.String()
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(r.object.Annotations)) {
-		i := slices.IndexFunc(patterns, func(p source) bool { return p.matches(key) })
-		if i < 0 || listed[key] {
+		i := slices.IndexFunc(patterns, func(pattern metadataEntry) bool { return pattern.matchesKey(key) })
+		if i < 0 || isListed[key] {
 			continue
 		}
-		name := metadata.DefaultName(key)
-		err := metadata.ValidateName(name)
-		if pattern, isDenied := r.rules.DeniedAnnotations.Match(key); isDenied {
-			err = fmt.Errorf("denied-annotations of config-logger denies %q", pattern)
-		} else if owner, isTaken := names[name]; isTaken && err == nil {
-			err = fmt.Errorf("the attribute %q is of %s", name, owner)
+		if err := r.addPatternMatch(attributes, sourceByAttribute, key); err != nil {
+			r.problems = append(r.problems, Problem{
+				Fields:  []string{r.fieldPath(patterns[i].field)},
+				Reason:  AttributeMissing,
+				Message: fmt.Sprintf("%s: %v", key, err),
+			})
 		}
-		if err == nil {
-			err = r.permit(set, name, r.object.Annotations[key])
-		}
-		if err != nil {
-			r.problems = append(r.problems, Problem{Fields: []string{r.at(patterns[i].field)}, Reason: AttributeMissing, Message: key + ": " + err.Error()})
-			continue
-		}
-		names[name] = key
 	}
+}
+
+// addPatternMatch adds the annotation with the given key and claims its attribute name in sourceByAttribute.
+func (r *resolver) addPatternMatch(attributes metadata.Set, sourceByAttribute map[string]string, key string) error {
+	if denyPattern, isDenied := r.policy.DeniedAnnotations.Match(key); isDenied {
+		return deniedKeyError(denyPattern)
+	}
+
+	name := metadata.DefaultName(key)
+	if err := metadata.ValidateName(name); err != nil {
+		return err
+	}
+	if source, inUse := sourceByAttribute[name]; inUse {
+		return fmt.Errorf("attribute %q is already used by %s", name, source)
+	}
+
+	if err := r.addAttribute(attributes, name, r.object.Annotations[key]); err != nil {
+		return err
+	}
+	sourceByAttribute[name] = key
+	return nil
+}
+
+func deniedKeyError(denyPattern string) error {
+	return fmt.Errorf("denied by the pattern %q in %s", denyPattern, deniedAnnotationsSetting)
 }

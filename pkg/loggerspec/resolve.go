@@ -16,37 +16,46 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// Policy are those of a cluster for every logger.
+// Policy holds the cluster-wide defaults and restrictions that apply to every logger.
 type Policy struct {
+	// DeniedAnnotations matches the annotation keys, label keys and header names that must not become attributes.
 	DeniedAnnotations metadata.Denylist
-	DeniedValues      metadata.DeniedValues
-	// Payload is PayloadNone if no event may carry a body.
+	// DeniedValues matches the values that must not become attributes.
+	DeniedValues metadata.DeniedValues
+	// Payload, if it is PayloadNone, omits the bodies from all events, regardless of the logger.
 	Payload agentconfig.Payload
-	// DefaultMaxPayloadBytes holds for a logger that has none of its own.
+	// DefaultMaxPayloadBytes applies to loggers that do not set maxPayloadBytes.
 	DefaultMaxPayloadBytes int64
-	// PayloadBytesLimit is what the agent's memory takes. Zero means any.
+	// PayloadBytesLimit is the largest maxPayloadBytes that the agent's memory limit allows. Zero means no limit.
 	PayloadBytesLimit int64
 }
 
-// DefaultPolicy returns the rules of a cluster whose administrator has changed nothing.
+// DefaultPolicy returns the policy of a cluster with the default configuration.
 func DefaultPolicy() Policy {
 	return Policy{
-		DeniedAnnotations: metadata.DefaultDenylist(), DeniedValues: metadata.DefaultDeniedValues(),
-		Payload: agentconfig.PayloadAll, DefaultMaxPayloadBytes: agentconfig.DefaultMaxPayloadBytes,
+		DeniedAnnotations:      metadata.DefaultDenylist(),
+		DeniedValues:           metadata.DefaultDeniedValues(),
+		Payload:                agentconfig.PayloadAll,
+		DefaultMaxPayloadBytes: agentconfig.DefaultMaxPayloadBytes,
 	}
 }
 
-// Problem is something that the owner of a logger should know. It never has a value, which may be a secret.
+// Problem is a validation error or a warning about a logger. It never contains the value of an attribute, which
+// could be a secret.
 type Problem struct {
-	// Fields are the paths of what is wrong in the object. The last one is in the logger.
+	// Fields are the paths of the offending fields in the object. The last path is always within the logger.
 	Fields []string
+	// Reason classifies the effect on the agents.
 	Reason Reason
-	// Message says what is wrong, and Remedy what to do. Remedy may be empty.
-	Message, Remedy string
-	// Blocking says that admission refuses the object.
+	// Message describes what is wrong.
+	Message string
+	// Remedy describes how to fix it. It may be empty.
+	Remedy string
+	// Blocking is true if admission must reject the object, and false for a warning.
 	Blocking bool
 }
 
+// String returns the message, followed by the remedy if there is one.
 func (p Problem) String() string {
 	if p.Remedy == "" {
 		return p.Message
@@ -54,92 +63,131 @@ func (p Problem) String() string {
 	return p.Message + ": " + p.Remedy
 }
 
-// Reason says in one word what follows from a problem.
+// Reason classifies a Problem by its effect on the agents.
 type Reason string
 
-// The reasons.
 const (
-	// AttributeMissing: events go without an attribute.
+	// AttributeMissing means that events are sent without one of the configured attributes.
 	AttributeMissing Reason = "AttributeMissing"
-	// Ignored: agents don't follow a field, and follow the others.
+	// Ignored means that agents do not apply one field as written, but apply all the others.
 	Ignored Reason = "Ignored"
-	// Invalid: agents follow no field, and keep what they have.
+	// Invalid means that agents apply no field and keep their previous settings.
 	Invalid Reason = "Invalid"
-	// SinkUnusable: no event can go to a sink.
+	// SinkUnusable means that events cannot be delivered to the sink or the dead-letter sink.
 	SinkUnusable Reason = "SinkUnusable"
 )
 
-// Resolve returns what agents follow, apart from where they are and the addresses of their sinks, and each thing that the
-// owner should know. Object has the annotations and labels that the logger reads. The settings are nil if a field has no
-// meaning: to guess one could send what the owner excludes.
-func Resolve(l Spec, object metadata.Object, rules Policy) (*agentconfig.Settings, []Problem) {
-	r := &resolution{Spec: l, object: object, rules: rules, settings: &agentconfig.Settings{
-		Mode: l.Mode, Paths: l.Paths, Payload: l.Payload, Streams: l.Streams, Profile: l.Profile, MaxPayloadBytes: rules.DefaultMaxPayloadBytes,
-	}}
-	if rules.Payload == agentconfig.PayloadNone {
-		r.settings.Payload = agentconfig.PayloadNone
+// Resolve validates a logger and translates it into agent settings. object supplies the annotations and labels that
+// the logger refers to. The caller fills in the identity of the service and the resolved sink URLs.
+//
+// The settings are nil if any problem has the reason Invalid, because guessing the meaning of an invalid field could
+// log data that the user meant to exclude.
+func Resolve(spec Spec, object metadata.Object, policy Policy) (*agentconfig.Settings, []Problem) {
+	r := &resolver{
+		spec:   spec,
+		object: object,
+		policy: policy,
+		settings: &agentconfig.Settings{
+			Mode:    spec.Mode,
+			Paths:   spec.Paths,
+			Payload: spec.Payload,
+			Streams: spec.Streams,
+			Profile: spec.Profile,
+		},
 	}
-	if most := rules.PayloadBytesLimit; l.MaxPayloadBytes != nil {
-		r.settings.MaxPayloadBytes = *l.MaxPayloadBytes
-		if most > 0 && *l.MaxPayloadBytes > most {
-			r.settings.MaxPayloadBytes = most
-			r.refuse(Ignored, fmt.Sprintf("the agent's memory takes bodies of %d bytes", most),
-				fmt.Sprintf("write at most that, or a higher memory limit in %s.resources.limits.memory", l.FieldPath), "maxPayloadBytes")
-		}
+
+	r.resolvePayload()
+	r.resolveSampling()
+	r.validatePaths()
+	r.validateSinks()
+	r.resolveDelivery()
+	r.resolveMetadata()
+	if r.hasInvalidField() {
+		return nil, r.problems
 	}
-	if l.Sampling != nil {
-		var isPercent bool
-		if r.settings.Sampling.Percent, isPercent = percentOf(l.Sampling.Percent); !isPercent {
-			r.invalid("sampling.percent", "it is no percentage", "write a decimal number above 0 and up to 100, with at most four digits after the point, such as 0.5")
-		}
-	}
-	if err := r.settings.Paths.Validate(); err != nil {
-		r.invalid("paths", err.Error(), "")
-	}
-	r.checkSinks()
-	r.setDelivery()
-	r.setMetadata()
-	isInvalid := func(p Problem) bool { return p.Reason == Invalid }
-	if err := r.settings.Validate(); err != nil && !slices.ContainsFunc(r.problems, isInvalid) {
-		r.invalid("", err.Error(), "")
-	}
-	if slices.ContainsFunc(r.problems, isInvalid) {
+
+	// The agent's own validation covers the remaining fields, such as the enums.
+	if err := r.settings.Validate(); err != nil {
+		r.rejectInvalid("", err.Error(), "")
 		return nil, r.problems
 	}
 	return r.settings, r.problems
 }
 
-// resolution is one call of Resolve.
-type resolution struct {
-	Spec
+// resolver holds the inputs and the accumulated results of one call to Resolve.
+type resolver struct {
+	spec   Spec
 	object metadata.Object
-	rules  Policy
+	policy Policy
 
 	settings *agentconfig.Settings
 	problems []Problem
 }
 
-// refuse adds a problem of fields of the logger for which admission refuses the object.
-func (r *resolution) refuse(reason Reason, message, remedy string, fields ...string) {
-	for i := range fields {
-		fields[i] = r.at(fields[i])
+// resolvePayload applies the cluster policy to payload and maxPayloadBytes.
+func (r *resolver) resolvePayload() {
+	if r.policy.Payload == agentconfig.PayloadNone {
+		r.settings.Payload = agentconfig.PayloadNone
 	}
-	r.problems = append(r.problems, Problem{Fields: fields, Reason: reason, Message: message, Remedy: remedy, Blocking: true})
+
+	limit := r.policy.PayloadBytesLimit
+	switch {
+	case r.spec.MaxPayloadBytes == nil:
+		r.settings.MaxPayloadBytes = r.policy.DefaultMaxPayloadBytes
+	case limit > 0 && *r.spec.MaxPayloadBytes > limit:
+		r.settings.MaxPayloadBytes = limit
+		message := fmt.Sprintf("maxPayloadBytes exceeds the %d bytes that the agent's memory limit allows", limit)
+		remedy := fmt.Sprintf("lower it, or raise %s.resources.limits.memory", r.spec.FieldPath)
+		r.reject(Ignored, message, remedy, "maxPayloadBytes")
+	default:
+		r.settings.MaxPayloadBytes = *r.spec.MaxPayloadBytes
+	}
 }
 
-// invalid refuses a field without which the others can't be followed.
-func (r *resolution) invalid(field, message, remedy string) {
-	r.refuse(Invalid, message, remedy, field)
+// percentPattern is the same pattern as in the CRD schema of Sampling.Percent.
+var percentPattern = regexp.MustCompile(`^[0-9]{1,3}(\.[0-9]{1,4})?$`)
+
+func (r *resolver) resolveSampling() {
+	sampling := r.spec.Sampling
+	if sampling == nil {
+		return
+	}
+
+	percent, err := strconv.ParseFloat(sampling.Percent, 64)
+	isWellFormed := err == nil && percentPattern.MatchString(sampling.Percent)
+	if !isWellFormed || percent <= 0 || percent > 100 {
+		r.rejectInvalid("sampling.percent", "invalid sampling percentage",
+			"must be a decimal number greater than 0 and at most 100, with up to four decimal places, such as 0.5")
+		return
+	}
+	r.settings.Sampling.Percent = percent
 }
 
-// at returns the path of a field of the logger.
-func (r *resolution) at(field string) string {
-	return strings.Trim(r.FieldPath+"."+field, ".")
+func (r *resolver) validatePaths() {
+	if err := r.settings.Paths.Validate(); err != nil {
+		r.rejectInvalid("paths", err.Error(), "")
+	}
 }
 
-var percent = regexp.MustCompile(`^[0-9]{1,3}(\.[0-9]{1,4})?$`)
+// reject records a blocking problem. The fields are relative to the logger.
+func (r *resolver) reject(reason Reason, message, remedy string, fields ...string) {
+	problem := Problem{Reason: reason, Message: message, Remedy: remedy, Blocking: true}
+	for _, field := range fields {
+		problem.Fields = append(problem.Fields, r.fieldPath(field))
+	}
+	r.problems = append(r.problems, problem)
+}
 
-func percentOf(text string) (number float64, isPercent bool) {
-	number, err := strconv.ParseFloat(text, 64)
-	return number, err == nil && percent.MatchString(text) && number > 0 && number <= 100
+// rejectInvalid records a blocking problem that invalidates the whole logger.
+func (r *resolver) rejectInvalid(field, message, remedy string) {
+	r.reject(Invalid, message, remedy, field)
+}
+
+func (r *resolver) hasInvalidField() bool {
+	return slices.ContainsFunc(r.problems, func(p Problem) bool { return p.Reason == Invalid })
+}
+
+// fieldPath returns the full path of a logger field, or the path of the logger itself if field is empty.
+func (r *resolver) fieldPath(field string) string {
+	return strings.Trim(r.spec.FieldPath+"."+field, ".")
 }

@@ -3,135 +3,144 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package loggerspec says what a logger means. Admission, conditions, sidenote dev and the agent in the place of KServe's
-// follow from Resolve, so they can't disagree. The package is pure.
+// Package loggerspec defines the logger field of Sidenote's APIs and translates it into agent settings.
+//
+// Admission, status conditions, sidenote dev and the agent's KServe-compatible mode all interpret a logger through
+// Resolve, so they cannot disagree about it. The package does no I/O and no logging.
 package loggerspec
 
 import "github.com/sidenote-dev/sidenote/pkg/agentconfig"
 
-// Spec is what an owner writes about events. A cluster's API has more: the resources of an agent's container.
+// Spec is the part of a logger that does not depend on Kubernetes or Knative types. The cluster API has additional
+// fields, such as the resources of the agent container.
 type Spec struct {
-	// FieldPath is that of the logger in its object, such as spec.predictor.logger.
+	// FieldPath is the path of the logger within its object, such as "spec.predictor.logger". It prefixes the field
+	// paths in each Problem.
 	FieldPath string `json:"-"`
 
 	EventSpec `json:",inline"`
-	Sink      *Destination `json:"sink"`
-	URL       *string      `json:"url"`
-	Delivery  *Delivery    `json:"delivery"`
+
+	// Sink is the destination of the events. It is mutually exclusive with URL.
+	Sink *Destination `json:"sink"`
+	// URL is the destination of the events as an absolute http or https URL.
+	URL *string `json:"url"`
+	// Delivery configures retries, timeouts and the dead-letter sink.
+	Delivery *Delivery `json:"delivery"`
 }
 
-// EventSpec selects exchanges, and says what their events carry. It is a part of the API.
+// EventSpec selects which exchanges are logged and what their events contain. An
+// exchange is one HTTP request with its response.
 //
 // +k8s:deepcopy-gen=true
 type EventSpec struct {
-	// Mode selects which sides of an exchange are sent: all, request or response. A
-	// failure belongs to the side of the response. Default: all.
+	// Mode selects what is logged: all (requests and responses), request or
+	// response. Failure events count as responses. Default: all.
 	// +optional
 	// +kubebuilder:validation:Enum=all;request;response
 	Mode agentconfig.Mode `json:"mode,omitempty"`
-	// Profile selects the types, ids and attributes of the events: sidenote, or
-	// kserve, which subscribers of KServe's logger understand. Default: sidenote.
+	// Profile selects the event format (types, IDs and attributes): sidenote, or
+	// kserve for compatibility with consumers of KServe's logger. Default: sidenote.
 	// +optional
 	// +kubebuilder:validation:Enum=sidenote;kserve
 	Profile agentconfig.Profile `json:"profile,omitempty"`
-	// MetadataAnnotations lists keys of annotations of the InferenceService, or of
-	// the bound Knative Service. Each event carries the value of each as an
-	// attribute. The attribute's name is the part of the key after the last slash,
-	// in lower case, without characters other than a-z and 0-9; it must match
-	// ^[a-z][a-z0-9]{0,19}$. A key may be a pattern such as example.com/*, for all keys
-	// with that prefix. A changed value reaches running agents in about ten seconds. At most 32 attributes together
-	// with metadata, 1 KiB in one value, 4 KiB in all. Default: none.
+	// MetadataAnnotations lists annotation keys of the InferenceService or the bound
+	// Knative Service. Each annotation is added to every event as a CloudEvents
+	// attribute. The attribute name is the part of the key after the last slash,
+	// lowercased and stripped of characters other than a-z and 0-9; it must match
+	// ^[a-z][a-z0-9]{0,19}$. A pattern such as example.com/* selects all keys with
+	// that prefix. Running agents pick up a changed value in about ten seconds.
+	// Limits, shared with metadata: 32 attributes, 1 KiB per value, 4 KiB in total.
+	// Default: none.
 	// +optional
 	// +listType=atomic
 	MetadataAnnotations []string `json:"metadataAnnotations,omitempty"`
-	// Metadata lists attributes, each with the source of its value: an annotation, a
-	// label, a header of the request, or a fixed value. Default: none.
+	// Metadata lists CloudEvents attributes to add to every event. Each value comes
+	// from an annotation, a label, a request header or a literal. Default: none.
 	// +optional
 	// +listType=atomic
 	Metadata []MetadataSource `json:"metadata,omitempty"`
-	// Paths lists patterns that select the inference requests by path. * matches
-	// any characters, slashes included. A pattern with a leading ! excludes paths.
-	// Examples: /v1/models/*:predict, !/internal/*. At most 32 patterns of 256
-	// bytes each. Default, also with exclusions only: every path, except health
-	// probes, requests for metadata and metrics scrapes.
+	// Paths lists patterns that select the requests to log by URL path. * matches any
+	// characters, including slashes. A leading ! excludes the matching paths.
+	// Examples: /v1/models/*:predict, !/internal/*. At most 32 patterns of 256 bytes
+	// each. If the list is empty or has only exclusions, it starts from the default:
+	// every path except health probes, metadata requests and metrics scrapes.
 	// +optional
 	// +listType=atomic
 	Paths []string `json:"paths,omitempty"`
-	// Payload says whether events carry the bodies of requests and responses: All, or
-	// None, which sends everything else. If the ConfigMap config-logger says None, no
-	// logger can loosen it. Default: All.
+	// Payload controls whether events include request and response bodies: All, or
+	// None to send events without bodies. If the ConfigMap config-logger sets None,
+	// a logger cannot override it. Default: All.
 	// +optional
 	// +kubebuilder:validation:Enum=All;None
 	Payload agentconfig.Payload `json:"payload,omitempty"`
-	// MaxPayloadBytes is the largest body in bytes that an event carries. With a larger
-	// one the event has no data, and the attribute omitted. From 1 to 16777216, and at
-	// most an eighth of the agent's memory limit. Default: max-payload-bytes of the
-	// ConfigMap config-agent, which is 716800.
+	// MaxPayloadBytes is the maximum size of a body in an event, in bytes. A larger
+	// body is omitted: the event has no data and has the attribute "omitted". Must be
+	// between 1 and 16777216, and at most one eighth of the agent's memory limit.
+	// Default: max-payload-bytes in the ConfigMap config-agent (716800).
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	// +kubebuilder:validation:Maximum=16777216
 	MaxPayloadBytes *int64 `json:"maxPayloadBytes,omitempty"`
-	// Streams selects the data of a response that is a stream: frames, the frames as the
-	// model sent them, or merged, the merged response of the OpenAI and Anthropic APIs.
-	// Default: frames.
+	// Streams controls how a streaming response is logged: frames keeps the frames as
+	// the model sent them, and merged combines an OpenAI or Anthropic stream into a
+	// single response. Default: frames.
 	// +optional
 	// +kubebuilder:validation:Enum=frames;merged
 	Streams agentconfig.Streams `json:"streams,omitempty"`
-	// Sampling sends the events of some exchanges only, and of the others every failure.
-	// Default: all exchanges.
+	// Sampling logs only a percentage of the exchanges (request/response pairs).
+	// Failures are always logged. Default: every exchange is logged.
 	// +optional
 	Sampling *Sampling `json:"sampling,omitempty"`
 }
 
-// Sampling selects exchanges by chance. Each event has the attribute sampledrate,
-// which says how many exchanges it stands for.
+// Sampling logs a random sample of the exchanges. The attribute "sampledrate" of
+// each event is the number of exchanges that it represents.
 //
 // +k8s:deepcopy-gen=true
 type Sampling struct {
-	// Percent is the share of the exchanges that are sent: a decimal number above 0
-	// and up to 100, with at most four digits after the point, such as "1" or "0.5".
-	// Required.
+	// Percent is the percentage of exchanges to log: a decimal number greater than 0
+	// and at most 100, with up to four decimal places, such as "1" or "0.5". Required.
 	// +kubebuilder:validation:Pattern=`^[0-9]{1,3}(\.[0-9]{1,4})?$`
 	Percent string `json:"percent"`
 }
 
-// MetadataSource names an attribute and the source of its value: exactly one of
-// annotation, label, header and value.
+// MetadataSource defines one event attribute and the source of its value. Exactly
+// one of annotation, label, header and value must be set.
 //
 // +k8s:deepcopy-gen=true
 type MetadataSource struct {
 	// Attribute is the name of the CloudEvents attribute. It must match
-	// ^[a-z][a-z0-9]{0,19}$. Names that CloudEvents, Knative or the event itself
-	// uses are refused. Required.
+	// ^[a-z][a-z0-9]{0,19}$ and must not be reserved by CloudEvents, Knative or
+	// Sidenote. Required.
 	Attribute string `json:"attribute"`
-	// Annotation is the key of an annotation of the InferenceService, or of the
-	// bound Knative Service.
+	// Annotation is the key of an annotation on the InferenceService or the bound
+	// Knative Service.
 	// +optional
 	Annotation string `json:"annotation,omitempty"`
-	// Label is the key of a label of the InferenceService, or of the bound Knative
+	// Label is the key of a label on the InferenceService or the bound Knative
 	// Service.
 	// +optional
 	Label string `json:"label,omitempty"`
-	// Header is the name of a header of the client's request. Case doesn't matter.
-	// Both events of an exchange carry its value, if the request has the header.
-	// Header values may have the bytes that the other attributes leave of 4 KiB.
-	// Headers that carry credentials are refused: Authorization,
-	// Proxy-Authorization, Cookie, Set-Cookie, and those that the cluster's deny list
-	// matches.
+	// Header is the case-insensitive name of a request header. If the request has the
+	// header, its value is added to both the request and the response event. Header
+	// values share what the other attributes leave of the 4 KiB limit. Headers that
+	// carry credentials are rejected: Authorization, Proxy-Authorization, Cookie,
+	// Set-Cookie, and any that match the cluster's deny list.
 	// +optional
 	Header string `json:"header,omitempty"`
-	// Value is a fixed value: text of one line of at most 1 KiB.
+	// Value is a literal value: a single line of at most 1 KiB.
 	// +optional
 	Value string `json:"value,omitempty"`
 }
 
-// Destination is a Destination of Knative: an object, a URI, or both.
+// Destination mirrors Knative's duckv1.Destination: an object reference, a URI, or a reference with a URI that is
+// relative to the object's address.
 type Destination struct {
 	Ref *ObjectReference `json:"ref"`
 	URI string           `json:"uri"`
 }
 
-// ObjectReference names an object.
+// ObjectReference identifies a Kubernetes object.
 type ObjectReference struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -139,7 +148,7 @@ type ObjectReference struct {
 	Namespace  string `json:"namespace"`
 }
 
-// Delivery is a DeliverySpec of Knative Eventing.
+// Delivery mirrors Knative Eventing's DeliverySpec. Durations are in ISO 8601 format.
 type Delivery struct {
 	DeadLetterSink *Destination `json:"deadLetterSink"`
 	Retry          *int32       `json:"retry"`
