@@ -3,11 +3,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package knativeconfig follows the ConfigMaps of Knative Serving that decide
-// what a Knative Service may have.
+// Package knativeconfig watches the Knative Serving ConfigMaps that determine how a Knative Service is defaulted and
+// validated, and which queue-proxy image it runs.
 package knativeconfig
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"sync/atomic"
@@ -24,81 +25,88 @@ import (
 	"knative.dev/serving/pkg/deployment"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	_ "github.com/sidenote-dev/sidenote/pkg/knativeconfig/schema" // Or Knative ends the process.
+
+	// Without this workaround, sharedmain exits at startup.
+	_ "github.com/sidenote-dev/sidenote/pkg/knativeconfig/schema"
 )
 
-// ServingNamespaceEnv names the environment variable with the namespace that
-// Knative Serving is installed in.
+// ServingNamespaceEnv is the environment variable that holds the namespace of the Knative Serving installation. The
+// default is knative-serving.
 const ServingNamespaceEnv = "SERVING_NAMESPACE"
 
 const defaultServingNamespace = "knative-serving"
 
-// NewServingStore returns a store of Serving's configuration, which calls the
-// functions after each change. Where a ConfigMap is missing its defaults hold,
-// for Serving may be installed later.
+// NewStore returns a config store for a reconciler, with the configuration of both Sidenote and Knative Serving.
+// watcher supplies Sidenote's ConfigMaps. onChange is called after any of the ConfigMaps changes.
+func NewStore(ctx context.Context, watcher configmap.Watcher, onChange func()) reconciler.ConfigStore {
+	onAfterStore := func(string, any) { onChange() }
+	sidenoteStore := config.NewStore(logging.FromContext(ctx).Named("config-store"), onAfterStore)
+	sidenoteStore.WatchConfigs(watcher)
+	return compositeStore{sidenoteStore, NewServingStore(ctx, onAfterStore)}
+}
+
+// NewServingStore returns a config store with Knative Serving's configuration, which it watches until ctx is done. The
+// onAfterStore callbacks are called after each change. A missing ConfigMap yields its defaults, because Serving may be
+// installed later. If the watch cannot be started, the process exits.
 func NewServingStore(ctx context.Context, onAfterStore ...func(name string, value any)) reconciler.ConfigStore {
 	logger := logging.FromContext(ctx).Named("serving-config-store")
-	namespace := os.Getenv(ServingNamespaceEnv)
-	if namespace == "" {
-		namespace = defaultServingNamespace
-	}
-	store := servingconfig.NewStore(logger, onAfterStore...)
+	namespace := cmp.Or(os.Getenv(ServingNamespaceEnv), defaultServingNamespace)
+
 	watcher := informer.NewInformedWatcher(kubeclient.Get(ctx), namespace)
-	for _, name := range []string{servingconfig.DefaultsConfigName, servingconfig.FeaturesConfigName, autoscalerconfig.ConfigName} {
-		empty := corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace}}
-		watcher.WatchWithDefault(empty, store.OnConfigChanged)
+	watchOptional := func(name string, observer configmap.Observer) {
+		emptyConfigMap := corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace}}
+		watcher.WatchWithDefault(emptyConfigMap, observer)
 	}
-	queueProxy := new(queueProxyImage)
-	empty := corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: deployment.ConfigName, Namespace: namespace}}
-	watcher.WatchWithDefault(empty, func(c *corev1.ConfigMap) {
-		queueProxy.Store(c.Data[deployment.QueueSidecarImageKey])
-		for _, call := range onAfterStore {
-			call(c.Name, nil)
+
+	servingStore := servingconfig.NewStore(logger, onAfterStore...)
+	watchOptional(servingconfig.DefaultsConfigName, servingStore.OnConfigChanged)
+	watchOptional(servingconfig.FeaturesConfigName, servingStore.OnConfigChanged)
+	watchOptional(autoscalerconfig.ConfigName, servingStore.OnConfigChanged)
+
+	imageStore := new(queueProxyImageStore)
+	watchOptional(deployment.ConfigName, func(configMap *corev1.ConfigMap) {
+		imageStore.image.Store(configMap.Data[deployment.QueueSidecarImageKey])
+		for _, callback := range onAfterStore {
+			callback(configMap.Name, nil)
 		}
 	})
+
 	if err := watcher.Start(ctx.Done()); err != nil {
-		logger.Fatalw("Failed to follow the ConfigMaps of Knative Serving", "namespace", namespace, "error", err)
+		logger.Fatalw("Failed to watch the Knative Serving ConfigMaps", "namespace", namespace, "error", err)
 	}
-	return stores{store, queueProxy}
+	return compositeStore{servingStore, imageStore}
 }
 
-// queueProxyImage is the image of queue-proxy that Serving runs.
-type queueProxyImage struct{ atomic.Value }
+// compositeStore combines several config stores into one.
+type compositeStore []reconciler.ConfigStore
 
 // ToContext implements reconciler.ConfigStore.
-func (i *queueProxyImage) ToContext(ctx context.Context) context.Context {
-	return WithQueueProxyImage(ctx, i.Load().(string))
-}
-
-type queueProxyKey struct{}
-
-// WithQueueProxyImage returns a context for QueueProxyImage.
-func WithQueueProxyImage(ctx context.Context, image string) context.Context {
-	return context.WithValue(ctx, queueProxyKey{}, image)
-}
-
-// QueueProxyImage returns the image of queue-proxy that Serving runs, or "" if the context doesn't say.
-func QueueProxyImage(ctx context.Context) string {
-	image, _ := ctx.Value(queueProxyKey{}).(string)
-	return image
-}
-
-// NewStore returns a store of the configuration of Sidenote and of Knative Serving, for a reconciler. It calls changed
-// after each change.
-func NewStore(ctx context.Context, watcher configmap.Watcher, changed func()) reconciler.ConfigStore {
-	onAfterStore := func(string, any) { changed() }
-	store := config.NewStore(logging.FromContext(ctx).Named("config-store"), onAfterStore)
-	store.WatchConfigs(watcher)
-	return stores{store, NewServingStore(ctx, onAfterStore)}
-}
-
-// stores makes one configuration store of several.
-type stores []reconciler.ConfigStore
-
-// ToContext implements reconciler.ConfigStore.
-func (s stores) ToContext(ctx context.Context) context.Context {
+func (s compositeStore) ToContext(ctx context.Context) context.Context {
 	for _, store := range s {
 		ctx = store.ToContext(ctx)
 	}
 	return ctx
+}
+
+// queueProxyImageStore holds the queue-proxy image from Serving's config-deployment.
+type queueProxyImageStore struct {
+	image atomic.Value // string
+}
+
+// ToContext implements reconciler.ConfigStore.
+func (s *queueProxyImageStore) ToContext(ctx context.Context) context.Context {
+	return WithQueueProxyImage(ctx, s.image.Load().(string))
+}
+
+type queueProxyImageKey struct{}
+
+// WithQueueProxyImage returns a context that carries the queue-proxy image that Knative Serving runs.
+func WithQueueProxyImage(ctx context.Context, image string) context.Context {
+	return context.WithValue(ctx, queueProxyImageKey{}, image)
+}
+
+// QueueProxyImage returns the queue-proxy image that Knative Serving runs, or "" if ctx does not carry one.
+func QueueProxyImage(ctx context.Context) string {
+	image, _ := ctx.Value(queueProxyImageKey{}).(string)
+	return image
 }

@@ -3,14 +3,17 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package schema lets the programs that Knative's sharedmain starts run with the OpenTelemetry of go.mod.
+// Package schema works around an OpenTelemetry schema URL conflict in Knative's sharedmain. Import it for its side
+// effect.
+//
+// At startup, sharedmain merges its own OpenTelemetry resource with the SDK's default resource, and exits if their
+// schema URLs differ. Knative uses the schema of OpenTelemetry 1.44, but that release has a known vulnerability, so
+// go.mod requires a newer one. This package removes the schema URL from the default resource, which then merges with
+// any other.
 package schema
 
 import "go.opentelemetry.io/otel/sdk/resource"
 
-// Knative merges its resource with the default one of OpenTelemetry when a process starts, and ends it if their
-// schemas differ. That of Knative is from OpenTelemetry 1.44, which has a known vulnerability. Without a schema, the
-// default one merges with any.
 func init() {
 	*resource.Default() = *resource.NewSchemaless(resource.Default().Attributes()...)
 }
