@@ -17,34 +17,50 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// Component is a part of an InferenceService that is a Knative Service.
+const (
+	// settingsService is the Kubernetes Service of the InferenceService controller, which serves the settings of the
+	// components' agents.
+	settingsService = "inferenceservice-controller"
+
+	// predictorHostEnvName is the environment variable that gives a transformer or explainer the predictor's hostname.
+	predictorHostEnvName = "PREDICTOR_HOST"
+)
+
+// Component is the predictor, transformer or explainer of an InferenceService. Each runs as one Knative Service.
 type Component struct {
 	Type v1beta1.ComponentType
-	// InferenceService is the InferenceService.
+	// InferenceService is the object that the component belongs to.
 	InferenceService *v1beta1.InferenceService
-	// Spec is what Of has of the component, or an empty one if it has none.
+	// Spec is the spec of the component. It is empty, but not nil, if the InferenceService does not define it.
 	Spec *v1beta1.PredictorSpec
 }
 
-// NewComponent returns a component of an InferenceService, whether there is one or
-// not: it has the names in any case.
-func NewComponent(is *v1beta1.InferenceService, component v1beta1.ComponentType) Component {
-	spec := is.Spec.Component(component)
+// NewComponent returns a component of an InferenceService. The InferenceService does not have to define the component:
+// the result still provides its names.
+func NewComponent(isvc *v1beta1.InferenceService, componentType v1beta1.ComponentType) Component {
+	spec := isvc.Spec.Component(componentType)
 	if spec == nil {
 		spec = &v1beta1.PredictorSpec{}
 	}
-	return Component{Type: component, InferenceService: is, Spec: spec}
+	return Component{Type: componentType, InferenceService: isvc, Spec: spec}
 }
 
-// Subject returns the component with its logger.
+// Subject returns the component as a subject for logging. The caller fills in the resolved sinks and the namespace
+// limits.
 func (c Component) Subject() sidecar.Subject {
+	isvc := c.InferenceService
 	return sidecar.Subject{
-		Namespace: c.InferenceService.Namespace, Service: c.InferenceService.ServiceName(c.Type), ControllerService: "inferenceservice-controller",
-		InferenceService: c.InferenceService.Name, Component: c.Type,
-		Logger: c.Spec.Logger, Metadata: c.InferenceService.MetadataObject(),
+		Namespace:        isvc.Namespace,
+		Service:          isvc.ServiceName(c.Type),
+		SettingsService:  settingsService,
+		InferenceService: isvc.Name,
+		Component:        c.Type,
+		Logger:           c.Spec.Logger,
+		Metadata:         isvc.MetadataObject(),
 	}
 }
 
+// labels returns the labels that identify the component's Knative Service and pods.
 func (c Component) labels() map[string]string {
 	return map[string]string{
 		serving.InferenceServiceLabelKey: c.InferenceService.Name,
@@ -52,41 +68,47 @@ func (c Component) labels() map[string]string {
 	}
 }
 
-// predictorHost is the environment variable with the predictor's address. Its
-// mention in a container's arguments or environment means that the container
-// says itself how it reads the address.
-const predictorHost = "PREDICTOR_HOST"
-
-// tellPredictor tells the container that serves a transformer or an explainer
-// where the predictor is: by an environment variable, and by the arguments that
-// KServe gives, for which the images of KServe are made.
-func (c Component) tellPredictor(pod *corev1.PodSpec) {
+// addPredictorHost passes the predictor's hostname to the serving container of a transformer or explainer. It sets
+// $PREDICTOR_HOST and adds the flags that KServe passes, which images built for KServe expect. A container that refers
+// to $(PREDICTOR_HOST) has its own way of reading the hostname, and gets no flags.
+func (c Component) addPredictorHost(pod *corev1.PodSpec) {
 	container, port := sidecar.ServingContainer(pod.Containers)
 	if c.Type == v1beta1.PredictorComponent || container == nil {
 		return
 	}
-	host := c.InferenceService.ServiceName(v1beta1.PredictorComponent) + "." + c.InferenceService.Namespace
-	if !readsPredictorHost(container) {
-		c.addArgument(container, "--model_name", c.InferenceService.Name)
-		c.addArgument(container, "--predictor_host", host)
-		c.addArgument(container, "--http_port", strconv.Itoa(int(port.ContainerPort)))
+	isvc := c.InferenceService
+	host := isvc.ServiceName(v1beta1.PredictorComponent) + "." + isvc.Namespace
+
+	if !referencesPredictorHost(container) {
+		addFlagIfMissing(container, "--model_name", isvc.Name)
+		addFlagIfMissing(container, "--predictor_host", host)
+		addFlagIfMissing(container, "--http_port", strconv.Itoa(int(port.ContainerPort)))
 	}
-	if !slices.ContainsFunc(container.Env, func(v corev1.EnvVar) bool { return v.Name == predictorHost }) {
-		// First, so that those after it may refer to it.
-		container.Env = slices.Insert(container.Env, 0, corev1.EnvVar{Name: predictorHost, Value: host})
+
+	isPredictorHostEnv := func(env corev1.EnvVar) bool { return env.Name == predictorHostEnvName }
+	if !slices.ContainsFunc(container.Env, isPredictorHostEnv) {
+		// Insert it first, because a variable can only refer to those before it.
+		container.Env = slices.Insert(container.Env, 0, corev1.EnvVar{Name: predictorHostEnvName, Value: host})
 	}
 }
 
-// addArgument adds an argument that the owner did not write.
-func (Component) addArgument(container *corev1.Container, name, value string) {
-	written := func(argument string) bool { return argument == name || strings.HasPrefix(argument, name+"=") }
-	if !slices.ContainsFunc(container.Args, written) && !slices.ContainsFunc(container.Command, written) {
-		container.Args = append(container.Args, name, value)
+// addFlagIfMissing appends a flag to the container's arguments, unless its command or arguments already have it.
+func addFlagIfMissing(container *corev1.Container, flag, value string) {
+	for _, arg := range slices.Concat(container.Command, container.Args) {
+		if arg == flag || strings.HasPrefix(arg, flag+"=") {
+			return
+		}
 	}
+	container.Args = append(container.Args, flag, value)
 }
 
-func readsPredictorHost(container *corev1.Container) bool {
-	mentions := func(text string) bool { return strings.Contains(text, "$("+predictorHost+")") }
-	return slices.ContainsFunc(container.Args, mentions) || slices.ContainsFunc(container.Command, mentions) ||
-		slices.ContainsFunc(container.Env, func(v corev1.EnvVar) bool { return mentions(v.Value) })
+// referencesPredictorHost reports whether the command, arguments or environment contain "$(PREDICTOR_HOST)".
+func referencesPredictorHost(container *corev1.Container) bool {
+	values := slices.Concat(container.Command, container.Args)
+	for _, env := range container.Env {
+		values = append(values, env.Value)
+	}
+	return slices.ContainsFunc(values, func(value string) bool {
+		return strings.Contains(value, "$("+predictorHostEnvName+")")
+	})
 }

@@ -15,54 +15,105 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// DesiredService returns the Knative Service that a component is to have, and its Revisions that had all of the traffic. Live
-// is the one that there is, or nil. Agent is that of a new template, or nil for none. The context carries Serving's
-// configuration.
+// DesiredService returns the desired Knative Service of a component and its rollout state. existing is the current
+// Service, or nil. agent is the agent to inject into a new template, or nil for none. Anything that should appear in
+// the status is added to problems. ctx must carry Knative Serving's configuration.
 //
-// Only the owner's change of the model's part, or a wish for an agent's container that there isn't, creates a Revision.
-// So does another client's change of the model, which is reverted. A problem says that the client has done so again and
-// again.
-func DesiredService(ctx context.Context, c Component, live *servingv1.Service, agent *sidecar.Agent, problems v1beta1.Problems) (*servingv1.Service, Rollout) {
-	owner := MakeTemplate(c)
-	if agent != nil && sidecar.ValidateInjected(ctx, owner) == nil {
-		// The model comes first: it is served without the agent, or with the one that it has.
-		if err := sidecar.ValidateInjected(ctx, sidecar.Inject(owner, agent)); err != nil {
-			condition, reason := v1beta1.LoggerReady, "NoAgent"
-			if live != nil && sidecar.HasAgent(&live.Spec.Template) {
-				condition, reason = v1beta1.AgentCurrent, "Behind"
-			}
-			problems.Add(condition, reason, err.Error())
-			agent = nil
-		}
-	}
-	if live == nil {
-		// The Revisions of an earlier one are gone.
-		return c.service(nil, sidecar.Inject(owner, agent), allToLatest()), Rollout{}
-	}
-	template := &live.Spec.Template
-	isReverted := agent != nil && !sidecar.HasAgent(template)
-	if isReverted {
-		if err := sidecar.CheckRevertLoop(live, sidecar.Inject(owner, agent), c.InferenceService.UID); err != nil {
+// The template changes, which creates a Revision, only if:
+//
+//   - the user changed the model (see TemplatesEquivalent);
+//   - the logger needs an agent that the template lacks, or one with different resources or a different spool;
+//   - another client changed the model or removed the agent. That change is reverted, unless the client keeps
+//     repeating it, which is reported as a problem instead.
+func DesiredService(
+	ctx context.Context, c Component, existing *servingv1.Service, agent *sidecar.Agent, problems v1beta1.Problems,
+) (*servingv1.Service, Rollout) {
+	userTemplate := MakeTemplate(c)
+
+	// Serving the model takes priority over logging. If the agent would make the template invalid, continue without an
+	// agent, or with the one that is already injected.
+	if err := checkAgentAccepted(ctx, userTemplate, agent); err != nil {
+		if existing != nil && sidecar.HasAgent(&existing.Spec.Template) {
+			problems.Add(v1beta1.AgentCurrent, "Behind", err.Error())
+		} else {
 			problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
-			agent, isReverted = nil, false
+		}
+		agent = nil
+	}
+
+	if existing == nil {
+		// Reset the rollout state: if there was an earlier Service, its Revisions were deleted with it.
+		return c.makeService(nil, sidecar.Inject(userTemplate, agent), allTrafficToLatest()), Rollout{}
+	}
+
+	uid := c.InferenceService.UID
+	status := c.InferenceService.Status.Components[c.Type]
+	template := &existing.Spec.Template
+
+	// Writes that another client may undo are counted, so that the two do not create Revisions forever.
+	countAttempt := false
+	if agent != nil && !sidecar.HasAgent(template) {
+		if err := sidecar.CheckRevertLoop(existing, sidecar.Inject(userTemplate, agent), uid); err != nil {
+			problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
+			agent = nil
+		} else {
+			countAttempt = true
 		}
 	}
-	record, last := sidecar.GetInjectionRecord(template), c.InferenceService.Status.Components[c.Type]
-	isNew := record == nil || !TemplatesEquivalent(ctx, &record.Template, owner) || agent != nil && (record.Agent == nil || !record.Agent.SameUserOptions(&agent.ContainerOptions))
-	if isNew {
-		template = sidecar.Inject(owner, agent)
-	} else if !equality.Semantic.DeepDerivative(record.Template, *sidecar.Remove(ctx, nil, template)) {
-		// Serving and policies may add to the model, and a policy may change what this controller writes.
-		if err := sidecar.CheckRevertLoop(live, template, c.InferenceService.UID); err != nil {
+
+	record := sidecar.GetInjectionRecord(template)
+	isNewTemplate := needsNewTemplate(ctx, record, userTemplate, agent)
+	if isNewTemplate {
+		template = sidecar.Inject(userTemplate, agent)
+	} else if hasDrifted(ctx, template, record) {
+		// If the generation is still the one that this controller wrote, the drift comes from a mutating webhook, and
+		// writing again would not remove it.
+		changedByOtherClient := existing.Generation != status.ServiceGeneration
+		if err := sidecar.CheckRevertLoop(existing, template, uid); err != nil {
 			problems.Add(v1beta1.AgentCurrent, "ChangedAgain", err.Error())
-		} else if live.Generation != last.ServiceGeneration {
-			template, isReverted = sidecar.ReplaceUserTemplate(template, &record.Template), true
+		} else if changedByOtherClient {
+			template = sidecar.ReplaceUserTemplate(template, &record.Template)
+			countAttempt = true
 		}
 	}
-	rollout, traffic := Rollout{last.LatestRolledoutRevision, last.PreviousRolledoutRevision}.observe(live).split(c.Spec.CanaryTrafficPercent, live, isNew)
-	service := c.service(live, template, traffic)
-	if isReverted {
-		sidecar.RecordRolloutAttempt(service, c.InferenceService.UID)
+
+	rollout := Rollout{Latest: status.LatestRolledoutRevision, Previous: status.PreviousRolledoutRevision}
+	rollout = rollout.observe(existing)
+	rollout, traffic := rollout.splitTraffic(c.Spec.CanaryTrafficPercent, existing, isNewTemplate)
+
+	service := c.makeService(existing, template, traffic)
+	if countAttempt {
+		sidecar.RecordRolloutAttempt(service, uid)
 	}
 	return service, rollout
+}
+
+// checkAgentAccepted returns an error if Knative Serving accepts the user's template by itself, but rejects it with
+// the agent injected.
+func checkAgentAccepted(ctx context.Context, userTemplate *sidecar.Template, agent *sidecar.Agent) error {
+	agentCanBeAtFault := agent != nil && sidecar.ValidateInjected(ctx, userTemplate) == nil
+	if !agentCanBeAtFault {
+		return nil
+	}
+	return sidecar.ValidateInjected(ctx, sidecar.Inject(userTemplate, agent))
+}
+
+// needsNewTemplate reports whether the template with the given record, which may be nil, must be rebuilt. Removing
+// the logger is no reason to do so: the agent stays until the next Revision.
+func needsNewTemplate(
+	ctx context.Context, record *sidecar.InjectionRecord, userTemplate *sidecar.Template, agent *sidecar.Agent,
+) bool {
+	if record == nil || !TemplatesEquivalent(ctx, &record.Template, userTemplate) {
+		return true
+	}
+	if agent == nil {
+		return false
+	}
+	return record.Agent == nil || !record.Agent.SameUserOptions(&agent.ContainerOptions)
+}
+
+// hasDrifted reports whether a field that is set in the recorded user's template has a different value in template.
+// Fields that Knative Serving or a mutating webhook added do not count.
+func hasDrifted(ctx context.Context, template *sidecar.Template, record *sidecar.InjectionRecord) bool {
+	return !equality.Semantic.DeepDerivative(record.Template, *sidecar.Remove(ctx, nil, template))
 }

@@ -23,168 +23,301 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 
 	_ "knative.dev/pkg/system/testing"
 )
 
-var spool = Logger("spool: {sizeLimit: 1Gi}")
+// The image repositories of the two queue-proxy builds.
+const (
+	sidenoteQueueProxy = "sidenote-queue-proxy"
+	upstreamQueueProxy = "upstream-queue-proxy"
+)
 
-// decided returns what the predictor is to have, as the API server stores it.
-func decided(ctx context.Context, is *v1beta1.InferenceService, live *servingv1.Service, problems v1beta1.Problems) *servingv1.Service {
-	c := NewComponent(is, v1beta1.PredictorComponent)
+var spoolPatch = fixture.Logger("spool: {sizeLimit: 1Gi}")
+
+// reconcile simulates the controller and the API server for the predictor. It computes the desired Knative Service,
+// defaults it, increments its generation if the spec changed, and records that generation in the status of isvc.
+func reconcile(
+	ctx context.Context, isvc *v1beta1.InferenceService, existing *servingv1.Service, problems v1beta1.Problems,
+) *servingv1.Service {
+	component := NewComponent(isvc, v1beta1.PredictorComponent)
 	var agent *sidecar.Agent
-	if c.Spec.Logger != nil {
-		cluster := config.FromContextOrDefaults(ctx)
-		cluster.Agent.Image = cmp.Or(cluster.Agent.Image, "agent:v1")
-		agent = c.Subject().DesiredAgent(ctx, cluster)
+	if component.Spec.Logger != nil {
+		cfg := config.FromContextOrDefaults(ctx)
+		cfg.Agent.Image = cmp.Or(cfg.Agent.Image, "agent:v1")
+		agent = component.Subject().DesiredAgent(ctx, cfg)
 	}
-	service, _ := DesiredService(ctx, c, live, agent, problems)
+
+	service, _ := DesiredService(ctx, component, existing, agent, problems)
 	switch {
-	case live == nil:
+	case existing == nil:
 		service.SetDefaults(apis.WithinCreate(ctx))
-	case equality.Semantic.DeepEqual(live, service):
-		return live
+	case equality.Semantic.DeepEqual(existing, service):
+		return existing
 	default:
-		service.SetDefaults(apis.WithinUpdate(ctx, live))
+		service.SetDefaults(apis.WithinUpdate(ctx, existing))
 	}
-	if live == nil || !equality.Semantic.DeepEqual(live.Spec, service.Spec) {
+	if existing == nil || !equality.Semantic.DeepEqual(existing.Spec, service.Spec) {
 		service.Generation++
 	}
-	is.Status.Components = map[v1beta1.ComponentType]v1beta1.ComponentStatus{v1beta1.PredictorComponent: {ServiceGeneration: service.Generation}}
+
+	isvc.Status.Components = map[v1beta1.ComponentType]v1beta1.ComponentStatus{
+		v1beta1.PredictorComponent: {ServiceGeneration: service.Generation},
+	}
 	return service
 }
 
-// Each Revision can cost a GPU. docs/architecture/revisions.md says when there is one.
-func TestWhatCreatesARevision(t *testing.T) {
-	newDefaults := func(ctx context.Context) context.Context {
-		serving := servingconfig.FromContextOrDefaults(ctx)
-		serving.Defaults.EnableServiceLinks, serving.Defaults.RevisionTimeoutSeconds = new(true), 77
-		serving.Features.SecurePodDefaults = servingconfig.Enabled
-		return servingconfig.ToContext(ctx, serving)
+// clusterOption changes the cluster configuration that a context carries.
+type clusterOption func(context.Context) context.Context
+
+func withNewServingDefaults(ctx context.Context) context.Context {
+	servingConfig := servingconfig.FromContextOrDefaults(ctx)
+	servingConfig.Defaults.EnableServiceLinks = new(true)
+	servingConfig.Defaults.RevisionTimeoutSeconds = 77
+	servingConfig.Features.SecurePodDefaults = servingconfig.Enabled
+	return servingconfig.ToContext(ctx, servingConfig)
+}
+
+func withNewAgentImage(ctx context.Context) context.Context {
+	cfg := config.FromContextOrDefaults(ctx)
+	cfg.Agent.Image = "agent:v2"
+	return config.ToContext(ctx, cfg)
+}
+
+// withQueueProxy makes Knative Serving run the given queue-proxy image, and allows agents to run in Sidenote's.
+func withQueueProxy(image string) clusterOption {
+	return func(ctx context.Context) context.Context {
+		cfg := config.FromContextOrDefaults(ctx)
+		cfg.Agent.QueueProxyImage = sidenoteQueueProxy + ":v1"
+		servingConfig := servingconfig.FromContextOrDefaults(ctx)
+		servingConfig.Features.QueueProxyMountPodInfo = servingconfig.Allowed
+
+		ctx = config.ToContext(ctx, cfg)
+		ctx = servingconfig.ToContext(ctx, servingConfig)
+		return knativeconfig.WithQueueProxyImage(ctx, image)
 	}
-	newAgent := func(ctx context.Context) context.Context {
-		cluster := config.FromContextOrDefaults(ctx)
-		cluster.Agent.Image = "agent:v2"
-		return config.ToContext(ctx, cluster)
-	}
-	// Knative Serving runs this queue-proxy, and ours is the agent's place.
-	queueProxy := func(image string) func(context.Context) context.Context {
-		return func(ctx context.Context) context.Context {
-			cluster, serving := config.FromContextOrDefaults(ctx), servingconfig.FromContextOrDefaults(ctx)
-			cluster.Agent.QueueProxyImage, serving.Features.QueueProxyMountPodInfo = "ours:v1", servingconfig.Allowed
-			return knativeconfig.WithQueueProxyImage(config.ToContext(servingconfig.ToContext(ctx, serving), cluster), image)
-		}
-	}
-	for what, test := range map[string]struct {
-		given     string
-		before    func(context.Context) context.Context
-		owner     string
-		platform  func(context.Context) context.Context
-		revisions int64
-		// containers are those of the first Revision, if it matters.
-		containers int
+}
+
+// Each Revision starts new model pods and may need an additional GPU. docs/architecture/revisions.md lists the changes
+// that create one.
+func TestChangesThatCreateRevision(t *testing.T) {
+	tests := map[string]struct {
+		// initialPatch and initialCluster apply when the InferenceService is created.
+		initialPatch   string
+		initialCluster clusterOption
+		// userChange and clusterChange are applied afterwards.
+		userChange    string
+		clusterChange clusterOption
+
+		wantNewRevision bool
+		// wantContainers is the number of containers in the first Revision. It is not checked if it is zero.
+		wantContainers int
 	}{
-		"a spool in queue-proxy":          {before: queueProxy("ours"), owner: spool, revisions: 2, containers: 1},
-		"an image in queue-proxy":         {before: queueProxy("ours"), owner: Model("image: model:v2"), revisions: 2, containers: 1},
-		"a mode in queue-proxy":           {before: queueProxy("ours"), owner: Logger("mode: request"), revisions: 1, containers: 1},
-		"our queue-proxy":                 {before: queueProxy("knatives"), platform: queueProxy("ours"), revisions: 1, containers: 2},
-		"Knative's own queue-proxy":       {before: queueProxy("ours"), platform: queueProxy("knatives"), revisions: 1, containers: 1},
-		"another queue-proxy of Sidenote": {before: queueProxy("ours:v1"), platform: queueProxy("ours:v2"), revisions: 1, containers: 1},
+		"change image": {
+			userChange:      fixture.Model("image: model:v2"),
+			wantNewRevision: true,
+		},
+		"add spool": {
+			userChange:      spoolPatch,
+			wantNewRevision: true,
+		},
+		"change autoscaling target": {
+			userChange:      fixture.Annotations(`autoscaling.knative.dev/target: "5"`),
+			wantNewRevision: true,
+		},
+		"add logger": {
+			initialPatch:    fixture.Predictor("logger: null"),
+			userChange:      fixture.Logger(""),
+			wantNewRevision: true,
+		},
 
-		"an image":                     {owner: Model("image: model:v2"), revisions: 2},
-		"a spool":                      {owner: spool, revisions: 2},
-		"a target of the autoscaler":   {owner: Annotations(`autoscaling.knative.dev/target: "5"`), revisions: 2},
-		"a logger where there is none": {given: Predictor("logger: null"), owner: Logger(""), revisions: 2},
+		"remove logger":            {userChange: fixture.Predictor("logger: null")},
+		"change logged annotation": {userChange: fixture.Annotations("team: research")},
+		"change Helm label":        {userChange: "metadata: {labels: {helm.sh/chart: model-1.2.3}}"},
+		"change mode":              {userChange: fixture.Logger("mode: request")},
+		"change sink":              {userChange: fixture.Logger("url: http://collector.example")},
+		"change rollout duration":  {userChange: fixture.Annotations("serving.knative.dev/rollout-duration: 60s")},
+		"upgrade agent":            {clusterChange: withNewAgentImage},
+		"change Serving defaults":  {clusterChange: withNewServingDefaults},
+		"change Serving defaults with duplicate environment variables": {
+			initialPatch: fixture.Model(
+				"image: model, env: [{name: A, value: a}, {name: B, value: $(A)}, {name: A, value: b}]"),
+			clusterChange: withNewServingDefaults,
+		},
 
-		"the logger's end":          {owner: Predictor("logger: null"), revisions: 1},
-		"a listed annotation":       {owner: Annotations("team: research"), revisions: 1},
-		"a label of a tool's":       {owner: "metadata: {labels: {helm.sh/chart: model-1.2.3}}", revisions: 1},
-		"a mode":                    {owner: Logger("mode: request"), revisions: 1},
-		"a sink":                    {owner: Logger("url: http://collector.example"), revisions: 1},
-		"how a Service rolls out":   {owner: Annotations("serving.knative.dev/rollout-duration: 60s"), revisions: 1},
-		"a new agent":               {platform: newAgent, revisions: 1},
-		"other defaults of Serving": {platform: newDefaults, revisions: 1},
-		"an odd environment":        {given: Model("image: model, env: [{name: A, value: a}, {name: B, value: $(A)}, {name: A, value: b}]"), platform: newDefaults, revisions: 1},
-	} {
-		t.Run(what, func(t *testing.T) {
-			ctx, is, problems := t.Context(), InferenceService(test.given), make(v1beta1.Problems)
-			if test.before != nil {
-				ctx = test.before(ctx)
+		"add spool to agent in queue-proxy": {
+			initialCluster:  withQueueProxy(sidenoteQueueProxy),
+			userChange:      spoolPatch,
+			wantNewRevision: true,
+			wantContainers:  1,
+		},
+		"change image with agent in queue-proxy": {
+			initialCluster:  withQueueProxy(sidenoteQueueProxy),
+			userChange:      fixture.Model("image: model:v2"),
+			wantNewRevision: true,
+			wantContainers:  1,
+		},
+		"change mode of agent in queue-proxy": {
+			initialCluster: withQueueProxy(sidenoteQueueProxy),
+			userChange:     fixture.Logger("mode: request"),
+			wantContainers: 1,
+		},
+		"switch to Sidenote queue-proxy": {
+			initialCluster: withQueueProxy(upstreamQueueProxy),
+			clusterChange:  withQueueProxy(sidenoteQueueProxy),
+			wantContainers: 2,
+		},
+		"switch to upstream queue-proxy": {
+			initialCluster: withQueueProxy(sidenoteQueueProxy),
+			clusterChange:  withQueueProxy(upstreamQueueProxy),
+			wantContainers: 1,
+		},
+		"upgrade Sidenote queue-proxy": {
+			initialCluster: withQueueProxy(sidenoteQueueProxy + ":v1"),
+			clusterChange:  withQueueProxy(sidenoteQueueProxy + ":v2"),
+			wantContainers: 1,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			ctx := t.Context()
+			if test.initialCluster != nil {
+				ctx = test.initialCluster(ctx)
 			}
-			live := decided(ctx, is, nil, problems)
-			if got := len(live.Spec.Template.Spec.Containers); test.containers > 0 && got != test.containers {
-				t.Errorf("%d containers, want %d", got, test.containers)
+			isvc := fixture.InferenceService(test.initialPatch)
+			problems := make(v1beta1.Problems)
+
+			service := reconcile(ctx, isvc, nil, problems)
+			got := len(service.Spec.Template.Spec.Containers)
+			if test.wantContainers > 0 && got != test.wantContainers {
+				t.Errorf("got %d containers, want %d", got, test.wantContainers)
 			}
-			is = Patched(is, test.owner)
-			if test.platform != nil {
-				ctx = test.platform(ctx)
+
+			isvc = fixture.Patched(isvc, test.userChange)
+			if test.clusterChange != nil {
+				ctx = test.clusterChange(ctx)
 			}
+			// Reconcile repeatedly to check that the Service converges.
 			for range 3 {
-				live = decided(ctx, is, live, problems)
+				service = reconcile(ctx, isvc, service, problems)
 			}
-			if live.Generation != test.revisions || len(problems) > 0 {
-				t.Errorf("%d Revisions, want %d: %v", live.Generation, test.revisions, problems)
+
+			wantGeneration := int64(1)
+			if test.wantNewRevision {
+				wantGeneration = 2
+			}
+			if service.Generation != wantGeneration {
+				t.Errorf("got generation %d, want %d", service.Generation, wantGeneration)
+			}
+			if len(problems) > 0 {
+				t.Errorf("got problems %v, want none", problems)
 			}
 		})
 	}
 }
 
-// What another client changes is reverted. After three rounds the status names the client instead.
-func TestAnotherClientsChangeIsReverted(t *testing.T) {
-	for what, test := range map[string]struct {
-		change func(*sidecar.Template)
-		says   apis.ConditionType
+// A change by another client is reverted three times. After that, the status names the client instead.
+func TestExternalChangesAreReverted(t *testing.T) {
+	const maxReverts = 3
+
+	tests := map[string]struct {
+		change        func(*sidecar.Template)
+		wantCondition apis.ConditionType
 	}{
-		"the model": {func(t *sidecar.Template) { t.Spec.Containers[0].Image = "mirror/model" }, v1beta1.AgentCurrent},
-		"no agent": {func(t *sidecar.Template) {
-			t.Spec.Containers = slices.DeleteFunc(t.Spec.Containers, func(c corev1.Container) bool { return c.Name == v1beta1.AgentContainerName })
-		}, v1beta1.LoggerReady},
-	} {
-		is, problems := InferenceService(), make(v1beta1.Problems)
-		live := decided(t.Context(), is, nil, problems)
-		want := live.Spec.Template.DeepCopy()
-		for round := range 5 {
-			test.change(&live.Spec.Template)
-			live.Generation++
-			live.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "mirror", Time: new(metav1.Now())}}
-			live = decided(t.Context(), is, live, problems)
-			if isReverted := equality.Semantic.DeepEqual(want, &live.Spec.Template); isReverted != (round < 3) {
-				t.Errorf("%s, round %d: reverted is %v", what, round, isReverted)
+		"model changed": {
+			change:        func(template *sidecar.Template) { template.Spec.Containers[0].Image = "mirror/model" },
+			wantCondition: v1beta1.AgentCurrent,
+		},
+		"agent removed": {
+			change: func(template *sidecar.Template) {
+				isAgent := func(c corev1.Container) bool { return c.Name == v1beta1.AgentContainerName }
+				template.Spec.Containers = slices.DeleteFunc(template.Spec.Containers, isAgent)
+			},
+			wantCondition: v1beta1.LoggerReady,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			isvc := fixture.InferenceService()
+			problems := make(v1beta1.Problems)
+			service := reconcile(t.Context(), isvc, nil, problems)
+			originalTemplate := service.Spec.Template.DeepCopy()
+
+			for round := 1; round <= maxReverts+2; round++ {
+				test.change(&service.Spec.Template)
+				service.Generation++
+				service.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "mirror", Time: new(metav1.Now())}}
+
+				service = reconcile(t.Context(), isvc, service, problems)
+
+				isReverted := equality.Semantic.DeepEqual(originalTemplate, &service.Spec.Template)
+				if want := round <= maxReverts; isReverted != want {
+					t.Errorf("round %d: got reverted %t, want %t", round, isReverted, want)
+				}
 			}
-		}
-		if said := problems[test.says]; len(said) == 0 || !strings.Contains(said[0].Message, `"mirror"`) {
-			t.Errorf("%s: the problems are %v", what, problems)
-		}
+
+			got := problems[test.wantCondition]
+			if len(got) == 0 || !strings.Contains(got[0].Message, `"mirror"`) {
+				t.Errorf("got problems %v, want one for %s that names the client", problems, test.wantCondition)
+			}
+		})
 	}
 }
 
-// Where Knative Serving refuses the agent, the model is served without it, or with the one that it has.
-func TestTheModelIsServedWhereTheAgentIsRefused(t *testing.T) {
-	for what, test := range map[string]struct {
-		logger   string
-		features map[string]string
-		hasAgent bool
-		says     apis.ConditionType
+// If Knative Serving would reject the agent, the model is served without an agent, or with the one it already has.
+func TestModelIsServedWhenAgentIsRejected(t *testing.T) {
+	tests := map[string]struct {
+		loggerPatch     string
+		disabledFeature string
+		// hasAgent creates the Service, with an agent, before loggerPatch is applied.
+		hasAgent      bool
+		wantCondition apis.ConditionType
 	}{
-		"several containers": {Logger(""), map[string]string{"multi-container": "disabled"}, false, v1beta1.LoggerReady},
-		"a spool":            {spool, map[string]string{"kubernetes.podspec-volumes-emptydir": "disabled"}, false, v1beta1.LoggerReady},
-		"a spool, later":     {spool, map[string]string{"kubernetes.podspec-volumes-emptydir": "disabled"}, true, v1beta1.AgentCurrent},
-	} {
-		ctx, is, problems := withFeatures(t, test.features), InferenceService(), make(v1beta1.Problems)
-		var live *servingv1.Service
-		if test.hasAgent {
-			live = decided(ctx, is, nil, problems)
-		}
-		is = Patched(is, test.logger)
-		for range 3 {
-			live = decided(ctx, is, live, problems)
-		}
-		if err := live.Validate(ctx).Filter(apis.ErrorLevel); err != nil || live.Generation != 1 || sidecar.HasAgent(&live.Spec.Template) != test.hasAgent {
-			t.Errorf("%s: generation %d, %v", what, live.Generation, err)
-		}
-		if len(problems[test.says]) == 0 {
-			t.Errorf("%s: nothing says so: %v", what, problems)
-		}
+		"multi-container disabled": {
+			loggerPatch:     fixture.Logger(""),
+			disabledFeature: "multi-container",
+			wantCondition:   v1beta1.LoggerReady,
+		},
+		"spool with emptyDir disabled": {
+			loggerPatch:     spoolPatch,
+			disabledFeature: "kubernetes.podspec-volumes-emptydir",
+			wantCondition:   v1beta1.LoggerReady,
+		},
+		"spool added later with emptyDir disabled": {
+			loggerPatch:     spoolPatch,
+			disabledFeature: "kubernetes.podspec-volumes-emptydir",
+			hasAgent:        true,
+			wantCondition:   v1beta1.AgentCurrent,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			ctx := contextWithFeatures(t, map[string]string{test.disabledFeature: "disabled"})
+			isvc := fixture.InferenceService()
+			problems := make(v1beta1.Problems)
+			var service *servingv1.Service
+			if test.hasAgent {
+				service = reconcile(ctx, isvc, nil, problems)
+			}
+
+			isvc = fixture.Patched(isvc, test.loggerPatch)
+			for range 3 {
+				service = reconcile(ctx, isvc, service, problems)
+			}
+
+			if errs := service.Validate(ctx).Filter(apis.ErrorLevel); errs != nil {
+				t.Errorf("got validation errors %v, want none", errs)
+			}
+			if service.Generation != 1 {
+				t.Errorf("got generation %d, want 1", service.Generation)
+			}
+			if got := sidecar.HasAgent(&service.Spec.Template); got != test.hasAgent {
+				t.Errorf("HasAgent: got %t, want %t", got, test.hasAgent)
+			}
+			if len(problems[test.wantCondition]) == 0 {
+				t.Errorf("got problems %v, want one for %s", problems, test.wantCondition)
+			}
+		})
 	}
 }

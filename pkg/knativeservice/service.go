@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package knativeservice builds the Knative Service of each component of an InferenceService, and validates what can't
-// become one. It does no I/O.
+// Package knativeservice builds and validates the Knative Service for each component of an InferenceService. It does
+// no I/O.
 package knativeservice
 
 import (
@@ -21,28 +21,34 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// serviceAnnotations are the annotations that Knative reads from a Service.
-var serviceAnnotations = []string{knativeserving.RolloutDurationKey}
+// The annotations and labels that Knative reads from the Service rather than from its template. They are copied from
+// the InferenceService.
+var (
+	serviceAnnotationKeys = []string{knativeserving.RolloutDurationKey}
+	serviceLabelKeys      = []string{netapi.VisibilityLabelKey}
+)
 
-// serviceLabels are the labels that Knative reads from a Service.
-var serviceLabels = []string{netapi.VisibilityLabelKey}
-
-// MakeTemplate returns the template that a component's owner gives. What Serving would default and we own is written
-// explicitly.
+// MakeTemplate returns the user's template for a component: its Revision template without the agent. Fields that
+// Sidenote manages are set explicitly instead of being left to Knative Serving's defaults.
 func MakeTemplate(component Component) *sidecar.Template {
-	is := component.InferenceService.DeepCopy()
-	// No webhook may have done so.
-	is.SetDefaults(context.Background())
-	component = NewComponent(is, component.Type)
+	// The InferenceService may have bypassed the defaulting webhook.
+	isvc := component.InferenceService.DeepCopy()
+	isvc.SetDefaults(context.Background())
+	component = NewComponent(isvc, component.Type)
 	spec := component.Spec
+
 	pod := *spec.PodSpec.DeepCopy()
-	component.tellPredictor(&pod)
+	component.addPredictorHost(&pod)
 	if pod.EnableServiceLinks == nil {
-		// Serving sets its default only when a Service is created.
+		// Knative Serving only defaults this field on creation, so an update would otherwise clear it.
 		pod.EnableServiceLinks = ptr.Bool(false)
 	}
+
 	return &sidecar.Template{
-		ObjectMeta: metav1.ObjectMeta{Labels: templateLabels(component), Annotations: templateAnnotations(component)},
+		ObjectMeta: metav1.ObjectMeta{
+			Labels:      templateLabels(component),
+			Annotations: templateAnnotations(component),
+		},
 		Spec: servingv1.RevisionSpec{
 			PodSpec:                     pod,
 			ContainerConcurrency:        spec.ContainerConcurrency,
@@ -53,33 +59,44 @@ func MakeTemplate(component Component) *sidecar.Template {
 	}
 }
 
-// service returns a component's Knative Service with a template: a new one, or the live one with what we own. It
-// leaves the labels and annotations of others.
-func (c Component) service(live *servingv1.Service, template *sidecar.Template, traffic []servingv1.TrafficTarget) *servingv1.Service {
-	service := live.DeepCopy()
+// makeService returns the component's Knative Service with the given template and traffic. It starts from a copy of
+// existing, if that is not nil, and preserves the labels and annotations that other clients have set.
+func (c Component) makeService(
+	existing *servingv1.Service, template *sidecar.Template, traffic []servingv1.TrafficTarget,
+) *servingv1.Service {
+	isvc := c.InferenceService
+	service := existing.DeepCopy()
 	if service == nil {
-		service = &servingv1.Service{ObjectMeta: metav1.ObjectMeta{
-			Name: c.InferenceService.ServiceName(c.Type), Namespace: c.InferenceService.Namespace,
-			OwnerReferences: []metav1.OwnerReference{*kmeta.NewControllerRef(c.InferenceService)},
-		}}
+		service = &servingv1.Service{
+			ObjectMeta: metav1.ObjectMeta{
+				Name:            isvc.ServiceName(c.Type),
+				Namespace:       isvc.Namespace,
+				OwnerReferences: []metav1.OwnerReference{*kmeta.NewControllerRef(isvc)},
+			},
+		}
 	}
-	service.Spec.Template, service.Spec.Traffic = *template.DeepCopy(), traffic
-	takeOver(&service.Labels, c.labels(), c.InferenceService.Labels, serviceLabels)
-	takeOver(&service.Annotations, nil, c.InferenceService.Annotations, serviceAnnotations)
+
+	service.Spec.Template = *template.DeepCopy()
+	service.Spec.Traffic = traffic
+
+	service.Annotations = syncKeys(service.Annotations, isvc.Annotations, serviceAnnotationKeys)
+	service.Labels = syncKeys(service.Labels, isvc.Labels, serviceLabelKeys)
+	maps.Copy(service.Labels, c.labels())
 	return service
 }
 
-// takeOver sets our own entries, and those of some keys as the owner has them.
-func takeOver(live *map[string]string, own, owners map[string]string, keys []string) {
-	if *live == nil {
-		*live = make(map[string]string)
+// syncKeys copies the given keys from src to dst, and deletes from dst those that src does not have. It returns dst,
+// which it allocates if it is nil.
+func syncKeys(dst, src map[string]string, keys []string) map[string]string {
+	if dst == nil {
+		dst = make(map[string]string)
 	}
-	maps.Copy(*live, own)
 	for _, key := range keys {
-		if value, found := owners[key]; found {
-			(*live)[key] = value
+		if value, found := src[key]; found {
+			dst[key] = value
 		} else {
-			delete(*live, key)
+			delete(dst, key)
 		}
 	}
+	return dst
 }

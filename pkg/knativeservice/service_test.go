@@ -6,23 +6,30 @@ SPDX-License-Identifier: Apache-2.0
 package knativeservice
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-// An upgrade of Sidenote must build the same template of the same InferenceService, or it rolls every model.
-func TestTheTemplateStaysTheSame(t *testing.T) {
-	const probes = "readinessProbe: {httpGet: {path: /ready}}, livenessProbe: {httpGet: {path: /live}}"
-	is := InferenceService(`
-metadata: {annotations: {owner: null, version: null, features.knative.dev/http-full-duplex: enabled}}
+// This test pins the output of MakeTemplate. If a Sidenote upgrade changed it, every model would get a new Revision.
+func TestMakeTemplateIsStable(t *testing.T) {
+	isvc := fixture.InferenceService(`
+metadata:
+  annotations: {owner: null, version: null, features.knative.dev/http-full-duplex: enabled}
 spec:
   predictor:
-    containers: [{image: model:v1, ports: [{name: h2c, containerPort: 9000}], ` + probes + `}, {image: tokenizer:v1}]
+    containers:
+    - image: model:v1
+      ports: [{name: h2c, containerPort: 9000}]
+      readinessProbe: {httpGet: {path: /ready}}
+      livenessProbe: {httpGet: {path: /live}}
+    - image: tokenizer:v1
     minReplicas: 1
     maxReplicas: 3
     scaleTarget: 50
@@ -33,22 +40,47 @@ spec:
     idleTimeoutSeconds: 40
     serviceAccountName: trainer
     enableServiceLinks: true
-  transformer: {containers: [{image: transformer:v1}]}`)
-	for component, want := range map[v1beta1.ComponentType]string{
+  transformer:
+    containers:
+    - image: transformer:v1`)
+
+	wantTemplates := map[v1beta1.ComponentType]string{
 		v1beta1.PredictorComponent: `
 metadata:
-  annotations: {autoscaling.knative.dev/min-scale: "1", autoscaling.knative.dev/max-scale: "3", autoscaling.knative.dev/target: "50", autoscaling.knative.dev/metric: rps}
+  annotations:
+    team: ai-platform
+    features.knative.dev/http-full-duplex: enabled
+    autoscaling.knative.dev/min-scale: "1"
+    autoscaling.knative.dev/max-scale: "3"
+    autoscaling.knative.dev/target: "50"
+    autoscaling.knative.dev/metric: rps
+  labels:
+    serving.kubeflow.org/inferenceservice: my-model
+    serving.kubeflow.org/component: predictor
 spec:
   containers:
-  - {name: kfserving-container, image: model:v1, ports: [{name: h2c, containerPort: 9000}], ` + probes + `}
-  - {name: kfserving-container-2, image: tokenizer:v1}
+  - name: kfserving-container
+    image: model:v1
+    ports: [{name: h2c, containerPort: 9000}]
+    readinessProbe: {httpGet: {path: /ready}}
+    livenessProbe: {httpGet: {path: /live}}
+  - name: kfserving-container-2
+    image: tokenizer:v1
   containerConcurrency: 4
   timeoutSeconds: 60
   responseStartTimeoutSeconds: 50
   idleTimeoutSeconds: 40
   serviceAccountName: trainer
   enableServiceLinks: true`,
+
 		v1beta1.TransformerComponent: `
+metadata:
+  annotations:
+    team: ai-platform
+    features.knative.dev/http-full-duplex: enabled
+  labels:
+    serving.kubeflow.org/inferenceservice: my-model
+    serving.kubeflow.org/component: transformer
 spec:
   containers:
   - name: kfserving-container
@@ -57,47 +89,77 @@ spec:
     env: [{name: PREDICTOR_HOST, value: my-model-predictor-default.models}]
     ports: [{containerPort: 8080}]
   enableServiceLinks: false`,
-	} {
-		wanted := FromYAML[sidecar.Template](want, Annotations("team: ai-platform, features.knative.dev/http-full-duplex: enabled"),
-			"metadata: {labels: {serving.kubeflow.org/inferenceservice: my-model, serving.kubeflow.org/component: "+string(component)+"}}")
-		if diff := cmp.Diff(wanted, MakeTemplate(NewComponent(is, component))); diff != "" {
-			t.Errorf("%s (-want, +got): %s", component, diff)
+	}
+	for componentType, wantYAML := range wantTemplates {
+		want := fixture.FromYAML[sidecar.Template](wantYAML)
+		got := MakeTemplate(NewComponent(isvc, componentType))
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("unexpected %s template (-want, +got):\n%s", componentType, diff)
 		}
 	}
 }
 
-func TestAnnotationsAndLabelsGoWhereKnativeReadsThem(t *testing.T) {
-	type places struct{ template, service bool }
-	nowhere, template, service := places{}, places{template: true}, places{service: true}
-	for entry, want := range map[[2]string]places{
-		{"annotations", "autoscaling.knative.dev/target"}:                         template,
-		{"annotations", "queue.sidecar.serving.knative.dev/cpu-resource-request"}: template,
-		{"annotations", "features.knative.dev/http-full-duplex"}:                  template,
-		{"annotations", "serving.knative.dev/progress-deadline"}:                  template,
-		{"annotations", "serving.knative.dev/rollout-duration"}:                   service,
-		{"annotations", "serving.knative.dev/creator"}:                            nowhere,
-		{"annotations", "team"}:                                                   template,
-		{"annotations", "cluster-autoscaler.kubernetes.io/safe-to-evict"}:         template,
-		{"annotations", "internal.serving.kserve.io/logger"}:                      nowhere,
-		{"annotations", "kubectl.kubernetes.io/last-applied-configuration"}:       nowhere,
-		{"annotations", "notautoscaling.knative.dev/target"}:                      nowhere,
-		{"annotations", "serving.kubeflow.org/autoscalerClass"}:                   nowhere,
-		{"annotations", "networking.knative.dev/visibility"}:                      nowhere,
-		{"labels", "networking.knative.dev/visibility"}:                           service,
-		{"labels", "app.kubernetes.io/name"}:                                      template,
-		{"labels", "team"}:                                                        template,
-		{"labels", "kueue.x-k8s.io/queue-name"}:                                   template,
-		{"labels", "serving.kserve.io/x"}:                                         nowhere,
-		{"labels", "serving.kubeflow.org/inferenceservice"}:                       nowhere,
-	} {
-		key := entry[1]
-		made, _ := DesiredService(t.Context(), NewComponent(InferenceService("metadata: {"+entry[0]+": {"+key+": given}}"), v1beta1.PredictorComponent), nil, nil, nil)
-		got := places{made.Spec.Template.Annotations[key] == "given", made.Annotations[key] == "given"}
-		if entry[0] == "labels" {
-			got = places{made.Spec.Template.Labels[key] == "given", made.Labels[key] == "given"}
+// Each annotation and label of an InferenceService is copied to where Knative reads it, or not at all.
+func TestMetadataPropagation(t *testing.T) {
+	const value = "user-value"
+
+	type placement struct {
+		onTemplate bool
+		onService  bool
+	}
+	var (
+		notPropagated = placement{}
+		templateOnly  = placement{onTemplate: true}
+		serviceOnly   = placement{onService: true}
+	)
+	makeService := func(field, key string) *servingv1.Service {
+		isvc := fixture.InferenceService(fmt.Sprintf("metadata: {%s: {%s: %s}}", field, key, value))
+		service, _ := DesiredService(t.Context(), NewComponent(isvc, v1beta1.PredictorComponent), nil, nil, nil)
+		return service
+	}
+
+	annotations := map[string]placement{
+		"autoscaling.knative.dev/target":                         templateOnly,
+		"queue.sidecar.serving.knative.dev/cpu-resource-request": templateOnly,
+		"features.knative.dev/http-full-duplex":                  templateOnly,
+		"serving.knative.dev/progress-deadline":                  templateOnly,
+		"serving.knative.dev/rollout-duration":                   serviceOnly,
+		"serving.knative.dev/creator":                            notPropagated,
+		"team":                                                   templateOnly,
+		"cluster-autoscaler.kubernetes.io/safe-to-evict":         templateOnly,
+		"internal.serving.kserve.io/logger":                      notPropagated,
+		"kubectl.kubernetes.io/last-applied-configuration":       notPropagated,
+		"notautoscaling.knative.dev/target":                      notPropagated,
+		"serving.kubeflow.org/autoscalerClass":                   notPropagated,
+		"networking.knative.dev/visibility":                      notPropagated,
+	}
+	for key, want := range annotations {
+		service := makeService("annotations", key)
+		got := placement{
+			onTemplate: service.Spec.Template.Annotations[key] == value,
+			onService:  service.Annotations[key] == value,
 		}
 		if got != want {
-			t.Errorf("%s goes to %+v, want %+v", entry, got, want)
+			t.Errorf("annotation %s: got %+v, want %+v", key, got, want)
+		}
+	}
+
+	labels := map[string]placement{
+		"networking.knative.dev/visibility":     serviceOnly,
+		"app.kubernetes.io/name":                templateOnly,
+		"team":                                  templateOnly,
+		"kueue.x-k8s.io/queue-name":             templateOnly,
+		"serving.kserve.io/x":                   notPropagated,
+		"serving.kubeflow.org/inferenceservice": notPropagated,
+	}
+	for key, want := range labels {
+		service := makeService("labels", key)
+		got := placement{
+			onTemplate: service.Spec.Template.Labels[key] == value,
+			onService:  service.Labels[key] == value,
+		}
+		if got != want {
+			t.Errorf("label %s: got %+v, want %+v", key, got, want)
 		}
 	}
 }

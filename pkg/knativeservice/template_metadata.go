@@ -19,44 +19,43 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// knativePrefixes begin the annotations that Knative reads from a Revision or
-// its pods. All others of Knative's stay on the InferenceService.
-var knativePrefixes = []string{
+// revisionAnnotationPrefixes are the prefixes of the annotations that Knative reads from a Revision or its pods.
+var revisionAnnotationPrefixes = []string{
 	autoscaling.GroupName + "/",
 	"queue.sidecar." + knativeserving.GroupName + "/",
 	"features.knative.dev/",
 }
 
-// keptDomains are the domains of annotations and labels that mean something on the InferenceService alone.
-var keptDomains = []string{"knative.dev", serving.GroupName, "kserve.io", "kubectl.kubernetes.io"}
+// reservedDomains are the domains of annotations and labels that are only meaningful on the InferenceService itself.
+// Keys in these domains and their subdomains are not propagated to the template, except for Revision annotations.
+var reservedDomains = []string{"knative.dev", serving.GroupName, "kserve.io", "kubectl.kubernetes.io"}
 
-// staysWithOwner reports whether an annotation or a label doesn't go to the template.
-func staysWithOwner(key string) bool {
-	domain, _, hasDomain := strings.Cut(key, "/")
-	return hasDomain && slices.ContainsFunc(keptDomains, func(kept string) bool {
-		return domain == kept || strings.HasSuffix(domain, "."+kept)
-	})
+// TemplatesEquivalent reports whether two user templates differ only in ways that do not justify a new Revision: in
+// labels, or in annotations that Knative does not read. Deployment tools change those with every release, so the pods
+// only get them with the next Revision. ctx must carry Knative Serving's configuration.
+func TemplatesEquivalent(ctx context.Context, a, b *sidecar.Template) bool {
+	return sidecar.TemplatesEqual(ctx, stripInformationalMetadata(a), stripInformationalMetadata(b))
 }
 
-// templateAnnotations returns the annotations of the template: the owner's, and what Knative reads there.
+// stripInformationalMetadata returns a copy of template without labels and with only the annotations that Knative
+// reads.
+func stripInformationalMetadata(template *sidecar.Template) *sidecar.Template {
+	template = template.DeepCopy()
+	template.Labels = nil
+	maps.DeleteFunc(template.Annotations, func(key, _ string) bool { return !isRevisionAnnotation(key) })
+	return template
+}
+
+// templateAnnotations returns the annotations that are propagated from the InferenceService, plus the autoscaling
+// annotations for the component's scaling fields. The fields take precedence.
 func templateAnnotations(c Component) map[string]string {
-	annotations := knativeAnnotations(c)
-	for key, value := range c.InferenceService.Annotations {
-		if !staysWithOwner(key) {
-			annotations[key] = value
-		}
-	}
-	return annotations
-}
-
-// knativeAnnotations returns the annotations that Knative reads from a template.
-func knativeAnnotations(c Component) map[string]string {
 	annotations := make(map[string]string)
 	for key, value := range c.InferenceService.Annotations {
-		if readByKnative(key) {
+		if isRevisionAnnotation(key) || !hasReservedDomain(key) {
 			annotations[key] = value
 		}
 	}
+
 	if replicas := c.Spec.MinReplicas; replicas != nil {
 		annotations[autoscaling.MinScaleAnnotationKey] = strconv.Itoa(int(*replicas))
 	}
@@ -72,31 +71,31 @@ func knativeAnnotations(c Component) map[string]string {
 	return annotations
 }
 
-// templateLabels returns the labels of the template: the owner's, and ours.
+// templateLabels returns the component's own labels, plus those that are propagated from the InferenceService.
 func templateLabels(c Component) map[string]string {
 	labels := c.labels()
 	for key, value := range c.InferenceService.Labels {
-		if !staysWithOwner(key) {
+		if !hasReservedDomain(key) {
 			labels[key] = value
 		}
 	}
 	return labels
 }
 
-// TemplatesEquivalent reports whether an owner changed nothing of a component that needs a Revision: the model's part, and what
-// Knative reads. Tools write other annotations and labels with each release, and pods get those with their next
-// Revision.
-func TemplatesEquivalent(ctx context.Context, a, b *sidecar.Template) bool {
-	a, b = a.DeepCopy(), b.DeepCopy()
-	for _, template := range []*sidecar.Template{a, b} {
-		template.Labels = nil
-		maps.DeleteFunc(template.Annotations, func(key, _ string) bool { return !readByKnative(key) })
+// isRevisionAnnotation reports whether Knative reads the annotation from a Revision or its pods.
+func isRevisionAnnotation(key string) bool {
+	if key == knativeserving.ProgressDeadlineAnnotationKey {
+		return true
 	}
-	return sidecar.TemplatesEqual(ctx, a, b)
+	return slices.ContainsFunc(revisionAnnotationPrefixes, func(prefix string) bool {
+		return strings.HasPrefix(key, prefix)
+	})
 }
 
-// readByKnative reports whether Knative reads an annotation of a Revision or its pods.
-func readByKnative(key string) bool {
-	return key == knativeserving.ProgressDeadlineAnnotationKey ||
-		slices.ContainsFunc(knativePrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+// hasReservedDomain reports whether an annotation or label key is in one of reservedDomains or a subdomain of one.
+func hasReservedDomain(key string) bool {
+	domain, _, hasDomain := strings.Cut(key, "/")
+	return hasDomain && slices.ContainsFunc(reservedDomains, func(reservedDomain string) bool {
+		return domain == reservedDomain || strings.HasSuffix(domain, "."+reservedDomain)
+	})
 }

@@ -14,64 +14,81 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// previousTag is the tag of the earlier Revision of a canary. KServe's is the
-// same.
+// previousTag is the traffic tag of the stable Revision during a canary rollout. KServe uses the same tag.
 const previousTag = "prev"
 
-// Rollout names the Revisions that had all of the traffic, the latest and the
-// one before it. Either may be "".
-type Rollout struct{ Latest, Previous string }
-
-// observe takes over what a Knative Service shows. A Revision that has all of
-// the traffic as the latest one is rolled out. The status may be of an earlier
-// specification, so both must say so.
-func (r Rollout) observe(live *servingv1.Service) Rollout {
-	if r.Latest == "" {
-		// A status that got lost must not promote a canary.
-		r.Latest = previousIn(live.Spec.Traffic)
-	}
-	if getsAll := func(target servingv1.TrafficTarget) bool {
-		return target.LatestRevision != nil && *target.LatestRevision && target.Percent != nil && *target.Percent == 100
-	}; slices.ContainsFunc(live.Spec.Traffic, getsAll) {
-		if i := slices.IndexFunc(live.Status.Traffic, getsAll); i >= 0 && live.Status.Traffic[i].RevisionName != r.Latest {
-			return Rollout{Latest: live.Status.Traffic[i].RevisionName, Previous: r.Latest}
-		}
-	}
-	return r
+// Rollout names the last two Revisions that were rolled out, meaning that they received 100% of the traffic. Either
+// name may be empty.
+type Rollout struct {
+	// Latest is the most recently rolled out Revision. During a canary rollout, it is the stable Revision.
+	Latest string
+	// Previous is the Revision that was rolled out before Latest.
+	Previous string
 }
 
-// split divides the traffic between the latest Revision and the one that was
-// rolled out before it. Of a latest Revision that is itself rolled out, it takes
-// the rest back: the one before it is rolled out then. NewTemplate says that a
-// new Revision is about to be the latest one.
-func (r Rollout) split(percent *int64, live *servingv1.Service, newTemplate bool) (Rollout, []servingv1.TrafficTarget) {
-	if percent == nil || *percent >= 100 {
-		return r, allToLatest()
+// observe returns the rollout state updated from the spec and status of the Knative Service.
+func (r Rollout) observe(service *servingv1.Service) Rollout {
+	if r.Latest == "" {
+		// Recover the stable Revision from the traffic block, so that losing the status does not promote a canary.
+		r.Latest = taggedRevision(service.Spec.Traffic, previousTag)
 	}
-	if !newTemplate && sidecar.LatestRevision(live) == r.Latest {
+
+	// The status may reflect an older spec, so the latest Revision only counts as rolled out if both agree.
+	if !slices.ContainsFunc(service.Spec.Traffic, sendsAllTrafficToLatest) {
+		return r
+	}
+	i := slices.IndexFunc(service.Status.Traffic, sendsAllTrafficToLatest)
+	if i < 0 || service.Status.Traffic[i].RevisionName == r.Latest {
+		return r
+	}
+	return Rollout{Latest: service.Status.Traffic[i].RevisionName, Previous: r.Latest}
+}
+
+// splitTraffic returns the updated rollout state and traffic targets that send canaryPercent to the latest Revision and
+// the rest to the stable one. All traffic goes to the latest Revision if canaryPercent is nil or there is no stable
+// Revision. isNewTemplate is true if the caller is about to create a new latest Revision.
+func (r Rollout) splitTraffic(
+	canaryPercent *int64, service *servingv1.Service, isNewTemplate bool,
+) (Rollout, []servingv1.TrafficTarget) {
+	if canaryPercent == nil || *canaryPercent >= 100 {
+		return r, allTrafficToLatest()
+	}
+
+	if !isNewTemplate && sidecar.LatestRevision(service) == r.Latest {
+		// The latest Revision is already rolled out. Roll it back to a canary, with its predecessor as the stable one.
 		if r.Previous == "" {
-			return r, allToLatest()
+			return r, allTrafficToLatest()
 		}
 		r.Latest = r.Previous
 	}
 	if r.Latest == "" {
-		return r, allToLatest()
+		return r, allTrafficToLatest()
 	}
-	return r, []servingv1.TrafficTarget{
-		{LatestRevision: ptr.Bool(true), Percent: ptr.Int64(*percent)},
-		{RevisionName: r.Latest, LatestRevision: ptr.Bool(false), Percent: ptr.Int64(100 - *percent), Tag: previousTag},
+
+	canary := servingv1.TrafficTarget{LatestRevision: ptr.Bool(true), Percent: ptr.Int64(*canaryPercent)}
+	stable := servingv1.TrafficTarget{
+		RevisionName:   r.Latest,
+		LatestRevision: ptr.Bool(false),
+		Percent:        ptr.Int64(100 - *canaryPercent),
+		Tag:            previousTag,
 	}
+	return r, []servingv1.TrafficTarget{canary, stable}
 }
 
-// allToLatest gives the latest Revision all of the traffic.
-func allToLatest() []servingv1.TrafficTarget {
+func allTrafficToLatest() []servingv1.TrafficTarget {
 	return []servingv1.TrafficTarget{{LatestRevision: ptr.Bool(true), Percent: ptr.Int64(100)}}
 }
 
-// previousIn returns the name of the Revision with the tag prev, or "".
-func previousIn(traffic []servingv1.TrafficTarget) string {
-	if i := slices.IndexFunc(traffic, func(target servingv1.TrafficTarget) bool { return target.Tag == previousTag }); i >= 0 {
-		return traffic[i].RevisionName
+func sendsAllTrafficToLatest(target servingv1.TrafficTarget) bool {
+	return ptr.BoolValue(target.LatestRevision) && ptr.Int64Value(target.Percent) == 100
+}
+
+// taggedRevision returns the name of the Revision with the given traffic tag, or "" if there is none.
+func taggedRevision(traffic []servingv1.TrafficTarget, tag string) string {
+	for _, target := range traffic {
+		if target.Tag == tag {
+			return target.RevisionName
+		}
 	}
 	return ""
 }

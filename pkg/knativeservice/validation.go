@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package knativeservice
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -18,58 +17,86 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// Validate says what Knative Serving would refuse of the Knative Services that
-// an InferenceService makes, by Serving's own rules and the cluster's
-// config-features and config-defaults, which the context carries. Of type
-// v1beta1.ChildValidation.
-func Validate(ctx context.Context, is *v1beta1.InferenceService) (errs *apis.FieldError) {
-	is = is.DeepCopy()
-	is.SetDefaults(ctx)
-	// With generateName it comes later.
-	is.Name = cmp.Or(is.Name, "name")
-	// A context of its own: that of an update carries our old object, where
-	// Serving expects one of its own.
-	ctx = servingconfig.ToContext(apis.WithinCreate(context.Background()), servingconfig.FromContextOrDefaults(ctx))
-	for _, component := range is.Spec.Components() {
-		c := NewComponent(is, component)
-		service := c.service(nil, MakeTemplate(c), allToLatest())
-		service.SetDefaults(ctx)
-		errs = errs.Also(c.asOwn(service.Validate(ctx)))
+// Remedies that are added to Knative Serving's validation errors.
+const (
+	disallowedFieldRemedy = "remove the field, or enable the feature flag that allows it in Knative Serving's " +
+		"ConfigMap config-features, such as kubernetes.podspec-nodeselector or multi-container-probing"
+	scaleMetricRemedy = "use concurrency or rps; cpu and memory also require the annotation " +
+		autoscaling.ClassAnnotationKey + ": " + autoscaling.HPA
+)
+
+// scalingFieldByAnnotation maps autoscaling annotations to the component fields that they are generated from.
+var scalingFieldByAnnotation = map[string]string{
+	autoscaling.MinScaleAnnotationKey: "minReplicas",
+	autoscaling.MaxScaleAnnotationKey: "maxReplicas",
+	autoscaling.TargetAnnotationKey:   "scaleTarget",
+	autoscaling.MetricAnnotationKey:   "scaleMetric",
+}
+
+// Validate runs Knative Serving's own validation on the Knative Services that an InferenceService would create, and
+// returns the errors with the field paths of the InferenceService. ctx must carry Serving's config-features and
+// config-defaults. Validate is a v1beta1.ChildValidation.
+func Validate(ctx context.Context, isvc *v1beta1.InferenceService) *apis.FieldError {
+	isvc = isvc.DeepCopy()
+	isvc.SetDefaults(ctx)
+	if isvc.Name == "" {
+		// An object that uses generateName has no name yet. Any placeholder will do.
+		isvc.Name = "name"
+	}
+
+	// Start from a fresh context. On an update, ctx carries the old InferenceService as the baseline, where Serving
+	// expects a Knative Service.
+	servingCtx := servingconfig.ToContext(context.Background(), servingconfig.FromContextOrDefaults(ctx))
+	servingCtx = apis.WithinCreate(servingCtx)
+
+	var errs *apis.FieldError
+	for _, componentType := range isvc.Spec.Components() {
+		component := NewComponent(isvc, componentType)
+		service := component.makeService(nil, MakeTemplate(component), allTrafficToLatest())
+		service.SetDefaults(servingCtx)
+		errs = errs.Also(component.translateErrors(service.Validate(servingCtx)))
 	}
 	return errs
 }
 
-const (
-	adviceFeature = "remove it, or look in Knative Serving's ConfigMap config-features for the feature that permits it, such as kubernetes.podspec-nodeselector or multi-container-probing"
-	adviceMetric  = "write concurrency or rps, or for cpu and memory also the annotation " + autoscaling.ClassAnnotationKey + ": " + autoscaling.HPA
-)
+// translateErrors rewrites the validation errors of the component's Knative Service to refer to the fields of the
+// InferenceService, and adds a remedy where there is one.
+func (c Component) translateErrors(serviceErrs *apis.FieldError) *apis.FieldError {
+	pathReplacer := c.newFieldPathReplacer()
 
-// asOwn returns violations of the Knative Service with the paths of the InferenceService, and what to do.
-func (c Component) asOwn(violations *apis.FieldError) (errs *apis.FieldError) {
-	path, annotation := c.Type.Path(), "spec.template.metadata.annotations."
-	paths := []string{"spec.template.spec.timeoutSeconds", path + ".timeout", "spec.template.spec", path}
-	for field, key := range map[string]string{
-		"minReplicas": autoscaling.MinScaleAnnotationKey, "maxReplicas": autoscaling.MaxScaleAnnotationKey,
-		"scaleTarget": autoscaling.TargetAnnotationKey, "scaleMetric": autoscaling.MetricAnnotationKey,
-	} {
-		if _, isOwners := c.InferenceService.Annotations[key]; !isOwners {
-			paths = append(paths, annotation+key, path+"."+field)
+	var errs *apis.FieldError
+	for _, serviceErr := range serviceErrs.WrappedErrors() {
+		fieldErr := *serviceErr
+		fieldErr.Paths = slices.Clone(serviceErr.Paths)
+		for i, path := range fieldErr.Paths {
+			fieldErr.Paths[i] = pathReplacer.Replace(path)
 		}
-	}
-	own := strings.NewReplacer(append(paths, "spec.template.metadata", "metadata")...)
-	for _, violation := range violations.WrappedErrors() {
-		violation := *violation
-		violation.Paths = slices.Clone(violation.Paths)
-		for i := range violation.Paths {
-			violation.Paths[i] = own.Replace(violation.Paths[i])
-		}
+
 		switch {
-		case violation.Message == apis.ErrDisallowedFields().Message:
-			violation.Details = adviceFeature
-		case slices.Contains(violation.Paths, path+".scaleMetric"):
-			violation.Details = adviceMetric
+		case fieldErr.Message == apis.ErrDisallowedFields().Message:
+			fieldErr.Details = disallowedFieldRemedy
+		case slices.Contains(fieldErr.Paths, c.Type.Path()+".scaleMetric"):
+			fieldErr.Details = scaleMetricRemedy
 		}
-		errs = errs.Also(&violation)
+		errs = errs.Also(&fieldErr)
 	}
 	return errs
+}
+
+// newFieldPathReplacer maps field paths of the Knative Service to those of the InferenceService.
+func (c Component) newFieldPathReplacer() *strings.Replacer {
+	componentPath := c.Type.Path()
+
+	// A Replacer tries its pairs in order, so specific paths must come before their prefixes.
+	pairs := []string{
+		"spec.template.spec.timeoutSeconds", componentPath + ".timeout",
+		"spec.template.spec", componentPath,
+	}
+	for key, field := range scalingFieldByAnnotation {
+		if _, isUserAnnotation := c.InferenceService.Annotations[key]; !isUserAnnotation {
+			pairs = append(pairs, "spec.template.metadata.annotations."+key, componentPath+"."+field)
+		}
+	}
+	pairs = append(pairs, "spec.template.metadata", "metadata")
+	return strings.NewReplacer(pairs...)
 }

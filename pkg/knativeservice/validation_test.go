@@ -14,58 +14,117 @@ import (
 	"knative.dev/pkg/apis"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-// withFeatures is a cluster whose config-features says so.
-func withFeatures(t *testing.T, features map[string]string) context.Context {
+// contextWithFeatures returns a context that carries the given Knative Serving feature flags.
+func contextWithFeatures(t *testing.T, flags map[string]string) context.Context {
 	t.Helper()
-	parsed, err := servingconfig.NewFeaturesConfigFromMap(features)
+	features, err := servingconfig.NewFeaturesConfigFromMap(flags)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("parse config-features: %v", err)
 	}
-	return servingconfig.ToContext(t.Context(), &servingconfig.Config{Features: parsed})
+	return servingconfig.ToContext(t.Context(), &servingconfig.Config{Features: features})
 }
 
-// What a user may correct is at the field of the InferenceService, with the remedy.
-func TestServingsRefusalNamesTheField(t *testing.T) {
-	for what, test := range map[string]struct {
-		patch string
-		// flag is what the cluster must enable to take it; none: nothing does.
-		flag, path, says string
+// Knative Serving's errors must refer to the field of the InferenceService that the user has to correct.
+func TestValidateTranslatesServingErrors(t *testing.T) {
+	tests := map[string]struct {
+		patch       string
+		wantPath    string
+		wantMessage string
+		// featureFlag, if set, makes the InferenceService valid when it is enabled.
+		featureFlag string
 	}{
-		"a node's selector": {Predictor("nodeSelector: {gpu: a100}"), "kubernetes.podspec-nodeselector", "spec.predictor.nodeSelector", "config-features"},
-		"a sidecar's probe": {
-			Predictor("containers: [{image: model, ports: [{containerPort: 8080}]}, {image: sidecar, readinessProbe: {tcpSocket: {port: 1}}}]"),
-			"multi-container-probing", "spec.predictor.containers[1].readinessProbe", "multi-container-probing",
+		"node selector": {
+			patch:       fixture.Predictor("nodeSelector: {gpu: a100}"),
+			wantPath:    "spec.predictor.nodeSelector",
+			wantMessage: "config-features",
+			featureFlag: "kubernetes.podspec-nodeselector",
 		},
-		"no container":                {Predictor("containers: []"), "", "spec.predictor.containers", "missing field(s)"},
-		"two ports":                   {Model("image: model, ports: [{containerPort: 1}, {containerPort: 2}]"), "", "spec.predictor.containers[*].ports", "more than one container port"},
-		"a port of queue-proxy":       {Model("image: model, ports: [{containerPort: 8012}]"), "", "spec.predictor.containers[0].ports.containerPort", "8012 is a reserved port"},
-		"a timeout of a day":          {Predictor("timeout: 86400"), "", "spec.predictor.timeout", "expected 0 <= 86400 <= 600"},
-		"more pods than at most":      {Predictor("minReplicas: 3, maxReplicas: 2"), "", "spec.predictor.minReplicas", "max-scale=2 is less than min-scale=3"},
-		"a metric of another class":   {Predictor("scaleTarget: 80, scaleMetric: cpu"), "", "spec.predictor.scaleMetric", "autoscaling.knative.dev/class: hpa.autoscaling.knative.dev"},
-		"a wrong annotation":          {Annotations("autoscaling.knative.dev/min-scale: many"), "", "metadata.annotations.autoscaling.knative.dev/min-scale", "invalid value: many"},
-		"a transformer's concurrency": {"spec: {transformer: {containers: [{image: transformer}], containerConcurrency: -1}}", "", "spec.transformer.containerConcurrency", "expected 0 <= -1"},
-	} {
-		is := InferenceService(test.patch)
-		violations := Validate(t.Context(), is).Filter(apis.ErrorLevel).WrappedErrors()
-		if !slices.ContainsFunc(violations, func(violation *apis.FieldError) bool {
-			return slices.Contains(violation.Paths, test.path) && strings.Contains(violation.Error(), test.says)
-		}) {
-			t.Errorf("%s: nothing at %s says %q: %v", what, test.path, test.says, violations)
-		}
-		if test.flag == "" {
-			continue
-		}
-		if errs := Validate(withFeatures(t, map[string]string{test.flag: "enabled"}), is).Filter(apis.ErrorLevel); errs != nil {
-			t.Errorf("%s is refused with %s enabled: %v", what, test.flag, errs)
-		}
+		"probe on a sidecar": {
+			patch: fixture.Predictor(`containers: [{image: model, ports: [{containerPort: 8080}]},
+				{image: sidecar, readinessProbe: {tcpSocket: {port: 1}}}]`),
+			wantPath:    "spec.predictor.containers[1].readinessProbe",
+			wantMessage: "multi-container-probing",
+			featureFlag: "multi-container-probing",
+		},
+		"no containers": {
+			patch:       fixture.Predictor("containers: []"),
+			wantPath:    "spec.predictor.containers",
+			wantMessage: "missing field(s)",
+		},
+		"two ports": {
+			patch:       fixture.Model("image: model, ports: [{containerPort: 1}, {containerPort: 2}]"),
+			wantPath:    "spec.predictor.containers[*].ports",
+			wantMessage: "more than one container port",
+		},
+		"queue-proxy port": {
+			patch:       fixture.Model("image: model, ports: [{containerPort: 8012}]"),
+			wantPath:    "spec.predictor.containers[0].ports.containerPort",
+			wantMessage: "8012 is a reserved port",
+		},
+		"timeout above maximum": {
+			patch:       fixture.Predictor("timeout: 86400"),
+			wantPath:    "spec.predictor.timeout",
+			wantMessage: "expected 0 <= 86400 <= 600",
+		},
+		"minReplicas above maxReplicas": {
+			patch:       fixture.Predictor("minReplicas: 3, maxReplicas: 2"),
+			wantPath:    "spec.predictor.minReplicas",
+			wantMessage: "max-scale=2 is less than min-scale=3",
+		},
+		"metric requires the HPA class": {
+			patch:       fixture.Predictor("scaleTarget: 80, scaleMetric: cpu"),
+			wantPath:    "spec.predictor.scaleMetric",
+			wantMessage: "autoscaling.knative.dev/class: hpa.autoscaling.knative.dev",
+		},
+		"invalid autoscaling annotation": {
+			patch:       fixture.Annotations("autoscaling.knative.dev/min-scale: many"),
+			wantPath:    "metadata.annotations.autoscaling.knative.dev/min-scale",
+			wantMessage: "invalid value: many",
+		},
+		"negative transformer concurrency": {
+			patch:       "spec: {transformer: {containers: [{image: transformer}], containerConcurrency: -1}}",
+			wantPath:    "spec.transformer.containerConcurrency",
+			wantMessage: "expected 0 <= -1",
+		},
 	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			isvc := fixture.InferenceService(test.patch)
+
+			errs := Validate(t.Context(), isvc).Filter(apis.ErrorLevel).WrappedErrors()
+
+			isWantedError := func(err *apis.FieldError) bool {
+				return slices.Contains(err.Paths, test.wantPath) && strings.Contains(err.Error(), test.wantMessage)
+			}
+			if !slices.ContainsFunc(errs, isWantedError) {
+				t.Errorf("got errors %v, want one at %s containing %q", errs, test.wantPath, test.wantMessage)
+			}
+
+			if test.featureFlag == "" {
+				return
+			}
+			ctx := contextWithFeatures(t, map[string]string{test.featureFlag: "enabled"})
+			if errs := Validate(ctx, isvc).Filter(apis.ErrorLevel); errs != nil {
+				t.Errorf("with %s enabled: got errors %v, want none", test.featureFlag, errs)
+			}
+		})
+	}
+}
+
+func TestValidateAcceptsUpdate(t *testing.T) {
+	// The name null removes the field, as with generateName.
 	for _, name := range []string{"my-model", "null", strings.Repeat("a", 38)} {
-		is := InferenceService("{metadata: {name: " + name + "}, spec: {transformer: {containers: [{image: transformer}]}}}")
-		if errs := Validate(apis.WithinUpdate(t.Context(), InferenceService()), is).Filter(apis.ErrorLevel); errs != nil {
-			t.Errorf("%q is refused: %v", is.Name, errs)
+		isvc := fixture.InferenceService(
+			"metadata: {name: "+name+"}",
+			"spec: {transformer: {containers: [{image: transformer}]}}",
+		)
+		ctx := apis.WithinUpdate(t.Context(), fixture.InferenceService())
+
+		if errs := Validate(ctx, isvc).Filter(apis.ErrorLevel); errs != nil {
+			t.Errorf("name %q: got errors %v, want none", isvc.Name, errs)
 		}
 	}
 }

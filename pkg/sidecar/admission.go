@@ -12,50 +12,60 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 )
 
-// Admit returns the template that a Knative Service is stored with. Stored is the one before the change, or
-// nil. Wanted returns the agent of an owner's template, or nil for none.
+// Admit returns the template to store for a Knative Service that is being created or updated. stored is the current
+// template, or nil on creation, and incoming is the template in the admission request. desiredAgent returns the agent
+// to inject into a user's template, or nil for none.
 //
-// If the owner changed nothing, the stored template stays byte for byte, with its agent or without one. So
-// neither a new version of Sidenote, nor a new binding, nor a client that sends its template without the
-// agent creates a Revision. Otherwise there is a Revision anyway, and it gets what holds now. The result is
-// the same however often it is asked for, and for a dry run.
-func Admit(ctx context.Context, stored, arrived *Template, wanted func(owner *Template) *Agent) *Template {
-	owner := Remove(ctx, stored, arrived)
+// If the user's template is unchanged, the stored template is kept byte for byte, with or without an agent. So no
+// Revision is created by a Sidenote upgrade, by a new binding, or by a client that resubmits its template without the
+// agent. If the user's template changed, a Revision is created anyway, and it gets the currently desired agent.
+//
+// Admit is idempotent and has no side effects, so it is safe for webhook reinvocation and dry runs.
+func Admit(ctx context.Context, stored, incoming *Template, desiredAgent func(*Template) *Agent) *Template {
+	userTemplate := Remove(ctx, stored, incoming)
+
 	if stored != nil {
-		before := Remove(ctx, nil, stored)
-		if record := GetInjectionRecord(stored); record != nil && agentOf(stored) != nil {
-			before = &record.Template
+		if TemplatesEqual(ctx, storedUserTemplate(ctx, stored), userTemplate) {
+			// Test for the record, not the agent: a client may have removed the agent while the webhook was down.
+			if _, hasRecord := stored.Annotations[bindings.RecordAnnotationKey]; hasRecord {
+				return stored.DeepCopy()
+			}
+			return userTemplate
 		}
-		_, isRecorded := stored.Annotations[bindings.RecordAnnotationKey]
-		switch {
-		case !TemplatesEqual(ctx, before, owner):
-		case isRecorded:
-			// It may have lost its agent to a client that came while the webhook was away.
-			return stored.DeepCopy()
-		default:
-			return owner
-		}
-		if owner.Name != "" && owner.Name == stored.Name {
-			// Serving refuses a change without another name of the Revision.
-			return owner
+		if userTemplate.Name != "" && userTemplate.Name == stored.Name {
+			// Knative Serving rejects a changed template that keeps its Revision name, so do not inject.
+			return userTemplate
 		}
 	}
-	agent := wanted(owner)
+
+	agent := desiredAgent(userTemplate)
 	if agent == nil {
-		return owner
+		return userTemplate
 	}
-	template := Inject(owner, agent)
+	template := Inject(userTemplate, agent)
 	template.SetDefaults(ctx)
-	if isAttached(template, arrived) {
-		// The webhook is called again, because a policy has changed something of the result.
-		return arrived.DeepCopy()
+	if hasSameInjection(template, incoming) {
+		// The webhook was reinvoked because another mutating webhook changed its result. Keep those changes.
+		return incoming.DeepCopy()
 	}
 	return template
 }
 
-// isAttached reports whether a template has the container that Attach made, apart from what a policy may change.
-func isAttached(made, arrived *Template) bool {
-	agent, its := agentOf(made), agentOf(arrived)
-	return made.Annotations[bindings.RecordAnnotationKey] == arrived.Annotations[bindings.RecordAnnotationKey] &&
-		agent != nil && its != nil && slices.Equal(agent.Args, its.Args)
+// storedUserTemplate returns the user's template that a stored template was built from.
+func storedUserTemplate(ctx context.Context, stored *Template) *Template {
+	if record := GetInjectionRecord(stored); record != nil && findAgentContainer(stored) != nil {
+		return &record.Template
+	}
+	return Remove(ctx, nil, stored)
+}
+
+// hasSameInjection reports whether two templates have the same injection record and agent containers with the same
+// arguments. It ignores the other container fields, which other mutating webhooks may change.
+func hasSameInjection(a, b *Template) bool {
+	agentA := findAgentContainer(a)
+	agentB := findAgentContainer(b)
+	if agentA == nil || agentB == nil {
+		return false
+	}
+	return recordAnnotation(a) == recordAnnotation(b) && slices.Equal(agentA.Args, agentB.Args)
 }

@@ -7,371 +7,332 @@ package sidecar_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
-	duckv1 "knative.dev/pkg/apis/duck/v1"
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
-	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-const namespace = "team-a"
+// The tests in this file check properties of admission on randomly generated Knative Services.
 
-// cluster is the configuration of Sidenote and of Knative Serving.
-type cluster struct {
-	*config.Config
-	ctx context.Context
+const (
+	initialAgentImage  = "agents.example/agent:v1"
+	upgradedAgentImage = "agents.example/agent:v2"
+)
+
+// scenario is a generated Knative Service before and after admission injected the agent.
+type scenario struct {
+	generator generator
+	// cluster is where the Service was created.
+	cluster testCluster
+	// upgradedCluster is the same cluster later: it has a new agent image, and podInfoFeature may have changed.
+	upgradedCluster testCluster
+	subject         sidecar.Subject
+
+	// manifest is the Service as the user wrote it.
+	manifest *servingv1.Service
+	// userService is manifest with Knative Serving's defaults.
+	userService *servingv1.Service
+	// stored is userService after admission.
+	stored *servingv1.Service
 }
 
-func clusterWith(t *testing.T, image string, features map[string]string) cluster {
+func newScenario(t *testing.T, seed uint64) scenario {
 	t.Helper()
-	agent, err := config.NewAgentFromConfigMap(&corev1.ConfigMap{Data: map[string]string{"image": image, "queue-proxy-image": "agents.example/queue-proxy:v1"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := cluster{Config: config.FromContextOrDefaults(t.Context())}
-	c.Agent = agent
-	serving := servingconfig.FromContextOrDefaults(t.Context())
-	if serving.Features, err = servingconfig.NewFeaturesConfigFromMap(features); err != nil {
-		t.Fatal(err)
-	}
-	// By default config-features keeps annotations from it.
-	c.ctx = knativeconfig.WithQueueProxyImage(servingconfig.ToContext(context.Background(), serving), "agents.example/queue-proxy@sha256:1")
-	return c
+	s := scenario{generator: newGenerator(seed)}
+
+	features := s.generator.features()
+	s.cluster = newTestCluster(t, initialAgentImage, features)
+	s.manifest = s.generator.service()
+
+	features[podInfoFeature] = s.generator.features()[podInfoFeature]
+	s.upgradedCluster = newTestCluster(t, upgradedAgentImage, features)
+
+	s.userService = s.manifest.DeepCopy()
+	s.cluster.setDefaults(s.userService)
+	s.subject = s.generator.subject(s.userService)
+	s.stored = withTemplate(s.userService, s.cluster.admit(nil, s.userService, &s.subject))
+	return s
 }
 
-// of returns a context in which Serving defaults and validates the template of a Knative Service.
-func (c cluster) of(service *servingv1.Service) context.Context {
-	return apis.WithinParent(c.ctx, service.ObjectMeta)
-}
-
-func (c cluster) agent(subject sidecar.Subject) *sidecar.Agent {
-	return subject.DesiredAgent(c.ctx, c.Config)
-}
-
-// defaulted sets Serving's defaults as its webhook does at the creation.
-func (c cluster) defaulted(service *servingv1.Service) *servingv1.Service {
-	service.SetDefaults(apis.WithinCreate(c.ctx))
-	return service
-}
-
-// service reads a template as people write it.
-func (c cluster) service(t *testing.T, template string) *servingv1.Service {
+// forEachScenario runs check on each generated scenario in which the agent was injected, until the first failure.
+func forEachScenario(t *testing.T, check func(*testing.T, scenario)) {
 	t.Helper()
-	service := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{Name: "iris", Namespace: namespace}}
-	if err := yaml.UnmarshalStrict([]byte(template), &service.Spec.Template); err != nil {
-		t.Fatal(err)
-	}
-	return c.defaulted(service)
-}
+	const seeds = 300
 
-// admit returns what a Knative Service is stored with. Without a subject nothing binds it.
-func (c cluster) admit(stored, arrived *servingv1.Service, subject *sidecar.Subject) *sidecar.Template {
-	var before *sidecar.Template
-	if stored != nil {
-		before = &stored.Spec.Template
-	}
-	return sidecar.Admit(c.of(arrived), before, &arrived.Spec.Template, func(owner *sidecar.Template) *sidecar.Agent {
-		if subject == nil {
-			return nil
-		}
-		agent := c.agent(*subject)
-		if sidecar.CheckInjectable(c.of(arrived), owner, agent) != nil {
-			return nil
-		}
-		return agent
-	})
-}
-
-func subjectOf(service *servingv1.Service, logger *v1beta1.LoggerSpec) sidecar.Subject {
-	return sidecar.Subject{
-		Namespace: service.Namespace, Service: service.Name, InferenceService: service.Name, Component: v1beta1.PredictorComponent,
-		Logger: logger, Metadata: metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
-		Sink: &duckv1.Addressable{URL: apis.HTTP("broker-ingress.knative-eventing.svc.cluster.local")},
-	}
-}
-
-// withTemplate returns a copy of a Knative Service with another template.
-func withTemplate(service *servingv1.Service, template *sidecar.Template) *servingv1.Service {
-	service = service.DeepCopy()
-	service.Spec.Template = *template.DeepCopy()
-	return service
-}
-
-func same(t *testing.T, what string, want, got *sidecar.Template) {
-	t.Helper()
-	if diff := cmp.Diff(written(t, want), written(t, got)); diff != "" {
-		t.Errorf("%s (-want, +got): %s", what, diff)
-	}
-}
-
-// written returns a value as the API server gets it.
-func written(t *testing.T, value any) string {
-	t.Helper()
-	data, err := json.MarshalIndent(value, "", " ")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(data)
-}
-
-func agentOf(template *sidecar.Template) *corev1.Container {
-	for i := range template.Spec.Containers {
-		if template.Spec.Containers[i].Name == v1beta1.AgentContainerName {
-			return &template.Spec.Containers[i]
-		}
-	}
-	return nil
-}
-
-// bound is a Knative Service before and after admission added an agent.
-type bound struct {
-	generator
-	cluster
-	// later is the cluster after an upgrade.
-	later   cluster
-	subject sidecar.Subject
-	// manifest is the Knative Service as its owner wrote it, bare with Serving's defaults, and stored with the agent.
-	manifest, bare, stored *servingv1.Service
-}
-
-// forEachTemplate runs a check on generated templates that can have the agent.
-func forEachTemplate(t *testing.T, check func(*testing.T, bound)) {
-	t.Helper()
-	const templates = 300
-	count := 0
-	for seed := range uint64(templates) {
-		g := newGenerator(seed)
-		features := g.features()
-		b := bound{generator: g, cluster: clusterWith(t, "agents.example/agent:v1", features), manifest: g.service()}
-		features[queueProxy] = g.features()[queueProxy]
-		b.later = clusterWith(t, "agents.example/agent:v2", features)
-		b.bare = b.defaulted(b.manifest.DeepCopy())
-		b.subject = g.subject(b.bare)
-		b.stored = withTemplate(b.bare, b.admit(nil, b.bare, &b.subject))
-		if !sidecar.HasAgent(&b.stored.Spec.Template) {
+	injections := 0
+	for seed := range uint64(seeds) {
+		s := newScenario(t, seed)
+		if !sidecar.HasAgent(&s.stored.Spec.Template) {
 			continue
 		}
-		count++
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { check(t, b) })
+		injections++
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { check(t, s) })
 		if t.Failed() {
 			return
 		}
 	}
-	if count < templates/4 {
-		t.Errorf("only %d of %d templates can have the agent: the generator tests too little", count, templates)
+	if injections < seeds/4 {
+		t.Errorf("got %d injectable templates from %d seeds, want at least %d", injections, seeds, seeds/4)
 	}
 }
 
-func TestToRemoveTheAgentRestoresTheTemplate(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		same(t, "without the agent", &b.bare.Spec.Template, sidecar.Remove(b.of(b.stored), nil, &b.stored.Spec.Template))
-		defaulted := b.stored.Spec.Template.DeepCopy()
-		defaulted.SetDefaults(b.of(b.stored))
-		same(t, "with Serving's defaults", &b.stored.Spec.Template, defaulted)
-		same(t, "renewed", &b.stored.Spec.Template, sidecar.ReplaceUserTemplate(&b.stored.Spec.Template, &b.bare.Spec.Template))
+func TestInjectRemoveRoundTrip(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		userTemplate := &s.userService.Spec.Template
+		storedTemplate := &s.stored.Spec.Template
+
+		assertTemplate(t, "Remove", userTemplate, s.cluster.removeAgent(s.stored, storedTemplate))
+		assertTemplate(t, "ReplaceUserTemplate", storedTemplate,
+			sidecar.ReplaceUserTemplate(storedTemplate, userTemplate))
+
+		withDefaults := storedTemplate.DeepCopy()
+		withDefaults.SetDefaults(s.cluster.contextFor(s.stored))
+		assertTemplate(t, "SetDefaults after admission", storedTemplate, withDefaults)
 	})
 }
 
-func TestATemplateThatItsOwnerLeavesKeepsItsAgent(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		newer := b.subject
-		newer.Logger = newer.Logger.DeepCopy()
-		newer.Logger.Payload = agentconfig.PayloadNone
-		for what, updated := range map[string]*servingv1.Service{
-			"as it is stored":            b.stored,
-			"with Serving's defaults":    b.bare,
-			"as its owner wrote it":      b.manifest,
-			"applied by kubectl":         applied(b.stored, b.bare),
-			"without the annotation":     withoutRecord(b.stored),
-			"by an administrator's edit": relabelled(b.stored),
-		} {
-			for which, subject := range map[string]*sidecar.Subject{"the same binding": &b.subject, "a changed binding": &newer, "no binding": nil} {
-				same(t, what+", "+which, &b.stored.Spec.Template, b.later.admit(b.stored, updated, subject))
+func TestAdmitKeepsAgentInUnchangedTemplate(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		updates := map[string]*servingv1.Service{
+			"stored Service":                 s.stored,
+			"defaulted manifest":             s.userService,
+			"original manifest":              s.manifest,
+			"kubectl apply":                  kubectlApply(s.stored, s.userService),
+			"record annotation dropped":      withoutRecord(s.stored),
+			"change outside of the template": withNonTemplateChanges(s.stored),
+		}
+
+		changedSubject := s.subject
+		changedSubject.Logger = s.subject.Logger.DeepCopy()
+		changedSubject.Logger.Payload = agentconfig.PayloadNone
+		subjects := map[string]*sidecar.Subject{
+			"same binding":    &s.subject,
+			"changed binding": &changedSubject,
+			"no binding":      nil,
+		}
+
+		for updateName, incoming := range updates {
+			for subjectName, subject := range subjects {
+				got := s.upgradedCluster.admit(s.stored, incoming, subject)
+				assertTemplate(t, updateName+", "+subjectName, &s.stored.Spec.Template, got)
 			}
 		}
 	})
 }
 
-func TestATemplateThatItsOwnerLeavesGetsNoAgent(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		same(t, "the same", &b.bare.Spec.Template, b.admit(b.bare, b.bare, &b.subject))
-		same(t, "with somebody's agent", &b.bare.Spec.Template, b.admit(b.bare, b.stored, &b.subject))
+func TestAdmitDoesNotInjectIntoUnchangedTemplate(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		want := &s.userService.Spec.Template
+		assertTemplate(t, "same template", want, s.cluster.admit(s.userService, s.userService, &s.subject))
+		assertTemplate(t, "client supplies an agent", want, s.cluster.admit(s.userService, s.stored, &s.subject))
 	})
 }
 
-// edits are changes that an owner makes to a template, with or without the agent.
-var edits = map[string]func(*sidecar.Template){
-	"a new image": func(t *sidecar.Template) { model(t).Image = "registry.example/model:v2" },
-	"a variable": func(t *sidecar.Template) {
-		model(t).Env = append(model(t).Env, corev1.EnvVar{Name: "NEW", Value: "1"})
+// userEdits are changes that a user can make to a template, whether or not it has an agent.
+var userEdits = map[string]func(*sidecar.Template){
+	"change image": changeModelImage,
+	"add environment variable": func(template *sidecar.Template) {
+		model := modelContainer(template)
+		model.Env = append(model.Env, corev1.EnvVar{Name: "NEW", Value: "1"})
 	},
-	"an annotation": func(t *sidecar.Template) {
-		annotations := map[string]string{"autoscaling.knative.dev/max-scale": "3"}
-		maps.Copy(annotations, t.Annotations)
-		t.Annotations = annotations
+	"add annotation": func(template *sidecar.Template) {
+		metav1.SetMetaDataAnnotation(&template.ObjectMeta, "autoscaling.knative.dev/max-scale", "3")
 	},
-	"a timeout": func(t *sidecar.Template) { t.Spec.TimeoutSeconds = new(int64(33)) },
-	"a volume": func(t *sidecar.Template) {
-		t.Spec.Volumes = append([]corev1.Volume{{Name: "new", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}}, t.Spec.Volumes...)
-		model(t).VolumeMounts = append(model(t).VolumeMounts, corev1.VolumeMount{Name: "new", MountPath: "/new"})
+	"change timeout": func(template *sidecar.Template) {
+		template.Spec.TimeoutSeconds = new(int64(33))
 	},
-	"another name of the Revision": func(t *sidecar.Template) { t.Name = "iris-v2" },
+	"add volume": func(template *sidecar.Template) {
+		template.Spec.Volumes = slices.Insert(template.Spec.Volumes, 0, corev1.Volume{
+			Name:         "new",
+			VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}},
+		})
+		model := modelContainer(template)
+		model.VolumeMounts = append(model.VolumeMounts, corev1.VolumeMount{Name: "new", MountPath: "/new"})
+	},
+	"change Revision name": func(template *sidecar.Template) {
+		template.Name = "iris-v2"
+	},
 }
 
-// model returns the container that serves the model.
-func model(template *sidecar.Template) *corev1.Container {
-	of := template
-	if record := sidecar.GetInjectionRecord(template); record != nil {
-		of = &record.Template
-	}
-	served, _ := sidecar.ServingContainer(of.Spec.Containers)
-	i := slices.IndexFunc(template.Spec.Containers, func(c corev1.Container) bool { return c.Name == served.Name })
-	return &template.Spec.Containers[i]
+func changeModelImage(template *sidecar.Template) {
+	modelContainer(template).Image = "registry.example/model:v2"
 }
 
-func TestAChangeOfTheOwnerMakesTheAgentAnew(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		what := one(b.generator, slices.Sorted(maps.Keys(edits))...)
-		bare, stored := b.bare.DeepCopy(), b.stored.DeepCopy()
-		edits[what](&bare.Spec.Template)
-		edits[what](&stored.Spec.Template)
-		if bare.Spec.Template.Name != "" && bare.Spec.Template.Name == b.bare.Spec.Template.Name {
-			// Serving refuses it.
+func TestAdmitReinjectsAfterUserEdit(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		editName := pick(s.generator, slices.Sorted(maps.Keys(userEdits))...)
+		newUserService := s.userService.DeepCopy()
+		userEdits[editName](&newUserService.Spec.Template)
+		newStored := s.stored.DeepCopy()
+		userEdits[editName](&newStored.Spec.Template)
+
+		revisionName := newUserService.Spec.Template.Name
+		if revisionName != "" && revisionName == s.userService.Spec.Template.Name {
+			// Knative Serving rejects a changed template that keeps its Revision name.
 			return
 		}
-		want := b.later.admit(nil, bare, &b.subject)
-		// What fits into queue-proxy may have no container: Serving refuses some probes beside it.
-		hadContainer := agentOf(&b.stored.Spec.Template) != nil
-		if agent := agentOf(want); hadContainer && !sidecar.HasAgent(want) || agent != nil && agent.Image != "agents.example/agent:v2" {
-			t.Fatalf("%s: the agent is %+v", what, agent)
+
+		// An update must give the same result as creating the edited Service in the upgraded cluster.
+		want := s.upgradedCluster.admit(nil, newUserService, &s.subject)
+		// An agent that ran in queue-proxy may now be absent: if it needs a container, Serving may reject the probes.
+		hadContainer := agentContainer(&s.stored.Spec.Template) != nil
+		if hadContainer && !sidecar.HasAgent(want) {
+			t.Fatalf("%s: got no agent, want one", editName)
 		}
-		for how, updated := range map[string]*servingv1.Service{
-			"of the bare template": bare, "of the bound template": stored, "applied by kubectl": applied(b.stored, bare),
-		} {
-			got := b.later.admit(b.stored, updated, &b.subject)
-			same(t, what+" "+how, want, got)
-			// A dry run and a webhook that is called again.
-			same(t, what+" "+how+", asked again", got, b.later.admit(b.stored, withTemplate(b.stored, got), &b.subject))
-			same(t, what+" "+how+", without a binding", &bare.Spec.Template, b.later.admit(b.stored, updated, nil))
-			same(t, what+" "+how+", stored and sent again", got, b.admit(withTemplate(b.stored, got), bare, &b.subject))
+		if agent := agentContainer(want); agent != nil && agent.Image != upgradedAgentImage {
+			t.Fatalf("%s: got agent image %s, want %s", editName, agent.Image, upgradedAgentImage)
+		}
+
+		updates := map[string]*servingv1.Service{
+			"edited manifest":       newUserService,
+			"edited stored Service": newStored,
+			"kubectl apply":         kubectlApply(s.stored, newUserService),
+		}
+		for updateName, incoming := range updates {
+			name := editName + ", " + updateName
+			got := s.upgradedCluster.admit(s.stored, incoming, &s.subject)
+			assertTemplate(t, name, want, got)
+
+			// Dry runs and webhook reinvocation pass the result through admission again.
+			result := withTemplate(s.stored, got)
+			assertTemplate(t, name+", reinvoked", got, s.upgradedCluster.admit(s.stored, result, &s.subject))
+			assertTemplate(t, name+", stored and resubmitted", got, s.cluster.admit(result, newUserService, &s.subject))
+			assertTemplate(t, name+", no binding", &newUserService.Spec.Template,
+				s.upgradedCluster.admit(s.stored, incoming, nil))
 		}
 	})
 }
 
-// While the namespace is opted out, a client deploys another model. It leaves annotations that it doesn't know.
-func TestADeploymentWithoutAdmissionCounts(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		other := b.bare.DeepCopy()
-		edits["a new image"](&other.Spec.Template)
-		stored := applied(b.stored, other)
-		same(t, "the same again", &stored.Spec.Template, b.later.admit(stored, applied(stored, other), &b.subject))
-		rolledBack := b.later.admit(stored, applied(stored, b.bare), &b.subject)
-		if rolledBack.Name == "" {
-			same(t, "rolled back", &b.bare.Spec.Template, sidecar.Remove(b.of(stored), nil, rolledBack))
+// While a namespace is opted out, the webhook is not called. A client that deploys another model in that time leaves a
+// stale injection record behind, because it preserves annotations that it does not know.
+func TestAdmitAfterUpdateThatBypassedWebhook(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		newUserService := s.userService.DeepCopy()
+		changeModelImage(&newUserService.Spec.Template)
+		stored := kubectlApply(s.stored, newUserService)
+
+		got := s.upgradedCluster.admit(stored, kubectlApply(stored, newUserService), &s.subject)
+		assertTemplate(t, "same manifest again", &stored.Spec.Template, got)
+
+		got = s.upgradedCluster.admit(stored, kubectlApply(stored, s.userService), &s.subject)
+		if got.Name == "" {
+			assertTemplate(t, "rollback", &s.userService.Spec.Template, s.cluster.removeAgent(stored, got))
 		}
 	})
 }
 
-func TestACreatedTemplateGetsTheAgent(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		same(t, "created, asked again", &b.stored.Spec.Template, b.admit(nil, b.stored, &b.subject))
-		same(t, "a copy of a bound one, without a binding", &b.bare.Spec.Template, b.admit(nil, b.stored, nil))
+func TestAdmitCreateWithAgentPresent(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		assertTemplate(t, "reinvoked", &s.stored.Spec.Template, s.cluster.admit(nil, s.stored, &s.subject))
+		assertTemplate(t, "copy without a binding", &s.userService.Spec.Template, s.cluster.admit(nil, s.stored, nil))
 	})
 }
 
-// A policy changes every container, also the agent's, before or after the webhook. The model stays as it is.
-func TestAPolicyChangesNoModel(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		policy := func(service *servingv1.Service) *servingv1.Service {
-			service = service.DeepCopy()
-			for i := range service.Spec.Template.Spec.Containers {
-				container := &service.Spec.Template.Spec.Containers[i]
-				container.Image = strings.Replace(container.Image, "agents.example", "mirror.example/proxy", 1)
-				if _, limited := container.Resources.Limits[corev1.ResourceCPU]; !limited {
-					limits := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("500m")}
-					maps.Copy(limits, container.Resources.Limits)
-					container.Resources.Limits = limits
-				}
-			}
-			return service
+// Another mutating webhook, such as a policy engine, changes every container including the agent's, before or after
+// Sidenote's webhook. The model must end up with that webhook's changes and no others.
+func TestAdmitWithOtherMutatingWebhook(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		// The API server calls the policy, then Sidenote's webhook, and then reinvokes both.
+		userService := applyPolicy(s.userService)
+		firstPass := withTemplate(userService, s.cluster.admit(nil, userService, &s.subject))
+		stored := withTemplate(userService, s.cluster.admit(nil, applyPolicy(firstPass), &s.subject))
+		assertTemplate(t, "policy changes are kept", &applyPolicy(firstPass).Spec.Template, &stored.Spec.Template)
+		assertTemplate(t, "Remove", &userService.Spec.Template, s.cluster.removeAgent(stored, &stored.Spec.Template))
+
+		updates := map[string]*servingv1.Service{
+			"manifest resubmitted":           userService,
+			"change outside of the template": applyPolicy(withNonTemplateChanges(stored)),
 		}
-		mutated := policy(b.bare)
-		// The policy, the webhook, and both again.
-		once := withTemplate(mutated, b.admit(nil, mutated, &b.subject))
-		stored := withTemplate(mutated, b.admit(nil, policy(once), &b.subject))
-		same(t, "stored as the policy wants it", &policy(once).Spec.Template, &stored.Spec.Template)
-		same(t, "the owner's template", &mutated.Spec.Template, sidecar.Remove(b.of(stored), nil, &stored.Spec.Template))
-		for what, updated := range map[string]*servingv1.Service{"its owner sends it again": mutated, "a label changes": policy(relabelled(stored))} {
-			same(t, what, &stored.Spec.Template, b.later.admit(stored, updated, &b.subject))
+		for name, incoming := range updates {
+			assertTemplate(t, name, &stored.Spec.Template, s.upgradedCluster.admit(stored, incoming, &s.subject))
 		}
-		// A policy that comes later.
-		for what, updated := range map[string]*servingv1.Service{"a bound one": policy(b.stored), "by its owner": policy(b.bare)} {
-			got := b.later.admit(b.stored, updated, &b.subject)
-			if diff := cmp.Diff(written(t, &policy(b.bare).Spec.Template), written(t, sidecar.Remove(b.of(stored), nil, got))); diff != "" {
-				t.Errorf("%s: the model (-want, +got): %s", what, diff)
-			}
+
+		// The policy is installed after the agent was injected.
+		updates = map[string]*servingv1.Service{
+			"new policy on stored Service": applyPolicy(s.stored),
+			"new policy on manifest":       applyPolicy(s.userService),
+		}
+		for name, incoming := range updates {
+			got := s.upgradedCluster.admit(s.stored, incoming, &s.subject)
+			assertTemplate(t, name, &applyPolicy(s.userService).Spec.Template, s.cluster.removeAgent(stored, got))
 		}
 	})
 }
 
-// Serving's defaults may be others after an upgrade. A client that adds a label sends what is stored.
-func TestNewDefaultsOfServingChangeNoTemplate(t *testing.T) {
-	forEachTemplate(t, func(t *testing.T, b bound) {
-		serving := *servingconfig.FromContext(b.ctx)
-		defaults := *serving.Defaults
-		defaults.RevisionTimeoutSeconds, defaults.ContainerConcurrency, defaults.EnableServiceLinks = 77, 7, new(true)
-		serving.Defaults = &defaults
-		features := *serving.Features
-		features.SecurePodDefaults = servingconfig.Enabled
-		serving.Features = &features
-		b.later.ctx = servingconfig.ToContext(context.Background(), &serving)
-		updated := relabelled(b.stored)
-		updated.SetDefaults(apis.WithinUpdate(b.later.ctx, b.stored))
-		same(t, "with a label", &b.stored.Spec.Template, b.later.admit(b.stored, updated, &b.subject))
+// Knative Serving's defaults can change with an upgrade. An update that leaves the template alone must still not
+// create a Revision.
+func TestAdmitIgnoresChangedServingDefaults(t *testing.T) {
+	forEachScenario(t, func(t *testing.T, s scenario) {
+		servingConfig := *servingconfig.FromContext(s.cluster.ctx)
+		servingConfig.Defaults = new(*servingConfig.Defaults)
+		servingConfig.Defaults.RevisionTimeoutSeconds = 77
+		servingConfig.Defaults.ContainerConcurrency = 7
+		servingConfig.Defaults.EnableServiceLinks = new(true)
+		servingConfig.Features = new(*servingConfig.Features)
+		servingConfig.Features.SecurePodDefaults = servingconfig.Enabled
+		s.upgradedCluster.ctx = servingconfig.ToContext(context.Background(), &servingConfig)
+
+		incoming := withNonTemplateChanges(s.stored)
+		incoming.SetDefaults(apis.WithinUpdate(s.upgradedCluster.ctx, s.stored))
+
+		got := s.upgradedCluster.admit(s.stored, incoming, &s.subject)
+		assertTemplate(t, "change outside of the template", &s.stored.Spec.Template, got)
 	})
 }
 
-// applied returns what a kubectl apply of a manifest makes of a stored object: it merges maps and replaces the lists that the
+// kubectlApply simulates applying a manifest to a stored Service: it merges maps, and replaces the lists that the
 // manifest has.
-func applied(stored, manifest *servingv1.Service) *servingv1.Service {
-	updated := stored.DeepCopy()
-	template := manifest.Spec.Template.DeepCopy()
-	updated.Spec.Template.Name = template.Name
-	maps.Copy(updated.Spec.Template.Annotations, template.Annotations)
-	updated.Spec.Template.Spec.TimeoutSeconds = template.Spec.TimeoutSeconds
-	updated.Spec.Template.Spec.Containers = template.Spec.Containers
-	if len(template.Spec.Volumes) > 0 {
-		updated.Spec.Template.Spec.Volumes = template.Spec.Volumes
+func kubectlApply(stored, manifest *servingv1.Service) *servingv1.Service {
+	result := stored.DeepCopy()
+	target := &result.Spec.Template
+	patch := manifest.Spec.Template.DeepCopy()
+
+	target.Name = patch.Name
+	maps.Copy(target.Annotations, patch.Annotations)
+	target.Spec.TimeoutSeconds = patch.Spec.TimeoutSeconds
+	target.Spec.Containers = patch.Spec.Containers
+	if len(patch.Spec.Volumes) > 0 {
+		target.Spec.Volumes = patch.Spec.Volumes
 	}
-	return updated
+	return result
 }
 
+// applyPolicy simulates a mutating webhook that redirects images to a mirror and adds a default CPU limit.
+func applyPolicy(service *servingv1.Service) *servingv1.Service {
+	service = service.DeepCopy()
+	for i := range service.Spec.Template.Spec.Containers {
+		container := &service.Spec.Template.Spec.Containers[i]
+		container.Image = strings.Replace(container.Image, "agents.example", "mirror.example/proxy", 1)
+
+		limits := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("500m")}
+		maps.Copy(limits, container.Resources.Limits)
+		container.Resources.Limits = limits
+	}
+	return service
+}
+
+// withoutRecord returns a copy of service without the injection record.
 func withoutRecord(service *servingv1.Service) *servingv1.Service {
 	service = service.DeepCopy()
 	delete(service.Spec.Template.Annotations, bindings.RecordAnnotationKey)
 	return service
 }
 
-func relabelled(service *servingv1.Service) *servingv1.Service {
+// withNonTemplateChanges returns a copy of service with different labels and traffic.
+func withNonTemplateChanges(service *servingv1.Service) *servingv1.Service {
 	service = service.DeepCopy()
 	service.Labels = map[string]string{"tier": "gold"}
 	service.Spec.Traffic = []servingv1.TrafficTarget{{LatestRevision: new(true), Percent: new(int64(100))}}

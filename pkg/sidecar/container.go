@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar
 
 import (
-	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"slices"
@@ -15,98 +15,41 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	"k8s.io/apimachinery/pkg/util/intstr"
 	"knative.dev/pkg/ptr"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
 const (
-	tokensDirectory = "/var/run/sidenote/tokens"
-	spoolDirectory  = "/var/lib/sidenote/spool"
+	tokensMountPath = "/var/run/sidenote/tokens"
+	spoolMountPath  = "/var/lib/sidenote/spool"
 
-	tokensVolume = v1beta1.ReservedNamePrefix + "tokens"
-	spoolVolume  = v1beta1.ReservedNamePrefix + "spool"
+	tokensVolumeName = v1beta1.ReservedNamePrefix + "tokens"
+	spoolVolumeName  = v1beta1.ReservedNamePrefix + "spool"
 
-	// tokenLifetimeSeconds is Kubernetes' own default. The kubelet renews the file at four fifths of it.
+	// tokenLifetimeSeconds is the Kubernetes default. The kubelet rotates a token at 80% of its lifetime.
 	tokenLifetimeSeconds = 3600
 
-	// portVariable has the port that a model listens on. Serving sets it on the container that declares a
-	// port, and lets no such container set it.
-	portVariable = "PORT"
+	// portEnvName is the environment variable that holds the port that a model must listen on. Knative Serving sets it
+	// on the container that declares a port, and forbids that container to set it itself.
+	portEnvName = "PORT"
 )
 
-func isOwnVolume(v corev1.Volume) bool { return v.Name == tokensVolume || v.Name == spoolVolume }
+// logStorageAllowance is the ephemeral storage reserved for the agent's container logs, in addition to the spool. By
+// default, the kubelet keeps five log files of 10 MiB each.
+var logStorageAllowance = resource.MustParse("64Mi")
 
-// attach adds the agent's container. It comes last, so that every other container keeps its index, by which
-// errors name it.
-func (a *Agent) attach(pod *corev1.PodSpec) {
-	model, port := ServingContainer(pod.Containers)
-	if model == nil {
-		return
-	}
-	resources, _ := a.sized()
-	agent := corev1.Container{
-		Name:                     v1beta1.AgentContainerName,
-		Image:                    a.Image,
-		Env:                      environment(resources),
-		Ports:                    []corev1.ContainerPort{{Name: port.Name, ContainerPort: v1beta1.AgentPort}},
-		Resources:                *resources.Resources.DeepCopy(),
-		SecurityContext:          restricted(),
-		ReadinessProbe:           handOver(pod.Containers, model, port, a.MultiContainerProbing),
-		TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
-	}
-	arguments := agentconfig.Default()
-	arguments.Target = &url.URL{Scheme: "http", Host: net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port.ContainerPort)))}
-	arguments.Settings = a.Settings
-	arguments.SettingsURL = a.SettingsURL
-	mount := func(path string, readOnly bool, name string, source corev1.VolumeSource) {
-		pod.Volumes = append(pod.Volumes, corev1.Volume{Name: name, VolumeSource: source})
-		agent.VolumeMounts = append(agent.VolumeMounts, corev1.VolumeMount{Name: name, MountPath: path, ReadOnly: readOnly})
-	}
-	if tokens := a.tokens(); len(tokens) > 0 {
-		arguments.TokenDir = tokensDirectory
-		mount(tokensDirectory, true, tokensVolume, corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: tokens}})
-	}
-	if a.Spool != nil && a.Spool.SizeLimit != nil {
-		// A filesystem's own needs count in the volume's limit as well.
-		arguments.SpoolDir, arguments.SpoolBytes = spoolDirectory, a.Spool.SizeLimit.Value()/4*3
-		size := a.Spool.SizeLimit.DeepCopy()
-		mount(spoolDirectory, false, spoolVolume, corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &size}})
-		makeRoom(pod, &agent, size)
-	}
-	for _, argument := range arguments.Args() {
-		// The kubelet expands "$(NAME)", and "$$" is a dollar sign.
-		agent.Args = append(agent.Args, strings.ReplaceAll(argument, "$", "$$"))
-	}
-	pod.Containers = append(pod.Containers, agent)
-}
-
-// sized returns the settings of the agent with the resources that the logger asks for, within the LimitRanges. An error
-// says that these are too little for an agent.
-func (a *Agent) sized() (*config.Agent, error) {
-	asked, err := a.Config.WithResources(a.Resources)
-	if err != nil {
-		// No webhook validated the logger.
-		asked = a.Config
-	}
-	fitting, err := asked.WithResources(a.Limits.fit(asked.Resources))
-	if err != nil {
-		return asked, errors.New("a LimitRange of the namespace permits too little for the agent: " + strings.Join(strings.Fields(err.Error()), " "))
-	}
-	return fitting, nil
-}
-
-// ServingContainer returns the container that serves the model and its port, or nil. A lone container serves without
-// declaring a port, and a port without a number is the default one, as Serving has it.
+// ServingContainer returns the container that receives the traffic, and its port. As in Knative Serving, that is the
+// container that declares a port or else the only container, and the port number defaults to v1beta1.DefaultPort.
+// The container is nil if there is no such container.
 func ServingContainer(containers []corev1.Container) (model *corev1.Container, port corev1.ContainerPort) {
 	i := slices.IndexFunc(containers, func(c corev1.Container) bool { return len(c.Ports) > 0 })
 	switch {
 	case i >= 0:
-		model, port = &containers[i], containers[i].Ports[0]
+		model = &containers[i]
+		port = model.Ports[0]
 	case len(containers) == 1:
 		model = &containers[0]
 	}
@@ -116,102 +59,120 @@ func ServingContainer(containers []corev1.Container) (model *corev1.Container, p
 	return model, port
 }
 
-// handOver has the model keep listening without declaring its port, and returns the readiness probe of the
-// agent's container: the model's, which passes through the agent. Queue-proxy runs it, and dials the port if
-// there is none. A command runs only where it is, and only the kubelet can restart the model, so the other
-// probes stay there. Without multi-container-probing Serving refuses them beside the agent, and they go.
-func handOver(containers []corev1.Container, model *corev1.Container, port corev1.ContainerPort, multiContainerProbing bool) (readiness *corev1.Probe) {
+// addContainer adds the agent container to pod and makes it the serving container, with the model behind it. It does
+// nothing if the pod has no serving container.
+func (a *Agent) addContainer(pod *corev1.PodSpec) {
+	model, modelPort := ServingContainer(pod.Containers)
+	if model == nil {
+		return
+	}
+
+	undeclarePort(model, modelPort)
+	resolveProbePorts(pod.Containers, model, modelPort)
+	readinessProbe := moveReadinessProbe(model, modelPort)
+	if !a.MultiContainerProbing {
+		// Without this feature, Knative Serving rejects probes on any container but the serving one.
+		removeProbes(model)
+	}
+
+	agentConfig, _ := a.effectiveConfig() // CheckInjectable reports the error.
+	container := corev1.Container{
+		Name:                     v1beta1.AgentContainerName,
+		Image:                    a.Image,
+		Env:                      runtimeEnv(agentConfig.Resources),
+		Ports:                    []corev1.ContainerPort{{Name: modelPort.Name, ContainerPort: v1beta1.AgentPort}},
+		Resources:                *agentConfig.Resources.DeepCopy(),
+		SecurityContext:          restrictedSecurityContext(),
+		ReadinessProbe:           readinessProbe,
+		TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
+	}
+
+	flags := a.baseFlags()
+	modelAddress := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(modelPort.ContainerPort)))
+	flags.Target = &url.URL{Scheme: "http", Host: modelAddress}
+	if tokens := a.tokenProjections(); len(tokens) > 0 {
+		mountTokens(pod, &container, tokens)
+		flags.TokenDir = tokensMountPath
+	}
+	if a.Spool != nil && a.Spool.SizeLimit != nil {
+		mountSpool(pod, &container, *a.Spool.SizeLimit)
+		reserveEphemeralStorage(pod, &container, *a.Spool.SizeLimit)
+		flags.SpoolDir = spoolMountPath
+		// Leave a quarter for filesystem overhead, which also counts toward the volume's size limit.
+		flags.SpoolBytes = a.Spool.SizeLimit.Value() / 4 * 3
+	}
+	container.Args = escapeArgs(flags.Args())
+
+	// Append the agent last. Validation errors refer to containers by index, so the user's must keep theirs.
+	pod.Containers = append(pod.Containers, container)
+}
+
+// baseFlags returns the part of the agent's command line that is the same in a container and in queue-proxy.
+func (a *Agent) baseFlags() agentconfig.Config {
+	flags := agentconfig.Default()
+	flags.Settings = a.Settings
+	flags.SettingsURL = a.SettingsURL
+	return flags
+}
+
+// escapeArgs doubles each dollar sign, so that the kubelet does not expand "$(NAME)" in the arguments.
+func escapeArgs(args []string) []string {
+	var result []string
+	for _, arg := range args {
+		result = append(result, strings.ReplaceAll(arg, "$", "$$"))
+	}
+	return result
+}
+
+// effectiveConfig returns the cluster's agent configuration with the logger's resources applied and then adjusted to
+// the namespace's LimitRanges. If the adjusted resources are too small for an agent, it returns the unadjusted
+// configuration together with an error.
+func (a *Agent) effectiveConfig() (*config.Agent, error) {
+	loggerConfig, err := a.Config.WithResources(a.Resources)
+	if err != nil {
+		// The logger bypassed the validating webhook. Use the cluster defaults.
+		loggerConfig = a.Config
+	}
+
+	adjustedConfig, err := loggerConfig.WithResources(a.Limits.limitRangeOverrides(loggerConfig.Resources))
+	if err != nil {
+		return loggerConfig, fmt.Errorf("a LimitRange in the namespace is too restrictive for the agent: %s",
+			singleLine(err.Error()))
+	}
+	return adjustedConfig, nil
+}
+
+// undeclarePort removes the model's port declaration, so that Knative Serving routes traffic to the agent instead.
+// Serving then no longer sets $PORT on the model, so undeclarePort sets it.
+func undeclarePort(model *corev1.Container, port corev1.ContainerPort) {
 	model.Ports = nil
-	if !hasPortVariable(model) {
-		model.Env = append(model.Env, corev1.EnvVar{Name: portVariable, Value: strconv.Itoa(int(port.ContainerPort))})
-	}
-	for i := range containers {
-		for _, probe := range probesOf(&containers[i]) {
-			resolvePort(*probe, &containers[i] == model, port)
-		}
-	}
-	if probe := model.ReadinessProbe; probe != nil && probe.Exec == nil {
-		readiness, model.ReadinessProbe = probe.DeepCopy(), nil
-		switch at := portOf(readiness); {
-		case at != nil && at.IntVal == port.ContainerPort:
-			*at = intstr.FromInt32(v1beta1.AgentPort)
-		case readiness.GRPC != nil && readiness.GRPC.Port == port.ContainerPort:
-			readiness.GRPC.Port = v1beta1.AgentPort
-		}
-	}
-	if !multiContainerProbing {
-		model.LivenessProbe, model.ReadinessProbe, model.StartupProbe = nil, nil, nil
-	}
-	return readiness
-}
-
-// resolvePort makes the port of a probe a number: a name means nothing once the model declares no port.
-func resolvePort(probe *corev1.Probe, isModel bool, served corev1.ContainerPort) {
-	if probe == nil {
-		return
-	}
-	if probe.GRPC != nil && isModel && probe.GRPC.Port == 0 {
-		probe.GRPC.Port = served.ContainerPort
-	}
-	port := portOf(probe)
-	if port == nil {
-		return
-	}
-	number := port.IntValue()
-	isName := port.Type == intstr.String && port.StrVal != "" && number == 0
-	switch {
-	case isName && (isModel || port.StrVal == served.Name), isModel && number == 0:
-		*port = intstr.FromInt32(served.ContainerPort)
-	case port.Type == intstr.String && number != 0:
-		// The kubelet reads a number in quotes, too.
-		*port = intstr.FromInt(number)
+	if !hasPortEnv(model) {
+		model.Env = append(model.Env, corev1.EnvVar{Name: portEnvName, Value: strconv.Itoa(int(port.ContainerPort))})
 	}
 }
 
-// portOf returns the port of a probe by HTTP or TCP, or nil.
-func portOf(probe *corev1.Probe) *intstr.IntOrString {
-	switch {
-	case probe.HTTPGet != nil:
-		return &probe.HTTPGet.Port
-	case probe.TCPSocket != nil:
-		return &probe.TCPSocket.Port
-	default:
+func hasPortEnv(container *corev1.Container) bool {
+	return slices.ContainsFunc(container.Env, isPortEnv)
+}
+
+func isPortEnv(env corev1.EnvVar) bool {
+	return env.Name == portEnvName
+}
+
+// runtimeEnv sets GOMAXPROCS from the CPU request if there is no CPU limit. The Go runtime derives it from the limit
+// if there is one, and otherwise from the node's CPU count, which would make the agent's memory and CPU usage depend
+// on the node.
+func runtimeEnv(resources corev1.ResourceRequirements) []corev1.EnvVar {
+	if _, hasCPULimit := resources.Limits[corev1.ResourceCPU]; hasCPULimit {
 		return nil
 	}
+	maxProcs := max(1, resources.Requests.Cpu().Value())
+	return []corev1.EnvVar{{Name: "GOMAXPROCS", Value: strconv.FormatInt(maxProcs, 10)}}
 }
 
-func probesOf(container *corev1.Container) []**corev1.Probe {
-	return []**corev1.Probe{&container.LivenessProbe, &container.ReadinessProbe, &container.StartupProbe}
-}
-
-// DisabledProbes names the probes of the model that nobody runs, because Serving refuses them beside the agent, unless the owner
-// has agreed to that.
-func DisabledProbes(template *Template) (probes []string) {
-	record := GetInjectionRecord(template)
-	if record == nil || record.Agent == nil || record.Agent.InQueueProxy || record.Agent.MultiContainerProbing || template.Annotations[bindings.WithoutProbesAnnotationKey] == "true" {
-		return nil
-	}
-	model, _ := ServingContainer(record.Template.Spec.Containers)
-	for name, isGone := range map[string]bool{
-		"livenessProbe": model.LivenessProbe != nil, "startupProbe": model.StartupProbe != nil,
-		"readinessProbe": model.ReadinessProbe != nil && model.ReadinessProbe.Exec != nil,
-	} {
-		if isGone {
-			probes = append(probes, name+" of the container "+model.Name)
-		}
-	}
-	slices.Sort(probes)
-	return probes
-}
-
-func hasPortVariable(container *corev1.Container) bool {
-	return slices.ContainsFunc(container.Env, func(v corev1.EnvVar) bool { return v.Name == portVariable })
-}
-
-// restricted is what the restricted Pod security standard asks of a container, whatever the pod's own
-// containers may do. The pod, the image or the platform names the user: OpenShift refuses a number that is
-// outside of the namespace's range.
-func restricted() *corev1.SecurityContext {
+// restrictedSecurityContext satisfies the "restricted" Pod Security Standard, regardless of the user's containers. It
+// leaves the UID to the pod, the image or the platform, because OpenShift rejects UIDs outside the namespace's range.
+func restrictedSecurityContext() *corev1.SecurityContext {
 	return &corev1.SecurityContext{
 		AllowPrivilegeEscalation: ptr.Bool(false),
 		ReadOnlyRootFilesystem:   ptr.Bool(true),
@@ -221,51 +182,81 @@ func restricted() *corev1.SecurityContext {
 	}
 }
 
-// tokens returns the tokens of the pod's service account for the sinks.
-func (a *Agent) tokens() (tokens []corev1.VolumeProjection) {
-	for _, token := range []struct{ file, audience string }{
-		{agentconfig.TokenFile, a.Audience}, {agentconfig.DeadLetterTokenFile, a.DeadLetterAudience},
-	} {
-		if token.audience != "" {
-			tokens = append(tokens, corev1.VolumeProjection{ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
-				Audience: token.audience, ExpirationSeconds: ptr.Int64(tokenLifetimeSeconds), Path: token.file,
-			}})
-		}
+// tokenProjections returns a projected service account token for each sink that has an OIDC audience.
+func (a *Agent) tokenProjections() []corev1.VolumeProjection {
+	var projections []corev1.VolumeProjection
+	if a.Audience != "" {
+		projections = append(projections, tokenProjection(agentconfig.TokenFile, a.Audience))
 	}
-	return tokens
+	if a.DeadLetterAudience != "" {
+		projections = append(projections, tokenProjection(agentconfig.DeadLetterTokenFile, a.DeadLetterAudience))
+	}
+	return projections
 }
 
-func environment(agent *config.Agent) (variables []corev1.EnvVar) {
-	if _, limited := agent.Resources.Limits[corev1.ResourceCPU]; !limited {
-		// With a limit the Go runtime takes the number from there. Without one it would be the number of the
-		// node's CPUs, and the memory and the CPU time of an agent would depend on the node.
-		procs := max(1, agent.Resources.Requests.Cpu().Value())
-		variables = append(variables, corev1.EnvVar{Name: "GOMAXPROCS", Value: strconv.FormatInt(procs, 10)})
+func tokenProjection(path, audience string) corev1.VolumeProjection {
+	return corev1.VolumeProjection{
+		ServiceAccountToken: &corev1.ServiceAccountTokenProjection{
+			Audience:          audience,
+			ExpirationSeconds: ptr.Int64(tokenLifetimeSeconds),
+			Path:              path,
+		},
 	}
-	return variables
 }
 
-// logsAllowance is what an agent's log may take of its ephemeral storage beside a spool: the kubelet rotates
-// it at 10 MiB, and keeps five, by default.
-var logsAllowance = resource.MustParse("64Mi")
+func mountTokens(pod *corev1.PodSpec, agent *corev1.Container, tokens []corev1.VolumeProjection) {
+	pod.Volumes = append(pod.Volumes, corev1.Volume{
+		Name:         tokensVolumeName,
+		VolumeSource: corev1.VolumeSource{Projected: &corev1.ProjectedVolumeSource{Sources: tokens}},
+	})
+	agent.VolumeMounts = append(agent.VolumeMounts, corev1.VolumeMount{
+		Name:      tokensVolumeName,
+		MountPath: tokensMountPath,
+		ReadOnly:  true,
+	})
+}
 
-// makeRoom gives a spool its ephemeral storage. The kubelet sums up the limits of those containers that have
-// one, and evicts a pod whose volumes take more.
-func makeRoom(pod *corev1.PodSpec, agent *corev1.Container, spool resource.Quantity) {
-	isLimited := func(c corev1.Container) bool {
-		_, limited := c.Resources.Limits[corev1.ResourceEphemeralStorage]
-		return limited
-	}
-	if !slices.ContainsFunc(append(slices.Clone(pod.Containers), *agent), isLimited) {
+func mountSpool(pod *corev1.PodSpec, agent *corev1.Container, sizeLimit resource.Quantity) {
+	pod.Volumes = append(pod.Volumes, corev1.Volume{
+		Name:         spoolVolumeName,
+		VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: new(sizeLimit.DeepCopy())}},
+	})
+	agent.VolumeMounts = append(agent.VolumeMounts, corev1.VolumeMount{
+		Name:      spoolVolumeName,
+		MountPath: spoolMountPath,
+	})
+}
+
+func isAgentVolume(volume corev1.Volume) bool {
+	return volume.Name == tokensVolumeName || volume.Name == spoolVolumeName
+}
+
+// reserveEphemeralStorage raises the agent's ephemeral-storage request and limit to cover the spool, if any container
+// has such a limit. The kubelet sums the limits of the containers that have one, and evicts the pod if its total
+// usage, including emptyDir volumes, exceeds the sum.
+func reserveEphemeralStorage(pod *corev1.PodSpec, agent *corev1.Container, spoolSize resource.Quantity) {
+	if !hasEphemeralStorageLimit(*agent) && !slices.ContainsFunc(pod.Containers, hasEphemeralStorageLimit) {
 		return
 	}
-	spool.Add(logsAllowance)
-	for _, list := range []*corev1.ResourceList{&agent.Resources.Requests, &agent.Resources.Limits} {
-		if *list == nil {
-			*list = make(corev1.ResourceList, 1)
-		}
-		if own := (*list)[corev1.ResourceEphemeralStorage]; own.Cmp(spool) < 0 {
-			(*list)[corev1.ResourceEphemeralStorage] = spool
-		}
+
+	minStorage := spoolSize.DeepCopy()
+	minStorage.Add(logStorageAllowance)
+	agent.Resources.Requests = raiseEphemeralStorage(agent.Resources.Requests, minStorage)
+	agent.Resources.Limits = raiseEphemeralStorage(agent.Resources.Limits, minStorage)
+}
+
+func hasEphemeralStorageLimit(container corev1.Container) bool {
+	_, found := container.Resources.Limits[corev1.ResourceEphemeralStorage]
+	return found
+}
+
+// raiseEphemeralStorage sets ephemeral-storage in list to at least minStorage, and returns the list.
+func raiseEphemeralStorage(list corev1.ResourceList, minStorage resource.Quantity) corev1.ResourceList {
+	if list == nil {
+		list = make(corev1.ResourceList, 1)
 	}
+	if current := list[corev1.ResourceEphemeralStorage]; current.Cmp(minStorage) < 0 {
+		list[corev1.ResourceEphemeralStorage] = minStorage
+	}
+	return list
 }

@@ -26,179 +26,228 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// generator makes Knative Services as people write them.
-type generator struct{ *rand.Rand }
+// generator produces realistic random Knative Services, loggers and feature flags. Its output depends only on the seed.
+type generator struct {
+	*rand.Rand
+}
 
-func newGenerator(seed uint64) generator { return generator{rand.New(rand.NewPCG(seed, 1))} }
+func newGenerator(seed uint64) generator {
+	return generator{Rand: rand.New(rand.NewPCG(seed, 1))}
+}
 
-// maybe is true in one of n cases.
-func (g generator) maybe(n int) bool { return g.IntN(n) == 0 }
+// oneIn returns true with probability 1/n.
+func (g generator) oneIn(n int) bool {
+	return g.IntN(n) == 0
+}
 
-func one[T any](g generator, of ...T) T { return of[g.IntN(len(of))] }
+// pick returns one of the choices at random.
+func pick[T any](g generator, choices ...T) T {
+	return choices[g.IntN(len(choices))]
+}
 
+// service returns a Knative Service without defaults.
 func (g generator) service() *servingv1.Service {
-	service := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{Name: "iris", Namespace: namespace, Annotations: map[string]string{"team": "a", "owner": "b"}}}
-	if g.maybe(3) {
-		service.Labels = map[string]string{"serving.kserve.io/inferenceservice": "iris", "component": one(g, "predictor", "transformer", "other")}
+	service := &servingv1.Service{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:        "iris",
+			Namespace:   testNamespace,
+			Annotations: map[string]string{"team": "a", "owner": "b"},
+		},
 	}
+	if g.oneIn(3) {
+		service.Labels = map[string]string{
+			"serving.kserve.io/inferenceservice": "iris",
+			"component":                          pick(g, "predictor", "transformer", "other"),
+		}
+	}
+
 	template := &service.Spec.Template
-	if g.maybe(2) {
-		template.Annotations = map[string]string{"autoscaling.knative.dev/min-scale": "1", "team": "t"}
-	}
-	if g.maybe(2) {
-		metav1.SetMetaDataAnnotation(&template.ObjectMeta, bindings.WithoutProbesAnnotationKey, "true")
-	}
-	if g.maybe(6) {
-		metav1.SetMetaDataAnnotation(&template.ObjectMeta, servingconfig.QueueProxyPodInfoFeatureKey, one(g, "disabled", "Enabled"))
-	}
-	if g.maybe(3) {
-		template.Labels = map[string]string{"app": "iris"}
-	}
-	if g.maybe(8) {
-		template.Name = "iris-v1"
-	}
-	if g.maybe(3) {
+	template.ObjectMeta = g.templateMetadata()
+	if g.oneIn(3) {
 		template.Spec.TimeoutSeconds = ptr.Int64(60)
 	}
-	if g.maybe(3) {
+	if g.oneIn(3) {
 		template.Spec.ContainerConcurrency = ptr.Int64(4)
 	}
-	pod := &template.Spec.PodSpec
-	count := one(g, 1, 1, 2, 3)
-	owner := g.IntN(count)
-	names := []string{one(g, "", "model", "kserve-container"), one(g, "", "side"), "other"}
-	for i := range count {
-		pod.Containers = append(pod.Containers, g.container(names[i], i == owner, count > 1))
-	}
-	for i := range g.IntN(3) {
-		name := fmt.Sprintf("v%d", i)
-		pod.Volumes = append(pod.Volumes, corev1.Volume{Name: name, VolumeSource: g.volume()})
-		container := &pod.Containers[g.IntN(count)]
-		container.VolumeMounts = append(container.VolumeMounts, corev1.VolumeMount{Name: name, MountPath: "/mnt/" + name})
-	}
-	if g.maybe(6) {
-		pod.ServiceAccountName = "robot"
-	}
-	if g.maybe(6) {
-		pod.ImagePullSecrets = []corev1.LocalObjectReference{{Name: "pull"}}
-	}
+	template.Spec.PodSpec = g.podSpec()
 	return service
 }
 
-func (g generator) volume() corev1.VolumeSource {
-	return one(g,
-		corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}},
-		corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "s"}},
-		corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "c"}}})
+func (g generator) templateMetadata() metav1.ObjectMeta {
+	var meta metav1.ObjectMeta
+	if g.oneIn(2) {
+		meta.Annotations = map[string]string{"autoscaling.knative.dev/min-scale": "1", "team": "t"}
+	}
+	if g.oneIn(2) {
+		metav1.SetMetaDataAnnotation(&meta, bindings.WithoutProbesAnnotationKey, "true")
+	}
+	if g.oneIn(6) {
+		metav1.SetMetaDataAnnotation(&meta, servingconfig.QueueProxyPodInfoFeatureKey, pick(g, "disabled", "Enabled"))
+	}
+	if g.oneIn(3) {
+		meta.Labels = map[string]string{"app": "iris"}
+	}
+	if g.oneIn(8) {
+		meta.Name = "iris-v1"
+	}
+	return meta
 }
 
-func (g generator) container(name string, isOwner, hasOthers bool) corev1.Container {
+func (g generator) podSpec() corev1.PodSpec {
+	var pod corev1.PodSpec
+
+	containerCount := pick(g, 1, 1, 2, 3)
+	modelIndex := g.IntN(containerCount)
+	names := []string{pick(g, "", "model", "kserve-container"), pick(g, "", "side"), "other"}
+	for i := range containerCount {
+		pod.Containers = append(pod.Containers, g.container(names[i], i == modelIndex, containerCount > 1))
+	}
+
+	for i := range g.IntN(3) {
+		name := fmt.Sprintf("v%d", i)
+		pod.Volumes = append(pod.Volumes, corev1.Volume{Name: name, VolumeSource: g.volumeSource()})
+		mount := corev1.VolumeMount{Name: name, MountPath: "/mnt/" + name}
+		container := &pod.Containers[g.IntN(containerCount)]
+		container.VolumeMounts = append(container.VolumeMounts, mount)
+	}
+
+	if g.oneIn(6) {
+		pod.ServiceAccountName = "robot"
+	}
+	if g.oneIn(6) {
+		pod.ImagePullSecrets = []corev1.LocalObjectReference{{Name: "pull"}}
+	}
+	return pod
+}
+
+func (g generator) volumeSource() corev1.VolumeSource {
+	configMapRef := corev1.LocalObjectReference{Name: "c"}
+	return pick(g,
+		corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}},
+		corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "s"}},
+		corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: configMapRef}},
+	)
+}
+
+func (g generator) container(name string, isModel, isMultiContainer bool) corev1.Container {
 	container := corev1.Container{Name: name, Image: "registry.example/model:v1"}
-	if g.maybe(2) {
+	if g.oneIn(2) {
 		container.Env = append(container.Env, corev1.EnvVar{Name: "A", Value: "$(B)"})
 	}
-	if !isOwner && g.maybe(3) {
+	if !isModel && g.oneIn(3) {
 		container.Env = append(container.Env, corev1.EnvVar{Name: "PORT", Value: "8080"})
 	}
-	if g.maybe(2) {
+	if g.oneIn(2) {
 		container.Args = []string{"--model=iris", "--port=$(PORT)"}
 	}
-	if g.maybe(3) {
+	if g.oneIn(3) {
 		container.Command = []string{"/serve"}
 	}
-	if g.maybe(2) {
-		container.Resources.Limits = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(one(g, "1", "1000m"))}
-	}
-	if g.maybe(5) {
-		container.Resources.Requests = corev1.ResourceList{corev1.ResourceEphemeralStorage: resource.MustParse("1Gi")}
-		container.Resources.Limits = corev1.ResourceList{corev1.ResourceEphemeralStorage: resource.MustParse("1Gi")}
-	}
-	if g.maybe(4) {
+
+	container.Resources = g.resources()
+	if g.oneIn(4) {
 		container.SecurityContext = &corev1.SecurityContext{RunAsNonRoot: ptr.Bool(true), RunAsUser: ptr.Int64(1000)}
 	}
-	if isOwner && (hasOthers || g.maybe(2)) {
-		port := corev1.ContainerPort{Name: one(g, "", "h2c", "http1"), ContainerPort: one[int32](g, 0, 8080, 9000)}
-		if g.maybe(3) {
+
+	// The model must declare a port unless it is the only container.
+	var portName string
+	if isModel && (isMultiContainer || g.oneIn(2)) {
+		portName = pick(g, "", "h2c", "http1")
+		port := corev1.ContainerPort{Name: portName, ContainerPort: pick[int32](g, 0, 8080, 9000)}
+		if g.oneIn(3) {
 			port.Protocol = corev1.ProtocolTCP
 		}
 		container.Ports = []corev1.ContainerPort{port}
 	}
-	name = ""
-	if len(container.Ports) > 0 {
-		name = container.Ports[0].Name
+
+	if g.oneIn(2) {
+		container.ReadinessProbe = g.probe(portName, isModel)
 	}
-	if g.maybe(2) {
-		container.ReadinessProbe = g.probe(name, isOwner)
-	}
-	if g.maybe(3) {
-		container.LivenessProbe = g.probe(name, isOwner)
+	if g.oneIn(3) {
+		container.LivenessProbe = g.probe(portName, isModel)
 		container.LivenessProbe.SuccessThreshold = 0
 	}
-	if g.maybe(4) {
-		container.StartupProbe = g.probe(name, isOwner)
+	if g.oneIn(4) {
+		container.StartupProbe = g.probe(portName, isModel)
 		container.StartupProbe.SuccessThreshold = 0
 	}
 	return container
 }
 
-func (g generator) probe(portName string, isOwner bool) *corev1.Probe {
-	probe := &corev1.Probe{PeriodSeconds: one[int32](g, 0, 5), FailureThreshold: one[int32](g, 0, 4), SuccessThreshold: one[int32](g, 0, 1)}
+func (g generator) resources() corev1.ResourceRequirements {
+	var resources corev1.ResourceRequirements
+	if g.oneIn(2) {
+		resources.Limits = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(pick(g, "1", "1000m"))}
+	}
+	if g.oneIn(5) {
+		resources.Requests = corev1.ResourceList{corev1.ResourceEphemeralStorage: resource.MustParse("1Gi")}
+		resources.Limits = corev1.ResourceList{corev1.ResourceEphemeralStorage: resource.MustParse("1Gi")}
+	}
+	return resources
+}
+
+func (g generator) probe(portName string, isModel bool) *corev1.Probe {
+	probe := &corev1.Probe{
+		PeriodSeconds:    pick[int32](g, 0, 5),
+		FailureThreshold: pick[int32](g, 0, 4),
+		SuccessThreshold: pick[int32](g, 0, 1),
+	}
+
 	port := intstr.FromInt32(8080)
-	if isOwner {
+	if isModel {
 		ports := []intstr.IntOrString{{}, intstr.FromInt32(8080), intstr.FromString("8080")}
 		if portName != "" {
 			ports = append(ports, intstr.FromString(portName))
 		}
-		port = one(g, ports...)
+		port = pick(g, ports...)
 	}
-	switch g.IntN(5) {
-	case 0:
-		probe.HTTPGet = &corev1.HTTPGetAction{Path: "/ready", Port: port, Scheme: one(g, "", corev1.URISchemeHTTP)}
-	case 1:
+
+	switch pick(g, "httpGet", "tcpSocket", "grpc", "exec", "no handler") {
+	case "httpGet":
+		probe.HTTPGet = &corev1.HTTPGetAction{Path: "/ready", Port: port, Scheme: pick(g, "", corev1.URISchemeHTTP)}
+	case "tcpSocket":
 		probe.TCPSocket = &corev1.TCPSocketAction{Port: port}
-	case 2:
-		probe.GRPC = &corev1.GRPCAction{Port: one[int32](g, 8080, 8080, 0)}
-		if g.maybe(2) {
+	case "grpc":
+		probe.GRPC = &corev1.GRPCAction{Port: pick[int32](g, 8080, 8080, 0)}
+		if g.oneIn(2) {
 			probe.GRPC.Service = ptr.String("model")
 		}
-	case 3:
+	case "exec":
 		probe.Exec = &corev1.ExecAction{Command: []string{"true"}}
-	default:
-		// Thresholds alone.
 	}
 	return probe
 }
 
-// subject returns how the model of a Knative Service is logged.
+// subject returns a subject for service with a random logger and sink.
 func (g generator) subject(service *servingv1.Service) sidecar.Subject {
-	logger := &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Mode: one(g, agentconfig.ModeAll, agentconfig.ModeRequest)}}
-	if g.maybe(2) {
+	logger := &v1beta1.LoggerSpec{
+		EventSpec: loggerspec.EventSpec{Mode: pick(g, agentconfig.ModeAll, agentconfig.ModeRequest)},
+	}
+	if g.oneIn(2) {
 		logger.MetadataAnnotations = []string{"team", "owner"}
 	}
-	if g.maybe(3) {
-		size := resource.MustParse("64Mi")
-		logger.Spool = &v1beta1.SpoolSpec{SizeLimit: &size}
+	if g.oneIn(3) {
+		logger.Spool = &v1beta1.SpoolSpec{SizeLimit: new(resource.MustParse("64Mi"))}
 	}
-	if g.maybe(3) {
+	if g.oneIn(3) {
 		logger.Sink = &duckv1.Destination{URI: apis.HTTP("sink.example")}
 	}
-	subject := subjectOf(service, logger)
-	switch g.IntN(3) {
-	case 0:
+
+	subject := newSubject(service, logger)
+	switch pick(g, "unresolved sink", "sink with audience", "plain sink") {
+	case "unresolved sink":
 		subject.Sink = nil
-	case 1:
+	case "sink with audience":
 		subject.Sink.Audience = ptr.String("broker")
 	}
 	return subject
 }
 
-// queueProxy is the feature that lets our queue-proxy do what an agent does.
-const queueProxy = "queueproxy.mount-podinfo"
-
+// features returns the Knative Serving feature flags that affect injection.
 func (g generator) features() map[string]string {
 	return map[string]string{
-		queueProxy:                one(g, "disabled", "allowed"),
-		"multi-container-probing": one(g, "enabled", "disabled"),
-		"secure-pod-defaults":     one(g, "disabled", "enabled"),
+		podInfoFeature:            pick(g, "disabled", "allowed"),
+		"multi-container-probing": pick(g, "enabled", "disabled"),
+		"secure-pod-defaults":     pick(g, "disabled", "enabled"),
 	}
 }

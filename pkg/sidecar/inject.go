@@ -3,14 +3,17 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package sidecar puts the agent in front of the model in the template of a Knative Service, and tells
-// what the template's owner gave. Nothing else knows what an agent's container looks like. The package
-// does no I/O.
+// Package sidecar injects the agent, Sidenote's logging sidecar, into the template of a Knative Service, and removes
+// it again to recover the user's template: the template as the user submitted it.
+//
+// The agent runs either as a container in front of the model or inside Sidenote's build of Knative's queue-proxy. No
+// other package knows what the agent container looks like. The package does no I/O.
 package sidecar
 
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -24,174 +27,137 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// Template is that of a Knative Service. Each change of it creates a Revision, which can cost a GPU.
+// Template is the Revision template of a Knative Service. Every change to it creates a Revision, which starts new
+// model pods and may need an additional GPU.
 type Template = servingv1.RevisionTemplateSpec
 
-// InjectionRecord is what a template was made of. It is an annotation of the template, so each Revision has its own.
-//
-// To tell whether an owner changed something, compare what arrives with Template. What is stored may have
-// been changed by Knative Serving or by a policy.
-type InjectionRecord struct {
-	// Template is what the owner gave, as it arrived.
-	Template Template `json:"template"`
-	// Agent is nil if the template has none.
-	Agent *ContainerOptions `json:"agent,omitempty"`
-}
-
-// ContainerOptions is what only a new container can have. Running agents follow everything else.
-type ContainerOptions struct {
-	// InQueueProxy says that there is none: Knative's queue-proxy does what the agent does.
-	InQueueProxy bool   `json:"inQueueProxy,omitempty"`
-	Image        string `json:"image,omitempty"`
-	// Audience and DeadLetterAudience are those of the tokens for the sinks, or empty for none.
-	Audience           string `json:"audience,omitempty"`
-	DeadLetterAudience string `json:"deadLetterAudience,omitempty"`
-	// MultiContainerProbing says that Knative Serving accepts probes on the model beside the agent.
-	MultiContainerProbing bool `json:"multiContainerProbing,omitempty"`
-	// Resources and Spool are what the owner of the logger asks for. A change of them needs a Revision.
-	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
-	Spool     *v1beta1.SpoolSpec           `json:"spool,omitempty"`
-}
-
-// Agent is what a template gets.
+// Agent describes the agent to inject into a template.
 type Agent struct {
-	// Binding names the binding that asks for the agent, or is empty.
-	Binding string
 	ContainerOptions
-	// HasQueueProxy says that Knative Serving runs our queue-proxy. It does what the agent does, unless that needs a
-	// container.
-	HasQueueProxy bool
-	// Limits are those of the namespace.
+
+	// Binding is the kind and name of the binding that requested the agent. It is empty for an InferenceService.
+	Binding string
+	// QueueProxyAvailable is true if Knative Serving runs Sidenote's queue-proxy, which can host the agent. See
+	// FitsQueueProxy.
+	QueueProxyAvailable bool
+	// Limits are the LimitRanges and ResourceQuotas of the namespace.
 	Limits NamespaceLimits
-	// Config has the cluster's resources for agents.
+	// Config is the cluster's agent configuration, which supplies the default resources.
 	Config *config.Agent
-	// Settings hold until SettingsURL answers.
-	Settings    agentconfig.Settings
+	// Settings are the initial settings. They apply until the agent's first successful poll of SettingsURL.
+	Settings agentconfig.Settings
+	// SettingsURL is where the agent polls its dynamic settings.
 	SettingsURL string
-	// Problems are those of the logger.
+	// Problems are the errors and warnings from resolving the logger.
 	Problems []loggerspec.Problem
 }
 
-// Inject returns an owner's template with an agent, or without one if it is nil, and with its Record.
-// Check it with Obstacle before.
-func Inject(owner *Template, agent *Agent) *Template {
-	template := owner.DeepCopy()
+// Inject returns a copy of the user's template with the agent and an InjectionRecord. If agent is nil, it adds only
+// the record. It does not validate the result: see CheckInjectable.
+func Inject(userTemplate *Template, agent *Agent) *Template {
+	template := userTemplate.DeepCopy()
 	if template.Annotations == nil {
 		template.Annotations = make(map[string]string, 1)
 	}
-	record := InjectionRecord{Template: *owner}
-	switch {
-	case agent == nil:
-	case agent.FitsQueueProxy():
-		record.Agent = &ContainerOptions{InQueueProxy: true}
-		agent.annotate(template.Annotations)
-	default:
-		record.Agent = &agent.ContainerOptions
-		agent.attach(&template.Spec.PodSpec)
+
+	record := InjectionRecord{Template: *userTemplate}
+	if agent != nil {
+		if agent.FitsQueueProxy() {
+			record.Agent = &ContainerOptions{InQueueProxy: true}
+			agent.addQueueProxyAnnotations(template.Annotations)
+		} else {
+			record.Agent = &agent.ContainerOptions
+			agent.addContainer(&template.Spec.PodSpec)
+		}
+		if agent.Binding != "" {
+			template.Annotations[bindings.BindingAnnotationKey] = agent.Binding
+		}
 	}
-	text, err := json.Marshal(record)
+
+	recordJSON, err := json.Marshal(record)
 	if err != nil {
-		panic(err) // Types of Kubernetes have a JSON form.
+		panic(fmt.Errorf("marshal injection record: %w", err)) // Kubernetes API types always marshal.
 	}
-	template.Annotations[bindings.RecordAnnotationKey] = string(text)
-	if agent != nil && agent.Binding != "" {
-		template.Annotations[bindings.BindingAnnotationKey] = agent.Binding
-	}
+	template.Annotations[bindings.RecordAnnotationKey] = string(recordJSON)
 	return template
 }
 
-// ReplaceUserTemplate returns a stored template with another model's part. The record and the agent stay as they are.
-func ReplaceUserTemplate(stored, owner *Template) *Template {
+// ReplaceUserTemplate returns userTemplate with the agent, the agent's volumes and the injection record copied
+// unchanged from stored. If stored has no agent, it is equivalent to Inject(userTemplate, nil).
+func ReplaceUserTemplate(stored, userTemplate *Template) *Template {
 	record := GetInjectionRecord(stored)
 	if record == nil || record.Agent == nil {
-		return Inject(owner, nil)
+		return Inject(userTemplate, nil)
 	}
-	template := Inject(owner, &Agent{
-		ContainerOptions: *record.Agent, HasQueueProxy: record.Agent.InQueueProxy, Config: new(config.Agent), Binding: stored.Annotations[bindings.BindingAnnotationKey],
+
+	// Inject a placeholder agent to get the changes to the model container, then overwrite the placeholder.
+	template := Inject(userTemplate, &Agent{
+		ContainerOptions:    *record.Agent,
+		Binding:             stored.Annotations[bindings.BindingAnnotationKey],
+		QueueProxyAvailable: record.Agent.InQueueProxy,
+		Config:              new(config.Agent),
 	})
-	template.Annotations[bindings.RecordAnnotationKey] = stored.Annotations[bindings.RecordAnnotationKey]
+	template.Annotations[bindings.RecordAnnotationKey] = recordAnnotation(stored)
 	if record.Agent.InQueueProxy {
 		template.Annotations[bindings.AgentAnnotationKey] = stored.Annotations[bindings.AgentAnnotationKey]
 		return template
 	}
-	*agentOf(template) = *agentOf(stored).DeepCopy()
-	template.Spec.Volumes = append(without(template.Spec.Volumes, isOwnVolume), only(stored.Spec.Volumes, isOwnVolume)...)
+
+	*findAgentContainer(template) = *findAgentContainer(stored).DeepCopy()
+	userVolumes := exclude(template.Spec.Volumes, isAgentVolume)
+	template.Spec.Volumes = append(userVolumes, filter(stored.Spec.Volumes, isAgentVolume)...)
 	return template
 }
 
-// GetInjectionRecord returns the record of a template, or nil if it has none, or lost the agent that it names.
-func GetInjectionRecord(template *Template) *InjectionRecord {
-	record := readRecord(template)
-	if record == nil || record.Agent == nil {
-		return record
-	}
-	isLost := agentOf(template) == nil
-	if record.Agent.InQueueProxy {
-		isLost = template.Annotations[bindings.AgentAnnotationKey] == ""
-	}
-	if isLost {
-		return nil
-	}
-	return record
-}
-
-func readRecord(template *Template) *InjectionRecord {
-	text, found := template.Annotations[bindings.RecordAnnotationKey]
-	record := new(InjectionRecord)
-	if !found || json.Unmarshal([]byte(text), record) != nil {
-		return nil
-	}
-	if model, _ := ServingContainer(record.Template.Spec.Containers); model == nil {
-		// Any client can write the annotation.
-		return nil
-	}
-	return record
-}
-
-// HasAgent reports whether a template has an agent.
+// HasAgent reports whether a template has an agent, either as a container or in queue-proxy.
 func HasAgent(template *Template) bool {
-	return agentOf(template) != nil || template.Annotations[bindings.AgentAnnotationKey] != ""
+	return findAgentContainer(template) != nil || hasQueueProxyAgent(template)
 }
 
-// SameUserOptions reports whether the owner of a logger asks for the container that there is.
-func (c *ContainerOptions) SameUserOptions(other *ContainerOptions) bool {
-	return equality.Semantic.DeepEqual(c.Resources, other.Resources) && equality.Semantic.DeepEqual(c.Spool, other.Spool)
-}
+// ReportProblems adds to problems each way in which the injected agent is behind the desired one until the next
+// Revision, and each probe of the model that injection disabled. name identifies the template in the messages. The
+// template must have an injection record with an agent.
+func ReportProblems(name string, template *Template, desired *Agent, problems v1beta1.Problems) {
+	current := GetInjectionRecord(template).Agent
+	reportOutdated := func(part string) {
+		message := fmt.Sprintf("%s has an outdated %s: it is updated with the next Revision", name, part)
+		problems.Add(v1beta1.AgentCurrent, "Behind", message)
+	}
 
-// ReportProblems says what the agent of a template lacks until the next Revision, and which probes of the model nobody runs. Who names
-// what has the template.
-func ReportProblems(who string, template *Template, next *Agent, problems v1beta1.Problems) {
-	agent := GetInjectionRecord(template).Agent
-	behind := func(what string) {
-		problems.Add(v1beta1.AgentCurrent, "Behind", who+" has an earlier "+what+": the next Revision brings the new one")
+	if !current.InQueueProxy && current.Image != desired.Image {
+		reportOutdated("agent image")
 	}
-	if !agent.InQueueProxy && agent.Image != next.Image {
-		behind("agent image")
+	if current.Audience != desired.Audience || current.DeadLetterAudience != desired.DeadLetterAudience {
+		reportOutdated("sink token audience")
 	}
-	if agent.Audience != next.Audience || agent.DeadLetterAudience != next.DeadLetterAudience {
-		behind("token for the sink")
-	}
+
 	for _, probe := range DisabledProbes(template) {
-		problems.Add(v1beta1.LoggerValid, "Ignored", who+" has "+probe+", which isn't run beside the agent: write multi-container-probing: enabled in Knative Serving's ConfigMap config-features")
+		message := fmt.Sprintf("%s has a probe that is disabled while the agent is injected (%s): "+
+			"set multi-container-probing: enabled in Knative Serving's ConfigMap config-features", name, probe)
+		problems.Add(v1beta1.LoggerValid, "Ignored", message)
 	}
 }
 
-// TemplatesEqual compares two templates of an owner with the defaults that Knative Serving sets at a creation, which
-// a client may send one without. The context carries Serving's configuration.
+// TemplatesEqual reports whether two user templates are semantically equal after applying the defaults that Knative
+// Serving sets on creation, which a client may or may not include. ctx must carry Serving's configuration.
 func TemplatesEqual(ctx context.Context, a, b *Template) bool {
-	ctx = apis.WithinCreate(ctx)
-	a, b = a.DeepCopy(), b.DeepCopy()
-	a.SetDefaults(ctx)
-	b.SetDefaults(ctx)
-	return equality.Semantic.DeepEqual(a, b)
+	return equality.Semantic.DeepEqual(withCreateDefaults(ctx, a), withCreateDefaults(ctx, b))
 }
 
-// agentOf returns the agent's container, or nil.
-func agentOf(template *Template) *corev1.Container {
-	return containerOf(template, v1beta1.AgentContainerName)
+// withCreateDefaults returns a copy of template with the defaults that Knative Serving sets on creation.
+func withCreateDefaults(ctx context.Context, template *Template) *Template {
+	template = template.DeepCopy()
+	template.SetDefaults(apis.WithinCreate(ctx))
+	return template
 }
 
-func containerOf(template *Template, name string) *corev1.Container {
+// findAgentContainer returns a pointer to the agent container within template, or nil.
+func findAgentContainer(template *Template) *corev1.Container {
+	return findContainer(template, v1beta1.AgentContainerName)
+}
+
+// findContainer returns a pointer to the named container within template, or nil.
+func findContainer(template *Template, name string) *corev1.Container {
 	for i := range template.Spec.Containers {
 		if template.Spec.Containers[i].Name == name {
 			return &template.Spec.Containers[i]
@@ -200,15 +166,18 @@ func containerOf(template *Template, name string) *corev1.Container {
 	return nil
 }
 
-func only[T any](all []T, chosen func(T) bool) (some []T) {
-	for _, each := range all {
-		if chosen(each) {
-			some = append(some, each)
+// filter returns a new slice of the items that match, or nil if none does.
+func filter[T any](items []T, match func(T) bool) []T {
+	var result []T
+	for _, item := range items {
+		if match(item) {
+			result = append(result, item)
 		}
 	}
-	return some
+	return result
 }
 
-func without[T any](all []T, chosen func(T) bool) []T {
-	return only(all, func(each T) bool { return !chosen(each) })
+// exclude returns a new slice of the items that do not match, or nil if all do.
+func exclude[T any](items []T, match func(T) bool) []T {
+	return filter(items, func(item T) bool { return !match(item) })
 }

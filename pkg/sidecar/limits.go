@@ -19,158 +19,231 @@ import (
 	"knative.dev/serving/pkg/deployment"
 )
 
-// NamespaceLimits are those of a namespace for its pods.
+// The prefixes of resource names in a ResourceQuota, as in "requests.cpu".
+const (
+	requestsPrefix = "requests."
+	limitsPrefix   = "limits."
+)
+
+// NamespaceLimits holds the constraints that a namespace puts on the resources of its pods.
 type NamespaceLimits struct {
 	Ranges []*corev1.LimitRange
 	Quotas []*corev1.ResourceQuota
-	// HasRunningPods says that the quotas count pods of the model already.
+	// HasRunningPods is true if the usage in Quotas already includes pods of the model.
 	HasRunningPods bool
 }
 
-func (l NamespaceLimits) items(kind corev1.LimitType) (items []corev1.LimitRangeItem) {
-	for _, limits := range l.Ranges {
-		items = append(items, only(limits.Spec.Limits, func(item corev1.LimitRangeItem) bool { return item.Type == kind })...)
+// limitRangeItems returns the items of the given type from all LimitRanges.
+func (l NamespaceLimits) limitRangeItems(limitType corev1.LimitType) []corev1.LimitRangeItem {
+	var items []corev1.LimitRangeItem
+	for _, limitRange := range l.Ranges {
+		for _, item := range limitRange.Spec.Limits {
+			if item.Type == limitType {
+				items = append(items, item)
+			}
+		}
 	}
 	return items
 }
 
-// defaulted returns the resources of a container as Kubernetes completes them.
-func (l NamespaceLimits) defaulted(given corev1.ResourceRequirements) corev1.ResourceRequirements {
-	complete := corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
-	add := func(to, from corev1.ResourceList) {
-		for name, quantity := range from {
-			if _, found := to[name]; !found {
-				to[name] = quantity
-			}
-		}
+// withDefaults returns a container's resources after defaulting by Kubernetes: a missing request defaults to the
+// explicit limit, and anything still missing comes from the LimitRanges.
+func (l NamespaceLimits) withDefaults(resources corev1.ResourceRequirements) corev1.ResourceRequirements {
+	result := corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
+	copyMissing(result.Limits, resources.Limits)
+	copyMissing(result.Requests, resources.Requests)
+	copyMissing(result.Requests, resources.Limits)
+	for _, item := range l.limitRangeItems(corev1.LimitTypeContainer) {
+		copyMissing(result.Limits, item.Default)
+		copyMissing(result.Requests, item.DefaultRequest)
 	}
-	add(complete.Limits, given.Limits)
-	add(complete.Requests, given.Requests)
-	add(complete.Requests, given.Limits)
-	for _, item := range l.items(corev1.LimitTypeContainer) {
-		add(complete.Limits, item.Default)
-		add(complete.Requests, item.DefaultRequest)
-	}
-	return complete
+	return result
 }
 
-// fit returns what a container with these resources needs otherwise to be within the LimitRanges.
-func (l NamespaceLimits) fit(given corev1.ResourceRequirements) *corev1.ResourceRequirements {
-	changed := &corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
-	complete := l.defaulted(given)
-	for name := range given.Requests {
-		request := complete.Requests[name]
-		limit, isLimited := complete.Limits[name]
-		for _, item := range l.items(corev1.LimitTypeContainer) {
-			if least, found := item.Min[name]; found {
-				request, limit = larger(request, least), larger(limit, least)
-			}
-			if most, found := item.Max[name]; found {
-				request, limit = smaller(request, most), smaller(limit, most)
-			}
-			limit = larger(limit, request)
-			if ratio, found := item.MaxLimitRequestRatio[name]; found {
-				least := resource.NewMilliQuantity(int64(math.Ceil(float64(limit.MilliValue())/ratio.AsApproximateFloat64())), limit.Format)
-				if name != corev1.ResourceCPU {
-					least.RoundUp(0)
-				}
-				request, isLimited = larger(request, *least), true
-			}
-		}
-		if request.Cmp(given.Requests[name]) != 0 {
-			changed.Requests[name] = request
-		}
-		if isLimited && limit.Cmp(given.Limits[name]) != 0 {
-			changed.Limits[name] = limit
+// copyMissing copies the entries of src that dst does not have.
+func copyMissing(dst, src corev1.ResourceList) {
+	for name, quantity := range src {
+		if _, found := dst[name]; !found {
+			dst[name] = quantity
 		}
 	}
-	return changed
 }
 
-func larger(a, b resource.Quantity) resource.Quantity {
+// limitRangeOverrides returns the requests and limits that must be overridden for a container with the given resources
+// to satisfy the LimitRanges. It only considers resources that the container requests.
+func (l NamespaceLimits) limitRangeOverrides(resources corev1.ResourceRequirements) *corev1.ResourceRequirements {
+	overrides := &corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
+	effective := l.withDefaults(resources)
+
+	for name := range resources.Requests {
+		request := effective.Requests[name]
+		limit, needsLimit := effective.Limits[name]
+		for _, item := range l.limitRangeItems(corev1.LimitTypeContainer) {
+			request = clampToRange(request, name, item)
+			limit = maxQuantity(clampToRange(limit, name, item), request)
+			if maxRatio, found := item.MaxLimitRequestRatio[name]; found {
+				request = maxQuantity(request, minRequestForRatio(name, limit, maxRatio))
+				needsLimit = true
+			}
+		}
+
+		if request.Cmp(resources.Requests[name]) != 0 {
+			overrides.Requests[name] = request
+		}
+		if needsLimit && limit.Cmp(resources.Limits[name]) != 0 {
+			overrides.Limits[name] = limit
+		}
+	}
+	return overrides
+}
+
+// clampToRange clamps a quantity to the minimum and maximum that item sets for the named resource, if any.
+func clampToRange(quantity resource.Quantity, name corev1.ResourceName, item corev1.LimitRangeItem) resource.Quantity {
+	if lowerBound, found := item.Min[name]; found && quantity.Cmp(lowerBound) < 0 {
+		quantity = lowerBound
+	}
+	if upperBound, found := item.Max[name]; found && quantity.Cmp(upperBound) > 0 {
+		quantity = upperBound
+	}
+	return quantity
+}
+
+// minRequestForRatio returns the smallest request for which limit/request does not exceed maxRatio. Only CPU may be
+// fractional.
+func minRequestForRatio(name corev1.ResourceName, limit, maxRatio resource.Quantity) resource.Quantity {
+	milliValue := math.Ceil(float64(limit.MilliValue()) / maxRatio.AsApproximateFloat64())
+	request := resource.NewMilliQuantity(int64(milliValue), limit.Format)
+	if name != corev1.ResourceCPU {
+		request.RoundUp(0)
+	}
+	return *request
+}
+
+func maxQuantity(a, b resource.Quantity) resource.Quantity {
 	if a.Cmp(b) < 0 {
 		return b
 	}
 	return a
 }
 
-func smaller(a, b resource.Quantity) resource.Quantity {
-	if a.Cmp(b) > 0 {
-		return b
+// checkCapacity returns an error if the namespace admits the pods of userTemplate but would reject those of
+// injectedTemplate. The error goes into a status, so it omits usage figures, which change with every pod.
+func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template) error {
+	check := capacityCheck{
+		withoutAgent: l.podUsage(userTemplate),
+		withAgent:    l.podUsage(injectedTemplate),
 	}
-	return a
+
+	for _, item := range l.limitRangeItems(corev1.LimitTypePod) {
+		for name, podMax := range item.Max {
+			check.requireFit("a LimitRange for pods", limitsPrefix+name, podMax, 1)
+		}
+	}
+
+	replicas := minReplicas(userTemplate)
+	agentResources := l.withDefaults(findAgentContainer(injectedTemplate).Resources)
+	_, agentHasCPULimit := agentResources.Limits[corev1.ResourceCPU]
+	for _, quota := range filter(l.Quotas, appliesToModelPods) {
+		constraint := "ResourceQuota " + quota.Name
+		for name, hardLimit := range quota.Spec.Hard {
+			if name == corev1.ResourceLimitsCPU && !agentHasCPULimit {
+				check.violations = append(check.violations,
+					constraint+" requires limits.cpu on every container: set it in the logger's resources")
+			}
+
+			available := hardLimit.DeepCopy()
+			available.Sub(quota.Status.Used[name])
+			// In a quota, "cpu" is short for "requests.cpu".
+			if _, isShortName := check.withAgent[requestsPrefix+name]; isShortName {
+				name = requestsPrefix + name
+			}
+			check.requireFit(constraint, name, available, replicas)
+			if !l.HasRunningPods {
+				// A rollout runs the next Revision alongside this one, and the quota's usage includes neither yet.
+				check.requireFit(constraint, name, available, 2*replicas)
+			}
+		}
+	}
+	return check.err()
 }
 
-// refusal says why pods of an owner's template may exist in the namespace, and not with the agent. It has no numbers that
-// change with each pod, because it is in a status.
-func (l NamespaceLimits) refusal(owner, template *Template) error {
-	without, with := l.sum(owner), l.sum(template)
-	var reasons []string
-	check := func(what string, name corev1.ResourceName, room resource.Quantity, pods int64) {
-		least, most := without[name].DeepCopy(), with[name].DeepCopy()
-		least.Mul(pods)
-		most.Mul(pods)
-		if least.Cmp(room) <= 0 && most.Cmp(room) > 0 {
-			reasons = append(reasons, fmt.Sprintf("%s has no room for the agent beside the model (%s): raise it, or lower resources of the logger", what, name))
-		}
+// capacityCheck collects the constraints that a pod exceeds only because of the agent.
+type capacityCheck struct {
+	// withoutAgent and withAgent are the usage of one pod, keyed by ResourceQuota resource name.
+	withoutAgent corev1.ResourceList
+	withAgent    corev1.ResourceList
+
+	violations []string
+}
+
+// requireFit records a violation if the given number of pods fit into available without the agent, but not with it.
+func (c *capacityCheck) requireFit(
+	constraint string, name corev1.ResourceName, available resource.Quantity, pods int64,
+) {
+	fits := func(podUsage corev1.ResourceList) bool {
+		total := podUsage[name].DeepCopy()
+		total.Mul(pods)
+		return total.Cmp(available) <= 0
 	}
-	for _, item := range l.items(corev1.LimitTypePod) {
-		for name, most := range item.Max {
-			check("a LimitRange for pods", "limits."+name, most, 1)
-		}
+	if fits(c.withoutAgent) && !fits(c.withAgent) {
+		c.violations = append(c.violations, fmt.Sprintf(
+			"injecting the agent would exceed %s (%s): raise it, or lower the logger's resources", constraint, name))
 	}
-	agent := l.defaulted(agentOf(template).Resources)
-	_, least, _ := autoscaling.MinScaleAnnotation.Get(owner.Annotations)
-	replicas, _ := strconv.ParseInt(least, 10, 32)
-	replicas = max(replicas, 1)
-	for _, quota := range l.Quotas {
-		if !countsModels(quota) {
-			continue
-		}
-		for name, hard := range quota.Spec.Hard {
-			what := "the ResourceQuota " + quota.Name
-			if _, isLimited := agent.Limits[corev1.ResourceCPU]; name == corev1.ResourceLimitsCPU && !isLimited {
-				reasons = append(reasons, what+" asks each container for limits.cpu: write that in resources of the logger")
-			}
-			room := hard.DeepCopy()
-			room.Sub(quota.Status.Used[name])
-			if _, isRequest := with["requests."+name]; isRequest {
-				name = "requests." + name
-			}
-			check(what, name, room, replicas)
-			if !l.HasRunningPods {
-				// The next Revision starts beside this one.
-				check(what, name, room, 2*replicas)
-			}
-		}
-	}
-	if len(reasons) == 0 {
+}
+
+// err returns the distinct violations in a stable order, or nil if there are none.
+func (c *capacityCheck) err() error {
+	if len(c.violations) == 0 {
 		return nil
 	}
-	slices.Sort(reasons)
-	return errors.New(strings.Join(slices.Compact(reasons), "; "))
+	slices.Sort(c.violations)
+	return errors.New(strings.Join(slices.Compact(c.violations), "; "))
 }
 
-// sum returns what a pod of a template takes, by the names that a ResourceQuota has. Serving adds queue-proxy to it.
-func (l NamespaceLimits) sum(template *Template) corev1.ResourceList {
-	queueProxy := corev1.Container{Resources: corev1.ResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceCPU: deployment.QueueSidecarCPURequestDefault}}}
-	total := make(corev1.ResourceList)
+// minReplicas returns the min-scale annotation of a template, but at least 1.
+func minReplicas(template *Template) int64 {
+	_, value, _ := autoscaling.MinScaleAnnotation.Get(template.Annotations)
+	replicas, _ := strconv.ParseInt(value, 10, 32)
+	return max(replicas, 1)
+}
+
+// podUsage returns the total requests and limits of one pod of template, keyed by ResourceQuota resource name. It
+// includes the queue-proxy container that Knative Serving adds.
+func (l NamespaceLimits) podUsage(template *Template) corev1.ResourceList {
+	queueProxy := corev1.Container{
+		Resources: corev1.ResourceRequirements{
+			Requests: corev1.ResourceList{corev1.ResourceCPU: deployment.QueueSidecarCPURequestDefault},
+		},
+	}
+
+	usage := make(corev1.ResourceList)
 	for _, container := range append(slices.Clone(template.Spec.Containers), queueProxy) {
-		complete := l.defaulted(container.Resources)
-		for prefix, list := range map[corev1.ResourceName]corev1.ResourceList{"requests.": complete.Requests, "limits.": complete.Limits} {
-			for name, quantity := range list {
-				sum := total[prefix+name]
-				sum.Add(quantity)
-				total[prefix+name] = sum
-			}
+		resources := l.withDefaults(container.Resources)
+		addUsage(usage, requestsPrefix, resources.Requests)
+		addUsage(usage, limitsPrefix, resources.Limits)
+	}
+	return usage
+}
+
+// addUsage adds each quantity in list to usage, under its prefixed name.
+func addUsage(usage corev1.ResourceList, prefix corev1.ResourceName, list corev1.ResourceList) {
+	for name, quantity := range list {
+		total := usage[prefix+name]
+		total.Add(quantity)
+		usage[prefix+name] = total
+	}
+}
+
+// appliesToModelPods reports whether a quota's scopes match model pods, which have no deadline and are not BestEffort.
+// Quotas with any other scope or with a scope selector are ignored.
+func appliesToModelPods(quota *corev1.ResourceQuota) bool {
+	if quota.Spec.ScopeSelector != nil {
+		return false
+	}
+	for _, scope := range quota.Spec.Scopes {
+		if scope != corev1.ResourceQuotaScopeNotTerminating && scope != corev1.ResourceQuotaScopeNotBestEffort {
+			return false
 		}
 	}
-	return total
-}
-
-// countsModels reports whether a ResourceQuota counts the pods of a model, which run without an end and request something.
-func countsModels(quota *corev1.ResourceQuota) bool {
-	return quota.Spec.ScopeSelector == nil && !slices.ContainsFunc(quota.Spec.Scopes, func(scope corev1.ResourceQuotaScope) bool {
-		return scope != corev1.ResourceQuotaScopeNotTerminating && scope != corev1.ResourceQuotaScopeNotBestEffort
-	})
+	return true
 }

@@ -8,70 +8,86 @@ package sidecar
 import (
 	"context"
 	"encoding/json"
-	"errors"
+	"fmt"
 
 	servingconfig "knative.dev/serving/pkg/apis/config"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 )
 
-// hasQueueProxy reports whether Knative Serving runs our queue-proxy, of any version, and may show it annotations.
-func hasQueueProxy(ctx context.Context, cluster *config.Agent) bool {
-	return cluster.QueueProxyImage != "" &&
-		repositoryOf(knativeconfig.QueueProxyImage(ctx)) == repositoryOf(cluster.QueueProxyImage) &&
-		servingconfig.FromContextOrDefaults(ctx).Features.QueueProxyMountPodInfo != servingconfig.Disabled
-}
-
-// FitsQueueProxy reports whether the agent needs no container, because Knative's queue-proxy does what it does. Only a
-// container can have resources of its own and volumes.
-func (a *Agent) FitsQueueProxy() bool {
-	return a.HasQueueProxy && a.Resources == nil && a.Spool == nil && len(a.tokens()) == 0
-}
-
-// An annotation with this value has Knative Serving show queue-proxy the annotations of its pod.
+// This annotation makes Knative Serving mount the pod's annotations into queue-proxy, which is how an agent in
+// queue-proxy receives its arguments.
 const (
-	podInfoKey = servingconfig.QueueProxyPodInfoFeatureKey
-	podInfo    = string(servingconfig.Enabled)
+	podInfoAnnotationKey = servingconfig.QueueProxyPodInfoFeatureKey
+	podInfoEnabled       = string(servingconfig.Enabled)
 )
 
-// annotate tells queue-proxy what to do.
-func (a *Agent) annotate(annotations map[string]string) {
-	arguments := agentconfig.Default()
-	arguments.Settings, arguments.SettingsURL = a.Settings, a.SettingsURL
-	text, _ := json.Marshal(arguments.Args()) // They are texts.
-	annotations[bindings.AgentAnnotationKey] = string(text)
-	annotations[podInfoKey] = podInfo
+// isQueueProxyAvailable reports whether Knative Serving runs any version of Sidenote's queue-proxy image and allows
+// mounting the pod's annotations into it.
+func isQueueProxyAvailable(ctx context.Context, agentConfig *config.Agent) bool {
+	if agentConfig.QueueProxyImage == "" {
+		return false
+	}
+	if imageRepository(knativeconfig.QueueProxyImage(ctx)) != imageRepository(agentConfig.QueueProxyImage) {
+		return false
+	}
+	return servingconfig.FromContextOrDefaults(ctx).Features.QueueProxyMountPodInfo != servingconfig.Disabled
 }
 
-// hidePodInfo gives podInfoKey the value that the owner gave, unless it has another one than annotate wrote.
-func hidePodInfo(annotations, given map[string]string) {
-	if annotations[podInfoKey] != podInfo {
+// FitsQueueProxy reports whether the agent can run inside queue-proxy. An agent that needs its own resources or a
+// volume, for a spool or a token, needs its own container.
+func (a *Agent) FitsQueueProxy() bool {
+	needsContainer := a.Resources != nil || a.Spool != nil || len(a.tokenProjections()) > 0
+	return a.QueueProxyAvailable && !needsContainer
+}
+
+// addQueueProxyAnnotations adds the annotations that enable and configure the agent in queue-proxy.
+func (a *Agent) addQueueProxyAnnotations(annotations map[string]string) {
+	flags := a.baseFlags()
+	argsJSON, _ := json.Marshal(flags.Args()) // A []string always marshals.
+	annotations[bindings.AgentAnnotationKey] = string(argsJSON)
+	annotations[podInfoAnnotationKey] = podInfoEnabled
+}
+
+// hasQueueProxyAgent reports whether a template enables the agent in queue-proxy.
+func hasQueueProxyAgent(template *Template) bool {
+	return template.Annotations[bindings.AgentAnnotationKey] != ""
+}
+
+// restorePodInfoAnnotation resets the pod info annotation to its state in userAnnotations, unless a client has changed
+// it from the injected value.
+func restorePodInfoAnnotation(annotations, userAnnotations map[string]string) {
+	if annotations[podInfoAnnotationKey] != podInfoEnabled {
 		return
 	}
-	delete(annotations, podInfoKey)
-	if value, found := given[podInfoKey]; found {
-		annotations[podInfoKey] = value
+	if value, found := userAnnotations[podInfoAnnotationKey]; found {
+		annotations[podInfoAnnotationKey] = value
+	} else {
+		delete(annotations, podInfoAnnotationKey)
 	}
 }
 
-// DescribePlacement says where the agent of a template runs, and why. It is empty for a container in a cluster where all agents
-// have one. An error says why no agent runs, and what to do.
-func DescribePlacement(template *Template, next *Agent) (string, error) {
-	isInQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
+// DescribePlacement returns a status message that explains where the agent of a template runs. The message is empty
+// for a container in a cluster without Sidenote's queue-proxy, where that is the only option. The template must have
+// an injection record with an agent.
+//
+// It returns an error if the template relies on Sidenote's queue-proxy and that is no longer available.
+func DescribePlacement(template *Template, desired *Agent) (string, error) {
+	inQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
 	switch {
-	case isInQueueProxy && !next.HasQueueProxy:
-		return "", errors.New("no event is sent, because Knative Serving runs another queue-proxy: in its ConfigMaps, write queue-sidecar-image: " +
-			next.Config.QueueProxyImage + " into config-deployment, and queueproxy.mount-podinfo: allowed into config-features")
-	case isInQueueProxy:
-		return "in queue-proxy, because Knative Serving runs Sidenote's", nil
-	case !next.HasQueueProxy:
+	case inQueueProxy && !desired.QueueProxyAvailable:
+		return "", fmt.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy: "+
+			"set queue-sidecar-image: %s in its ConfigMap config-deployment, "+
+			"and queueproxy.mount-podinfo: allowed in config-features", desired.Config.QueueProxyImage)
+	case inQueueProxy:
+		return "in queue-proxy, because Knative Serving runs Sidenote's queue-proxy image", nil
+	case !desired.QueueProxyAvailable:
 		return "", nil
-	case next.FitsQueueProxy():
+	case desired.FitsQueueProxy():
 		return "in a container until the next Revision, and then in queue-proxy", nil
 	default:
-		return "in a container, because of its resources, spool or sink token", nil
+		return "in a container, because it needs its own resources, a spool or a sink token", nil
 	}
 }

@@ -23,72 +23,141 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-func TestWhereTheAgentRuns(t *testing.T) {
-	const ours = "agents.example/queue-proxy"
-	size := resource.MustParse("1Gi")
-	for what, test := range map[string]struct {
-		image, feature string
-		logger         v1beta1.LoggerSpec
-		audience       *string
-		isInQueueProxy bool
+// upstreamQueueProxy is the image repository of Knative's own queue-proxy.
+const upstreamQueueProxy = "gcr.io/knative-releases/queue"
+
+func TestAgentPlacement(t *testing.T) {
+	tests := map[string]struct {
+		queueProxyImage  string
+		mountPodInfo     string
+		logger           v1beta1.LoggerSpec
+		sinkAudience     *string
+		wantInQueueProxy bool
 	}{
-		"our queue-proxy":             {image: ours + ":v1", feature: "allowed", isInQueueProxy: true},
-		"of another version":          {image: ours + ":v0@sha256:1", feature: "enabled", isInQueueProxy: true},
-		"without annotations":         {image: ours + ":v1", feature: "disabled"},
-		"Knative's own":               {image: "gcr.io/knative-releases/queue@sha256:1", feature: "allowed"},
-		"of which nobody knows":       {feature: "allowed"},
-		"a spool":                     {image: ours, feature: "allowed", logger: v1beta1.LoggerSpec{Spool: &v1beta1.SpoolSpec{SizeLimit: &size}}},
-		"resources":                   {image: ours, feature: "allowed", logger: v1beta1.LoggerSpec{Resources: new(corev1.ResourceRequirements)}},
-		"a sink that asks for tokens": {image: ours, feature: "allowed", audience: new("broker")},
-	} {
-		t.Run(what, func(t *testing.T) {
-			c := clusterWith(t, "agent", map[string]string{queueProxy: test.feature, "kubernetes.podspec-volumes-emptydir": "enabled"})
-			c.ctx = knativeconfig.WithQueueProxyImage(c.ctx, test.image)
-			service := c.service(t, `{spec: {containers: [{image: model, readinessProbe: {httpGet: {path: /ready}}}]}}`)
-			subject := subjectOf(service, &test.logger)
-			subject.Sink.Audience = test.audience
-			template := c.admit(nil, service, &subject)
-			if !sidecar.HasAgent(template) || (agentOf(template) == nil) != test.isInQueueProxy {
-				t.Fatalf("the template is %s", written(t, template))
+		"Sidenote queue-proxy": {
+			queueProxyImage:  sidenoteQueueProxy + ":v1",
+			mountPodInfo:     "allowed",
+			wantInQueueProxy: true,
+		},
+		"other version of Sidenote queue-proxy": {
+			queueProxyImage:  sidenoteQueueProxy + ":v0@sha256:1",
+			mountPodInfo:     "enabled",
+			wantInQueueProxy: true,
+		},
+		"pod info disabled": {
+			queueProxyImage: sidenoteQueueProxy + ":v1",
+			mountPodInfo:    "disabled",
+		},
+		"upstream queue-proxy": {
+			queueProxyImage: upstreamQueueProxy + "@sha256:1",
+			mountPodInfo:    "allowed",
+		},
+		"unknown queue-proxy image": {
+			mountPodInfo: "allowed",
+		},
+		"logger has a spool": {
+			queueProxyImage: sidenoteQueueProxy,
+			mountPodInfo:    "allowed",
+			logger:          v1beta1.LoggerSpec{Spool: &v1beta1.SpoolSpec{SizeLimit: new(resource.MustParse("1Gi"))}},
+		},
+		"logger has resources": {
+			queueProxyImage: sidenoteQueueProxy,
+			mountPodInfo:    "allowed",
+			logger:          v1beta1.LoggerSpec{Resources: new(corev1.ResourceRequirements)},
+		},
+		"sink requires a token": {
+			queueProxyImage: sidenoteQueueProxy,
+			mountPodInfo:    "allowed",
+			sinkAudience:    new("broker"),
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			cluster := newTestCluster(t, "agent", map[string]string{
+				podInfoFeature:                        test.mountPodInfo,
+				"kubernetes.podspec-volumes-emptydir": "enabled",
+			})
+			cluster.ctx = knativeconfig.WithQueueProxyImage(cluster.ctx, test.queueProxyImage)
+			service := cluster.newService(t,
+				`{spec: {containers: [{image: model, readinessProbe: {httpGet: {path: /ready}}}]}}`)
+			subject := newSubject(service, &test.logger)
+			subject.Sink.Audience = test.sinkAudience
+
+			template := cluster.admit(nil, service, &subject)
+
+			if !sidecar.HasAgent(template) {
+				t.Fatalf("agent was not injected: %v", cluster.checkInjectable(service, subject))
 			}
-			if !test.isInQueueProxy {
+			inQueueProxy := agentContainer(template) == nil
+			if inQueueProxy != test.wantInQueueProxy {
+				t.Fatalf("agent runs in queue-proxy: got %t, want %t", inQueueProxy, test.wantInQueueProxy)
+			}
+			if !inQueueProxy {
 				return
 			}
-			if !equality.Semantic.DeepEqual(service.Spec.Template.Spec, template.Spec) {
-				t.Errorf("the pod is another one: %s", cmp.Diff(service.Spec.Template.Spec, template.Spec))
+
+			if want := service.Spec.Template.Spec; !equality.Semantic.DeepEqual(want, template.Spec) {
+				t.Errorf("unexpected pod spec (-want, +got):\n%s", cmp.Diff(want, template.Spec))
 			}
-			var arguments []string
-			if err := json.Unmarshal([]byte(template.Annotations[bindings.AgentAnnotationKey]), &arguments); err != nil {
-				t.Fatal(err)
-			}
-			config, problems := agentconfig.Parse(arguments)
-			if want, _ := subject.Settings(c.Config); len(problems) > 0 || config.SettingsURL == "" || !equality.Semantic.DeepEqual(*want, config.Settings) {
-				t.Errorf("queue-proxy reads %+v, %v", config, problems)
-			}
-			if value := template.Annotations[servingconfig.QueueProxyPodInfoFeatureKey]; !strings.EqualFold(value, "enabled") {
-				t.Errorf("queue-proxy sees no annotation: %q", value)
-			}
+			wantSettings, _ := subject.Settings(cluster.config)
+			assertQueueProxyAnnotations(t, template, *wantSettings)
 		})
 	}
 }
 
-// An upgrade of Knative brings its own queue-proxy back.
-func TestAnAgentWithoutItsPlaceIsReported(t *testing.T) {
-	ours := clusterWith(t, "agent", map[string]string{queueProxy: "allowed"})
-	knatives := ours
-	knatives.ctx = knativeconfig.WithQueueProxyImage(ours.ctx, "gcr.io/knative-releases/queue")
-	service := ours.service(t, `{spec: {containers: [{image: model}]}}`)
-	subject := subjectOf(service, &v1beta1.LoggerSpec{})
-	for what, test := range map[string]struct {
-		before, now cluster
-		sends       bool
+// assertQueueProxyAnnotations checks that the annotations of template configure the agent in queue-proxy.
+func assertQueueProxyAnnotations(t *testing.T, template *sidecar.Template, wantSettings agentconfig.Settings) {
+	t.Helper()
+	if got := template.Annotations[servingconfig.QueueProxyPodInfoFeatureKey]; !strings.EqualFold(got, "enabled") {
+		t.Errorf("got pod info annotation %q, want enabled", got)
+	}
+
+	var args []string
+	if err := json.Unmarshal([]byte(template.Annotations[bindings.AgentAnnotationKey]), &args); err != nil {
+		t.Fatalf("unmarshal agent annotation: %v", err)
+	}
+	config, problems := agentconfig.Parse(args)
+	if len(problems) > 0 {
+		t.Errorf("parse agent arguments: %v", problems)
+	}
+	if config.SettingsURL == "" {
+		t.Error("got no settings URL, want one")
+	}
+	if !equality.Semantic.DeepEqual(wantSettings, config.Settings) {
+		t.Errorf("got settings %+v, want %+v", config.Settings, wantSettings)
+	}
+}
+
+// Upgrading Knative restores the upstream queue-proxy image, which stops the agents that ran in Sidenote's.
+func TestDescribePlacementReportsMissingQueueProxy(t *testing.T) {
+	sidenoteCluster := newTestCluster(t, "agent", map[string]string{podInfoFeature: "allowed"})
+	upstreamCluster := sidenoteCluster
+	upstreamCluster.ctx = knativeconfig.WithQueueProxyImage(sidenoteCluster.ctx, upstreamQueueProxy)
+
+	service := sidenoteCluster.newService(t, minimalTemplate)
+	subject := newSubject(service, &v1beta1.LoggerSpec{})
+
+	tests := map[string]struct {
+		atInjection testCluster
+		current     testCluster
+		wantError   bool
 	}{
-		"in queue-proxy": {ours, ours, true}, "in a container": {knatives, knatives, true},
-		"in a container beside our queue-proxy": {knatives, ours, true}, "nowhere": {ours, knatives, false},
-	} {
-		place, err := sidecar.DescribePlacement(test.before.admit(nil, service, &subject), test.now.agent(subject))
-		if (err == nil) != test.sends || err != nil && !strings.Contains(err.Error(), ours.Agent.QueueProxyImage) {
-			t.Errorf("%s: %q, %v", what, place, err)
-		}
+		"in queue-proxy":                 {atInjection: sidenoteCluster, current: sidenoteCluster},
+		"in a container":                 {atInjection: upstreamCluster, current: upstreamCluster},
+		"Sidenote queue-proxy installed": {atInjection: upstreamCluster, current: sidenoteCluster},
+		"Sidenote queue-proxy removed":   {atInjection: sidenoteCluster, current: upstreamCluster, wantError: true},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			template := test.atInjection.admit(nil, service, &subject)
+
+			_, err := sidecar.DescribePlacement(template, test.current.desiredAgent(subject))
+
+			if test.wantError {
+				assertErrorContains(t, err, sidenoteCluster.config.Agent.QueueProxyImage)
+			} else if err != nil {
+				t.Errorf("got error %v, want nil", err)
+			}
+		})
 	}
 }

@@ -8,135 +8,209 @@ package sidecar
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
-	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// Remove returns the owner's template from one that a client sends, without the agent. Stored is the template before the
-// change, or nil.
+// Remove is the inverse of Inject: it returns the user's template for an incoming template. stored is the template
+// that incoming replaces, or nil. ctx must carry Knative Serving's configuration.
 //
-// Most clients send the owner's template itself. Others change the stored one, which has the agent: Detach applies their
-// changes to what the owner gave before. It drops changes of the agent's container, which policies make, too.
-func Remove(ctx context.Context, stored, arrived *Template) *Template {
-	owner := arrived.DeepCopy()
-	delete(owner.Annotations, bindings.RecordAnnotationKey)
-	delete(owner.Annotations, bindings.BindingAnnotationKey)
-	delete(owner.Annotations, bindings.AgentAnnotationKey)
-	record := readRecord(arrived)
+// Most clients submit the user's template itself. Others read the stored template, which includes the agent, modify it
+// and write it back. For those, Remove does a three-way merge that applies their edits to the recorded user's template.
+// Edits to the agent container, which other mutating webhooks also make, are discarded.
+func Remove(ctx context.Context, stored, incoming *Template) *Template {
+	record := parseRecord(incoming)
 	if record == nil && stored != nil {
-		// A client may leave out annotations that it doesn't know.
-		record = readRecord(stored)
+		// A client may drop annotations that it does not know.
+		record = parseRecord(stored)
 	}
-	isInQueueProxy := record != nil && record.Agent != nil && record.Agent.InQueueProxy
-	if isInQueueProxy {
-		hidePodInfo(owner.Annotations, record.Template.Annotations)
+
+	userTemplate := incoming.DeepCopy()
+	removeAnnotations(userTemplate, record)
+	if record == nil || record.Agent == nil || record.Agent.InQueueProxy {
+		return userTemplate
 	}
-	if len(owner.Annotations) == 0 {
-		owner.Annotations = nil
+
+	userTemplate.Spec.Volumes = exclude(userTemplate.Spec.Volumes, isAgentVolume)
+	userTemplate.Spec.Containers = exclude(userTemplate.Spec.Containers, isAgentContainer)
+
+	isEditOfInjected := findAgentContainer(incoming) != nil || hasInjectedPortEnv(userTemplate.Spec.Containers, record)
+	if !isEditOfInjected {
+		return userTemplate
 	}
-	if record == nil || record.Agent == nil || isInQueueProxy {
-		return owner
+
+	// Default both sides of the diff. Serving's defaults may have changed since injection, and they depend on the
+	// number of containers.
+	merge := templateMerge{
+		original: &record.Template,
+		base:     withCreateDefaults(ctx, mergeBase(stored, incoming, record)),
+		incoming: withCreateDefaults(ctx, incoming),
 	}
-	owner.Spec.Volumes = without(owner.Spec.Volumes, isOwnVolume)
-	isAgent := func(c corev1.Container) bool { return c.Name == v1beta1.AgentContainerName }
-	owner.Spec.Containers = without(owner.Spec.Containers, isAgent)
-	hasContainer := agentOf(arrived) != nil
-	if !hasContainer && !slices.ContainsFunc(owner.Spec.Containers, hasAddedPort(record)) {
-		return owner
-	}
-	before := stored
-	if stored == nil || arrived.Annotations[bindings.RecordAnnotationKey] != "" && arrived.Annotations[bindings.RecordAnnotationKey] != stored.Annotations[bindings.RecordAnnotationKey] {
-		// It was attached elsewhere, or in the same request.
-		before = ReplaceUserTemplate(arrived, &record.Template)
-	}
-	before, arrived = before.DeepCopy(), arrived.DeepCopy()
-	if !hasContainer {
-		before.Spec.Containers = without(before.Spec.Containers, isAgent)
-	}
-	// Serving's defaults may have changed since, and depend on the number of containers.
-	ctx = apis.WithinCreate(ctx)
-	before.SetDefaults(ctx)
-	arrived.SetDefaults(ctx)
-	for i := range owner.Spec.Containers {
-		name := owner.Spec.Containers[i].Name
-		was, given := containerOf(before, name), containerOf(&record.Template, name)
-		if was == nil && i < len(record.Template.Spec.Containers) && containerOf(arrived, record.Template.Spec.Containers[i].Name) == nil {
-			// It has another name now.
-			given = &record.Template.Spec.Containers[i]
-			was = containerOf(before, given.Name)
-		}
-		if was == nil || given == nil {
-			continue
-		}
-		is := containerOf(arrived, name)
-		owner.Spec.Containers[i] = *edited(was, is, given.DeepCopy())
-		if !hasPortVariable(given) {
-			// The agent added it, and follows the port that the owner declares.
-			owner.Spec.Containers[i].Env = without(owner.Spec.Containers[i].Env, func(v corev1.EnvVar) bool { return v.Name == portVariable })
-		}
-		if agent := agentOf(before); agent != nil && repositoryOf(owner.Spec.Containers[i].Image) == repositoryOf(agent.Image) {
-			// kn gives the first container the digest of the one with the port.
-			owner.Spec.Containers[i].Image = given.Image
+	for i, container := range userTemplate.Spec.Containers {
+		if result := merge.mergeContainer(i, container.Name); result != nil {
+			userTemplate.Spec.Containers[i] = *result
 		}
 	}
-	return owner
+	return userTemplate
 }
 
-// repositoryOf returns an image without its tag and its digest.
-func repositoryOf(image string) string {
-	image, _, _ = strings.Cut(image, "@")
-	if tag := strings.LastIndex(image, ":"); tag > strings.LastIndex(image, "/") {
-		image = image[:tag]
+// removeAnnotations removes the annotations that Inject adds. record may be nil.
+func removeAnnotations(template *Template, record *InjectionRecord) {
+	delete(template.Annotations, bindings.RecordAnnotationKey)
+	delete(template.Annotations, bindings.BindingAnnotationKey)
+	delete(template.Annotations, bindings.AgentAnnotationKey)
+	if record != nil && record.Agent != nil && record.Agent.InQueueProxy {
+		restorePodInfoAnnotation(template.Annotations, record.Template.Annotations)
 	}
-	return image
+	if len(template.Annotations) == 0 {
+		template.Annotations = nil
+	}
 }
 
-// hasAddedPort tells a model that was changed beside the agent from one that its owner wrote, which can't
-// have the variable.
-func hasAddedPort(record *InjectionRecord) func(corev1.Container) bool {
-	sidecars := make(map[string]bool)
+func isAgentContainer(container corev1.Container) bool {
+	return container.Name == v1beta1.AgentContainerName
+}
+
+// hasInjectedPortEnv reports whether the model container has the $PORT variable that Inject adds. Knative Serving
+// forbids users to set it there, so it shows that the containers were copied from an injected template. The user's own
+// sidecars may set it and are skipped.
+func hasInjectedPortEnv(containers []corev1.Container, record *InjectionRecord) bool {
 	model, _ := ServingContainer(record.Template.Spec.Containers)
-	for _, container := range record.Template.Spec.Containers {
-		sidecars[container.Name] = container.Name != model.Name
-	}
-	return func(c corev1.Container) bool { return !sidecars[c.Name] && hasPortVariable(&c) }
+	return slices.ContainsFunc(containers, func(container corev1.Container) bool {
+		isUserSidecar := container.Name != model.Name && findContainer(&record.Template, container.Name) != nil
+		return !isUserSidecar && hasPortEnv(&container)
+	})
 }
 
-// edited applies to a container what a client changed of another state of it.
-func edited(was, is, container *corev1.Container) *corev1.Container {
-	if equality.Semantic.DeepEqual(was, is) {
-		return container
+// mergeBase returns the injected template that the client edited to produce incoming. If the client removed the agent
+// container, the result does not have it either.
+func mergeBase(stored, incoming *Template, record *InjectionRecord) *Template {
+	incomingRecord := recordAnnotation(incoming)
+	isEditOfStored := stored != nil && (incomingRecord == "" || incomingRecord == recordAnnotation(stored))
+
+	var base *Template
+	if isEditOfStored {
+		base = stored.DeepCopy()
+	} else {
+		// The agent was injected into another object, or earlier in this admission request. Reconstruct the result.
+		base = ReplaceUserTemplate(incoming, &record.Template)
 	}
-	// What the agent took over can only be replaced.
-	if len(was.Ports) == 0 && len(is.Ports) > 0 {
-		container.Ports = nil
+
+	if findAgentContainer(incoming) == nil {
+		base.Spec.Containers = exclude(base.Spec.Containers, isAgentContainer)
 	}
-	before, after := probesOf(was), probesOf(is)
-	for k, probe := range probesOf(container) {
-		if *before[k] == nil && *after[k] != nil {
-			*probe = nil
-		}
+	return base
+}
+
+// templateMerge is a three-way merge that applies the difference between base and incoming to original.
+type templateMerge struct {
+	// original is the user's template from the injection record.
+	original *Template
+	// base is original after injection.
+	base *Template
+	// incoming is base after the client's edits.
+	incoming *Template
+}
+
+// mergeContainer returns the user's version of the named incoming container, which has the given index among the
+// user's containers. It returns nil if the container is new, and so needs no merge.
+func (m templateMerge) mergeContainer(index int, name string) *corev1.Container {
+	base := findContainer(m.base, name)
+	original := findContainer(m.original, name)
+	if base == nil && m.wasRenamed(index) {
+		original = &m.original.Spec.Containers[index]
+		base = findContainer(m.base, original.Name)
 	}
-	var texts [3][]byte
-	for i, state := range []*corev1.Container{was, is, container} {
-		// Types of Kubernetes have a JSON form and a patch.
-		texts[i], _ = json.Marshal(state)
+	if base == nil || original == nil {
+		return nil
 	}
-	patch, err := strategicpatch.CreateTwoWayMergePatch(texts[0], texts[1], corev1.Container{})
-	if err == nil {
-		texts[2], err = strategicpatch.StrategicMergePatch(texts[2], patch, corev1.Container{})
+
+	result := applyEdits(original, base, findContainer(m.incoming, name))
+	if !hasPortEnv(original) {
+		// Inject added the variable, and derives it from the declared port again next time.
+		result.Env = exclude(result.Env, isPortEnv)
 	}
-	result := new(corev1.Container)
-	if err != nil || json.Unmarshal(texts[2], result) != nil {
-		return container
+	agent := findAgentContainer(m.base)
+	if agent != nil && imageRepository(result.Image) == imageRepository(agent.Image) {
+		// The kn CLI pins the first container to the image digest of the serving container, which is now the agent.
+		result.Image = original.Image
 	}
 	return result
+}
+
+// wasRenamed reports whether there is an original container at index whose name is no longer in use.
+func (m templateMerge) wasRenamed(index int) bool {
+	containers := m.original.Spec.Containers
+	return index < len(containers) && findContainer(m.incoming, containers[index].Name) == nil
+}
+
+// applyEdits returns a copy of original with the changes from base to incoming applied. If they cannot be applied as
+// a patch, they are discarded.
+func applyEdits(original, base, incoming *corev1.Container) *corev1.Container {
+	target := original.DeepCopy()
+	if equality.Semantic.DeepEqual(base, incoming) {
+		return target
+	}
+
+	// The client never saw the ports and probes that Inject removed. If it sets one, replace the original instead of
+	// merging into it.
+	if len(base.Ports) == 0 && len(incoming.Ports) > 0 {
+		target.Ports = nil
+	}
+	if base.LivenessProbe == nil && incoming.LivenessProbe != nil {
+		target.LivenessProbe = nil
+	}
+	if base.ReadinessProbe == nil && incoming.ReadinessProbe != nil {
+		target.ReadinessProbe = nil
+	}
+	if base.StartupProbe == nil && incoming.StartupProbe != nil {
+		target.StartupProbe = nil
+	}
+
+	result, err := patchContainer(target, base, incoming)
+	if err != nil {
+		return target
+	}
+	return result
+}
+
+// patchContainer computes the strategic merge patch from base to incoming, and returns target with the patch applied.
+func patchContainer(target, base, incoming *corev1.Container) (*corev1.Container, error) {
+	// Kubernetes API types always marshal.
+	targetJSON, _ := json.Marshal(target)
+	baseJSON, _ := json.Marshal(base)
+	incomingJSON, _ := json.Marshal(incoming)
+
+	patch, err := strategicpatch.CreateTwoWayMergePatch(baseJSON, incomingJSON, corev1.Container{})
+	if err != nil {
+		return nil, fmt.Errorf("create patch: %w", err)
+	}
+	resultJSON, err := strategicpatch.StrategicMergePatch(targetJSON, patch, corev1.Container{})
+	if err != nil {
+		return nil, fmt.Errorf("apply patch: %w", err)
+	}
+
+	result := new(corev1.Container)
+	if err := json.Unmarshal(resultJSON, result); err != nil {
+		return nil, fmt.Errorf("unmarshal patched container: %w", err)
+	}
+	return result, nil
+}
+
+// imageRepository returns an image reference without its tag and digest.
+func imageRepository(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	// A colon before the last slash separates the registry's port, not a tag.
+	if colon := strings.LastIndex(image, ":"); colon > strings.LastIndex(image, "/") {
+		return image[:colon]
+	}
+	return image
 }

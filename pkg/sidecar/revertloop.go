@@ -19,51 +19,65 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 )
 
-// maxAttempts is how often the controller writes the same template. Each time creates a Revision, and so does the
-// client that undoes it.
-const maxAttempts = 3
+// maxRolloutAttempts limits how often the controller writes the same template when another client keeps reverting it.
+// Each write and each revert creates a Revision.
+const maxRolloutAttempts = 3
 
-// RecordRolloutAttempt counts, in an annotation of the Knative Service that is about to be written, how often the controller has
-// written this template. Each object that asks for a template has its own count: by is its UID.
-func RecordRolloutAttempt(next *servingv1.Service, by types.UID) {
-	number, template := attemptsOf(next, &next.Spec.Template, by), digestOf(&next.Spec.Template, by)
-	metav1.SetMetaDataAnnotation(&next.ObjectMeta, bindings.AttemptsAnnotationKey, fmt.Sprintf("%d %s", number+1, template))
+// RecordRolloutAttempt increments the attempt count on a Knative Service that the controller is about to write.
+// requester is the UID of the binding or InferenceService that requested the template.
+//
+// The annotation bindings.AttemptsAnnotationKey has the format "<count> <digest>". The digest covers the template and
+// the requester, so the count restarts when either changes.
+func RecordRolloutAttempt(service *servingv1.Service, requester types.UID) {
+	template := &service.Spec.Template
+	attempts := rolloutAttempts(service, template, requester) + 1
+	value := fmt.Sprintf("%d %s", attempts, rolloutDigest(template, requester))
+	metav1.SetMetaDataAnnotation(&service.ObjectMeta, bindings.AttemptsAnnotationKey, value)
 }
 
-// IsRolledOut reports whether the controller wrote the template of a Knative Service for an object, and its owner has
-// changed nothing since.
-func IsRolledOut(service *servingv1.Service, by types.UID) bool {
-	return HasAgent(&service.Spec.Template) && attemptsOf(service, &service.Spec.Template, by) > 0
+// IsRolledOut reports whether the controller injected the agent into the Knative Service on behalf of requester, and
+// the user has not changed the template since.
+func IsRolledOut(service *servingv1.Service, requester types.UID) bool {
+	template := &service.Spec.Template
+	return HasAgent(template) && rolloutAttempts(service, template, requester) > 0
 }
 
-// CheckRevertLoop returns an error if another client has reverted a template three times. It names the client and the remedy.
-func CheckRevertLoop(service *servingv1.Service, next *Template, by types.UID) error {
-	if attemptsOf(service, next, by) < maxAttempts {
+// CheckRevertLoop returns an error if the controller has already written the desired template three times on behalf
+// of requester, which means that another client keeps reverting it. The error names that client and the remedy.
+func CheckRevertLoop(service *servingv1.Service, desired *Template, requester types.UID) error {
+	if rolloutAttempts(service, desired, requester) < maxRolloutAttempts {
 		return nil
 	}
-	var last metav1.Time
-	other := "another client"
-	for _, entry := range service.ManagedFields {
-		if entry.Subresource == "" && entry.Time != nil && last.Before(entry.Time) {
-			last, other = *entry.Time, fmt.Sprintf("the client %q", entry.Manager)
-		}
-	}
-	return fmt.Errorf("%s has reverted the template %d times: configure it to ignore the Knative Service %s, then remove the annotation %s from that",
-		other, maxAttempts, service.Name, bindings.AttemptsAnnotationKey)
+	return fmt.Errorf("%s has reverted the template %d times: configure it to ignore the Knative Service %s, "+
+		"then remove the annotation %s from the Service",
+		describeLastWriter(service), maxRolloutAttempts, service.Name, bindings.AttemptsAnnotationKey)
 }
 
-// attemptsOf returns how often the controller has written a template.
-func attemptsOf(service *servingv1.Service, template *Template, by types.UID) int {
-	number, digest, _ := strings.Cut(service.Annotations[bindings.AttemptsAnnotationKey], " ")
-	if digest != digestOf(template, by) {
+// describeLastWriter names the field manager that most recently wrote the Knative Service, ignoring subresources.
+func describeLastWriter(service *servingv1.Service) string {
+	writer := "another client"
+	var lastWrite metav1.Time
+	for _, entry := range service.ManagedFields {
+		if entry.Subresource == "" && entry.Time != nil && lastWrite.Before(entry.Time) {
+			lastWrite = *entry.Time
+			writer = fmt.Sprintf("the client %q", entry.Manager)
+		}
+	}
+	return writer
+}
+
+// rolloutAttempts returns how often the controller has written template on behalf of requester.
+func rolloutAttempts(service *servingv1.Service, template *Template, requester types.UID) int {
+	count, digest, _ := strings.Cut(service.Annotations[bindings.AttemptsAnnotationKey], " ")
+	if digest != rolloutDigest(template, requester) {
 		return 0
 	}
-	attempts, _ := strconv.Atoi(number)
+	attempts, _ := strconv.Atoi(count) // A malformed count restarts at zero.
 	return attempts
 }
 
-// digestOf identifies a template, by its record, and the object that asks for it.
-func digestOf(template *Template, by types.UID) string {
-	sum := sha256.Sum256([]byte(string(by) + template.Annotations[bindings.RecordAnnotationKey]))
-	return hex.EncodeToString(sum[:8])
+// rolloutDigest identifies a template, by its injection record, together with its requester.
+func rolloutDigest(template *Template, requester types.UID) string {
+	hash := sha256.Sum256([]byte(string(requester) + recordAnnotation(template)))
+	return hex.EncodeToString(hash[:8])
 }

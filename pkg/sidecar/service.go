@@ -14,28 +14,42 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 )
 
-// LatestRevision returns the Revision of a Knative Service's present template, or "" as long as the status
-// doesn't show it. Serving observes the generation of the Service before that of its Configuration.
+// LatestRevision returns the name of the Revision for the current template of a Knative Service, or "" if the status
+// does not reflect that template yet.
 func LatestRevision(service *servingv1.Service) string {
-	configuration := service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady)
-	if service.Generation != service.Status.ObservedGeneration || configuration != nil && configuration.IsUnknown() && configuration.Reason == "OutOfDate" {
+	// Knative Serving updates the Service's observedGeneration before its Configuration has caught up, so check both.
+	condition := service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady)
+	isConfigurationStale := condition != nil && condition.IsUnknown() && condition.Reason == "OutOfDate"
+	if service.Generation != service.Status.ObservedGeneration || isConfigurationStale {
 		return ""
 	}
 	return service.Status.LatestCreatedRevisionName
 }
 
-// RoutesToLatest reports whether the latest Revision of a Knative Service gets traffic as soon as it is ready.
+// RoutesToLatest reports whether the latest Revision of a Knative Service receives traffic as soon as it is ready.
 func RoutesToLatest(service *servingv1.Service) bool {
-	return len(service.Spec.Traffic) == 0 || slices.ContainsFunc(service.Spec.Traffic, func(target servingv1.TrafficTarget) bool {
+	if len(service.Spec.Traffic) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(service.Spec.Traffic, func(target servingv1.TrafficTarget) bool {
 		return target.RevisionName == "" && (target.Percent == nil || *target.Percent > 0)
 	})
 }
 
-// URLTargetsService reports whether the address of a sink leads to a Knative Service. External is the address of the service
-// for clients, or nil.
-func URLTargetsService(sink *apis.URL, service, namespace string, external *apis.URL) bool {
-	host := func(url *apis.URL) string { return strings.ToLower(strings.TrimSuffix(url.URL().Hostname(), ".")) }
-	own := network.GetServiceHostname(service, namespace)
-	// A pod of the namespace resolves any leading part of the own name.
-	return host(sink) == own || strings.HasPrefix(own, host(sink)+".") || external != nil && host(sink) == host(external)
+// URLTargetsService reports whether sinkURL points to the named Knative Service, by its cluster-local hostname or by
+// the hostname of externalURL. externalURL may be nil.
+func URLTargetsService(sinkURL *apis.URL, name, namespace string, externalURL *apis.URL) bool {
+	sinkHost := canonicalHostname(sinkURL)
+	serviceHost := network.GetServiceHostname(name, namespace)
+
+	// Within the namespace, the DNS search path also resolves short forms such as "name" and "name.namespace".
+	if sinkHost == serviceHost || strings.HasPrefix(serviceHost, sinkHost+".") {
+		return true
+	}
+	return externalURL != nil && sinkHost == canonicalHostname(externalURL)
+}
+
+// canonicalHostname returns the hostname of a URL in lowercase and without a trailing dot.
+func canonicalHostname(url *apis.URL) string {
+	return strings.ToLower(strings.TrimSuffix(url.URL().Hostname(), "."))
 }

@@ -7,6 +7,7 @@ package sidecar
 
 import (
 	"context"
+	"fmt"
 
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 	"knative.dev/pkg/network"
@@ -20,104 +21,136 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// Subject is a Knative Service whose model is logged, and how.
+// Subject is a Knative Service whose traffic is logged, together with its logging configuration. The term comes from
+// the subject of a Knative binding, but also covers the components of an InferenceService.
 type Subject struct {
-	// Service is empty while a Knative Service with generateName is admitted. Its agents take the name from their pod.
-	Namespace, Service string
-	// ControllerService is the name of the Kubernetes Service that answers its agents.
-	ControllerService string
-	// InferenceService and Component name the model in its events.
+	// Namespace is the namespace of the Knative Service.
+	Namespace string
+	// Service is the name of the Knative Service. It is empty during admission of a Service that uses generateName. The
+	// agents then get the name from their pod.
+	Service string
+	// SettingsService is the name of the Kubernetes Service, in Sidenote's namespace, of the settings server that the
+	// agents poll.
+	SettingsService string
+	// InferenceService and Component identify the model in its events.
 	InferenceService string
 	Component        v1beta1.ComponentType
-	// Logger has its defaults.
+	// Logger is the logger spec, with defaults applied.
 	Logger *v1beta1.LoggerSpec
-	// Metadata has the annotations and labels that the logger reads.
+	// Metadata supplies the annotations and labels that the logger refers to.
 	Metadata metadata.Object
-	// Sink and DeadLetterSink are where events go. Without a Sink none are sent.
-	Sink, DeadLetterSink *duckv1.Addressable
-	// Limits are those of the namespace.
+	// Sink is the resolved sink. If it is nil, no events are sent.
+	Sink *duckv1.Addressable
+	// DeadLetterSink is the resolved dead-letter sink, or nil.
+	DeadLetterSink *duckv1.Addressable
+	// Limits are the LimitRanges and ResourceQuotas of the namespace.
 	Limits NamespaceLimits
 }
 
-// DesiredAgent returns the agent of a new template. The context carries Serving's configuration.
-func (s Subject) DesiredAgent(ctx context.Context, cluster *config.Config) *Agent {
-	settings, problems := s.Settings(cluster)
+// DesiredAgent returns the agent to inject into a new template of the subject. If the logger is invalid, the agent
+// starts with logging turned off. ctx must carry Knative Serving's configuration.
+func (s Subject) DesiredAgent(ctx context.Context, cfg *config.Config) *Agent {
+	settings, problems := s.Settings(cfg)
 	if settings == nil {
 		settings = &agentconfig.Settings{Off: true}
 	}
+
+	features := servingconfig.FromContextOrDefaults(ctx).Features
+	settingsHost := network.GetServiceHostname(s.SettingsService, system.Namespace())
 	return &Agent{
-		Limits: s.Limits, HasQueueProxy: hasQueueProxy(ctx, cluster.Agent),
 		ContainerOptions: ContainerOptions{
-			Image: cluster.Agent.Image, MultiContainerProbing: servingconfig.FromContextOrDefaults(ctx).Features.MultiContainerProbing == servingconfig.Enabled,
-			Audience: audienceOf(s.Sink), DeadLetterAudience: audienceOf(s.DeadLetterSink),
-			Resources: s.Logger.Resources, Spool: s.Logger.Spool,
+			Image:                 cfg.Agent.Image,
+			Audience:              tokenAudience(s.Sink),
+			DeadLetterAudience:    tokenAudience(s.DeadLetterSink),
+			MultiContainerProbing: features.MultiContainerProbing == servingconfig.Enabled,
+			Resources:             s.Logger.Resources,
+			Spool:                 s.Logger.Spool,
 		},
-		Config: cluster.Agent, Settings: *settings, Problems: problems,
-		SettingsURL: "http://" + network.GetServiceHostname(s.ControllerService, system.Namespace()) + "/" + s.Namespace + "/" + s.Service,
+		QueueProxyAvailable: isQueueProxyAvailable(ctx, cfg.Agent),
+		Limits:              s.Limits,
+		Config:              cfg.Agent,
+		Settings:            *settings,
+		SettingsURL:         fmt.Sprintf("http://%s/%s/%s", settingsHost, s.Namespace, s.Service),
+		Problems:            problems,
 	}
 }
 
-// Destinations returns the destinations that the logger names, or else the cluster. A ref gets the namespace
-// of the Knative Service. DeadLetterSink may be nil.
-func (s Subject) Destinations(cluster *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
-	switch {
-	case s.Logger.Sink != nil:
-		sink = s.Logger.Sink.DeepCopy()
-	case s.Logger.URL != nil:
-		sink = &duckv1.Destination{URI: s.Logger.URL}
-	default:
-		sink = cluster.DefaultSink.DeepCopy()
+// Settings returns the dynamic settings for the subject's agents, and any problems with the logger. The settings are
+// nil if the logger is invalid, in which case running agents should keep their previous settings.
+func (s Subject) Settings(cfg *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
+	settings, problems := s.Logger.Resolve("logger", s.Metadata, cfg)
+	if settings == nil {
+		return nil, problems
+	}
+
+	settings.Service = s.Service
+	settings.InferenceService = s.InferenceService
+	settings.Namespace = s.Namespace
+	settings.Component = string(s.Component)
+
+	if s.Sink == nil {
+		settings.Off = true
+	} else {
+		settings.Sink = *toAgentDestination(s.Sink)
 	}
 	if s.Logger.Delivery != nil {
-		deadLetterSink = s.Logger.Delivery.DeadLetterSink.DeepCopy()
+		settings.Delivery.DeadLetterSink = toAgentDestination(s.DeadLetterSink)
 	}
+	return settings, problems
+}
+
+// Destinations returns the logger's unresolved sink and dead-letter sink. The sink defaults to the cluster's
+// default sink, and the dead-letter sink may be nil. A ref without a namespace gets the subject's namespace.
+func (s Subject) Destinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
+	sink, deadLetterSink = s.configuredDestinations(loggerConfig)
 	for _, destination := range []*duckv1.Destination{sink, deadLetterSink} {
-		if destination != nil && destination.Ref != nil && destination.Ref.Namespace == "" {
+		if isNamespaceLocal(destination) {
 			destination.Ref.Namespace = s.Namespace
 		}
 	}
 	return sink, deadLetterSink
 }
 
-// HasNamespaceLocalSinks reports whether a sink depends on the namespace of the Knative Service.
-func (s Subject) HasNamespaceLocalSinks(cluster *config.Logger) bool {
-	s.Namespace = ""
-	sink, deadLetterSink := s.Destinations(cluster)
-	isOwn := func(destination *duckv1.Destination) bool {
-		return destination != nil && destination.Ref != nil && destination.Ref.Namespace == ""
-	}
-	return isOwn(sink) || isOwn(deadLetterSink)
+// HasNamespaceLocalSinks reports whether the sink or the dead-letter sink is a ref without a namespace, and so
+// resolves to a different object in each namespace.
+func (s Subject) HasNamespaceLocalSinks(loggerConfig *config.Logger) bool {
+	sink, deadLetterSink := s.configuredDestinations(loggerConfig)
+	return isNamespaceLocal(sink) || isNamespaceLocal(deadLetterSink)
 }
 
-// audienceOf returns the audience of the token that a receiver asks for, or "". A token needs a volume, so there is none in
-// case that Eventing authenticates senders some day.
-func audienceOf(address *duckv1.Addressable) string {
+// configuredDestinations is like Destinations, but does not default the namespace of refs.
+func (s Subject) configuredDestinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
+	switch {
+	case s.Logger.Sink != nil:
+		sink = s.Logger.Sink.DeepCopy()
+	case s.Logger.URL != nil:
+		sink = &duckv1.Destination{URI: s.Logger.URL}
+	default:
+		sink = loggerConfig.DefaultSink.DeepCopy()
+	}
+	if s.Logger.Delivery != nil {
+		deadLetterSink = s.Logger.Delivery.DeadLetterSink.DeepCopy()
+	}
+	return sink, deadLetterSink
+}
+
+func isNamespaceLocal(destination *duckv1.Destination) bool {
+	return destination != nil && destination.Ref != nil && destination.Ref.Namespace == ""
+}
+
+// tokenAudience returns the OIDC audience that a sink advertises, or "" if it has none. A token requires a volume, so
+// none is mounted speculatively, even though Knative Eventing's authentication could be enabled later.
+func tokenAudience(address *duckv1.Addressable) string {
 	if address == nil || address.Audience == nil {
 		return ""
 	}
 	return *address.Audience
 }
 
-// Settings returns what the agents follow, or nil if they keep what they have, and what is wrong with the logger.
-func (s Subject) Settings(cluster *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
-	settings, problems := s.Logger.Resolve("logger", s.Metadata, cluster)
-	if settings == nil {
-		return nil, problems
-	}
-	settings.Service, settings.InferenceService, settings.Namespace, settings.Component = s.Service, s.InferenceService, s.Namespace, string(s.Component)
-	if settings.Off = s.Sink == nil; !settings.Off {
-		settings.Sink = *destinationOf(s.Sink)
-	}
-	if s.Logger.Delivery != nil {
-		settings.Delivery.DeadLetterSink = destinationOf(s.DeadLetterSink)
-	}
-	return settings, problems
-}
-
-// destinationOf returns an address as an agent gets it, without certificates.
-func destinationOf(address *duckv1.Addressable) *agentconfig.Destination {
+// toAgentDestination converts a resolved address, without its CA certificates. It returns nil for nil.
+func toAgentDestination(address *duckv1.Addressable) *agentconfig.Destination {
 	if address == nil {
 		return nil
 	}
-	return &agentconfig.Destination{URL: address.URL.String(), Audience: audienceOf(address)}
+	return &agentconfig.Destination{URL: address.URL.String(), Audience: tokenAudience(address)}
 }

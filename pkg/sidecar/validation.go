@@ -19,69 +19,115 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// kserveAgentAnnotations say that KServe adds its own agent to the pods, which takes the agent's port.
+// kserveAgentAnnotations are the annotations that make KServe inject its own agent, which uses the same port as ours.
 var kserveAgentAnnotations = []string{
 	"internal.serving.kserve.io/logger",
 	"internal.serving.kserve.io/batcher",
 	"internal.serving.kserve.io/agent",
 }
 
-// maxAnnotations is what a template may have, so that Serving and policies can add some to its Revisions and pods.
-const maxAnnotations = validation.TotalAnnotationSizeLimitB - 16<<10
+// maxAnnotationBytes limits the total size of a template's annotations. It is 16 KiB below the Kubernetes limit,
+// because Knative Serving and other webhooks add annotations to Revisions and pods.
+const maxAnnotationBytes = validation.TotalAnnotationSizeLimitB - 16<<10
 
-// CheckInjectable says why an owner's template can't have an agent, and what to do. The context carries the configuration
-// of Knative Serving, which is asked, too.
-func CheckInjectable(ctx context.Context, owner *Template, agent *Agent) error {
-	template := Inject(owner, agent)
-	size := 0
-	for key, value := range template.Annotations {
-		size += len(key) + len(value)
-	}
-	if size > maxAnnotations {
-		return fmt.Errorf("the template is too long: its annotations have %d KiB with the agent's record, and at most %d are allowed: move long values to a ConfigMap", size>>10, maxAnnotations>>10)
+// CheckInjectable returns an error if the agent cannot be injected into the user's template. The error is meant for
+// the user and includes the remedy. The checks include Knative Serving's own validation, so ctx must carry Serving's
+// configuration.
+func CheckInjectable(ctx context.Context, userTemplate *Template, agent *Agent) error {
+	template := Inject(userTemplate, agent)
+	if err := checkAnnotationSize(template); err != nil {
+		return err
 	}
 	if agent.FitsQueueProxy() {
-		// The pod stays as it is.
+		// The pod spec is unchanged, so the remaining checks do not apply.
 		return nil
 	}
-	for _, key := range kserveAgentAnnotations {
-		if _, found := owner.Annotations[key]; found {
-			return fmt.Errorf("KServe adds its own agent to the pods, which takes the same port (annotation %s): remove logger, batcher and the model without storage from its InferenceService", key)
-		}
-	}
-	if err := CheckPortConflict(owner.Spec.Containers); err != nil {
+
+	if err := checkKServeAgentConflict(userTemplate); err != nil {
 		return err
 	}
-	if HasAgent(owner) || slices.ContainsFunc(owner.Spec.Volumes, isOwnVolume) {
-		return fmt.Errorf("a container or a volume has a name of the agent's: rename what begins with %s", v1beta1.ReservedNamePrefix)
-	}
-	if _, err := agent.sized(); err != nil {
+	if err := CheckPortConflict(userTemplate.Spec.Containers); err != nil {
 		return err
 	}
-	if probes := DisabledProbes(template); len(probes) > 0 {
-		return fmt.Errorf(`beside the agent, Knative Serving refuses %s: write multi-container-probing: enabled in its ConfigMap config-features, or do without by the template's annotation %s: "true"`,
-			strings.Join(probes, " and "), bindings.WithoutProbesAnnotationKey)
+	if err := checkNameConflict(userTemplate); err != nil {
+		return err
+	}
+	if _, err := agent.effectiveConfig(); err != nil {
+		return err
+	}
+	if err := checkDisabledProbes(template); err != nil {
+		return err
 	}
 	if err := ValidateInjected(ctx, template); err != nil {
 		return err
 	}
-	return agent.Limits.refusal(owner, template)
+	return agent.Limits.checkCapacity(userTemplate, template)
 }
 
-// ValidateInjected says why Knative Serving, as the context has it configured, would refuse a template with its agent.
+// ValidateInjected returns an error if Knative Serving, with the configuration in ctx, would reject a template that
+// includes the agent.
 func ValidateInjected(ctx context.Context, template *Template) error {
 	template = template.DeepCopy()
 	template.SetDefaults(ctx)
-	if refusal := template.Validate(ctx).Filter(apis.ErrorLevel); refusal != nil {
-		return fmt.Errorf("with the agent, Knative Serving would refuse the template, unless its ConfigMap config-features permits it: %s", strings.Join(strings.Fields(refusal.Error()), " "))
+	if errs := template.Validate(ctx).Filter(apis.ErrorLevel); errs != nil {
+		return fmt.Errorf("with the agent injected, Knative Serving would reject the template "+
+			"(a feature flag in its ConfigMap config-features may allow it): %s", singleLine(errs.Error()))
 	}
 	return nil
 }
 
-// CheckPortConflict says why a model and an agent can't listen in one pod.
+// CheckPortConflict returns an error if the model listens on one of the agent's ports.
 func CheckPortConflict(containers []corev1.Container) error {
-	if _, port := ServingContainer(containers); port.ContainerPort == v1beta1.AgentPort || port.ContainerPort == v1beta1.AgentAdminPort {
-		return fmt.Errorf("the model listens on %d, which is a port of the agent: let it listen on another one", port.ContainerPort)
+	_, port := ServingContainer(containers)
+	if port.ContainerPort == v1beta1.AgentPort || port.ContainerPort == v1beta1.AgentAdminPort {
+		return fmt.Errorf("the model listens on port %d, which is reserved for the agent: use a different port",
+			port.ContainerPort)
 	}
 	return nil
+}
+
+func checkAnnotationSize(template *Template) error {
+	size := 0
+	for key, value := range template.Annotations {
+		size += len(key) + len(value)
+	}
+	if size > maxAnnotationBytes {
+		return fmt.Errorf("the template is too large: with the injection record, its annotations total %d KiB, "+
+			"and the limit is %d KiB: move long values to a ConfigMap", size/1024, maxAnnotationBytes/1024)
+	}
+	return nil
+}
+
+func checkKServeAgentConflict(userTemplate *Template) error {
+	for _, key := range kserveAgentAnnotations {
+		if _, found := userTemplate.Annotations[key]; found {
+			return fmt.Errorf("KServe injects its own agent, which uses the same port (annotation %s): remove logger, "+
+				"batcher and multi-model serving (a model without storage) from the KServe InferenceService", key)
+		}
+	}
+	return nil
+}
+
+func checkNameConflict(userTemplate *Template) error {
+	if HasAgent(userTemplate) || slices.ContainsFunc(userTemplate.Spec.Volumes, isAgentVolume) {
+		return fmt.Errorf("a container or volume name is reserved for the agent: rename those that start with %s",
+			v1beta1.ReservedNamePrefix)
+	}
+	return nil
+}
+
+func checkDisabledProbes(template *Template) error {
+	probes := DisabledProbes(template)
+	if len(probes) == 0 {
+		return nil
+	}
+	return fmt.Errorf("with the agent injected, Knative Serving rejects the %s: "+
+		"set multi-container-probing: enabled in its ConfigMap config-features, "+
+		`or annotate the template with %s: "true" to run without these probes`,
+		strings.Join(probes, " and the "), bindings.WithoutProbesAnnotationKey)
+}
+
+// singleLine collapses each run of whitespace into one space. Knative's field errors span several lines.
+func singleLine(message string) string {
+	return strings.Join(strings.Fields(message), " ")
 }
