@@ -7,6 +7,7 @@ package reconciler_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -36,6 +37,7 @@ import (
 	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 
+	// Register the fake informers and clients for injection.
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding/fake"
 	_ "knative.dev/pkg/client/injection/ducks/duck/v1/addressable/fake"
@@ -47,163 +49,236 @@ import (
 	_ "knative.dev/serving/pkg/client/injection/informers/serving/v1/service/fake"
 )
 
-// cluster has informers that watch an API server in memory. So it shows who hears of a change.
-type cluster struct {
-	*testing.T
-	ctx       context.Context
-	watcher   configmap.Watcher
-	informers []controller.Informer
-	bindings  v1alpha1client.BindingsV1alpha1Interface
+// controllerHarness runs real controllers and informers against fake clientsets. Unlike fakeCluster, which reconciles
+// every object in every round, it exercises the event handlers.
+type controllerHarness struct {
+	t              *testing.T
+	ctx            context.Context
+	configWatcher  configmap.Watcher
+	informers      []controller.Informer
+	bindingsClient v1alpha1client.BindingsV1alpha1Interface
 }
 
-func newCluster(t *testing.T) *cluster {
+func newControllerHarness(t *testing.T) *controllerHarness {
 	ctx, informers := reconcilertesting.SetupFakeContext(t)
-	watcher := configmap.NewStaticWatcher(FromYAML[corev1.ConfigMap]("metadata: {name: config-logger}"), FromYAML[corev1.ConfigMap]("{metadata: {name: config-agent}, data: {image: agent}}"))
 	ctx, cancel := context.WithCancel(logging.WithLogger(ctx, zap.NewNop().Sugar()))
 	t.Cleanup(cancel)
-	return &cluster{t, ctx, watcher, informers, fakeclient.Get(ctx).BindingsV1alpha1()}
+
+	return &controllerHarness{
+		t:   t,
+		ctx: ctx,
+		configWatcher: configmap.NewStaticWatcher(
+			FromYAML[corev1.ConfigMap]("metadata: {name: config-logger}"),
+			FromYAML[corev1.ConfigMap]("metadata: {name: config-agent}", "data: {image: agent}"),
+		),
+		informers:      informers,
+		bindingsClient: fakeclient.Get(ctx).BindingsV1alpha1(),
+	}
 }
 
-func (c *cluster) start(controllers ...*controller.Impl) {
-	_, err := reconcilertesting.RunAndSyncInformers(c.ctx, c.informers...)
-	c.must(nil, err)
+// start syncs the informers and runs the controllers as the leader until the test ends.
+func (h *controllerHarness) start(controllers ...*controller.Impl) {
+	h.t.Helper()
+	_, err := reconcilertesting.RunAndSyncInformers(h.ctx, h.informers...)
+	h.must(err)
+
 	for _, impl := range controllers {
-		c.must(nil, impl.Reconciler.(reconciler.LeaderAware).Promote(reconciler.UniversalBucket(), impl.MaybeEnqueueBucketKey))
-		go func() { _ = impl.RunContext(c.ctx, 1) }()
+		leaderAware := impl.Reconciler.(reconciler.LeaderAware)
+		h.must(leaderAware.Promote(reconciler.UniversalBucket(), impl.MaybeEnqueueBucketKey))
+		go func() { _ = impl.RunContext(h.ctx, 1) }()
 	}
 }
 
-func (c *cluster) must(_ any, err error) {
-	c.Helper()
+func (h *controllerHarness) must(err error) {
+	h.t.Helper()
 	if err != nil {
-		c.Fatal(err)
+		h.t.Fatalf("unexpected error: %v", err)
 	}
 }
 
-// apply creates objects, or updates those that have a resource version.
-func (c *cluster) apply(objects ...object) {
-	c.Helper()
-	kube, services := fakekubeclient.Get(c.ctx).CoreV1(), fakeservingclient.Get(c.ctx).ServingV1().Services(namespace)
-	for _, o := range objects {
-		switch o := o.(type) {
+// apply creates each object, or updates it if it has a resourceVersion.
+func (h *controllerHarness) apply(objects ...kubeObject) {
+	h.t.Helper()
+	coreClient := fakekubeclient.Get(h.ctx).CoreV1()
+	servingClient := fakeservingclient.Get(h.ctx).ServingV1()
+
+	for _, object := range objects {
+		switch object := object.(type) {
 		case *corev1.Namespace:
-			c.must(kube.Namespaces().Create(c.ctx, o, metav1.CreateOptions{}))
+			h.must(createOrUpdate(h.ctx, coreClient.Namespaces(), object))
 		case *corev1.ResourceQuota:
-			c.must(write(c.ctx, kube.ResourceQuotas(namespace), o))
+			h.must(createOrUpdate(h.ctx, coreClient.ResourceQuotas(testNamespace), object))
 		case *servingv1.Service:
-			c.must(write(c.ctx, services, o))
+			h.must(createOrUpdate(h.ctx, servingClient.Services(testNamespace), object))
 		case *v1alpha1.LoggerBinding:
-			c.must(write(c.ctx, c.bindings.LoggerBindings(namespace), o))
+			h.must(createOrUpdate(h.ctx, h.bindingsClient.LoggerBindings(testNamespace), object))
 		case *v1alpha1.ClusterLoggerBinding:
-			c.must(write(c.ctx, c.bindings.ClusterLoggerBindings(), o))
+			h.must(createOrUpdate(h.ctx, h.bindingsClient.ClusterLoggerBindings(), object))
+		default:
+			h.t.Fatalf("unsupported object type %T", object)
 		}
 	}
 }
 
-func write[T object](ctx context.Context, client interface {
+type objectWriter[T kubeObject] interface {
 	Create(context.Context, T, metav1.CreateOptions) (T, error)
 	Update(context.Context, T, metav1.UpdateOptions) (T, error)
-}, o T) (T, error) {
-	if o.GetResourceVersion() == "" {
-		return client.Create(ctx, o, metav1.CreateOptions{})
-	}
-	return client.Update(ctx, o, metav1.UpdateOptions{})
 }
 
-// await waits until a binding says something of its first Knative Service, or has none if the state is empty.
-func (c *cluster) await(name string, state v1alpha1.SubjectState, message string) {
-	c.Helper()
-	agenttest.Eventually(c.T, name+" says "+string(state)+" "+message, func() bool {
-		own, _ := c.bindings.LoggerBindings(namespace).Get(c.ctx, name, metav1.GetOptions{})
-		general, _ := c.bindings.ClusterLoggerBindings().Get(c.ctx, name, metav1.GetOptions{})
-		first := slices.Concat(own.Status.Subjects, general.Status.Subjects, []v1alpha1.SubjectStatus{{}})[0]
-		return first.State == state && strings.Contains(first.Message, message)
+func createOrUpdate[T kubeObject](ctx context.Context, client objectWriter[T], object T) error {
+	if object.GetResourceVersion() == "" {
+		_, err := client.Create(ctx, object, metav1.CreateOptions{})
+		return err
+	}
+	_, err := client.Update(ctx, object, metav1.UpdateOptions{})
+	return err
+}
+
+// subjects returns status.subjects of the LoggerBinding or ClusterLoggerBinding with this name.
+func (h *controllerHarness) subjects(bindingName string) []v1alpha1.SubjectStatus {
+	// The binding exists as only one of the two kinds. For the other, the fake client returns an empty object.
+	loggerBinding, _ := h.bindingsClient.LoggerBindings(testNamespace).Get(h.ctx, bindingName, metav1.GetOptions{})
+	clusterBinding, _ := h.bindingsClient.ClusterLoggerBindings().Get(h.ctx, bindingName, metav1.GetOptions{})
+	return slices.Concat(loggerBinding.Status.Subjects, clusterBinding.Status.Subjects)
+}
+
+// waitForSubject waits until the first subject of a binding has this state and a message that contains substring.
+func (h *controllerHarness) waitForSubject(bindingName string, state v1alpha1.SubjectState, substring string) {
+	h.t.Helper()
+	description := fmt.Sprintf("binding %s reports state %s with %q in the message", bindingName, state, substring)
+	agenttest.Eventually(h.t, description, func() bool {
+		subjects := h.subjects(bindingName)
+		return len(subjects) > 0 && subjects[0].State == state && strings.Contains(subjects[0].Message, substring)
 	})
 }
 
+func (h *controllerHarness) waitForNoSubjects(bindingName string) {
+	h.t.Helper()
+	agenttest.Eventually(h.t, "binding "+bindingName+" has no subjects", func() bool {
+		return len(h.subjects(bindingName)) == 0
+	})
+}
+
+// Patches.
 const (
-	collector = "spec: {logger: {url: http://collector.example}}"
-	changed   = `metadata: {resourceVersion: "2"}`
+	withSinkURL = "spec: {logger: {url: http://collector.example}}"
+	// asUpdate makes controllerHarness.apply update the object instead of creating it.
+	asUpdate = `metadata: {resourceVersion: "2"}`
 )
 
 var (
-	included = FromYAML[corev1.Namespace](`metadata: {name: models, labels: {bindings.sidenote.dev/include: "true"}}`)
-	// The model and queue-proxy ask for 25m, and the agent for as much again.
-	smallQuota = FromYAML[corev1.ResourceQuota]("{metadata: {name: models, namespace: models}, spec: {hard: {requests.cpu: 30m}}}")
-	largeQuota = Patched(smallQuota, changed, "spec: {hard: {requests.cpu: 1}}")
+	// smallQuota is enough for the model and queue-proxy, which request 25m of CPU, but not for the agent's 25m on top.
+	smallQuota = FromYAML[corev1.ResourceQuota](
+		"metadata: {name: models, namespace: models}",
+		"spec: {hard: {requests.cpu: 30m}}",
+	)
+	largeQuota = Patched(smallQuota, asUpdate, "spec: {hard: {requests.cpu: 1}}")
 )
 
-// A change reaches the status of each binding that it concerns.
-func TestEachBindingHearsWhatConcernsIt(t *testing.T) {
-	c := newCluster(t)
-	c.apply(included, knativeService("iris"), loggerBinding("first", collector, "spec: {subject: {selector: {matchLabels: {logged: always}}}}"),
-		loggerBinding("second", collector), loggerBinding("third", collector))
-	c.start(loggerbinding.NewController(c.ctx, c.watcher), loggerbinding.NewClusterController(c.ctx, c.watcher))
-	c.await("second", v1alpha1.SubjectWaiting, "")
-	c.await("third", v1alpha1.SubjectNotBound, `"second"`)
+func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
+	// The bindings have the same age, so they take precedence in the order of their names.
+	h := newControllerHarness(t)
+	h.apply(
+		newNamespace(testNamespace),
+		newKnativeService("iris"),
+		newLoggerBinding("first", withSinkURL, "spec: {subject: {selector: {matchLabels: {logged: always}}}}"),
+		newLoggerBinding("second", withSinkURL),
+		newLoggerBinding("third", withSinkURL),
+	)
+	h.start(
+		loggerbinding.NewController(h.ctx, h.configWatcher),
+		loggerbinding.NewClusterController(h.ctx, h.configWatcher),
+	)
+	h.waitForSubject("second", v1alpha1.SubjectWaiting, "")
+	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"second"`)
 
-	c.apply(knativeService("iris", changed, "metadata: {labels: {logged: always}}"))
-	c.await("first", v1alpha1.SubjectWaiting, "")
-	c.await("second", v1alpha1.SubjectNotBound, `"first"`)
-	c.await("third", v1alpha1.SubjectNotBound, `"first"`)
+	// A label is added to the Knative Service.
+	h.apply(newKnativeService("iris", asUpdate, "metadata: {labels: {logged: always}}"))
+	h.waitForSubject("first", v1alpha1.SubjectWaiting, "")
+	h.waitForSubject("second", v1alpha1.SubjectNotBound, `"first"`)
+	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"first"`)
 
-	c.apply(clusterBinding("every", collector))
-	c.await("first", v1alpha1.SubjectNotBound, `"every"`)
-	c.await("third", v1alpha1.SubjectNotBound, `"every"`)
+	// A ClusterLoggerBinding is created and deleted.
+	h.apply(newClusterBinding("audit", withSinkURL))
+	h.waitForSubject("first", v1alpha1.SubjectNotBound, `"audit"`)
+	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"audit"`)
+	h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "audit", metav1.DeleteOptions{}))
+	h.waitForSubject("first", v1alpha1.SubjectWaiting, "")
 
-	c.must(nil, c.bindings.ClusterLoggerBindings().Delete(c.ctx, "every", metav1.DeleteOptions{}))
-	c.await("first", v1alpha1.SubjectWaiting, "")
-	time.Sleep(2 * time.Second) // An earlier wake-up could hide that the next change causes none.
-	c.apply(knativeService("iris", changed))
-	c.await("first", "", "")
-	c.await("second", v1alpha1.SubjectWaiting, "")
-	c.await("third", v1alpha1.SubjectNotBound, `"second"`)
+	// The label is removed. Let the delayed enqueues fire first, or they could mask a missing one.
+	time.Sleep(2 * time.Second)
+	h.apply(newKnativeService("iris", asUpdate))
+	h.waitForNoSubjects("first")
+	h.waitForSubject("second", v1alpha1.SubjectWaiting, "")
+	h.waitForSubject("third", v1alpha1.SubjectNotBound, `"second"`)
 
-	c.must(nil, c.bindings.LoggerBindings(namespace).Delete(c.ctx, "second", metav1.DeleteOptions{}))
-	c.await("third", v1alpha1.SubjectWaiting, "")
-	c.apply(smallQuota)
-	c.await("third", v1alpha1.SubjectNotBound, "ResourceQuota")
-	c.apply(largeQuota)
-	c.await("third", v1alpha1.SubjectWaiting, "")
+	// The LoggerBinding that takes precedence is deleted.
+	h.must(h.bindingsClient.LoggerBindings(testNamespace).Delete(h.ctx, "second", metav1.DeleteOptions{}))
+	h.waitForSubject("third", v1alpha1.SubjectWaiting, "")
+
+	// A ResourceQuota is created and raised.
+	h.apply(smallQuota)
+	h.waitForSubject("third", v1alpha1.SubjectNotBound, "ResourceQuota")
+	h.apply(largeQuota)
+	h.waitForSubject("third", v1alpha1.SubjectWaiting, "")
 }
 
-func TestEachClusterLoggerBindingHearsWhatConcernsIt(t *testing.T) {
+func TestClusterLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.apply(included, knativeService("iris"), clusterBinding("older", collector, older), clusterBinding("younger", collector))
-		c.start(loggerbinding.NewClusterController(c.ctx, c.watcher))
-		c.await("younger", v1alpha1.SubjectNotBound, `"older"`)
-		// What woke them at the start is over.
+		h := newControllerHarness(t)
+		h.apply(
+			newNamespace(testNamespace),
+			newKnativeService("iris"),
+			newClusterBinding("older", withSinkURL, createdEarlier),
+			newClusterBinding("newer", withSinkURL),
+		)
+		h.start(loggerbinding.NewClusterController(h.ctx, h.configWatcher))
+		h.waitForSubject("newer", v1alpha1.SubjectNotBound, `"older"`)
+		// Advance the fake clock past the delayed enqueues from startup.
 		time.Sleep(time.Hour)
 
-		c.must(nil, c.bindings.ClusterLoggerBindings().Delete(c.ctx, "older", metav1.DeleteOptions{}))
-		c.await("younger", v1alpha1.SubjectWaiting, "")
-		c.apply(smallQuota)
-		c.await("younger", v1alpha1.SubjectNotBound, "ResourceQuota")
-		c.apply(largeQuota)
-		c.await("younger", v1alpha1.SubjectWaiting, "")
+		h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "older", metav1.DeleteOptions{}))
+		h.waitForSubject("newer", v1alpha1.SubjectWaiting, "")
+
+		h.apply(smallQuota)
+		h.waitForSubject("newer", v1alpha1.SubjectNotBound, "ResourceQuota")
+		h.apply(largeQuota)
+		h.waitForSubject("newer", v1alpha1.SubjectWaiting, "")
 	})
 }
 
-// An agent that has the present document gets none, and each change that may concern it gives it a new one.
-func TestAnAgentHearsOfEachChange(t *testing.T) {
-	c := newCluster(t)
-	server := settingsserver.New(c.ctx, c.watcher, func(context.Context, *settingsserver.Builder, *servingv1.Service, v1beta1.Problems) (*agentconfig.Settings, error) {
+func TestSettingsServerInvalidatesETagOnChange(t *testing.T) {
+	const serviceKey = "models/iris"
+	emptySettings := func(
+		context.Context, *settingsserver.Builder, *servingv1.Service, v1beta1.Problems,
+	) (*agentconfig.Settings, error) {
 		return new(agentconfig.Settings), nil
-	})
-	c.start()
-	status, tag, _ := server.Lookup(c.ctx, "models/iris", "")
-	if status != http.StatusNotFound {
-		t.Errorf("without a Knative Service the agent gets %d", status)
 	}
-	for _, change := range []object{knativeService("iris"), knativeService("iris", changed), clusterBinding("audit"), loggerBinding("own"), included} {
-		c.apply(change)
-		agenttest.Eventually(t, "a new document after a change of "+change.GetName(), func() bool {
-			status, tag, _ = server.Lookup(c.ctx, "models/iris", tag)
+	h := newControllerHarness(t)
+	server := settingsserver.New(h.ctx, h.configWatcher, emptySettings)
+	h.start()
+
+	status, etag, _ := server.Lookup(h.ctx, serviceKey, "")
+	if status != http.StatusNotFound {
+		t.Errorf("unknown Knative Service: got status %d, want %d", status, http.StatusNotFound)
+	}
+
+	changes := []kubeObject{
+		newKnativeService("iris"),
+		newKnativeService("iris", asUpdate),
+		newClusterBinding("audit"),
+		newLoggerBinding("payloads"),
+		newNamespace(testNamespace),
+	}
+	for _, object := range changes {
+		h.apply(object)
+		agenttest.Eventually(t, "the ETag changes after applying "+object.GetName(), func() bool {
+			status, etag, _ = server.Lookup(h.ctx, serviceKey, etag)
 			return status == http.StatusOK
 		})
-		if status, _, _ := server.Lookup(c.ctx, "models/iris", tag); status != http.StatusNotModified {
-			t.Errorf("with the present document the agent gets %d", status)
+
+		if status, _, _ := server.Lookup(h.ctx, serviceKey, etag); status != http.StatusNotModified {
+			t.Errorf("current ETag: got status %d, want %d", status, http.StatusNotModified)
 		}
 	}
 }

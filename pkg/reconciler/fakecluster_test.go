@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
-	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -19,10 +19,7 @@ import (
 	"go.uber.org/zap"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -38,7 +35,6 @@ import (
 	"knative.dev/pkg/reconciler"
 	reconcilertesting "knative.dev/pkg/reconciler/testing"
 	servingconfig "knative.dev/serving/pkg/apis/config"
-	"knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	fakeserving "knative.dev/serving/pkg/client/clientset/versioned/fake"
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
@@ -49,325 +45,348 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/binding"
 	fakesidenote "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/fake"
-	clusterreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
-	bindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
-	isreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/serving/v1beta1/inferenceservice"
+	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
+	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
+	isvcreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/serving/v1beta1/inferenceservice"
 	v1alpha1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1alpha1"
 	v1beta1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
 	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-const namespace = "models"
+const (
+	testNamespace = "models"
+	// defaultBrokerURL is the address of the Broker "default" in testNamespace.
+	defaultBrokerURL = "http://broker.models"
+	// statusUpdate is the entry in fakeCluster.writes for an update of a status subresource.
+	statusUpdate = "status"
+)
 
-type object interface {
+type kubeObject interface {
 	metav1.Object
 	runtime.Object
 }
 
-// world is a cluster in memory: an API server that counts generations, Knative Serving, informers that are up to date,
-// and all reconcilers. Everything in it happens in the test's own goroutine.
-type world struct {
-	*testing.T
-	ctx      context.Context
-	config   *config.Config
-	serving  *servingconfig.Config
-	tracker  *reconcilertesting.FakeTracker
-	recorder *record.FakeRecorder
+// fakeCluster is an in-memory cluster. It simulates the API server and Knative Serving, keeps the informer caches up to
+// date, and runs the real reconcilers and settings server. Everything runs synchronously in the test's goroutine.
+type fakeCluster struct {
+	t             *testing.T
+	ctx           context.Context
+	config        *config.Config
+	servingConfig *servingconfig.Config
+	tracker       *reconcilertesting.FakeTracker
+	recorder      *record.FakeRecorder
 
-	informers   map[reflect.Type]cache.Indexer
-	reconcilers map[cache.Indexer]controller.Reconciler
-	bindings    binding.Resolver
-	agents      *settingsserver.Server
+	// indexers holds the informer cache for each object type.
+	indexers map[reflect.Type]cache.Indexer
+	// reconcilers maps a cache to the reconciler for its objects.
+	reconcilers     map[cache.Indexer]controller.Reconciler
+	bindingResolver binding.Resolver
+	settingsServer  *settingsserver.Server
 
-	// These are by the name of a Knative Service: all of it, its number of Revisions, and what its agents got last.
-	services  map[string]*servingv1.Service
-	revisions map[string]int
-	followed  map[string]*agentconfig.Settings
-	// refusal is how the API server responds to each write of a Knative Service.
-	refusal error
-	// writes are those of the last reconciliation, deleted the Revisions so far, and lookedUp the kinds of sinks.
-	writes, deleted, lookedUp []string
-	resourceVersion           int
+	// services holds the untrimmed Knative Services by name, as the API server stores them.
+	services map[string]*servingv1.Service
+	// revisionCounts holds the number of Revisions of each Knative Service.
+	revisionCounts map[string]int
+	// polledSettings holds the settings that the agents of each Knative Service last received.
+	polledSettings  map[string]*agentconfig.Settings
+	resourceVersion int
+
+	// serviceWriteErr, if set, is returned for every create or update of a Knative Service.
+	serviceWriteErr error
+	// writes lists the API writes of the last reconcileOnce: statusUpdate, or "<verb> <Knative Service>".
+	writes []string
+	// deletedRevisions lists all Revisions deleted so far.
+	deletedRevisions []string
+	// sinkLookups counts how often the informer for a kind of sink was requested.
+	sinkLookups int
 }
 
-// newWorld has an included namespace with the Broker default.
-func newWorld(t *testing.T) *world {
-	w := &world{
-		T: t, config: config.FromContextOrDefaults(t.Context()), serving: servingconfig.FromContextOrDefaults(t.Context()),
-		tracker: new(reconcilertesting.FakeTracker), recorder: record.NewFakeRecorder(1000), informers: make(map[reflect.Type]cache.Indexer),
-		services: make(map[string]*servingv1.Service), revisions: make(map[string]int), followed: make(map[string]*agentconfig.Settings),
+// newFakeCluster returns a cluster in which testNamespace has opted in to bindings and has a default Broker.
+func newFakeCluster(t *testing.T) *fakeCluster {
+	c := &fakeCluster{
+		t:              t,
+		config:         config.FromContextOrDefaults(t.Context()),
+		servingConfig:  servingconfig.FromContextOrDefaults(t.Context()),
+		tracker:        new(reconcilertesting.FakeTracker),
+		recorder:       record.NewFakeRecorder(1000),
+		indexers:       make(map[reflect.Type]cache.Indexer),
+		services:       make(map[string]*servingv1.Service),
+		revisionCounts: make(map[string]int),
+		polledSettings: make(map[string]*agentconfig.Settings),
 	}
-	w.config.Agent.Image = "agent:v1"
-	w.ctx = config.ToContext(servingconfig.ToContext(logging.WithLogger(t.Context(), zap.NewNop().Sugar()), w.serving), w.config)
-	w.ctx = context.WithValue(w.ctx, addressable.Key{}, w)
-	w.include(namespace)
-	w.restart()
-	return w
+	c.config.Agent.Image = "agent:v1"
+
+	c.ctx = logging.WithLogger(t.Context(), zap.NewNop().Sugar())
+	c.ctx = servingconfig.ToContext(c.ctx, c.servingConfig)
+	c.ctx = config.ToContext(c.ctx, c.config)
+	c.ctx = context.WithValue(c.ctx, addressable.Key{}, c)
+
+	c.putNamespace(testNamespace)
+	c.restartControllers()
+	return c
 }
 
-// restart has new controllers take over.
-func (w *world) restart() {
-	serving, sidenote := fakeserving.NewSimpleClientset(), fakesidenote.NewSimpleClientset()
-	serving.PrependReactor("*", "services", w.reactToService)
-	serving.PrependReactor("delete-collection", "revisions", w.deleteRevisions)
-	sidenote.PrependReactor("update", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		w.writes = append(w.writes, action.GetSubresource())
-		return true, w.put(action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(object)), nil
-	})
-	namespaced, cluster, owned := w.informer(new(v1alpha1.LoggerBinding)), w.informer(new(v1alpha1.ClusterLoggerBinding)), w.informer(InferenceService())
-	all := binding.Resolver{
-		Namespaced: v1alpha1listers.NewLoggerBindingLister(namespaced), Cluster: v1alpha1listers.NewClusterLoggerBindingLister(cluster),
-		Namespaces: corev1listers.NewNamespaceLister(w.informer(new(corev1.Namespace))),
-		Ranges:     corev1listers.NewLimitRangeLister(w.informer(new(corev1.LimitRange))), Quotas: corev1listers.NewResourceQuotaLister(w.informer(new(corev1.ResourceQuota))),
+// restartControllers replaces the reconcilers and the settings server with new instances.
+func (c *fakeCluster) restartControllers() {
+	c.bindingResolver = binding.Resolver{
+		Namespaced: v1alpha1listers.NewLoggerBindingLister(c.indexer(new(v1alpha1.LoggerBinding))),
+		Cluster:    v1alpha1listers.NewClusterLoggerBindingLister(c.indexer(new(v1alpha1.ClusterLoggerBinding))),
+		Namespaces: corev1listers.NewNamespaceLister(c.indexer(new(corev1.Namespace))),
+		Ranges:     corev1listers.NewLimitRangeLister(c.indexer(new(corev1.LimitRange))),
+		Quotas:     corev1listers.NewResourceQuotaLister(c.indexer(new(corev1.ResourceQuota))),
 	}
-	services, inferenceServices := servingv1listers.NewServiceLister(w.informer(new(servingv1.Service))), v1beta1listers.NewInferenceServiceLister(owned)
-	r := loggerbinding.Reconciler{ServingClient: serving, ServiceLister: services, BindingResolver: all, SettingsBuilder: settingsserver.NewStatusBuilder(w.ctx, w.tracker)}
-	log := logging.FromContext(w.ctx)
-	w.bindings, w.reconcilers = all, map[cache.Indexer]controller.Reconciler{
-		owned:      isreconciler.NewReconciler(w.ctx, log, sidenote, inferenceServices, w.recorder, (*inferenceservice.Reconciler)(&r)),
-		namespaced: bindingreconciler.NewReconciler(w.ctx, log, sidenote, all.Namespaced, w.recorder, loggerbinding.NamespacedReconciler{Reconciler: &r}),
-		cluster:    clusterreconciler.NewReconciler(w.ctx, log, sidenote, all.Cluster, w.recorder, loggerbinding.ClusterReconciler{Reconciler: &r}),
+	serviceLister := servingv1listers.NewServiceLister(c.indexer(new(servingv1.Service)))
+	isvcLister := v1beta1listers.NewInferenceServiceLister(c.indexer(new(v1beta1.InferenceService)))
+
+	c.startReconcilers(serviceLister, isvcLister)
+	c.startSettingsServer(serviceLister, isvcLister)
+}
+
+func (c *fakeCluster) startReconcilers(
+	serviceLister servingv1listers.ServiceLister, isvcLister v1beta1listers.InferenceServiceLister,
+) {
+	servingClient := fakeserving.NewSimpleClientset()
+	servingClient.PrependReactor("*", "services", c.handleServiceAction)
+	servingClient.PrependReactor("delete-collection", "revisions", c.handleDeleteRevisions)
+	sidenoteClient := fakesidenote.NewSimpleClientset()
+	sidenoteClient.PrependReactor("update", "*", c.handleSidenoteUpdate)
+
+	settingsBuilder := settingsserver.NewStatusBuilder(c.ctx, c.tracker)
+	isvcReconciler := &inferenceservice.Reconciler{
+		ServingClient:   servingClient,
+		ServiceLister:   serviceLister,
+		BindingResolver: c.bindingResolver,
+		SettingsBuilder: settingsBuilder,
 	}
-	for _, r := range w.reconcilers {
-		w.must(r.(reconciler.LeaderAware).Promote(reconciler.UniversalBucket(), func(reconciler.Bucket, types.NamespacedName) {}))
+	bindingReconciler := &loggerbinding.Reconciler{
+		ServingClient:   servingClient,
+		ServiceLister:   serviceLister,
+		BindingResolver: c.bindingResolver,
+		SettingsBuilder: settingsBuilder,
 	}
-	w.agents = &settingsserver.Server{ConfigStore: w, ServiceLister: services, Builder: settingsserver.NewStatusBuilder(w.ctx, new(reconcilertesting.FakeTracker))}
-	bundles := corev1listers.NewConfigMapLister(w.informer(new(corev1.ConfigMap)))
-	w.agents.Builder.TrustBundles.Listers = append(w.agents.Builder.TrustBundles.Listers, bundles.ConfigMaps("knative-eventing"), bundles.ConfigMaps("sidenote-system"))
-	w.agents.SettingsFunc = func(ctx context.Context, d *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems) (*agentconfig.Settings, error) {
-		first, err := inferenceservice.NewSettingsFunc(inferenceServices, all)(ctx, d, service, problems)
-		w.must(err)
-		second, err := loggerbinding.NewSettingsFunc(all)(ctx, d, service, problems)
-		w.assert("both controllers answer", first != nil && second != nil, false)
-		if first != nil {
-			return first, err
+
+	logger := logging.FromContext(c.ctx)
+	c.reconcilers = map[cache.Indexer]controller.Reconciler{
+		c.indexer(new(v1beta1.InferenceService)): isvcreconciler.NewReconciler(
+			c.ctx, logger, sidenoteClient, isvcLister, c.recorder, isvcReconciler),
+		c.indexer(new(v1alpha1.LoggerBinding)): loggerbindingreconciler.NewReconciler(
+			c.ctx, logger, sidenoteClient, c.bindingResolver.Namespaced, c.recorder,
+			loggerbinding.NamespacedReconciler{Reconciler: bindingReconciler}),
+		c.indexer(new(v1alpha1.ClusterLoggerBinding)): clusterbindingreconciler.NewReconciler(
+			c.ctx, logger, sidenoteClient, c.bindingResolver.Cluster, c.recorder,
+			loggerbinding.ClusterReconciler{Reconciler: bindingReconciler}),
+	}
+
+	skipEnqueue := func(reconciler.Bucket, types.NamespacedName) {}
+	for _, r := range c.reconcilers {
+		c.must(r.(reconciler.LeaderAware).Promote(reconciler.UniversalBucket(), skipEnqueue))
+	}
+}
+
+// startSettingsServer creates one server that stands in for those of both controllers. It checks that at most one of
+// them has settings for any Knative Service.
+func (c *fakeCluster) startSettingsServer(
+	serviceLister servingv1listers.ServiceLister, isvcLister v1beta1listers.InferenceServiceLister,
+) {
+	isvcSettingsFunc := inferenceservice.NewSettingsFunc(isvcLister, c.bindingResolver)
+	bindingSettingsFunc := loggerbinding.NewSettingsFunc(c.bindingResolver)
+	settingsFunc := func(
+		ctx context.Context, builder *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems,
+	) (*agentconfig.Settings, error) {
+		isvcSettings, err := isvcSettingsFunc(ctx, builder, service, problems)
+		c.must(err)
+		bindingSettings, err := bindingSettingsFunc(ctx, builder, service, problems)
+		if isvcSettings == nil {
+			return bindingSettings, err
 		}
-		return second, err
+		if bindingSettings != nil {
+			c.t.Errorf("got settings for %s from both controllers, want them from only one", service.Name)
+		}
+		return isvcSettings, err
+	}
+
+	configMapLister := corev1listers.NewConfigMapLister(c.indexer(new(corev1.ConfigMap)))
+	builder := settingsserver.NewStatusBuilder(c.ctx, new(reconcilertesting.FakeTracker))
+	builder.TrustBundles.Listers = []corev1listers.ConfigMapNamespaceLister{
+		configMapLister.ConfigMaps("knative-eventing"),
+		configMapLister.ConfigMaps("sidenote-system"),
+	}
+
+	c.settingsServer = &settingsserver.Server{
+		ConfigStore:   c,
+		ServiceLister: serviceLister,
+		Builder:       builder,
+		SettingsFunc:  settingsFunc,
 	}
 }
 
-func (w *world) must(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
+// handleSidenoteUpdate is the reactor for updates of Sidenote's own resources.
+func (c *fakeCluster) handleSidenoteUpdate(action clienttesting.Action) (bool, runtime.Object, error) {
+	c.writes = append(c.writes, action.GetSubresource())
+	object := action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(kubeObject)
+	c.put(object)
+	return true, object, nil
 }
 
 // ToContext implements reconciler.ConfigStore.
-func (w *world) ToContext(context.Context) context.Context { return w.ctx }
+func (c *fakeCluster) ToContext(context.Context) context.Context {
+	return c.ctx
+}
 
-// Get implements duck.InformerFactory, for the resolver of sinks.
-func (w *world) Get(_ context.Context, resource schema.GroupVersionResource) (cache.SharedIndexInformer, cache.GenericLister, error) {
-	w.lookedUp = append(w.lookedUp, resource.Resource)
+// Get implements duck.InformerFactory for the sink resolver. All kinds of sink share one cache.
+func (c *fakeCluster) Get(
+	_ context.Context, gvr schema.GroupVersionResource,
+) (cache.SharedIndexInformer, cache.GenericLister, error) {
+	c.sinkLookups++
 	sink := new(duckv1.AddressableType)
-	return cache.NewSharedIndexInformer(new(cache.ListWatch), sink, 0, nil), cache.NewGenericLister(w.informer(sink), resource.GroupResource()), nil
+	informer := cache.NewSharedIndexInformer(new(cache.ListWatch), sink, 0, nil)
+	return informer, cache.NewGenericLister(c.indexer(sink), gvr.GroupResource()), nil
 }
 
-// informer returns the cache of an object's kind.
-func (w *world) informer(of object) cache.Indexer {
-	kind := reflect.TypeOf(of)
-	if w.informers[kind] == nil {
-		w.informers[kind] = cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})
+// indexer returns the informer cache for the type of object.
+func (c *fakeCluster) indexer(object kubeObject) cache.Indexer {
+	objectType := reflect.TypeOf(object)
+	if c.indexers[objectType] == nil {
+		indexers := cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc}
+		c.indexers[objectType] = cache.NewIndexer(cache.MetaNamespaceKeyFunc, indexers)
 	}
-	return w.informers[kind]
+	return c.indexers[objectType]
 }
 
-// put stores an object without asking a webhook.
-func (w *world) put(o object) object {
-	old, _, _ := w.informer(o).Get(o)
-	w.resourceVersion++
-	o.SetResourceVersion(fmt.Sprint(w.resourceVersion))
-	cached := o
-	if service, isService := o.(*servingv1.Service); isService {
-		if before := w.services[service.Name]; before == nil || !equality.Semantic.DeepEqual(before.Spec.Template, service.Spec.Template) {
-			w.revisions[service.Name]++
-		}
-		old, w.services[service.Name], cached = w.services[service.Name], service, service.DeepCopy()
+// put creates or replaces an object, bypassing admission. Use putService for a Knative Service.
+func (c *fakeCluster) put(object kubeObject) {
+	indexer := c.indexer(object)
+	previous, exists, err := indexer.Get(object)
+	c.must(err)
+
+	c.setResourceVersion(object)
+	if exists {
+		updateGeneration(previous.(kubeObject), object)
+	} else {
+		object.SetGeneration(1)
 	}
-	spec := func(of any) reflect.Value { return reflect.ValueOf(of).Elem().FieldByName("Spec") }
-	if old == nil || reflect.ValueOf(old).IsNil() {
-		o.SetGeneration(1)
-	} else if spec(o).IsValid() && !equality.Semantic.DeepEqual(spec(old).Interface(), spec(o).Interface()) {
-		o.SetGeneration(old.(object).GetGeneration() + 1)
-	}
-	cached.SetGeneration(o.GetGeneration())
-	trimmed, _ := servicecache.Trim(cached)
-	w.must(w.informer(o).Update(trimmed))
-	return o
+	c.must(indexer.Update(object))
 }
 
-// named returns the InferenceService, the binding or the Broker with a name.
-func (w *world) named(name string) object {
-	w.Helper()
-	for _, informer := range w.informers {
-		for _, o := range informer.List() {
-			if o.(object).GetName() == name && (o.(object).GetNamespace() == namespace || o.(object).GetNamespace() == "") {
-				return o.(object)
+func (c *fakeCluster) setResourceVersion(object kubeObject) {
+	c.resourceVersion++
+	object.SetResourceVersion(strconv.Itoa(c.resourceVersion))
+}
+
+// updateGeneration increments the generation if the spec has changed, as the API server does.
+func updateGeneration(previous, object kubeObject) {
+	previousSpec := reflect.ValueOf(previous).Elem().FieldByName("Spec")
+	spec := reflect.ValueOf(object).Elem().FieldByName("Spec")
+	if spec.IsValid() && !equality.Semantic.DeepEqual(previousSpec.Interface(), spec.Interface()) {
+		object.SetGeneration(previous.GetGeneration() + 1)
+	}
+}
+
+// getObject returns the object with this name that is in testNamespace or cluster-scoped, whatever its kind.
+func (c *fakeCluster) getObject(name string) kubeObject {
+	c.t.Helper()
+	for _, indexer := range c.indexers {
+		for _, item := range indexer.List() {
+			object := item.(kubeObject)
+			isInScope := object.GetNamespace() == testNamespace || object.GetNamespace() == ""
+			if isInScope && object.GetName() == name {
+				return object
 			}
 		}
 	}
-	w.Fatalf("nothing is called %s", name)
+	c.t.Fatalf("object %q not found", name)
 	return nil
 }
 
-func (w *world) remove(name string) { w.must(w.informer(w.named(name)).Delete(w.named(name))) }
-
-// include makes a namespace with a Broker.
-func (w *world) include(name string, patches ...string) {
-	w.put(Patched(FromYAML[corev1.Namespace](`metadata: {name: `+name+`, labels: {bindings.sidenote.dev/include: "true"}}`), patches...))
-	w.put(FromYAML[duckv1.AddressableType](`{metadata: {name: default, namespace: ` + name + `}, status: {address: {url: "http://broker.` + name + `"}}}`))
+func (c *fakeCluster) deleteObject(name string) {
+	c.t.Helper()
+	object := c.getObject(name)
+	c.must(c.indexer(object).Delete(object))
 }
 
-// broker has a Broker appear, or get another address.
-func (w *world) broker(name, address string) {
-	w.put(FromYAML[duckv1.AddressableType](`{metadata: {name: ` + name + `, namespace: models}, status: {address: {` + address + `}}}`))
+func newNamespace(name string, patches ...string) *corev1.Namespace {
+	manifest := fmt.Sprintf(`metadata: {name: %s, labels: {bindings.sidenote.dev/include: "true"}}`, name)
+	return Patched(FromYAML[corev1.Namespace](manifest), patches...)
 }
 
-// queueProxy has Knative Serving run an image as queue-proxy. Sidenote's is ours:v1.
-func (w *world) queueProxy(image string) {
-	w.config.Agent.QueueProxyImage, w.serving.Features.QueueProxyMountPodInfo = "ours:v1", servingconfig.Allowed
-	w.ctx = knativeconfig.WithQueueProxyImage(w.ctx, image)
+// putNamespace creates or replaces a namespace that has opted in to bindings, and its Broker "default" with the address
+// http://broker.<name>.
+func (c *fakeCluster) putNamespace(name string, patches ...string) {
+	c.put(newNamespace(name, patches...))
+	c.put(FromYAML[duckv1.AddressableType](
+		fmt.Sprintf(`metadata: {name: default, namespace: %s}`, name),
+		fmt.Sprintf(`status: {address: {url: "http://broker.%s"}}`, name),
+	))
 }
 
-var errConflict = apierrors.NewConflict(servingv1.Resource("services"), "", errors.New("changed meanwhile"))
+// putBroker creates or replaces a Broker in testNamespace. addressFields are the YAML fields of status.address.
+func (c *fakeCluster) putBroker(name, addressFields string) {
+	c.put(FromYAML[duckv1.AddressableType](
+		fmt.Sprintf(`metadata: {name: %s, namespace: %s}`, name, testNamespace),
+		fmt.Sprintf(`status: {address: {%s}}`, addressFields),
+	))
+}
 
-func (w *world) reactToService(action clienttesting.Action) (bool, runtime.Object, error) {
-	if action.GetVerb() == "get" {
-		return true, w.services[action.(clienttesting.GetAction).GetName()].DeepCopy(), nil
-	}
-	if deletion, isDeletion := action.(clienttesting.DeleteAction); isDeletion {
-		stored := w.services[deletion.GetName()]
-		w.writes = append(w.writes, "delete "+stored.Name)
-		if *deletion.GetDeleteOptions().Preconditions.UID != stored.UID {
-			return true, nil, errConflict
+// reconcileOnce reconciles every object once and lets the agents of every Knative Service poll. It fails the test if
+// that mutates an object in an informer cache.
+func (c *fakeCluster) reconcileOnce() error {
+	c.t.Helper()
+	c.writes = nil
+
+	snapshots := make(map[any]runtime.Object)
+	for _, indexer := range c.indexers {
+		for _, object := range indexer.List() {
+			snapshots[object] = object.(kubeObject).DeepCopyObject()
 		}
-		delete(w.services, stored.Name)
-		return true, nil, w.informer(stored).Delete(stored)
 	}
-	service := action.(clienttesting.UpdateAction).GetObject().(*servingv1.Service).DeepCopy()
-	w.writes = append(w.writes, action.GetVerb()+" "+service.Name)
-	if w.refusal != nil {
-		return true, nil, w.refusal
+
+	var errs []error
+	for indexer, r := range c.reconcilers {
+		for _, key := range indexer.ListKeys() {
+			errs = append(errs, r.Reconcile(c.ctx, key))
+		}
 	}
-	return true, service, w.store(service)
+	for name := range c.services {
+		c.pollSettings(name)
+	}
+
+	for object, snapshot := range snapshots {
+		if !reflect.DeepEqual(snapshot, object) {
+			c.t.Errorf("a cached object was mutated (-before, +after): %s", cmp.Diff(snapshot, object))
+		}
+	}
+	return errors.Join(errs...)
 }
 
-// store has the API server store a Knative Service, after the webhooks of Serving.
-func (w *world) store(service *servingv1.Service) error {
-	stored, ctx := w.services[service.Name], apis.WithinCreate(w.ctx)
-	if stored == nil {
-		service.UID = types.UID(service.Name)
-	} else if ctx = apis.WithinUpdate(w.ctx, stored); stored.ResourceVersion != service.ResourceVersion {
-		return errConflict
+// converge reconciles until nothing more is written, and returns all writes. Any error other than a requeue fails the
+// test.
+func (c *fakeCluster) converge() []string {
+	c.t.Helper()
+	const maxRounds = 20
+
+	var writes []string
+	for range maxRounds {
+		if err := c.reconcileOnce(); !isRequeue(err) {
+			c.must(err)
+		}
+		if len(c.writes) == 0 {
+			return writes
+		}
+		writes = append(writes, c.writes...)
 	}
-	service.SetDefaults(ctx)
-	if errs := service.Validate(ctx).Filter(apis.ErrorLevel); errs != nil {
-		return apierrors.NewBadRequest(errs.Error())
-	}
-	if !equality.Semantic.DeepEqual(stored, service) {
-		w.put(service)
-	}
+	c.t.Fatalf("reconcilers did not converge after %d rounds; writes: %q", maxRounds, writes)
 	return nil
 }
 
-func revision(service string, number int) string { return fmt.Sprintf("%s-%05d", service, number) }
-
-// deleteRevisions deletes Revisions of those that Knative Serving has created. To Serving the latest one is active
-// before it is ready.
-func (w *world) deleteRevisions(action clienttesting.Action) (bool, runtime.Object, error) {
-	selected := action.(clienttesting.DeleteCollectionAction).GetListRestrictions()
-	for name, service := range w.services {
-		for number := 1; revision(name, number) <= service.Status.LatestCreatedRevisionName; number++ {
-			is := labels.Set{serving.ServiceLabelKey: name, serving.ConfigurationGenerationLabelKey: fmt.Sprint(number), serving.RoutingStateLabelKey: "active"}
-			if each := revision(name, number); service.Namespace == action.GetNamespace() && !slices.Contains(w.deleted, each) &&
-				selected.Labels.Matches(is) && selected.Fields.Matches(fields.Set{metav1.ObjectNameField: each}) {
-				w.deleted = append(w.deleted, each)
-			}
-		}
-	}
-	return true, nil, nil
-}
-
-// change has somebody patch a Knative Service, and no webhook sees it.
-func (w *world) change(name string, patches ...string) { w.put(Patched(w.services[name], patches...)) }
-
-// ready has Knative Serving serve the latest Revision of Knative Services, and fail has it fail to.
-func (w *world) ready(names ...string) { w.report(corev1.ConditionTrue, "", names) }
-func (w *world) fail(names ...string)  { w.report(corev1.ConditionFalse, "no such image", names) }
-
-func (w *world) report(isReady corev1.ConditionStatus, message string, names []string) {
-	for _, name := range names {
-		service := w.services[name].DeepCopy()
-		status := &service.Status
-		status.ObservedGeneration, status.LatestCreatedRevisionName = service.Generation, revision(name, w.revisions[name])
-		if isReady == corev1.ConditionTrue {
-			status.LatestReadyRevisionName = status.LatestCreatedRevisionName
-		}
-		status.Conditions = duckv1.Conditions{{Type: apis.ConditionReady, Status: isReady, Message: message}, {Type: servingv1.ServiceConditionConfigurationsReady, Status: isReady, Message: message}}
-		status.URL, status.Address = apis.HTTP(name+".example.com"), &duckv1.Addressable{URL: apis.HTTP(name + ".models.svc.cluster.local")}
-		status.Traffic = service.Spec.DeepCopy().Traffic
-		for i, target := range status.Traffic {
-			if target.RevisionName == "" {
-				status.Traffic[i].RevisionName = status.LatestReadyRevisionName
-			}
-		}
-		w.put(service)
-	}
-}
-
-// reconcile reconciles everything once, and has all agents ask. It fails if that changes an object of an informer.
-func (w *world) reconcile() (err error) {
-	w.Helper()
-	w.writes = nil
-	held := make(map[any]runtime.Object)
-	for _, informer := range w.informers {
-		for _, o := range informer.List() {
-			held[o] = o.(object).DeepCopyObject()
-		}
-	}
-	for informer, r := range w.reconcilers {
-		for _, key := range informer.ListKeys() {
-			err = errors.Join(err, r.Reconcile(w.ctx, key))
-		}
-	}
-	for name := range w.services {
-		w.document(name)
-	}
-	for after, before := range held {
-		if !reflect.DeepEqual(before, after) {
-			w.Errorf("an informer's object has changed (-before, +after): %s", cmp.Diff(before, after))
-		}
-	}
-	return err
-}
-
-// settle reconciles until nothing is written any more, and returns what was. An error fails the test.
-func (w *world) settle() (written []string) {
-	w.Helper()
-	for range 20 {
-		if err := w.reconcile(); !isRequeue(err) {
-			w.must(err)
-		}
-		if len(w.writes) == 0 {
-			return written
-		}
-		written = append(written, w.writes...)
-	}
-	w.Fatalf("still writing after twenty rounds: %q", written)
-	return nil
-}
-
-// serve settles, has Knative Services become ready, and settles again.
-func (w *world) serve(names ...string) {
-	w.Helper()
-	w.settle()
-	w.ready(names...)
-	w.settle()
+// convergeUntilReady converges, marks the Knative Services ready, and converges again.
+func (c *fakeCluster) convergeUntilReady(serviceNames ...string) {
+	c.t.Helper()
+	c.converge()
+	c.markReady(serviceNames...)
+	c.converge()
 }
 
 func isRequeue(err error) bool {
@@ -375,57 +394,141 @@ func isRequeue(err error) bool {
 	return requeue
 }
 
-// document returns what the running agents of a Knative Service follow, or nil if there was no answer yet.
-func (w *world) document(name string) *agentconfig.Settings {
-	w.Helper()
-	if status, _, document := w.agents.Lookup(w.ctx, w.services[name].Namespace+"/"+name, ""); status == http.StatusOK {
-		settings, err := agentconfig.ParseSettings(document)
-		w.must(err)
-		w.followed[name] = &settings
+// pollSettings polls the settings server as the agents of a Knative Service do. It returns the settings that they last
+// received, or nil if they never received any.
+func (c *fakeCluster) pollSettings(serviceName string) *agentconfig.Settings {
+	c.t.Helper()
+	key := c.services[serviceName].Namespace + "/" + serviceName
+	if status, _, body := c.settingsServer.Lookup(c.ctx, key, ""); status == http.StatusOK {
+		settings, err := agentconfig.ParseSettings(body)
+		c.must(err)
+		c.polledSettings[serviceName] = &settings
 	}
-	return w.followed[name]
+	return c.polledSettings[serviceName]
 }
 
-// assertSink fails unless the agents of a Knative Service send to a URL, or send nothing if it is empty.
-func (w *world) assertSink(name, want string) {
-	w.Helper()
-	if got := w.document(name); got == nil || got.Off != (want == "") || !got.Off && got.Sink.URL != want {
-		w.Errorf("the agents of %s follow %+v, want the sink %q", name, got, want)
-	}
-}
-
-func (w *world) assert(what string, got, want any) {
-	w.Helper()
-	if diff := cmp.Diff(want, got); diff != "" {
-		w.Errorf("%s (-want, +got): %s", what, diff)
-	}
-}
-
-func (w *world) assertRevisions(want int, names ...string) {
-	w.Helper()
-	for _, name := range names {
-		w.assert("Revisions of "+name, w.revisions[name], want)
-	}
-}
-
-// assertSaid fails unless a condition of an object begins with a status and perhaps a reason, or is "absent", and has
-// these parts in its message.
-func (w *world) assertSaid(name string, condition apis.ConditionType, want string, parts ...string) {
-	w.Helper()
-	said := "absent"
-	if got := w.named(name).(duckv1.KRShaped).GetStatus().GetCondition(condition); got != nil {
-		said = string(got.Status) + " " + got.Reason + " " + got.Message
-	}
-	if !strings.HasPrefix(said, want) || slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(said, part) }) {
-		w.Errorf("%s of %s is %s, want %s %q", condition, name, said, want, parts)
-	}
-}
-
-// events returns the type and the reason of each Kubernetes event since the last call.
-func (w *world) events() string {
+// drainEvents returns "<type> <reason>" for each Kubernetes event recorded since the last call.
+func (c *fakeCluster) drainEvents() []string {
 	var events []string
-	for len(w.recorder.Events) > 0 {
-		events = append(events, strings.Join(strings.Fields(<-w.recorder.Events)[:2], " "))
+	for len(c.recorder.Events) > 0 {
+		fields := strings.Fields(<-c.recorder.Events)
+		events = append(events, fields[0]+" "+fields[1])
 	}
-	return strings.Join(events, ", ")
+	return events
+}
+
+func (c *fakeCluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatalf("unexpected error: %v", err)
+	}
+}
+
+func (c *fakeCluster) assertEqual(description string, got, want any) {
+	c.t.Helper()
+	if diff := cmp.Diff(want, got); diff != "" {
+		c.t.Errorf("unexpected %s (-want, +got): %s", description, diff)
+	}
+}
+
+// assertWrites checks a list of writes. See fakeCluster.writes for the format.
+func (c *fakeCluster) assertWrites(got []string, want ...string) {
+	c.t.Helper()
+	c.assertEqual("writes", got, want)
+}
+
+func (c *fakeCluster) assertNoWrites(got []string) {
+	c.t.Helper()
+	c.assertWrites(got)
+}
+
+// assertEvents drains the Kubernetes events and checks their types and reasons.
+func (c *fakeCluster) assertEvents(want ...string) {
+	c.t.Helper()
+	c.assertEqual("events", c.drainEvents(), want)
+}
+
+func (c *fakeCluster) assertNoEvents() {
+	c.t.Helper()
+	c.assertEvents()
+}
+
+// assertRequeued reconciles once and checks that a requeue is requested.
+func (c *fakeCluster) assertRequeued() {
+	c.t.Helper()
+	if err := c.reconcileOnce(); !isRequeue(err) {
+		c.t.Errorf("got reconcile error %v, want a requeue", err)
+	}
+}
+
+// assertReconcileFails reconciles once and checks that an error is returned, so that the key is retried.
+func (c *fakeCluster) assertReconcileFails() {
+	c.t.Helper()
+	if err := c.reconcileOnce(); err == nil {
+		c.t.Error("got no reconcile error, want one")
+	}
+}
+
+func (c *fakeCluster) assertRevisionCount(want int, serviceNames ...string) {
+	c.t.Helper()
+	for _, name := range serviceNames {
+		if got := c.revisionCounts[name]; got != want {
+			c.t.Errorf("got %d Revisions of %s, want %d", got, name, want)
+		}
+	}
+}
+
+// assertSinkURL checks that the agents of a Knative Service are enabled and deliver events to wantURL.
+func (c *fakeCluster) assertSinkURL(serviceName, wantURL string) {
+	c.t.Helper()
+	if got := c.pollSettings(serviceName); got == nil || got.Off || got.Sink.URL != wantURL {
+		c.t.Errorf("got settings %+v for %s, want logging enabled with sink %q", got, serviceName, wantURL)
+	}
+}
+
+// assertLoggingDisabled checks that the agents of a Knative Service have been switched off.
+func (c *fakeCluster) assertLoggingDisabled(serviceName string) {
+	c.t.Helper()
+	if got := c.pollSettings(serviceName); got == nil || !got.Off {
+		c.t.Errorf("got settings %+v for %s, want logging disabled", got, serviceName)
+	}
+}
+
+func (c *fakeCluster) getCondition(objectName string, conditionType apis.ConditionType) *apis.Condition {
+	c.t.Helper()
+	return c.getObject(objectName).(duckv1.KRShaped).GetStatus().GetCondition(conditionType)
+}
+
+// assertCondition checks a condition of an object. want is a status, optionally followed by a reason, as in "True" or
+// "False/NoSink". The message must contain every string in wantInMessage.
+func (c *fakeCluster) assertCondition(
+	objectName string, conditionType apis.ConditionType, want string, wantInMessage ...string,
+) {
+	c.t.Helper()
+	condition := c.getCondition(objectName, conditionType)
+	if condition == nil {
+		c.t.Errorf("%s: got no condition %s, want %s", objectName, conditionType, want)
+		return
+	}
+
+	got := string(condition.Status)
+	if strings.Contains(want, "/") {
+		got += "/" + condition.Reason
+	}
+	if got != want {
+		c.t.Errorf("%s: condition %s: got %s (%q), want %s", objectName, conditionType, got, condition.Message, want)
+	}
+	for _, substring := range wantInMessage {
+		if !strings.Contains(condition.Message, substring) {
+			c.t.Errorf("%s: condition %s: got message %q, want it to contain %q",
+				objectName, conditionType, condition.Message, substring)
+		}
+	}
+}
+
+func (c *fakeCluster) assertNoCondition(objectName string, conditionType apis.ConditionType) {
+	c.t.Helper()
+	if got := c.getCondition(objectName, conditionType); got != nil {
+		c.t.Errorf("%s: got condition %+v, want none", objectName, got)
+	}
 }

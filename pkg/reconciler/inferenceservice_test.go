@@ -33,563 +33,928 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// The names of the InferenceService and of its Knative Services, and the address of the Broker default.
+// The names of the example InferenceService and of its Knative Services.
 const (
-	model       = "my-model"
-	predictor   = "my-model-predictor-default"
-	transformer = "my-model-transformer-default"
-	explainer   = "my-model-explainer-default"
-	broker      = "http://broker.models"
+	isvcName        = "my-model"
+	predictorName   = "my-model-predictor-default"
+	transformerName = "my-model-transformer-default"
+	explainerName   = "my-model-explainer-default"
 )
 
-var nextModel, noLogger = Model("image: model:v2"), Predictor("logger: null")
+// Patches for the example InferenceService.
+var (
+	withModelV2        = Model("image: model:v2")
+	withoutLogger      = Predictor("logger: null")
+	withoutTransformer = "spec: {transformer: null}"
+	withTransformer    = `
+spec:
+  transformer:
+    containers: [{image: transformer}]
+    logger: {metadataAnnotations: [version]}`
+)
 
-// described returns a world with the example, of which no controller has heard yet.
-func described(t *testing.T, patches ...string) *world {
-	w := newWorld(t)
-	w.put(InferenceService(patches...))
-	return w
+// newClusterWithISVC returns a cluster with the example InferenceService, which has not been reconciled yet.
+func newClusterWithISVC(t *testing.T, patches ...string) *fakeCluster {
+	c := newFakeCluster(t)
+	c.put(InferenceService(patches...))
+	return c
 }
 
-// running returns a world where the example serves.
-func running(t *testing.T, patches ...string) *world {
+// newClusterWithReadyISVC returns a cluster in which the example InferenceService is ready. The events recorded so far
+// are discarded.
+func newClusterWithReadyISVC(t *testing.T, patches ...string) *fakeCluster {
 	t.Helper()
-	w := described(t, patches...)
-	w.serve(predictor)
-	w.events()
-	return w
+	c := newClusterWithISVC(t, patches...)
+	c.convergeUntilReady(predictorName)
+	c.drainEvents()
+	return c
 }
 
-func (w *world) is() *v1beta1.InferenceService { return w.named(model).(*v1beta1.InferenceService) }
-
-// owner has the owner patch the InferenceService, and returns what controllers write then.
-func (w *world) owner(patches ...string) []string {
-	w.Helper()
-	w.put(Patched(w.is(), patches...))
-	return w.settle()
+func (c *fakeCluster) isvc() *v1beta1.InferenceService {
+	return c.getObject(isvcName).(*v1beta1.InferenceService)
 }
 
-// agent returns the last container of the predictor, and what an agent reads from it.
-func (w *world) agent() (corev1.Container, agentconfig.Config) {
-	w.Helper()
-	containers := w.services[predictor].Spec.Template.Spec.Containers
-	config, problems := agentconfig.Parse(containers[len(containers)-1].Args)
-	w.must(errors.Join(problems...))
-	return containers[len(containers)-1], config
+// patchISVC patches the InferenceService, bypassing admission, without reconciling it.
+func (c *fakeCluster) patchISVC(patches ...string) {
+	c.put(Patched(c.isvc(), patches...))
 }
 
-// latest returns what holds for the agents of the latest Revision.
-func (w *world) latest() agentconfig.Settings {
-	w.Helper()
-	_, config := w.agent()
-	return config.SettingsFor(w.services[predictor].Status.LatestCreatedRevisionName, w.document(predictor))
+// updateISVC patches the InferenceService, converges, and returns the resulting writes.
+func (c *fakeCluster) updateISVC(patches ...string) []string {
+	c.t.Helper()
+	c.patchISVC(patches...)
+	return c.converge()
 }
 
-func TestTheExampleIsCreatedAndServes(t *testing.T) {
-	w := described(t)
-	w.assert("written", w.settle(), []string{"create " + predictor, "status"})
-	w.assertSaid(model, apis.ConditionReady, "Unknown OutOfDate")
-	w.ready(predictor)
-	w.assert("written", w.settle(), []string{"status"})
-	w.assert("events", w.events(), "Normal Created")
-	for _, condition := range append(v1beta1.LoggerConditions(), v1beta1.LoggerReady) {
-		w.assertSaid(model, condition, "True")
+func (c *fakeCluster) predictorTemplate() *sidecar.Template {
+	return &c.services[predictorName].Spec.Template
+}
+
+// agentContainer returns the last container in the predictor's template.
+func (c *fakeCluster) agentContainer() corev1.Container {
+	containers := c.predictorTemplate().Spec.Containers
+	return containers[len(containers)-1]
+}
+
+// agentConfig parses the arguments of the predictor's agent container.
+func (c *fakeCluster) agentConfig() agentconfig.Config {
+	c.t.Helper()
+	agentConfig, errs := agentconfig.Parse(c.agentContainer().Args)
+	c.must(errors.Join(errs...))
+	return agentConfig
+}
+
+// effectiveSettings returns the settings of an agent in the predictor's latest Revision: its arguments combined with
+// the dynamic settings.
+func (c *fakeCluster) effectiveSettings() agentconfig.Settings {
+	c.t.Helper()
+	agentConfig := c.agentConfig()
+	latestRevision := c.services[predictorName].Status.LatestCreatedRevisionName
+	return agentConfig.SettingsFor(latestRevision, c.pollSettings(predictorName))
+}
+
+func allLoggerConditions() []apis.ConditionType {
+	return append(v1beta1.LoggerConditions(), v1beta1.LoggerReady)
+}
+
+func TestInferenceServiceBecomesReady(t *testing.T) {
+	c := newClusterWithISVC(t)
+	c.assertWrites(c.converge(), "create "+predictorName, statusUpdate)
+	c.assertCondition(isvcName, apis.ConditionReady, "Unknown/OutOfDate")
+
+	c.markReady(predictorName)
+	c.assertWrites(c.converge(), statusUpdate)
+	c.assertEvents("Normal Created")
+	for _, conditionType := range allLoggerConditions() {
+		c.assertCondition(isvcName, conditionType, "True")
 	}
-	w.assert("it is ready", w.is().IsReady(), true)
-	status := w.is().Status
-	w.assert("status.logger", status.Logger, FromYAML[v1beta1.LoggerStatus](`{mode: all, sink: {url: "`+broker+`"}, attributes: [owner, team], agentImage: "agent:v1"}`))
-	w.assert("the URL", status.URL.Host, predictor+".example.com")
-	w.assert("the Revision", status.Components[v1beta1.PredictorComponent].LatestReadyRevision, revision(predictor, 1))
-	w.assert("metadata", w.latest().Metadata, map[string]string{"owner": "ml-ops", "team": "ai-platform"})
-	w.assertSink(predictor, broker)
-	w.assert("tracked", w.tracker.References(), []tracker.Reference{{APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Namespace: namespace, Name: "default"}})
+	c.assertEqual("IsReady()", c.isvc().IsReady(), true)
+
+	status := c.isvc().Status
+	c.assertEqual("status.logger", status.Logger, FromYAML[v1beta1.LoggerStatus](`
+mode: all
+sink: {url: "`+defaultBrokerURL+`"}
+attributes: [owner, team]
+agentImage: agent:v1`))
+	c.assertEqual("status.url host", status.URL.Host, predictorName+".example.com")
+	c.assertEqual("latest ready Revision",
+		status.Components[v1beta1.PredictorComponent].LatestReadyRevision, revisionName(predictorName, 1))
+
+	c.assertEqual("metadata", c.effectiveSettings().Metadata,
+		map[string]string{"owner": "ml-ops", "team": "ai-platform"})
+	c.assertSinkURL(predictorName, defaultBrokerURL)
+	c.assertEqual("tracked references", c.tracker.References(), []tracker.Reference{{
+		APIVersion: "eventing.knative.dev/v1",
+		Kind:       "Broker",
+		Namespace:  testNamespace,
+		Name:       "default",
+	}})
 }
 
-func TestNothingIsWrittenWhereNothingChanged(t *testing.T) {
-	for _, patch := range []string{
-		"", noLogger, Logger("metadataAnnotations: [example.com/*]"), Logger("url: http://collector.example"), Logger("sink: " + Broker("gone")),
-		Annotations("team: null"), Model("image: model:v1, readinessProbe: {httpGet: {path: /}}"),
-	} {
-		w := running(t, patch)
-		for range 10 {
-			w.assert(patch, strings.Join(w.settle(), "")+w.events(), "")
-		}
-		w.assertRevisions(1, predictor)
+func TestInferenceServiceSteadyStateHasNoWrites(t *testing.T) {
+	patches := map[string]string{
+		"example":             "",
+		"no logger":           withoutLogger,
+		"annotation wildcard": Logger("metadataAnnotations: [example.com/*]"),
+		"sink URL":            Logger("url: http://collector.example"),
+		"missing sink":        Logger("sink: " + Broker("missing")),
+		"missing annotation":  Annotations("team: null"),
+		"readiness probe":     Model("image: model:v1, readinessProbe: {httpGet: {path: /}}"),
 	}
-	w := running(t)
-	w.assert("written for a deleted one", w.owner("metadata: {deletionTimestamp: 2026-01-01T00:00:00Z}", nextModel), []string(nil))
-}
-
-// An object that no webhook saw may say anything: agents keep what held before, and a condition names what is wrong.
-func TestUnvalidatedFieldsAreReported(t *testing.T) {
-	w := running(t)
-	before := w.latest()
-	w.owner(Logger("mode: everything"))
-	w.assertSaid(model, v1beta1.LoggerValid, "False Ignored", "mode: ")
-	w.assert("settings", w.latest(), before)
-
-	w.owner(Logger("mode: null"), Annotations(`owner: "a\nb"`))
-	w.assertSaid(model, v1beta1.MetadataReady, "False AttributeMissing", `"owner"`, "U+000A")
-	w.assert("attributes", w.is().Status.Logger.Attributes, []string{"team"})
-
-	// With payload None no body is sent, also if something else is wrong.
-	w.owner(Logger("paths: [predict], payload: None"))
-	w.assert("the payload", w.latest().Payload, agentconfig.PayloadNone)
-
-	// The model serves alone where the agent can't be.
-	w.owner(Model("image: model:v1, ports: [{containerPort: 9081}]"))
-	w.assertSaid(model, v1beta1.LoggerReady, "False NoAgent", "9081")
-	w.assert("containers", len(w.services[predictor].Spec.Template.Spec.Containers), 1)
-}
-
-// Running agents follow the logger and the cluster, without a new Revision.
-func TestRunningAgentsFollow(t *testing.T) {
-	for what, test := range map[string]struct {
-		owner    string
-		platform func(*world)
-		// want is a patch of the settings before.
-		want string
-	}{
-		"a mode":               {Logger("mode: request"), nil, "Mode: request"},
-		"a sampling rate":      {Logger(`sampling: {percent: "0.5"}`), nil, "Sampling: {Percent: 0.5}"},
-		"another sink":         {Logger("url: http://other"), nil, "Sink: {URL: http://other}"},
-		"a sink that moves":    {"", func(w *world) { w.broker("default", "url: http://other") }, "Sink: {URL: http://other}"},
-		"another default sink": {"", func(w *world) { w.config.Logger.DefaultSink = duckv1.Destination{URI: apis.HTTP("other")} }, "Sink: {URL: http://other}"},
-		"a denied annotation":  {"", func(w *world) { w.config.Logger.DeniedAnnotations = []string{"team"} }, "Metadata: {team: null}"},
-		"a denied value": {
-			"", func(w *world) { w.config.Logger.DeniedValues = metadata.DeniedValues{regexp.MustCompile("ml-")} }, "{Metadata: {owner: null}, DeniedValues: [ml-]}",
-		},
-		"a sink that the cluster forbids": {
-			Logger("sink: " + Broker("default, namespace: elsewhere")), func(w *world) { w.config.Logger.CrossNamespaceSinks = config.CrossNamespaceDenied }, `"Off": true`,
-		},
-	} {
-		t.Run(what, func(t *testing.T) {
-			w := running(t)
-			before := w.latest()
-			if test.platform != nil {
-				test.platform(w)
+	for name, patch := range patches {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithReadyISVC(t, patch)
+			for range 10 {
+				c.assertNoWrites(c.converge())
+				c.assertNoEvents()
 			}
-			w.owner(test.owner)
-			w.assert("settings", w.latest(), *Patched(&before, test.want))
-			w.assertRevisions(1, predictor)
+			c.assertRevisionCount(1, predictorName)
 		})
 	}
 }
 
-// A ClusterLoggerBinding with payload None holds for the logger of each InferenceService that it selects.
-func TestAClusterLoggerBindingKeepsBodiesOut(t *testing.T) {
-	for spec, want := range map[string]agentconfig.Payload{
-		"": agentconfig.PayloadNone,
-		"selector: {matchLabels: {data: personal}}":          agentconfig.PayloadNone,
-		"selector: {matchLabels: {data: public}}":            agentconfig.PayloadAll,
-		"namespaceSelector: {matchLabels: {data: personal}}": agentconfig.PayloadAll,
-		"logger: {payload: All}":                             agentconfig.PayloadAll,
-	} {
-		w := running(t, "metadata: {labels: {data: personal}}")
-		w.bindCluster("without-bodies", "spec: {logger: {payload: None}}", "spec: {"+spec+"}")
-		w.settle()
-		w.assert(spec, w.latest().Payload, want)
-		w.remove("without-bodies")
-		w.assert("without the binding", w.latest().Payload, agentconfig.PayloadAll)
-		w.assertRevisions(1, predictor)
-	}
+func TestTerminatingInferenceServiceIsNotReconciled(t *testing.T) {
+	c := newClusterWithReadyISVC(t)
+	c.assertNoWrites(c.updateISVC("metadata: {deletionTimestamp: 2026-01-01T00:00:00Z}", withModelV2))
 }
 
-// A canary's events never have the metadata of the other model, nor those of one that the API server refuses.
-func TestMetadataBelongToTheirRevision(t *testing.T) {
-	w := running(t)
-	_, started := w.agent()
-	first := func() string {
-		return started.SettingsFor(revision(predictor, 1), w.document(predictor)).Metadata["team"]
-	}
-	w.refusal = apierrors.NewForbidden(servingv1.Resource("services"), "", errors.New("quota"))
-	w.put(Patched(w.is(), Annotations("team: research"), nextModel))
-	w.assert("the refusal is tried again", w.reconcile() != nil, true)
-	w.assert("while it is refused", first(), "ai-platform")
-	w.refusal = nil
-	w.settle()
-	w.assert("before the new Revision", first(), "ai-platform")
-	w.serve(predictor)
-	w.assert("of both Revisions", []string{first(), w.latest().Metadata["team"]}, []string{"ai-platform", "research"})
+// An object that bypassed the webhook can contain anything. Agents keep their current settings, and a condition reports
+// the invalid field.
+func TestInvalidLoggerFieldsAreReported(t *testing.T) {
+	c := newClusterWithReadyISVC(t)
+	initialSettings := c.effectiveSettings()
+
+	c.updateISVC(Logger("mode: everything"))
+	c.assertCondition(isvcName, v1beta1.LoggerValid, "False/Ignored", "mode: ")
+	c.assertEqual("settings", c.effectiveSettings(), initialSettings)
+
+	c.updateISVC(Logger("mode: null"), Annotations(`owner: "a\nb"`))
+	c.assertCondition(isvcName, v1beta1.MetadataReady, "False/AttributeMissing", `"owner"`, "U+000A")
+	c.assertEqual("attributes", c.isvc().Status.Logger.Attributes, []string{"team"})
+
+	// payload: None takes effect even if another field is invalid.
+	c.updateISVC(Logger("paths: [predict], payload: None"))
+	c.assertEqual("payload", c.effectiveSettings().Payload, agentconfig.PayloadNone)
+
+	// If the model uses the agent's port, it is served without the agent.
+	c.updateISVC(Model("image: model:v1, ports: [{containerPort: 9081}]"))
+	c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoAgent", "9081")
+	c.assertEqual("container count", len(c.predictorTemplate().Spec.Containers), 1)
 }
 
-func TestPlatformChangeCreatesNoRevision(t *testing.T) {
-	for behind, change := range map[string]func(*world){
-		"agent image": func(w *world) { w.config.Agent.Image = "agent:v2" },
-		"token": func(w *world) {
-			w.config.Logger.AllowedAudiences = []string{"theirs"}
-			w.broker("default", "url: http://broker, audience: theirs")
+func TestDynamicSettingsChangeWithoutRevision(t *testing.T) {
+	tests := []struct {
+		name          string
+		isvcPatch     string
+		changeCluster func(*fakeCluster)
+		// wantChange is a patch for the initial settings.
+		wantChange string
+	}{{
+		name:       "mode",
+		isvcPatch:  Logger("mode: request"),
+		wantChange: "Mode: request",
+	}, {
+		name:       "sampling rate",
+		isvcPatch:  Logger(`sampling: {percent: "0.5"}`),
+		wantChange: "Sampling: {Percent: 0.5}",
+	}, {
+		name:       "sink URL",
+		isvcPatch:  Logger("url: http://other"),
+		wantChange: "Sink: {URL: http://other}",
+	}, {
+		name:          "Broker address",
+		changeCluster: func(c *fakeCluster) { c.putBroker("default", "url: http://other") },
+		wantChange:    "Sink: {URL: http://other}",
+	}, {
+		name: "cluster default sink",
+		changeCluster: func(c *fakeCluster) {
+			c.config.Logger.DefaultSink = duckv1.Destination{URI: apis.HTTP("other")}
 		},
-	} {
-		w := running(t)
-		change(w)
-		w.assert("written", w.settle(), []string{"status"})
-		w.assertSaid(model, v1beta1.AgentCurrent, "False Behind", behind)
-		w.assertSaid(model, apis.ConditionReady, "True")
-		w.assert("the image in the status", w.is().Status.Logger.AgentImage, "agent:v1")
+		wantChange: "Sink: {URL: http://other}",
+	}, {
+		name:          "denied annotation",
+		changeCluster: func(c *fakeCluster) { c.config.Logger.DeniedAnnotations = []string{"team"} },
+		wantChange:    "Metadata: {team: null}",
+	}, {
+		name: "denied value",
+		changeCluster: func(c *fakeCluster) {
+			c.config.Logger.DeniedValues = metadata.DeniedValues{regexp.MustCompile("ml-")}
+		},
+		wantChange: "{Metadata: {owner: null}, DeniedValues: [ml-]}",
+	}, {
+		name:          "denied cross-namespace sink",
+		isvcPatch:     Logger("sink: " + Broker("default, namespace: other")),
+		changeCluster: func(c *fakeCluster) { c.config.Logger.CrossNamespaceSinks = config.CrossNamespaceDenied },
+		wantChange:    `"Off": true`,
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			c := newClusterWithReadyISVC(t)
+			initialSettings := c.effectiveSettings()
 
-		// The owner's own change brings it.
-		w.owner(nextModel)
-		w.assertSaid(model, v1beta1.AgentCurrent, "True")
-		w.assertRevisions(2, predictor)
+			if test.changeCluster != nil {
+				test.changeCluster(c)
+			}
+			c.updateISVC(test.isvcPatch)
+
+			c.assertEqual("settings", c.effectiveSettings(), *Patched(&initialSettings, test.wantChange))
+			c.assertRevisionCount(1, predictorName)
+		})
 	}
 }
 
-// A LimitRange that comes later creates no Revision.
-func TestTheAgentFitsIntoTheLimitRange(t *testing.T) {
-	w := described(t)
-	for _, step := range [][3]string{{"100m", "", "100m"}, {"200m", "", "100m"}, {"200m", nextModel, "200m"}} {
-		w.put(FromYAML[corev1.LimitRange](`{metadata: {name: limits, namespace: models}, spec: {limits: [{type: Container, min: {cpu: ` + step[0] + `}}]}}`))
-		w.owner(step[1])
-		agent, _ := w.agent()
-		w.assert("the agent's request", agent.Resources.Requests.Cpu().String(), step[2])
+// A ClusterLoggerBinding with payload: None overrides the logger of every InferenceService that it selects.
+func TestClusterPayloadPolicyAppliesToInferenceService(t *testing.T) {
+	tests := []struct {
+		name         string
+		bindingPatch string
+		want         agentconfig.Payload
+	}{{
+		name: "no selector",
+		want: agentconfig.PayloadNone,
+	}, {
+		name:         "selector matches",
+		bindingPatch: "spec: {selector: {matchLabels: {data: personal}}}",
+		want:         agentconfig.PayloadNone,
+	}, {
+		name:         "selector does not match",
+		bindingPatch: "spec: {selector: {matchLabels: {data: public}}}",
+		want:         agentconfig.PayloadAll,
+	}, {
+		name:         "namespace selector does not match",
+		bindingPatch: "spec: {namespaceSelector: {matchLabels: {data: personal}}}",
+		want:         agentconfig.PayloadAll,
+	}, {
+		name:         "binding allows payloads",
+		bindingPatch: "spec: {logger: {payload: All}}",
+		want:         agentconfig.PayloadAll,
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			c := newClusterWithReadyISVC(t, "metadata: {labels: {data: personal}}")
+			c.put(newClusterBinding("omit-bodies", "spec: {logger: {payload: None}}", test.bindingPatch))
+			c.converge()
+			c.assertEqual("payload", c.effectiveSettings().Payload, test.want)
+
+			c.deleteObject("omit-bodies")
+			c.assertEqual("payload after deleting the binding", c.effectiveSettings().Payload, agentconfig.PayloadAll)
+			c.assertRevisionCount(1, predictorName)
+		})
 	}
 }
 
-func TestServingsRefusalIsReportedAndAConflictIsNot(t *testing.T) {
-	const message = `admission webhook "validation.webhook.serving.knative.dev" denied the request: 100% no`
-	w := described(t)
-	for _, patch := range []string{"", nextModel} {
-		w.put(Patched(w.is(), patch))
-		for _, w.refusal = range []error{errConflict, apierrors.NewBadRequest(message)} {
-			w.assert("it is tried again", errors.Is(w.reconcile(), w.refusal), true)
-			w.assert("it is said", w.is().Status.GetCondition(v1beta1.PredictorReady).IsFalse(), !apierrors.IsConflict(w.refusal))
+// The events of one Revision must never carry the metadata of another model, whether that is a canary or an update that
+// the API server rejected.
+func TestMetadataIsScopedToRevision(t *testing.T) {
+	c := newClusterWithReadyISVC(t)
+	firstAgentConfig := c.agentConfig()
+	firstRevisionTeam := func() string {
+		settings := firstAgentConfig.SettingsFor(revisionName(predictorName, 1), c.pollSettings(predictorName))
+		return settings.Metadata["team"]
+	}
+
+	c.serviceWriteErr = apierrors.NewForbidden(servingv1.Resource("services"), "", errors.New("quota exceeded"))
+	c.patchISVC(Annotations("team: research"), withModelV2)
+	c.assertReconcileFails()
+	c.assertEqual("team while the update is rejected", firstRevisionTeam(), "ai-platform")
+
+	c.serviceWriteErr = nil
+	c.converge()
+	c.assertEqual("team before the second Revision exists", firstRevisionTeam(), "ai-platform")
+
+	c.convergeUntilReady(predictorName)
+	c.assertEqual("team of the first Revision", firstRevisionTeam(), "ai-platform")
+	c.assertEqual("team of the second Revision", c.effectiveSettings().Metadata["team"], "research")
+}
+
+func TestOutdatedAgentIsReportedWithoutRevision(t *testing.T) {
+	tests := []struct {
+		name          string
+		changeCluster func(*fakeCluster)
+		wantInMessage string
+	}{{
+		name:          "new agent image",
+		changeCluster: func(c *fakeCluster) { c.config.Agent.Image = "agent:v2" },
+		wantInMessage: "agent image",
+	}, {
+		name: "new sink audience",
+		changeCluster: func(c *fakeCluster) {
+			c.config.Logger.AllowedAudiences = []string{"collector"}
+			c.putBroker("default", "url: http://broker, audience: collector")
+		},
+		wantInMessage: "token",
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			c := newClusterWithReadyISVC(t)
+			test.changeCluster(c)
+			c.assertWrites(c.converge(), statusUpdate)
+			c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/Behind", test.wantInMessage)
+			c.assertCondition(isvcName, apis.ConditionReady, "True")
+			c.assertEqual("status.logger.agentImage", c.isvc().Status.Logger.AgentImage, "agent:v1")
+
+			// The user's next change updates the agent.
+			c.updateISVC(withModelV2)
+			c.assertCondition(isvcName, v1beta1.AgentCurrent, "True")
+			c.assertRevisionCount(2, predictorName)
+		})
+	}
+}
+
+func TestAgentResourcesRespectLimitRange(t *testing.T) {
+	steps := []struct{ minCPU, isvcPatch, wantRequest string }{
+		{minCPU: "100m", wantRequest: "100m"},
+		// A change to the LimitRange creates no Revision. It takes effect with the user's next one.
+		{minCPU: "200m", wantRequest: "100m"},
+		{minCPU: "200m", isvcPatch: withModelV2, wantRequest: "200m"},
+	}
+	c := newClusterWithISVC(t)
+	for _, step := range steps {
+		c.put(FromYAML[corev1.LimitRange](
+			"metadata: {name: limits, namespace: models}",
+			"spec: {limits: [{type: Container, min: {cpu: "+step.minCPU+"}}]}",
+		))
+		c.updateISVC(step.isvcPatch)
+
+		requests := c.agentContainer().Resources.Requests
+		c.assertEqual("agent CPU request", requests.Cpu().String(), step.wantRequest)
+	}
+}
+
+// Both a conflict and a rejection are retried, but only a rejection is reported in the status.
+func TestServiceWriteErrors(t *testing.T) {
+	// The percent sign checks that the message is not used as a format string.
+	const message = `admission webhook "validation.webhook.serving.knative.dev" denied the request: 100% invalid`
+	c := newClusterWithISVC(t)
+
+	// The first round creates the Knative Service, and the second one updates it.
+	for _, patch := range []string{"", withModelV2} {
+		c.patchISVC(patch)
+		for _, writeErr := range []error{errConflict, apierrors.NewBadRequest(message)} {
+			c.serviceWriteErr = writeErr
+			if err := c.reconcileOnce(); !errors.Is(err, writeErr) {
+				t.Errorf("got reconcile error %v, want %v", err, writeErr)
+			}
+			isReported := c.getCondition(isvcName, v1beta1.PredictorReady).IsFalse()
+			c.assertEqual("PredictorReady.IsFalse()", isReported, !apierrors.IsConflict(writeErr))
 		}
-		w.assertSaid(model, apis.ConditionReady, "False ServiceNotWritten", message)
-		w.refusal = nil
-		w.serve(predictor)
-		w.assertSaid(model, apis.ConditionReady, "True")
+		c.assertCondition(isvcName, apis.ConditionReady, "False/ServiceNotWritten", message)
+
+		c.serviceWriteErr = nil
+		c.convergeUntilReady(predictorName)
+		c.assertCondition(isvcName, apis.ConditionReady, "True")
 	}
-	w.assertRevisions(2, predictor)
+	c.assertRevisionCount(2, predictorName)
 }
 
-// Serving takes some probes of a model behind an agent only with a feature, which may be switched off again.
-func TestAProbeThatNobodyRunsIsReported(t *testing.T) {
-	w := described(t, Model("image: model:v1, livenessProbe: {tcpSocket: {}}"))
-	w.serving.Features.MultiContainerProbing = servingconfig.Enabled
-	w.serve(predictor)
-	w.assertSaid(model, v1beta1.LoggerValid, "True")
-	w.serving.Features.MultiContainerProbing = servingconfig.Disabled
-	w.settle()
-	w.assertRevisions(1, predictor)
-	w.owner(Model("image: model:v2, livenessProbe: {tcpSocket: {}}"))
-	w.serve(predictor)
-	w.assertSaid(model, v1beta1.LoggerValid, "False Ignored", "livenessProbe", "kfserving-container")
-	w.assertSaid(model, apis.ConditionReady, "True")
+// Knative Serving allows a liveness probe on a model behind the agent only with the multi-container-probing feature,
+// which can be disabled later.
+func TestDisabledProbeIsReported(t *testing.T) {
+	c := newClusterWithISVC(t, Model("image: model:v1, livenessProbe: {tcpSocket: {}}"))
+	c.servingConfig.Features.MultiContainerProbing = servingconfig.Enabled
+	c.convergeUntilReady(predictorName)
+	c.assertCondition(isvcName, v1beta1.LoggerValid, "True")
+
+	c.servingConfig.Features.MultiContainerProbing = servingconfig.Disabled
+	c.converge()
+	c.assertRevisionCount(1, predictorName)
+
+	c.updateISVC(Model("image: model:v2, livenessProbe: {tcpSocket: {}}"))
+	c.convergeUntilReady(predictorName)
+	c.assertCondition(isvcName, v1beta1.LoggerValid, "False/Ignored", "livenessProbe", "kfserving-container")
+	c.assertCondition(isvcName, apis.ConditionReady, "True")
 }
 
-func TestTheStatusSaysWhereTheAgentRuns(t *testing.T) {
-	// A model may be on a port that the agent's container has.
-	for port, without := range map[string]string{"8080": "queue-sidecar-image: ours:v1", "9081": "9081"} {
-		w := described(t, Model("image: model:v1, ports: [{containerPort: "+port+"}]"))
-		w.queueProxy("ours:v2")
-		w.serve(predictor)
-		w.assertSaid(model, v1beta1.LoggerReady, "True")
-		w.assert("the place is named", strings.Contains(w.is().Status.Logger.AgentPlace, "queue-proxy"), true)
-
-		w.queueProxy("knatives")
-		w.settle()
-		w.assertSaid(model, v1beta1.LoggerReady, "False NoAgent", without)
-		w.assertSaid(model, apis.ConditionReady, "True")
-		w.assertRevisions(1, predictor)
+func TestAgentPlacementInQueueProxyIsReported(t *testing.T) {
+	tests := []struct {
+		name      string
+		modelPort int
+		// wantInMessage is expected after Knative's own queue-proxy has been restored.
+		wantInMessage string
+	}{
+		{name: "default port", modelPort: 8080, wantInMessage: "queue-sidecar-image: " + sidenoteQueueProxyImage},
+		// The model may use the agent container's port as long as the agent runs in queue-proxy.
+		{name: "agent port", modelPort: 9081, wantInMessage: "9081"},
 	}
-}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			container := fmt.Sprintf("image: model:v1, ports: [{containerPort: %d}]", test.modelPort)
+			c := newClusterWithISVC(t, Model(container))
+			// Any version of Sidenote's queue-proxy counts.
+			c.setQueueProxyImage("sidenote-queue-proxy:v2")
+			c.convergeUntilReady(predictorName)
+			c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
+			if got := c.isvc().Status.Logger.AgentPlace; !strings.Contains(got, "queue-proxy") {
+				t.Errorf("got agentPlace %q, want it to mention queue-proxy", got)
+			}
 
-func TestTheModelServesWithoutItsSink(t *testing.T) {
-	for _, patch := range []string{"", Logger("sink: " + Broker("default"))} {
-		w := described(t, patch)
-		w.remove("default")
-		w.serve(predictor)
-		w.assert("events", w.events(), "Normal Created, Warning NotResolved")
-		w.assert("it is looked at again", isRequeue(w.reconcile()), true)
-		w.assertSaid(model, apis.ConditionReady, "True")
-		w.assertSaid(model, v1beta1.SinkResolved, "False NotResolved", "Broker models/default")
-		w.assertSaid(model, v1beta1.LoggerReady, "False NoSink")
-		w.assert("the status has a sink", w.is().Status.Logger.Sink != nil, false)
-		w.assertSink(predictor, "")
-
-		w.include(namespace)
-		w.settle()
-		w.assert("events", w.events(), "Normal SinkResolved")
-		w.assertSaid(model, v1beta1.SinkResolved, "True")
-		w.assertSink(predictor, broker)
-
-		// Its last address holds while it has none, but not for another sink.
-		w.remove("default")
-		w.settle()
-		w.assert("events", w.events(), "Warning NotResolved")
-		w.assertSaid(model, v1beta1.LoggerReady, "True")
-		w.assertSink(predictor, broker)
-		w.owner(Logger("sink: " + Broker("missing")))
-		w.assertSaid(model, v1beta1.LoggerReady, "False NoSink")
-		w.assertSink(predictor, "")
-		w.owner(Logger("sink: null, url: https://collector.example/in"))
-		w.assertSaid(model, v1beta1.LoggerReady, "True")
-		w.assertSink(predictor, "https://collector.example/in")
-		w.assertRevisions(1, predictor)
+			c.setQueueProxyImage(knativeQueueProxyImage)
+			c.converge()
+			c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoAgent", test.wantInMessage)
+			c.assertCondition(isvcName, apis.ConditionReady, "True")
+			c.assertRevisionCount(1, predictorName)
+		})
 	}
 }
 
-func TestTheSinkAndTheModelServeWithoutTheDeadLetterSink(t *testing.T) {
-	w := running(t, Logger("delivery: {deadLetterSink: "+Broker("letters")+"}"))
-	assertLetters := func(want, valid string) {
+func TestMissingSinkDoesNotBlockServing(t *testing.T) {
+	patches := map[string]string{
+		"cluster default sink": "",
+		"explicit sink":        Logger("sink: " + Broker("default")),
+	}
+	for name, patch := range patches {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithISVC(t, patch)
+			c.deleteObject("default")
+			c.convergeUntilReady(predictorName)
+			c.assertEvents("Normal Created", "Warning NotResolved")
+			c.assertRequeued()
+			c.assertCondition(isvcName, apis.ConditionReady, "True")
+			c.assertCondition(isvcName, v1beta1.SinkResolved, "False/NotResolved", "Broker models/default")
+			c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoSink")
+			if got := c.isvc().Status.Logger.Sink; got != nil {
+				t.Errorf("got status.logger.sink %+v, want none", got)
+			}
+			c.assertLoggingDisabled(predictorName)
+
+			// The Broker is created.
+			c.putBroker("default", "url: "+defaultBrokerURL)
+			c.converge()
+			c.assertEvents("Normal SinkResolved")
+			c.assertCondition(isvcName, v1beta1.SinkResolved, "True")
+			c.assertSinkURL(predictorName, defaultBrokerURL)
+
+			// When it is deleted again, its last known address stays in use.
+			c.deleteObject("default")
+			c.converge()
+			c.assertEvents("Warning NotResolved")
+			c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
+			c.assertSinkURL(predictorName, defaultBrokerURL)
+
+			// That address is not used for a different sink.
+			c.updateISVC(Logger("sink: " + Broker("missing")))
+			c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoSink")
+			c.assertLoggingDisabled(predictorName)
+
+			c.updateISVC(Logger("sink: null, url: https://collector.example/in"))
+			c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
+			c.assertSinkURL(predictorName, "https://collector.example/in")
+			c.assertRevisionCount(1, predictorName)
+		})
+	}
+}
+
+func withDeadLetterBroker(name string) string {
+	return Logger("delivery: {deadLetterSink: " + Broker(name) + "}")
+}
+
+// assertDeadLetterSink checks the dead letter sink in the predictor's settings and in the status. An empty wantURL
+// means that there must be none.
+func (c *fakeCluster) assertDeadLetterSink(wantURL string) {
+	c.t.Helper()
+	inSettings := c.effectiveSettings().Delivery.DeadLetterSink
+	inStatus := c.isvc().Status.Logger.DeadLetterSink
+
+	if wantURL == "" {
+		if inSettings != nil || inStatus != nil {
+			c.t.Errorf("got dead letter sink %v in the settings and %v in the status, want none", inSettings, inStatus)
+		}
+		return
+	}
+	if inSettings == nil || inSettings.URL != wantURL {
+		c.t.Errorf("got dead letter sink %v in the settings, want %q", inSettings, wantURL)
+	}
+	if inStatus == nil || inStatus.URL.String() != wantURL {
+		c.t.Errorf("got dead letter sink %v in the status, want %q", inStatus, wantURL)
+	}
+}
+
+func TestMissingDeadLetterSinkDoesNotBlockLogging(t *testing.T) {
+	const deadLetterURL = "http://dead-letters"
+	c := newClusterWithReadyISVC(t, withDeadLetterBroker("dead-letters"))
+	convergeAndCheck := func(wantURL, wantLoggerValid string) {
 		t.Helper()
-		w.settle()
-		if to, said := w.latest().Delivery.DeadLetterSink, w.is().Status.Logger.DeadLetterSink; want == "" && (to != nil || said != nil) || want != "" && (to.URL != want || said.URL.String() != want) {
-			t.Errorf("dead letters go to %v, and the status says %v: want %q", to, said, want)
-		}
-		w.assertSaid(model, v1beta1.LoggerValid, valid)
-		for _, condition := range []apis.ConditionType{apis.ConditionReady, v1beta1.SinkResolved, v1beta1.LoggerReady} {
-			w.assertSaid(model, condition, "True")
-		}
-		w.assertSink(predictor, broker)
+		c.converge()
+		c.assertDeadLetterSink(wantURL)
+		c.assertCondition(isvcName, v1beta1.LoggerValid, wantLoggerValid)
+
+		// Serving and delivery to the sink are never affected.
+		c.assertCondition(isvcName, apis.ConditionReady, "True")
+		c.assertCondition(isvcName, v1beta1.SinkResolved, "True")
+		c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
+		c.assertSinkURL(predictorName, defaultBrokerURL)
 	}
-	assertLetters("", "False NotResolved")
-	w.assertSaid(model, v1beta1.LoggerValid, "False", "dead letter sink", "Broker models/letters")
-	w.assert("it is looked at again", isRequeue(w.reconcile()), true)
-	w.broker("letters", "url: http://letters")
-	assertLetters("http://letters", "True")
-	// Its last address holds while it has none, but not for another one.
-	w.remove("letters")
-	assertLetters("http://letters", "False NotResolved")
-	w.assert("events", w.events(), "Normal LoggerValid, Warning NotResolved")
-	w.owner(Logger("delivery: {deadLetterSink: " + Broker("others") + "}"))
-	assertLetters("", "False NotResolved")
-	w.owner(Logger("delivery: null"))
-	assertLetters("", "True")
-	w.assertRevisions(1, predictor)
+
+	convergeAndCheck("", "False/NotResolved")
+	c.assertCondition(isvcName, v1beta1.LoggerValid, "False", "dead letter sink", "Broker models/dead-letters")
+	c.assertRequeued()
+
+	c.putBroker("dead-letters", "url: "+deadLetterURL)
+	convergeAndCheck(deadLetterURL, "True")
+
+	// When the Broker is deleted, its last known address stays in use.
+	c.deleteObject("dead-letters")
+	convergeAndCheck(deadLetterURL, "False/NotResolved")
+	c.assertEvents("Normal LoggerValid", "Warning NotResolved")
+
+	// That address is not used for a different dead letter sink.
+	c.patchISVC(withDeadLetterBroker("missing"))
+	convergeAndCheck("", "False/NotResolved")
+
+	c.patchISVC(Logger("delivery: null"))
+	convergeAndCheck("", "True")
+	c.assertRevisionCount(1, predictorName)
 }
 
-func TestASinkThatIsOfNoUseGetsNothingAndTheModelServes(t *testing.T) {
-	for _, test := range []struct{ logger, address, reason string }{
-		{"", "url: ftp://broker", "SinkUnusable"},
-		{"", `url: "http://broker#x"`, "SinkUnusable"},
-		{"", "url: https://broker, CACerts: not PEM", "SinkUnusable"},
-		// Its own events would go round without end. pkg/sidecar says which hosts lead back.
-		{"url: http://" + predictor + ".models", "", "SinkIsSelf"},
-		{"", "url: http://" + predictor + ".models.svc.cluster.local", "SinkIsSelf"},
-		// To look one up would list all of the cluster, and tell who exists.
-		{"sink: {ref: {apiVersion: v1, kind: ConfigMap, namespace: kube-system, name: coredns}}", "", "SinkNotAddressable"},
-	} {
-		w := described(t, Logger(test.logger))
-		w.broker("default", test.address)
-		w.serve(predictor)
-		w.assertSaid(model, v1beta1.SinkResolved, "False "+test.reason)
-		w.assertSaid(model, v1beta1.LoggerReady, "False NoSink")
-		w.assertSaid(model, apis.ConditionReady, "True")
-		w.assertSink(predictor, "")
-		w.assert("something was looked up", len(w.lookedUp)+len(w.tracker.References()) > 0, test.address != "")
+func TestInvalidSinkDisablesLogging(t *testing.T) {
+	tests := []struct {
+		name          string
+		loggerFields  string
+		brokerAddress string
+		wantReason    string
+		wantLookup    bool
+	}{{
+		name:          "unsupported scheme",
+		brokerAddress: "url: ftp://broker",
+		wantReason:    "SinkUnusable",
+		wantLookup:    true,
+	}, {
+		name:          "URL with a fragment",
+		brokerAddress: `url: "http://broker#x"`,
+		wantReason:    "SinkUnusable",
+		wantLookup:    true,
+	}, {
+		name:          "invalid CA certificates",
+		brokerAddress: "url: https://broker, CACerts: not PEM",
+		wantReason:    "SinkUnusable",
+		wantLookup:    true,
+	}, {
+		// The events would loop forever. pkg/sidecar determines which host names point at a Knative Service.
+		name:         "URL points at the predictor",
+		loggerFields: "url: http://" + predictorName + ".models",
+		wantReason:   "SinkIsSelf",
+	}, {
+		name:          "Broker address points at the predictor",
+		brokerAddress: "url: http://" + predictorName + ".models.svc.cluster.local",
+		wantReason:    "SinkIsSelf",
+		wantLookup:    true,
+	}, {
+		// A lookup would list every ConfigMap in the cluster and reveal which ones exist.
+		name:         "kind is not addressable",
+		loggerFields: "sink: {ref: {apiVersion: v1, kind: ConfigMap, namespace: kube-system, name: coredns}}",
+		wantReason:   "SinkNotAddressable",
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			c := newClusterWithISVC(t, Logger(test.loggerFields))
+			c.putBroker("default", test.brokerAddress)
+			c.convergeUntilReady(predictorName)
+
+			c.assertCondition(isvcName, v1beta1.SinkResolved, "False/"+test.wantReason)
+			c.assertCondition(isvcName, v1beta1.LoggerReady, "False/NoSink")
+			c.assertCondition(isvcName, apis.ConditionReady, "True")
+			c.assertLoggingDisabled(predictorName)
+
+			gotLookup := c.sinkLookups > 0 || len(c.tracker.References()) > 0
+			if gotLookup != test.wantLookup {
+				t.Errorf("sink looked up or tracked: got %t, want %t", gotLookup, test.wantLookup)
+			}
+		})
 	}
 }
 
-// Whoever may write the status of a sink must not get a credential of the model's for another service.
-func TestAForeignAudienceGetsNoToken(t *testing.T) {
-	const foreign, ofTheSink = "sts.amazonaws.com", "eventing.knative.dev/broker/models/default"
-	w := described(t, Logger("delivery: {deadLetterSink: "+Broker("letters")+"}"))
-	w.broker("default", "url: http://broker, audience: "+foreign)
-	w.broker("letters", "url: http://letters, audience: "+ofTheSink)
-	w.serve(predictor)
-	w.assert("volumes", len(w.services[predictor].Spec.Template.Spec.Volumes), 0)
-	w.assertSaid(model, v1beta1.SinkResolved, "False AudienceRefused", foreign, "allowed-audiences")
-	w.assertSaid(model, v1beta1.LoggerValid, "False AudienceRefused", ofTheSink, "allowed-audiences")
-	// The events go out nevertheless.
-	w.assertSaid(model, v1beta1.LoggerReady, "True")
-	w.assertSaid(model, apis.ConditionReady, "True")
+// Write access to the status of a sink must not be enough to obtain the model's token for another service.
+func TestForeignAudienceGetsNoToken(t *testing.T) {
+	const (
+		externalAudience  = "sts.amazonaws.com"
+		otherSinkAudience = "eventing.knative.dev/broker/models/default"
+	)
+	c := newClusterWithISVC(t, withDeadLetterBroker("dead-letters"))
+	c.putBroker("default", "url: http://broker, audience: "+externalAudience)
+	c.putBroker("dead-letters", "url: http://dead-letters, audience: "+otherSinkAudience)
+	c.convergeUntilReady(predictorName)
 
-	// Once the cluster allows it, a new template has it.
-	w.config.Logger.AllowedAudiences = []string{foreign}
-	w.owner(nextModel)
-	tokens := w.services[predictor].Spec.Template.Spec.Volumes[0].Projected.Sources
-	w.assert("tokens", fmt.Sprint(len(tokens), " ", tokens[0].ServiceAccountToken.Audience), "1 "+foreign)
-	w.assertSaid(model, v1beta1.SinkResolved, "True")
+	c.assertEqual("volume count", len(c.predictorTemplate().Spec.Volumes), 0)
+	c.assertCondition(isvcName, v1beta1.SinkResolved, "False/AudienceRefused", externalAudience, "allowed-audiences")
+	c.assertCondition(isvcName, v1beta1.LoggerValid, "False/AudienceRefused", otherSinkAudience, "allowed-audiences")
+	// Events are still sent, without a token.
+	c.assertCondition(isvcName, v1beta1.LoggerReady, "True")
+	c.assertCondition(isvcName, apis.ConditionReady, "True")
+
+	// Once the cluster allows the audience, the next template mounts a token for it.
+	c.config.Logger.AllowedAudiences = []string{externalAudience}
+	c.updateISVC(withModelV2)
+	tokens := c.predictorTemplate().Spec.Volumes[0].Projected.Sources
+	if len(tokens) != 1 {
+		t.Fatalf("got %d projected tokens, want 1", len(tokens))
+	}
+	c.assertEqual("token audience", tokens[0].ServiceAccountToken.Audience, externalAudience)
+	c.assertCondition(isvcName, v1beta1.SinkResolved, "True")
 }
 
-// A bundle or a Broker's authority is renewed now and then, and a Revision can cost a GPU.
-func TestAuthoritiesReachRunningAgentsWithoutARevision(t *testing.T) {
-	w := described(t)
-	authority := func() string {
-		_, certificate := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
-		return certificate
+func newTrustBundle(namespace, name, content string) *corev1.ConfigMap {
+	return &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: namespace,
+			Name:      name,
+			Labels:    map[string]string{"networking.knative.dev/trust-bundle": "true"},
+		},
+		Data: map[string]string{"ca.crt": content},
 	}
-	assertTrust := func(want string) {
+}
+
+// Trust bundles and the CA of a Broker are rotated regularly, and a new Revision may need a spare GPU.
+func TestCACertsChangeWithoutRevision(t *testing.T) {
+	c := newClusterWithISVC(t)
+	newCert := func() string {
+		_, certPEM := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
+		return certPEM
+	}
+	convergeAndCheck := func(wantCerts string) {
 		t.Helper()
-		w.serve(predictor)
-		w.assert("authorities", w.latest().Sink.CACerts, want)
+		c.convergeUntilReady(predictorName)
+		c.assertEqual("CA certificates", c.effectiveSettings().Sink.CACerts, wantCerts)
 	}
-	first, second, eventing, own := authority(), authority(), authority(), authority()
-	for _, certificate := range []string{first, second} {
-		w.broker("default", fmt.Sprintf("url: https://broker, CACerts: %q", certificate))
-		assertTrust(certificate)
+
+	// The Broker's CA is set and then rotated.
+	var brokerCert string
+	for range 2 {
+		brokerCert = newCert()
+		c.putBroker("default", fmt.Sprintf("url: https://broker, CACerts: %q", brokerCert))
+		convergeAndCheck(brokerCert)
 	}
-	// Eventing's copies, and what anybody labels, count nowhere.
-	for i, bundle := range [][2]string{{"knative-eventing", eventing}, {"knative-eventing", "hello"}, {"sidenote-system", own}, {namespace, authority()}} {
-		w.put(FromYAML[corev1.ConfigMap](fmt.Sprintf(`{metadata: {name: ca%d, namespace: %s, labels: {networking.knative.dev/trust-bundle: "true"}}, data: {ca.crt: %q}}`, i, bundle[0], bundle[1])))
+
+	// Bundles outside the two system namespaces are ignored: they are copies made by Eventing, or a tenant's own.
+	eventingCert := newCert()
+	sidenoteCert := newCert()
+	c.put(newTrustBundle("knative-eventing", "eventing-ca", eventingCert))
+	c.put(newTrustBundle("knative-eventing", "no-certificate", "hello"))
+	c.put(newTrustBundle("sidenote-system", "sidenote-ca", sidenoteCert))
+	c.put(newTrustBundle(testNamespace, "tenant-ca", newCert()))
+	convergeAndCheck(eventingCert + sidenoteCert + brokerCert)
+
+	// The last known address of a deleted Broker includes its CA.
+	c.deleteObject("default")
+	convergeAndCheck(eventingCert + sidenoteCert + brokerCert)
+
+	// A plain HTTP sink needs no certificates.
+	c.putBroker("default", "url: "+defaultBrokerURL)
+	convergeAndCheck("")
+	c.assertRevisionCount(1, predictorName)
+
+	// Certificates can be too large for a command line.
+	if args := strings.Join(c.agentContainer().Args, " "); strings.Contains(args, "CERTIFICATE") {
+		t.Errorf("got agent arguments %s, want no certificate in them", args)
 	}
-	assertTrust(eventing + own + second)
-	w.remove("default")
-	assertTrust(eventing + own + second)
-	// Without TLS there is nobody to trust.
-	w.include(namespace)
-	assertTrust("")
-	w.assertRevisions(1, predictor)
-	agent, _ := w.agent()
-	w.assert("an argument has a certificate, which can be too long for it", strings.Contains(fmt.Sprint(agent.Args), "CERTIFICATE"), false)
 }
 
-// To switch the logger off costs nothing: agents send nothing any more, and leave with the owner's next Revision.
-func TestWithoutTheLoggerNothingIsSent(t *testing.T) {
-	w := running(t)
-	w.assert("written", w.owner(noLogger), []string{"status"})
-	w.assertSink(predictor, "")
-	w.assert("the status has a logger", w.is().Status.Logger != nil, false)
-	for _, condition := range append(v1beta1.LoggerConditions(), v1beta1.LoggerReady) {
-		w.assertSaid(model, condition, "absent")
-	}
-	w.owner(Logger(""))
-	w.assertSink(predictor, broker)
-	w.assertRevisions(1, predictor)
+// Removing the logger creates no Revision. The running agents are disabled, and the user's next Revision has no agent.
+func TestRemovingLoggerDisablesAgents(t *testing.T) {
+	c := newClusterWithReadyISVC(t)
 
-	w.owner(noLogger, nextModel)
-	w.serve(predictor)
-	w.assert("the new template has the agent", sidecar.HasAgent(&w.services[predictor].Spec.Template), false)
-	// A rollback leads to pods that have the agent.
-	w.assertSink(predictor, "")
+	c.assertWrites(c.updateISVC(withoutLogger), statusUpdate)
+	c.assertLoggingDisabled(predictorName)
+	if got := c.isvc().Status.Logger; got != nil {
+		t.Errorf("got status.logger %+v, want none", got)
+	}
+	for _, conditionType := range allLoggerConditions() {
+		c.assertNoCondition(isvcName, conditionType)
+	}
+
+	// Adding a logger again enables the same agents.
+	c.updateISVC(Logger(""))
+	c.assertSinkURL(predictorName, defaultBrokerURL)
+	c.assertRevisionCount(1, predictorName)
+
+	c.updateISVC(withoutLogger, withModelV2)
+	c.convergeUntilReady(predictorName)
+	c.assertEqual("HasAgent() for the new template", sidecar.HasAgent(c.predictorTemplate()), false)
+	// A rollback would start pods that still have the agent.
+	c.assertLoggingDisabled(predictorName)
 }
 
 func TestMissingAnnotationIsReportedOnce(t *testing.T) {
-	w := running(t)
-	w.owner(Annotations("team: null"))
-	w.assertSaid(model, v1beta1.MetadataReady, "False AttributeMissing", "team")
-	w.assert("attributes", w.is().Status.Logger.Attributes, []string{"owner"})
-	w.settle()
-	w.owner(Annotations("team: back"))
-	w.assertSaid(model, v1beta1.MetadataReady, "True")
-	w.assert("events", w.events(), "Warning AttributeMissing, Normal MetadataReady")
+	c := newClusterWithReadyISVC(t)
+
+	c.updateISVC(Annotations("team: null"))
+	c.assertCondition(isvcName, v1beta1.MetadataReady, "False/AttributeMissing", "team")
+	c.assertEqual("attributes", c.isvc().Status.Logger.Attributes, []string{"owner"})
+	// Further reconciles must not repeat the event.
+	c.converge()
+
+	c.updateISVC(Annotations("team: research"))
+	c.assertCondition(isvcName, v1beta1.MetadataReady, "True")
+	c.assertEvents("Warning AttributeMissing", "Normal MetadataReady")
 }
 
-const withTransformer = "spec: {transformer: {containers: [{image: transformer}], logger: {metadataAnnotations: [version]}}}"
+func TestMultipleComponents(t *testing.T) {
+	c := newClusterWithISVC(t, withTransformer, "spec: {explainer: {containers: [{image: explainer}]}}")
+	c.convergeUntilReady(predictorName, transformerName, explainerName)
 
-func TestEachComponentIsAKnativeService(t *testing.T) {
-	w := described(t, withTransformer, "spec: {explainer: {containers: [{image: explainer}]}}")
-	w.serve(predictor, transformer, explainer)
-	status := w.is().Status
-	for _, component := range v1beta1.ComponentTypes() {
-		name, got := w.is().ServiceName(component), status.Components[component]
-		if !metav1.IsControlledBy(w.services[name], w.is()) || got.ServiceName != name || got.LatestReadyRevision == "" || got.URL == nil {
-			t.Errorf("the %s is owned by %v, and its status is %+v", component, w.services[name].OwnerReferences, got)
+	status := c.isvc().Status
+	for _, componentType := range v1beta1.ComponentTypes() {
+		serviceName := c.isvc().ServiceName(componentType)
+		if service := c.services[serviceName]; !metav1.IsControlledBy(service, c.isvc()) {
+			t.Errorf("%s: got owners %v, want the InferenceService", componentType, service.OwnerReferences)
 		}
-		w.assertSaid(model, component.ReadyCondition(), "True")
+		got := status.Components[componentType]
+		if got.ServiceName != serviceName || got.LatestReadyRevision == "" || got.URL == nil {
+			t.Errorf("%s: got status %+v, want service %s, a ready Revision and a URL", componentType, got, serviceName)
+		}
+		c.assertCondition(isvcName, componentType.ReadyCondition(), "True")
 	}
-	w.assertSaid(model, apis.ConditionReady, "True")
-	w.assert("addresses", []string{status.URL.Host, status.Address.URL.Host}, []string{transformer + ".example.com", transformer + ".models.svc.cluster.local"})
-	w.assert("the transformer's attributes", status.Components[v1beta1.TransformerComponent].Logger.Attributes, []string{"version"})
-	w.assert("the predictor's", status.Logger.Attributes, []string{"owner", "team"})
-	w.assert("the explainer has a logger", status.Components[v1beta1.ExplainerComponent].Logger != nil, false)
-	w.assertSink(transformer, broker)
+	c.assertCondition(isvcName, apis.ConditionReady, "True")
 
-	// The conditions of loggers name the component.
-	w.owner("spec: {transformer: {logger: {sink: "+Broker("missing")+"}}}", Annotations("team: null, version: null"))
-	w.assertSaid(model, v1beta1.SinkResolved, "False NotResolved", "transformer", "Broker models/missing")
-	w.assertSaid(model, v1beta1.MetadataReady, "False AttributeMissing", "team", "transformer", "version")
-	w.owner(noLogger, "spec: {transformer: null}")
-	w.assertSaid(model, v1beta1.SinkResolved, "absent")
+	// Clients call the transformer.
+	c.assertEqual("status.url host", status.URL.Host, transformerName+".example.com")
+	c.assertEqual("status.address host", status.Address.URL.Host, transformerName+".models.svc.cluster.local")
+
+	// Each component has its own logger.
+	c.assertEqual("transformer attributes",
+		status.Components[v1beta1.TransformerComponent].Logger.Attributes, []string{"version"})
+	c.assertEqual("predictor attributes", status.Logger.Attributes, []string{"owner", "team"})
+	if got := status.Components[v1beta1.ExplainerComponent].Logger; got != nil {
+		t.Errorf("got explainer logger status %+v, want none", got)
+	}
+	c.assertSinkURL(transformerName, defaultBrokerURL)
+
+	// The messages of the shared logger conditions name the component.
+	c.updateISVC(
+		"spec: {transformer: {logger: {sink: "+Broker("missing")+"}}}",
+		Annotations("team: null, version: null"),
+	)
+	c.assertCondition(isvcName, v1beta1.SinkResolved, "False/NotResolved", "transformer", "Broker models/missing")
+	c.assertCondition(isvcName, v1beta1.MetadataReady, "False/AttributeMissing", "team", "transformer", "version")
+
+	c.updateISVC(withoutLogger, withoutTransformer)
+	c.assertNoCondition(isvcName, v1beta1.SinkResolved)
 }
 
-func TestAComponentComesAndGoesAlone(t *testing.T) {
-	w := running(t)
-	before := w.services[predictor]
-	w.owner(withTransformer)
-	w.assertSaid(model, v1beta1.TransformerReady, "Unknown OutOfDate")
-	w.assertSaid(model, apis.ConditionReady, "Unknown")
-	w.assert("clients go past the transformer", w.is().Status.URL != nil, false)
-	w.serve(transformer)
-	w.assertSaid(model, apis.ConditionReady, "True")
+func TestAddAndRemoveComponent(t *testing.T) {
+	c := newClusterWithReadyISVC(t)
+	initialPredictor := c.services[predictorName]
 
-	w.assert("written", w.owner("spec: {transformer: null}"), []string{"delete " + transformer, "status"})
-	w.assert("events", w.events(), "Normal Created, Normal Deleted")
-	w.assertSaid(model, v1beta1.TransformerReady, "absent")
-	w.assertSaid(model, apis.ConditionReady, "True")
-	w.assert("components", slices.Collect(maps.Keys(w.is().Status.Components)), []v1beta1.ComponentType{v1beta1.PredictorComponent})
-	w.assert("the URL", w.is().Status.URL.Host, predictor+".example.com")
-	w.assert("the predictor", w.services[predictor], before)
+	c.updateISVC(withTransformer)
+	c.assertCondition(isvcName, v1beta1.TransformerReady, "Unknown/OutOfDate")
+	c.assertCondition(isvcName, apis.ConditionReady, "Unknown")
+	if got := c.isvc().Status.URL; got != nil {
+		t.Errorf("got status.url %v, want none, so that clients do not bypass the transformer", got)
+	}
+	c.convergeUntilReady(transformerName)
+	c.assertCondition(isvcName, apis.ConditionReady, "True")
+
+	c.assertWrites(c.updateISVC(withoutTransformer), "delete "+transformerName, statusUpdate)
+	c.assertEvents("Normal Created", "Normal Deleted")
+	c.assertNoCondition(isvcName, v1beta1.TransformerReady)
+	c.assertCondition(isvcName, apis.ConditionReady, "True")
+
+	status := c.isvc().Status
+	c.assertEqual("components", slices.Collect(maps.Keys(status.Components)),
+		[]v1beta1.ComponentType{v1beta1.PredictorComponent})
+	c.assertEqual("status.url host", status.URL.Host, predictorName+".example.com")
+	c.assertEqual("predictor Knative Service", c.services[predictorName], initialPredictor)
 }
 
-// A Knative Service of somebody else stays as it is, and holds up no other.
-func TestAForeignKnativeServiceIsLeftAlone(t *testing.T) {
-	for theirs, ours := range map[string]string{predictor: transformer, transformer: predictor} {
-		w := described(t, withTransformer)
-		w.create(theirs)
-		w.assert("it is tried again", w.reconcile() != nil, true)
-		w.assert("written", w.writes, []string{"create " + ours, "status"})
-		w.assertSaid(model, apis.ConditionReady, "False NotOwned", theirs, "rename")
-		w.put(Patched(w.is(), "spec: {transformer: null}"))
-		_ = w.reconcile()
-		w.assert("theirs is there", w.services[theirs] != nil, true)
+// A Knative Service that has a component's name but another owner is neither updated nor deleted, and does not block
+// the other components.
+func TestUnownedServiceIsNotModified(t *testing.T) {
+	tests := []struct{ unownedService, ownedService string }{
+		{unownedService: predictorName, ownedService: transformerName},
+		{unownedService: transformerName, ownedService: predictorName},
 	}
-}
+	for _, test := range tests {
+		t.Run(test.unownedService, func(t *testing.T) {
+			c := newClusterWithISVC(t, withTransformer)
+			c.createReadyService(test.unownedService)
+			c.assertReconcileFails()
+			c.assertWrites(c.writes, "create "+test.ownedService, statusUpdate)
+			c.assertCondition(isvcName, apis.ConditionReady, "False/NotOwned", test.unownedService, "rename")
 
-// rollOut has the owner patch the InferenceService, and Knative Serving report. It returns the traffic in the status.
-func (w *world) rollOut(report func(...string), patches ...string) string {
-	w.Helper()
-	w.owner(patches...)
-	for range 2 {
-		report(predictor)
-		w.settle()
-	}
-	var text []string
-	for _, target := range w.is().Status.Components[v1beta1.PredictorComponent].Traffic {
-		text = append(text, fmt.Sprintf("%d%% %sr%s", *target.Percent, target.Tag, strings.TrimPrefix(target.RevisionName, predictor+"-0000")))
-	}
-	return strings.ReplaceAll(strings.Join(text, ", "), "prev", "prev=")
-}
-
-func TestCanary(t *testing.T) {
-	type step struct {
-		// version is that of the model, and the number of Revisions. A negative one fails.
-		version       int
-		percent, want string
-	}
-	for name, steps := range map[string][]step{
-		"the first Revision gets everything": {{1, "10", "100% r1"}, {2, "10", "10% r2, 90% prev=r1"}},
-		"a canary is promoted": {
-			{2, "10", "10% r2, 90% prev=r1"}, {2, "60", "60% r2, 40% prev=r1"}, {2, "null", "100% r2"},
-			{3, "5", "5% r3, 95% prev=r2"}, {3, "100", "100% r3"}, {4, "1", "1% r4, 99% prev=r3"},
-		},
-		"a canary is rolled back": {{2, "10", "10% r2, 90% prev=r1"}, {2, "0", "0% r2, 100% prev=r1"}, {3, "10", "10% r3, 90% prev=r1"}, {3, "null", "100% r3"}},
-		"a promoted Revision is rolled back": {
-			{2, "null", "100% r2"}, {2, "0", "0% r2, 100% prev=r1"}, {2, "50", "50% r2, 50% prev=r1"},
-			{3, "10", "10% r3, 90% prev=r1"}, {3, "null", "100% r3"}, {3, "0", "0% r3, 100% prev=r1"},
-		},
-		"a canary that fails gets nothing":   {{-2, "10", "10% r1, 90% prev=r1"}, {3, "10", "10% r3, 90% prev=r1"}},
-		"a second canary replaces the first": {{2, "10", "10% r2, 90% prev=r1"}, {3, "10", "10% r3, 90% prev=r1"}},
-		"an update without a canary":         {{2, "null", "100% r2"}, {-3, "null", "100% r2"}, {4, "20", "20% r4, 80% prev=r2"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := running(t)
-			for _, step := range steps {
-				version, report := step.version, w.ready
-				if version < 0 {
-					version, report = -version, w.fail
-				}
-				w.assert(fmt.Sprint(step), w.rollOut(report, Model(fmt.Sprintf("image: model:v%d", version)), Predictor("canaryTrafficPercent: "+step.percent)), step.want)
-				w.assertRevisions(version, predictor)
+			c.patchISVC(withoutTransformer)
+			// This still fails if the predictor is the unowned one.
+			_ = c.reconcileOnce()
+			if c.services[test.unownedService] == nil {
+				t.Error("the unowned Knative Service was deleted, want it kept")
 			}
 		})
 	}
 }
 
-func TestNoRevisionHasServedBeforeACanary(t *testing.T) {
-	w := described(t, Predictor("canaryTrafficPercent: 10"))
-	w.settle()
-	w.assert("the traffic", w.rollOut(w.ready, nextModel), "100% r2")
+// rollOutISVC updates the InferenceService and reports the outcome of the predictor's latest Revision with markResult,
+// which is markReady or markFailed.
+func (c *fakeCluster) rollOutISVC(markResult func(...string), patches ...string) {
+	c.t.Helper()
+	c.updateISVC(patches...)
+	// The first status can make the controller change spec.traffic, which needs a second status.
+	for range 2 {
+		markResult(predictorName)
+		c.converge()
+	}
 }
 
-// After an upgrade the informer may be behind, and show a Knative Service from before a canary. A restore loses the status.
-func TestACanaryIsNotPromotedByAccident(t *testing.T) {
-	w := running(t)
-	before := w.services[predictor]
-	w.rollOut(w.ready, nextModel, Predictor("canaryTrafficPercent: 10"))
-	w.must(w.informer(before).Update(before))
-	w.assert("with an informer that is behind", w.rollOut(w.ready, "metadata: {labels: {app: x}}"), "10% r2, 90% prev=r1")
-	w.assert("without a status", w.rollOut(w.ready, "status: null"), "10% r2, 90% prev=r1")
+// predictorTraffic formats the predictor's traffic in the status as "10% r2, 90% prev=r1": the percentage, the tag if
+// there is one, and the generation of the Revision.
+func (c *fakeCluster) predictorTraffic() string {
+	var targets []string
+	for _, target := range c.isvc().Status.Components[v1beta1.PredictorComponent].Traffic {
+		revision := "r" + strings.TrimPrefix(target.RevisionName, predictorName+"-0000")
+		if target.Tag != "" {
+			revision = target.Tag + "=" + revision
+		}
+		targets = append(targets, fmt.Sprintf("%d%% %s", *target.Percent, revision))
+	}
+	return strings.Join(targets, ", ")
+}
+
+func TestCanaryRollout(t *testing.T) {
+	type step struct {
+		// version is the version of the model image. It is also the expected number of Revisions.
+		version int
+		// canaryPercent is the YAML value of canaryTrafficPercent. "null" removes the field.
+		canaryPercent string
+		revisionFails bool
+		wantTraffic   string
+	}
+	tests := map[string][]step{
+		"first Revision gets all traffic": {
+			{version: 1, canaryPercent: "10", wantTraffic: "100% r1"},
+			{version: 2, canaryPercent: "10", wantTraffic: "10% r2, 90% prev=r1"},
+		},
+		"promote a canary": {
+			{version: 2, canaryPercent: "10", wantTraffic: "10% r2, 90% prev=r1"},
+			{version: 2, canaryPercent: "60", wantTraffic: "60% r2, 40% prev=r1"},
+			{version: 2, canaryPercent: "null", wantTraffic: "100% r2"},
+			{version: 3, canaryPercent: "5", wantTraffic: "5% r3, 95% prev=r2"},
+			{version: 3, canaryPercent: "100", wantTraffic: "100% r3"},
+			{version: 4, canaryPercent: "1", wantTraffic: "1% r4, 99% prev=r3"},
+		},
+		"roll back a canary": {
+			{version: 2, canaryPercent: "10", wantTraffic: "10% r2, 90% prev=r1"},
+			{version: 2, canaryPercent: "0", wantTraffic: "0% r2, 100% prev=r1"},
+			{version: 3, canaryPercent: "10", wantTraffic: "10% r3, 90% prev=r1"},
+			{version: 3, canaryPercent: "null", wantTraffic: "100% r3"},
+		},
+		"roll back a promoted Revision": {
+			{version: 2, canaryPercent: "null", wantTraffic: "100% r2"},
+			{version: 2, canaryPercent: "0", wantTraffic: "0% r2, 100% prev=r1"},
+			{version: 2, canaryPercent: "50", wantTraffic: "50% r2, 50% prev=r1"},
+			{version: 3, canaryPercent: "10", wantTraffic: "10% r3, 90% prev=r1"},
+			{version: 3, canaryPercent: "null", wantTraffic: "100% r3"},
+			{version: 3, canaryPercent: "0", wantTraffic: "0% r3, 100% prev=r1"},
+		},
+		"failed canary gets no traffic": {
+			{version: 2, canaryPercent: "10", revisionFails: true, wantTraffic: "10% r1, 90% prev=r1"},
+			{version: 3, canaryPercent: "10", wantTraffic: "10% r3, 90% prev=r1"},
+		},
+		"second canary replaces the first": {
+			{version: 2, canaryPercent: "10", wantTraffic: "10% r2, 90% prev=r1"},
+			{version: 3, canaryPercent: "10", wantTraffic: "10% r3, 90% prev=r1"},
+		},
+		"update without a canary": {
+			{version: 2, canaryPercent: "null", wantTraffic: "100% r2"},
+			{version: 3, canaryPercent: "null", revisionFails: true, wantTraffic: "100% r2"},
+			{version: 4, canaryPercent: "20", wantTraffic: "20% r4, 80% prev=r2"},
+		},
+	}
+	for name, steps := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithReadyISVC(t)
+			for i, step := range steps {
+				markResult := c.markReady
+				if step.revisionFails {
+					markResult = c.markFailed
+				}
+				c.rollOutISVC(markResult,
+					Model(fmt.Sprintf("image: model:v%d", step.version)),
+					Predictor("canaryTrafficPercent: "+step.canaryPercent))
+
+				c.assertEqual(fmt.Sprintf("traffic after step %d", i), c.predictorTraffic(), step.wantTraffic)
+				c.assertRevisionCount(step.version, predictorName)
+			}
+		})
+	}
+}
+
+func TestCanaryWithoutPreviousReadyRevision(t *testing.T) {
+	c := newClusterWithISVC(t, Predictor("canaryTrafficPercent: 10"))
+	c.converge()
+
+	c.rollOutISVC(c.markReady, withModelV2)
+	c.assertEqual("traffic", c.predictorTraffic(), "100% r2")
+}
+
+func TestCanarySurvivesStaleCacheAndLostStatus(t *testing.T) {
+	const wantTraffic = "10% r2, 90% prev=r1"
+	c := newClusterWithReadyISVC(t)
+	staleService := c.services[predictorName]
+	c.rollOutISVC(c.markReady, withModelV2, Predictor("canaryTrafficPercent: 10"))
+
+	// After a controller upgrade, the informer may still hold the Knative Service from before the canary.
+	c.must(c.indexer(staleService).Update(staleService))
+	c.rollOutISVC(c.markReady, "metadata: {labels: {app: x}}")
+	c.assertEqual("traffic with a stale cache", c.predictorTraffic(), wantTraffic)
+
+	// Restoring from a backup loses the status.
+	c.rollOutISVC(c.markReady, "status: null")
+	c.assertEqual("traffic after losing the status", c.predictorTraffic(), wantTraffic)
 }

@@ -7,7 +7,6 @@ package reconciler_test
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +14,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"knative.dev/pkg/apis"
-	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
@@ -25,491 +23,720 @@ import (
 	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-// Patches of a binding, and of a namespace.
+// bindingName is the name of the LoggerBinding under test.
+const bindingName = "payloads"
+
+// Patches for a binding.
 const (
-	now, later  = "spec: {rollout: Now}", "spec: {rollout: OnNextChange}"
-	older       = "metadata: {creationTimestamp: 2020-01-01T00:00:00Z}"
-	notIncluded = "metadata: {labels: null}"
+	rolloutNow          = "spec: {rollout: Now}"
+	rolloutOnNextChange = "spec: {rollout: OnNextChange}"
+	createdEarlier      = "metadata: {creationTimestamp: 2020-01-01T00:00:00Z}"
 )
 
-// loggerBinding selects every Knative Service of the namespace.
-func loggerBinding(name string, patches ...string) *v1alpha1.LoggerBinding {
-	return Patched(FromYAML[v1alpha1.LoggerBinding](`
-metadata: {name: `+name+`, uid: `+name+`, namespace: models, generation: 1, creationTimestamp: 2025-01-01T00:00:00Z}
-spec: {subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}, logger: {metadataAnnotations: [team]}}`), patches...)
+// withoutOptIn is a patch that removes the opt-in label from a namespace.
+const withoutOptIn = "metadata: {labels: null}"
+
+// withoutReadyRevision is a patch that makes a Knative Service look as if its first Revision were still starting.
+const withoutReadyRevision = "status: {latestReadyRevisionName: null, conditions: [{type: Ready, status: Unknown}]}"
+
+// withModelPort returns a patch that sets the container port of a Knative Service.
+func withModelPort(port int) string {
+	container := fmt.Sprintf("{image: model:v1, ports: [{containerPort: %d}]}", port)
+	return "spec: {template: {spec: {containers: [" + container + "]}}}"
 }
 
-// clusterBinding selects everything, and is younger than the others.
-func clusterBinding(name string, patches ...string) *v1alpha1.ClusterLoggerBinding {
-	return Patched(FromYAML[v1alpha1.ClusterLoggerBinding](`{metadata: {name: `+name+`, uid: `+name+`, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}, spec: {logger: {}}}`), patches...)
+// newLoggerBinding returns a LoggerBinding that selects every Knative Service in testNamespace.
+func newLoggerBinding(name string, patches ...string) *v1alpha1.LoggerBinding {
+	manifest := fmt.Sprintf(`
+metadata: {name: %[1]s, uid: %[1]s, namespace: models, generation: 1, creationTimestamp: 2025-01-01T00:00:00Z}
+spec:
+  subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}
+  logger: {metadataAnnotations: [team]}`, name)
+	return Patched(FromYAML[v1alpha1.LoggerBinding](manifest), patches...)
 }
 
-func knativeService(name string, patches ...string) *servingv1.Service {
-	return Patched(FromYAML[servingv1.Service](`
-metadata: {name: `+name+`, namespace: models, generation: 1, annotations: {team: ai}}
-spec: {template: {spec: {containers: [{image: model:v1}]}}}`), patches...)
+// newClusterBinding returns a ClusterLoggerBinding that selects every Knative Service. It is newer than the bindings
+// that newLoggerBinding returns.
+func newClusterBinding(name string, patches ...string) *v1alpha1.ClusterLoggerBinding {
+	manifest := fmt.Sprintf(`
+metadata: {name: %[1]s, uid: %[1]s, generation: 1, creationTimestamp: 2026-01-01T00:00:00Z}
+spec: {logger: {}}`, name)
+	return Patched(FromYAML[v1alpha1.ClusterLoggerBinding](manifest), patches...)
 }
 
-func (w *world) bind(name string, patches ...string)        { w.put(loggerBinding(name, patches...)) }
-func (w *world) bindCluster(name string, patches ...string) { w.put(clusterBinding(name, patches...)) }
-
-// rebind has the owner of a binding patch it.
-func (w *world) rebind(name string, patches ...string) {
-	if b, isNamespaced := w.named(name).(*v1alpha1.LoggerBinding); isNamespaced {
-		w.put(Patched(b, patches...))
-	} else {
-		w.put(Patched(w.named(name).(*v1alpha1.ClusterLoggerBinding), patches...))
+// newClusterWithServices returns a cluster with ready Knative Services and no binding.
+func newClusterWithServices(t *testing.T, serviceNames ...string) *fakeCluster {
+	t.Helper()
+	c := newFakeCluster(t)
+	for _, name := range serviceNames {
+		c.createReadyService(name)
 	}
+	return c
 }
 
-func (w *world) status(name string) v1alpha1.LoggerBindingStatus {
-	if b, isNamespaced := w.named(name).(*v1alpha1.LoggerBinding); isNamespaced {
+// newClusterWithBoundServices returns a cluster in which the LoggerBinding bindingName has rolled out the agent to all
+// Knative Services. Each of them has two Revisions.
+func newClusterWithBoundServices(t *testing.T, serviceNames ...string) *fakeCluster {
+	t.Helper()
+	c := newClusterWithServices(t, serviceNames...)
+	c.put(newLoggerBinding(bindingName, rolloutNow))
+	// The rollout proceeds in batches, so it needs at most one round per Knative Service.
+	for range serviceNames {
+		c.convergeUntilReady(serviceNames...)
+	}
+	c.assertRevisionCount(2, serviceNames...)
+	return c
+}
+
+// patchBinding patches a LoggerBinding or ClusterLoggerBinding, without reconciling it.
+func (c *fakeCluster) patchBinding(name string, patches ...string) {
+	object := c.getObject(name)
+	if b, ok := object.(*v1alpha1.LoggerBinding); ok {
+		c.put(Patched(b, patches...))
+		return
+	}
+	c.put(Patched(object.(*v1alpha1.ClusterLoggerBinding), patches...))
+}
+
+func (c *fakeCluster) bindingStatus(name string) v1alpha1.LoggerBindingStatus {
+	object := c.getObject(name)
+	if b, ok := object.(*v1alpha1.LoggerBinding); ok {
 		return b.Status
 	}
-	return w.named(name).(*v1alpha1.ClusterLoggerBinding).Status
+	return object.(*v1alpha1.ClusterLoggerBinding).Status
 }
 
-// create has a user create a Knative Service where there is no admission of ours yet. It becomes ready.
-func (w *world) create(name string, patches ...string) {
-	w.Helper()
-	w.must(w.store(knativeService(name, patches...)))
-	w.ready(name)
-}
+// submitTemplate updates the template of a Knative Service as a client would, passing through Knative Serving's
+// defaulting and sidecar injection.
+func (c *fakeCluster) submitTemplate(serviceName string, template *sidecar.Template) {
+	c.t.Helper()
+	oldService := c.services[serviceName]
 
-// send has a client send a Knative Service with a template, which passes admission.
-func (w *world) send(name string, template *sidecar.Template) {
-	w.Helper()
-	stored, sent := w.services[name], w.services[name].DeepCopy()
-	sent.Spec.Template = *template.DeepCopy()
-	sent.SetDefaults(apis.WithinUpdate(w.ctx, stored))
-	sent.Spec.Template = *sidecar.Admit(apis.WithinParent(w.ctx, sent.ObjectMeta), &stored.Spec.Template, &sent.Spec.Template, func(*sidecar.Template) *sidecar.Agent {
-		if bound, _ := w.bindings.Resolve(stored); bound != nil {
-			return bound.DesiredAgent(w.ctx, w.config)
+	service := oldService.DeepCopy()
+	service.Spec.Template = *template.DeepCopy()
+	service.SetDefaults(apis.WithinUpdate(c.ctx, oldService))
+
+	desiredAgent := func(*sidecar.Template) *sidecar.Agent {
+		match, err := c.bindingResolver.Resolve(oldService)
+		c.must(err)
+		if match == nil {
+			return nil
 		}
-		return nil
-	})
-	w.must(w.store(sent))
+		return match.DesiredAgent(c.ctx, c.config)
+	}
+	ctx := apis.WithinParent(c.ctx, service.ObjectMeta)
+	service.Spec.Template = *sidecar.Admit(ctx, &oldService.Spec.Template, &service.Spec.Template, desiredAgent)
+
+	c.must(c.admitAndStoreService(service))
 }
 
-// deploy has the owner give the stored template another image, and returns what is stored then.
-func (w *world) deploy(name string) *sidecar.Template {
-	w.Helper()
-	template := w.services[name].Spec.Template.DeepCopy()
+// deployNewImage appends "1" to the model's image tag, as a change by the user, and returns the stored template.
+func (c *fakeCluster) deployNewImage(serviceName string) *sidecar.Template {
+	c.t.Helper()
+	template := c.services[serviceName].Spec.Template.DeepCopy()
 	template.Spec.Containers[0].Image += "1"
-	w.send(name, template)
-	return &w.services[name].Spec.Template
+	c.submitTemplate(serviceName, template)
+	return &c.services[serviceName].Spec.Template
 }
 
-func (w *world) assertStates(name, want string) {
-	w.Helper()
-	var states []string
-	for _, subject := range w.status(name).Subjects {
-		states = append(states, subject.FullName()+" "+string(subject.State))
+// assertSubjects checks status.subjects of a binding. Each entry of want has the form "<Knative Service> <state>".
+func (c *fakeCluster) assertSubjects(name string, want ...string) {
+	c.t.Helper()
+	subjects := c.bindingStatus(name).Subjects
+
+	var got []string
+	for _, subject := range subjects {
+		got = append(got, subject.FullName()+" "+string(subject.State))
 	}
-	w.assert(fmt.Sprint(w.status(name).Subjects), strings.Join(states, ", "), want)
+	c.assertEqual(fmt.Sprintf("states in %+v", subjects), got, want)
 }
 
-// unbound returns a world with Knative Services that serve.
-func unbound(t *testing.T, names ...string) *world {
-	w := newWorld(t)
-	for _, name := range names {
-		w.create(name)
+// assertConvergeUpdates converges and checks which Knative Services the controller updates on the way.
+func (c *fakeCluster) assertConvergeUpdates(want ...string) {
+	c.t.Helper()
+	var got []string
+	for _, write := range c.converge() {
+		if write != statusUpdate {
+			got = append(got, strings.TrimPrefix(write, "update "))
+		}
 	}
-	return w
+	c.assertEqual("updated Knative Services", got, want)
 }
 
-// bound returns a world in which the binding payloads binds Knative Services.
-func bound(t *testing.T, names ...string) *world {
-	t.Helper()
-	w := unbound(t, names...)
-	w.bind("payloads", now)
-	for range names {
-		w.serve(names...)
+func (c *fakeCluster) assertConvergeUpdatesNothing() {
+	c.t.Helper()
+	c.assertConvergeUpdates()
+}
+
+func TestBindingPreviewsRolloutInStatus(t *testing.T) {
+	c := newClusterWithServices(t, "a", "b")
+	c.put(newLoggerBinding(bindingName))
+	c.converge()
+	c.assertSubjects(bindingName, "a Waiting", "b Waiting")
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "rollout: Now")
+	c.assertEqual("status.newRevisions", c.bindingStatus(bindingName).NewRevisions, []string{"a", "b"})
+	c.assertRevisionCount(1, "a", "b")
+
+	// The first reconcile of a generation only stores the status, from which the webhook reads the sink address.
+	c.patchBinding(bindingName, rolloutNow)
+	c.must(c.reconcileOnce())
+	c.assertRevisionCount(1, "a", "b")
+
+	c.convergeUntilReady("a", "b")
+	c.assertRevisionCount(2, "a", "b")
+	c.assertSubjects(bindingName, "a Bound", "b Bound")
+	c.assertCondition(bindingName, apis.ConditionReady, "True")
+	status := c.bindingStatus(bindingName)
+	c.assertEqual("length of status.newRevisions", len(status.NewRevisions), 0)
+	c.assertEqual("status.sink.url", status.Sink.URL.String(), defaultBrokerURL)
+}
+
+// Only the user's own changes and an explicit rollout may create a Revision.
+func TestClusterChangesCreateNoRevision(t *testing.T) {
+	serviceNames := []string{"a", "b", "c", "d"}
+	changes := map[string]func(*fakeCluster){
+		"new agent image": func(c *fakeCluster) {
+			c.config.Agent.Image = "agent:v2"
+		},
+		"new agent image while models are not ready": func(c *fakeCluster) {
+			c.markFailed(serviceNames...)
+			c.config.Agent.Image = "agent:v2"
+		},
+		"new default agent resources": func(c *fakeCluster) {
+			c.config.Agent.Resources.Limits["memory"] = resource.MustParse("1Gi")
+		},
+		"Broker address changed": func(c *fakeCluster) {
+			c.putBroker("default", "url: http://other")
+		},
+		"Broker deleted": func(c *fakeCluster) {
+			c.deleteObject("default")
+		},
+		"logger mode changed": func(c *fakeCluster) {
+			c.patchBinding(bindingName, "spec: {logger: {mode: request}}")
+		},
+		"binding deleted": func(c *fakeCluster) {
+			c.deleteObject(bindingName)
+		},
+		"binding deleted during a controller restart": func(c *fakeCluster) {
+			c.deleteObject(bindingName)
+			c.restartControllers()
+		},
+		"selector no longer matches": func(c *fakeCluster) {
+			c.patchBinding(bindingName, "spec: {subject: {selector: {matchLabels: {app: x}}}}")
+		},
+		"namespace opted out": func(c *fakeCluster) {
+			c.putNamespace(testNamespace, withoutOptIn)
+		},
+		"annotation value changed": func(c *fakeCluster) {
+			c.patchService("a", Annotations("team: other"))
+		},
+		"older binding takes precedence": func(c *fakeCluster) {
+			c.put(newLoggerBinding("older", createdEarlier, rolloutNow))
+		},
+		"rollout field removed": func(c *fakeCluster) {
+			c.patchBinding(bindingName, "spec: {rollout: null}")
+		},
 	}
-	w.assertRevisions(2, names...)
-	return w
-}
+	for name, changeCluster := range changes {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithBoundServices(t, serviceNames...)
+			userTemplate := sidecar.Remove(c.ctx, nil, &c.services["a"].Spec.Template)
 
-// Before anything happens, the status says of which Knative Services a rollout creates a Revision.
-func TestThePreview(t *testing.T) {
-	w := unbound(t, "a", "b")
-	w.bind("payloads")
-	w.settle()
-	w.assertStates("payloads", "a Waiting, b Waiting")
-	w.assertSaid("payloads", v1alpha1.SubjectsBound, "True", "rollout: Now")
-	w.assert("new Revisions", w.status("payloads").NewRevisions, []string{"a", "b"})
-	w.assertRevisions(1, "a", "b")
-
-	// Admission adds the agent, and reads in the stored status where its events go.
-	w.rebind("payloads", now)
-	w.must(w.reconcile())
-	w.assertRevisions(1, "a", "b")
-	w.serve("a", "b")
-	w.assertRevisions(2, "a", "b")
-	w.assertStates("payloads", "a Bound, b Bound")
-	w.assertSaid("payloads", apis.ConditionReady, "True")
-	w.assert("new Revisions", len(w.status("payloads").NewRevisions), 0)
-	w.assert("the sink", w.status("payloads").Sink.URL.String(), broker)
-}
-
-// Whatever happens to the platform, there is no Revision beyond the owner's own and the announced rollout.
-func TestSituationsWithoutARevision(t *testing.T) {
-	names := []string{"a", "b", "c", "d"}
-	for what, happens := range map[string]func(w *world){
-		"a new agent": func(w *world) { w.config.Agent.Image = "agent:v2" },
-		"models that aren't ready, and a new agent": func(w *world) { w.fail(names...); w.config.Agent.Image = "agent:v2" },
-		"a sink that moves":                         func(w *world) { w.broker("default", "url: http://elsewhere") },
-		"a Broker that goes":                        func(w *world) { w.remove("default") },
-		"another mode":                              func(w *world) { w.rebind("payloads", "spec: {logger: {mode: request}}") },
-		"other defaults for agents":                 func(w *world) { w.config.Agent.Resources.Limits["memory"] = resource.MustParse("1Gi") },
-		"the end of the binding":                    func(w *world) { w.remove("payloads") },
-		"the same, while the controller restarts":   func(w *world) { w.remove("payloads"); w.restart() },
-		"a binding that selects others":             func(w *world) { w.rebind("payloads", "spec: {subject: {selector: {matchLabels: {app: x}}}}") },
-		"a namespace that isn't included any more":  func(w *world) { w.include(namespace, notIncluded) },
-		"another value of an annotation":            func(w *world) { w.change("a", Annotations("team: other")) },
-		"an older binding":                          func(w *world) { w.bind("older", older, now) },
-		"a binding without a rollout":               func(w *world) { w.rebind("payloads", "spec: {rollout: null}") },
-	} {
-		t.Run(what, func(t *testing.T) {
-			w := bound(t, names...)
-			owners := sidecar.Remove(w.ctx, nil, &w.services["a"].Spec.Template)
-			happens(w)
+			changeCluster(c)
 			for range 3 {
-				w.settle()
-				w.restart()
-				for _, name := range names {
-					// KServe's controller and GitOps tools send the owner's template again and again.
-					w.send(name, owners)
-					w.send(name, &w.services[name].Spec.Template)
+				c.converge()
+				c.restartControllers()
+				for _, serviceName := range serviceNames {
+					// KServe's controller and GitOps tools keep resubmitting the user's template.
+					c.submitTemplate(serviceName, userTemplate)
+					c.submitTemplate(serviceName, &c.services[serviceName].Spec.Template)
 				}
 			}
-			w.assertRevisions(2, names...)
+			c.assertRevisionCount(2, serviceNames...)
 		})
 	}
 }
 
-// To switch the logger off costs nothing: running agents send nothing any more, and leave with the owner's next
-// Revision.
-func TestWithoutABindingNothingIsSent(t *testing.T) {
-	w := bound(t, "iris")
-	w.remove("payloads")
-	w.assertSink("iris", "")
-	w.bind("payloads")
-	w.settle()
-	w.assertSink("iris", broker)
-	w.assertRevisions(2, "iris")
+// Deleting a binding creates no Revision. The running agents are disabled, and the user's next Revision has no agent.
+func TestDeletingBindingDisablesAgents(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+	c.deleteObject(bindingName)
+	c.assertLoggingDisabled("iris")
 
-	w.remove("payloads")
-	if template := w.deploy("iris"); sidecar.HasAgent(template) || template.Annotations[bindings.RecordAnnotationKey] != "" || template.Spec.Containers[0].Image != "model:v11" {
-		t.Errorf("the template is %+v", template)
-	}
-	// Pods still have the agent, and a rollback leads to such pods.
-	w.assertSink("iris", "")
-	w.serve("iris")
-	w.assertSink("iris", "")
+	// Recreating the binding enables the same agents.
+	c.put(newLoggerBinding(bindingName))
+	c.converge()
+	c.assertSinkURL("iris", defaultBrokerURL)
+	c.assertRevisionCount(2, "iris")
+
+	c.deleteObject(bindingName)
+	template := c.deployNewImage("iris")
+	c.assertEqual("HasAgent() for the new template", sidecar.HasAgent(template), false)
+	c.assertEqual("injection record", template.Annotations[bindings.RecordAnnotationKey], "")
+	c.assertEqual("model image", template.Spec.Containers[0].Image, "model:v11")
+
+	// The old pods still have the agent, and so would those started by a rollback.
+	c.assertLoggingDisabled("iris")
+	c.convergeUntilReady("iris")
+	c.assertLoggingDisabled("iris")
 }
 
-// What only a container can have needs a Revision, as the owner of the binding asks.
-func TestAnotherContainerIsRolledOut(t *testing.T) {
-	w := bound(t, "iris")
-	w.rebind("payloads", later, "spec: {logger: {resources: {limits: {memory: 1Gi}}}}")
-	w.settle()
-	w.assertRevisions(2, "iris")
-	w.assertStates("payloads", "iris Waiting")
-	w.rebind("payloads", now)
-	w.settle()
-	w.assertRevisions(3, "iris")
+// Resources are part of the pod spec, so changing them needs a Revision. spec.rollout determines when it is created.
+func TestAgentResourceChangeFollowsRolloutPolicy(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
+
+	c.patchBinding(bindingName, rolloutOnNextChange, "spec: {logger: {resources: {limits: {memory: 1Gi}}}}")
+	c.converge()
+	c.assertRevisionCount(2, "iris")
+	c.assertSubjects(bindingName, "iris Waiting")
+
+	c.patchBinding(bindingName, rolloutNow)
+	c.converge()
+	c.assertRevisionCount(3, "iris")
 }
 
-// An upgrade of Knative brings its own queue-proxy back. What was in ours sends nothing, and its owner's next Revision
-// gets a container.
-func TestKnativesQueueProxyReturns(t *testing.T) {
-	w := unbound(t, "iris")
-	w.queueProxy("ours:v1")
-	w.bind("payloads", now)
-	w.serve("iris")
-	w.assertStates("payloads", "iris Bound")
-	w.assert("containers", len(w.services["iris"].Spec.Template.Spec.Containers), 1)
+// Upgrading Knative restores its own queue-proxy image. Agents that ran in Sidenote's queue-proxy are then gone, until
+// the user's next Revision gets an agent container.
+func TestQueueProxyImageReverted(t *testing.T) {
+	c := newClusterWithServices(t, "iris")
+	c.setQueueProxyImage(sidenoteQueueProxyImage)
+	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.convergeUntilReady("iris")
+	c.assertSubjects(bindingName, "iris Bound")
+	c.assertEqual("container count", len(c.services["iris"].Spec.Template.Spec.Containers), 1)
 
-	w.queueProxy("knatives")
-	w.settle()
-	w.assertStates("payloads", "iris NotBound")
-	w.assertSaid("payloads", v1alpha1.SubjectsBound, "False", "queue-sidecar-image: ours:v1")
-	w.assertRevisions(2, "iris")
+	c.setQueueProxyImage(knativeQueueProxyImage)
+	c.converge()
+	c.assertSubjects(bindingName, "iris NotBound")
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "False", "queue-sidecar-image: "+sidenoteQueueProxyImage)
+	c.assertRevisionCount(2, "iris")
 
-	w.assert("containers", len(w.deploy("iris").Spec.Containers), 2)
-	w.serve("iris")
-	w.assertStates("payloads", "iris Bound")
+	template := c.deployNewImage("iris")
+	c.assertEqual("container count", len(template.Spec.Containers), 2)
+	c.convergeUntilReady("iris")
+	c.assertSubjects(bindingName, "iris Bound")
 }
 
-// updated settles, and returns the Knative Services that get a Revision by that.
-func (w *world) updated() (names string) {
-	w.Helper()
-	return strings.ReplaceAll(strings.Join(slices.DeleteFunc(w.settle(), func(write string) bool { return write == "status" }), " "), "update ", "")
+func TestRolloutProceedsInBatches(t *testing.T) {
+	c := newClusterWithServices(t, "a", "b", "c", "d", "e", "f")
+	c.markFailed("a")
+
+	// The first batch skips "a": a new Revision would not help a Knative Service that is not ready.
+	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.assertConvergeUpdates("b", "c", "d")
+
+	// The next update starts only when one of those becomes ready.
+	c.assertConvergeUpdatesNothing()
+	c.markReady("c")
+	c.assertConvergeUpdates("e")
+
+	// OnNextChange pauses the rollout, and Now resumes it.
+	c.patchBinding(bindingName, rolloutOnNextChange)
+	c.markReady("b", "d")
+	c.assertConvergeUpdatesNothing()
+	c.patchBinding(bindingName, rolloutNow)
+	c.assertConvergeUpdates("f")
+
+	// "a" is updated once it has recovered.
+	c.markReady("a")
+	c.assertConvergeUpdates("a")
+
+	// A failed update halts the rollout.
+	c.markReady("a", "e")
+	c.markFailed("f")
+	c.createReadyService("g")
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "Unknown", revisionFailureMessage)
 }
 
-// A rollout changes a few at a time, and stops if one of them doesn't become ready. OnNextChange pauses it.
-func TestARolloutIsStaged(t *testing.T) {
-	w := unbound(t, "a", "b", "c", "d", "e", "f")
-	w.fail("a")
-	w.bind("payloads", now)
-	w.assert("another Revision doesn't help one that isn't ready", w.updated(), "b c d")
-	w.assert("while they start", w.updated(), "")
-	w.ready("c")
-	w.assert("when one is ready", w.updated(), "e")
-	w.rebind("payloads", later)
-	w.ready("b", "d")
-	w.assert("in a pause", w.updated(), "")
-	w.rebind("payloads", now)
-	w.assert("after it", w.updated(), "f")
-	w.ready("a")
-	w.assert("what was repaired", w.updated(), "a")
-	w.ready("a", "e")
-	w.fail("f")
-	w.create("g")
-	w.assert("when one doesn't become ready", w.updated(), "")
-	w.assertSaid("payloads", v1alpha1.SubjectsBound, "Unknown", "no such image")
-}
-
-// Ten thousand Knative Services mustn't take weeks.
-func TestARolloutThatGoesWellIsFaster(t *testing.T) {
-	w := unbound(t, strings.Fields("a b c d e f g h i j")...)
-	w.bind("payloads")
+// With a fixed batch size, a rollout to 10,000 Knative Services would take weeks.
+func TestRolloutConcurrencyGrowsWithBoundServices(t *testing.T) {
+	c := newClusterWithServices(t, "a", "b", "c", "d", "e", "f", "g", "h", "i", "j")
+	c.put(newLoggerBinding(bindingName))
 	for i := range 50 {
-		name := fmt.Sprint("bound-", i)
-		w.create(name)
-		w.deploy(name)
-		w.ready(name)
+		name := fmt.Sprintf("bound-%d", i)
+		c.createReadyService(name)
+		c.deployNewImage(name)
+		c.markReady(name)
 	}
-	w.rebind("payloads", now)
-	w.assert("beside 50 that serve with the agent", w.updated(), "a b c d e")
+
+	// 50 bound Knative Services allow 5 concurrent updates.
+	c.patchBinding(bindingName, rolloutNow)
+	c.assertConvergeUpdates("a", "b", "c", "d", "e")
 }
 
-func TestWhatABindingSays(t *testing.T) {
-	quota := func(memory string) func(*world) {
-		return func(w *world) {
-			w.put(FromYAML[corev1.ResourceQuota](`{metadata: {name: small, namespace: models}, spec: {hard: {requests.memory: ` + memory + `}}}`))
-		}
-	}
-	for what, test := range map[string]struct {
-		service, binding string
-		platform         func(w *world)
-		states           string
-		condition        apis.ConditionType
-		status, message  string
-	}{
-		"no Knative Service":     {"", "spec: {subject: {name: absent, selector: null}}", nil, "", v1alpha1.SubjectsBound, "False", "absent"},
-		"one by its name":        {"", "spec: {subject: {name: a, selector: null}}", nil, "a Waiting", v1alpha1.SubjectsBound, "True", "a: "},
-		"no included namespace":  {"", "", func(w *world) { w.include(namespace, notIncluded) }, "", v1alpha1.SubjectsBound, "False", "include=true"},
-		"one that KServe logs":   {`spec: {template: {metadata: {annotations: {internal.serving.kserve.io/logger: "true"}}}}`, now, nil, "a NotBound", v1alpha1.SubjectsBound, "False", "KServe"},
-		"a port of the agent":    {listensOn(9081), now, nil, "a NotBound", v1alpha1.SubjectsBound, "False", "9081"},
-		"a Revision with a name": {"spec: {template: {metadata: {name: a-v1}}}", now, nil, "a Waiting", v1alpha1.SubjectsBound, "True", "a-v1"},
-		"a pinned Revision":      {"spec: {traffic: [{revisionName: a-00001, percent: 100}]}", now, nil, "a Waiting", v1alpha1.SubjectsBound, "True", "spec.traffic"},
-		"one of KServe's":        {"metadata: {labels: {serving.kserve.io/inferenceservice: a}}", "", nil, "a Waiting", v1alpha1.SubjectsBound, "True", "KServe"},
-		"an older binding":       {"", now, func(w *world) { w.bind("older", older) }, "a NotBound", v1alpha1.SubjectsBound, "False", `"older"`},
-		"a missing annotation":   {Annotations("team: null"), "", nil, "a Waiting", v1beta1.MetadataReady, "False", "team"},
-		"a missing Broker":       {"", now, func(w *world) { w.remove("default") }, "a RollingOut", v1beta1.SinkResolved, "False", "Broker models/default"},
-		"a quota without room":   {"", now, quota("1Mi"), "a NotBound", v1alpha1.SubjectsBound, "False", "ResourceQuota small"},
-		"room for one more pod":  {"", now, quota("100Mi"), "a RollingOut", v1beta1.SinkResolved, "True", ""},
-		"one that is the sink":   {"", "spec: {rollout: Now, logger: {url: http://a.models}}", nil, "a NotBound", v1alpha1.SubjectsBound, "False", "itself"},
-	} {
-		t.Run(what, func(t *testing.T) {
-			w := newWorld(t)
-			w.create("a", test.service)
-			if test.platform != nil {
-				test.platform(w)
+func newMemoryQuota(requests string) *corev1.ResourceQuota {
+	return FromYAML[corev1.ResourceQuota](
+		"metadata: {name: small, namespace: models}",
+		"spec: {hard: {requests.memory: "+requests+"}}",
+	)
+}
+
+func TestBindingStatus(t *testing.T) {
+	tests := []struct {
+		name         string
+		servicePatch string
+		bindingPatch string
+		setUpCluster func(*fakeCluster)
+		// wantState is the state of the only Knative Service, "a". It is empty if that must not be listed.
+		wantState     v1alpha1.SubjectState
+		conditionType apis.ConditionType
+		wantStatus    string
+		wantInMessage string
+	}{{
+		name:          "named subject does not exist",
+		bindingPatch:  "spec: {subject: {name: absent, selector: null}}",
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "False",
+		wantInMessage: "absent",
+	}, {
+		name:          "named subject exists",
+		bindingPatch:  "spec: {subject: {name: a, selector: null}}",
+		wantState:     v1alpha1.SubjectWaiting,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "True",
+		wantInMessage: "a: ",
+	}, {
+		name:          "namespace has not opted in",
+		setUpCluster:  func(c *fakeCluster) { c.putNamespace(testNamespace, withoutOptIn) },
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "False",
+		wantInMessage: "include=true",
+	}, {
+		name:          "KServe logger is enabled",
+		servicePatch:  `spec: {template: {metadata: {annotations: {internal.serving.kserve.io/logger: "true"}}}}`,
+		bindingPatch:  rolloutNow,
+		wantState:     v1alpha1.SubjectNotBound,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "False",
+		wantInMessage: "KServe",
+	}, {
+		name:          "port conflicts with the agent",
+		servicePatch:  withModelPort(9081),
+		bindingPatch:  rolloutNow,
+		wantState:     v1alpha1.SubjectNotBound,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "False",
+		wantInMessage: "9081",
+	}, {
+		name:          "template has a fixed Revision name",
+		servicePatch:  "spec: {template: {metadata: {name: a-v1}}}",
+		bindingPatch:  rolloutNow,
+		wantState:     v1alpha1.SubjectWaiting,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "True",
+		wantInMessage: "a-v1",
+	}, {
+		name:          "traffic is pinned to a Revision",
+		servicePatch:  "spec: {traffic: [{revisionName: a-00001, percent: 100}]}",
+		bindingPatch:  rolloutNow,
+		wantState:     v1alpha1.SubjectWaiting,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "True",
+		wantInMessage: "spec.traffic",
+	}, {
+		name:          "subject is owned by KServe",
+		servicePatch:  "metadata: {labels: {serving.kserve.io/inferenceservice: a}}",
+		wantState:     v1alpha1.SubjectWaiting,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "True",
+		wantInMessage: "KServe",
+	}, {
+		name:          "older binding takes precedence",
+		bindingPatch:  rolloutNow,
+		setUpCluster:  func(c *fakeCluster) { c.put(newLoggerBinding("older", createdEarlier)) },
+		wantState:     v1alpha1.SubjectNotBound,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "False",
+		wantInMessage: `"older"`,
+	}, {
+		name:          "annotation is missing",
+		servicePatch:  Annotations("team: null"),
+		wantState:     v1alpha1.SubjectWaiting,
+		conditionType: v1beta1.MetadataReady,
+		wantStatus:    "False",
+		wantInMessage: "team",
+	}, {
+		name:          "Broker is missing",
+		bindingPatch:  rolloutNow,
+		setUpCluster:  func(c *fakeCluster) { c.deleteObject("default") },
+		wantState:     v1alpha1.SubjectRollingOut,
+		conditionType: v1beta1.SinkResolved,
+		wantStatus:    "False",
+		wantInMessage: "Broker models/default",
+	}, {
+		name:          "quota is too small",
+		bindingPatch:  rolloutNow,
+		setUpCluster:  func(c *fakeCluster) { c.put(newMemoryQuota("1Mi")) },
+		wantState:     v1alpha1.SubjectNotBound,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "False",
+		wantInMessage: "ResourceQuota small",
+	}, {
+		name:          "quota allows one more pod",
+		bindingPatch:  rolloutNow,
+		setUpCluster:  func(c *fakeCluster) { c.put(newMemoryQuota("100Mi")) },
+		wantState:     v1alpha1.SubjectRollingOut,
+		conditionType: v1beta1.SinkResolved,
+		wantStatus:    "True",
+	}, {
+		name:          "subject is its own sink",
+		bindingPatch:  "spec: {rollout: Now, logger: {url: http://a.models}}",
+		wantState:     v1alpha1.SubjectNotBound,
+		conditionType: v1alpha1.SubjectsBound,
+		wantStatus:    "False",
+		wantInMessage: v1beta1.SinkLoopMessage,
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			var wantUpdates, wantSubjects []string
+			if test.wantState == v1alpha1.SubjectRollingOut {
+				wantUpdates = []string{"a"}
 			}
-			w.bind("payloads", test.binding)
-			w.assert("it gets a Revision", w.updated() == "a", test.states == "a RollingOut")
-			w.assertStates("payloads", test.states)
-			w.assertSaid("payloads", test.condition, test.status, test.message)
+			if test.wantState != "" {
+				wantSubjects = []string{"a " + string(test.wantState)}
+			}
+
+			c := newFakeCluster(t)
+			c.createReadyService("a", test.servicePatch)
+			if test.setUpCluster != nil {
+				test.setUpCluster(c)
+			}
+			c.put(newLoggerBinding(bindingName, test.bindingPatch))
+
+			c.assertConvergeUpdates(wantUpdates...)
+			c.assertSubjects(bindingName, wantSubjects...)
+			c.assertCondition(bindingName, test.conditionType, test.wantStatus, test.wantInMessage)
 		})
 	}
 }
 
-func listensOn(port int) string {
-	return fmt.Sprintf("spec: {template: {spec: {containers: [{image: model:v1, ports: [{containerPort: %d}]}]}}}", port)
+// Running agents are disabled when the sink is changed to their own Knative Service, so it must not be reported as
+// bound any longer.
+func TestSinkLoopOnBoundServiceIsReported(t *testing.T) {
+	c := newClusterWithBoundServices(t, "a")
+
+	c.patchBinding(bindingName, "spec: {logger: {delivery: {deadLetterSink: {uri: http://a.models}}}}")
+	c.converge()
+	c.assertCondition(bindingName, v1beta1.LoggerValid, "False/SinkIsSelf")
+
+	c.patchBinding(bindingName, "spec: {logger: {url: http://a.models}}")
+	c.converge()
+	c.assertSubjects(bindingName, "a NotBound")
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "False", v1beta1.SinkLoopMessage)
+	c.assertLoggingDisabled("a")
+	c.assertRevisionCount(2, "a")
 }
 
-// The agents that there are stop sending when the sink becomes their own service, so nobody may call them bound.
-func TestASinkThatBecomesTheServiceItselfIsTold(t *testing.T) {
-	w := bound(t, "a")
-	w.rebind("payloads", "spec: {logger: {delivery: {deadLetterSink: {uri: http://a.models}}}}")
-	w.settle()
-	w.assertSaid("payloads", v1beta1.LoggerValid, "False SinkIsSelf")
-	w.rebind("payloads", "spec: {logger: {url: http://a.models}}")
-	w.settle()
-	w.assertStates("payloads", "a NotBound")
-	w.assertSaid("payloads", v1alpha1.SubjectsBound, "False", "itself")
-	w.assertSink("a", "")
-	w.assertRevisions(2, "a")
-}
-
-// Tools that deploy a binding wait until it is ready. That must not depend on what owners deploy later.
-func TestABindingIsReadyWithoutItsOwnersNextDeployment(t *testing.T) {
-	w := newWorld(t)
-	w.bind("payloads")
-	w.bindCluster("every", "spec: {selector: {matchLabels: {absent: x}}}")
-	assertReady := func(want string) {
+// Deployment tools wait for a binding to become ready, so readiness must not depend on what users deploy later.
+func TestBindingReadiness(t *testing.T) {
+	c := newFakeCluster(t)
+	convergeAndCheck := func(wantReady string) {
 		t.Helper()
-		w.settle()
-		w.assertSaid("payloads", apis.ConditionReady, want)
+		c.converge()
+		c.assertCondition(bindingName, apis.ConditionReady, wantReady)
 	}
-	assertReady("True")
-	w.assertSaid("every", apis.ConditionReady, "True")
-	w.create("a")
-	assertReady("True")
-	w.rebind("payloads", now)
-	assertReady("Unknown")
-	w.ready("a")
-	assertReady("True")
-	// Its Revision served before it failed, so the agent isn't the cause.
-	w.fail("a")
-	assertReady("True")
-	w.assertRevisions(2, "a")
+
+	// Bindings that select nothing are ready.
+	c.put(newLoggerBinding(bindingName))
+	c.put(newClusterBinding("audit", "spec: {selector: {matchLabels: {absent: x}}}"))
+	convergeAndCheck("True")
+	c.assertCondition("audit", apis.ConditionReady, "True")
+
+	// So is a binding that waits for the user's next change.
+	c.createReadyService("a")
+	convergeAndCheck("True")
+
+	// Only a rollout in progress delays readiness.
+	c.patchBinding(bindingName, rolloutNow)
+	convergeAndCheck("Unknown")
+	c.markReady("a")
+	convergeAndCheck("True")
+
+	// The Revision was ready before it failed, so the agent is not the cause.
+	c.markFailed("a")
+	convergeAndCheck("True")
+	c.assertRevisionCount(2, "a")
 }
 
-const starting = `status: {latestReadyRevisionName: null, conditions: [{type: Ready, status: Unknown}]}`
+// Helm and Argo CD create a Knative Service before its binding. Such a Knative Service is injected without
+// rollout: Now, provided that it is new and not serving yet.
+func TestNewServiceIsInjectedImmediately(t *testing.T) {
+	// A timestamp in the future stays recent however long the test takes.
+	createdRecently := "metadata: {creationTimestamp: " + time.Now().Add(time.Hour).Format(time.RFC3339) + "}"
+	c := newClusterWithServices(t, "old", "new", "serving")
+	c.patchService("old", withoutReadyRevision)
+	c.patchService("new", withoutReadyRevision, createdRecently)
+	c.patchService("serving", createdRecently)
 
-// Helm and Argo CD create a Knative Service before its binding.
-func TestWhatIsAppliedTogetherHasTheAgentAtOnce(t *testing.T) {
-	w := unbound(t, "old", "new", "serves")
-	// However long this test takes, it is new.
-	isNew := "metadata: {creationTimestamp: " + time.Now().Add(time.Hour).Format(time.RFC3339) + "}"
-	w.change("old", starting)
-	w.change("new", starting, isNew)
-	w.change("serves", isNew)
-	w.bind("payloads")
-	w.assert("it changes", w.updated(), "new")
+	c.put(newLoggerBinding(bindingName))
+	c.assertConvergeUpdates("new")
 
-	// Its first Revision goes once there is another one, which Knative Serving has to make first.
-	w.assert("deleted", w.deleted, []string(nil))
-	w.change("new", "status: {observedGeneration: 2, latestCreatedRevisionName: new-00002}")
-	w.serve("new")
-	w.assert("deleted", w.deleted, []string{"new-00001"})
-	w.assertStates("payloads", "new Bound, old Waiting, serves Waiting")
-	w.assertRevisions(2, "new")
+	// The first Revision is deleted only after Knative Serving has created the second one.
+	c.assertEqual("deleted Revisions", c.deletedRevisions, []string(nil))
+	c.patchService("new", "status: {observedGeneration: 2, latestCreatedRevisionName: new-00002}")
+	c.convergeUntilReady("new")
+	c.assertEqual("deleted Revisions", c.deletedRevisions, []string{"new-00001"})
+	c.assertSubjects(bindingName, "new Bound", "old Waiting", "serving Waiting")
+	c.assertRevisionCount(2, "new")
 }
 
-// The model comes first, with or without an agent.
-func TestTheFirstRevisionStaysUnlessAnotherOneStarts(t *testing.T) {
-	for what, patch := range map[string]string{
-		"somebody copied the Knative Service with its annotations": "{metadata: {generation: 1}, status: {observedGeneration: 1}}",
-		"Knative Serving can't create the second one":              "status: {observedGeneration: 2}",
-		"the second one failed":                                    `status: {observedGeneration: 2, latestCreatedRevisionName: iris-00002, conditions: [{type: ConfigurationsReady, status: "False"}]}`,
-	} {
-		w := unbound(t, "iris")
-		w.bind("payloads", now)
-		w.assert("it changes", w.updated(), "iris")
-		w.change("iris", starting, patch)
-		w.settle()
-		w.assert(what, w.deleted, []string(nil))
+// Serving the model matters more than logging it.
+func TestFirstRevisionIsKeptWithoutReplacement(t *testing.T) {
+	patches := map[string]string{
+		"Service was copied with its annotations": "{metadata: {generation: 1}, status: {observedGeneration: 1}}",
+		"second Revision was not created":         "status: {observedGeneration: 2}",
+		"second Revision failed": `
+status:
+  observedGeneration: 2
+  latestCreatedRevisionName: iris-00002
+  conditions: [{type: ConfigurationsReady, status: "False"}]`,
 	}
-}
+	for name, patch := range patches {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterWithServices(t, "iris")
+			c.put(newLoggerBinding(bindingName, rolloutNow))
+			c.assertConvergeUpdates("iris")
 
-// Bound means that the agent serves.
-func TestBoundIsTrue(t *testing.T) {
-	w := bound(t, "iris")
-	w.change("iris", "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")
-	w.settle()
-	w.assertStates("payloads", "iris Waiting")
-	w.assertSaid("payloads", v1alpha1.SubjectsBound, "True", "iris-00001")
-	w.deploy("iris")
-	w.fail("iris")
-	w.config.Agent.Image = "agent:v2"
-	w.settle()
-	w.assertSaid("payloads", v1alpha1.SubjectsBound, "True", "no such image")
-	w.assertSaid("payloads", v1beta1.AgentCurrent, "False Behind", "iris", "agent image")
-}
-
-func TestAMissingBrokerGetsEventsOnceItExists(t *testing.T) {
-	w := unbound(t, "iris")
-	w.remove("default")
-	w.bind("payloads", now)
-	w.serve("iris")
-	w.assertSink("iris", "")
-	w.broker("default", "url: http://at-last")
-	w.settle()
-	w.assertSink("iris", "http://at-last")
-	// Its last address holds while it has none.
-	w.remove("default")
-	w.settle()
-	w.assertSink("iris", "http://at-last")
-	w.assertRevisions(2, "iris")
-}
-
-// Kubernetes events say what turns bad, and when it is well again.
-func TestWhatTurnsBadIsAnEvent(t *testing.T) {
-	w := unbound(t, "a", "b")
-	w.bind("payloads")
-	for _, step := range []struct {
-		happens func()
-		want    string
-	}{
-		{func() {}, ""},
-		{func() { w.change("a", listensOn(9081)) }, "Warning NotBound"},
-		{w.restart, ""},
-		{func() { w.change("a", listensOn(8080)) }, "Normal SubjectsBound"},
-		{func() { w.remove("default") }, "Warning NotResolved"},
-		{w.restart, ""},
-		{func() { w.include(namespace) }, "Normal SinkResolved"},
-	} {
-		step.happens()
-		w.serve()
-		w.assert("events", w.events(), step.want)
+			c.patchService("iris", withoutReadyRevision, patch)
+			c.converge()
+			c.assertEqual("deleted Revisions", c.deletedRevisions, []string(nil))
+		})
 	}
 }
 
-// Each namespace has its own Broker.
-func TestAClusterLoggerBinding(t *testing.T) {
-	w := unbound(t, "a")
-	w.include("team-b", "metadata: {labels: {stage: prod}}")
-	w.include("team-c")
-	w.create("b", "metadata: {namespace: team-b}")
-	w.create("c", "metadata: {namespace: team-c}")
-	w.bindCluster("every", now)
-	w.serve("a", "b", "c")
-	w.assertStates("every", "models/a Bound, team-b/b Bound, team-c/c Bound")
-	w.assertSink("a", broker)
-	w.assertSink("b", "http://broker.team-b")
+func TestSubjectIsBoundOnlyWhenServingWithAgent(t *testing.T) {
+	c := newClusterWithBoundServices(t, "iris")
 
-	w.rebind("every", "spec: {logger: {payload: None}, namespaceSelector: {matchExpressions: [{key: stage, operator: DoesNotExist}]}}")
-	w.settle()
-	w.assert("the payload", w.document("a").Payload, agentconfig.PayloadNone)
-	w.assertSink("b", "")
-	w.assertRevisions(2, "a", "b", "c")
+	// The traffic goes to the Revision without the agent.
+	c.patchService("iris", "status: {traffic: [{revisionName: iris-00001, percent: 100}]}")
+	c.converge()
+	c.assertSubjects(bindingName, "iris Waiting")
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "iris-00001")
+
+	// The latest Revision fails. An outdated agent is still reported.
+	c.deployNewImage("iris")
+	c.markFailed("iris")
+	c.config.Agent.Image = "agent:v2"
+	c.converge()
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", revisionFailureMessage)
+	c.assertCondition(bindingName, v1beta1.AgentCurrent, "False/Behind", "iris", "agent image")
 }
 
-// The token for a namespace's own Broker is the same from a rollout and from the owner's next deployment: admission
-// refuses the controller another one.
-func TestAClusterLoggerBindingBringsTokens(t *testing.T) {
+func TestBindingResolvesBrokerCreatedLater(t *testing.T) {
+	const brokerURL = "http://late-broker"
+	c := newClusterWithServices(t, "iris")
+	c.deleteObject("default")
+	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.convergeUntilReady("iris")
+	c.assertLoggingDisabled("iris")
+
+	c.putBroker("default", "url: "+brokerURL)
+	c.converge()
+	c.assertSinkURL("iris", brokerURL)
+
+	// When the Broker is deleted, its last known address stays in use.
+	c.deleteObject("default")
+	c.converge()
+	c.assertSinkURL("iris", brokerURL)
+	c.assertRevisionCount(2, "iris")
+}
+
+func TestBindingRecordsEventsOnConditionTransitions(t *testing.T) {
+	c := newClusterWithServices(t, "a", "b")
+	c.put(newLoggerBinding(bindingName))
+	c.converge()
+	c.assertNoEvents()
+
+	c.patchService("a", withModelPort(9081))
+	c.converge()
+	c.assertEvents("Warning NotBound")
+
+	// A restart does not repeat the event.
+	c.restartControllers()
+	c.converge()
+	c.assertNoEvents()
+
+	c.patchService("a", withModelPort(8080))
+	c.converge()
+	c.assertEvents("Normal SubjectsBound")
+
+	c.deleteObject("default")
+	c.converge()
+	c.assertEvents("Warning NotResolved")
+
+	c.restartControllers()
+	c.converge()
+	c.assertNoEvents()
+
+	c.putBroker("default", "url: "+defaultBrokerURL)
+	c.converge()
+	c.assertEvents("Normal SinkResolved")
+}
+
+func TestClusterBindingAcrossNamespaces(t *testing.T) {
+	c := newClusterWithServices(t, "a")
+	c.putNamespace("team-b", "metadata: {labels: {stage: prod}}")
+	c.putNamespace("team-c")
+	c.createReadyService("b", "metadata: {namespace: team-b}")
+	c.createReadyService("c", "metadata: {namespace: team-c}")
+
+	// Each namespace logs to its own default Broker.
+	c.put(newClusterBinding("audit", rolloutNow))
+	c.convergeUntilReady("a", "b", "c")
+	c.assertSubjects("audit", "models/a Bound", "team-b/b Bound", "team-c/c Bound")
+	c.assertSinkURL("a", defaultBrokerURL)
+	c.assertSinkURL("b", "http://broker.team-b")
+
+	c.patchBinding("audit",
+		"spec: {logger: {payload: None}}",
+		"spec: {namespaceSelector: {matchExpressions: [{key: stage, operator: DoesNotExist}]}}",
+	)
+	c.converge()
+	c.assertEqual("payload", c.pollSettings("a").Payload, agentconfig.PayloadNone)
+	c.assertLoggingDisabled("b")
+	c.assertRevisionCount(2, "a", "b", "c")
+}
+
+// The controller and the webhook must derive the same token audience for a per-namespace Broker. Otherwise the webhook
+// would reject the controller's update.
+func TestClusterBindingTokenAudienceIsConsistent(t *testing.T) {
 	const audience = "eventing.knative.dev/broker/models/default"
-	w := unbound(t, "iris")
-	w.broker("default", "url: http://broker, audience: "+audience)
-	w.bindCluster("every", now)
-	w.settle()
-	w.assert("from the rollout", sidecar.GetInjectionRecord(&w.services["iris"].Spec.Template).Agent.Audience, audience)
-	w.assert("from the next deployment", sidecar.GetInjectionRecord(w.deploy("iris")).Agent.Audience, audience)
+	c := newClusterWithServices(t, "iris")
+	c.putBroker("default", "url: http://broker, audience: "+audience)
+
+	c.put(newClusterBinding("audit", rolloutNow))
+	c.converge()
+	record := sidecar.GetInjectionRecord(&c.services["iris"].Spec.Template)
+	c.assertEqual("audience after the rollout", record.Agent.Audience, audience)
+
+	record = sidecar.GetInjectionRecord(c.deployNewImage("iris"))
+	c.assertEqual("audience after the user's next change", record.Agent.Audience, audience)
 }
 
-// An audit that the cluster asks for happens, whatever a team binds, and everybody can read whose settings hold.
-func TestTheClusterComesFirst(t *testing.T) {
-	w := bound(t, "a", "b")
-	w.rebind("payloads", "spec: {logger: {mode: request}}")
-	w.bindCluster("audit", older)
-	w.bindCluster("younger", "spec: {logger: {payload: None}}")
-	w.settle()
-	w.assertStates("audit", "models/a Bound, models/b Bound")
-	w.assertStates("younger", "models/a NotBound, models/b NotBound")
-	w.assertStates("payloads", "a NotBound, b NotBound")
-	w.assertSaid("payloads", v1alpha1.SubjectsBound, "False", `ClusterLoggerBinding "audit"`)
-	w.assert("settings", []any{w.document("a").Mode, w.document("a").Payload}, []any{agentconfig.ModeAll, agentconfig.PayloadNone})
+// A team's LoggerBinding cannot override a cluster-wide audit, and its status names the binding that applies instead.
+func TestClusterBindingTakesPrecedence(t *testing.T) {
+	c := newClusterWithBoundServices(t, "a", "b")
+	c.patchBinding(bindingName, "spec: {logger: {mode: request}}")
+	c.put(newClusterBinding("audit", createdEarlier))
+	c.put(newClusterBinding("newer", "spec: {logger: {payload: None}}"))
+	c.converge()
 
-	for _, name := range []string{"audit", "younger"} {
-		w.rebind(name, "spec: {namespaceSelector: {matchLabels: {stage: prod}}}")
+	c.assertSubjects("audit", "models/a Bound", "models/b Bound")
+	c.assertSubjects("newer", "models/a NotBound", "models/b NotBound")
+	c.assertSubjects(bindingName, "a NotBound", "b NotBound")
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "False", `ClusterLoggerBinding "audit"`)
+	// payload: None applies even from a ClusterLoggerBinding that does not take precedence.
+	settings := c.pollSettings("a")
+	c.assertEqual("mode", settings.Mode, agentconfig.ModeAll)
+	c.assertEqual("payload", settings.Payload, agentconfig.PayloadNone)
+
+	// The LoggerBinding applies again once no ClusterLoggerBinding selects the namespace.
+	for _, name := range []string{"audit", "newer"} {
+		c.patchBinding(name, "spec: {namespaceSelector: {matchLabels: {stage: prod}}}")
 	}
-	w.settle()
-	w.assertStates("payloads", "a Bound, b Bound")
-	w.assert("left to their team", w.document("a").Mode, agentconfig.ModeRequest)
-	w.assertRevisions(2, "a", "b")
+	c.converge()
+	c.assertSubjects(bindingName, "a Bound", "b Bound")
+	c.assertEqual("mode", c.pollSettings("a").Mode, agentconfig.ModeRequest)
+	c.assertRevisionCount(2, "a", "b")
 }

@@ -1,0 +1,216 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package reconciler_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	clienttesting "k8s.io/client-go/testing"
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
+	servingconfig "knative.dev/serving/pkg/apis/config"
+	"knative.dev/serving/pkg/apis/serving"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
+	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+)
+
+// This file contains the part of fakeCluster that simulates Knative Serving.
+
+const (
+	sidenoteQueueProxyImage = "sidenote-queue-proxy:v1"
+	knativeQueueProxyImage  = "knative-queue-proxy:v1"
+	// revisionFailureMessage is the condition message that markFailed sets.
+	revisionFailureMessage = "no such image"
+)
+
+var errConflict = apierrors.NewConflict(servingv1.Resource("services"), "", errors.New("the object has been modified"))
+
+func newKnativeService(name string, patches ...string) *servingv1.Service {
+	service := FromYAML[servingv1.Service](
+		fmt.Sprintf("metadata: {name: %s, namespace: models, generation: 1, annotations: {team: ai}}", name),
+		"spec: {template: {spec: {containers: [{image: model:v1}]}}}",
+	)
+	return Patched(service, patches...)
+}
+
+func revisionName(serviceName string, generation int) string {
+	return fmt.Sprintf("%s-%05d", serviceName, generation)
+}
+
+// setQueueProxyImage configures the queue-proxy image that Knative Serving runs.
+func (c *fakeCluster) setQueueProxyImage(image string) {
+	c.config.Agent.QueueProxyImage = sidenoteQueueProxyImage
+	c.servingConfig.Features.QueueProxyMountPodInfo = servingconfig.Allowed
+	c.ctx = knativeconfig.WithQueueProxyImage(c.ctx, image)
+}
+
+// createReadyService creates a Knative Service, bypassing Sidenote's webhook, and marks it ready.
+func (c *fakeCluster) createReadyService(name string, patches ...string) {
+	c.t.Helper()
+	c.must(c.admitAndStoreService(newKnativeService(name, patches...)))
+	c.markReady(name)
+}
+
+// patchService patches a Knative Service, bypassing all webhooks.
+func (c *fakeCluster) patchService(name string, patches ...string) {
+	c.putService(Patched(c.services[name], patches...))
+}
+
+// putService creates or replaces a Knative Service, bypassing all webhooks. A new template counts as a new Revision.
+func (c *fakeCluster) putService(service *servingv1.Service) {
+	previous := c.services[service.Name]
+
+	c.setResourceVersion(service)
+	if previous == nil {
+		service.Generation = 1
+	} else {
+		updateGeneration(previous, service)
+	}
+	if previous == nil || !equality.Semantic.DeepEqual(previous.Spec.Template, service.Spec.Template) {
+		c.revisionCounts[service.Name]++
+	}
+	c.services[service.Name] = service
+
+	cachedService, err := servicecache.Trim(service.DeepCopy())
+	c.must(err)
+	c.must(c.indexer(service).Update(cachedService))
+}
+
+// admitAndStoreService runs Knative Serving's defaulting and validation on a Knative Service and stores it.
+func (c *fakeCluster) admitAndStoreService(service *servingv1.Service) error {
+	previous := c.services[service.Name]
+
+	ctx := apis.WithinCreate(c.ctx)
+	switch {
+	case previous == nil:
+		service.UID = types.UID(service.Name)
+	case previous.ResourceVersion != service.ResourceVersion:
+		return errConflict
+	default:
+		ctx = apis.WithinUpdate(c.ctx, previous)
+	}
+
+	service.SetDefaults(ctx)
+	if errs := service.Validate(ctx).Filter(apis.ErrorLevel); errs != nil {
+		return apierrors.NewBadRequest(errs.Error())
+	}
+	if !equality.Semantic.DeepEqual(previous, service) {
+		c.putService(service)
+	}
+	return nil
+}
+
+// handleServiceAction is the reactor for get, create, update and delete requests for Knative Services.
+func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, runtime.Object, error) {
+	switch action.GetVerb() {
+	case "get":
+		name := action.(clienttesting.GetAction).GetName()
+		return true, c.services[name].DeepCopy(), nil
+
+	case "delete":
+		deleteAction := action.(clienttesting.DeleteAction)
+		service := c.services[deleteAction.GetName()]
+		c.writes = append(c.writes, "delete "+service.Name)
+		if *deleteAction.GetDeleteOptions().Preconditions.UID != service.UID {
+			return true, nil, errConflict
+		}
+		delete(c.services, service.Name)
+		return true, nil, c.indexer(service).Delete(service)
+
+	default:
+		// A create action also implements UpdateAction.
+		service := action.(clienttesting.UpdateAction).GetObject().(*servingv1.Service).DeepCopy()
+		c.writes = append(c.writes, action.GetVerb()+" "+service.Name)
+		if c.serviceWriteErr != nil {
+			return true, nil, c.serviceWriteErr
+		}
+		return true, service, c.admitAndStoreService(service)
+	}
+}
+
+// handleDeleteRevisions is the reactor for DeleteCollection on Revisions. A Knative Service has all Revisions up to its
+// latestCreatedRevisionName. They are all labeled active, as Knative Serving does with the latest Revision even before
+// it is ready.
+func (c *fakeCluster) handleDeleteRevisions(action clienttesting.Action) (bool, runtime.Object, error) {
+	selectors := action.(clienttesting.DeleteCollectionAction).GetListRestrictions()
+
+	for _, service := range c.services {
+		if service.Namespace != action.GetNamespace() {
+			continue
+		}
+		for generation := 1; ; generation++ {
+			name := revisionName(service.Name, generation)
+			if name > service.Status.LatestCreatedRevisionName {
+				break
+			}
+
+			revisionLabels := labels.Set{
+				serving.ServiceLabelKey:                 service.Name,
+				serving.ConfigurationGenerationLabelKey: strconv.Itoa(generation),
+				serving.RoutingStateLabelKey:            "active",
+			}
+			revisionFields := fields.Set{metav1.ObjectNameField: name}
+			isSelected := selectors.Labels.Matches(revisionLabels) && selectors.Fields.Matches(revisionFields)
+			if isSelected && !slices.Contains(c.deletedRevisions, name) {
+				c.deletedRevisions = append(c.deletedRevisions, name)
+			}
+		}
+	}
+	return true, nil, nil
+}
+
+// markReady updates the status of each Knative Service as if its latest Revision had become ready.
+func (c *fakeCluster) markReady(serviceNames ...string) {
+	for _, name := range serviceNames {
+		c.setServiceStatus(name, corev1.ConditionTrue, "")
+	}
+}
+
+// markFailed updates the status of each Knative Service as if its latest Revision had failed.
+func (c *fakeCluster) markFailed(serviceNames ...string) {
+	for _, name := range serviceNames {
+		c.setServiceStatus(name, corev1.ConditionFalse, revisionFailureMessage)
+	}
+}
+
+func (c *fakeCluster) setServiceStatus(name string, readyStatus corev1.ConditionStatus, message string) {
+	service := c.services[name].DeepCopy()
+	status := &service.Status
+
+	status.ObservedGeneration = service.Generation
+	status.LatestCreatedRevisionName = revisionName(name, c.revisionCounts[name])
+	if readyStatus == corev1.ConditionTrue {
+		status.LatestReadyRevisionName = status.LatestCreatedRevisionName
+	}
+	status.Conditions = duckv1.Conditions{
+		{Type: apis.ConditionReady, Status: readyStatus, Message: message},
+		{Type: servingv1.ServiceConditionConfigurationsReady, Status: readyStatus, Message: message},
+	}
+	status.URL = apis.HTTP(name + ".example.com")
+	status.Address = &duckv1.Addressable{URL: apis.HTTP(name + ".models.svc.cluster.local")}
+
+	status.Traffic = service.Spec.DeepCopy().Traffic
+	for i, target := range status.Traffic {
+		if target.RevisionName == "" {
+			status.Traffic[i].RevisionName = status.LatestReadyRevisionName
+		}
+	}
+	c.putService(service)
+}
