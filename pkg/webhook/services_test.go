@@ -6,455 +6,477 @@ SPDX-License-Identifier: Apache-2.0
 package webhook
 
 import (
-	"context"
+	"bytes"
 	"encoding/json"
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
-	jsonpatch "github.com/evanphx/json-patch/v5"
-	"github.com/google/go-cmp/cmp"
 	admissionv1 "k8s.io/api/admission/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"knative.dev/pkg/apis"
-	namespaceinformer "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace"
-	"knative.dev/pkg/configmap"
-	"knative.dev/pkg/controller"
 	pkgreconciler "knative.dev/pkg/reconciler"
-	reconcilertesting "knative.dev/pkg/reconciler/testing"
 	"knative.dev/pkg/system"
 	knativewebhook "knative.dev/pkg/webhook"
 	"knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
-	"sigs.k8s.io/yaml"
 
-	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
-	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	bindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
-
-	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"
-	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding/fake"
-	_ "knative.dev/pkg/client/injection/kube/informers/admissionregistration/v1/mutatingwebhookconfiguration/fake"
-	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/limitrange/fake"
-	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/namespace/fake"
-	_ "knative.dev/pkg/client/injection/kube/informers/core/v1/resourcequota/fake"
-	_ "knative.dev/pkg/injection/clients/namespacedkube/informers/core/v1/secret/fake"
-	_ "knative.dev/pkg/system/testing"
 )
 
-// apiServer asks the webhook as an API server does, after Serving's defaulting.
-type apiServer struct {
-	*testing.T
-	ctx  context.Context
-	impl *controller.Impl
-}
-
-func newAPIServer(t *testing.T, agentImage string, all ...*v1alpha1.LoggerBinding) apiServer {
-	t.Helper()
-	ctx, _ := reconcilertesting.SetupFakeContext(t, func(ctx context.Context) context.Context {
-		return knativewebhook.WithOptions(ctx, knativewebhook.Options{ServiceName: "webhook", SecretName: SecretName})
-	})
-	ctx, cancel := context.WithCancel(ctx)
-	t.Cleanup(cancel)
-	for _, binding := range all {
-		if err := bindinginformer.Get(ctx).Informer().GetIndexer().Add(binding); err != nil {
-			t.Fatal(err)
-		}
-	}
-	apiServer{T: t, ctx: ctx}.include("team-a", "true")
-	return apiServer{t, ctx, NewInjectionController(ctx, configmap.NewStaticWatcher(
-		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: config.LoggerConfigName}},
-		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: config.AgentConfigName}, Data: map[string]string{"image": agentImage}},
-	))}
-}
-
-// payloads selects each Knative Service of KServe's InferenceService iris.
-func payloads() *v1alpha1.LoggerBinding {
-	return fixture.FromYAML[v1alpha1.LoggerBinding](`
-metadata: {name: payloads, namespace: team-a, generation: 1}
-spec: {subject: {kind: Service, selector: {matchLabels: {serving.kserve.io/inferenceservice: iris}}}, logger: {metadataAnnotations: [team]}}
-status: {observedGeneration: 1, sink: {url: "http://broker.example"}}`)
-}
-
-// kserves is a predictor as KServe writes it. The Go type lacks surprise.
-const kserves = `
+// predictorManifest is a Knative Service as KServe writes it for a predictor. The Go type has no unknownField.
+const predictorManifest = `
 apiVersion: serving.knative.dev/v1
 kind: Service
-metadata: {name: iris-predictor, namespace: team-a, labels: {serving.kserve.io/inferenceservice: iris, component: predictor}}
+metadata:
+  name: iris-predictor
+  namespace: team-a
+  labels: {serving.kserve.io/inferenceservice: iris, component: predictor}
 spec:
-  surprise: 1
+  unknownField: 1
   template:
-    metadata: {labels: {component: predictor}, annotations: {team: a}}
+    metadata:
+      labels: {component: predictor}
+      annotations: {team: a}
     spec:
-      surprise: {deep: null}
+      unknownField: {nested: null}
       containers:
       - name: kserve-container
         image: registry.example/model:v1
-        surprise: [1]
+        unknownField: [1]
         resources: {limits: {cpu: 1000m}}
         ports: [{containerPort: 8080, protocol: TCP}]
 `
 
-// admit returns the object as it is stored: with Serving's defaults, and with the
-// patch of the webhook.
-func (a apiServer) admit(old, updated *unstructured.Unstructured, dryRun bool) *unstructured.Unstructured {
-	a.Helper()
-	defaulted := updated.DeepCopy()
-	setServingsDefaults(a.T, old, defaulted)
-	request := &admissionv1.AdmissionRequest{
-		UID: "1", Operation: admissionv1.Create, Namespace: updated.GetNamespace(), Name: updated.GetName(), DryRun: new(dryRun),
-		Object: runtime.RawExtension{Raw: raw(a.T, defaulted)},
-	}
-	if old != nil {
-		request.Operation, request.OldObject.Raw = admissionv1.Update, raw(a.T, old)
-	}
-	return a.reply(request)
+// bindingManifest selects the Knative Services of the KServe InferenceService iris.
+const bindingManifest = `
+metadata: {name: payloads, namespace: team-a, generation: 1}
+spec:
+  subject:
+    kind: Service
+    selector: {matchLabels: {serving.kserve.io/inferenceservice: iris}}
+  logger: {metadataAnnotations: [team]}
+status:
+  observedGeneration: 1
+  sink: {url: "http://broker.example"}
+`
+
+// withAgentVolumes is a patch for the binding that gives the agent a spool volume and a token volume.
+const withAgentVolumes = "{spec: {logger: {spool: {sizeLimit: 1Gi}}}, status: {sink: {audience: broker}}}"
+
+func newPredictor(t *testing.T) *unstructured.Unstructured {
+	t.Helper()
+	return fromYAML(t, predictorManifest)
 }
 
-func (a apiServer) reply(request *admissionv1.AdmissionRequest) *unstructured.Unstructured {
-	a.Helper()
-	response := a.impl.Reconciler.(knativewebhook.AdmissionController).Admit(a.ctx, request)
-	if !response.Allowed {
-		a.Fatalf("the request is refused: %+v", response.Result)
+func newBinding(patches ...string) *v1alpha1.LoggerBinding {
+	return fixture.Patched(fixture.FromYAML[v1alpha1.LoggerBinding](bindingManifest), patches...)
+}
+
+func withModelV2(t *testing.T, service *unstructured.Unstructured) *unstructured.Unstructured {
+	t.Helper()
+	return replaceInJSON(t, service, "model:v1", "model:v2")
+}
+
+// containerImages returns "<name> <image>" for each container in the template.
+func containerImages(service *unstructured.Unstructured) []string {
+	containers, _, _ := unstructured.NestedSlice(service.Object, "spec", "template", "spec", "containers")
+
+	var images []string
+	for _, item := range containers {
+		container := item.(map[string]any)
+		images = append(images, fmt.Sprintf("%s %s", container["name"], container["image"]))
 	}
-	stored := request.Object.Raw
-	if len(response.Patch) > 0 {
-		var operations []struct{ Path string }
-		if err := json.Unmarshal(response.Patch, &operations); err != nil {
-			a.Fatal(err)
-		}
-		for _, operation := range operations {
-			if !strings.HasPrefix(operation.Path, "/spec/template/") && operation.Path != "/metadata/annotations/serving.knative.dev~1lastModifier" {
-				a.Errorf("the patch touches %s", operation.Path)
+	return images
+}
+
+func TestAdmitInjectsAgent(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding())
+	stored := server.create(newPredictor(t))
+
+	want := []string{"kserve-container registry.example/model:v1", "sidenote-agent agent:v1"}
+	if got := containerImages(stored); !slices.Equal(got, want) {
+		t.Errorf("got containers %v, want %v", got, want)
+	}
+	// Unknown fields and the notation of quantities are preserved.
+	assertJSONContains(t, stored, `"unknownField":{"nested":null}`, `"unknownField":[1]`, `"cpu":"1000m"`)
+	// The agent is configured from the binding and from KServe's metadata.
+	assertJSONContains(t, stored,
+		`--metadata=team=a`,
+		`url: http://broker.example`,
+		`component: predictor`,
+		`inferenceService: iris`,
+		`"bindings.sidenote.dev/binding":"LoggerBinding payloads"`,
+	)
+
+	assertEqualObjects(t, "dry run result", server.dryRun(nil, newPredictor(t)), stored)
+	assertEqualObjects(t, "reinvocation result", server.create(stored), stored)
+}
+
+// The name is not known yet at admission. Adding it later would create a second Revision, which may need a spare GPU.
+func TestAdmitInjectsAgentWithGenerateName(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding())
+	stored := server.create(replaceInJSON(t, newPredictor(t), `"name":"iris-predictor"`, `"generateName":"iris-"`))
+
+	// The settings URL ends after the namespace.
+	assertJSONContains(t, stored, "sidenote-agent", `/team-a/"`)
+
+	stored.SetName("iris-x7k2p")
+	assertEqualObjects(t, "result of a no-op update", server.update(stored, stored), stored)
+}
+
+// After a namespace opts out, the next template change removes the agent. It also removes the agent's volumes, which
+// merging a manifest without volumes leaves in place.
+func TestAdmitRemovesAgentAfterOptOut(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding(withAgentVolumes))
+	// A merge patch would drop the null value.
+	manifest := replaceInJSON(t, newPredictor(t), `{"nested":null}`, `{}`)
+	stored := server.create(manifest)
+	assertJSONContains(t, stored, "sidenote-tokens", "sidenote-spool")
+
+	server.setOptInLabel("team-a", "false")
+
+	newManifest := withModelV2(t, manifest)
+	want := newFakeAPIServer(t, "agent:v1").create(newManifest)
+	got := server.update(stored, mergeManifest(t, stored, newManifest))
+	assertEqualObjects(t, "result of a model update", got, want)
+
+	got = server.update(stored, mergeManifest(t, stored, manifest))
+	assertEqualObjects(t, "result of a no-op update", got, stored)
+}
+
+// Without the webhook, merging a manifest removes the agent container but not its volumes, and Knative Serving rejects
+// volumes that are not mounted. Users can recover by adding an empty volume list to the manifest.
+func TestEmptyVolumeListAllowsUpdateWithoutWebhook(t *testing.T) {
+	stored := newFakeAPIServer(t, "agent:v1", newBinding(withAgentVolumes)).create(newPredictor(t))
+	manifest := withModelV2(t, newPredictor(t))
+
+	tests := []struct {
+		name      string
+		manifest  *unstructured.Unstructured
+		wantValid bool
+	}{{
+		name:      "no volume list",
+		manifest:  manifest,
+		wantValid: false,
+	}, {
+		name:      "empty volume list",
+		manifest:  replaceInJSON(t, manifest, `"containers":[`, `"volumes":[],"containers":[`),
+		wantValid: true,
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			object := withServingDefaults(t, admissionv1.Update, mergeManifest(t, stored, test.manifest))
+			service := new(servingv1.Service)
+			if err := json.Unmarshal(toJSON(t, object), service); err != nil {
+				t.Fatalf("decode Knative Service: %v", err)
 			}
-		}
-		patch, err := jsonpatch.DecodePatch(response.Patch)
-		if err != nil {
-			a.Fatal(err)
-		}
-		if stored, err = patch.Apply(stored); err != nil {
-			a.Fatalf("the API server can't apply the patch %s: %v", response.Patch, err)
-		}
-	}
-	result := new(unstructured.Unstructured)
-	if err := result.UnmarshalJSON(stored); err != nil {
-		a.Fatal(err)
-	}
-	return result
-}
 
-// setServingsDefaults sets the defaults that the test relies on, and leaves what
-// the Go type lacks, as an API server without pruning would.
-func setServingsDefaults(t *testing.T, old, updated *unstructured.Unstructured) {
-	t.Helper()
-	service := new(servingv1.Service)
-	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(updated.Object, service); err != nil {
-		t.Fatal(err)
-	}
-	before := service.DeepCopy()
-	ctx := apis.WithinCreate(t.Context())
-	if old != nil {
-		ctx = apis.WithinUpdate(t.Context(), nil)
-	}
-	service.Spec.Template.SetDefaults(ctx)
-	spec := updated.Object["spec"].(map[string]any)
-	template, err := mergeChanges(spec["template"], &before.Spec.Template, &service.Spec.Template)
-	if err != nil {
-		t.Fatal(err)
-	}
-	spec["template"] = template
-}
-
-func object(t *testing.T, manifest string) *unstructured.Unstructured {
-	t.Helper()
-	object := &unstructured.Unstructured{}
-	if err := yaml.Unmarshal([]byte(manifest), &object.Object); err != nil {
-		t.Fatal(err)
-	}
-	return object
-}
-
-func written(t *testing.T, object *unstructured.Unstructured) string {
-	t.Helper()
-	data, err := yaml.Marshal(object.Object)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(data)
-}
-
-func raw(t *testing.T, object *unstructured.Unstructured) []byte {
-	t.Helper()
-	data, err := object.MarshalJSON()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return data
-}
-
-func containers(object *unstructured.Unstructured) (names []string) {
-	list, _, _ := unstructured.NestedSlice(object.Object, "spec", "template", "spec", "containers")
-	for _, container := range list {
-		names = append(names, container.(map[string]any)["name"].(string)+" "+container.(map[string]any)["image"].(string))
-	}
-	return names
-}
-
-func (a apiServer) same(what string, want, got *unstructured.Unstructured) {
-	a.Helper()
-	if diff := cmp.Diff(written(a.T, want), written(a.T, got)); diff != "" {
-		a.Errorf("%s (-want, +got): %s", what, diff)
+			err := service.Spec.Template.Validate(t.Context()).Filter(apis.ErrorLevel)
+			if gotValid := err == nil; gotValid != test.wantValid {
+				t.Errorf("got validation error %v, want valid = %t", err, test.wantValid)
+			}
+		})
 	}
 }
 
-// edited returns a copy in which a text is another one.
-func edited(t *testing.T, object *unstructured.Unstructured, from, to string) *unstructured.Unstructured {
-	t.Helper()
-	text := string(raw(t, object))
-	if !strings.Contains(text, from) {
-		t.Fatalf("there is no %s in %s", from, text)
-	}
-	changed := new(unstructured.Unstructured)
-	if err := changed.UnmarshalJSON([]byte(strings.Replace(text, from, to, 1))); err != nil {
-		t.Fatal(err)
-	}
-	return changed
-}
+// Merging a manifest while the webhook is unavailable removes the agent but leaves the injection record. The webhook
+// must not clean that up later, because that would create a Revision.
+func TestAdmitKeepsOrphanedInjectionRecord(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding())
+	manifest := withModelV2(t, newPredictor(t))
+	stored := mergeManifest(t, server.create(newPredictor(t)), manifest)
+	stored = withServingDefaults(t, admissionv1.Create, stored)
 
-// kserveReconciles updates a Knative Service as KServe's controller does: with what
-// a dry run made of its own object.
-func (a apiServer) kserveReconciles(stored, desired *unstructured.Unstructured) (dry, updated *unstructured.Unstructured) {
-	a.Helper()
-	dry = a.admit(stored, desired, true)
-	updated = stored.DeepCopy()
-	spec := dry.DeepCopy().Object["spec"].(map[string]any)
-	pod := spec["template"].(map[string]any)["spec"].(map[string]any)
-	if _, found := pod["enableServiceLinks"]; !found {
-		pod["enableServiceLinks"] = false
-	}
-	updated.Object["spec"] = spec
-	return dry, a.admit(stored, updated, false)
-}
-
-func TestAKnativeServiceGetsTheAgent(t *testing.T) {
-	api := newAPIServer(t, "agent:v1", payloads())
-	stored := api.admit(nil, object(t, kserves), false)
-	if want := []string{"kserve-container registry.example/model:v1", "sidenote-agent agent:v1"}; !slices.Equal(containers(stored), want) {
-		t.Errorf("the containers are %v, want %v", containers(stored), want)
-	}
-	for _, text := range []string{`"surprise":{"deep":null}`, `"surprise":[1]`, `"cpu":"1000m"`, `--metadata=team=a`, `url: http://broker.example`, `component: predictor`, `inferenceService: iris`, `"bindings.sidenote.dev/binding":"LoggerBinding payloads"`} {
-		if !strings.Contains(string(raw(t, stored)), text) {
-			t.Errorf("there is no %s in %s", text, raw(t, stored))
-		}
-	}
-	api.same("a dry run", stored, api.admit(nil, object(t, kserves), true))
-	api.same("asked again", stored, api.admit(nil, stored, false))
-}
-
-// A second Revision for the name could cost a GPU.
-func TestAServiceWithAGeneratedNameGetsTheAgentAtOnce(t *testing.T) {
-	api := newAPIServer(t, "agent:v1", payloads())
-	created := api.admit(nil, edited(t, object(t, kserves), `"name":"iris-predictor"`, `"generateName":"iris-"`), false)
-	if text := string(raw(t, created)); !strings.Contains(text, "sidenote-agent") || !strings.Contains(text, `/team-a/"`) {
-		t.Fatalf("no agent asks for settings of the namespace: %s", text)
-	}
-	created.SetName("iris-x7k2p")
-	api.same("an update", created, api.admit(created, created, false))
-}
-
-// include says whether a namespace has opted in.
-func (a apiServer) include(name, value string) {
-	a.Helper()
-	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{bindings.IncludeLabelKey: value}}}
-	if err := namespaceinformer.Get(a.ctx).Informer().GetIndexer().Update(namespace); err != nil {
-		a.Fatal(err)
+	for _, optIn := range []string{"false", "true"} {
+		server.setOptInLabel("team-a", optIn)
+		got := server.update(stored, mergeManifest(t, stored, manifest))
+		assertEqualObjects(t, "result with opt-in label "+optIn, got, stored)
 	}
 }
 
-// applied returns what a client sends that merges a manifest into what is stored, as kubectl and Flux do: lists of the
-// manifest replace those that are there.
-func applied(t *testing.T, stored, manifest *unstructured.Unstructured) *unstructured.Unstructured {
-	t.Helper()
-	merged, err := jsonpatch.MergePatch(raw(t, stored), raw(t, manifest))
-	if err != nil {
-		t.Fatal(err)
-	}
-	result := new(unstructured.Unstructured)
-	if err := result.UnmarshalJSON(merged); err != nil {
-		t.Fatal(err)
-	}
-	return result
-}
+// A copy of an injected Knative Service must end up the same as if it had been created from the user's manifest.
+func TestAdmitReinjectsCopiedService(t *testing.T) {
+	teamBBinding := newBinding("metadata: {namespace: team-b}", "status: {sink: {url: http://team-b.example}}")
+	server := newFakeAPIServer(t, "agent:v1", newBinding(), teamBBinding)
+	server.setOptInLabel("team-b", "true")
+	server.setOptInLabel("team-c", "true")
+	stored := server.create(newPredictor(t))
 
-// withVolumes has agents mount a token and a spool.
-const withVolumes = "{spec: {logger: {spool: {sizeLimit: 1Gi}}}, status: {sink: {audience: broker}}}"
+	tests := []struct {
+		name string
+		// The copy is made by replacing from with to in the JSON encoding.
+		from, to string
+		// wantSinkHost is empty if the copy must not have an agent.
+		wantSinkHost string
+	}{{
+		name:         "namespace with another binding",
+		from:         `"namespace":"team-a"`,
+		to:           `"namespace":"team-b"`,
+		wantSinkHost: "team-b.example",
+	}, {
+		name: "namespace without a binding",
+		from: `"namespace":"team-a"`,
+		to:   `"namespace":"team-c"`,
+	}, {
+		name: "namespace that has not opted in",
+		from: `"namespace":"team-a"`,
+		to:   `"namespace":"team-d"`,
+	}, {
+		name:         "different name",
+		from:         `"name":"iris-predictor"`,
+		to:           `"name":"copy"`,
+		wantSinkHost: "broker.example",
+	}, {
+		name: "labels no longer match the selector",
+		from: `"serving.kserve.io/inferenceservice":"iris"`,
+		to:   `"a":"b"`,
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			server := server.forSubtest(t)
+			want := server.create(replaceInJSON(t, newPredictor(t), test.from, test.to))
+			got := server.create(replaceInJSON(t, stored, test.from, test.to))
+			assertEqualObjects(t, "copy", got, want)
 
-// The next deployment in a namespace that opted out takes the agent with it, and the volumes that the manifest doesn't name.
-func TestTheAgentLeavesWithTheNextDeployment(t *testing.T) {
-	api := newAPIServer(t, "agent:v1", fixture.Patched(payloads(), withVolumes))
-	// A merge drops what is null.
-	manifest := edited(t, object(t, kserves), `{"deep":null}`, `{}`)
-	stored := api.admit(nil, manifest, false)
-	if !strings.Contains(string(raw(t, stored)), "sidenote-tokens") || !strings.Contains(string(raw(t, stored)), "sidenote-spool") {
-		t.Fatalf("the agent has no volumes: %s", raw(t, stored))
-	}
-	api.include("team-a", "false")
-	next := edited(t, manifest, "model:v1", "model:v2")
-	api.same("a new model", newAPIServer(t, "agent:v1").admit(nil, next, false), api.admit(stored, applied(t, stored, next), false))
-	api.same("without a change", stored, api.admit(stored, applied(t, stored, manifest), false))
-}
-
-// Without the webhook, Serving refuses volumes that stay, unless the manifest has a list of its own.
-func TestAnEmptyListOfVolumesGetsAnOwnerOut(t *testing.T) {
-	stored := newAPIServer(t, "agent:v1", fixture.Patched(payloads(), withVolumes)).admit(nil, object(t, kserves), false)
-	next := edited(t, object(t, kserves), "model:v1", "model:v2")
-	for manifest, isTaken := range map[*unstructured.Unstructured]bool{
-		next: false, edited(t, next, `"containers":[`, `"volumes":[],"containers":[`): true,
-	} {
-		sent, service := applied(t, stored, manifest), new(servingv1.Service)
-		setServingsDefaults(t, stored, sent)
-		if err := json.Unmarshal(raw(t, sent), service); err != nil {
-			t.Fatal(err)
-		}
-		if err := service.Spec.Template.Validate(t.Context()).Filter(apis.ErrorLevel); (err == nil) != isTaken {
-			t.Errorf("Serving takes %s: %v", raw(t, manifest), err)
-		}
-	}
-}
-
-// Without the webhook, an owner's manifest removes the agent and leaves the record. To remove that would create a Revision.
-func TestARecordThatLostItsAgentStays(t *testing.T) {
-	api := newAPIServer(t, "agent:v1", payloads())
-	next := edited(t, object(t, kserves), "model:v1", "model:v2")
-	stored := applied(t, api.admit(nil, object(t, kserves), false), next)
-	setServingsDefaults(t, nil, stored)
-	for _, included := range []string{"false", "true"} {
-		api.include("team-a", included)
-		api.same("included: "+included, stored, api.admit(stored, applied(t, stored, next), false))
+			if test.wantSinkHost != "" {
+				assertJSONContains(t, got, "sidenote-agent", test.wantSinkHost)
+			} else if data := toJSON(t, got); bytes.Contains(data, []byte("sidenote-agent")) {
+				t.Errorf("got %s, want no agent", data)
+			}
+		})
 	}
 }
 
-func TestACopyGetsTheAgentOfItsPlace(t *testing.T) {
-	const own = "own.example"
-	ofTeamB := payloads()
-	ofTeamB.Namespace, ofTeamB.Status.Sink.URL = "team-b", apis.HTTP(own)
-	api := newAPIServer(t, "agent:v1", payloads(), ofTeamB)
-	api.include("team-b", "true")
-	api.include("team-c", "true")
-	stored := api.admit(nil, object(t, kserves), false)
-	for what, test := range map[string]struct{ from, to, sink string }{
-		"in a namespace with a binding":      {`"namespace":"team-a"`, `"namespace":"team-b"`, own},
-		"in one without a binding":           {`"namespace":"team-a"`, `"namespace":"team-c"`, ""},
-		"in one that hasn't opted in":        {`"namespace":"team-a"`, `"namespace":"team-d"`, ""},
-		"with another name":                  {`"name":"iris-predictor"`, `"name":"copy"`, "broker.example"},
-		"that the binding no longer selects": {`"serving.kserve.io/inferenceservice":"iris"`, `"a":"b"`, ""},
-	} {
-		want := api.admit(nil, edited(t, object(t, kserves), test.from, test.to), false)
-		got := api.admit(nil, edited(t, stored, test.from, test.to), false)
-		api.same("a copy "+what, want, got)
-		if text := string(raw(t, got)); strings.Contains(text, "sidenote-agent") != (test.sink != "") || !strings.Contains(text, test.sink) {
-			t.Errorf("a copy %s should send to %q: %s", what, test.sink, text)
-		}
+// In every reconcile, KServe submits its desired Knative Service as a dry run and then replaces the whole spec with the
+// result. Neither request may change the stored template.
+func TestAdmitKeepsAgentAcrossKServeReconciles(t *testing.T) {
+	stored := newFakeAPIServer(t, "agent:v1", newBinding()).create(newPredictor(t))
+
+	servers := map[string]*fakeAPIServer{
+		"no change":       newFakeAPIServer(t, "agent:v1", newBinding()),
+		"new agent image": newFakeAPIServer(t, "agent:v2", newBinding()),
+		"binding deleted": newFakeAPIServer(t, "agent:v2"),
+	}
+	for name, server := range servers {
+		t.Run(name, func(t *testing.T) {
+			server := server.forSubtest(t)
+			for range 10 {
+				dryRunResult := server.dryRun(stored, newPredictor(t))
+				assertEqualObjects(t, "dry run result", dryRunResult, stored)
+
+				got := server.update(stored, newKServeUpdate(stored, dryRunResult))
+				assertEqualObjects(t, "update result", got, stored)
+			}
+		})
 	}
 }
 
-// KServe replaces the whole specification, in a dry run and then with what came of
-// it, at each of its reconciles.
-func TestWhatKServeReplacesKeepsItsAgent(t *testing.T) {
-	stored := newAPIServer(t, "agent:v1", payloads()).admit(nil, object(t, kserves), false)
-	for what, api := range map[string]apiServer{
-		"the same": newAPIServer(t, "agent:v1", payloads()), "a new agent": newAPIServer(t, "agent:v2", payloads()), "no binding": newAPIServer(t, "agent:v2"),
-	} {
-		for range 10 {
-			dry, updated := api.kserveReconciles(stored, object(t, kserves))
-			api.same(what+", the dry run", stored, dry)
-			api.same(what+", the update", stored, updated)
-		}
+// newKServeUpdate returns the object that KServe's controller submits after its dry run.
+func newKServeUpdate(stored, dryRunResult *unstructured.Unstructured) *unstructured.Unstructured {
+	spec := dryRunResult.DeepCopy().Object["spec"].(map[string]any)
+	podSpec := spec["template"].(map[string]any)["spec"].(map[string]any)
+	if _, found := podSpec["enableServiceLinks"]; !found {
+		podSpec["enableServiceLinks"] = false
+	}
+
+	update := stored.DeepCopy()
+	update.Object["spec"] = spec
+	return update
+}
+
+// Knative Serving's defaulting sees the manifest without the agent and records the user as lastModifier. Its validation
+// would then reject the update if the spec turns out to be unchanged.
+func TestAdmitRestoresLastModifier(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding())
+	manifest := newPredictor(t)
+	manifest.SetAnnotations(map[string]string{serving.UpdaterAnnotation: "user"})
+	stored := server.create(manifest)
+	stored.SetAnnotations(map[string]string{serving.UpdaterAnnotation: "controller"})
+
+	result := server.update(stored, manifest)
+	if got, want := result.GetAnnotations()[serving.UpdaterAnnotation], "controller"; got != want {
+		t.Errorf("unchanged spec: got lastModifier %q, want %q", got, want)
+	}
+
+	result = server.update(stored, withModelV2(t, manifest))
+	if got, want := result.GetAnnotations()[serving.UpdaterAnnotation], "user"; got != want {
+		t.Errorf("changed spec: got lastModifier %q, want %q", got, want)
 	}
 }
 
-// Serving's defaulting sees a manifest without the agent and writes who applies it.
-// Its validation then refuses a user who changed nothing.
-func TestTheOwnerMayApplyWhatTheControllerChanged(t *testing.T) {
-	api := newAPIServer(t, "agent:v1", payloads())
-	const by = `annotations: {serving.knative.dev/lastModifier: owner}, `
-	manifest := strings.Replace(kserves, "metadata: {", "metadata: {"+by, 1)
-	stored := edited(t, api.admit(nil, object(t, manifest), false), `"owner"`, `"controller"`)
-	for image, want := range map[string]string{"model:v1": "controller", "model:v2": "owner"} {
-		applied := api.admit(stored, object(t, strings.Replace(manifest, "model:v1", image, 1)), false)
-		if got := applied.GetAnnotations()[serving.UpdaterAnnotation]; got != want {
-			t.Errorf("%s was last changed by %q, want %q", image, got, want)
-		}
+// The controller updates running Knative Services to inject the agent. Its credentials must not allow any other change.
+func TestAdmitRestrictsControllerUpdates(t *testing.T) {
+	const (
+		modelImage = `"image":"registry.example/model:v1"`
+		agentImage = `"image":"agent:v1"`
+		otherImage = `"image":"other"`
+	)
+	serverWithBinding := newFakeAPIServer(t, "agent:v1", newBinding())
+	serverWithoutBinding := newFakeAPIServer(t, "agent:v1")
+	withoutAgent := serverWithoutBinding.create(newPredictor(t))
+	withAgent := serverWithBinding.create(withoutAgent)
+
+	tests := []struct {
+		name              string
+		server            *fakeAPIServer
+		oldObject, object *unstructured.Unstructured
+		want              *unstructured.Unstructured
+		wantRejection     bool
+	}{{
+		name:      "inject the agent",
+		server:    serverWithBinding,
+		oldObject: withoutAgent,
+		object:    withAgent,
+		want:      withAgent,
+	}, {
+		name:      "inject and change the model image",
+		server:    serverWithBinding,
+		oldObject: withoutAgent,
+		object:    replaceInJSON(t, withAgent, modelImage, otherImage),
+		want:      withAgent,
+	}, {
+		name:      "inject a different agent image",
+		server:    serverWithBinding,
+		oldObject: withoutAgent,
+		object:    replaceInJSON(t, withAgent, agentImage, otherImage),
+		want:      withAgent,
+	}, {
+		name:      "inject and change an unknown field",
+		server:    serverWithBinding,
+		oldObject: withoutAgent,
+		object:    replaceInJSON(t, withAgent, `"unknownField":[1]`, `"unknownField":[2]`),
+		want:      withAgent,
+	}, {
+		name:      "inject and change the service account",
+		server:    serverWithBinding,
+		oldObject: withoutAgent,
+		object:    replaceInJSON(t, withAgent, `"containers"`, `"serviceAccountName":"admin","containers"`),
+		want:      withAgent,
+	}, {
+		name:          "inject with a forged injection record",
+		server:        serverWithBinding,
+		oldObject:     withoutAgent,
+		object:        replaceInJSON(t, withAgent, `model:v1\"`, `other\"`),
+		wantRejection: true,
+	}, {
+		name:          "inject without a binding",
+		server:        serverWithoutBinding,
+		oldObject:     withoutAgent,
+		object:        withAgent,
+		wantRejection: true,
+	}, {
+		name:      "remove the agent without a binding",
+		server:    serverWithoutBinding,
+		oldObject: withAgent,
+		object:    withoutAgent,
+		want:      withoutAgent,
+	}, {
+		name:          "remove the agent despite a binding",
+		server:        serverWithBinding,
+		oldObject:     withAgent,
+		object:        withoutAgent,
+		wantRejection: true,
+	}, {
+		name:          "change the model image with an agent",
+		server:        serverWithBinding,
+		oldObject:     withAgent,
+		object:        replaceInJSON(t, withAgent, modelImage, otherImage),
+		wantRejection: true,
+	}, {
+		name:          "change the model image without an agent",
+		server:        serverWithoutBinding,
+		oldObject:     withoutAgent,
+		object:        replaceInJSON(t, withoutAgent, modelImage, otherImage),
+		wantRejection: true,
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			server := test.server.forSubtest(t)
+			request := &admissionv1.AdmissionRequest{
+				UID:       "1",
+				Operation: admissionv1.Update,
+				Namespace: "team-a",
+				Name:      "iris-predictor",
+				Object:    runtime.RawExtension{Raw: toJSON(t, test.object)},
+				OldObject: runtime.RawExtension{Raw: toJSON(t, test.oldObject)},
+			}
+			request.UserInfo.Username = "system:serviceaccount:" + system.Namespace() + ":controller"
+
+			if test.wantRejection {
+				if server.callWebhook(request).Allowed {
+					t.Error("got an allowed request, want a rejection")
+				}
+				return
+			}
+			assertEqualObjects(t, "result", server.mustAdmit(request), test.want)
+		})
 	}
 }
 
-// The controller gives running services the agent. Its token must not be of use for anything else.
-func TestTheControllerAddsTheAgentAndNothingElse(t *testing.T) {
-	unbound, api := newAPIServer(t, "agent:v1"), newAPIServer(t, "agent:v1", payloads())
-	without := unbound.admit(nil, object(t, kserves), false)
-	with := api.admit(nil, without, false)
-	const model, agent = `"image":"registry.example/model:v1"`, `"image":"agent:v1"`
-	for what, test := range map[string]struct {
-		api               apiServer
-		stored, sent, got *unstructured.Unstructured
-	}{
-		"the agent":                          {api, without, with, with},
-		"the agent, with another model":      {api, without, edited(t, with, model, `"image":"other"`), with},
-		"the agent, with another image":      {api, without, edited(t, with, agent, `"image":"other"`), with},
-		"the agent, with an unknown field":   {api, without, edited(t, with, `"surprise":[1]`, `"surprise":[2]`), with},
-		"the agent, as another user":         {api, without, edited(t, with, `"containers"`, `"serviceAccountName":"admin","containers"`), with},
-		"the agent, with another record":     {api, without, edited(t, with, `model:v1\"`, `other\"`), nil},
-		"the agent where no binding selects": {unbound, without, with, nil},
-		"no agent where no binding selects":  {unbound, with, without, without},
-		"no agent where a binding selects":   {api, with, without, nil},
-		"another model, with the agent":      {api, with, edited(t, with, model, `"image":"other"`), nil},
-		"another model, without an agent":    {unbound, without, edited(t, without, model, `"image":"other"`), nil},
-	} {
-		request := &admissionv1.AdmissionRequest{
-			UID: "1", Operation: admissionv1.Update, Namespace: "team-a", Name: "iris-predictor",
-			Object: runtime.RawExtension{Raw: raw(t, test.sent)}, OldObject: runtime.RawExtension{Raw: raw(t, test.stored)},
-		}
-		request.UserInfo.Username = "system:serviceaccount:" + system.Namespace() + ":controller"
-		if test.got != nil {
-			api.same(what, test.got, test.api.reply(request))
-		} else if response := test.api.impl.Reconciler.(knativewebhook.AdmissionController).Admit(api.ctx, request); response.Allowed {
-			t.Errorf("%s: it is permitted", what)
-		}
+func TestAdmitPassesThroughOtherRequests(t *testing.T) {
+	server := newFakeAPIServer(t, "agent:v1", newBinding())
+	predictor := newPredictor(t)
+	terminatingPredictor := replaceInJSON(t, predictor,
+		`"metadata":{`, `"metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z",`)
+
+	requests := map[string]*admissionv1.AdmissionRequest{
+		"delete": {
+			Operation: admissionv1.Delete,
+			OldObject: runtime.RawExtension{Raw: toJSON(t, predictor)},
+		},
+		"status update": {
+			Operation:   admissionv1.Update,
+			SubResource: "status",
+			Object:      runtime.RawExtension{Raw: toJSON(t, predictor)},
+		},
+		"terminating object": {
+			Operation: admissionv1.Update,
+			Object:    runtime.RawExtension{Raw: toJSON(t, terminatingPredictor)},
+		},
+		"object that fails to decode": {
+			Operation: admissionv1.Create,
+			Object:    runtime.RawExtension{Raw: []byte(`{"spec":{"template":{"spec":{"containers":7}}}}`)},
+		},
+		"object without a spec": {
+			Operation: admissionv1.Create,
+			Object:    runtime.RawExtension{Raw: []byte(`{"metadata":{"name":"a"}}`)},
+		},
+		"null object": {
+			Operation: admissionv1.Create,
+			Object:    runtime.RawExtension{Raw: []byte(`null`)},
+		},
+		"object that no binding selects": {
+			Operation: admissionv1.Create,
+			Namespace: "team-b",
+			Object:    runtime.RawExtension{Raw: toJSON(t, replaceInJSON(t, predictor, "team-a", "team-b"))},
+		},
+	}
+	for name, request := range requests {
+		t.Run(name, func(t *testing.T) {
+			response := server.callWebhook(request)
+			if !response.Allowed {
+				t.Errorf("got rejection %+v, want the request to be allowed", response.Result)
+			}
+			if len(response.Patch) > 0 {
+				t.Errorf("got patch %s, want none", response.Patch)
+			}
+		})
 	}
 }
 
-func TestARequestThatIsNotForTheWebhookPasses(t *testing.T) {
-	api := newAPIServer(t, "agent:v1", payloads())
-	valid := raw(t, object(t, kserves))
-	for what, request := range map[string]*admissionv1.AdmissionRequest{
-		"a deletion":                    {Operation: admissionv1.Delete, OldObject: runtime.RawExtension{Raw: valid}},
-		"a status":                      {Operation: admissionv1.Update, SubResource: "status", Object: runtime.RawExtension{Raw: valid}},
-		"an object that is being gone":  {Operation: admissionv1.Update, Object: runtime.RawExtension{Raw: []byte(strings.Replace(string(valid), `"metadata":{`, `"metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z",`, 1))}},
-		"one that Serving's type isn't": {Operation: admissionv1.Create, Object: runtime.RawExtension{Raw: []byte(`{"spec":{"template":{"spec":{"containers":7}}}}`)}},
-		"one without a spec":            {Operation: admissionv1.Create, Object: runtime.RawExtension{Raw: []byte(`{"metadata":{"name":"a"}}`)}},
-		"one that is nothing":           {Operation: admissionv1.Create, Object: runtime.RawExtension{Raw: []byte(`null`)}},
-		"one that nothing selects":      {Operation: admissionv1.Create, Namespace: "team-b", Object: runtime.RawExtension{Raw: []byte(strings.Replace(string(valid), "team-a", "team-b", 1))}},
-	} {
-		response := api.impl.Reconciler.(knativewebhook.AdmissionController).Admit(api.ctx, request)
-		if !response.Allowed || len(response.Patch) > 0 {
-			t.Errorf("%s: %+v %s", what, response.Result, response.Patch)
-		}
-	}
-}
+func TestInjectorInterfaces(t *testing.T) {
+	injector := newFakeAPIServer(t, "agent:v1").webhook.Reconciler
 
-// No request may reach the webhook before its caches are complete: a binding that
-// it doesn't see yet would lose its agents.
-func TestAdmissionWaitsForItsCaches(t *testing.T) {
-	api := newAPIServer(t, "agent:v1")
-	if _, stateless := api.impl.Reconciler.(knativewebhook.StatelessAdmissionController); stateless {
-		t.Error("the admission of Knative Services is stateless")
+	// A stateless webhook receives requests before its caches have synced. It would remove the agents of bindings that
+	// it does not see yet.
+	if _, ok := injector.(knativewebhook.StatelessAdmissionController); ok {
+		t.Errorf("got %T, which implements StatelessAdmissionController, want a type that does not", injector)
 	}
-	if _, aware := api.impl.Reconciler.(pkgreconciler.LeaderAware); !aware {
-		t.Error("each replica writes the configuration")
+	// Only the leader may update the MutatingWebhookConfiguration.
+	if _, ok := injector.(pkgreconciler.LeaderAware); !ok {
+		t.Errorf("got %T, want a type that implements LeaderAware", injector)
 	}
 }

@@ -26,54 +26,119 @@ import (
 	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-func TestTheUserOfARequestMayGetEachSink(t *testing.T) {
-	foreign, own := InferenceService(Logger("sink: "+Broker("default, namespace: a"))), InferenceService(Logger("sink: "+Broker("default")))
-	deadLetters := InferenceService(Logger("delivery: {deadLetterSink: " + Broker("default, namespace: a") + "}"))
-	binding := &v1alpha1.ClusterLoggerBinding{Spec: v1alpha1.ClusterLoggerBindingSpec{Binding: v1alpha1.Binding{Logger: foreign.Spec.Predictor.Logger}}}
-	for what, test := range map[string]struct {
-		mode    config.CrossNamespaceSinks
-		old     *v1beta1.InferenceService
-		updated apis.Validatable
-		// allowed is whether the user may get the sink.
-		allowed bool
-		failure error
-		says    string
-	}{
-		"one of another namespace":       {config.CrossNamespaceReview, nil, foreign, false, nil, `user "jane" cannot get Broker a/default`},
-		"a dead letter sink":             {config.CrossNamespaceReview, nil, deadLetters, false, nil, "Broker a/default"},
-		"that of a cluster's binding":    {config.CrossNamespaceReview, nil, binding, false, nil, "Broker a/default"},
-		"a permitted one":                {config.CrossNamespaceReview, nil, foreign, true, nil, ""},
-		"one of its own namespace":       {config.CrossNamespaceReview, nil, own, false, nil, ""},
-		"one that was there":             {config.CrossNamespaceReview, foreign, foreign, false, nil, ""},
-		"without reviews":                {config.CrossNamespaceAllowed, nil, foreign, false, nil, ""},
-		"an API server without a review": {config.CrossNamespaceReview, nil, foreign, true, errors.New("down"), "down"},
-	} {
-		client := fakekube.NewClientset()
-		client.PrependReactor("create", "subjectaccessreviews", func(action clienttesting.Action) (bool, runtime.Object, error) {
-			review := action.(clienttesting.CreateAction).GetObject().(*authorizationv1.SubjectAccessReview).DeepCopy()
-			wanted := authorizationv1.SubjectAccessReviewSpec{
-				User: "jane", Groups: []string{"team"}, Extra: map[string]authorizationv1.ExtraValue{"scope": {"x"}},
-				ResourceAttributes: &authorizationv1.ResourceAttributes{
-					Verb: "get", Group: "eventing.knative.dev", Version: "v1", Resource: "brokers", Name: "default", Namespace: "a",
-				},
+func TestReviewSink(t *testing.T) {
+	otherBroker := Broker("default, namespace: other")
+	withLocalSink := InferenceService(Logger("sink: " + Broker("default")))
+	withCrossNamespaceSink := InferenceService(Logger("sink: " + otherBroker))
+	withCrossNamespaceDeadLetters := InferenceService(Logger("delivery: {deadLetterSink: " + otherBroker + "}"))
+	clusterBinding := new(v1alpha1.ClusterLoggerBinding)
+	clusterBinding.Spec.Logger = withCrossNamespaceSink.Spec.Predictor.Logger
+
+	tests := []struct {
+		name      string
+		policy    config.CrossNamespaceSinks
+		oldObject *v1beta1.InferenceService
+		object    apis.Validatable
+		// accessAllowed and reviewErr are the API server's response to a SubjectAccessReview.
+		accessAllowed bool
+		reviewErr     error
+		// wantErr is a substring of the validation error, or empty if the object is valid.
+		wantErr string
+	}{{
+		name:    "sink access denied",
+		policy:  config.CrossNamespaceReview,
+		object:  withCrossNamespaceSink,
+		wantErr: `user "developer" cannot get Broker other/default`,
+	}, {
+		name:    "dead letter sink access denied",
+		policy:  config.CrossNamespaceReview,
+		object:  withCrossNamespaceDeadLetters,
+		wantErr: "Broker other/default",
+	}, {
+		name:    "ClusterLoggerBinding sink access denied",
+		policy:  config.CrossNamespaceReview,
+		object:  clusterBinding,
+		wantErr: "Broker other/default",
+	}, {
+		name:          "sink access allowed",
+		policy:        config.CrossNamespaceReview,
+		object:        withCrossNamespaceSink,
+		accessAllowed: true,
+	}, {
+		name:   "sink in the same namespace is not reviewed",
+		policy: config.CrossNamespaceReview,
+		object: withLocalSink,
+	}, {
+		name:      "unchanged sink is not reviewed",
+		policy:    config.CrossNamespaceReview,
+		oldObject: withCrossNamespaceSink,
+		object:    withCrossNamespaceSink,
+	}, {
+		name:   "policy requires no review",
+		policy: config.CrossNamespaceAllowed,
+		object: withCrossNamespaceSink,
+	}, {
+		name:          "review request fails",
+		policy:        config.CrossNamespaceReview,
+		object:        withCrossNamespaceSink,
+		accessAllowed: true,
+		reviewErr:     errors.New("API server unavailable"),
+		wantErr:       "API server unavailable",
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			clusterConfig := config.FromContextOrDefaults(t.Context())
+			clusterConfig.Logger.CrossNamespaceSinks = test.policy
+
+			ctx := config.ToContext(t.Context(), clusterConfig)
+			ctx = context.WithValue(ctx, kubeclient.Key{}, newAccessReviewClient(t, test.accessAllowed, test.reviewErr))
+			ctx = v1beta1.WithSinkReview(apis.AllowDifferentNamespace(ctx), reviewSink)
+			ctx = apis.WithUserInfo(ctx, &authenticationv1.UserInfo{
+				Username: "developer",
+				Groups:   []string{"team"},
+				Extra:    map[string]authenticationv1.ExtraValue{"scope": {"x"}},
+			})
+			if test.oldObject != nil {
+				ctx = apis.WithinUpdate(ctx, test.oldObject)
 			}
-			if diff := cmp.Diff(wanted, review.Spec); diff != "" {
-				t.Errorf("the review (-want, +got): %s", diff)
+
+			err := test.object.Validate(ctx).Filter(apis.ErrorLevel)
+			switch {
+			case test.wantErr == "" && err != nil:
+				t.Errorf("got error %v, want none", err)
+			case test.wantErr != "" && (err == nil || !strings.Contains(err.Error(), test.wantErr)):
+				t.Errorf("got error %v, want one that contains %q", err, test.wantErr)
 			}
-			review.Status.Allowed = test.allowed
-			return true, review, test.failure
 		})
-		settings := config.FromContextOrDefaults(t.Context())
-		settings.Logger.CrossNamespaceSinks = test.mode
-		ctx := context.WithValue(config.ToContext(t.Context(), settings), kubeclient.Key{}, client)
-		ctx = v1beta1.WithSinkReview(apis.AllowDifferentNamespace(ctx), reviewSink)
-		ctx = apis.WithUserInfo(ctx, &authenticationv1.UserInfo{Username: "jane", Groups: []string{"team"}, Extra: map[string]authenticationv1.ExtraValue{"scope": {"x"}}})
-		if test.old != nil {
-			ctx = apis.WithinUpdate(ctx, test.old)
-		}
-		err := test.updated.Validate(ctx).Filter(apis.ErrorLevel)
-		if (err == nil) != (test.says == "") || err != nil && !strings.Contains(err.Error(), test.says) {
-			t.Errorf("%s: %v, want %q", what, err, test.says)
-		}
 	}
+}
+
+// newAccessReviewClient returns a client that checks the spec of each SubjectAccessReview and responds with allowed and
+// err.
+func newAccessReviewClient(t *testing.T, allowed bool, err error) *fakekube.Clientset {
+	wantSpec := authorizationv1.SubjectAccessReviewSpec{
+		User:   "developer",
+		Groups: []string{"team"},
+		Extra:  map[string]authorizationv1.ExtraValue{"scope": {"x"}},
+		ResourceAttributes: &authorizationv1.ResourceAttributes{
+			Verb:      "get",
+			Group:     "eventing.knative.dev",
+			Version:   "v1",
+			Resource:  "brokers",
+			Namespace: "other",
+			Name:      "default",
+		},
+	}
+	handleReview := func(action clienttesting.Action) (bool, runtime.Object, error) {
+		review := action.(clienttesting.CreateAction).GetObject().(*authorizationv1.SubjectAccessReview).DeepCopy()
+		if diff := cmp.Diff(wantSpec, review.Spec); diff != "" {
+			t.Errorf("unexpected SubjectAccessReview (-want, +got): %s", diff)
+		}
+		review.Status.Allowed = allowed
+		return true, review, err
+	}
+
+	client := fakekube.NewClientset()
+	client.PrependReactor("create", "subjectaccessreviews", handleReview)
+	return client
 }
