@@ -10,43 +10,53 @@ import (
 	"sync"
 )
 
-// leastReused is the capacity from which it is cheaper to keep a buffer than to have it collected.
-const leastReused = 1 << 10
+const (
+	// minPooledBytes is the smallest buffer for which pooling is cheaper than garbage collection.
+	minPooledBytes = 1 << 10
+	// classesPerDoubling is the number of size classes between one power of two and the next.
+	classesPerDoubling = 8
+)
 
-// free has the buffers that nobody uses, by their capacities. The collector empties it.
-var free [64 * 8]sync.Pool
+// bufferPools holds unused buffers, indexed by size class. The garbage collector drains the pools.
+var bufferPools [64 * classesPerDoubling]sync.Pool
 
-// BufferCapacity returns the capacity of a buffer for so many bytes. There are eight in each doubling, so it is at most an eighth
-// more, as that of any allocation is.
-func BufferCapacity(bytes int64) int64 {
-	capacity, _ := classOf(bytes)
+// BufferCapacity returns the capacity of the buffer that GetBuffer returns for size bytes. It exceeds size by at most
+// 1/8, which is similar to the rounding of Go's allocator.
+func BufferCapacity(size int64) int64 {
+	capacity, _ := sizeClass(size)
 	return capacity
 }
 
-func classOf(bytes int64) (capacity int64, pool *sync.Pool) {
-	if bytes < leastReused {
-		return bytes, nil
+// sizeClass rounds size up to its size class. The pool is nil if the size is too small to be pooled.
+func sizeClass(size int64) (capacity int64, pool *sync.Pool) {
+	if size < minPooledBytes {
+		return size, nil
 	}
-	shift := bits.Len64(uint64(bytes-1)) - 4
-	steps := (bytes-1)>>shift + 1 // From 9 to 16.
-	return steps << shift, &free[8*shift+int(steps)-9]
+
+	// Keep the four most significant bits, rounding up. The capacity is then 9 to 16 units of 1<<shift bytes.
+	shift := bits.Len64(uint64(size-1)) - 4
+	units := (size-1)>>shift + 1
+	index := classesPerDoubling*shift + int(units) - (classesPerDoubling + 1)
+	return units << shift, &bufferPools[index]
 }
 
-// GetBuffer returns an empty buffer with the Capacity for so many bytes. Behind its length there may be an earlier body.
-func GetBuffer(bytes int64) []byte {
-	capacity, pool := classOf(bytes)
+// GetBuffer returns an empty buffer with a capacity of BufferCapacity(size). The buffer is not zeroed: its capacity
+// may still contain an earlier body.
+func GetBuffer(size int64) []byte {
+	capacity, pool := sizeClass(size)
 	if pool != nil {
-		if buffer, found := pool.Get().(*[]byte); found {
+		if buffer, ok := pool.Get().(*[]byte); ok {
 			return (*buffer)[:0]
 		}
 	}
 	return make([]byte, 0, capacity)
 }
 
-// PutBuffer gives a buffer to a later call of Buffer. Nothing may read or write it any more. Where that isn't certain, leave
-// the buffer to the collector.
+// PutBuffer makes a buffer available to GetBuffer, if its capacity matches a size class. Nothing may read or write
+// the buffer afterwards. When in doubt, leave the buffer to the garbage collector.
 func PutBuffer(buffer []byte) {
-	if capacity, pool := classOf(int64(cap(buffer))); pool != nil && capacity == int64(cap(buffer)) {
+	capacity, pool := sizeClass(int64(cap(buffer)))
+	if pool != nil && capacity == int64(cap(buffer)) {
 		pool.Put(&buffer)
 	}
 }

@@ -11,14 +11,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
 )
 
-// TestABufferIsEmptyAndAsLargeAsItsReservation, whatever was given back before.
-func TestABufferIsEmptyAndAsLargeAsItsReservation(t *testing.T) {
-	for bytes := int64(0); bytes < 1<<20; bytes += 1 + bytes/100 {
-		memory.PutBuffer(make([]byte, bytes))
-		buffer, capacity := memory.GetBuffer(bytes), memory.BufferCapacity(bytes)
-		if len(buffer) > 0 || int64(cap(buffer)) != capacity || capacity < bytes || capacity > bytes+bytes/8 {
-			t.Fatalf("for %d bytes: a capacity of %d, and a buffer with %d of %d", bytes, capacity, len(buffer), cap(buffer))
+// Callers reserve BufferCapacity bytes, so GetBuffer must return exactly that, whatever is in the pools.
+func TestGetBufferLengthAndCapacity(t *testing.T) {
+	for size := int64(0); size < 1<<20; size += 1 + size/100 {
+		capacity := memory.BufferCapacity(size)
+		if maxCapacity := size + size/8; capacity < size || capacity > maxCapacity {
+			t.Fatalf("BufferCapacity(%d): got %d, want %d to %d", size, capacity, size, maxCapacity)
 		}
-		memory.PutBuffer(buffer[:bytes])
+
+		memory.PutBuffer(make([]byte, size))
+		buffer := memory.GetBuffer(size)
+		if len(buffer) != 0 || int64(cap(buffer)) != capacity {
+			t.Fatalf("GetBuffer(%d): got length %d and capacity %d, want 0 and %d", size, len(buffer), cap(buffer), capacity)
+		}
+		memory.PutBuffer(buffer[:size])
 	}
 }

@@ -3,83 +3,97 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package memory bounds the bytes that an agent holds for events.
+// Package memory limits the memory that the agent uses for bodies and events, and pools their buffers.
 package memory
 
 import "sync/atomic"
 
-// Limiter is a number of bytes that bodies and events share: those that still flow, those that are built and
-// those that wait for the sink. It never blocks: what has no room is not kept. It is safe for concurrent use.
+// headroomDivisor determines the share of the limit (1/16) that bodies cannot use.
+const headroomDivisor = 16
+
+// Limiter tracks the bytes held by bodies that are being captured, by events that are being built, and by events that
+// are waiting for delivery. It never blocks: a reservation that would exceed the limit fails. It is safe for
+// concurrent use.
 type Limiter struct {
 	limit int64
 	used  atomic.Int64
 }
 
-// NewLimiter returns a budget of limit bytes.
-func NewLimiter(limit int64) *Limiter { return &Limiter{limit: limit} }
+// NewLimiter returns a Limiter that allows up to limit bytes to be reserved.
+func NewLimiter(limit int64) *Limiter {
+	return &Limiter{limit: limit}
+}
 
-// Used is what is reserved now, in bytes.
-func (b *Limiter) Used() int64 { return b.used.Load() }
+// Used returns the number of bytes that are currently reserved.
+func (l *Limiter) Used() int64 {
+	return l.used.Load()
+}
 
-// Limit is the size of the whole budget, in bytes.
-func (b *Limiter) Limit() int64 { return b.limit }
+// Limit returns the maximum number of bytes that can be reserved.
+func (l *Limiter) Limit() int64 {
+	return l.limit
+}
 
-// Reserve returns a reservation of n bytes, or nil if there is no room.
-func (b *Limiter) Reserve(n int64) *Reservation {
-	r := &Reservation{budget: b}
-	if !r.Resize(n) {
+// Reserve reserves size bytes. It returns nil if that would exceed the limit.
+func (l *Limiter) Reserve(size int64) *Reservation {
+	reservation := &Reservation{limiter: l}
+	if !reservation.Resize(size) {
 		return nil
 	}
-	return r
+	return reservation
 }
 
-// Reservation is what a body or an event holds of a budget. It goes with the bytes from owner to owner, and the
-// last one releases it. Only one owner may use it at a time. Nil holds nothing.
+// Reservation is the share of a Limiter that one body or event holds. Its ownership moves with the data, and the last
+// owner releases it. It is not safe for concurrent use. Release and Bytes can be called on a nil Reservation.
 type Reservation struct {
-	budget *Limiter
-	bytes  int64
+	limiter *Limiter
+	size    int64
 }
 
-// Resize has it hold n bytes, and reports whether there was room. Without room it stays as it is. There always
-// is for fewer bytes.
-func (r *Reservation) Resize(n int64) bool { return r.resize(n, r.budget.limit) }
-
-// ResizeForBody is Resize, but leaves a sixteenth of the budget free. Otherwise there would be no room for the next
-// events, even without their bodies.
-func (r *Reservation) ResizeForBody(n int64) bool {
-	return r.resize(n, r.budget.limit-r.budget.limit/16)
+// Resize changes the reservation to size bytes and reports whether it succeeded. If that would exceed the limit, the
+// reservation is unchanged. Shrinking always succeeds.
+func (r *Reservation) Resize(size int64) bool {
+	return r.resize(size, r.limiter.limit)
 }
 
-func (r *Reservation) resize(n, limit int64) bool {
-	for more := n - r.bytes; ; {
-		used := r.budget.used.Load()
-		if more > 0 && more > limit-used {
+// ResizeForBody is like Resize, but leaves 1/16 of the limit free. With that headroom, events can still be sent
+// without their bodies when memory is low.
+func (r *Reservation) ResizeForBody(size int64) bool {
+	headroom := r.limiter.limit / headroomDivisor
+	return r.resize(size, r.limiter.limit-headroom)
+}
+
+func (r *Reservation) resize(size, limit int64) bool {
+	delta := size - r.size
+	for {
+		used := r.limiter.used.Load()
+		if delta > 0 && delta > limit-used {
 			return false
 		}
-		if r.budget.used.CompareAndSwap(used, used+more) {
-			r.bytes = n
+		if r.limiter.used.CompareAndSwap(used, used+delta) {
+			r.size = size
 			return true
 		}
 	}
 }
 
-// Split returns a part of n bytes, which has an owner of its own.
-func (r *Reservation) Split(n int64) *Reservation {
-	r.bytes -= n
-	return &Reservation{budget: r.budget, bytes: n}
+// Split moves size bytes, which must not exceed r.Bytes(), into a new reservation that is released separately.
+func (r *Reservation) Split(size int64) *Reservation {
+	r.size -= size
+	return &Reservation{limiter: r.limiter, size: size}
 }
 
-// Release gives everything back. Another call does nothing.
+// Release returns the reserved bytes to the Limiter. It is idempotent.
 func (r *Reservation) Release() {
 	if r != nil {
 		r.Resize(0)
 	}
 }
 
-// Bytes is what it holds.
+// Bytes returns the size of the reservation.
 func (r *Reservation) Bytes() int64 {
 	if r == nil {
 		return 0
 	}
-	return r.bytes
+	return r.size
 }
