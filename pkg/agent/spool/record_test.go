@@ -16,13 +16,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
 )
 
-// readOnlyRecord opens the spool in directory and returns its only record.
-func readOnlyRecord(t *testing.T, directory string) spool.Record {
+// readSingleRecord opens the spool in directory and returns its only record.
+func readSingleRecord(t *testing.T, directory string) spool.Record {
 	t.Helper()
-	s, err := spool.Open(directory, 1<<30)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openSpool(t, directory, largeLimit)
 	segment, maxBytes := s.Next()
 	if segment == nil {
 		t.Fatal("got no segment, want one")
@@ -48,7 +45,7 @@ func checkEventsEqual(t *testing.T, got, want *event.Event) {
 		t.Errorf("got content type %q, want %q", got.DataContentType(), want.DataContentType())
 	}
 	if !bytes.Equal(got.Data(), want.Data()) || (got.Data() == nil) != (want.Data() == nil) {
-		t.Errorf("got data %#v, want %#v", got.Data(), want.Data())
+		t.Errorf("got data %.100q (nil: %t), want %.100q", got.Data(), got.Data() == nil, want.Data())
 	}
 }
 
@@ -81,15 +78,12 @@ func TestRecordRoundTrip(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			event.SetSequence(want, 42)
 			directory := t.TempDir()
-			s, err := spool.Open(directory, 1<<30)
-			if err != nil {
-				t.Fatal(err)
-			}
+			s := openSpool(t, directory, largeLimit)
 			if err := s.Write([]spool.Record{{Sequence: 42, Event: want}}); err != nil {
 				t.Fatal(err)
 			}
 
-			record := readOnlyRecord(t, directory)
+			record := readSingleRecord(t, directory)
 			if record.Sequence != 42 {
 				t.Errorf("got sequence number %d, want 42", record.Sequence)
 			}
@@ -107,5 +101,5 @@ func TestReadSegmentFromEarlierVersion(t *testing.T) {
 
 	want := event.New(unusualAttributes(), "text/plain", []byte("\x00\xff"))
 	event.SetSequence(want, 42)
-	checkEventsEqual(t, readOnlyRecord(t, directory).Event, want)
+	checkEventsEqual(t, readSingleRecord(t, directory).Event, want)
 }

@@ -23,232 +23,308 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
 )
 
-const plenty = 1 << 30
+// largeLimit is a size limit that no test reaches.
+const largeLimit = 1 << 30
 
-// made returns an event whose data follow from its number.
-func made(number uint64, size int) *event.Event {
-	e := event.New([]event.Attribute{{Name: "id", Value: fmt.Sprint(number)}, {Name: "team", Value: "東京"}},
-		"text/plain", bytes.Repeat([]byte{byte(number)}, size))
-	event.SetSequence(e, number)
+// newEvent returns an event whose contents are derived from its sequence number.
+func newEvent(sequence uint64, dataSize int) *event.Event {
+	attributes := []event.Attribute{
+		{Name: "id", Value: fmt.Sprint(sequence)},
+		{Name: "team", Value: "東京"},
+	}
+	e := event.New(attributes, "text/plain", bytes.Repeat([]byte{byte(sequence)}, dataSize))
+	event.SetSequence(e, sequence)
 	return e
 }
 
-func open(t *testing.T, directory string, limit int64) *spool.Spool {
+func newRecords(dataSize int, sequences ...uint64) []spool.Record {
+	var records []spool.Record
+	for _, sequence := range sequences {
+		records = append(records, spool.Record{Sequence: sequence, Event: newEvent(sequence, dataSize)})
+	}
+	return records
+}
+
+func openSpool(t *testing.T, directory string, maxBytes int64) *spool.Spool {
 	t.Helper()
-	s, err := spool.Open(directory, limit)
+	s, err := spool.Open(directory, maxBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-// records are the events with these numbers, for one file.
-func records(size int, numbers ...uint64) (all []spool.Record) {
-	for _, n := range numbers {
-		all = append(all, spool.Record{Sequence: n, Event: made(n, size)})
-	}
-	return all
-}
-
-func write(t *testing.T, s *spool.Spool, numbers ...uint64) {
+func writeSegment(t *testing.T, s *spool.Spool, sequences ...uint64) {
 	t.Helper()
-	if err := s.Write(records(1000, numbers...)); err != nil {
+	if err := s.Write(newRecords(1000, sequences...)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// readAll reads what there is, ends it, and checks that each event is as it was written.
-func readAll(t *testing.T, s *spool.Spool) (numbers []uint64) {
+// drain reads, verifies and acknowledges all records, and returns their sequence numbers.
+func drain(t *testing.T, s *spool.Spool) []uint64 {
 	t.Helper()
-	for file, bytes := s.Next(); file != nil; file, bytes = s.Next() {
-		for _, r := range s.Read(file) {
-			bytes -= r.Bytes()
-			want := made(r.Sequence, len(r.Event.Data()))
-			if got, want := fmt.Sprint(r.Event), fmt.Sprint(want); got != want {
-				t.Fatalf("event %d came back as %.200s", r.Sequence, got)
-			}
-			numbers = append(numbers, r.Sequence)
-			s.Ack(file)
+	var sequences []uint64
+	for {
+		segment, maxBytes := s.Next()
+		if segment == nil {
+			return sequences
 		}
-		if bytes < 0 {
-			t.Fatalf("the events hold %d bytes more than was said", -bytes)
+
+		var totalBytes int64
+		for _, record := range s.Read(segment) {
+			checkEventsEqual(t, record.Event, newEvent(record.Sequence, len(record.Event.Data())))
+			totalBytes += record.Bytes()
+			sequences = append(sequences, record.Sequence)
+			s.Ack(segment)
+		}
+		if totalBytes > maxBytes {
+			t.Fatalf("got records of %d bytes, want at most the %d that Next returned", totalBytes, maxBytes)
 		}
 	}
-	return numbers
 }
 
-func files(t *testing.T, directory string) []string {
+func checkDrainOrder(t *testing.T, s *spool.Spool, want ...uint64) {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(directory, "*.events"))
+	if got := drain(t, s); !slices.Equal(got, want) {
+		t.Errorf("got sequence numbers %v, want %v", got, want)
+	}
+}
+
+func listSegmentFiles(t *testing.T, directory string) []string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(directory, "*.events"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return names
+	return paths
 }
 
-func TestNewEventsDoNotWaitForOldOnes(t *testing.T) {
+func TestNewestSegmentIsReadFirst(t *testing.T) {
 	directory := t.TempDir()
-	s := open(t, directory, plenty)
-	write(t, s, 1, 2)
-	write(t, s, 3, 4)
-	if got := fmt.Sprint(readAll(t, s)); got != "[3 4 1 2]" {
-		t.Errorf("the events came back as %s", got)
+	s := openSpool(t, directory, largeLimit)
+	writeSegment(t, s, 1, 2)
+	writeSegment(t, s, 3, 4)
+
+	checkDrainOrder(t, s, 3, 4, 1, 2)
+
+	if got := listSegmentFiles(t, directory); len(got) > 0 {
+		t.Errorf("got files %v after acknowledging all events, want none", got)
 	}
-	if left := files(t, directory); len(left) > 0 || s.Stats().Unread != 0 || s.Stats().Bytes != 0 {
-		t.Errorf("all events have ended, and %v is left: %+v", left, s.Stats())
+	if got := s.Stats(); got.Unread != 0 || got.Bytes != 0 {
+		t.Errorf("got %+v, want Unread and Bytes to be 0", got)
 	}
 }
 
-// TestALaterProcessHasWhatDidNotEnd, and counts no loss where events have ended.
-func TestALaterProcessHasWhatDidNotEnd(t *testing.T) {
+func TestOpenRecoversUnacknowledgedSegments(t *testing.T) {
 	directory := t.TempDir()
-	s := open(t, directory, plenty)
-	write(t, s, 1, 2, 3)
-	write(t, s, 4, 5)
-	write(t, s, 6, 7)
+	s := openSpool(t, directory, largeLimit)
+	writeSegment(t, s, 1, 2, 3)
+	writeSegment(t, s, 4, 5)
+	writeSegment(t, s, 6, 7)
+
+	// Acknowledge one event of the newest segment, and both events of the middle one.
 	newest, _ := s.Next()
 	s.Read(newest)
 	s.Ack(newest)
-	next, _ := s.Next()
-	s.Read(next)
-	s.Ack(next)
-	s.Ack(next)
-	// Nobody closes it.
-	s = open(t, directory, plenty)
-	write(t, s, 8)
-	if got := fmt.Sprint(readAll(t, s)); got != "[8 6 7 1 2 3]" {
-		t.Errorf("the events came back as %s", got)
-	}
-	if stats := s.Stats(); stats.Recovered != 5 || stats.Lost != 0 {
-		t.Errorf("five events were there, and none is lost: %+v", stats)
+	middle, _ := s.Next()
+	s.Read(middle)
+	s.Ack(middle)
+	s.Ack(middle)
+
+	// Reopen the directory as if the process had crashed.
+	s = openSpool(t, directory, largeLimit)
+	writeSegment(t, s, 8)
+
+	checkDrainOrder(t, s, 8, 6, 7, 1, 2, 3)
+	if got := s.Stats(); got.Recovered != 5 || got.Lost != 0 {
+		t.Errorf("got %+v, want 5 recovered and 0 lost", got)
 	}
 }
 
-func TestTheOldestMakeRoom(t *testing.T) {
+func TestFullSpoolDropsOldestSegments(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for the race detector")
 	}
-	const limit = 3 << 20
-	s := open(t, t.TempDir(), limit)
-	for n := range uint64(1000) {
-		write(t, s, 4*n, 4*n+1, 4*n+2, 4*n+3)
-		if bytes := s.Stats().Bytes; bytes > limit {
-			t.Fatalf("the files have %d bytes", bytes)
+	const maxBytes = 3 << 20
+	const eventCount = 4000
+
+	s := openSpool(t, t.TempDir(), maxBytes)
+	for first := uint64(0); first < eventCount; first += 4 {
+		writeSegment(t, s, first, first+1, first+2, first+3)
+		if got := s.Stats().Bytes; got > maxBytes {
+			t.Fatalf("got %d bytes on disk, want at most %d", got, maxBytes)
 		}
 	}
-	if err := s.Write(records(limit, 1)); err != nil {
+	// An event that is larger than the spool is lost, and does not displace the others.
+	if err := s.Write(newRecords(maxBytes, 1)); err != nil {
 		t.Fatal(err)
 	}
-	stats, kept := s.Stats(), readAll(t, s)
-	if stats.Lost == 1 || stats.Lost+stats.Unread != 4001 || len(kept) != int(stats.Unread) || slices.Min(kept) != 4000-stats.Unread {
-		t.Errorf("%d events came back, from %d on: %+v", len(kept), slices.Min(kept), stats)
+
+	stats := s.Stats()
+	if stats.Lost <= 1 {
+		t.Errorf("got %d lost events, want the oldest ones in addition to the oversized one", stats.Lost)
+	}
+	if got, want := stats.Lost+stats.Unread, uint64(eventCount+1); got != want {
+		t.Errorf("got %d lost or unread events, want %d", got, want)
+	}
+
+	sequences := drain(t, s)
+	if len(sequences) == 0 || len(sequences) != int(stats.Unread) {
+		t.Fatalf("got %d events, want %d and at least one", len(sequences), stats.Unread)
+	}
+	if got, want := slices.Min(sequences), eventCount-stats.Unread; got != want {
+		t.Errorf("got oldest sequence number %d, want %d", got, want)
 	}
 }
 
-// TestDamage: whatever happens to a file, its own events are lost at most. They are counted, and no
-// event comes back that wasn't written.
-func TestDamage(t *testing.T) {
-	for name, damage := range map[string]func(content []byte) []byte{
-		"a flipped bit":        func(c []byte) []byte { c[rand.IntN(len(c))] ^= 1 << rand.IntN(8); return c },
-		"zeros":                func(c []byte) []byte { clear(c[rand.IntN(len(c)):]); return c },
-		"a short file":         func(c []byte) []byte { return c[:rand.IntN(len(c))] },
-		"nothing in it":        func([]byte) []byte { return nil },
-		"something else":       func(c []byte) []byte { return bytes.Repeat([]byte("x"), len(c)) },
-		"something at its end": func(c []byte) []byte { return append(c, "something"...) },
-	} {
-		for range 20 {
-			directory := t.TempDir()
-			s := open(t, directory, plenty)
-			for file := range uint64(3) {
-				write(t, s, 3*file+1, 3*file+2, 3*file+3)
+// A corrupt segment loses at most its own events. They are counted, and Read never returns corrupt data.
+func TestCorruptSegment(t *testing.T) {
+	corruptions := map[string]func(content []byte) []byte{
+		"flipped bit": func(content []byte) []byte {
+			content[rand.IntN(len(content))] ^= 1 << rand.IntN(8)
+			return content
+		},
+		"zeroed tail": func(content []byte) []byte {
+			clear(content[rand.IntN(len(content)):])
+			return content
+		},
+		"truncated":        func(content []byte) []byte { return content[:rand.IntN(len(content))] },
+		"empty":            func([]byte) []byte { return nil },
+		"overwritten":      func(content []byte) []byte { return bytes.Repeat([]byte("x"), len(content)) },
+		"trailing garbage": func(content []byte) []byte { return append(content, "garbage"...) },
+	}
+	for name, corrupt := range corruptions {
+		t.Run(name, func(t *testing.T) {
+			for range 20 {
+				directory := t.TempDir()
+				s := openSpool(t, directory, largeLimit)
+				writeSegment(t, s, 1, 2, 3)
+				writeSegment(t, s, 4, 5, 6)
+				writeSegment(t, s, 7, 8, 9)
+				corruptRandomSegment(t, directory, corrupt)
+
+				s = openSpool(t, directory, largeLimit)
+				readCount := uint64(len(drain(t, s)))
+				if readCount < 6 {
+					t.Errorf("got %d events, want at least the 6 of the intact segments", readCount)
+				}
+				if got := s.Stats(); got.Recovered != 9 || got.Lost != 9-readCount {
+					t.Errorf("got %+v, want 9 recovered and %d lost", got, 9-readCount)
+				}
 			}
-			all := files(t, directory)
-			victim := all[rand.IntN(len(all))]
-			content, err := os.ReadFile(victim)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(victim, damage(content), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			s = open(t, directory, plenty)
-			came := len(readAll(t, s))
-			stats := s.Stats()
-			if came < 6 || uint64(came)+stats.Lost != 9 || stats.Recovered != 9 {
-				t.Errorf("%s: %d of 9 events came back: %+v", name, came, stats)
-			}
-		}
+		})
 	}
 }
 
-func TestADiskThatFailsIsUsedAgain(t *testing.T) {
+func corruptRandomSegment(t *testing.T, directory string, corrupt func(content []byte) []byte) {
+	t.Helper()
+	paths := listSegmentFiles(t, directory)
+	path := paths[rand.IntN(len(paths))]
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, corrupt(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestWriteRecoversFromDiskError(t *testing.T) {
 	directory := filepath.Join(t.TempDir(), "spool")
-	s := open(t, directory, plenty)
-	write(t, s, 1)
-	readAll(t, s)
+	s := openSpool(t, directory, largeLimit)
+	writeSegment(t, s, 1)
+	drain(t, s)
+
 	if err := os.RemoveAll(directory); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Write(records(10, 2)); err == nil {
-		t.Error("there is no directory, and an event was written")
+	if err := s.Write(newRecords(10, 2)); err == nil {
+		t.Error("got no error from Write without a directory, want one")
 	}
+
 	if err := os.Mkdir(directory, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	write(t, s, 3)
-	if got := fmt.Sprint(readAll(t, s)); got != "[3]" {
-		t.Errorf("the events came back as %s", got)
-	}
+	writeSegment(t, s, 3)
+	checkDrainOrder(t, s, 3)
 }
 
-// TestKill kills processes while they write, one after the other. What each had written, the next one
-// finds.
-func TestKill(t *testing.T) {
+// writerDirectoryEnv makes TestWritesSurviveKill act as the child process, and names its spool directory.
+const writerDirectoryEnv = "SPOOL_TEST_WRITER_DIRECTORY"
+
+// TestWritesSurviveKill kills several processes in turn while they write to the same directory. Every event for
+// which Write had returned must be recovered.
+func TestWritesSurviveKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for the race detector")
 	}
-	const variable = "SPOOL_OF_THIS_TEST"
-	if directory := os.Getenv(variable); directory != "" {
-		s := open(t, directory, plenty)
-		for n := uint64(os.Getpid()) << 20; ; n++ {
-			if err := s.Write(records(rand.IntN(50_000), n)); err != nil {
-				t.Fatal(err)
-			}
-			fmt.Println("wrote", n)
-		}
+	if directory := os.Getenv(writerDirectoryEnv); directory != "" {
+		writeUntilKilled(t, directory)
 	}
-	directory, wrote := t.TempDir(), make(map[uint64]bool)
+
+	directory := t.TempDir()
+	var writtenSequences []uint64
 	for range 5 {
-		writer := exec.Command(os.Args[0], "-test.run=^TestKill$")
-		writer.Env = append(os.Environ(), variable+"="+directory)
-		output, err := writer.StdoutPipe()
-		if err != nil {
+		writtenSequences = append(writtenSequences, runAndKillWriter(t, directory)...)
+	}
+
+	s := openSpool(t, directory, largeLimit)
+	recoveredSequences := drain(t, s)
+	if len(recoveredSequences) == 0 {
+		t.Fatal("got no events, want at least one")
+	}
+	for _, sequence := range writtenSequences {
+		if !slices.Contains(recoveredSequences, sequence) {
+			t.Errorf("event %d was written but not recovered", sequence)
+		}
+	}
+	if got := s.Stats().Lost; got != 0 {
+		t.Errorf("got %d lost events, want 0", got)
+	}
+}
+
+// writeUntilKilled runs in the child process. It prints the sequence number of each event that it has written.
+func writeUntilKilled(t *testing.T, directory string) {
+	s := openSpool(t, directory, largeLimit)
+	for sequence := uint64(os.Getpid()) << 20; ; sequence++ {
+		if err := s.Write(newRecords(rand.IntN(50_000), sequence)); err != nil {
 			t.Fatal(err)
 		}
-		if err := writer.Start(); err != nil {
-			t.Fatal(err)
+		fmt.Println("wrote", sequence)
+	}
+}
+
+// runAndKillWriter starts a child process, kills it at a random time shortly after its first write, and returns the
+// sequence numbers that it printed.
+func runAndKillWriter(t *testing.T, directory string) []uint64 {
+	t.Helper()
+	writer := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	writer.Env = append(os.Environ(), writerDirectoryEnv+"="+directory)
+	stdout, err := writer.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := writer.Start(); err != nil {
+		t.Fatal(err)
+	}
+
+	var sequences []uint64
+	var killTimer *time.Timer
+	lines := bufio.NewScanner(stdout)
+	for lines.Scan() {
+		if killTimer == nil {
+			killTimer = time.AfterFunc(rand.N(50*time.Millisecond), func() { _ = writer.Process.Kill() })
 		}
-		var killed *time.Timer
-		for lines := bufio.NewScanner(output); lines.Scan(); {
-			if killed == nil { // It has begun.
-				killed = time.AfterFunc(time.Duration(rand.IntN(int(50*time.Millisecond))), func() { _ = writer.Process.Kill() })
-			}
-			if text, ok := strings.CutPrefix(lines.Text(), "wrote "); ok {
-				number, err := strconv.ParseUint(text, 10, 64)
-				if err == nil { // The kill may have cut it.
-					wrote[number] = true
-				}
-			}
+		digits, ok := strings.CutPrefix(lines.Text(), "wrote ")
+		if !ok {
+			continue
 		}
-		_ = writer.Wait()
+		// The kill may have truncated the last line.
+		if sequence, err := strconv.ParseUint(digits, 10, 64); err == nil {
+			sequences = append(sequences, sequence)
+		}
 	}
-	s := open(t, directory, plenty)
-	came := readAll(t, s)
-	for _, number := range came {
-		delete(wrote, number)
-	}
-	t.Logf("%d events came back, %+v", len(came), s.Stats())
-	if len(wrote) > 0 || len(came) == 0 || s.Stats().Lost > 0 {
-		t.Errorf("%d events were written and are gone: %+v", len(wrote), s.Stats())
-	}
+	_ = writer.Wait()
+	return sequences
 }

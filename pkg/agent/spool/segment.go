@@ -1,0 +1,102 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package spool
+
+import (
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+)
+
+// blockBytes is the assumed allocation unit of the file system.
+const blockBytes = 4 << 10
+
+var errChecksumMismatch = errors.New("corrupt segment: checksum mismatch")
+
+// Segment is a handle to one file of a Spool.
+type Segment struct {
+	id         uint64
+	eventCount uint64
+	// checksum is the CRC-32 (IEEE) of the whole file.
+	checksum uint32
+	// size is the length of the file in bytes.
+	size int64
+
+	wasRead      bool
+	unackedCount uint64
+}
+
+func (s *Segment) fileName() string {
+	return fmt.Sprintf("%016x-%d-%08x.events", s.id, s.eventCount, s.checksum)
+}
+
+// parseSegmentFileName is the inverse of fileName. It returns false for any other name.
+func parseSegmentFileName(name string) (*Segment, bool) {
+	segment := new(Segment)
+	_, err := fmt.Sscanf(name, "%x-%d-%x", &segment.id, &segment.eventCount, &segment.checksum)
+	return segment, err == nil && segment.fileName() == name
+}
+
+// diskUsage returns the size of the file, rounded up to whole blocks.
+func (s *Segment) diskUsage() int64 {
+	return (s.size + blockBytes - 1) / blockBytes * blockBytes
+}
+
+// writeSegment writes records to the file at path, replacing its contents.
+func writeSegment(path string, id uint64, records []Record) (*Segment, error) {
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+
+	writer := io.NewOffsetWriter(file, 0)
+	checksum := crc32.NewIEEE()
+	encoder := gob.NewEncoder(io.MultiWriter(writer, checksum))
+	for _, record := range records {
+		if err := encoder.Encode(record.toStored()); err != nil {
+			return nil, err
+		}
+	}
+
+	size, err := writer.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return nil, err
+	}
+	return &Segment{id: id, eventCount: uint64(len(records)), checksum: checksum.Sum32(), size: size}, nil
+}
+
+// readRecords reads all records from the segment's file at path.
+func (s *Segment) readRecords(path string) ([]Record, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+
+	// Verify the checksum first, so that the decoder never sees corrupt input.
+	checksum := crc32.NewIEEE()
+	if _, err := io.Copy(checksum, file); err != nil {
+		return nil, err
+	}
+	if checksum.Sum32() != s.checksum {
+		return nil, errChecksumMismatch
+	}
+
+	var records []Record
+	decoder := gob.NewDecoder(io.NewSectionReader(file, 0, s.size))
+	for range s.eventCount {
+		var stored storedRecord
+		if err := decoder.Decode(&stored); err != nil {
+			return nil, err
+		}
+		records = append(records, stored.toRecord())
+	}
+	return records, nil
+}
