@@ -8,185 +8,202 @@ package event
 import (
 	"bytes"
 	"compress/gzip"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"io"
-	"mime"
+	"net/http"
 	"strings"
 
 	"github.com/andybalholm/brotli"
 	"github.com/klauspost/compress/zstd"
 )
 
-const (
-	octetStream = "application/octet-stream"
-	eventStream = "text/event-stream"
-
-	// maxWindow bounds what a decoder holds beside the decoded body. RFC 9659 allows zstd so much.
-	maxWindow = 8 << 20
-)
+// maxWindowBytes limits the window of the brotli and zstd decoders. It is the maximum that RFC 9659 allows for zstd.
+const maxWindowBytes = 8 << 20
 
 var (
-	errTooLarge = errors.New("the decoded body is too large")
-	errNoRoom   = errors.New("the memory for events is short")
+	errBodyTooLarge        = errors.New("decompressed body is too large")
+	errMemoryLimit         = errors.New("memory limit for events reached")
+	errUnsupportedEncoding = errors.New("unsupported content encoding")
 )
 
-func (b *Body) hasRoom(bytes int64) bool { return b.TryReserve == nil || b.TryReserve(bytes) }
+// Body is a captured request or response body, with the headers that describe it.
+type Body struct {
+	// ContentType is the Content-Type header.
+	ContentType string
+	// ContentEncoding is the Content-Encoding header.
+	ContentEncoding string
+	// MessageEncoding is the grpc-encoding header, which names the compression of gRPC messages.
+	MessageEncoding string
+	// InferenceHeaderLength is the Inference-Header-Content-Length header of the Open Inference Protocol: the length
+	// of the JSON that precedes the binary tensors.
+	InferenceHeaderLength string
 
-// decoded is a body as it is decoded, as long as there is room for it.
-type decoded struct {
-	io.Reader
-	body *Body
-	// takes is what the decoder holds, and the data twice: as it is read, and put together at the end.
-	takes int64
+	// Data is the captured body. It is only a prefix if Size is larger than its length.
+	Data []byte
+	// Tail holds the last bytes of a body that was not captured in full.
+	Tail []byte
+	// Size is the number of bytes that passed through the agent.
+	Size int64
+	// Complete is true if the body ended normally, and false if it was interrupted.
+	Complete bool
+	// Omitted is one of the Omitted* reasons if the event must not carry the body, and empty otherwise.
+	Omitted string
+
+	// TryReserve, if set, tries to reserve memory for use while the event is built, and reports whether it succeeded.
+	// size is the total in addition to Data, not an increment.
+	TryReserve func(size int64) bool
 }
 
-func (d *decoded) Read(p []byte) (int, error) {
-	n, err := d.Reader.Read(p)
-	if d.takes += 2 * int64(n); !d.body.hasRoom(d.takes) {
-		return 0, errNoRoom
+// NewBody returns a Body without data, described by the headers of a request or response.
+func NewBody(header http.Header) Body {
+	return Body{
+		ContentType:           header.Get("Content-Type"),
+		ContentEncoding:       strings.Join(header["Content-Encoding"], ","),
+		MessageEncoding:       header.Get("Grpc-Encoding"),
+		InferenceHeaderLength: header.Get("Inference-Header-Content-Length"),
 	}
-	return n, err
 }
 
-// plain returns the body without its content coding. A gRPC body of one message is that message. Of a body
-// that breaks off it returns what there is, with io.ErrUnexpectedEOF.
-func (b *Body) plain(most int64) (data []byte, contentType string, err error) {
-	data, err = b.decode(codingOf(b.ContentEncoding), b.Data, most)
-	if message, compressed, one := oneMessage(data); one && isGRPC(b.ContentType) {
-		if compressed {
-			message, err = b.decode(codingOf(b.MessageEncoding), message, most)
-		}
-		if strings.HasSuffix(mediaTypeOf(b.ContentType), "+json") {
-			return message, "application/json", err
-		}
-		return message, "application/protobuf", err
+func (b *Body) reserve(size int64) bool {
+	return b.TryReserve == nil || b.TryReserve(size)
+}
+
+// decode returns the decompressed body and its content type. A gRPC body with exactly one message is unwrapped to that
+// message. If the compressed data is truncated, decode returns what it could decompress, with io.ErrUnexpectedEOF.
+func (b *Body) decode(maxBytes int64) (data []byte, contentType string, err error) {
+	data, err = b.decompress(b.Data, b.ContentEncoding, maxBytes)
+
+	message, isCompressed, ok := parseSingleGRPCMessage(data)
+	if !ok || !isGRPC(b.ContentType) {
+		return data, b.ContentType, err
 	}
-	return data, b.ContentType, err
+	if isCompressed {
+		message, err = b.decompress(message, b.MessageEncoding, maxBytes)
+	}
+	return message, grpcMessageContentType(b.ContentType), err
 }
 
-// codingOf returns the coding of a body: empty for the values by which people mean none.
-func codingOf(contentEncoding string) string {
-	switch coding := strings.ToLower(strings.TrimSpace(contentEncoding)); coding {
+// decompress decompresses data. It returns errBodyTooLarge if the result would exceed maxBytes, and errMemoryLimit if
+// it cannot reserve the memory that it needs.
+func (b *Body) decompress(data []byte, encoding string, maxBytes int64) ([]byte, error) {
+	encoding = normalizeEncoding(encoding)
+	if encoding == "" || len(data) == 0 {
+		return data, nil
+	}
+
+	windowBytes := int64(maxWindowBytes)
+	if encoding == "gzip" {
+		// The 32 KiB window of gzip is negligible.
+		windowBytes = 0
+	}
+	if !b.reserve(windowBytes) {
+		return nil, errMemoryLimit
+	}
+
+	decompressor, err := newDecompressor(data, encoding)
+	if err != nil {
+		return nil, err
+	}
+	defer decompressor.Close()
+
+	reader := &reservingReader{reader: decompressor, body: b, reservedBytes: windowBytes}
+	decompressed, err := io.ReadAll(io.LimitReader(reader, maxBytes+1))
+	if int64(len(decompressed)) > maxBytes {
+		return nil, errBodyTooLarge
+	}
+	return decompressed, err
+}
+
+// normalizeEncoding returns the canonical name of a content encoding. It returns an empty string for "identity", and
+// for the invalid values that clients and servers send when they mean no compression.
+func normalizeEncoding(encoding string) string {
+	encoding = strings.ToLower(strings.TrimSpace(encoding))
+	switch encoding {
 	case "identity", "none", "utf-8", "utf8", "binary":
 		return ""
 	case "x-gzip":
 		return "gzip"
 	default:
-		return coding
+		return encoding
 	}
 }
 
-// decode removes a coding. The decoded data has at most so many bytes, and is errTooLarge otherwise.
-func (b *Body) decode(coding string, data []byte, most int64) ([]byte, error) {
-	if coding == "" || len(data) == 0 {
-		return data, nil
-	}
-	window := int64(maxWindow)
-	if coding == "gzip" {
-		window = 0 // 32 KiB
-	}
-	if !b.hasRoom(window) {
-		return nil, errNoRoom
-	}
-	var reader io.Reader = bytes.NewReader(data)
-	var err error
-	switch {
-	case coding == "gzip":
-		reader, err = gzip.NewReader(reader)
-	case coding == "br" && 1<<brotliWindowBits(data[0]) <= maxWindow:
-		reader = brotli.NewReader(reader)
-	case coding == "zstd":
-		var decoder *zstd.Decoder
-		decoder, err = zstd.NewReader(reader, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxWindow))
-		if err == nil {
-			defer decoder.Close()
-			reader = decoder
+// newDecompressor returns a reader that decompresses data, which must not be empty.
+func newDecompressor(data []byte, encoding string) (io.ReadCloser, error) {
+	compressed := bytes.NewReader(data)
+	switch encoding {
+	case "gzip":
+		return gzip.NewReader(compressed)
+
+	case "br":
+		if 1<<brotliWindowBits(data[0]) > maxWindowBytes {
+			return nil, errUnsupportedEncoding
 		}
+		return io.NopCloser(brotli.NewReader(compressed)), nil
+
+	case "zstd":
+		decoder, err := zstd.NewReader(compressed,
+			zstd.WithDecoderConcurrency(1),
+			zstd.WithDecoderLowmem(true),
+			zstd.WithDecoderMaxWindow(maxWindowBytes))
+		if err != nil {
+			return nil, err
+		}
+		return decoder.IOReadCloser(), nil
+
 	default:
-		err = errors.New("the coding can't be removed")
+		return nil, errUnsupportedEncoding
 	}
-	if err != nil {
-		return nil, err
-	}
-	plain, err := io.ReadAll(io.LimitReader(&decoded{reader, b, window}, most+1))
-	if int64(len(plain)) > most {
-		return nil, errTooLarge
-	}
-	return plain, err
 }
 
-// brotliWindowBits reads the size of the window off the first byte (RFC 7932, 9.1).
-func brotliWindowBits(first byte) byte {
-	switch wide, narrow := first>>1&7, first>>4&7; {
-	case first&1 == 0:
+// brotliWindowBits decodes WBITS, the base-2 logarithm of the window size, from the first byte of a brotli stream
+// (RFC 7932, section 9.1).
+func brotliWindowBits(firstByte byte) byte {
+	bits1To3 := (firstByte >> 1) & 0b111
+	bits4To6 := (firstByte >> 4) & 0b111
+	switch {
+	case firstByte&1 == 0:
 		return 16
-	case wide != 0:
-		return 17 + wide
-	case narrow == 0:
+	case bits1To3 != 0:
+		return 17 + bits1To3
+	case bits4To6 == 0:
 		return 17
 	default:
-		return 8 + narrow
+		return 8 + bits4To6
 	}
 }
 
-const messagePrefixBytes = 5 // of a gRPC message: a flag and the length
-
-// oneMessage returns the message of a gRPC body that is exactly one. The wire doesn't tell a unary call
-// from a stream of one message.
-func oneMessage(body []byte) (message []byte, compressed, one bool) {
-	if len(body) < messagePrefixBytes || int64(binary.BigEndian.Uint32(body[1:])) != int64(len(body)-messagePrefixBytes) {
-		return nil, false, false
-	}
-	return body[messagePrefixBytes:], body[0] == 1, true
+// reservingReader reserves memory for the bytes that are read through it, and fails with errMemoryLimit if it cannot.
+type reservingReader struct {
+	reader        io.Reader
+	body          *Body
+	reservedBytes int64
 }
 
-// wholeMessages reports whether a gRPC body ends between two messages.
-func wholeMessages(body []byte) bool {
-	for len(body) >= messagePrefixBytes {
-		length := messagePrefixBytes + int64(binary.BigEndian.Uint32(body[1:]))
-		if length > int64(len(body)) {
-			return false
-		}
-		body = body[length:]
+// Read implements io.Reader.
+func (r *reservingReader) Read(p []byte) (int, error) {
+	n, err := r.reader.Read(p)
+
+	// io.ReadAll holds the data twice: in the chunks that it reads, and in the slice that it returns.
+	r.reservedBytes += 2 * int64(n)
+	if !r.body.reserve(r.reservedBytes) {
+		return 0, errMemoryLimit
 	}
-	return len(body) == 0
+	return n, err
 }
 
-// dataContentType returns a content type that every receiver parses and none takes for that of an event.
-// The parameters come after "; ": the JavaScript SDK reads JSON only then.
-func dataContentType(contentType string) string {
-	switch contentType {
-	case "application/json", "application/json; charset=utf-8", "text/plain; charset=utf-8", octetStream:
-		return contentType
-	}
-	mediaType, parameters, err := mime.ParseMediaType(contentType)
-	if err != nil {
-		// Only a parameter may be wrong, as one that is given twice.
-		mediaType, parameters = mediaTypeOf(contentType), nil
-	}
-	if strings.HasPrefix(mediaType, "application/cloudevents") {
-		if strings.HasSuffix(mediaType, "+json") {
-			return "application/json"
-		}
-		return octetStream
-	}
-	if formatted := mime.FormatMediaType(mediaType, parameters); strings.Contains(mediaType, "/") && formatted != "" && len(formatted) <= 256 {
-		return formatted
-	}
-	return octetStream
-}
-
-// isWhole reports whether a body that broke off is whole nevertheless, as JSON is, or a gRPC body between two
-// messages: a model may respond when it has what it needs. Of a response in gRPC the status tells.
-func (b *Body) isWhole(data []byte) bool {
+// looksComplete reports whether an interrupted body is usable anyway, because it is a valid JSON object or array, or
+// because it ends between two gRPC messages. This happens when a model responds as soon as it has read what it needs.
+// For a gRPC response, the status reveals a failure.
+func (b *Body) looksComplete(decodedData []byte) bool {
 	switch {
-	case len(b.Tail) > 0 || len(data) == 0:
+	case len(b.Tail) > 0 || len(decodedData) == 0:
 		return false
 	case isGRPC(b.ContentType):
-		return wholeMessages(b.Data)
+		return endsAtGRPCMessageBoundary(b.Data)
 	default:
-		return (data[0] == '{' || data[0] == '[') && json.Valid(data)
+		isObjectOrArray := decodedData[0] == '{' || decodedData[0] == '['
+		return isObjectOrArray && json.Valid(decodedData)
 	}
 }

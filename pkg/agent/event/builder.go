@@ -7,255 +7,257 @@ package event
 
 import (
 	"cmp"
-	"errors"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/cloudevents/sdk-go/v2/types"
+
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
+// An event's type is typePrefix followed by its kind.
 const (
-	typePrefix       = "io.kubeflow.serving.inference."
-	kserveTypePrefix = "org.kubeflow.serving.inference."
+	typePrefix = "io.kubeflow.serving.inference."
+
+	kindRequest  = "request"
+	kindResponse = "response"
+	kindFailure  = "failure"
+	kindReport   = "report"
 )
 
-// Builder makes the events of exchanges, by one document of settings. It does no I/O, and is safe for concurrent use.
-// The event of a request comes before that of its response, which says what was called.
+// typicalAttributeCount is a slice capacity that suffices for most events.
+const typicalAttributeCount = 32
+
+// Builder builds the events of exchanges for one version of the settings. docs/reference/events.md specifies them.
+//
+// A Builder does no I/O and is safe for concurrent use. For each exchange, call Request before Response, because the
+// response event repeats the MCP attributes of the request.
 type Builder struct {
 	settings agentconfig.Settings
-	// identity says which agent it is and what it stands before, and owner has the owner's metadata.
-	identity, owner []Attribute
-	// headers are the names of attributes and those of the headers that give their values, in all at most
-	// headerBytes.
-	headers     []Attribute
-	headerBytes int
-	denied      metadata.DeniedValues
-	counted     counted
+	// identityAttributes identify the agent instance and its model.
+	identityAttributes []Attribute
+	// metadataAttributes hold the user's metadata, such as annotations.
+	metadataAttributes []Attribute
+	headerMappings     []headerMapping
+	// maxHeaderAttributeBytes is the part of metadata.MaxTotalBytes that metadataAttributes leave for headerMappings.
+	maxHeaderAttributeBytes int
+	deniedValues            metadata.DeniedValues
+	// kserveAnnotations is the value of the annotations attribute of the kserve profile, or empty.
+	kserveAnnotations string
+	usageDeduplicator usageDeduplicator
 }
 
-// NewBuilder returns the Maker of an agent of a Revision. Instance names one start of the agent. The settings
-// are valid.
+// headerMapping names the request header that provides an attribute's value.
+type headerMapping struct {
+	attribute string
+	// header is in canonical form.
+	header string
+}
+
+// NewBuilder returns a Builder for the agent of a Knative Revision. instance identifies the agent's process. The
+// settings must be valid.
 func NewBuilder(settings agentconfig.Settings, revision, instance string) *Builder {
-	m := &Builder{settings: settings, headerBytes: metadata.MaxTotalBytes, denied: metadata.DefaultDeniedValues()}
+	b := &Builder{
+		settings:                settings,
+		maxHeaderAttributeBytes: metadata.MaxTotalBytes,
+		deniedValues:            metadata.DefaultDeniedValues(),
+		kserveAnnotations:       formatKServeAnnotations(settings),
+	}
 	if len(settings.DeniedValues) > 0 {
-		m.denied, _ = metadata.ParseDeniedValues(settings.DeniedValues)
+		// The patterns were validated with the settings.
+		b.deniedValues, _ = metadata.ParseDeniedValues(settings.DeniedValues)
 	}
-	for _, a := range []Attribute{
-		{"inferenceservicename", settings.InferenceService},
-		{"namespace", settings.Namespace},
-		{"component", settings.Component},
-		{"revision", revision},
-		{"agentinstance", instance},
-	} {
-		m.identity = add(m.identity, a.Name, a.Value)
-	}
+
+	b.identityAttributes = appendAttribute(b.identityAttributes, "inferenceservicename", settings.InferenceService)
+	b.identityAttributes = appendAttribute(b.identityAttributes, "namespace", settings.Namespace)
+	b.identityAttributes = appendAttribute(b.identityAttributes, "component", settings.Component)
+	b.identityAttributes = appendAttribute(b.identityAttributes, "revision", revision)
+	b.identityAttributes = appendAttribute(b.identityAttributes, "agentinstance", instance)
+
 	for _, name := range slices.Sorted(maps.Keys(settings.Metadata)) {
-		if _, isDenied := m.denied.Match(settings.Metadata[name]); isDenied {
-			// It was allowed when the container was created.
+		value := settings.Metadata[name]
+		// The pattern may have been added after the value was put in the container's arguments.
+		if _, isDenied := b.deniedValues.Match(value); isDenied {
 			continue
 		}
-		m.owner = add(m.owner, name, settings.Metadata[name])
-		m.headerBytes -= len(name) + len(settings.Metadata[name])
+		b.metadataAttributes = appendAttribute(b.metadataAttributes, name, value)
+		b.maxHeaderAttributeBytes -= len(name) + len(value)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(settings.Headers)) {
-		if _, fixed := settings.Metadata[name]; !fixed {
-			m.headers = append(m.headers, Attribute{name, http.CanonicalHeaderKey(settings.Headers[name])})
+		// A request header cannot override the user's metadata.
+		if _, isMetadata := settings.Metadata[name]; isMetadata {
+			continue
 		}
+		header := http.CanonicalHeaderKey(settings.Headers[name])
+		b.headerMappings = append(b.headerMappings, headerMapping{attribute: name, header: header})
 	}
-	return m
+	return b
 }
 
-// Request makes the event of a request. Why says why there is none, or why it has no body.
-func (m *Builder) Request(x *Exchange, b *Body) (e *Event, why string) {
-	c := m.read("", b)
-	if m.kserve() && c.omitted != "" {
+// Request builds the request event. If the event is nil, reason is one of the Filtered* reasons. Otherwise it is the
+// Omitted* reason if the body was omitted, and empty if not.
+func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason string) {
+	c := b.decodeRequest(body)
+	if b.usesKServeProfile() && c.omittedReason != "" {
 		return nil, FilteredProfile
 	}
-	var about []Attribute
-	if !m.kserve() {
-		about = add(about, "httpmethod", x.Method)
-		about = add(about, "urlquery", queryOf(x.query))
+
+	var attributes []Attribute
+	if !b.usesKServeProfile() {
+		attributes = appendAttribute(attributes, "httpmethod", exchange.Method)
+		attributes = appendAttribute(attributes, "urlquery", filterQuery(exchange.rawQuery))
 	}
-	about = addFacts(about, llm.ReadRequest(x.Path, c.data))
-	if IsMCPPath(x.Path) {
-		x.call = callOf(c.data)
-		about = append(about, x.call...)
+	attributes = appendLLMAttributes(attributes, llm.ReadRequest(exchange.Path, c.data))
+	if IsMCPPath(exchange.Path) {
+		exchange.mcpAttributes = parseMCPRequest(c.data)
+		attributes = append(attributes, exchange.mcpAttributes...)
 	}
-	e = m.event(x, "request", x.ReceivedAt, x.SampledRate, &c, about)
-	return e, c.omitted
+	attributes = appendNonZero(attributes, "sampledrate", exchange.SampledRate)
+
+	e = b.build(exchange, kindRequest, exchange.ReceivedAt, &c, attributes)
+	return e, c.omittedReason
 }
 
-// Response makes the event of a response, or of the failure in its place, as Request does.
-func (m *Builder) Response(x *Exchange, r *Response) (e *Event, why string) {
-	c := m.read(x.Path, &r.Body)
-	m.counted.once(&c.facts)
-	kind, rate := "response", x.SampledRate
-	switch failed := !c.ended || c.facts.Error != "" || r.failed(); {
-	case failed && m.kserve():
+// Response builds the response event, or the failure event if the exchange failed. The results are as for Request.
+func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, reason string) {
+	c := b.decodeResponse(exchange.Path, &response.Body)
+	b.usageDeduplicator.deduplicate(&c.llmMetadata)
+
+	kind := kindResponse
+	sampledRate := exchange.SampledRate
+	isFailure := !c.isComplete || c.llmMetadata.Error != "" || response.hasErrorStatus()
+	switch {
+	case isFailure && b.usesKServeProfile():
 		return nil, FilteredProfile
-	case failed:
-		kind = "failure"
-		c.keepPart()
-		if rate > 0 {
-			rate = 1 // Every failure is sent.
-		}
-	case !x.Sampled:
+	case isFailure:
+		kind = kindFailure
+		c.usePartialData()
+		// Failures bypass sampling, so each represents only itself.
+		sampledRate = min(sampledRate, 1)
+	case !exchange.Sampled:
 		return nil, FilteredSampling
-	case m.kserve() && (c.omitted != "" || c.stream):
+	case b.usesKServeProfile() && (c.omittedReason != "" || c.isStream):
 		return nil, FilteredProfile
 	}
-	about := []Attribute{{"durationms", milliseconds(r.EndedAt.Sub(x.ReceivedAt))}}
-	about = add(about, "statuscode", number(r.Status))
-	about = add(about, "grpcstatus", r.GRPCStatus)
-	about = append(addFacts(about, c.facts), x.call...)
-	if IsMCPPath(x.Path) && metadata.ValidateValue(c.facts.Error) == nil {
-		about = add(about, "genaierrortype", c.facts.Error)
+
+	attributes := responseAttributes(exchange, response, c.llmMetadata)
+	attributes = appendNonZero(attributes, "sampledrate", sampledRate)
+	if c.llmMetadata.Stream && !isFailure && c.omittedReason == "" {
+		b.applyStreamFormat(exchange.Path, &response.Body, &c)
 	}
-	if c.facts.Operation != "" && c.facts.Stream && !r.FirstByteAt.IsZero() {
-		about = append(about, Attribute{"genaifirstchunkms", milliseconds(r.FirstByteAt.Sub(x.ReceivedAt))})
-	}
-	if c.facts.Stream && kind == "response" && c.omitted == "" {
-		m.mergeFrames(x, &r.Body, &c)
-	}
-	e = m.event(x, kind, r.EndedAt, rate, &c, about)
-	return e, c.omitted
+
+	e = b.build(exchange, kind, response.EndedAt, &c, attributes)
+	return e, c.omittedReason
 }
 
-// HasSuccessStatus reports whether the response to a path is a success, whatever its body says. That of a language
-// model or a tool may be an error.
-func (r *Response) HasSuccessStatus(path string) bool {
-	return r.Complete && !r.failed() && !DecodesBodies(path) && mediaTypeOf(r.ContentType) != eventStream
+// responseAttributes returns the attributes that describe the outcome of an exchange.
+func responseAttributes(exchange *Exchange, response *Response, llmMetadata llm.Facts) []Attribute {
+	duration := response.EndedAt.Sub(exchange.ReceivedAt)
+	attributes := []Attribute{{Name: "durationms", Value: formatMilliseconds(duration)}}
+	attributes = appendNonZero(attributes, "statuscode", response.Status)
+	attributes = appendAttribute(attributes, "grpcstatus", response.GRPCStatus)
+
+	attributes = appendLLMAttributes(attributes, llmMetadata)
+	isLLMStream := llmMetadata.Operation != "" && llmMetadata.Stream
+	if isLLMStream && !response.FirstByteAt.IsZero() {
+		timeToFirstChunk := response.FirstByteAt.Sub(exchange.ReceivedAt)
+		attributes = appendAttribute(attributes, "genaifirstchunkms", formatMilliseconds(timeToFirstChunk))
+	}
+
+	attributes = append(attributes, exchange.mcpAttributes...)
+	if IsMCPPath(exchange.Path) && metadata.ValidateValue(llmMetadata.Error) == nil {
+		attributes = appendAttribute(attributes, "genaierrortype", llmMetadata.Error)
+	}
+	return attributes
 }
 
-// failed reports whether the head of a response says so, or its absence.
-func (r *Response) failed() bool {
-	if isGRPC(r.ContentType) && r.GRPCStatus != "0" {
-		return true
+// build assembles an event from the attributes that all events of an exchange have, and those that are specific to
+// its kind. It applies the payload setting to c.
+func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c *content, specific []Attribute) *Event {
+	if b.settings.Payload != agentconfig.PayloadAll {
+		c.omitByPolicy()
 	}
-	return (r.Status < 200 || r.Status > 299) && r.Status != http.StatusSwitchingProtocols
-}
 
-// content is a body without its codings: all of it, or none and why.
-type content struct {
-	data        []byte
-	contentType string
-	// jsonBytes is Body.JSONBytes.
-	jsonBytes string
-	omitted   string
-	// part is what there is of a body that is omitted, and partial is true if a failure has it.
-	part    []byte
-	partial string
-	// ended says that the body didn't break off.
-	ended, stream bool
-	// facts are those of the answer of a language model.
-	facts llm.Facts
-}
+	id := exchange.ID + "-" + kind
+	eventType := typePrefix + kind
+	if b.usesKServeProfile() {
+		id = cmp.Or(exchange.clientEventID, exchange.ID)
+		eventType = kserveTypePrefix + kind
+	}
+	timestamp := types.FormatTime(eventTime)
 
-// read reads the response to a path, or a request if there is none.
-func (m *Builder) read(path string, b *Body) content {
-	data, contentType, err := b.plain(m.settings.MaxPayloadBytes)
-	c := content{data: data, contentType: contentType, jsonBytes: b.InferenceHeaderLength, ended: b.Complete}
-	switch {
-	case path == "":
-	case len(b.Tail) > 0:
-		c.facts = llm.Read(path, b.Tail) // A long stream says the most at its end.
-	default:
-		c.facts = llm.Read(path, data)
-	}
-	if IsMCPPath(path) {
-		c.facts.Complete, c.facts.Error = outcomeOf(data)
-	}
-	c.stream = c.facts.Stream || mediaTypeOf(contentType) == eventStream
-	if !c.ended && (c.facts.Complete || c.facts.Operation == "" && b.isWhole(data)) {
-		c.ended = true
-		if errors.Is(err, io.ErrUnexpectedEOF) {
-			err = nil // The end of the coding is all that is missing.
-		}
-	}
-	switch {
-	case b.Omitted != "":
-		c.omitted = b.Omitted
-	case b.Size > int64(len(b.Data)), errors.Is(err, errTooLarge):
-		c.omitted = OmittedSize
-	case errors.Is(err, errNoRoom):
-		c.omitted = OmittedMemory
-	case !c.ended:
-		c.omitted = OmittedIncomplete
-	case err != nil:
-		c.omitted = OmittedEncoding
-	}
-	if c.omitted != "" {
-		c.data, c.part = nil, data
-	}
-	return c
-}
-
-// keepPart gives a failure what arrived. It isn't called by its own type, so that nobody takes it for
-// whole.
-func (c *content) keepPart() {
-	switch {
-	case len(c.part) > 0:
-		c.data, c.contentType, c.omitted, c.partial = c.part, octetStream, "", "true"
-	case c.omitted == OmittedIncomplete:
-		c.omitted = "" // Nothing arrived.
-	}
-}
-
-// event puts an event together. About are the attributes of its own.
-func (m *Builder) event(x *Exchange, kind string, at time.Time, rate int, c *content, about []Attribute) *Event {
-	if m.settings.Payload != agentconfig.PayloadAll && (len(c.data) > 0 || c.omitted != "") {
-		c.data, c.omitted, c.partial = nil, OmittedPolicy, ""
-	}
-	id, eventType := x.ID+"-"+kind, typePrefix+kind
-	if m.kserve() {
-		id, eventType = cmp.Or(x.clientEventID, x.ID), kserveTypePrefix+kind
-	}
-	attributes := make([]Attribute, 0, 11+len(m.identity)+len(m.owner)+len(x.header)+len(about))
+	attributes := make([]Attribute, 0, typicalAttributeCount)
 	attributes = append(attributes,
-		Attribute{"id", id},
-		Attribute{"source", m.settings.Service},
-		Attribute{"type", eventType},
-		Attribute{"subject", x.Path},
-		Attribute{"time", at.UTC().Format(time.RFC3339Nano)},
-		Attribute{"correlationid", x.ID})
-	attributes = append(attributes, x.header...)
-	attributes = append(attributes, m.identity...)
-	attributes = append(attributes, about...)
-	attributes = add(attributes, HopsAttribute, number(x.Hops))
-	attributes = add(attributes, "sampledrate", number(rate))
-	attributes = add(attributes, "partial", c.partial)
-	attributes = add(attributes, "omitted", c.omitted)
-	if length, err := strconv.Atoi(c.jsonBytes); err == nil && length > 0 && length <= len(c.data) {
-		attributes = append(attributes, Attribute{"inferenceheaderlen", strconv.Itoa(length)})
-		if length < len(c.data) {
-			c.contentType = octetStream // Some clients call it JSON, which no subscriber could parse.
-		}
+		Attribute{Name: "id", Value: id},
+		Attribute{Name: "source", Value: b.settings.Service},
+		Attribute{Name: "type", Value: eventType},
+		Attribute{Name: "subject", Value: exchange.Path},
+		Attribute{Name: "time", Value: timestamp},
+		Attribute{Name: "correlationid", Value: exchange.ID})
+	attributes = append(attributes, exchange.headerAttributes...)
+	attributes = append(attributes, b.identityAttributes...)
+	attributes = append(attributes, b.metadataAttributes...)
+	attributes = append(attributes, specific...)
+	attributes = appendNonZero(attributes, HopsAttribute, exchange.Hops)
+	attributes = appendAttribute(attributes, "omitted", c.omittedReason)
+	if c.isPartial {
+		attributes = appendAttribute(attributes, "partial", "true")
 	}
-	attributes = append(attributes, m.owner...)
-	if m.kserve() {
-		attributes = m.addKServe(attributes, x, at)
+	if b.usesKServeProfile() {
+		attributes = b.appendKServeAttributes(attributes, exchange, timestamp)
 	}
 	if len(c.data) == 0 {
 		return New(attributes, "", nil)
 	}
-	return New(attributes, dataContentType(c.contentType), c.data)
+
+	contentType := normalizeContentType(c.contentType)
+	jsonLength, err := strconv.Atoi(c.inferenceHeaderLength)
+	if err == nil && jsonLength > 0 && jsonLength <= len(c.data) {
+		attributes = appendNonZero(attributes, "inferenceheaderlen", jsonLength)
+		if jsonLength < len(c.data) {
+			// Some clients label binary tensors as JSON, which subscribers would fail to parse.
+			contentType = contentTypeOctetStream
+		}
+	}
+	return New(attributes, contentType, c.data)
 }
 
-// Report makes the event that counts the others. It has nothing of the owner's metadata: it is for whoever
-// audits the events, not for those that they are routed to.
-func (m *Builder) Report(counts []byte, id string, at time.Time) *Event {
-	return New(append([]Attribute{
-		{"id", id + "-report"},
-		{"source", m.settings.Service},
-		{"type", typePrefix + "report"},
-		{"time", at.UTC().Format(time.RFC3339Nano)},
-	}, m.identity...), "application/json", counts)
+// Report builds the report event, whose data is the agent's event counters as JSON. It omits the user's metadata:
+// reports are for auditing completeness, and should not match the Triggers that route events by metadata.
+func (b *Builder) Report(countersJSON []byte, id string, eventTime time.Time) *Event {
+	attributes := []Attribute{
+		{Name: "id", Value: id + "-" + kindReport},
+		{Name: "source", Value: b.settings.Service},
+		{Name: "type", Value: typePrefix + kindReport},
+		{Name: "time", Value: types.FormatTime(eventTime)},
+	}
+	attributes = append(attributes, b.identityAttributes...)
+	return New(attributes, contentTypeJSON, countersJSON)
 }
 
-func milliseconds(d time.Duration) string { return strconv.FormatInt(max(d.Milliseconds(), 0), 10) }
+// appendAttribute appends an attribute, unless its value is empty.
+func appendAttribute(attributes []Attribute, name, value string) []Attribute {
+	if value == "" {
+		return attributes
+	}
+	return append(attributes, Attribute{Name: name, Value: value})
+}
+
+// appendNonZero appends an attribute with a decimal value, unless that is 0.
+func appendNonZero(attributes []Attribute, name string, value int) []Attribute {
+	if value == 0 {
+		return attributes
+	}
+	return appendAttribute(attributes, name, strconv.Itoa(value))
+}
+
+// formatMilliseconds formats d as whole milliseconds. A negative duration becomes 0.
+func formatMilliseconds(d time.Duration) string {
+	return strconv.FormatInt(max(d.Milliseconds(), 0), 10)
+}

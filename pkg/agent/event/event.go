@@ -10,7 +10,6 @@ import (
 	"iter"
 	"net/url"
 	"strconv"
-	"strings"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
@@ -147,9 +146,4 @@ const (
 // its data and to long attribute values.
 func Overhead(extensions int) int64 {
 	return MinOverhead + int64(max(extensions-baseExtensions, 0))*extensionOverhead
-}
-
-// hasKServeProfile reports whether e was built with the kserve profile.
-func hasKServeProfile(e *Event) bool {
-	return strings.HasPrefix(e.Type(), kserveTypePrefix)
 }

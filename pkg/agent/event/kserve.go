@@ -8,49 +8,75 @@ package event
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
+	"unicode"
 	"unicode/utf16"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-func (m *Builder) kserve() bool { return m.settings.Profile == agentconfig.ProfileKServe }
+// The kserve profile produces events that existing subscribers of KServe's logger can read unchanged. They have
+// KServe's event types and extensions, share one ID per exchange, and are always sent in binary mode.
+const (
+	kserveTypePrefix = "org.kubeflow.serving.inference."
 
-// addKServe adds the attributes that only KServe's logger has. With its types, one id for both events of an
-// exchange and binary mode, its subscribers read the events as they are.
-func (m *Builder) addKServe(attributes []Attribute, x *Exchange, at time.Time) []Attribute {
-	headers := make(map[string][]string)
-	for _, source := range m.headers {
-		if at := slices.IndexFunc(x.header, func(a Attribute) bool { return a.Name == source.Name }); at >= 0 {
-			headers[source.Value] = []string{x.header[at].Value}
-		}
-	}
-	attributes = append(attributes, Attribute{"recordedtime", at.UTC().Format(time.RFC3339Nano)}, Attribute{"metadata", asciiJSON(headers)})
-	annotations := m.settings.Annotations
-	if annotations == nil {
-		annotations = m.settings.Metadata
-	}
-	if len(annotations) > 0 {
-		attributes = append(attributes, Attribute{"annotations", asciiJSON(annotations)})
-	}
-	return attributes
+	// maxKServeExtensions is the most extensions that appendKServeAttributes adds.
+	maxKServeExtensions = 3
+)
+
+func (b *Builder) usesKServeProfile() bool {
+	return b.settings.Profile == agentconfig.ProfileKServe
 }
 
-// asciiJSON returns JSON that a header carries as it is: KServe's logger encodes nothing, and its
-// subscribers decode nothing.
-func asciiJSON(value any) string {
-	encoded, _ := json.Marshal(value) // It is a map of texts.
-	var b strings.Builder
-	for _, r := range string(encoded) {
-		if r < 0x7f {
-			b.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
+// hasKServeProfile reports whether e was built with the kserve profile.
+func hasKServeProfile(e *Event) bool {
+	return strings.HasPrefix(e.Type(), kserveTypePrefix)
+}
+
+// appendKServeAttributes appends the extensions that only KServe's logger has.
+func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Exchange, timestamp string) []Attribute {
+	headers := make(map[string][]string)
+	for _, mapping := range b.headerMappings {
+		for _, attribute := range exchange.headerAttributes {
+			if attribute.Name == mapping.attribute {
+				headers[mapping.header] = []string{attribute.Value}
+				break
+			}
 		}
 	}
-	return b.String()
+
+	attributes = appendAttribute(attributes, "recordedtime", timestamp)
+	attributes = appendAttribute(attributes, "metadata", marshalASCIIJSON(headers))
+	return appendAttribute(attributes, "annotations", b.kserveAnnotations)
+}
+
+// formatKServeAnnotations returns the value of the annotations extension, or an empty string if there are none.
+func formatKServeAnnotations(settings agentconfig.Settings) string {
+	annotations := settings.Annotations
+	if annotations == nil {
+		annotations = settings.Metadata
+	}
+	if len(annotations) == 0 {
+		return ""
+	}
+	return marshalASCIIJSON(annotations)
+}
+
+// marshalASCIIJSON encodes a map as JSON, with \u escapes for everything outside printable ASCII. The result can be a
+// header value without percent-encoding, which subscribers of KServe's logger do not decode.
+func marshalASCIIJSON[V string | []string](values map[string]V) string {
+	// Marshaling strings cannot fail.
+	encoded, _ := json.Marshal(values)
+
+	var result strings.Builder
+	for _, r := range string(encoded) {
+		if r < unicode.MaxASCII {
+			result.WriteRune(r)
+			continue
+		}
+		for _, codeUnit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&result, `\u%04x`, codeUnit)
+		}
+	}
+	return result.String()
 }

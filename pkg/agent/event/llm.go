@@ -15,43 +15,64 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// addFacts adds what a call of a language model says of itself, as far as attributes can have it.
-func addFacts(about []Attribute, facts llm.Facts) []Attribute {
-	for name, value := range facts.Attributes() {
+// DecodesBodies reports whether bodies at path are parsed for attributes, which is the case for LLM and MCP endpoints.
+func DecodesBodies(path string) bool {
+	return llm.Operation(path) != "" || IsMCPPath(path)
+}
+
+// appendLLMAttributes appends the genai* attributes of an LLM call, except for those with invalid values.
+func appendLLMAttributes(attributes []Attribute, llmMetadata llm.Facts) []Attribute {
+	for name, value := range llmMetadata.Attributes() {
 		if metadata.ValidateValue(value) == nil {
-			about = append(about, Attribute{name, value})
+			attributes = appendAttribute(attributes, name, value)
 		}
 	}
-	return about
+	return attributes
 }
 
-// counted has the hashes of the latest answers from the background whose tokens were seen. An answer takes the place of
-// any other one, so it is remembered for 4096 more on average.
-type counted [4096]atomic.Uint64
+var responseIDSeed = maphash.MakeSeed()
 
-var countedSeed = maphash.MakeSeed()
+// usageDeduplicator prevents counting the tokens of a background response more than once. A client polls for such a
+// response, and the server repeats the token usage each time.
+type usageDeduplicator struct {
+	// seenHashes is a direct-mapped cache of hashed response IDs. A new ID evicts the one in its slot, so on average
+	// an ID is remembered until 4096 others have been added.
+	seenHashes [4096]atomic.Uint64
+}
 
-// once removes the tokens of an answer that a client fetches again.
-func (c *counted) once(f *llm.Facts) {
-	if f.Background == "" || f.InputTokens+f.OutputTokens == 0 {
+// deduplicate clears the token counts if they have already been seen for the same background response.
+func (d *usageDeduplicator) deduplicate(llmMetadata *llm.Facts) {
+	responseID := llmMetadata.Background
+	if responseID == "" || llmMetadata.InputTokens+llmMetadata.OutputTokens == 0 {
 		return
 	}
-	if hash := maphash.String(countedSeed, f.Background); c[hash%uint64(len(c))].Swap(hash) == hash {
-		f.InputTokens, f.CachedTokens, f.OutputTokens, f.ReasoningTokens = 0, 0, 0, 0
+
+	hash := maphash.String(responseIDSeed, responseID)
+	slot := &d.seenHashes[hash%uint64(len(d.seenHashes))]
+	if slot.Swap(hash) == hash {
+		llmMetadata.InputTokens = 0
+		llmMetadata.CachedTokens = 0
+		llmMetadata.OutputTokens = 0
+		llmMetadata.ReasoningTokens = 0
 	}
 }
 
-// mergeFrames gives a stream of a language model the data that the owner wants: one answer if nothing
-// is lost by it and the memory allows it, or the frames. Some servers call these JSON.
-func (m *Builder) mergeFrames(x *Exchange, b *Body, c *content) {
+// applyStreamFormat applies the streams setting to a streamed LLM response. The frames are merged into one JSON
+// response if the setting requests it, enough memory is available, and merging loses no information. Otherwise the
+// event carries the original frames.
+func (b *Builder) applyStreamFormat(path string, body *Body, c *content) {
 	size := int64(len(c.data))
-	if m.settings.Streams == agentconfig.StreamMerged && b.hasRoom(size+llm.MergingBytes(size)) {
-		if merged, possible := llm.Merge(x.Path, c.data); possible {
-			c.data, c.contentType = merged, "application/json"
+	if b.settings.Streams == agentconfig.StreamMerged && body.reserve(size+llm.MergingBytes(size)) {
+		if merged, ok := llm.Merge(path, c.data); ok {
+			c.data = merged
+			c.contentType = contentTypeJSON
 			return
 		}
 	}
-	if mediaTypeOf(c.contentType) != eventStream && !bytes.HasPrefix(c.data, []byte("{")) {
-		c.contentType = eventStream
+
+	// Some servers label server-sent events as JSON, or send no content type.
+	isJSONLines := bytes.HasPrefix(c.data, []byte("{"))
+	if !isJSONLines && parseMediaType(c.contentType) != contentTypeEventStream {
+		c.contentType = contentTypeEventStream
 	}
 }

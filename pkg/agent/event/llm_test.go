@@ -6,9 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package event_test
 
 import (
+	"fmt"
+	"net/http"
 	"net/http/httptest"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,84 +16,178 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// TestAnswersOfLanguageModels become events that say how many tokens there were, and whether the answer is
-// whole, whatever the stream is called.
-func TestAnswersOfLanguageModels(t *testing.T) {
+// buildResponseEvent builds the event for a 200 response in a sampled exchange.
+func buildResponseEvent(builder *event.Builder, method, path string, body event.Body) *event.Event {
+	exchange := builder.NewExchange(httptest.NewRequest(method, path, nil), "x", time.Now())
+	exchange.Sampled = true
+	body.Size = int64(len(body.Data) + len(body.Tail))
+	e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: body})
+	return e
+}
+
+// Token counts and completeness come from the frames of a stream, regardless of its Content-Type.
+func TestStreamedLLMResponse(t *testing.T) {
 	const (
-		begun    = `data: {"object":"chat.completion.chunk","model":"m","choices":[{"index":0,"delta":{"content":"Hi"},"finish_reason":null}]}` + "\n\n"
-		finished = `data: {"object":"chat.completion.chunk","model":"m","choices":[{"index":0,"delta":{},"finish_reason":"stop"}]}` + "\n\n"
-		used     = `data: {"object":"chat.completion.chunk","model":"m","choices":[],"usage":{"prompt_tokens":40,"completion_tokens":3}}` + "\n\n"
-		fault    = `data: {"error":{"message":"out of memory","type":"InternalServerError","code":500}}` + "\n\n"
-		done     = "data: [DONE]\n\n"
-		merged   = `{"choices":[{"finish_reason":"stop","index":0,"message":{"content":"Hi"}}],"model":"m","object":"chat.completion"}`
-		ollama   = `{"message":{"content":"Hi"},"done":false}` + "\n"
+		chunkPrefix  = `data: {"object":"chat.completion.chunk","model":"m",`
+		contentFrame = chunkPrefix + `"choices":[{"index":0,"delta":{"content":"Hi"},"finish_reason":null}]}` + "\n\n"
+		finishFrame  = chunkPrefix + `"choices":[{"index":0,"delta":{},"finish_reason":"stop"}]}` + "\n\n"
+		usageFrame   = chunkPrefix + `"choices":[],"usage":{"prompt_tokens":40,"completion_tokens":3}}` + "\n\n"
+		errorFrame   = `data: {"error":{"message":"out of memory","type":"InternalServerError","code":500}}` + "\n\n"
+		doneFrame    = "data: [DONE]\n\n"
+		fullStream   = contentFrame + finishFrame + usageFrame + doneFrame
+
+		eventStreamType = "text/event-stream"
 	)
-	for _, test := range []struct {
-		name, contentType, body string
-		brokeOff, merge         bool
-		tail                    string
-		want                    string
-	}{
-		{name: "whole", contentType: "text/event-stream", body: begun + finished + used + done, want: "response text/event-stream 40 3"},
-		{name: "called JSON", contentType: "application/json", body: begun + finished + used + done, want: "response text/event-stream 40 3"},
-		{name: "called nothing", body: begun + finished + used + done, want: "response text/event-stream 40 3"},
-		{name: "left at the finish reason", body: begun + finished, brokeOff: true, want: "response text/event-stream"},
-		{name: "left before", body: begun, brokeOff: true, want: "failure application/octet-stream partial"},
-		{name: "an error inside", body: begun + fault + done, want: "failure InternalServerError"},
-		{name: "an error inside, to merge", body: begun + fault + done, merge: true, want: "failure InternalServerError"},
-		{name: "merged", body: begun + finished + done, merge: true, want: "response application/json " + merged},
-		{name: "merged with tokens", body: begun + finished + used + done, merge: true, want: "response application/json 40 3"},
-		{name: "not to merge", body: begun + "data: ?\n\n" + finished + done, merge: true, want: "response text/event-stream"},
-		{name: "too long", body: begun, tail: finished + used + done, want: "response size 40 3"},
-		{name: "one line of two", contentType: "application/x-ndjson", body: ollama, brokeOff: true, want: "failure partial"},
-	} {
+	usage := map[string]string{"genaiinputtokens": "40", "genaioutputtokens": "3"}
+
+	tests := []struct {
+		name        string
+		contentType string
+		body        string
+		tail        string
+		interrupted bool
+		streams     agentconfig.Streams
+
+		wantKind       string
+		wantExtensions map[string]string
+		// wantContentType and wantData are checked only if they are set.
+		wantContentType string
+		wantData        string
+	}{{
+		name:            "complete",
+		contentType:     eventStreamType,
+		body:            fullStream,
+		wantKind:        "response",
+		wantExtensions:  usage,
+		wantContentType: eventStreamType,
+	}, {
+		name:            "labeled as JSON",
+		contentType:     jsonType,
+		body:            fullStream,
+		wantKind:        "response",
+		wantExtensions:  usage,
+		wantContentType: eventStreamType,
+	}, {
+		name:            "no content type",
+		body:            fullStream,
+		wantKind:        "response",
+		wantExtensions:  usage,
+		wantContentType: eventStreamType,
+	}, {
+		name:            "interrupted after finish reason",
+		body:            contentFrame + finishFrame,
+		interrupted:     true,
+		wantKind:        "response",
+		wantContentType: eventStreamType,
+	}, {
+		name:            "interrupted before finish reason",
+		body:            contentFrame,
+		interrupted:     true,
+		wantKind:        "failure",
+		wantExtensions:  map[string]string{"partial": "true"},
+		wantContentType: binaryType,
+	}, {
+		name:           "error frame",
+		body:           contentFrame + errorFrame + doneFrame,
+		wantKind:       "failure",
+		wantExtensions: map[string]string{"genaierrortype": "InternalServerError"},
+	}, {
+		name:           "error frame with merging enabled",
+		body:           contentFrame + errorFrame + doneFrame,
+		streams:        agentconfig.StreamMerged,
+		wantKind:       "failure",
+		wantExtensions: map[string]string{"genaierrortype": "InternalServerError"},
+	}, {
+		name:            "merged",
+		body:            contentFrame + finishFrame + doneFrame,
+		streams:         agentconfig.StreamMerged,
+		wantKind:        "response",
+		wantContentType: jsonType,
+		wantData: `{"choices":[{"finish_reason":"stop","index":0,"message":{"content":"Hi"}}],` +
+			`"model":"m","object":"chat.completion"}`,
+	}, {
+		name:            "merged with usage",
+		body:            fullStream,
+		streams:         agentconfig.StreamMerged,
+		wantKind:        "response",
+		wantExtensions:  usage,
+		wantContentType: jsonType,
+	}, {
+		name:            "unknown frame prevents merging",
+		body:            contentFrame + "data: ?\n\n" + finishFrame + doneFrame,
+		streams:         agentconfig.StreamMerged,
+		wantKind:        "response",
+		wantContentType: eventStreamType,
+	}, {
+		name:           "too large",
+		body:           contentFrame,
+		tail:           finishFrame + usageFrame + doneFrame,
+		wantKind:       "response",
+		wantExtensions: map[string]string{"omitted": "size", "genaiinputtokens": "40", "genaioutputtokens": "3"},
+	}, {
+		name:           "Ollama stream interrupted after first line",
+		contentType:    "application/x-ndjson",
+		body:           `{"message":{"content":"Hi"},"done":false}` + "\n",
+		interrupted:    true,
+		wantKind:       "failure",
+		wantExtensions: map[string]string{"partial": "true"},
+	}}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			settings := agentconfig.Settings{Service: "m", Payload: agentconfig.PayloadAll, MaxPayloadBytes: 1 << 20}
-			if test.merge {
-				settings.Streams = agentconfig.StreamMerged
+			builder := event.NewBuilder(agentconfig.Settings{
+				Service:         "m",
+				Payload:         agentconfig.PayloadAll,
+				MaxPayloadBytes: 1 << 20,
+				Streams:         test.streams,
+			}, "m-00001", "instance")
+
+			e := buildResponseEvent(builder, http.MethodPost, "/v1/chat/completions", event.Body{
+				ContentType: test.contentType,
+				Data:        []byte(test.body),
+				Tail:        []byte(test.tail),
+				Complete:    !test.interrupted,
+			})
+
+			if got, want := e.Type(), "io.kubeflow.serving.inference."+test.wantKind; got != want {
+				t.Errorf("got type %q, want %q", got, want)
 			}
-			m := event.NewBuilder(settings, "m-00001", "i")
-			x := m.NewExchange(httptest.NewRequest("POST", "/v1/chat/completions", nil), "x", time.Now())
-			x.Sampled = true
-			e, _ := m.Response(x, &event.Response{Status: 200, Body: event.Body{
-				ContentType: test.contentType, Data: []byte(test.body), Tail: []byte(test.tail),
-				Size: int64(len(test.body) + len(test.tail)), Complete: !test.brokeOff,
-			}})
-			var said []string
-			for name, value := range event.Attributes(e) {
-				switch name {
-				case "type":
-					said = append(said, value[strings.LastIndexByte(value, '.')+1:])
-				case "partial":
-					said = append(said, name)
-				case "omitted", "genaiinputtokens", "genaioutputtokens", "genaierrortype":
-					said = append(said, value)
+			for name, want := range test.wantExtensions {
+				if got := e.Extensions()[name]; got != want {
+					t.Errorf("got %s %v, want %q", name, got, want)
 				}
 			}
-			said = append(said, e.DataContentType(), string(e.Data()))
-			for _, want := range strings.Fields(test.want) {
-				if !slices.Contains(said, want) {
-					t.Errorf("%q is not in %q", want, said)
-				}
+			if got := e.DataContentType(); test.wantContentType != "" && got != test.wantContentType {
+				t.Errorf("got content type %q, want %q", got, test.wantContentType)
+			}
+			if got := string(e.Data()); test.wantData != "" && got != test.wantData {
+				t.Errorf("got data %s, want %s", got, test.wantData)
 			}
 		})
 	}
 }
 
-// TestTokensOfTheBackgroundCountOnce, however often a client fetches the answer. vLLM 0.32 repeats them each time.
-func TestTokensOfTheBackgroundCountOnce(t *testing.T) {
-	const used = `{"input_tokens":31,"output_tokens":3}`
-	m := event.NewBuilder(agentconfig.Settings{Service: "m", MaxPayloadBytes: 1 << 20}, "", "i")
-	for i, fetch := range []struct {
-		id, usage string
-		counts    bool
-	}{{"resp_1", "null", false}, {"resp_1", used, true}, {"resp_1", used, false}, {"resp_2", used, true}} {
-		x := m.NewExchange(httptest.NewRequest("GET", "/v1/responses/"+fetch.id, nil), "x", time.Now())
-		x.Sampled = true
-		body := []byte(`{"id":"` + fetch.id + `","background":true,"usage":` + fetch.usage + `}`)
-		e, _ := m.Response(x, &event.Response{Status: 200, Body: event.Body{Data: body, Size: int64(len(body)), Complete: true}})
-		if (e.Extensions()["genaioutputtokens"] == "3") != fetch.counts {
-			t.Errorf("fetch %d: %v", i, e.Extensions())
+// vLLM 0.32 repeats the token usage each time a client polls for a background response.
+func TestBackgroundResponseUsageIsCountedOnce(t *testing.T) {
+	const usage = `{"input_tokens":31,"output_tokens":3}`
+	builder := event.NewBuilder(agentconfig.Settings{Service: "m", MaxPayloadBytes: 1 << 20}, "", "instance")
+
+	polls := []struct {
+		responseID string
+		usage      string
+		wantTokens bool
+	}{
+		{responseID: "resp_1", usage: "null", wantTokens: false},
+		{responseID: "resp_1", usage: usage, wantTokens: true},
+		{responseID: "resp_1", usage: usage, wantTokens: false},
+		{responseID: "resp_2", usage: usage, wantTokens: true},
+	}
+	for i, poll := range polls {
+		data := fmt.Appendf(nil, `{"id":%q,"background":true,"usage":%s}`, poll.responseID, poll.usage)
+		path := "/v1/responses/" + poll.responseID
+
+		e := buildResponseEvent(builder, http.MethodGet, path, event.Body{Data: data, Complete: true})
+		if got := e.Extensions()["genaioutputtokens"] == "3"; got != poll.wantTokens {
+			t.Errorf("poll %d: got output tokens %t, want %t; extensions: %v", i, got, poll.wantTokens, e.Extensions())
 		}
 	}
 }

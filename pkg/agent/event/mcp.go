@@ -11,56 +11,58 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// DecodesBodies reports whether events say what the bodies at a path are about: those of language models, and of servers
-// of tools.
-func DecodesBodies(path string) bool { return llm.Operation(path) != "" || IsMCPPath(path) }
+// IsMCPPath reports whether path is a Model Context Protocol (MCP) endpoint. Such an endpoint receives JSON-RPC
+// requests, and responds with either a JSON-RPC response or an event stream that ends with one.
+func IsMCPPath(path string) bool {
+	return strings.HasSuffix(strings.TrimSuffix(path, "/"), "/mcp")
+}
 
-// IsMCPPath reports whether a path is that of a server of the Model Context Protocol. It takes messages of JSON-RPC, and
-// answers each with one, or with a stream that ends in it.
-func IsMCPPath(path string) bool { return strings.HasSuffix(strings.TrimSuffix(path, "/"), "/mcp") }
-
-// message is one of JSON-RPC, as far as events say it.
-type message struct {
+// jsonRPCMessage has the fields of a JSON-RPC request or response that become attributes.
+type jsonRPCMessage struct {
 	Method string
 	Params struct{ Name string }
 	Result *struct{ IsError bool }
 	Error  *struct{ Code json.Number }
 }
 
-// callOf returns the attributes of a request to a server of tools. Names follow OpenTelemetry's mcp.method.name and
-// gen_ai.tool.name.
-func callOf(request []byte) (call []Attribute) {
-	var m message
-	_ = json.Unmarshal(request, &m)
-	if m.Method != "tools/call" {
-		m.Params.Name = "" // It is that of a prompt.
+// parseMCPRequest returns the attributes of an MCP request. Their names follow OpenTelemetry's mcp.method.name and
+// gen_ai.tool.name. Missing or malformed fields produce no attribute.
+func parseMCPRequest(body []byte) []Attribute {
+	var request jsonRPCMessage
+	_ = json.Unmarshal(body, &request)
+
+	var attributes []Attribute
+	if metadata.ValidateValue(request.Method) == nil {
+		attributes = appendAttribute(attributes, "mcpmethod", request.Method)
 	}
-	for _, a := range [...]Attribute{{"mcpmethod", m.Method}, {"genaitool", m.Params.Name}} {
-		if a.Value != "" && metadata.ValidateValue(a.Value) == nil {
-			call = append(call, a)
-		}
+	// With other methods, params.name is the name of a prompt.
+	if request.Method == "tools/call" && metadata.ValidateValue(request.Params.Name) == nil {
+		attributes = appendAttribute(attributes, "genaitool", request.Params.Name)
 	}
-	return call
+	return attributes
 }
 
-// outcomeOf reads the answer to a call: whether it is there, and OpenTelemetry's error.type if the call failed.
-func outcomeOf(answer []byte) (complete bool, failure string) {
-	var m message
-	_ = json.Unmarshal(answer, &m)
-	for line := range bytes.Lines(answer) {
-		if data, is := bytes.CutPrefix(line, []byte("data:")); is {
-			_ = json.Unmarshal(data, &m)
+// parseMCPResponse reports whether body contains a JSON-RPC result or error. If the call failed, errorType is the
+// value for OpenTelemetry's error.type.
+func parseMCPResponse(body []byte) (isComplete bool, errorType string) {
+	// The body is either JSON or server-sent events, so one of the two ways to parse it is expected to fail.
+	var response jsonRPCMessage
+	_ = json.Unmarshal(body, &response)
+	for line := range bytes.Lines(body) {
+		if data, ok := bytes.CutPrefix(line, []byte("data:")); ok {
+			_ = json.Unmarshal(data, &response)
 		}
 	}
+
 	switch {
-	case m.Error != nil:
-		return true, cmp.Or(m.Error.Code.String(), "_OTHER")
-	case m.Result != nil && m.Result.IsError:
+	case response.Error != nil:
+		return true, cmp.Or(response.Error.Code.String(), "_OTHER")
+	case response.Result != nil && response.Result.IsError:
 		return true, "tool_error"
+	default:
+		return response.Result != nil, ""
 	}
-	return m.Result != nil, ""
 }

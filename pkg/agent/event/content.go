@@ -1,0 +1,121 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"errors"
+	"io"
+
+	"github.com/sidenote-dev/sidenote/pkg/llm"
+)
+
+// content is a decoded body, and the decision whether the event carries it.
+type content struct {
+	// data is the event's data. It is nil if the body is omitted.
+	data        []byte
+	contentType string
+	// inferenceHeaderLength is Body.InferenceHeaderLength.
+	inferenceHeaderLength string
+
+	// omittedReason is one of the Omitted* reasons, or empty.
+	omittedReason string
+	// partialData is the available part of an omitted body.
+	partialData []byte
+	// isPartial is true if data is only a part of the body.
+	isPartial bool
+
+	// isComplete is true if the body was not interrupted, or is usable although it was.
+	isComplete bool
+	isStream   bool
+	// llmMetadata is what was parsed from an LLM or MCP response.
+	llmMetadata llm.Facts
+}
+
+// decodeRequest decodes a request body.
+func (b *Builder) decodeRequest(body *Body) content {
+	data, contentType, err := body.decode(b.settings.MaxPayloadBytes)
+	c := content{data: data, contentType: contentType}
+	c.classify(body, err)
+	return c
+}
+
+// decodeResponse decodes the body of the response to a request for path.
+func (b *Builder) decodeResponse(path string, body *Body) content {
+	data, contentType, err := body.decode(b.settings.MaxPayloadBytes)
+	c := content{data: data, contentType: contentType}
+
+	switch {
+	case path == "":
+		// A request without a path is not an LLM call.
+	case len(body.Tail) > 0:
+		// A stream has its finish reason and token usage at the end.
+		c.llmMetadata = llm.Read(path, body.Tail)
+	default:
+		c.llmMetadata = llm.Read(path, data)
+	}
+	if IsMCPPath(path) {
+		c.llmMetadata.Complete, c.llmMetadata.Error = parseMCPResponse(data)
+	}
+	c.isStream = c.llmMetadata.Stream || parseMediaType(contentType) == contentTypeEventStream
+
+	c.classify(body, err)
+	return c
+}
+
+// classify decides whether the body is complete, and whether it is omitted. decodeErr is the error from Body.decode.
+func (c *content) classify(body *Body, decodeErr error) {
+	c.inferenceHeaderLength = body.InferenceHeaderLength
+
+	// For an LLM response, valid JSON is not enough: it may be the first line of a stream.
+	isLLMResponse := c.llmMetadata.Operation != ""
+	c.isComplete = body.Complete || c.llmMetadata.Complete || (!isLLMResponse && body.looksComplete(c.data))
+	if c.isComplete && !body.Complete && errors.Is(decodeErr, io.ErrUnexpectedEOF) {
+		// Only the trailer of the compression format is missing.
+		decodeErr = nil
+	}
+
+	switch {
+	case body.Omitted != "":
+		c.omittedReason = body.Omitted
+	case body.Size > int64(len(body.Data)), errors.Is(decodeErr, errBodyTooLarge):
+		c.omittedReason = OmittedSize
+	case errors.Is(decodeErr, errMemoryLimit):
+		c.omittedReason = OmittedMemory
+	case !c.isComplete:
+		c.omittedReason = OmittedIncomplete
+	case decodeErr != nil:
+		c.omittedReason = OmittedEncoding
+	}
+
+	if c.omittedReason != "" {
+		c.partialData = c.data
+		c.data = nil
+	}
+}
+
+// usePartialData makes the available part of an omitted body the data of a failure event. The content type becomes
+// application/octet-stream, so that subscribers do not parse it as a complete body.
+func (c *content) usePartialData() {
+	switch {
+	case len(c.partialData) > 0:
+		c.data = c.partialData
+		c.contentType = contentTypeOctetStream
+		c.omittedReason = ""
+		c.isPartial = true
+	case c.omittedReason == OmittedIncomplete:
+		// No bytes arrived, so nothing was omitted.
+		c.omittedReason = ""
+	}
+}
+
+// omitByPolicy removes the data for payload: None. An empty body is not marked as omitted.
+func (c *content) omitByPolicy() {
+	if len(c.data) > 0 || c.omittedReason != "" {
+		c.data = nil
+		c.omittedReason = OmittedPolicy
+		c.isPartial = false
+	}
+}

@@ -1,0 +1,58 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"mime"
+	"strings"
+)
+
+const (
+	contentTypeJSON        = "application/json"
+	contentTypeProtobuf    = "application/protobuf"
+	contentTypeOctetStream = "application/octet-stream"
+	contentTypeEventStream = "text/event-stream"
+
+	maxContentTypeBytes = 256
+)
+
+// parseMediaType returns the lowercase media type of a Content-Type, without parameters. It does not validate it.
+func parseMediaType(contentType string) string {
+	mediaType, _, _ := strings.Cut(contentType, ";")
+	return strings.ToLower(strings.TrimSpace(mediaType))
+}
+
+// normalizeContentType turns a body's Content-Type into a datacontenttype that every receiver can parse, and that none
+// mistakes for a structured event. Parameters are separated by "; ", because the JavaScript SDK does not recognize
+// JSON otherwise.
+func normalizeContentType(contentType string) string {
+	// Skip parsing for the most common values.
+	switch contentType {
+	case contentTypeJSON, "application/json; charset=utf-8", "text/plain; charset=utf-8", contentTypeOctetStream:
+		return contentType
+	}
+
+	mediaType, parameters, err := mime.ParseMediaType(contentType)
+	if err != nil {
+		// The media type may be usable even if a parameter is malformed or duplicated.
+		mediaType = parseMediaType(contentType)
+		parameters = nil
+	}
+
+	if strings.HasPrefix(mediaType, "application/cloudevents") {
+		if strings.HasSuffix(mediaType, "+json") {
+			return contentTypeJSON
+		}
+		return contentTypeOctetStream
+	}
+
+	formatted := mime.FormatMediaType(mediaType, parameters)
+	isValid := formatted != "" && strings.Contains(mediaType, "/")
+	if !isValid || len(formatted) > maxContentTypeBytes {
+		return contentTypeOctetStream
+	}
+	return formatted
+}

@@ -1,0 +1,58 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"encoding/binary"
+	"strings"
+)
+
+const (
+	// grpcPrefixBytes is the size of the prefix of each gRPC message: a one-byte compression flag and a four-byte
+	// big-endian length (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md).
+	grpcPrefixBytes = 5
+
+	grpcStatusOK = "0"
+)
+
+func isGRPC(contentType string) bool {
+	mediaType := parseMediaType(contentType)
+	return mediaType == "application/grpc" || strings.HasPrefix(mediaType, "application/grpc+")
+}
+
+// grpcMessageContentType returns the content type of a single message of a gRPC body.
+func grpcMessageContentType(bodyContentType string) string {
+	if strings.HasSuffix(parseMediaType(bodyContentType), "+json") {
+		return contentTypeJSON
+	}
+	return contentTypeProtobuf
+}
+
+// grpcFrameSize returns the size of the first message in body, including its prefix. The prefix must be complete.
+func grpcFrameSize(body []byte) int64 {
+	return grpcPrefixBytes + int64(binary.BigEndian.Uint32(body[1:]))
+}
+
+// parseSingleGRPCMessage returns the message of a gRPC body that consists of exactly one. On the wire, a unary call
+// cannot be distinguished from a stream with one message.
+func parseSingleGRPCMessage(body []byte) (message []byte, isCompressed, ok bool) {
+	if len(body) < grpcPrefixBytes || grpcFrameSize(body) != int64(len(body)) {
+		return nil, false, false
+	}
+	return body[grpcPrefixBytes:], body[0] == 1, true
+}
+
+// endsAtGRPCMessageBoundary reports whether body consists only of complete gRPC messages.
+func endsAtGRPCMessageBoundary(body []byte) bool {
+	for len(body) >= grpcPrefixBytes {
+		size := grpcFrameSize(body)
+		if size > int64(len(body)) {
+			return false
+		}
+		body = body[size:]
+	}
+	return len(body) == 0
+}

@@ -1,0 +1,37 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+// Reasons why an event has no data. They are the values of the omitted attribute.
+const (
+	OmittedSize       = "size"       // The body exceeds maxPayloadBytes, before or after decompression.
+	OmittedMemory     = "memory"     // The memory limit was reached.
+	OmittedEncoding   = "encoding"   // The body's Content-Encoding could not be decoded.
+	OmittedUpgrade    = "upgrade"    // The connection was upgraded, for example to a WebSocket.
+	OmittedPolicy     = "policy"     // The payload setting is None.
+	OmittedIncomplete = "incomplete" // The request was interrupted, or the model responded before reading all of it.
+)
+
+// Reasons why an event was lost. A lost event leaves a gap in agentsequence.
+const (
+	LostMemory   = "memory"   // There was no memory for the event, even without its body.
+	LostSpool    = "spool"    // The spool was full, or a segment was corrupt or too large to load.
+	LostRejected = "rejected" // The sink responded with a permanent failure.
+	LostRetries  = "retries"  // Retries were exhausted, and no dead letter sink accepted the event.
+	LostShutdown = "shutdown" // The agent shut down before the event was delivered.
+	LostPanic    = "panic"    // The agent recovered from a panic.
+)
+
+// Reasons why an event was filtered, that is, intentionally not sent. A filtered event has no sequence number, so it
+// leaves no gap.
+const (
+	FilteredSampling = "sampling" // The exchange was not sampled.
+	FilteredMode     = "mode"     // logger.mode selects only requests or only responses.
+	FilteredPath     = "path"     // The request is not an inference request, or logger.paths excludes it.
+	FilteredLoop     = "loop"     // The exchange was caused by a chain of three or more events.
+	FilteredProfile  = "profile"  // The kserve profile has no such event.
+	FilteredOff      = "off"      // The logger is disabled.
+)
