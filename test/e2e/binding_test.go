@@ -14,134 +14,194 @@ import (
 	"time"
 )
 
-// knativeService is a manifest. All but its name are fields in YAML's flow style.
-type knativeService struct{ name, annotations, template, container string }
+// knativeServiceOptions fills in the manifest of a Knative Service. Every field except name is a comma-separated list
+// of "key: value" pairs in YAML flow style.
+type knativeServiceOptions struct {
+	name                string
+	annotations         string
+	templateAnnotations string
+	// container has additional fields of the model's container.
+	container string
+	// secondContainer, if set, has all fields of another container.
+	secondContainer string
+}
 
-func (n *namespace) serveByKnative(s knativeService) *model {
-	n.Helper()
-	n.apply(fmt.Sprintf(`
+// applyKnativeService applies a Knative Service. It does not wait for the service to become ready.
+func (ns *testNamespace) applyKnativeService(opts knativeServiceOptions) *testModel {
+	ns.t.Helper()
+	containers := fmt.Sprintf(`{image: "ko://model", %s}`, opts.container)
+	if opts.secondContainer != "" {
+		containers += ", {" + opts.secondContainer + "}"
+	}
+
+	ns.apply(fmt.Sprintf(`
 apiVersion: serving.knative.dev/v1
 kind: Service
 metadata: {name: %s, annotations: {%s}}
-spec: {template: {metadata: {annotations: {%s}}, spec: {containers: [{image: "ko://model", %s}]}}}
-`, s.name, s.annotations, s.template, s.container))
-	return &model{n, knativeServices, s.name, s.name}
+spec:
+  template:
+    metadata: {annotations: {%s}}
+    spec: {containers: [%s]}
+`, opts.name, opts.annotations, opts.templateAnnotations, containers))
+	return &testModel{t: ns.t, ns: ns, gvr: knativeServiceGVR, name: opts.name, serviceName: opts.name}
 }
 
-// bind applies a LoggerBinding of all Knative Services.
-func (n *namespace) bind(fields string) {
-	n.Helper()
-	n.apply(`
+// applyLoggerBinding applies the LoggerBinding "payloads", which selects every Knative Service in the namespace.
+// extraSpec is one more field of its spec, or empty.
+func (ns *testNamespace) applyLoggerBinding(extraSpec string) {
+	ns.t.Helper()
+	ns.apply(fmt.Sprintf(`
 apiVersion: bindings.sidenote.dev/v1alpha1
 kind: LoggerBinding
 metadata: {name: payloads}
-spec: {subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}, logger: {metadataAnnotations: [team]}, ` + fields + `}
-`)
+spec:
+  subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}
+  logger: {metadataAnnotations: [team]}
+  %s
+`, extraSpec))
 }
 
-// TestBoundServices of many shapes get the agent with their first Revision.
+// overrideAgentImage sets the agent image in config-agent and restarts the control plane. The original image is
+// restored after the test.
+func (ns *testNamespace) overrideAgentImage(image string) {
+	ns.t.Helper()
+	setImage := func(image string) {
+		ns.kubectlIn(systemNamespace, "patch", "configmap", "config-agent", `--patch={"data": {"image": "`+image+`"}}`)
+		ns.kubectlIn(systemNamespace, "rollout", "restart", "deployment")
+		ns.kubectlIn(systemNamespace, "rollout", "status", "deployment", "--timeout=4m")
+	}
+
+	originalImage := ns.agentConfigValue("image")
+	ns.t.Cleanup(func() { setImage(originalImage) })
+	setImage(image)
+}
+
+// TestBoundServices verifies that the agent is injected into the first Revision of Knative Services with various
+// ports, probes and containers.
 func TestBoundServices(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("team-events", "exact: {team: ai-platform}")
-	n.bind("")
-	n.awaitReady("loggerbinding/payloads") // By then, admission knows it.
-	var models []*model
-	for name, s := range map[string]knativeService{
-		"plain":   {container: "ports: [{containerPort: 8080}]"},
-		"named":   {container: "name: model"},
-		"h2c":     {container: "ports: [{name: h2c, containerPort: 8080}]"},
-		"grpc":    {container: "ports: [{name: h2c, containerPort: 8080}], readinessProbe: {grpc: {port: 8080}}"},
-		"tcp":     {container: "readinessProbe: {tcpSocket: {port: 0}}"},
-		"scaled":  {template: "autoscaling.knative.dev/target: '10'"},
-		"sidecar": {container: "ports: [{containerPort: 8080}]}, {name: beside, image: 'ko://model', env: [{name: PORT, value: '8090'}]"},
-	} {
-		s.name, s.annotations = name, "team: ai-platform"
-		models = append(models, n.serveByKnative(s))
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("team-events", "exact: {team: ai-platform}")
+	ns.applyLoggerBinding("")
+	// Once the binding is Ready, the webhook has seen it too.
+	ns.waitForReady("loggerbinding/payloads")
+
+	services := []knativeServiceOptions{
+		{name: "plain", container: "ports: [{containerPort: 8080}]"},
+		{name: "named", container: "name: model"},
+		{name: "h2c", container: "ports: [{name: h2c, containerPort: 8080}]"},
+		{name: "grpc", container: "ports: [{name: h2c, containerPort: 8080}], readinessProbe: {grpc: {port: 8080}}"},
+		{name: "tcp", container: "readinessProbe: {tcpSocket: {port: 0}}"},
+		{name: "scaled", templateAnnotations: "autoscaling.knative.dev/target: '10'"},
+		{
+			name:            "sidecar",
+			container:       "ports: [{containerPort: 8080}]",
+			secondContainer: "name: user-sidecar, image: 'ko://model', env: [{name: PORT, value: '8090'}]",
+		},
 	}
-	for _, m := range models {
-		m.awaitResponse()
-		n.expect(m.eventsAt("team-events")["response"], map[string]string{"team": "ai-platform", "inferenceservicename": m.name, "component": "predictor"})
-		m.hasRevisions(1)
+	var models []*testModel
+	for _, service := range services {
+		service.annotations = "team: ai-platform"
+		models = append(models, ns.applyKnativeService(service))
+	}
+
+	for _, model := range models {
+		model.waitUntilServing()
+		assertAttributes(t, model.predictUntilReceived("team-events")["response"], map[string]string{
+			"team":                 "ai-platform",
+			"inferenceservicename": model.name,
+			"component":            "predictor",
+		})
+		model.assertRevisionCount(1)
 	}
 }
 
-// TestBindAndUnbind has a running Knative Service get the agent at once, where the binding asks for it. When the
-// binding is deleted, the agent sends nothing, and leaves with the owner's next Revision. No request fails.
+// TestBindAndUnbind verifies that a binding with "rollout: Now" injects the agent into a running Knative Service. After
+// the binding is deleted, the agent stops sending events, and it is removed with the owner's next Revision. No request
+// may fail in the meantime.
 func TestBindAndUnbind(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	s := knativeService{name: "running", annotations: "team: ai-platform", template: "autoscaling.knative.dev/min-scale: '1'",
-		container: "readinessProbe: {httpGet: {path: /v2/health/ready}, periodSeconds: 2}"}
-	m := n.serveByKnative(s)
-	m.awaitResponse()
-	end := m.load(2, 200*time.Millisecond)
-	defer end()
-	n.bind("rollout: Now")
-	m.eventsAt("all")
-	m.hasRevisions(2)
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
 
-	n.kubectl("delete", "loggerbinding", "payloads")
-	n.await("the agent to send nothing", func() error {
-		before := len(n.events("all"))
+	service := knativeServiceOptions{
+		name:                "running",
+		annotations:         "team: ai-platform",
+		templateAnnotations: "autoscaling.knative.dev/min-scale: '1'",
+		container:           "readinessProbe: {httpGet: {path: /v2/health/ready}, periodSeconds: 2}",
+	}
+	model := ns.applyKnativeService(service)
+	model.waitUntilServing()
+	stopLoad := model.startLoad(2, 200*time.Millisecond)
+	defer stopLoad()
+
+	// Binding creates a Revision with the agent.
+	ns.applyLoggerBinding("rollout: Now")
+	model.predictUntilReceived("all")
+	model.assertRevisionCount(2)
+
+	// Unbinding turns the agent off without a Revision.
+	ns.kubectl("delete", "loggerbinding", "payloads")
+	ns.waitFor("the agent to stop sending events", func() error {
+		countBefore := len(ns.receivedEvents("all"))
 		time.Sleep(5 * time.Second)
-		if after := len(n.events("all")); after > before {
-			return fmt.Errorf("%d events came", after-before)
+		if newEvents := len(ns.receivedEvents("all")) - countBefore; newEvents > 0 {
+			return fmt.Errorf("got %d new events, want 0", newEvents)
 		}
 		return nil
 	})
-	m.hasRevisions(2)
-	s.container += ", env: [{name: CHANGED, value: 'yes'}]"
-	n.serveByKnative(s)
+	model.assertRevisionCount(2)
+
+	// The owner's next change removes the agent.
+	service.container += ", env: [{name: CHANGED, value: 'yes'}]"
+	ns.applyKnativeService(service)
+	containersJSON := ns.kubectl("get", "ksvc", "running", "--output=jsonpath={.spec.template.spec.containers}")
 	var containers []any
-	if err := json.Unmarshal([]byte(n.kubectl("get", "ksvc", "running", "--output=jsonpath={.spec.template.spec.containers}")), &containers); err != nil || len(containers) != 1 {
-		t.Errorf("the template has the containers %v, %v", containers, err)
+	if err := json.Unmarshal([]byte(containersJSON), &containers); err != nil {
+		t.Errorf("decode containers: %v", err)
 	}
-	m.awaitReady("ksvc/running")
-	m.hasRevisions(3)
+	if len(containers) != 1 {
+		t.Errorf("got containers %v, want only the model", containers)
+	}
+	ns.waitForReady("ksvc/running")
+	model.assertRevisionCount(3)
 }
 
-// setAgentImage has the controllers restart with another image for agents until the test ends.
-func (n *namespace) setAgentImage(image string) {
-	n.Helper()
-	system := "--namespace=sidenote-system"
-	set := func(image string) {
-		n.kubectl(system, "patch", "configmap", "config-agent", `--patch={"data": {"image": "`+image+`"}}`)
-		n.kubectl(system, "rollout", "restart", "deployment")
-		n.kubectl(system, "rollout", "status", "deployment", "--timeout=4m")
-	}
-	before := n.kubectl(system, "get", "configmap", "config-agent", "--output=jsonpath={.data.image}")
-	n.Cleanup(func() { set(before) })
-	set(image)
-}
+// TestUpgradeCreatesNoRevision verifies that restarting the control plane with a new agent image does not roll out
+// existing services. It changes cluster-wide configuration, so it must not run in parallel.
+func TestUpgradeCreatesNoRevision(t *testing.T) {
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	ns.applyLoggerBinding("rollout: Now")
 
-// TestAnUpgradeMakesNoRevision has the controllers restart with another image for agents. It runs by itself.
-func TestAnUpgradeMakesNoRevision(t *testing.T) {
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	n.bind("rollout: Now")
-	models := []*model{
-		n.serve(inferenceService{name: "owned", annotations: "team: before", predictor: "logger: {metadataAnnotations: [team]}"}),
-		n.serveByKnative(knativeService{name: "bound", annotations: "team: before"}),
+	models := []*testModel{
+		ns.deployInferenceService(inferenceServiceOptions{
+			name:        "owned",
+			annotations: "team: before",
+			predictor:   "logger: {metadataAnnotations: [team]}",
+		}),
+		ns.applyKnativeService(knativeServiceOptions{name: "bound", annotations: "team: before"}),
 	}
-	for _, m := range models {
-		m.awaitResponse()
-		m.eventsAt("all")
+	for _, model := range models {
+		model.waitUntilServing()
+		model.predictUntilReceived("all")
 	}
-	n.setAgentImage("registry.example.com/another-agent:v2")
-	for _, m := range models {
-		// The controllers have seen all that came before this change.
-		n.kubectl("annotate", m.resource.Resource+"."+m.resource.Group, m.name, "team=after", "--overwrite")
-		n.await("the new team", func() error {
-			if e := m.eventsAt("all")["response"]; e.Attribute("team") != "after" {
-				return fmt.Errorf("the event is %v", e)
+
+	ns.overrideAgentImage("registry.example.com/another-agent:v2")
+
+	for _, model := range models {
+		// Once this change shows up in events, the restarted controllers have reconciled the model.
+		ns.kubectl("annotate", model.kubectlName(), "team=after", "--overwrite")
+		ns.waitFor("events with the new annotation", func() error {
+			event := model.predictUntilReceived("all")["response"]
+			if event.Attribute("team") != "after" {
+				return fmt.Errorf("got event %v, want team=after", event)
 			}
 			return nil
 		})
-		m.hasRevisions(1)
+		model.assertRevisionCount(1)
 	}
 }

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package e2e
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -16,39 +17,66 @@ import (
 	"github.com/sidenote-dev/sidenote/test/conformance"
 )
 
-// TestContract runs the steps of the event contract through a Broker and a Trigger. Those with settings of their own
-// are left to test/conformance itself.
-func TestContract(t *testing.T) {
+// TestEventContract runs the conformance suite through a Broker and a Trigger. It skips the steps that need their own
+// agent settings, which test/conformance covers.
+func TestEventContract(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	var names, annotations []string
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+
+	var annotationKeys, annotations []string
 	for name, value := range conformance.Metadata {
-		names = append(names, "example.com/"+name)
-		annotations = append(annotations, "example.com/"+name+": '"+value+"'")
+		key := "example.com/" + name
+		annotationKeys = append(annotationKeys, key)
+		annotations = append(annotations, fmt.Sprintf("%s: '%s'", key, value))
 	}
-	m := n.serve(inferenceService{name: "contracted", annotations: strings.Join(annotations, ", "),
-		predictor: "minReplicas: 1, logger: {metadataAnnotations: [" + strings.Join(names, ", ") + "]}"})
-	m.eventsAt("all")
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "conformance",
+		annotations: strings.Join(annotations, ", "),
+		predictor:   "minReplicas: 1, logger: {metadataAnnotations: [" + strings.Join(annotationKeys, ", ") + "]}",
+	})
+	model.predictUntilReceived("all")
+
+	env := clusterEnvironment{model: model, subscriber: "all"}
 	for _, step := range conformance.Steps {
-		if step.Settings == nil {
-			t.Run(step.Row, func(t *testing.T) { step.Check(&conformance.Fixture{T: t, Environment: throughBroker{m}}) })
+		if step.Settings != nil {
+			continue
 		}
+		t.Run(step.Row, func(t *testing.T) {
+			step.Check(&conformance.Fixture{T: t, Environment: env})
+		})
 	}
 }
 
-// throughBroker is a place on the cluster.
-type throughBroker struct{ *model }
+// clusterEnvironment implements conformance.Environment for a model and a subscriber on the cluster.
+type clusterEnvironment struct {
+	model      *testModel
+	subscriber string
+}
 
-func (p throughBroker) URL() string                 { return p.url() }
-func (p throughBroker) Client() *http.Client        { return client }
-func (p throughBroker) Received() []agenttest.Event { return p.events("all") }
+func (c clusterEnvironment) URL() string {
+	return c.model.url()
+}
 
-func (p throughBroker) Await(_ conformance.T, what string, check func() error) { p.await(what, check) }
+func (c clusterEnvironment) Client() *http.Client {
+	return ingressClient
+}
 
-func (p throughBroker) Identity() map[string]string {
+func (c clusterEnvironment) Received() []agenttest.Event {
+	return c.model.ns.receivedEvents(c.subscriber)
+}
+
+func (c clusterEnvironment) Await(_ conformance.T, description string, check func() error) {
+	c.model.ns.waitFor(description, check)
+}
+
+func (c clusterEnvironment) Identity() map[string]string {
 	return map[string]string{
-		"source": p.service, "inferenceservicename": "contracted", "component": "predictor", "namespace": p.namespace.name, "revision": p.service + "-00001",
+		"source":               c.model.serviceName,
+		"inferenceservicename": c.model.name,
+		"component":            "predictor",
+		"namespace":            c.model.ns.name,
+		"revision":             c.model.serviceName + "-00001",
 	}
 }

@@ -10,104 +10,166 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// serveByKServe applies an InferenceService of KServe's, which knows nothing of Sidenote. The specification is in
-// YAML's flow style.
-func (n *namespace) serveByKServe(name, annotations, spec string) *model {
-	n.Helper()
-	n.apply(fmt.Sprintf(`
+const kserveNamespace = "kserve"
+
+var kserveInferenceServiceGVR = schema.GroupVersionResource{
+	Group:    "serving.kserve.io",
+	Version:  "v1beta1",
+	Resource: "inferenceservices",
+}
+
+// Parts of the spec of a KServe InferenceService, in YAML flow style.
+const (
+	customContainers = `containers: [{name: kserve-container, image: "ko://model", ` +
+		`ports: [{containerPort: 8080, protocol: TCP}]}]`
+	customPredictor      = `predictor: {` + customContainers + `}`
+	modelFormatPredictor = `predictor: {model: {modelFormat: {name: sidenote-sample}, ` +
+		`storageUri: "sample://models/a-model"}}`
+	customTransformer = `transformer: {containers: [{name: kserve-container, image: "ko://transformer"}]}`
+)
+
+// applyKServeInferenceService applies an InferenceService of KServe's API group, which has no Sidenote fields.
+// annotations and spec are in YAML flow style. It does not wait for the service to become ready.
+func (ns *testNamespace) applyKServeInferenceService(name, annotations, spec string) *testModel {
+	ns.t.Helper()
+	ns.apply(fmt.Sprintf(`
 apiVersion: serving.kserve.io/v1beta1
 kind: InferenceService
 metadata: {name: %s, annotations: {%s}}
 spec: {%s}
 `, name, annotations, spec))
-	return &model{n, schema.GroupVersionResource{Group: "serving.kserve.io", Version: "v1beta1", Resource: "inferenceservices"}, name, name + "-predictor"}
+	return &testModel{t: ns.t, ns: ns, gvr: kserveInferenceServiceGVR, name: name, serviceName: name + "-predictor"}
 }
 
-const (
-	custom      = `predictor: {containers: [{name: kserve-container, image: "ko://model", ports: [{containerPort: 8080, protocol: TCP}]}]}`
-	format      = `predictor: {model: {modelFormat: {name: sidenote-sample}, storageUri: "sample://models/a-model"}}`
-	transformer = `transformer: {containers: [{name: kserve-container, image: "ko://transformer"}]}`
-)
-
-// TestKServeComponents binds a custom container, a model format, and a transformer. KServe's controller and ours
-// agree on what a template is: ten reconciles make no Revision.
+// TestKServeComponents binds a custom predictor, a predictor with a model format, and a transformer. It also verifies
+// that KServe's controller and Sidenote do not fight over the template: ten reconciles must not create a Revision.
 func TestKServeComponents(t *testing.T) {
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	n.bind("")
-	for name, spec := range map[string]string{"custom": custom, "iris": format, "texts": transformer + ", " + format} {
-		m := n.serveByKServe(name, "team: ai-platform", spec)
-		m.awaitResponse()
-		n.expect(m.eventsAt("all")["response"], map[string]string{"component": "predictor", "inferenceservicename": name, "team": "ai-platform"})
-		if name == "texts" {
-			m.service = "texts-transformer"
-			n.expect(m.eventsAt("all")["response"], map[string]string{"component": "transformer", "inferenceservicename": name, "team": "ai-platform"})
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	ns.applyLoggerBinding("")
+
+	tests := []struct {
+		name           string
+		spec           string
+		hasTransformer bool
+	}{
+		{name: "custom", spec: customPredictor},
+		{name: "model-format", spec: modelFormatPredictor},
+		{name: "pipeline", spec: customTransformer + ", " + modelFormatPredictor, hasTransformer: true},
+	}
+	for _, tc := range tests {
+		model := ns.applyKServeInferenceService(tc.name, "team: ai-platform", tc.spec)
+		model.waitUntilServing()
+
+		components := []string{"predictor"}
+		if tc.hasTransformer {
+			components = append(components, "transformer")
 		}
-		for i := range 10 {
-			// KServe writes this annotation to the Knative Service, and not to its template.
-			duration := fmt.Sprintf("%ds", i+1)
-			n.kubectl("annotate", "--overwrite", m.resource.Resource+"."+m.resource.Group, name, "serving.knative.dev/rollout-duration="+duration)
-			n.await("KServe to see the change", func() error {
-				service, err := n.object(knativeServices, m.service)
-				if err == nil && service.GetAnnotations()["serving.knative.dev/rollout-duration"] != duration {
-					err = errNone
-				}
-				return err
+		for _, component := range components {
+			model.serviceName = tc.name + "-" + component
+			assertAttributes(t, model.predictUntilReceived("all")["response"], map[string]string{
+				"component":            component,
+				"inferenceservicename": tc.name,
+				"team":                 "ai-platform",
 			})
 		}
-		m.hasRevisions(1)
+
+		model.forceKServeReconciles(10)
+		model.assertRevisionCount(1)
 	}
 }
 
-// TestKServeImage has the agent take the place of KServe's own, by its image in KServe's ConfigMap. It changes
-// KServe for everybody, so nothing else may run beside it.
-func TestKServeImage(t *testing.T) {
-	n := newNamespace(t)
-	n.addSubscriber("all")
-	before := n.kubectl("--namespace=kserve", "get", "configmap", "inferenceservice-config", "--output=jsonpath={.data.agent}")
-	set := func(value string) {
-		patch, _ := json.Marshal(map[string]any{"data": map[string]string{"agent": value}})
-		n.kubectl("--namespace=kserve", "patch", "configmap", "inferenceservice-config", "--patch="+string(patch))
-	}
-	defer set(before)
-	fields := make(map[string]any)
-	if err := json.Unmarshal([]byte(before), &fields); err != nil {
-		t.Fatal(err)
-	}
-	fields["image"] = n.kubectl("--namespace=sidenote-system", "get", "configmap", "config-agent", "--output=jsonpath={.data.image}")
-	after, _ := json.Marshal(fields)
-	set(string(after))
+// forceKServeReconciles makes KServe update the model's Knative Service count times. It changes an annotation that
+// KServe copies to the Knative Service but not to its template.
+func (m *testModel) forceKServeReconciles(count int) {
+	m.t.Helper()
+	const annotationKey = "serving.knative.dev/rollout-duration"
+	for i := range count {
+		duration := fmt.Sprintf("%ds", i+1)
+		m.ns.kubectl("annotate", "--overwrite", m.kubectlName(), annotationKey+"="+duration)
 
-	annotations := `team: ai-platform, note: '"a", b=c', serving.kserve.io/deploymentMode: `
-	spec := strings.TrimSuffix(custom, "}") + `, logger: {mode: all, url: "http://all.` + n.name + `", metadataAnnotations: [team, note]}}`
-	byKnative := n.serveByKServe("in-knative", annotations+"Knative", spec)
-	byKnative.awaitResponse()
-	events := byKnative.eventsAt("all")
-	standard := n.serveByKServe("in-standard", annotations+"Standard", spec)
-	standard.awaitReady(standard.resource.Resource + "." + standard.resource.Group + "/in-standard")
-	n.await("the events of a model in the mode Standard", func() error {
-		// In this mode the cluster has no ingress, so the API server sends the request.
-		if _, err := n.run(request, "kubectl", "create", "--raw", "/api/v1/namespaces/"+n.name+"/services/in-standard-predictor:80/proxy/v1/models/m:predict", "-f", "-"); err != nil {
+		m.ns.waitFor("KServe to propagate the annotation", func() error {
+			service, err := m.ns.getObject(knativeServiceGVR, m.serviceName)
+			if err != nil {
+				return err
+			}
+			if got := service.GetAnnotations()[annotationKey]; got != duration {
+				return fmt.Errorf("got %s=%q, want %q", annotationKey, got, duration)
+			}
+			return nil
+		})
+	}
+}
+
+// TestKServeAgentImage configures KServe to run Sidenote's agent image instead of its own, and verifies the events in
+// the Knative and Standard deployment modes. It changes cluster-wide configuration, so it must not run in parallel.
+func TestKServeAgentImage(t *testing.T) {
+	ns := newTestNamespace(t)
+	ns.createSubscriber("all")
+	ns.overrideKServeAgentImage(ns.agentConfigValue("image"))
+
+	deploy := func(name, deploymentMode string) *testModel {
+		annotations := `team: ai-platform, note: '"a", b=c', serving.kserve.io/deploymentMode: ` + deploymentMode
+		logger := `logger: {mode: all, url: "http://all.` + ns.name + `", metadataAnnotations: [team, note]}`
+		return ns.applyKServeInferenceService(name, annotations, "predictor: {"+customContainers+", "+logger+"}")
+	}
+
+	knativeModel := deploy("knative-mode", "Knative")
+	knativeModel.waitUntilServing()
+	knativeEvents := knativeModel.predictUntilReceived("all")
+
+	standardModel := deploy("standard-mode", "Standard")
+	ns.waitForReady(standardModel.kubectlName())
+
+	// The cluster has no ingress for Standard mode, so the request goes through the API server's service proxy.
+	proxyPath := fmt.Sprintf("/api/v1/namespaces/%s/services/%s:80/proxy/v1/models/m:predict",
+		ns.name, standardModel.serviceName)
+	standardEvents := make(eventsByKind)
+	ns.waitFor("events from the model in Standard mode", func() error {
+		if _, err := runCommand(predictRequest, "kubectl", "create", "--raw", proxyPath, "-f", "-"); err != nil {
 			return err
 		}
-		for _, e := range n.events("all") {
-			if e.Attribute("inferenceservicename") == "in-standard" {
-				events["standard "+e.Kind()] = e
+		for _, event := range ns.receivedEvents("all") {
+			if event.Attribute("inferenceservicename") == standardModel.name {
+				standardEvents[event.Kind()] = event
 			}
 		}
-		if len(events) < 4 {
-			return errNone
+		if len(standardEvents) < 2 {
+			return fmt.Errorf("got %d kinds of events, want 2", len(standardEvents))
 		}
 		return nil
 	})
-	for _, e := range events {
-		n.expect(e, map[string]string{"team": "ai-platform", "note": `"a", b=c`})
+
+	for _, events := range []eventsByKind{knativeEvents, standardEvents} {
+		for _, event := range events {
+			assertAttributes(t, event, map[string]string{"team": "ai-platform", "note": `"a", b=c`})
+		}
 	}
+}
+
+// overrideKServeAgentImage sets the agent image in KServe's ConfigMap, and restores it after the test.
+func (ns *testNamespace) overrideKServeAgentImage(image string) {
+	ns.t.Helper()
+	const configMap = "inferenceservice-config"
+	setAgentConfig := func(configJSON string) {
+		patch, _ := json.Marshal(map[string]any{"data": map[string]string{"agent": configJSON}})
+		ns.kubectlIn(kserveNamespace, "patch", "configmap", configMap, "--patch="+string(patch))
+	}
+
+	originalJSON := ns.kubectlIn(kserveNamespace, "get", "configmap", configMap, "--output=jsonpath={.data.agent}")
+	ns.t.Cleanup(func() { setAgentConfig(originalJSON) })
+
+	agentConfig := make(map[string]any)
+	if err := json.Unmarshal([]byte(originalJSON), &agentConfig); err != nil {
+		ns.t.Fatalf("decode KServe's agent configuration: %v", err)
+	}
+	agentConfig["image"] = image
+	updatedJSON, _ := json.Marshal(agentConfig)
+	setAgentConfig(string(updatedJSON))
 }

@@ -17,6 +17,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/google/uuid"
@@ -27,197 +28,247 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-var (
-	inferenceServices = schema.GroupVersionResource{Group: "serving.kubeflow.org", Version: "v1beta1", Resource: "inferenceservices"}
-	knativeServices   = schema.GroupVersionResource{Group: "serving.knative.dev", Version: "v1", Resource: "services"}
-)
-
-// model is an object that runs the test model.
-type model struct {
-	*namespace
-	resource schema.GroupVersionResource
-	name     string
-	// service is the name of its Knative Service, and the source of its events.
-	service string
-}
-
-// inferenceService is a manifest. All but its name are fields in YAML's flow style.
-type inferenceService struct{ name, annotations, spec, predictor, container string }
-
-// serve applies an InferenceService and waits until it responds.
-func (n *namespace) serve(s inferenceService) *model {
-	n.Helper()
-	n.apply(fmt.Sprintf(`
-apiVersion: serving.kubeflow.org/v1beta1
-kind: InferenceService
-metadata: {name: %s, annotations: {%s}}
-spec: {%s predictor: {%s containers: [{image: "ko://model", %s}]}}
-`, s.name, s.annotations, listed(s.spec), listed(s.predictor), s.container))
-	m := &model{n, inferenceServices, s.name, s.name + "-predictor-default"}
-	m.awaitResponse()
-	return m
-}
-
-// listed ends fields with a comma if there are any.
-func listed(fields string) string {
-	if fields == "" {
-		return ""
-	}
-	return fields + ","
-}
-
-// get reads the object.
-func (m *model) get() *unstructured.Unstructured {
-	m.Helper()
-	object, err := m.object(m.resource, m.name)
-	if err != nil {
-		m.Fatal(err)
-	}
-	return object
-}
-
-// awaitResponse waits until the model is ready, and the ingress knows it.
-func (m *model) awaitResponse() {
-	m.Helper()
-	m.awaitReady(m.resource.Resource + "." + m.resource.Group + "/" + m.name)
-	m.await("a response of "+m.name, func() error {
-		_, err := m.post(request, nil)
-		return err
-	})
-}
-
-func (m *model) url() string { return text(m.get(), "status", "url") }
-
-// The request that the test model documents, and its response.
+// A prediction request for test/test_images/model, and the response that the model returns for it.
 const (
-	request  = `{"instances":[[1,1],[-1,-1]]}`
-	response = `{"predictions":[0.8,0.2]}`
+	predictRequest  = `{"instances":[[1,1],[-1,-1]]}`
+	predictResponse = `{"predictions":[0.8,0.2]}`
 )
 
-// post asks for a prediction, and returns the name of the exchange. Any other response than the documented one is an
-// error.
-func (m *model) post(body string, header map[string]string) (id string, err error) {
-	id = uuid.NewString()
-	outgoing, err := http.NewRequestWithContext(m.Context(), http.MethodPost, m.url()+"/v1/models/m:predict", strings.NewReader(body))
-	if err != nil {
-		return id, err
+var (
+	servingGroupVersion = schema.GroupVersion{Group: "serving.knative.dev", Version: "v1"}
+	knativeServiceGVR   = servingGroupVersion.WithResource("services")
+	revisionGVR         = servingGroupVersion.WithResource("revisions")
+	inferenceServiceGVR = schema.GroupVersionResource{
+		Group:    "serving.kubeflow.org",
+		Version:  "v1beta1",
+		Resource: "inferenceservices",
 	}
-	outgoing.Header = http.Header{"Content-Type": {"application/json"}, "X-Request-Id": {id}}
-	for name, value := range header {
-		outgoing.Header.Set(name, value)
-	}
-	incoming, err := client.Do(outgoing)
-	if err != nil {
-		return id, err
-	}
-	defer incoming.Body.Close()
-	got, err := io.ReadAll(incoming.Body)
-	if err == nil && (incoming.StatusCode != http.StatusOK || strings.TrimSpace(string(got)) != response) {
-		err = fmt.Errorf("%s responds with %s %.200q", m.name, incoming.Status, got)
-	}
-	return id, err
+)
+
+// ingressClient sends requests to models. Compression is disabled so that tests see responses as the ingress sent them.
+var ingressClient = &http.Client{
+	Transport: &http.Transport{DialContext: dialIngress, DisableCompression: true, MaxIdleConnsPerHost: 16},
 }
 
-// predict makes one prediction.
-func (m *model) predict() (id string) {
-	m.Helper()
-	id, err := m.post(request, nil)
-	if err != nil {
-		m.Error(err)
-	}
-	return id
-}
-
-// client has a response as the ingress gave it.
-var client = &http.Client{Transport: &http.Transport{DialContext: dial, DisableCompression: true, MaxIdleConnsPerHost: 16}}
-
-// dial connects to SIDENOTE_INGRESS where it is set, because this machine may not resolve the hosts of models.
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
+// dialIngress dials the host in SIDENOTE_INGRESS instead of address if that variable is set. It is for machines that
+// cannot resolve the host names of Knative Services.
+func dialIngress(ctx context.Context, network, address string) (net.Conn, error) {
 	if ingress, err := url.Parse(os.Getenv("SIDENOTE_INGRESS")); err == nil && ingress.Host != "" {
 		address = ingress.Host
 	}
 	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
-// eventsAt makes predictions until a subscriber has all events of one, and returns these by their kinds. A Trigger
-// that is ready still loses events for some seconds.
-func (m *model) eventsAt(subscriber string, kinds ...string) map[string]agenttest.Event {
-	m.Helper()
+// testModel is an InferenceService or a Knative Service that runs test/test_images/model.
+type testModel struct {
+	t    *testing.T
+	ns   *testNamespace
+	gvr  schema.GroupVersionResource
+	name string
+	// serviceName is the name of the Knative Service that runs the model. It is also the source of the model's events.
+	serviceName string
+}
+
+// inferenceServiceOptions fills in the manifest of an InferenceService. Every field except name is a comma-separated
+// list of "key: value" pairs in YAML flow style, which is added to the part of the manifest that it is named after.
+type inferenceServiceOptions struct {
+	name        string
+	annotations string
+	spec        string
+	predictor   string
+	container   string
+}
+
+// deployInferenceService applies an InferenceService and waits until it serves predictions.
+func (ns *testNamespace) deployInferenceService(opts inferenceServiceOptions) *testModel {
+	ns.t.Helper()
+	ns.apply(fmt.Sprintf(`
+apiVersion: serving.kubeflow.org/v1beta1
+kind: InferenceService
+metadata: {name: %s, annotations: {%s}}
+spec: {%s predictor: {%s containers: [{image: "ko://model", %s}]}}
+`, opts.name, opts.annotations, withTrailingComma(opts.spec), withTrailingComma(opts.predictor), opts.container))
+
+	model := &testModel{
+		t:           ns.t,
+		ns:          ns,
+		gvr:         inferenceServiceGVR,
+		name:        opts.name,
+		serviceName: opts.name + "-predictor-default",
+	}
+	model.waitUntilServing()
+	return model
+}
+
+// withTrailingComma appends a comma to a non-empty list of YAML fields.
+func withTrailingComma(fields string) string {
+	if fields == "" {
+		return ""
+	}
+	return fields + ","
+}
+
+// kubectlName returns the model's name in the form "resource.group/name".
+func (m *testModel) kubectlName() string {
+	return m.gvr.GroupResource().String() + "/" + m.name
+}
+
+// serviceSelector returns the label selector for the model's Revisions and pods.
+func (m *testModel) serviceSelector() string {
+	return "serving.knative.dev/service=" + m.serviceName
+}
+
+// getObject fetches the model's InferenceService or Knative Service.
+func (m *testModel) getObject() *unstructured.Unstructured {
+	m.t.Helper()
+	object, err := m.ns.getObject(m.gvr, m.name)
+	if err != nil {
+		m.t.Fatalf("get %s: %v", m.kubectlName(), err)
+	}
+	return object
+}
+
+func (m *testModel) url() string {
+	return nestedString(m.getObject(), "status", "url")
+}
+
+// podName returns the name of the model's only pod.
+func (m *testModel) podName() string {
+	m.t.Helper()
+	return m.ns.kubectl("get", "pods", "--selector="+m.serviceSelector(), "--output=jsonpath={.items[0].metadata.name}")
+}
+
+// waitUntilServing waits until the model is Ready and the ingress routes requests to it.
+func (m *testModel) waitUntilServing() {
+	m.t.Helper()
+	m.ns.waitForReady(m.kubectlName())
+	m.ns.waitFor("a response from "+m.name, func() error {
+		return m.sendPrediction(uuid.NewString())
+	})
+}
+
+// sendPrediction sends predictRequest with an X-Request-Id header. Any response other than 200 with predictResponse is
+// an error.
+func (m *testModel) sendPrediction(requestID string) error {
+	predictURL := m.url() + "/v1/models/m:predict"
+	reqBody := strings.NewReader(predictRequest)
+	req, err := http.NewRequestWithContext(m.t.Context(), http.MethodPost, predictURL, reqBody)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("X-Request-Id", requestID)
+
+	resp, err := ingressClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return fmt.Errorf("read response from %s: %w", m.name, err)
+	}
+	if resp.StatusCode != http.StatusOK || strings.TrimSpace(string(body)) != predictResponse {
+		return fmt.Errorf("%s: got %s %.200q, want 200 OK %q", m.name, resp.Status, body, predictResponse)
+	}
+	return nil
+}
+
+// predict sends one prediction, which must succeed, and returns its request ID.
+func (m *testModel) predict() string {
+	m.t.Helper()
+	requestID := uuid.NewString()
+	if err := m.sendPrediction(requestID); err != nil {
+		m.t.Error(err)
+	}
+	return requestID
+}
+
+// eventsByKind holds the events of one exchange, keyed by kind: "request", "response" or "failure".
+type eventsByKind map[string]agenttest.Event
+
+// predictUntilReceived sends predictions until the subscriber has received all events of one of them, and returns those
+// events. The kinds default to request and response. One prediction is not enough, because a Trigger drops events for a
+// few seconds after it becomes Ready.
+func (m *testModel) predictUntilReceived(subscriber string, kinds ...string) eventsByKind {
+	m.t.Helper()
 	if len(kinds) == 0 {
 		kinds = []string{"request", "response"}
 	}
-	return m.eventsOf(subscriber, kinds, m.predict)
+	return m.sendUntilReceived(subscriber, kinds, m.predict)
 }
 
-// eventsOf does so with another exchange.
-func (m *model) eventsOf(subscriber string, kinds []string, exchange func() (id string)) map[string]agenttest.Event {
-	m.Helper()
-	var found map[string]agenttest.Event
-	made := make(map[string]map[string]agenttest.Event)
-	m.await("events at "+subscriber, func() error {
-		made[exchange()] = make(map[string]agenttest.Event)
-		for _, e := range m.events(subscriber) {
-			events, isOurs := made[e.Attribute("clientrequestid")]
-			if !isOurs || e.Source() != m.service {
+// sendUntilReceived is like predictUntilReceived for any request. send makes one request and returns its request ID.
+func (m *testModel) sendUntilReceived(subscriber string, kinds []string, send func() string) eventsByKind {
+	m.t.Helper()
+	var completeExchange eventsByKind
+	exchanges := make(map[string]eventsByKind) // by request ID
+
+	m.ns.waitFor("events at subscriber "+subscriber, func() error {
+		requestID := send()
+		exchanges[requestID] = make(eventsByKind)
+
+		for _, event := range m.ns.receivedEvents(subscriber) {
+			exchange, ok := exchanges[event.Attribute("clientrequestid")]
+			if !ok || event.Source() != m.serviceName {
 				continue
 			}
-			if before, isAgain := events[e.Kind()]; isAgain && before.ID() != e.ID() {
-				m.Errorf("one exchange has two events: %v and %v", before, e)
+			// A redelivery has the same ID.
+			if previous, ok := exchange[event.Kind()]; ok && previous.ID() != event.ID() {
+				m.t.Errorf("got two %s events for one exchange, want one: %v and %v", event.Kind(), previous, event)
 			}
-			if events[e.Kind()] = e; len(events) == len(kinds) {
-				found = events
+			exchange[event.Kind()] = event
+			if len(exchange) == len(kinds) {
+				completeExchange = exchange
 			}
 		}
-		if found == nil {
-			return errNone
+
+		if completeExchange == nil {
+			return fmt.Errorf("none of %d exchanges has all of the events %v", len(exchanges), kinds)
 		}
 		return nil
 	})
+
 	for _, kind := range kinds {
-		if _, hasKind := found[kind]; !hasKind {
-			m.Errorf("%s got %v, want %v", subscriber, found, kinds)
+		if _, ok := completeExchange[kind]; !ok {
+			m.t.Errorf("subscriber %s: got events %v, want kinds %v", subscriber, completeExchange, kinds)
 		}
 	}
-	return found
+	return completeExchange
 }
 
-// hasRevisions expects so many Revisions.
-func (m *model) hasRevisions(want int) {
-	m.Helper()
-	list, err := m.objects.Resource(knativeServices.GroupVersion().WithResource("revisions")).Namespace(m.namespace.name).
-		List(m.Context(), metav1.ListOptions{LabelSelector: "serving.knative.dev/service=" + m.service})
+func (m *testModel) assertRevisionCount(want int) {
+	m.t.Helper()
+	revisions, err := m.ns.dynamicClient.Resource(revisionGVR).Namespace(m.ns.name).
+		List(m.t.Context(), metav1.ListOptions{LabelSelector: m.serviceSelector()})
 	if err != nil {
-		m.Fatal(err)
+		m.t.Fatalf("list Revisions of %s: %v", m.name, err)
 	}
-	if len(list.Items) != want {
-		m.Errorf("%s has %d Revisions, want %d", m.name, len(list.Items), want)
+	if got := len(revisions.Items); got != want {
+		m.t.Errorf("%s: got %d Revisions, want %d", m.name, got, want)
 	}
 }
 
-// pod returns the name of a model's one pod.
-func (m *model) pod() string {
-	m.Helper()
-	return m.kubectl("get", "pods", "--selector=serving.knative.dev/service="+m.service, "--output=jsonpath={.items[0].metadata.name}")
-}
-
-// load has clients make predictions, each up to some times a second, until it is ended. None may fail.
-func (m *model) load(clients int, pause time.Duration) (end func()) {
-	stopping := make(chan struct{})
-	var all sync.WaitGroup
+// startLoad starts concurrent clients that send predictions, pausing for interval before each one, until stop is
+// called. A failed prediction fails the test.
+func (m *testModel) startLoad(clients int, interval time.Duration) (stop func()) {
+	stopCh := make(chan struct{})
+	var wg sync.WaitGroup
 	for range clients {
-		all.Go(func() {
+		wg.Go(func() {
 			for {
 				select {
-				case <-stopping:
+				case <-stopCh:
 					return
-				case <-time.After(pause):
+				case <-time.After(interval):
 					m.predict()
 				}
 			}
 		})
 	}
 	return sync.OnceFunc(func() {
-		close(stopping)
-		all.Wait()
+		close(stopCh)
+		wg.Wait()
 	})
 }

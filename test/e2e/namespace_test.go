@@ -5,8 +5,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package e2e tests what Sidenote promises on a real cluster: that of KUBECONFIG, which has
-// Knative Serving and Eventing, and Sidenote itself.
+// Package e2e contains the end-to-end tests. They run against the cluster in KUBECONFIG, which must have Knative
+// Serving, Knative Eventing and Sidenote installed.
 package e2e
 
 import (
@@ -34,172 +34,205 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// namespace is that of one test, with all that a user of it does.
-type namespace struct {
-	*testing.T
-	name    string
-	objects dynamic.Interface
-	kube    kubernetes.Interface
+const (
+	repoRoot        = "../.."
+	systemNamespace = "sidenote-system"
+
+	pollInterval = 500 * time.Millisecond
+	pollTimeout  = 4 * time.Minute
+)
+
+// testNamespace is a namespace that belongs to one test. Its methods fail that test on error, unless they return one.
+type testNamespace struct {
+	t             *testing.T
+	name          string
+	dynamicClient dynamic.Interface
+	kubeClient    kubernetes.Interface
 }
 
-// newNamespace makes a namespace whose Knative Services Sidenote may change. It stays if the test fails.
-func newNamespace(t *testing.T) *namespace {
+// newTestNamespace creates a namespace that has opted in to sidecar injection. The namespace is deleted after the
+// test, unless the test fails.
+func newTestNamespace(t *testing.T) *testNamespace {
 	t.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("load kubeconfig: %v", err)
 	}
-	config.QPS = -1
-	n := &namespace{t, "e2e-" + rand.String(5), dynamic.NewForConfigOrDie(config), kubernetes.NewForConfigOrDie(config)}
-	n.kubectl("create", "namespace", n.name)
-	n.kubectl("label", "namespace", n.name, "bindings.sidenote.dev/include=true")
+	config.QPS = -1 // Disables client-side rate limiting.
+
+	ns := &testNamespace{
+		t:             t,
+		name:          "e2e-" + rand.String(5),
+		dynamicClient: dynamic.NewForConfigOrDie(config),
+		kubeClient:    kubernetes.NewForConfigOrDie(config),
+	}
+	ns.kubectl("create", "namespace", ns.name)
+	ns.kubectl("label", "namespace", ns.name, "bindings.sidenote.dev/include=true")
+
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the namespace %s stays for a look", n.name)
+			t.Logf("keeping namespace %s for debugging", ns.name)
 			return
 		}
-		n.kubectl("delete", "namespace", n.name, "--wait=false")
+		ns.kubectl("delete", "namespace", ns.name, "--wait=false")
 	})
-	return n
+	return ns
 }
 
-// images are those of test/test_images by their names. ko pushes them once.
-var images = sync.OnceValues(func() (map[string]string, error) {
-	found := make(map[string]string)
-	for _, name := range []string{"model", "transformer", "event-display", "crash"} {
-		command := exec.Command("ko", "build", "--sbom=none", "-B", "./test/test_images/"+name)
-		command.Dir = "../.."
-		var log bytes.Buffer
-		command.Stderr = &log
-		image, err := command.Output()
-		if err != nil {
-			return nil, fmt.Errorf("ko: %w: %s", err, &log)
-		}
-		found[name] = strings.TrimSpace(string(image))
+// runCommand runs a program in the repository root and returns its standard output.
+func runCommand(stdin, program string, args ...string) (string, error) {
+	var stderr bytes.Buffer
+	cmd := exec.Command(program, args...)
+	cmd.Dir = repoRoot
+	cmd.Stdin = strings.NewReader(stdin)
+	cmd.Stderr = &stderr
+
+	stdout, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%s %s: %w: %s%s", program, strings.Join(args, " "), err, stdout, &stderr)
 	}
-	return found, nil
+	return string(stdout), err
+}
+
+// buildTestImages builds and pushes the images in test/test_images, once per process. It returns their references by
+// directory name.
+var buildTestImages = sync.OnceValues(func() (map[string]string, error) {
+	refs := make(map[string]string)
+	for _, name := range []string{"model", "transformer", "event-display", "crash"} {
+		ref, err := runCommand("", "ko", "build", "--sbom=none", "-B", "./test/test_images/"+name)
+		if err != nil {
+			return nil, err
+		}
+		refs[name] = strings.TrimSpace(ref)
+	}
+	return refs, nil
 })
 
-// image returns the reference of an image of test/test_images.
-func (n *namespace) image(name string) string {
-	n.Helper()
-	found, err := images()
+// imageRef returns the reference of the image that is built from test/test_images/<name>.
+func (ns *testNamespace) imageRef(name string) string {
+	ns.t.Helper()
+	refs, err := buildTestImages()
 	if err != nil {
-		n.Fatal(err)
+		ns.t.Fatal(err)
 	}
-	return found[name]
+	return refs[name]
 }
 
-// apply applies manifests, in which ko://model is an image of test/test_images.
-func (n *namespace) apply(manifests string) {
-	n.Helper()
+// apply applies YAML manifests to the namespace, after resolving short image names such as ko://model.
+func (ns *testNamespace) apply(manifests string) {
+	ns.t.Helper()
 	for _, name := range []string{"model", "transformer", "event-display"} {
-		manifests = strings.ReplaceAll(manifests, "ko://"+name, n.image(name))
+		manifests = strings.ReplaceAll(manifests, "ko://"+name, ns.imageRef(name))
 	}
-	if _, err := n.run(manifests, "kubectl", "--namespace="+n.name, "apply", "-f", "-"); err != nil {
-		n.Fatal(err)
+	if _, err := runCommand(manifests, "kubectl", "--namespace="+ns.name, "apply", "-f", "-"); err != nil {
+		ns.t.Fatal(err)
 	}
 }
 
-// kubectl runs kubectl in the namespace and returns what it prints.
-func (n *namespace) kubectl(arguments ...string) string {
-	n.Helper()
-	output, err := n.run("", append([]string{"kubectl", "--namespace=" + n.name}, arguments...)...)
+// kubectl runs kubectl in the test's namespace and returns its standard output.
+func (ns *testNamespace) kubectl(args ...string) string {
+	ns.t.Helper()
+	return ns.kubectlIn(ns.name, args...)
+}
+
+// kubectlIn runs kubectl in another namespace and returns its standard output.
+func (ns *testNamespace) kubectlIn(namespace string, args ...string) string {
+	ns.t.Helper()
+	stdout, err := runCommand("", "kubectl", append([]string{"--namespace=" + namespace}, args...)...)
 	if err != nil {
-		n.Fatal(err)
+		ns.t.Fatal(err)
 	}
-	return output
+	return stdout
 }
 
-// run runs a command in the checkout's folder.
-func (n *namespace) run(input string, arguments ...string) (string, error) {
-	command := exec.Command(arguments[0], arguments[1:]...)
-	command.Dir, command.Stdin = "../..", strings.NewReader(input)
-	var log bytes.Buffer
-	command.Stderr = &log
-	output, err := command.Output()
-	if err != nil {
-		err = fmt.Errorf("%s: %w: %s%s", strings.Join(arguments, " "), err, output, &log)
-	}
-	return string(output), err
+// agentConfigValue returns the value of a key in the ConfigMap config-agent.
+func (ns *testNamespace) agentConfigValue(key string) string {
+	ns.t.Helper()
+	return ns.kubectlIn(systemNamespace, "get", "configmap", "config-agent", "--output=jsonpath={.data."+key+"}")
 }
 
-// await waits until a check gives no error.
-func (n *namespace) await(what string, check func() error) {
-	n.Helper()
-	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(500 * time.Millisecond) {
+// waitFor polls check until it returns nil. After pollTimeout it fails the test with the last error.
+func (ns *testNamespace) waitFor(description string, check func() error) {
+	ns.t.Helper()
+	deadline := time.Now().Add(pollTimeout)
+	for {
 		err := check()
 		if err == nil {
 			return
 		}
 		if time.Now().After(deadline) {
-			n.Fatalf("waited in vain for %s: %v", what, err)
+			ns.t.Fatalf("timed out waiting for %s: %v", description, err)
 		}
+		time.Sleep(pollInterval)
 	}
 }
 
-// awaitReady waits until an object, such as broker/default, is ready.
-func (n *namespace) awaitReady(object string) {
-	n.Helper()
-	n.kubectl("wait", object, "--for=condition=Ready", "--timeout=5m")
+// waitForReady waits for the Ready condition of an object, named as kubectl does: "broker/default".
+func (ns *testNamespace) waitForReady(object string) {
+	ns.t.Helper()
+	ns.kubectl("wait", object, "--for=condition=Ready", "--timeout=5m")
 }
 
-// object reads an object.
-func (n *namespace) object(resource schema.GroupVersionResource, name string) (*unstructured.Unstructured, error) {
-	return n.objects.Resource(resource).Namespace(n.name).Get(n.Context(), name, metav1.GetOptions{})
+func (ns *testNamespace) getObject(gvr schema.GroupVersionResource, name string) (*unstructured.Unstructured, error) {
+	return ns.dynamicClient.Resource(gvr).Namespace(ns.name).Get(ns.t.Context(), name, metav1.GetOptions{})
 }
 
-// text returns a field of an object, or nothing.
-func text(object *unstructured.Unstructured, fields ...string) string {
-	value, _, _ := unstructured.NestedString(object.Object, fields...)
+// nestedString returns the string at a field path, or "" if there is none.
+func nestedString(object *unstructured.Unstructured, path ...string) string {
+	value, _, _ := unstructured.NestedString(object.Object, path...)
 	return value
 }
 
-// condition returns an error unless an object's condition has this status.
-func condition(object *unstructured.Unstructured, kind, status string) error {
+// checkCondition returns an error unless the object has a condition with the given type and status.
+func checkCondition(object *unstructured.Unstructured, conditionType, status string) error {
 	conditions, _, _ := unstructured.NestedSlice(object.Object, "status", "conditions")
-	for _, c := range conditions {
-		if c := c.(map[string]any); c["type"] == kind && c["status"] == status {
+	for _, item := range conditions {
+		condition := item.(map[string]any)
+		if condition["type"] == conditionType && condition["status"] == status {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s isn't %s: %v", kind, status, conditions)
+	return fmt.Errorf("got conditions %v, want %s=%s", conditions, conditionType, status)
 }
 
-// addBroker makes the Broker that loggers send to by default.
-func (n *namespace) addBroker() {
-	n.Helper()
-	n.apply("{apiVersion: eventing.knative.dev/v1, kind: Broker, metadata: {name: default}}")
-	n.awaitReady("broker/default")
+// createBroker creates the Broker "default", which is the default sink of a logger.
+func (ns *testNamespace) createBroker() {
+	ns.t.Helper()
+	ns.apply("{apiVersion: eventing.knative.dev/v1, kind: Broker, metadata: {name: default}}")
+	ns.waitForReady("broker/default")
 }
 
-// addSubscriber adds a Service that takes events.
-func (n *namespace) addSubscriber(name string) {
-	n.Helper()
-	n.apply(strings.ReplaceAll(`
+// createSubscriber creates a Deployment and a Service that log every event they receive. See receivedEvents.
+func (ns *testNamespace) createSubscriber(name string) {
+	ns.t.Helper()
+	ns.apply(fmt.Sprintf(`
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: NAME}
+metadata: {name: %[1]s}
 spec:
-  selector: {matchLabels: {app: NAME}}
+  selector: {matchLabels: {app: %[1]s}}
   template:
-    metadata: {labels: {app: NAME}}
+    metadata: {labels: {app: %[1]s}}
     spec:
-      containers: [{name: event-display, image: "ko://event-display", readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}}]
+      containers:
+      - name: event-display
+        image: "ko://event-display"
+        readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: NAME}
-spec: {selector: {app: NAME}, ports: [{port: 80, targetPort: 8080}]}
-`, "NAME", name))
-	n.kubectl("rollout", "status", "deployment/"+name, "--timeout=4m")
+metadata: {name: %[1]s}
+spec: {selector: {app: %[1]s}, ports: [{port: 80, targetPort: 8080}]}
+`, name))
+	ns.kubectl("rollout", "status", "deployment/"+name, "--timeout=4m")
 }
 
-// subscribe adds a subscriber behind a Trigger with a filter, such as exact: {team: risk}.
-func (n *namespace) subscribe(name, filter string) {
-	n.Helper()
-	n.addSubscriber(name)
-	n.apply(fmt.Sprintf(`
+// subscribe creates a subscriber and a Trigger for it. The filter is YAML such as "exact: {team: risk}". An empty
+// filter matches every event.
+func (ns *testNamespace) subscribe(name, filter string) {
+	ns.t.Helper()
+	ns.createSubscriber(name)
+	ns.apply(fmt.Sprintf(`
 apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata: {name: %[1]s}
@@ -208,45 +241,58 @@ spec:
   filters: [{%[2]s}]
   subscriber: {ref: {apiVersion: v1, kind: Service, name: %[1]s}}
 `, name, filter))
-	n.awaitReady("trigger/" + name)
+	ns.waitForReady("trigger/" + name)
 }
 
-// events returns what a subscriber got so far.
-func (n *namespace) events(subscriber string) (events []agenttest.Event) {
-	n.Helper()
-	pods, err := n.kube.CoreV1().Pods(n.name).List(n.Context(), metav1.ListOptions{LabelSelector: "app=" + subscriber})
-	if err != nil || len(pods.Items) != 1 {
-		n.Fatal("the pods of ", subscriber, pods, err)
-	}
-	log, err := n.kube.CoreV1().Pods(n.name).GetLogs(pods.Items[0].Name, &corev1.PodLogOptions{}).DoRaw(n.Context())
-	if err != nil {
-		n.Fatal(err)
-	}
-	for decoder := json.NewDecoder(bytes.NewReader(log)); decoder.More(); {
-		var e agenttest.Event
-		if err := decoder.Decode(&e.Event); errors.Is(err, io.ErrUnexpectedEOF) {
-			break // It is still being written.
-		} else if err != nil {
-			n.Fatalf("what %s prints: %v", subscriber, err)
+// receivedEvents returns the events that a subscriber has received so far.
+func (ns *testNamespace) receivedEvents(subscriber string) []agenttest.Event {
+	ns.t.Helper()
+	var events []agenttest.Event
+	decoder := json.NewDecoder(bytes.NewReader(ns.subscriberLog(subscriber)))
+	for decoder.More() {
+		var event agenttest.Event
+		err := decoder.Decode(&event.Event)
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			break // The last event is still being written.
 		}
-		var short bytes.Buffer
-		if json.Compact(&short, e.DataEncoded) == nil { // It is printed with line ends.
-			e.DataEncoded = short.Bytes()
+		if err != nil {
+			ns.t.Fatalf("decode log of subscriber %s: %v", subscriber, err)
 		}
-		events = append(events, e)
+
+		// The subscriber pretty-prints JSON data.
+		var compactData bytes.Buffer
+		if err := json.Compact(&compactData, event.DataEncoded); err == nil {
+			event.DataEncoded = compactData.Bytes()
+		}
+		events = append(events, event)
 	}
 	return events
 }
 
-// expect compares attributes of an event.
-func (n *namespace) expect(e agenttest.Event, attributes map[string]string) {
-	n.Helper()
-	for name, want := range attributes {
-		if got := e.Attribute(name); got != want {
-			n.Errorf("%s of the %s is %q, want %q", name, e.Kind(), got, want)
+func (ns *testNamespace) subscriberLog(subscriber string) []byte {
+	ns.t.Helper()
+	podClient := ns.kubeClient.CoreV1().Pods(ns.name)
+	pods, err := podClient.List(ns.t.Context(), metav1.ListOptions{LabelSelector: "app=" + subscriber})
+	if err != nil {
+		ns.t.Fatalf("list pods of subscriber %s: %v", subscriber, err)
+	}
+	if len(pods.Items) != 1 {
+		ns.t.Fatalf("subscriber %s: got %d pods, want 1: %v", subscriber, len(pods.Items), pods)
+	}
+
+	log, err := podClient.GetLogs(pods.Items[0].Name, &corev1.PodLogOptions{}).DoRaw(ns.t.Context())
+	if err != nil {
+		ns.t.Fatalf("get log of subscriber %s: %v", subscriber, err)
+	}
+	return log
+}
+
+// assertAttributes checks attributes of an event. An empty value in want matches a missing attribute.
+func assertAttributes(t *testing.T, event agenttest.Event, want map[string]string) {
+	t.Helper()
+	for name, wantValue := range want {
+		if got := event.Attribute(name); got != wantValue {
+			t.Errorf("%s event: got %s=%q, want %q", event.Kind(), name, got, wantValue)
 		}
 	}
 }
-
-// errNone is what a check says of something that isn't there yet.
-var errNone = errors.New("there is none")

@@ -7,28 +7,50 @@ SPDX-License-Identifier: Apache-2.0
 
 package e2e
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
-// TestInQueueProxy runs the main tests again, where Knative Serving runs our queue-proxy. It runs by itself.
+const servingNamespace = "knative-serving"
+
+// TestInQueueProxy reruns the main tests with Knative Serving configured to use Sidenote's queue-proxy image. It
+// changes cluster-wide configuration, so it must not run in parallel.
 func TestInQueueProxy(t *testing.T) {
-	n := newNamespace(t)
-	serving := "--namespace=knative-serving"
-	// set changes a ConfigMap of Knative until the test ends.
-	set := func(name, key, value string) {
-		before := n.kubectl(serving, "get", "configmap", name, `--output=go-template={{with index .data "`+key+`"}}{{printf "%q" .}}{{else}}null{{end}}`)
-		n.Cleanup(func() { n.kubectl(serving, "patch", "configmap", name, `--patch={"data": {"`+key+`": `+before+`}}`) })
-		n.kubectl(serving, "patch", "configmap", name, `--patch={"data": {"`+key+`": "`+value+`"}}`)
+	ns := newTestNamespace(t)
+	ns.overrideServingConfig("config-features", "queueproxy.mount-podinfo", "allowed")
+	ns.overrideServingConfig("config-deployment", "queue-sidecar-image", ns.agentConfigValue("queue-proxy-image"))
+	// This image does not exist, so a pod that still gets an agent container never becomes ready.
+	ns.overrideAgentImage("registry.example.com/absent")
+
+	tests := map[string]func(*testing.T){
+		"README example":  TestReadmeExample,
+		"event contract":  TestEventContract,
+		"gRPC":            TestGRPC,
+		"transformer":     TestTransformer,
+		"cold start":      TestColdStart,
+		"metadata update": TestMetadataUpdate,
+		"bound services":  TestBoundServices,
+		"bind and unbind": TestBindAndUnbind,
 	}
-	set("config-features", "queueproxy.mount-podinfo", "allowed")
-	set("config-deployment", "queue-sidecar-image", n.kubectl("--namespace=sidenote-system", "get", "configmap", "config-agent", "--output=jsonpath={.data.queue-proxy-image}"))
-	// No pod with an agent's container gets ready.
-	n.setAgentImage("registry.example.com/absent")
-	t.Run("tests", func(t *testing.T) {
-		for name, test := range map[string]func(*testing.T){
-			"example": TestExample, "contract": TestContract, "gRPC": TestGRPC, "transformer": TestTransformer, "cold start": TestColdStart,
-			"live metadata": TestLiveMetadata, "bound services": TestBoundServices, "bind and unbind": TestBindAndUnbind,
-		} {
+	t.Run("group", func(t *testing.T) {
+		for name, test := range tests {
 			t.Run(name, test)
 		}
 	})
+}
+
+// overrideServingConfig sets a key in one of Knative Serving's ConfigMaps, and restores it after the test.
+func (ns *testNamespace) overrideServingConfig(configMap, key, value string) {
+	ns.t.Helper()
+	patch := func(jsonValue string) {
+		ns.kubectlIn(servingNamespace, "patch", "configmap", configMap,
+			fmt.Sprintf(`--patch={"data": {%q: %s}}`, key, jsonValue))
+	}
+
+	// The template prints the value as a JSON string, or null if the key is unset. Patching with null deletes the key.
+	template := `{{with index .data "` + key + `"}}{{printf "%q" .}}{{else}}null{{end}}`
+	originalJSON := ns.kubectlIn(servingNamespace, "get", "configmap", configMap, "--output=go-template="+template)
+	ns.t.Cleanup(func() { patch(originalJSON) })
+	patch(`"` + value + `"`)
 }

@@ -29,308 +29,440 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestExample is that of the README: an owner chooses the annotations team and owner, and a Trigger filters on the
-// team.
-func TestExample(t *testing.T) {
+const (
+	// modelInferMethod is the gRPC method of the Open Inference Protocol. The test model echoes every message.
+	modelInferMethod = "/inference.GRPCInferenceService/ModelInfer"
+	// h2cPort makes Knative use HTTP/2 for a container, which gRPC requires.
+	h2cPort = "ports: [{name: h2c, containerPort: 8080}]"
+)
+
+// TestReadmeExample runs the example from the README: the annotations team and owner become event attributes, and
+// Triggers filter on the team.
+func TestReadmeExample(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("ai-platform", "exact: {team: ai-platform}")
-	n.subscribe("fraud-detection", "exact: {team: fraud-detection}")
-	m := n.serve(inferenceService{
-		name: "my-model", annotations: "team: ai-platform, owner: ml-ops, version: v2.1.0",
-		predictor: "logger: {mode: all, metadataAnnotations: [team, owner]}",
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("ai-platform", "exact: {team: ai-platform}")
+	ns.subscribe("fraud-detection", "exact: {team: fraud-detection}")
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "my-model",
+		annotations: "team: ai-platform, owner: ml-ops, version: v2.1.0",
+		predictor:   "logger: {mode: all, metadataAnnotations: [team, owner]}",
 	})
-	for kind, e := range m.eventsAt("ai-platform") {
-		n.expect(e, map[string]string{"team": "ai-platform", "owner": "ml-ops", "version": "", "inferenceservicename": "my-model", "component": "predictor"})
-		if data := map[string]string{"request": request, "response": response}[kind]; string(e.Data()) != data {
-			t.Errorf("the %s has the data %s", kind, e.Data())
+
+	wantData := map[string]string{"request": predictRequest, "response": predictResponse}
+	for kind, event := range model.predictUntilReceived("ai-platform") {
+		assertAttributes(t, event, map[string]string{
+			"team":                 "ai-platform",
+			"owner":                "ml-ops",
+			"version":              "",
+			"inferenceservicename": "my-model",
+			"component":            "predictor",
+		})
+		if got := string(event.Data()); got != wantData[kind] {
+			t.Errorf("%s event: got data %s, want %s", kind, got, wantData[kind])
 		}
 	}
-	if events := n.events("fraud-detection"); len(events) > 0 {
-		t.Errorf("the other team got %v", events)
+
+	if events := ns.receivedEvents("fraud-detection"); len(events) > 0 {
+		t.Errorf("the other team's subscriber: got events %v, want none", events)
 	}
 }
 
-// TestFilters has each dialect of a Trigger select the events of one of two models.
-func TestFilters(t *testing.T) {
+// TestTriggerFilters verifies that each Trigger filter dialect can select the events of one of two models.
+func TestTriggerFilters(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	dialects := map[string]string{
+	ns := newTestNamespace(t)
+	ns.createBroker()
+
+	filters := map[string]string{
 		"exact":  `exact: {region: "東京 50% 🗼"}`,
 		"prefix": `prefix: {region: 東}`,
 		"suffix": `suffix: {region: 🗼}`,
 		"all":    `all: [{exact: {team: ai-platform}}, {prefix: {region: 東京}}, {exact: {statuscode: "200"}}]`,
-		"any":    `any: [{exact: {team: nobody}}, {suffix: {region: " 🗼"}}]`,
+		"any":    `any: [{exact: {team: no-such-team}}, {suffix: {region: " 🗼"}}]`,
 		"not":    `not: {exact: {region: "大阪 50%"}}`,
 		"cesql":  `cesql: "region LIKE '東京%' AND priority > 5 AND (NOT EXISTS statuscode OR statuscode = 200)"`,
 	}
-	for name, filter := range dialects {
-		n.subscribe(name, filter)
+	for dialect, filter := range filters {
+		ns.subscribe(dialect, filter)
 	}
+
 	const logger = "logger: {metadataAnnotations: [team, region, priority]}"
-	chosen := n.serve(inferenceService{name: "chosen", annotations: `team: ai-platform, region: "東京 50% 🗼", priority: "42"`, predictor: logger})
-	other := n.serve(inferenceService{name: "other", annotations: `team: ai-platform, region: "大阪 50%", priority: "5"`, predictor: logger})
-	for name := range dialects {
+	matchingModel := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "matching",
+		annotations: `team: ai-platform, region: "東京 50% 🗼", priority: "42"`,
+		predictor:   logger,
+	})
+	otherModel := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "other",
+		annotations: `team: ai-platform, region: "大阪 50%", priority: "5"`,
+		predictor:   logger,
+	})
+
+	for dialect := range filters {
 		kinds := []string{"request", "response"}
-		if name == "all" {
-			kinds = kinds[1:]
+		if dialect == "all" {
+			// This filter requires statuscode, which request events do not have.
+			kinds = []string{"response"}
 		}
-		chosen.eventsAt(name, kinds...)
-		other.predict()
-		chosen.eventsAt(name, kinds...)
-		for _, e := range n.events(name) {
-			// A report has no metadata.
-			if e.Source() == other.service && e.Kind() != "report" {
-				t.Errorf("%s lets %v through", name, e)
+		matchingModel.predictUntilReceived(dialect, kinds...)
+		otherModel.predict()
+		matchingModel.predictUntilReceived(dialect, kinds...)
+
+		for _, event := range ns.receivedEvents(dialect) {
+			// Report events carry no metadata, so the "not" filter matches them.
+			if event.Source() == otherModel.serviceName && event.Kind() != "report" {
+				t.Errorf("filter %q: got event %v from the other model, want none", dialect, event)
 			}
 		}
 	}
 }
 
-// TestABrokerThatComesLater gets the events of a model that served without it, from the same Revision.
-func TestABrokerThatComesLater(t *testing.T) {
+// TestBrokerCreatedLater verifies that a model serves without its Broker, and that events flow once the Broker exists,
+// without a new Revision.
+func TestBrokerCreatedLater(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	m := n.serve(inferenceService{name: "early", predictor: "logger: {}"})
-	n.await("the condition of the logger", func() error { return condition(m.get(), "LoggerReady", "False") })
-	n.addBroker()
-	n.subscribe("all", "")
-	m.eventsAt("all")
-	n.await("the condition of the logger", func() error { return condition(m.get(), "LoggerReady", "True") })
-	m.hasRevisions(1)
+	ns := newTestNamespace(t)
+	model := ns.deployInferenceService(inferenceServiceOptions{name: "my-model", predictor: "logger: {}"})
+	ns.waitFor("LoggerReady=False", func() error {
+		return checkCondition(model.getObject(), "LoggerReady", "False")
+	})
+
+	ns.createBroker()
+	ns.subscribe("all", "")
+
+	model.predictUntilReceived("all")
+	ns.waitFor("LoggerReady=True", func() error {
+		return checkCondition(model.getObject(), "LoggerReady", "True")
+	})
+	model.assertRevisionCount(1)
 }
 
-// TestLiveMetadata has a changed annotation reach the running agent under load, without a new Revision.
-func TestLiveMetadata(t *testing.T) {
+// TestMetadataUpdate verifies that a changed annotation reaches the running agent under load, without a restart or a
+// new Revision.
+func TestMetadataUpdate(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	m := n.serve(inferenceService{name: "live", annotations: "team: before", predictor: "minReplicas: 1, logger: {metadataAnnotations: [team]}"})
-	before := m.eventsAt("all")["response"]
-	n.expect(before, map[string]string{"team": "before"})
-	end := m.load(2, 200*time.Millisecond)
-	defer end()
-	n.kubectl("annotate", "inferenceservices.serving.kubeflow.org", "live", "team=after", "--overwrite")
-	n.await("the new team", func() error {
-		if e := m.eventsAt("all")["response"]; e.Attribute("team") != "after" || e.Attribute("agentinstance") != before.Attribute("agentinstance") {
-			return fmt.Errorf("the event is %v", e)
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "my-model",
+		annotations: "team: before",
+		predictor:   "minReplicas: 1, logger: {metadataAnnotations: [team]}",
+	})
+
+	firstEvent := model.predictUntilReceived("all")["response"]
+	assertAttributes(t, firstEvent, map[string]string{"team": "before"})
+	agentInstance := firstEvent.Attribute("agentinstance")
+
+	stopLoad := model.startLoad(2, 200*time.Millisecond)
+	defer stopLoad()
+
+	ns.kubectl("annotate", model.kubectlName(), "team=after", "--overwrite")
+	ns.waitFor("events with the new annotation", func() error {
+		event := model.predictUntilReceived("all")["response"]
+		if event.Attribute("team") != "after" || event.Attribute("agentinstance") != agentInstance {
+			return fmt.Errorf("got event %v, want team=after and agentinstance=%s", event, agentInstance)
 		}
 		return nil
 	})
-	m.hasRevisions(1)
+	model.assertRevisionCount(1)
 }
 
-// TestColdStart has requests wait for a model that is slow to listen, or to load.
+// TestColdStart verifies that requests succeed during a scale from zero if the model is slow to listen or to load.
 func TestColdStart(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	const soon = `autoscaling.knative.dev/window: 6s, autoscaling.knative.dev/scale-to-zero-pod-retention-period: 0s`
-	for name, container := range map[string]string{
+	ns := newTestNamespace(t)
+
+	const (
+		concurrentRequests = 8
+		fastScaleToZero    = "autoscaling.knative.dev/window: 6s, " +
+			"autoscaling.knative.dev/scale-to-zero-pod-retention-period: 0s"
+	)
+	containers := map[string]string{
 		"slow-to-listen": "env: [{name: MODEL_LISTEN_DELAY, value: 5s}]",
-		"slow-to-load":   "env: [{name: MODEL_LOAD_DELAY, value: 5s}], readinessProbe: {httpGet: {path: /v2/health/ready, port: 8080}}",
-	} {
-		m := n.serve(inferenceService{name: name, annotations: soon, predictor: "logger: {}", container: container})
-		n.await(name+" to be scaled to zero", func() error {
-			if pods := n.kubectl("get", "pods", "--selector=serving.knative.dev/service="+m.service, "--output=name"); pods != "" {
-				return errors.New(pods)
+		"slow-to-load": "env: [{name: MODEL_LOAD_DELAY, value: 5s}], " +
+			"readinessProbe: {httpGet: {path: /v2/health/ready, port: 8080}}",
+	}
+	for name, container := range containers {
+		model := ns.deployInferenceService(inferenceServiceOptions{
+			name:        name,
+			annotations: fastScaleToZero,
+			predictor:   "logger: {}",
+			container:   container,
+		})
+		ns.waitFor(name+" to scale to zero", func() error {
+			if pods := ns.kubectl("get", "pods", "--selector="+model.serviceSelector(), "--output=name"); pods != "" {
+				return fmt.Errorf("remaining pods: %s", pods)
 			}
 			return nil
 		})
-		var clients sync.WaitGroup
-		for range 8 {
-			clients.Go(func() { m.predict() })
+
+		var wg sync.WaitGroup
+		for range concurrentRequests {
+			wg.Go(func() { model.predict() })
 		}
-		clients.Wait()
+		wg.Wait()
 	}
 }
 
-// TestSpool has events that wait for their sink on disk outlive a crash of the agent.
-func TestSpool(t *testing.T) {
+// TestSpoolSurvivesAgentCrash verifies that events spooled while the sink is unavailable are delivered after the agent
+// crashes and restarts.
+func TestSpoolSurvivesAgentCrash(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	m := n.serve(inferenceService{name: "spooling", predictor: "minReplicas: 1, logger: {url: 'http://later." + n.name + "', spool: {sizeLimit: 64Mi}}"})
-	missing := make(map[string]bool)
-	for range 5 {
-		missing[m.predict()] = true
+	ns := newTestNamespace(t)
+
+	// The subscriber is only created after the crash.
+	const subscriber = "late-sink"
+	sinkURL := "http://" + subscriber + "." + ns.name
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:      "my-model",
+		predictor: "minReplicas: 1, logger: {url: '" + sinkURL + "', spool: {sizeLimit: 64Mi}}",
+	})
+
+	const predictions = 5
+	pendingRequests := make(map[string]bool)
+	for range predictions {
+		pendingRequests[model.predict()] = true
 	}
-	n.await("all events to be on disk", func() error {
-		var state admin.Status
-		answer := n.kubectl("get", "--raw", fmt.Sprintf("/api/v1/namespaces/%s/pods/%s:9082/proxy/status", n.name, m.pod()))
-		if err := json.Unmarshal([]byte(answer), &state); err != nil {
-			return err
+
+	ns.waitFor("all events to be spooled", func() error {
+		statusPath := fmt.Sprintf("/api/v1/namespaces/%s/pods/%s:9082/proxy/status", ns.name, model.podName())
+		var agentStatus admin.Status
+		if err := json.Unmarshal([]byte(ns.kubectl("get", "--raw", statusPath)), &agentStatus); err != nil {
+			return fmt.Errorf("decode agent status: %w", err)
 		}
-		if events := state.Events; events.Numbered < 10 || events.Spooled < events.Numbered {
-			return fmt.Errorf("the agent says %+v", events)
-		}
-		return nil
-	})
-	// Nobody may reach the node, and the agent's image has no shell.
-	n.kubectl("debug", m.pod(), "--image="+n.image("crash"), "--target=sidenote-agent")
-	n.await("another agent in the same pod", func() error {
-		restarts := n.kubectl("get", "pod", m.pod(), `--output=jsonpath={.status.containerStatuses[?(@.name=="sidenote-agent")].restartCount}`)
-		if restarts == "0" {
-			return errNone
+		stats := agentStatus.Events
+		if stats.Numbered < 2*predictions || stats.Spooled < stats.Numbered {
+			return fmt.Errorf("got stats %+v, want at least %d events, all spooled", stats, 2*predictions)
 		}
 		return nil
 	})
-	n.addSubscriber("later")
-	n.await("the events from before the crash", func() error {
-		for _, e := range n.events("later") {
-			delete(missing, e.Attribute("clientrequestid"))
+
+	// The test has no access to the node and the agent image has no shell, so an ephemeral container kills the agent.
+	ns.kubectl("debug", model.podName(), "--image="+ns.imageRef("crash"), "--target=sidenote-agent")
+	ns.waitFor("the agent container to restart", func() error {
+		restartCount := ns.kubectl("get", "pod", model.podName(),
+			`--output=jsonpath={.status.containerStatuses[?(@.name=="sidenote-agent")].restartCount}`)
+		if restartCount == "0" {
+			return errors.New("restart count is 0")
 		}
-		if len(missing) > 0 {
-			return fmt.Errorf("none arrived of %v", missing)
+		return nil
+	})
+
+	ns.createSubscriber(subscriber)
+	ns.waitFor("the events from before the crash", func() error {
+		for _, event := range ns.receivedEvents(subscriber) {
+			delete(pendingRequests, event.Attribute("clientrequestid"))
+		}
+		if len(pendingRequests) > 0 {
+			return fmt.Errorf("no events for requests %v", pendingRequests)
 		}
 		return nil
 	})
 }
 
-// TestGRPC has calls of a real client pass with their messages, status and trailers. Their events have the bare
-// messages.
+// TestGRPC verifies that messages, status and trailers of gRPC calls pass through the agent, and that events contain
+// the messages without gRPC framing.
 func TestGRPC(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	m := n.serve(inferenceService{name: "calls", predictor: "logger: {}", container: "ports: [{name: h2c, containerPort: 8080}]"})
-	connection := m.grpc()
-	question, answer := wrapperspb.String("a question"), new(wrapperspb.StringValue)
-	events := m.eventsOf("all", []string{"request", "response"}, func() string {
-		id := uuid.NewString()
-		var trailer metadata.MD
-		ctx := metadata.AppendToOutgoingContext(t.Context(), "X-Request-Id", id, "X-Model-Trailer", "3")
-		if err := connection.Invoke(ctx, method, question, answer, grpc.Trailer(&trailer)); err != nil || !proto.Equal(question, answer) || trailer["x-model-trailer"][0] != "3" {
-			t.Errorf("%v, %v with %v", err, answer, trailer)
-		}
-		return id
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:      "my-model",
+		predictor: "logger: {}",
+		container: h2cPort,
 	})
-	n.expect(events["response"], map[string]string{"grpcstatus": "0"})
-	for kind, e := range events {
-		if got := new(wrapperspb.StringValue); proto.Unmarshal(e.Data(), got) != nil || !proto.Equal(got, question) {
-			t.Errorf("the %s has the data %q", kind, e.Data())
+	conn := model.dialGRPC()
+	request := wrapperspb.String("test input")
+	response := new(wrapperspb.StringValue)
+
+	events := model.sendUntilReceived("all", []string{"request", "response"}, func() string {
+		requestID := uuid.NewString()
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "X-Request-Id", requestID, "X-Model-Trailer", "3")
+		var trailer metadata.MD
+		err := conn.Invoke(ctx, modelInferMethod, request, response, grpc.Trailer(&trailer))
+
+		trailerValues := trailer["x-model-trailer"]
+		switch {
+		case err != nil:
+			t.Errorf("gRPC call failed: %v", err)
+		case !proto.Equal(response, request):
+			t.Errorf("got response %v, want %v", response, request)
+		case len(trailerValues) == 0 || trailerValues[0] != "3":
+			t.Errorf("got trailer %v, want x-model-trailer=3", trailer)
+		}
+		return requestID
+	})
+
+	assertAttributes(t, events["response"], map[string]string{"grpcstatus": "0"})
+	for kind, event := range events {
+		message := new(wrapperspb.StringValue)
+		if err := proto.Unmarshal(event.Data(), message); err != nil || !proto.Equal(message, request) {
+			t.Errorf("%s event: got data %q, want the encoding of %v", kind, event.Data(), request)
 		}
 	}
-	refused := metadata.AppendToOutgoingContext(t.Context(), "X-Model-Status", "8")
-	if err := connection.Invoke(refused, method, question, answer); status.Code(err) != codes.ResourceExhausted {
-		t.Errorf("the model's status is %v", err)
+
+	// An error status from the model reaches the client. 8 is RESOURCE_EXHAUSTED.
+	ctx := metadata.AppendToOutgoingContext(t.Context(), "X-Model-Status", "8")
+	if err := conn.Invoke(ctx, modelInferMethod, request, response); status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("got error %v, want code %v", err, codes.ResourceExhausted)
 	}
 }
 
-const method = "/inference.GRPCInferenceService/ModelInfer"
-
-// grpc returns a connection of gRPC.
-func (m *model) grpc() *grpc.ClientConn {
-	m.Helper()
+// dialGRPC returns a gRPC connection to the model through the ingress. It is closed after the test.
+func (m *testModel) dialGRPC() *grpc.ClientConn {
+	m.t.Helper()
 	host := strings.TrimPrefix(m.url(), "http://")
-	connection, err := grpc.NewClient("passthrough:///"+host+":80", grpc.WithAuthority(host), grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }))
+	conn, err := grpc.NewClient("passthrough:///"+host+":80",
+		grpc.WithAuthority(host),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			return dialIngress(ctx, "tcp", address)
+		}),
+	)
 	if err != nil {
-		m.Fatal(err)
+		m.t.Fatalf("create gRPC client: %v", err)
 	}
-	m.Cleanup(func() { connection.Close() })
-	return connection
+	m.t.Cleanup(func() { conn.Close() })
+	return conn
 }
 
-// TestAStreamOutlastsItsPod has a stream go on for as long as its client wants, after its pod was told to end.
-// Nothing waits for its end but its event.
-func TestAStreamOutlastsItsPod(t *testing.T) {
+// TestStreamSurvivesPodTermination verifies that a gRPC stream stays open in a terminating pod until the client closes
+// it, and that its response event is still delivered.
+func TestStreamSurvivesPodTermination(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addSubscriber("all")
-	// The pod may take as long to end as a request may take.
-	m := n.serve(inferenceService{name: "lasting", predictor: "timeout: 300, minReplicas: 1, logger: {url: 'http://all." + n.name + "'}",
-		container: "ports: [{name: h2c, containerPort: 8080}]"})
-	id := uuid.NewString()
-	stream, err := m.grpc().NewStream(metadata.AppendToOutgoingContext(t.Context(), "X-Request-Id", id), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
+	ns := newTestNamespace(t)
+	ns.createSubscriber("all")
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name: "my-model",
+		// Knative uses the request timeout as the pod's termination grace period.
+		predictor: "timeout: 300, minReplicas: 1, logger: {url: 'http://all." + ns.name + "'}",
+		container: h2cPort,
+	})
+
+	requestID := uuid.NewString()
+	ctx := metadata.AppendToOutgoingContext(t.Context(), "X-Request-Id", requestID)
+	bidiStream := &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}
+	stream, err := model.dialGRPC().NewStream(ctx, bidiStream, modelInferMethod)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("open stream: %v", err)
 	}
-	// queue-proxy takes half a minute before the agent gets SIGTERM.
-	for i := range 90 {
-		if i == 1 {
-			n.kubectl("delete", "pod", m.pod(), "--wait=false")
+
+	// queue-proxy drains for 30 seconds before the agent receives SIGTERM. The stream must last well beyond that.
+	const streamSeconds = 90
+	for second := range streamSeconds {
+		if second == 1 {
+			ns.kubectl("delete", "pod", model.podName(), "--wait=false")
 		}
-		if err := errors.Join(stream.SendMsg(wrapperspb.String("a question")), stream.RecvMsg(new(wrapperspb.StringValue))); err != nil {
-			t.Fatalf("the stream was cut after %d seconds: %v", i, err)
+		sendErr := stream.SendMsg(wrapperspb.String("test input"))
+		recvErr := stream.RecvMsg(new(wrapperspb.StringValue))
+		if err := errors.Join(sendErr, recvErr); err != nil {
+			t.Fatalf("stream failed after %d seconds: %v", second, err)
 		}
 		time.Sleep(time.Second)
 	}
 	if err := stream.CloseSend(); err != nil {
-		t.Fatal(err)
+		t.Fatalf("close stream: %v", err)
 	}
-	n.await("the event of the stream", func() error {
-		for _, e := range n.events("all") {
-			if e.Attribute("clientrequestid") == id && e.Kind() == "response" {
+
+	ns.waitFor("the response event of the stream", func() error {
+		for _, event := range ns.receivedEvents("all") {
+			if event.Attribute("clientrequestid") == requestID && event.Kind() == "response" {
 				return nil
 			}
 		}
-		return errNone
+		return fmt.Errorf("no response event for request %s", requestID)
 	})
 }
 
-// TestCanary has canaryTrafficPercent divide the traffic between two Revisions, promote and roll back.
+// TestCanary verifies that canaryTrafficPercent splits traffic between two Revisions, rolls back and promotes.
 func TestCanary(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	m := n.serve(inferenceService{name: "canary", predictor: "logger: {}"})
-	for _, step := range []struct{ predictor, traffic string }{
-		{"canaryTrafficPercent: 20, ", "20% 80%"}, {"canaryTrafficPercent: 0, ", "0% 100%"}, {"", "100%"},
-	} {
-		n.serve(inferenceService{name: "canary", predictor: step.predictor + "logger: {}", container: "env: [{name: VERSION, value: '2'}]"})
-		n.await("the traffic "+step.traffic, func() error {
-			var parts []string
-			targets, _, _ := unstructured.NestedSlice(m.get().Object, "status", "components", "predictor", "traffic")
-			for _, target := range targets {
-				percent, _, _ := unstructured.NestedInt64(target.(map[string]any), "percent")
-				parts = append(parts, fmt.Sprintf("%d%%", percent))
-			}
-			if got := strings.Join(parts, " "); got != step.traffic {
-				return fmt.Errorf("it is %s", got)
+	ns := newTestNamespace(t)
+	model := ns.deployInferenceService(inferenceServiceOptions{name: "canary", predictor: "logger: {}"})
+
+	steps := []struct {
+		name        string
+		predictor   string
+		wantTraffic string
+	}{
+		{name: "split", predictor: "canaryTrafficPercent: 20, logger: {}", wantTraffic: "20% 80%"},
+		{name: "rollback", predictor: "canaryTrafficPercent: 0, logger: {}", wantTraffic: "0% 100%"},
+		{name: "promotion", predictor: "logger: {}", wantTraffic: "100%"},
+	}
+	for _, step := range steps {
+		ns.deployInferenceService(inferenceServiceOptions{
+			name:      model.name,
+			predictor: step.predictor,
+			container: "env: [{name: VERSION, value: '2'}]",
+		})
+		ns.waitFor("the "+step.name, func() error {
+			if got := model.trafficSplit(); got != step.wantTraffic {
+				return fmt.Errorf("got traffic %q, want %q", got, step.wantTraffic)
 			}
 			return nil
 		})
-		m.hasRevisions(2)
+		model.assertRevisionCount(2)
 	}
 }
 
-// TestTransformer has a transformer respond for the whole InferenceService, and both components send their own
-// events.
-func TestTransformer(t *testing.T) {
-	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	predictor := n.serve(inferenceService{
-		name: "transformed", annotations: "team: ai-platform, stage: pre", predictor: "logger: {metadataAnnotations: [team]}",
-		spec: `transformer: {containers: [{image: "ko://transformer"}], logger: {metadataAnnotations: [stage]}}`,
-	})
-	transformer := *predictor
-	transformer.service = "transformed-transformer-default"
-	asked := map[string]agenttest.Event{"team": predictor.eventsAt("all")["request"], "stage": transformer.eventsAt("all")["request"]}
-	n.expect(asked["team"], map[string]string{"component": "predictor", "team": "ai-platform", "stage": ""})
-	n.expect(asked["stage"], map[string]string{"component": "transformer", "team": "", "stage": "pre"})
-	// Without the transformer the predictor responds.
-	n.kubectl("patch", "inferenceservices.serving.kubeflow.org", "transformed", "--type=json", `--patch=[{"op": "remove", "path": "/spec/transformer"}]`)
-	n.kubectl("wait", "services.serving.knative.dev/"+transformer.service, "--for=delete", "--timeout=4m")
-	predictor.awaitResponse()
-	predictor.hasRevisions(1)
+// trafficSplit returns the percentages of the predictor's traffic targets, such as "20% 80%".
+func (m *testModel) trafficSplit() string {
+	m.t.Helper()
+	targets, _, _ := unstructured.NestedSlice(m.getObject().Object, "status", "components", "predictor", "traffic")
+	var percentages []string
+	for _, target := range targets {
+		percent, _, _ := unstructured.NestedInt64(target.(map[string]any), "percent")
+		percentages = append(percentages, fmt.Sprintf("%d%%", percent))
+	}
+	return strings.Join(percentages, " ")
 }
 
-// TestDeletion leaves nothing of an InferenceService.
+// TestTransformer verifies that a transformer serves the URL of its InferenceService, and that the transformer and the
+// predictor each send events with their own metadata.
+func TestTransformer(t *testing.T) {
+	t.Parallel()
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+	predictor := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "my-model",
+		annotations: "team: ai-platform, stage: pre",
+		predictor:   "logger: {metadataAnnotations: [team]}",
+		spec:        `transformer: {containers: [{image: "ko://transformer"}], logger: {metadataAnnotations: [stage]}}`,
+	})
+	transformer := *predictor
+	transformer.serviceName = "my-model-transformer-default"
+
+	assertAttributes(t, predictor.predictUntilReceived("all")["request"],
+		map[string]string{"component": "predictor", "team": "ai-platform", "stage": ""})
+	assertAttributes(t, transformer.predictUntilReceived("all")["request"],
+		map[string]string{"component": "transformer", "team": "", "stage": "pre"})
+
+	// After the transformer is removed, the predictor serves the URL.
+	ns.kubectl("patch", predictor.kubectlName(), "--type=json",
+		`--patch=[{"op": "remove", "path": "/spec/transformer"}]`)
+	ns.kubectl("wait", "services.serving.knative.dev/"+transformer.serviceName, "--for=delete", "--timeout=4m")
+	predictor.waitUntilServing()
+	predictor.assertRevisionCount(1)
+}
+
+// TestDeletion verifies that deleting an InferenceService deletes its Knative Service, Revisions and pods.
 func TestDeletion(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.serve(inferenceService{name: "going", predictor: "logger: {}"})
-	n.kubectl("delete", "inferenceservices.serving.kubeflow.org", "going")
-	n.await("everything of it to be gone", func() error {
-		if left := n.kubectl("get", "ksvc,revisions,pods", "--output=name"); left != "" {
-			return errors.New(left)
+	ns := newTestNamespace(t)
+	model := ns.deployInferenceService(inferenceServiceOptions{name: "my-model", predictor: "logger: {}"})
+
+	ns.kubectl("delete", model.kubectlName())
+
+	ns.waitFor("dependent objects to be deleted", func() error {
+		if objects := ns.kubectl("get", "ksvc,revisions,pods", "--output=name"); objects != "" {
+			return fmt.Errorf("remaining objects: %s", objects)
 		}
 		return nil
 	})

@@ -9,6 +9,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os/exec"
@@ -18,77 +19,109 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// TestTable has the inference table of config/table keep every exchange once, though its pod is killed.
-func TestTable(t *testing.T) {
+const tableDeployment = "deployment/sidenote-table"
+
+// TestInferenceTable verifies that the table server in config/table stores every exchange exactly once, even if its pod
+// is killed, and that the stored requests can be replayed.
+func TestInferenceTable(t *testing.T) {
 	t.Parallel()
-	n := newNamespace(t)
-	n.addBroker()
-	m := n.serve(inferenceService{name: "remembered", annotations: "team: risk", predictor: "logger: {metadataAnnotations: [team]}"})
-	if _, err := n.run("", "ko", "apply", "--sbom=none", "-f", "config/table", "--", "--namespace", n.name); err != nil {
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "my-model",
+		annotations: "team: risk",
+		predictor:   "logger: {metadataAnnotations: [team]}",
+	})
+
+	_, err := runCommand("", "ko", "apply", "--sbom=none", "-f", "config/table", "--", "--namespace", ns.name)
+	if err != nil {
 		t.Fatal(err)
 	}
-	n.kubectl("rollout", "status", "deployment/sidenote-table", "--timeout=4m")
-	// From the first exchange in the table on, the Trigger loses nothing.
-	n.await("an exchange in the table", func() error {
-		m.predict()
-		if rows, err := n.exchanges(); err != nil || len(rows) == 0 {
-			return fmt.Errorf("there is none: %w", err)
+	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
+
+	// A new Trigger drops events at first. Once one exchange has arrived, none may be lost.
+	ns.waitFor("the first exchange in the table", func() error {
+		model.predict()
+		rows, err := ns.fetchTableRows()
+		if err != nil {
+			return err
+		}
+		if len(rows) == 0 {
+			return errors.New("the table is empty")
 		}
 		return nil
 	})
-	var made []string
-	for i := range 60 {
-		if i == 20 {
-			n.kubectl("delete", "pod", "--selector=app=sidenote-table", "--force", "--grace-period=0")
+
+	const (
+		predictions = 60
+		killAfter   = 20
+	)
+	var requestIDs []string
+	for i := range predictions {
+		if i == killAfter {
+			ns.kubectl("delete", "pod", "--selector=app=sidenote-table", "--force", "--grace-period=0")
 		}
-		made = append(made, m.predict())
+		requestIDs = append(requestIDs, model.predict())
 	}
-	n.await("all exchanges in the table", func() error {
-		rows, err := n.exchanges()
-		for _, id := range made {
-			if found := rows[id]; err == nil && (len(found) != 1 || found[0].Request != request || found[0].Metadata["team"] != "risk") {
-				err = fmt.Errorf("%s has the rows %+v", id, found)
+
+	ns.waitFor("all exchanges in the table", func() error {
+		rowsByRequestID, err := ns.fetchTableRows()
+		if err != nil {
+			return err
+		}
+		for _, requestID := range requestIDs {
+			rows := rowsByRequestID[requestID]
+			if len(rows) != 1 || rows[0].Request != predictRequest || rows[0].Metadata["team"] != "risk" {
+				return fmt.Errorf("request %s: got rows %+v, want one with its body and team=risk", requestID, rows)
 			}
 		}
-		return err
+		return nil
 	})
-	report := n.kubectl("exec", "deployment/sidenote-table", "--", "/ko-app/sidenote", "replay", "--where", "service=remembered", "--to-same-model", "--to", "http://"+m.service+"."+n.name)
-	if !strings.Contains(report, " the same, 0 changed") || strings.Contains(report, " 0 the same") {
-		t.Errorf("a replay to the same model says %s", report)
+
+	report := ns.kubectl("exec", tableDeployment, "--", "/ko-app/sidenote", "replay",
+		"--where", "service="+model.name, "--to-same-model", "--to", "http://"+model.serviceName+"."+ns.name)
+	noneChanged := strings.Contains(report, " the same, 0 changed")
+	noneMatched := strings.Contains(report, " 0 the same")
+	if !noneChanged || noneMatched {
+		t.Errorf("replay to the same model: got report %q, want only unchanged responses", report)
 	}
 }
 
-// exchanges asks the table's page, as kubectl port-forward brings it, and returns its rows by the clients' request
-// ids.
-func (n *namespace) exchanges() (map[string][]table.Exchange, error) {
-	forward := exec.Command("kubectl", "--namespace", n.name, "port-forward", "deployment/sidenote-table", ":9080")
-	output, err := forward.StdoutPipe()
+// fetchTableRows exports the inference table from the web UI through kubectl port-forward. It returns the rows grouped
+// by client request ID.
+func (ns *testNamespace) fetchTableRows() (map[string][]table.Exchange, error) {
+	portForward := exec.Command("kubectl", "--namespace", ns.name, "port-forward", tableDeployment, ":9080")
+	stdout, err := portForward.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	if err := forward.Start(); err != nil {
-		return nil, err
+	if err := portForward.Start(); err != nil {
+		return nil, fmt.Errorf("start kubectl port-forward: %w", err)
 	}
 	defer func() {
-		_ = forward.Process.Kill()
-		_ = forward.Wait()
+		_ = portForward.Process.Kill()
+		_ = portForward.Wait()
 	}()
-	var port int
-	if _, err := fmt.Fscanf(output, "Forwarding from 127.0.0.1:%d -> 9080", &port); err != nil {
-		return nil, fmt.Errorf("the table's port isn't there: %w", err)
+
+	var localPort int
+	if _, err := fmt.Fscanf(stdout, "Forwarding from 127.0.0.1:%d -> 9080", &localPort); err != nil {
+		return nil, fmt.Errorf("read local port from kubectl port-forward: %w", err)
 	}
-	response, err := http.Get(fmt.Sprintf("http://localhost:%d/exchanges.jsonl?_limit=0", port))
+
+	resp, err := http.Get(fmt.Sprintf("http://localhost:%d/exchanges.jsonl?_limit=0", localPort))
 	if err != nil {
 		return nil, err
 	}
-	defer response.Body.Close()
+	defer resp.Body.Close()
+
 	rows := make(map[string][]table.Exchange)
-	for decoder := json.NewDecoder(response.Body); decoder.More(); {
-		var x table.Exchange
-		if err := decoder.Decode(&x); err != nil {
-			return nil, err
+	decoder := json.NewDecoder(resp.Body)
+	for decoder.More() {
+		var row table.Exchange
+		if err := decoder.Decode(&row); err != nil {
+			return nil, fmt.Errorf("decode row: %w", err)
 		}
-		rows[x.RequestID] = append(rows[x.RequestID], x)
+		rows[row.RequestID] = append(rows[row.RequestID], row)
 	}
 	return rows, nil
 }

@@ -12,15 +12,18 @@ import (
 	"testing"
 )
 
-// TestStrictTLS needs Eventing with strict transport encryption and with OIDC: a Broker takes only https, and tokens
-// for its own audience.
+// TestStrictTLS verifies delivery to a Broker that accepts only HTTPS and OIDC tokens for its own audience. It requires
+// Knative Eventing with strict transport encryption and OIDC authentication, which hack/e2e-tls.sh sets up.
 func TestStrictTLS(t *testing.T) {
-	n := newNamespace(t)
-	n.addBroker()
-	n.subscribe("all", "")
-	m := n.serve(inferenceService{name: "my-model", predictor: "logger: {}"})
-	m.eventsAt("all")
-	if sink := text(m.get(), "status", "logger", "sink", "url"); !strings.HasPrefix(sink, "https://") {
-		t.Errorf("the sink is %s", sink)
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.subscribe("all", "")
+
+	model := ns.deployInferenceService(inferenceServiceOptions{name: "my-model", predictor: "logger: {}"})
+	model.predictUntilReceived("all")
+
+	sinkURL := nestedString(model.getObject(), "status", "logger", "sink", "url")
+	if !strings.HasPrefix(sinkURL, "https://") {
+		t.Errorf("got sink URL %q, want an https URL", sinkURL)
 	}
 }
