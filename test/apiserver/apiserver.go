@@ -3,7 +3,10 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package apiserver runs an API server without a node, for tests of the control plane.
+// Package apiserver runs etcd and kube-apiserver as local processes, for tests of the control plane. There are no nodes
+// and no built-in controllers, so nothing runs a pod.
+//
+// Relative paths assume that the calling test is in a directory directly below test/.
 package apiserver
 
 import (
@@ -40,109 +43,177 @@ import (
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 )
 
-// BinaryPath returns the path of a program of Kubernetes: one that go -C hack/cluster run . build has built, or
-// one of setup-envtest.
+// LocalImagePrefix replaces "ko://" in the image names of manifests. Knative does not resolve the tags of such images,
+// and nothing pulls them, so they do not have to be built.
+const LocalImagePrefix = "ko.local/"
+
+const (
+	pollInterval = 200 * time.Millisecond
+	// cleanupTime is how long before the test's deadline Eventually fails, so that cleanups can still stop processes.
+	cleanupTime = 10 * time.Second
+	// logTailBytes is how much of a process's output a failed test prints.
+	logTailBytes = 3000
+)
+
+// BinaryPath returns the absolute path of etcd, kube-apiserver or kubectl. It looks in KUBEBUILDER_ASSETS if that is
+// set (see setup-envtest), and otherwise in the output directory of "go -C hack/cluster run . build".
 func BinaryPath(t testing.TB, name string) string {
 	t.Helper()
-	path, err := filepath.Abs(filepath.Join(cmp.Or(os.Getenv("KUBEBUILDER_ASSETS"), "../../.cluster/bin"), name))
-	if err == nil {
-		_, err = os.Stat(path)
-	}
+	dir := cmp.Or(os.Getenv("KUBEBUILDER_ASSETS"), "../../.cluster/bin")
+	path, err := filepath.Abs(filepath.Join(dir, name))
 	if err != nil {
-		t.Fatalf("%v: run go -C hack/cluster run . build", err)
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(path); err != nil {
+		t.Fatalf("%v: build it with \"go -C hack/cluster run . build\"", err)
 	}
 	return path
 }
 
-// Server is an API server that runs until a test ends. Its Config is that of an administrator.
+// Server is a running API server.
 type Server struct {
-	*rest.Config
-	folder string
+	// Config authenticates as a cluster administrator.
+	Config *rest.Config
+
+	dir string
 }
 
-// Start runs an API server.
+// Start starts etcd and an API server on loopback and waits until the server is ready. Both are killed after the test.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	folder, token := t.TempDir(), uuid.NewString()
-	tokens, key := filepath.Join(folder, "tokens"), filepath.Join(folder, "service-accounts.key")
-	if err := os.WriteFile(tokens, []byte(token+",admin,admin,system:masters\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	dir := t.TempDir()
 	ports := FreePorts(t, 3)
-	etcd := fmt.Sprint("http://127.0.0.1:", ports[0])
-	peer := fmt.Sprint("http://127.0.0.1:", ports[1])
-	Run(t, nil, BinaryPath(t, "etcd"), "--data-dir="+filepath.Join(folder, "etcd"), "--unsafe-no-fsync", "--log-level=error",
-		"--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
-	// The API server signs the tokens of service accounts with this key. Nobody uses one.
-	if _, _, err := keyutil.LoadOrGenerateKeyFile(key); err != nil {
+	etcdURL := startEtcd(t, filepath.Join(dir, "etcd"), ports[0], ports[1])
+	securePort := ports[2]
+
+	adminToken := uuid.NewString()
+	tokenFile := filepath.Join(dir, "tokens")
+	if err := os.WriteFile(tokenFile, []byte(adminToken+",admin,admin,system:masters\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	Run(t, nil, BinaryPath(t, "kube-apiserver"), "--etcd-servers="+etcd, fmt.Sprint("--secure-port=", ports[2]), "--bind-address=127.0.0.1",
-		"--cert-dir="+filepath.Join(folder, "served"), "--token-auth-file="+tokens, "--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24",
-		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+key, "--service-account-signing-key-file="+key)
 
-	server := fmt.Sprint("https://127.0.0.1:", ports[2])
-	s := &Server{&rest.Config{Host: server, BearerToken: token, TLSClientConfig: rest.TLSClientConfig{Insecure: true}, QPS: 2000, Burst: 2000, WarningHandler: rest.NoWarnings{}}, folder}
-	client := kubernetes.NewForConfigOrDie(s.Config)
-	Eventually(t, "the API server to respond", func() error {
+	// The API server requires a key for signing service account tokens, although the tests use impersonation instead.
+	signingKeyFile := filepath.Join(dir, "service-accounts.key")
+	if _, _, err := keyutil.LoadOrGenerateKeyFile(signingKeyFile); err != nil {
+		t.Fatal(err)
+	}
+
+	StartProcess(t, nil, BinaryPath(t, "kube-apiserver"),
+		"--etcd-servers="+etcdURL,
+		fmt.Sprintf("--secure-port=%d", securePort),
+		"--bind-address=127.0.0.1",
+		"--cert-dir="+filepath.Join(dir, "certs"),
+		"--token-auth-file="+tokenFile,
+		"--authorization-mode=RBAC",
+		"--service-cluster-ip-range=10.0.0.0/24",
+		"--service-account-issuer=https://kubernetes.default.svc",
+		"--service-account-key-file="+signingKeyFile,
+		"--service-account-signing-key-file="+signingKeyFile,
+	)
+
+	config := &rest.Config{
+		Host:            fmt.Sprintf("https://127.0.0.1:%d", securePort),
+		BearerToken:     adminToken,
+		TLSClientConfig: rest.TLSClientConfig{Insecure: true},
+		QPS:             2000,
+		Burst:           2000,
+		WarningHandler:  rest.NoWarnings{},
+	}
+	client := kubernetes.NewForConfigOrDie(config)
+	Eventually(t, "the API server to be ready", func() error {
 		_, err := client.Discovery().RESTClient().Get().AbsPath("/readyz").DoRaw(t.Context())
 		return err
 	})
-	return s
+	return &Server{Config: config, dir: dir}
 }
 
-// Kubeconfig writes a kubeconfig for a user, or for the administrator if the name is empty.
-func (s *Server) Kubeconfig(t testing.TB, user string) string {
+// startEtcd starts a single-member etcd and returns its client URL.
+func startEtcd(t testing.TB, dataDir string, clientPort, peerPort int) string {
 	t.Helper()
-	path := filepath.Join(s.folder, "kubeconfig-"+strings.ReplaceAll(user, ":", "-"))
-	if err := clientcmd.WriteToFile(clientcmdapi.Config{
-		Clusters:       map[string]*clientcmdapi.Cluster{"c": {Server: s.Host, InsecureSkipTLSVerify: true}},
-		AuthInfos:      map[string]*clientcmdapi.AuthInfo{"u": {Token: s.BearerToken, Impersonate: user}},
-		Contexts:       map[string]*clientcmdapi.Context{"x": {Cluster: "c", AuthInfo: "u"}},
-		CurrentContext: "x",
-	}, path); err != nil {
-		t.Fatal(err)
+	clientURL := fmt.Sprintf("http://127.0.0.1:%d", clientPort)
+	peerURL := fmt.Sprintf("http://127.0.0.1:%d", peerPort)
+	StartProcess(t, nil, BinaryPath(t, "etcd"),
+		"--data-dir="+dataDir,
+		"--unsafe-no-fsync",
+		"--log-level=error",
+		"--listen-client-urls="+clientURL,
+		"--advertise-client-urls="+clientURL,
+		"--listen-peer-urls="+peerURL,
+		"--initial-advertise-peer-urls="+peerURL,
+		"--initial-cluster=default="+peerURL,
+	)
+	return clientURL
+}
+
+// WriteKubeconfig writes a kubeconfig that impersonates user and returns its path. If user is empty, the kubeconfig
+// authenticates as the administrator.
+func (s *Server) WriteKubeconfig(t testing.TB, user string) string {
+	t.Helper()
+	const name = "test"
+	kubeconfig := clientcmdapi.Config{
+		Clusters:       map[string]*clientcmdapi.Cluster{name: {Server: s.Config.Host, InsecureSkipTLSVerify: true}},
+		AuthInfos:      map[string]*clientcmdapi.AuthInfo{name: {Token: s.Config.BearerToken, Impersonate: user}},
+		Contexts:       map[string]*clientcmdapi.Context{name: {Cluster: name, AuthInfo: name}},
+		CurrentContext: name,
+	}
+	path := filepath.Join(s.dir, "kubeconfig-"+strings.ReplaceAll(user, ":", "-"))
+	if err := clientcmd.WriteToFile(kubeconfig, path); err != nil {
+		t.Fatalf("write kubeconfig: %v", err)
 	}
 	return path
 }
 
-// Create creates the objects of manifests, which patterns name. Change may be nil.
-func (s *Server) Create(t testing.TB, change func(*unstructured.Unstructured), patterns ...string) {
+// CreateObjects creates the objects in the YAML files that match the glob patterns, in order. Every pattern must match
+// at least one file. If mutate is not nil, it is called on each object before the object is created.
+func (s *Server) CreateObjects(t testing.TB, mutate func(*unstructured.Unstructured), patterns ...string) {
 	t.Helper()
 	client := dynamic.NewForConfigOrDie(s.Config)
-	for _, pattern := range patterns {
-		files, _ := filepath.Glob(pattern)
-		if len(files) == 0 {
-			t.Fatal("there is no ", pattern)
-		}
-		for _, file := range files {
-			for _, object := range read(t, file) {
-				if change != nil {
-					change(object)
-				}
-				resource, _ := meta.UnsafeGuessKindToResource(object.GroupVersionKind())
-				if _, err := client.Resource(resource).Namespace(object.GetNamespace()).Create(t.Context(), object, metav1.CreateOptions{}); err != nil {
-					t.Fatal(file, err)
-				}
+	for _, file := range globAll(t, patterns) {
+		for _, object := range readManifest(t, file) {
+			if mutate != nil {
+				mutate(object)
+			}
+			gvr, _ := meta.UnsafeGuessKindToResource(object.GroupVersionKind())
+			resourceClient := client.Resource(gvr).Namespace(object.GetNamespace())
+			if _, err := resourceClient.Create(t.Context(), object, metav1.CreateOptions{}); err != nil {
+				t.Fatalf("create %s %s from %s: %v", object.GetKind(), object.GetName(), file, err)
 			}
 		}
 	}
 }
 
-// read returns the objects of a manifest. Nobody pulls its images, so they aren't built.
-func read(t testing.TB, file string) (objects []*unstructured.Unstructured) {
+func globAll(t testing.TB, patterns []string) []string {
 	t.Helper()
-	text, err := os.ReadFile(file)
+	var files []string
+	for _, pattern := range patterns {
+		matches, _ := filepath.Glob(pattern)
+		if len(matches) == 0 {
+			t.Fatalf("no files match %s", pattern)
+		}
+		files = append(files, matches...)
+	}
+	return files
+}
+
+// readManifest returns the objects in a YAML file, with "ko://" replaced by LocalImagePrefix.
+func readManifest(t testing.TB, file string) []*unstructured.Unstructured {
+	t.Helper()
+	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	decoder := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(bytes.ReplaceAll(text, []byte("ko://"), []byte(LocalImage))), len(text))
+	data = bytes.ReplaceAll(data, []byte("ko://"), []byte(LocalImagePrefix))
+
+	var objects []*unstructured.Unstructured
+	decoder := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(data), len(data))
 	for {
 		object := new(unstructured.Unstructured)
-		if err := decoder.Decode(&object.Object); errors.Is(err, io.EOF) {
+		err := decoder.Decode(&object.Object)
+		if errors.Is(err, io.EOF) {
 			return objects
-		} else if err != nil {
-			t.Fatal(file, err)
+		}
+		if err != nil {
+			t.Fatalf("decode %s: %v", file, err)
 		}
 		if len(object.Object) > 0 {
 			objects = append(objects, object)
@@ -150,91 +221,129 @@ func read(t testing.TB, file string) (objects []*unstructured.Unstructured) {
 	}
 }
 
-// LocalImage begins the names of images that ko would build. Knative asks no registry for them.
-const LocalImage = "ko.local/"
-
-// Run runs a program until the test ends.
-func Run(t testing.TB, environment []string, program string, arguments ...string) *exec.Cmd {
+// ModuleDir returns the directory of a Go module that this repository depends on, such as knative.dev/serving.
+func ModuleDir(t testing.TB, module string) string {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+	if err != nil {
+		t.Fatalf("locate module %s: %v", module, err)
+	}
+	return strings.TrimSpace(string(dir))
+}
+
+// StartProcess starts a program with env ("KEY=value") added to the test's environment. The process is killed after the
+// test. If the test failed, the tail of the process's output is logged.
+func StartProcess(t testing.TB, env []string, program string, args ...string) *exec.Cmd {
+	t.Helper()
+	logFile, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	command := exec.Command(program, arguments...)
-	command.Env, command.Stdout, command.Stderr = append(os.Environ(), environment...), log, log
-	if err := command.Start(); err != nil {
-		t.Fatal(err)
+
+	cmd := exec.Command(program, args...)
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stdout = logFile
+	cmd.Stderr = logFile
+	if err := cmd.Start(); err != nil {
+		t.Fatalf("start %s: %v", program, err)
 	}
+
 	t.Cleanup(func() {
-		_ = command.Process.Kill()
-		_ = command.Wait() // It was killed.
-		if text, err := os.ReadFile(log.Name()); err == nil && t.Failed() {
-			t.Logf("%s said at its end: %s", filepath.Base(program), text[max(0, len(text)-3000):])
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // The error only reports the kill.
+		if !t.Failed() {
+			return
+		}
+		if output, err := os.ReadFile(logFile.Name()); err == nil {
+			t.Logf("last output of %s: %s", filepath.Base(program), output[max(0, len(output)-logTailBytes):])
 		}
 	})
-	return command
+	return cmd
 }
 
-// FreePorts returns loopback ports that nobody listens on.
-func FreePorts(t testing.TB, count int) (ports []int) {
+// FreePorts returns count distinct loopback ports that are not in use at the time of the call.
+func FreePorts(t testing.TB, count int) []int {
 	t.Helper()
+	var ports []int
 	for range count {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
+		// The listeners stay open until the function returns, so that no port is assigned twice.
 		defer listener.Close()
 		ports = append(ports, listener.Addr().(*net.TCPAddr).Port)
 	}
 	return ports
 }
 
-// Eventually waits as long as the test may run, less the time to end its processes.
-func Eventually(t testing.TB, what string, check func() error) {
+// Eventually polls check until it returns nil. It has no timeout of its own: shortly before the deadline of
+// "go test -timeout", it fails the test with the last error.
+func Eventually(t testing.TB, description string, check func() error) {
 	t.Helper()
 	ctx := t.Context()
-	if limited, isTest := t.(*testing.T); isTest {
-		if deadline, found := limited.Deadline(); found {
+	if test, ok := t.(*testing.T); ok {
+		if deadline, ok := test.Deadline(); ok {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithDeadline(ctx, deadline.Add(-10*time.Second))
+			ctx, cancel = context.WithDeadline(ctx, deadline.Add(-cleanupTime))
 			defer cancel()
 		}
 	}
+
 	for {
 		err := check()
 		if err == nil {
 			return
 		}
 		select {
-		case <-time.After(200 * time.Millisecond):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
-			t.Fatalf("waiting for %s: %v", what, err)
+			t.Fatalf("timed out waiting for %s: %v", description, err)
 		}
 	}
 }
 
-// MarkServiceReady writes the status of a Knative Service whose latest Revision is ready, as Serving's controller does.
+// MarkServiceReady stands in for Knative Serving's controller: it sets the status of a Knative Service to Ready, with
+// all traffic routed to the Revision of its current generation.
 func MarkServiceReady(ctx context.Context, client servingclientset.Interface, namespace, name string) error {
-	service, err := client.ServingV1().Services(namespace).Get(ctx, name, metav1.GetOptions{})
+	services := client.ServingV1().Services(namespace)
+	service, err := services.Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return err
+		return fmt.Errorf("get Knative Service %s/%s: %w", namespace, name, err)
 	}
+
 	url := apis.HTTP(name + "." + namespace + ".example.com")
 	revision := fmt.Sprintf("%s-%05d", name, service.Generation)
 	service.Status = servingv1.ServiceStatus{
 		Status: duckv1.Status{ObservedGeneration: service.Generation},
 		ConfigurationStatusFields: servingv1.ConfigurationStatusFields{
-			LatestCreatedRevisionName: revision, LatestReadyRevisionName: revision,
+			LatestCreatedRevisionName: revision,
+			LatestReadyRevisionName:   revision,
 		},
-		RouteStatusFields: servingv1.RouteStatusFields{URL: url, Address: &duckv1.Addressable{URL: url}, Traffic: []servingv1.TrafficTarget{
-			{RevisionName: revision, LatestRevision: ptr.Bool(true), Percent: ptr.Int64(100)},
-		}},
+		RouteStatusFields: servingv1.RouteStatusFields{
+			URL:     url,
+			Address: &duckv1.Addressable{URL: url},
+			Traffic: []servingv1.TrafficTarget{
+				{RevisionName: revision, LatestRevision: ptr.Bool(true), Percent: ptr.Int64(100)},
+			},
+		},
 	}
-	for _, condition := range []apis.ConditionType{servingv1.ServiceConditionConfigurationsReady, servingv1.ServiceConditionReady, servingv1.ServiceConditionRoutesReady} {
+
+	conditionTypes := []apis.ConditionType{
+		servingv1.ServiceConditionConfigurationsReady,
+		servingv1.ServiceConditionReady,
+		servingv1.ServiceConditionRoutesReady,
+	}
+	for _, conditionType := range conditionTypes {
 		service.Status.Conditions = append(service.Status.Conditions, apis.Condition{
-			Type: condition, Status: corev1.ConditionTrue, LastTransitionTime: apis.VolatileTime{Inner: metav1.Now()},
+			Type:               conditionType,
+			Status:             corev1.ConditionTrue,
+			LastTransitionTime: apis.VolatileTime{Inner: metav1.Now()},
 		})
 	}
-	_, err = client.ServingV1().Services(namespace).UpdateStatus(ctx, service, metav1.UpdateOptions{})
-	return err
+
+	if _, err := services.UpdateStatus(ctx, service, metav1.UpdateOptions{}); err != nil {
+		return fmt.Errorf("update status of Knative Service %s/%s: %w", namespace, name, err)
+	}
+	return nil
 }

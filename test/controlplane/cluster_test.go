@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package controlplane
 
 import (
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -20,7 +21,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 	"knative.dev/pkg/tracker"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
@@ -32,204 +35,301 @@ import (
 	"github.com/sidenote-dev/sidenote/test/apiserver"
 )
 
-// cluster has Sidenote and the webhook of Knative Serving, and no node. What a Deployment would run is a process on
-// loopback.
-type cluster struct {
-	*apiserver.Server
-	// t is the test that the processes live as long as.
-	t *testing.T
-	// kubeconfig is that of the administrator.
-	kubeconfig string
-	kube       *kubernetes.Clientset
-	serving    *servingclientset.Clientset
-	sidenote   *sidenoteclientset.Clientset
-	// ports are those of the webhooks, by namespace.
-	ports map[string]int
-	// running are the processes, by namespace and name of their Deployment.
-	running map[string]*exec.Cmd
-}
-
 const (
+	repoRoot         = "../.."
 	systemNamespace  = "sidenote-system"
 	servingNamespace = "knative-serving"
 
-	webhook    = systemNamespace + "/webhook"
-	controller = systemNamespace + "/controller"
+	// clusterAdmin is the user name that disables impersonation.
+	clusterAdmin = ""
+	// maxKubectlErrorBytes is how much of kubectl's output an error includes.
+	maxKubectlErrorBytes = 500
 )
 
-// manifests are those that somebody installs Sidenote with.
-var manifests = []string{"../../config/*.yaml", "../../config/inferenceservice/*.yaml"}
+// The Deployments that the test cluster runs as local processes.
+var (
+	servingWebhook     = types.NamespacedName{Namespace: servingNamespace, Name: "webhook"}
+	sidenoteWebhook    = types.NamespacedName{Namespace: systemNamespace, Name: "webhook"}
+	sidenoteController = types.NamespacedName{Namespace: systemNamespace, Name: "controller"}
+)
 
-func newCluster(t *testing.T) *cluster {
+var (
+	dryRunCreate = metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
+	dryRunUpdate = metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}}
+)
+
+// testCluster is an API server with Sidenote and Knative Serving's webhook installed. It has no nodes: the programs of
+// the Deployments run as local processes on loopback.
+type testCluster struct {
+	// t is the top-level test. Processes belong to it, so they outlive the subtest that restarted them.
+	t               *testing.T
+	server          *apiserver.Server
+	adminKubeconfig string
+
+	kubeClient     *kubernetes.Clientset
+	servingClient  *servingclientset.Clientset
+	sidenoteClient *sidenoteclientset.Clientset
+
+	// webhookPorts maps a namespace to the port of its webhook.
+	webhookPorts map[string]int
+	// processes maps a Deployment to its process.
+	processes map[types.NamespacedName]*exec.Cmd
+}
+
+func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
 	server := apiserver.Start(t)
 	ports := apiserver.FreePorts(t, 2)
-	c := &cluster{
-		server, t, server.Kubeconfig(t, ""), kubernetes.NewForConfigOrDie(server.Config), servingclientset.NewForConfigOrDie(server.Config), sidenoteclientset.NewForConfigOrDie(server.Config),
-		map[string]int{servingNamespace: ports[0], systemNamespace: ports[1]}, make(map[string]*exec.Cmd),
+	c := &testCluster{
+		t:               t,
+		server:          server,
+		adminKubeconfig: server.WriteKubeconfig(t, clusterAdmin),
+		kubeClient:      kubernetes.NewForConfigOrDie(server.Config),
+		servingClient:   servingclientset.NewForConfigOrDie(server.Config),
+		sidenoteClient:  sidenoteclientset.NewForConfigOrDie(server.Config),
+		webhookPorts:    map[string]int{servingNamespace: ports[0], systemNamespace: ports[1]},
+		processes:       make(map[types.NamespacedName]*exec.Cmd),
 	}
-	serving, eventing := moduleFolder(t, "knative.dev/serving"), moduleFolder(t, "knative.dev/eventing")
-	c.Create(t, c.localize,
-		serving+"/config/core/100-*.yaml", serving+"/config/core/200-*.yaml", serving+"/config/core/200-roles/*.yaml", serving+"/config/core/300-resources/*.yaml",
-		serving+"/config/core/configmaps/*.yaml", serving+"/config/core/deployments/webhook.yaml",
-		// Sinks are Brokers. Nobody runs them.
-		eventing+"/config/core/resources/broker.yaml", eventing+"/config/core/roles/addressable-resolvers-clusterrole.yaml")
-	c.Create(t, c.localize, manifests...)
-	c.Create(t, c.localize, serving+"/config/core/webhooks/*.yaml")
-	c.aggregateRoles()
-	c.addServiceAccount(t, metav1.NamespaceDefault)
-	for _, deployment := range []string{servingNamespace + "/webhook", webhook, controller} {
-		c.start(deployment)
-	}
-	c.awaitWebhooks()
+
+	c.installManifests()
+	c.aggregateClusterRoles()
+	c.createDefaultServiceAccount(t, metav1.NamespaceDefault)
+
+	c.startDeployment(servingWebhook)
+	c.startDeployment(sidenoteWebhook)
+	c.startDeployment(sidenoteController)
+	c.waitForWebhooks()
 	return c
 }
 
-func moduleFolder(t testing.TB, module string) string {
-	t.Helper()
-	folder, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(folder))
+// installManifests installs Sidenote's release manifests, and the parts of Knative that they depend on.
+func (c *testCluster) installManifests() {
+	c.t.Helper()
+	servingConfig := apiserver.ModuleDir(c.t, "knative.dev/serving") + "/config/core"
+	eventingConfig := apiserver.ModuleDir(c.t, "knative.dev/eventing") + "/config/core"
+	c.server.CreateObjects(c.t, c.adaptToLoopback,
+		servingConfig+"/100-*.yaml",
+		servingConfig+"/200-*.yaml",
+		servingConfig+"/200-roles/*.yaml",
+		servingConfig+"/300-resources/*.yaml",
+		servingConfig+"/configmaps/*.yaml",
+		servingConfig+"/deployments/webhook.yaml",
+
+		// Brokers serve as sinks. Eventing itself does not run.
+		eventingConfig+"/resources/broker.yaml",
+		eventingConfig+"/roles/addressable-resolvers-clusterrole.yaml",
+
+		repoRoot+"/config/*.yaml",
+		repoRoot+"/config/inferenceservice/*.yaml",
+
+		servingConfig+"/webhooks/*.yaml",
+	)
 }
 
-// localize has the API server find the webhooks on loopback. They serve no metrics, because all would listen on the same port.
-func (c *cluster) localize(object *unstructured.Unstructured) {
+// adaptToLoopback rewrites an object so that the API server reaches the webhooks on loopback. It also disables metrics,
+// because all processes would serve them on the same port.
+func (c *testCluster) adaptToLoopback(object *unstructured.Unstructured) {
 	switch {
 	case object.GetKind() == "Service":
 		object.Object["spec"] = map[string]any{"type": "ExternalName", "externalName": "localhost"}
+
 	case object.GetName() == "config-observability":
 		object.Object["data"] = map[string]any{"metrics-protocol": "none"}
+
 	case strings.HasSuffix(object.GetKind(), "WebhookConfiguration"):
 		webhooks, _, _ := unstructured.NestedSlice(object.Object, "webhooks")
 		for _, webhook := range webhooks {
-			service, _, _ := unstructured.NestedFieldNoCopy(webhook.(map[string]any), "clientConfig", "service")
-			at := service.(map[string]any)
-			at["port"] = int64(c.ports[at["namespace"].(string)])
+			field, _, _ := unstructured.NestedFieldNoCopy(webhook.(map[string]any), "clientConfig", "service")
+			serviceRef := field.(map[string]any)
+			serviceRef["port"] = int64(c.webhookPorts[serviceRef["namespace"].(string)])
 		}
 		object.Object["webhooks"] = webhooks
 	}
 }
 
-// addServiceAccount does what a controller of Kubernetes does elsewhere.
-func (c *cluster) addServiceAccount(t testing.TB, namespace string) {
+// createDefaultServiceAccount stands in for the service account controller of kube-controller-manager.
+func (c *testCluster) createDefaultServiceAccount(t *testing.T, namespace string) {
 	t.Helper()
-	if _, err := c.kube.CoreV1().ServiceAccounts(namespace).Create(t.Context(), &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}
+	_, err := c.kubeClient.CoreV1().ServiceAccounts(namespace).Create(t.Context(), account, metav1.CreateOptions{})
+	if err != nil {
+		t.Fatalf("create default service account in %s: %v", namespace, err)
 	}
 }
 
-// aggregateRoles does what another one does.
-func (c *cluster) aggregateRoles() {
+// aggregateClusterRoles stands in for the ClusterRole aggregation controller of kube-controller-manager.
+func (c *testCluster) aggregateClusterRoles() {
 	t := c.t
 	t.Helper()
-	client := c.kube.RbacV1().ClusterRoles()
+	client := c.kubeClient.RbacV1().ClusterRoles()
 	roles, err := client.List(t.Context(), metav1.ListOptions{})
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("list ClusterRoles: %v", err)
 	}
-	rulesOf := func(aggregation *rbacv1.AggregationRule) (rules []rbacv1.PolicyRule) {
-		for _, selector := range aggregation.ClusterRoleSelectors {
-			for _, role := range roles.Items {
-				if labels.SelectorFromSet(selector.MatchLabels).Matches(labels.Set(role.Labels)) {
-					rules = append(rules, role.Rules...)
-				}
-			}
-		}
-		return rules
-	}
+
 	for _, role := range roles.Items {
 		if role.AggregationRule == nil {
 			continue
 		}
-		role.Rules = rulesOf(role.AggregationRule)
+		role.Rules = aggregateRules(role.AggregationRule, roles.Items)
 		if _, err := client.Update(t.Context(), &role, metav1.UpdateOptions{}); err != nil {
-			t.Fatal(err)
+			t.Fatalf("update ClusterRole %s: %v", role.Name, err)
 		}
 	}
 }
 
-// start builds and starts the program of a Deployment, with its arguments, its environment and the rights of its service
-// account.
-func (c *cluster) start(name string) {
+// aggregateRules returns the rules of the roles that an aggregation rule selects.
+func aggregateRules(aggregation *rbacv1.AggregationRule, roles []rbacv1.ClusterRole) []rbacv1.PolicyRule {
+	var rules []rbacv1.PolicyRule
+	for _, selector := range aggregation.ClusterRoleSelectors {
+		for _, role := range roles {
+			if labels.SelectorFromSet(selector.MatchLabels).Matches(labels.Set(role.Labels)) {
+				rules = append(rules, role.Rules...)
+			}
+		}
+	}
+	return rules
+}
+
+// startDeployment builds the program of a Deployment and starts it with the Deployment's arguments, environment and
+// service account.
+func (c *testCluster) startDeployment(key types.NamespacedName) {
 	t := c.t
 	t.Helper()
-	namespace, short, _ := strings.Cut(name, "/")
-	deployment, err := c.kube.AppsV1().Deployments(namespace).Get(t.Context(), short, metav1.GetOptions{})
+	deployment, err := c.kubeClient.AppsV1().Deployments(key.Namespace).Get(t.Context(), key.Name, metav1.GetOptions{})
+	if err != nil {
+		t.Fatalf("get Deployment %s: %v", key, err)
+	}
+	podSpec := deployment.Spec.Template.Spec
+	container := podSpec.Containers[0]
+
+	env := []string{
+		"KUBECONFIG=" + c.server.WriteKubeconfig(t, serviceAccountUser(key.Namespace, podSpec.ServiceAccountName)),
+		"PROFILING_PORT=" + strconv.Itoa(apiserver.FreePorts(t, 1)[0]),
+	}
+	downwardAPI := map[string]string{"metadata.name": key.Name + "-0", "metadata.namespace": key.Namespace}
+	for _, envVar := range container.Env {
+		switch {
+		case envVar.Name == "WEBHOOK_PORT":
+			envVar.Value = strconv.Itoa(c.webhookPorts[key.Namespace])
+		case envVar.ValueFrom != nil:
+			envVar.Value = downwardAPI[envVar.ValueFrom.FieldRef.FieldPath]
+		}
+		env = append(env, envVar.Name+"="+envVar.Value)
+	}
+
+	c.processes[key] = apiserver.StartProcess(t, env, buildBinary(t, container.Image), container.Args...)
+}
+
+// killDeployment kills the process of a Deployment, as a node failure would.
+func (c *testCluster) killDeployment(key types.NamespacedName) {
+	_ = c.processes[key].Process.Kill()
+	_ = c.processes[key].Wait() // The error only reports the kill.
+}
+
+// restartWebhook starts Sidenote's webhook after its process has exited, and waits until it serves.
+func (c *testCluster) restartWebhook() {
+	c.t.Helper()
+	c.startDeployment(sidenoteWebhook)
+	c.waitForWebhooks()
+}
+
+// buildBinary builds the Go package that a ko image name refers to, and returns the path of the binary.
+func buildBinary(t *testing.T, image string) string {
+	t.Helper()
+	importPath := strings.TrimPrefix(image, apiserver.LocalImagePrefix)
+	moduleDir := repoRoot
+	if !strings.HasPrefix(importPath, "github.com/sidenote-dev/") {
+		moduleDir = filepath.Join(repoRoot, "third_party/knative")
+	}
+
+	// The binary is kept in bin/, so that the next run does not have to link it again.
+	binary, err := filepath.Abs(filepath.Join(repoRoot, "bin", importPath))
 	if err != nil {
 		t.Fatal(err)
 	}
-	pod := deployment.Spec.Template.Spec
-	environment := []string{
-		"KUBECONFIG=" + c.Kubeconfig(t, "system:serviceaccount:"+namespace+":"+pod.ServiceAccountName),
-		"PROFILING_PORT=" + strconv.Itoa(apiserver.FreePorts(t, 1)[0]),
+	cmd := exec.Command("go", "-C", moduleDir, "build", "-o", binary, importPath)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v: %s", importPath, err, output)
 	}
-	fields := map[string]string{"metadata.name": short + "-0", "metadata.namespace": namespace}
-	for _, variable := range pod.Containers[0].Env {
-		switch {
-		case variable.Name == "WEBHOOK_PORT":
-			variable.Value = strconv.Itoa(c.ports[namespace])
-		case variable.ValueFrom != nil:
-			variable.Value = fields[variable.ValueFrom.FieldRef.FieldPath]
-		}
-		environment = append(environment, variable.Name+"="+variable.Value)
-	}
-	c.running[name] = apiserver.Run(t, environment, build(t, pod.Containers[0].Image), pod.Containers[0].Args...)
+	return binary
 }
 
-// stop ends the program of a Deployment, as if its node was gone.
-func (c *cluster) stop(name string) {
-	_ = c.running[name].Process.Kill()
-	_ = c.running[name].Wait() // It was killed.
-}
-
-// dryRun has the API server check an object, and not keep it.
-var dryRun = metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
-
-// model is a template of a Knative Service.
-func model() servingv1.RevisionTemplateSpec {
-	return servingv1.RevisionTemplateSpec{Spec: servingv1.RevisionSpec{PodSpec: corev1.PodSpec{Containers: []corev1.Container{{Image: apiserver.LocalImage + "model"}}}}}
-}
-
-// awaitWebhooks waits until Serving's webhook sets defaults, and ours refuses a path that is none.
-func (c *cluster) awaitWebhooks() {
+// waitForWebhooks waits until both Knative Serving's webhook and Sidenote's handle admission requests.
+func (c *testCluster) waitForWebhooks() {
 	c.t.Helper()
 	apiserver.Eventually(c.t, "the webhooks", func() error {
-		service, err := c.serving.ServingV1().Services(metav1.NamespaceDefault).Create(c.t.Context(), &servingv1.Service{
-			ObjectMeta: metav1.ObjectMeta{Name: "probe"}, Spec: servingv1.ServiceSpec{ConfigurationSpec: servingv1.ConfigurationSpec{Template: model()}},
-		}, dryRun)
-		if err != nil || service.Spec.Template.Spec.TimeoutSeconds == nil {
-			return fmt.Errorf("a Knative Service has no defaults: %w", err)
+		if err := c.probeServingWebhook(); err != nil {
+			return err
 		}
-		_, err = c.sidenote.BindingsV1alpha1().LoggerBindings(metav1.NamespaceDefault).Create(c.t.Context(), &v1alpha1.LoggerBinding{
-			ObjectMeta: metav1.ObjectMeta{Name: "probe"}, Spec: v1alpha1.LoggerBindingSpec{
-				Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service", Name: "probe"},
-				Binding: v1alpha1.Binding{Logger: &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Paths: []string{"none"}}}},
-			},
-		}, dryRun)
-		if err == nil || !strings.Contains(err.Error(), "spec.logger.paths") {
-			return fmt.Errorf("a LoggerBinding isn't validated: %w", err)
-		}
-		return nil
+		return c.probeSidenoteWebhook()
 	})
 }
 
-// build builds the program that ko would make an image of.
-func build(t testing.TB, image string) string {
-	t.Helper()
-	pack := strings.TrimPrefix(image, apiserver.LocalImage)
-	module := "../.."
-	if !strings.HasPrefix(pack, "github.com/sidenote-dev/") {
-		module = "../../third_party/knative"
-	}
-	// It is kept: the next run has it at once.
-	program, err := filepath.Abs(filepath.Join("../../bin", pack))
+// probeServingWebhook returns an error unless a new Knative Service is defaulted.
+func (c *testCluster) probeServingWebhook() error {
+	service, err := c.servingClient.ServingV1().Services(metav1.NamespaceDefault).
+		Create(c.t.Context(), minimalService("probe"), dryRunCreate)
 	if err != nil {
-		t.Fatal(err)
+		return fmt.Errorf("create Knative Service: %w", err)
 	}
-	if output, err := exec.Command("go", "-C", module, "build", "-o", program, pack).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, output)
+	if service.Spec.Template.Spec.TimeoutSeconds == nil {
+		return errors.New("the Knative Service was not defaulted")
 	}
-	return program
+	return nil
+}
+
+// probeSidenoteWebhook returns an error unless a LoggerBinding with an invalid path is rejected.
+func (c *testCluster) probeSidenoteWebhook() error {
+	invalidBinding := &v1alpha1.LoggerBinding{
+		ObjectMeta: metav1.ObjectMeta{Name: "probe"},
+		Spec: v1alpha1.LoggerBindingSpec{
+			Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service", Name: "probe"},
+			Binding: v1alpha1.Binding{
+				Logger: &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Paths: []string{"no-leading-slash"}}},
+			},
+		},
+	}
+	_, err := c.sidenoteClient.BindingsV1alpha1().LoggerBindings(metav1.NamespaceDefault).
+		Create(c.t.Context(), invalidBinding, dryRunCreate)
+	if err == nil {
+		return errors.New("an invalid LoggerBinding was admitted")
+	}
+	if !strings.Contains(err.Error(), "spec.logger.paths") {
+		return fmt.Errorf("create invalid LoggerBinding: %w", err)
+	}
+	return nil
+}
+
+// minimalService returns a Knative Service that sets only an image.
+func minimalService(name string) *servingv1.Service {
+	service := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	service.Spec.Template.Spec.Containers = []corev1.Container{{Image: apiserver.LocalImagePrefix + "model"}}
+	return service
+}
+
+// runKubectl runs kubectl as the given user.
+func (c *testCluster) runKubectl(t *testing.T, user, namespace, stdin string, args ...string) error {
+	flags := []string{"--kubeconfig=" + c.adminKubeconfig, "--as=" + user, "--namespace=" + namespace}
+	cmd := exec.CommandContext(t.Context(), apiserver.BinaryPath(t, "kubectl"), append(flags, args...)...)
+	cmd.Stdin = strings.NewReader(stdin)
+
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		// kubectl prints warnings first and the error last.
+		tail := output[max(0, len(output)-maxKubectlErrorBytes):]
+		return fmt.Errorf("kubectl %s: %w: %s", strings.Join(args, " "), err, tail)
+	}
+	return nil
+}
+
+// impersonate returns a client configuration that acts as the given user.
+func (c *testCluster) impersonate(user string) *rest.Config {
+	config := *c.server.Config
+	config.Impersonate.UserName = user
+	return &config
+}
+
+func serviceAccountUser(namespace, name string) string {
+	return "system:serviceaccount:" + namespace + ":" + name
 }

@@ -5,14 +5,15 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package controlplane tests Sidenote's webhook and controllers as a guest in a cluster: beside Knative Serving's webhook,
-// on a real API server without a node, with the roles and webhook configurations that are installed. An owner deploys
-// before, during and after whatever happens.
+// Package controlplane verifies that Sidenote's webhook and controller do not disrupt the cluster they are installed
+// in. They run next to Knative Serving's webhook against a real API server without nodes, with the roles and webhook
+// configurations of the release. In each scenario, a tenant keeps deploying while the cluster changes or fails.
 package controlplane
 
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,497 +33,575 @@ import (
 
 type scenario struct {
 	name string
-	test func(*team)
+	run  func(*testing.T, *tenant)
 }
 
-func TestGuest(t *testing.T) {
-	c := newCluster(t)
-	t.Run("together", func(t *testing.T) {
-		for i, s := range []scenario{
-			{"a namespace opts out", optOut},
-			{"somebody who may write ConfigMaps says what agents do", configMaps},
-			{"a service is copied to another namespace", copied},
-			{"a LimitRange has no room for the agent", limitRange},
-			{"a quota has no room for the agent", quota},
-			{"a quota demands limits", quotaOfLimits},
-			{"a model has all probes", probes},
-			{"the controller's token is stolen", stolenToken},
-			{"a template is long", longTemplate},
-			{"the platform audits, and a team has its own binding", audit},
-			{"Flux waits for a binding of services that run already", waitForReady},
-			{"Helm creates a service before its binding", serviceFirst},
-			{"a sink is another team's Broker", foreignSink},
-			{"a Broker goes", sinkGoes},
-			{"an owner keeps the agent out of a service", optOutOfOne},
-			{"an owner makes a mistake", mistakes},
-		} {
+// namespacedScenarios affect only their own namespaces, so they run in parallel.
+var namespacedScenarios = []scenario{
+	{name: "namespace opt-out", run: testNamespaceOptOut},
+	{name: "ConfigMaps cannot override settings", run: testConfigMapsCannotOverrideSettings},
+	{name: "service copied to another namespace", run: testServiceCopiedToAnotherNamespace},
+	{name: "LimitRange too small for the agent", run: testLimitRangeTooSmall},
+	{name: "quota too small for the agent", run: testQuotaTooSmall},
+	{name: "quota requires limits", run: testQuotaRequiresLimits},
+	{name: "probes are preserved", run: testProbesPreserved},
+	{name: "stolen controller token", run: testStolenControllerToken},
+	{name: "large template", run: testLargeTemplate},
+	{name: "cluster binding takes precedence", run: testClusterBindingTakesPrecedence},
+	{name: "binding of running services becomes ready", run: testBindingOfRunningServicesBecomesReady},
+	{name: "service created before its binding", run: testServiceCreatedBeforeBinding},
+	{name: "cross-namespace sink", run: testCrossNamespaceSink},
+	{name: "Broker deleted", run: testBrokerDeleted},
+	{name: "service opt-out", run: testServiceOptOut},
+	{name: "validation errors", run: testValidationErrors},
+}
+
+// clusterWideScenarios affect all namespaces, so they run one at a time. Uninstalling must come last.
+var clusterWideScenarios = []scenario{
+	{name: "queue-proxy image changes", run: testQueueProxyImageChanges},
+	{name: "terminating webhook still admits", run: testTerminatingWebhookStillAdmits},
+	{name: "opt-out while the webhook is down", run: testOptOutWhileWebhookDown},
+	{name: "opt-out with a spool while the webhook is down", run: testOptOutWithSpoolWhileWebhookDown},
+	{name: "uninstall", run: testUninstall},
+}
+
+func TestControlPlane(t *testing.T) {
+	cluster := newTestCluster(t)
+
+	t.Run("namespaced", func(t *testing.T) {
+		for i, s := range namespacedScenarios {
 			t.Run(s.name, func(t *testing.T) {
 				t.Parallel()
-				s.test(c.newTeam(t, fmt.Sprintf("team-%d", i)))
+				s.run(t, cluster.newTenant(t, fmt.Sprintf("team-%d", i)))
 			})
 		}
 	})
-	// These concern all namespaces.
-	for i, s := range []scenario{
-		{"Knative's queue-proxy becomes ours, and Knative's again", changedQueueProxy},
-		{"the webhook ends, and is still asked", endingWebhook},
-		{"the webhook is away, and a namespace opts out", optOutWithoutWebhook},
-		{"the webhook is away, and a namespace with spools opts out", optOutWithSpools},
-		{"Sidenote is uninstalled", uninstalled},
-	} {
-		t.Run(s.name, func(t *testing.T) { s.test(c.newTeam(t, fmt.Sprintf("alone-%d", i))) })
-	}
-}
 
-func optOut(w *team) {
-	w.bound()
-	w.include(false)
-	w.deployUntil("the agent to leave", w.isAsDeployed)
-}
-
-// changedQueueProxy does what docs/install/queue-proxy.md says, and what an upgrade of Knative does.
-func changedQueueProxy(w *team) {
-	w.bound()
-	w.run()
-	agents, err := w.kube.CoreV1().ConfigMaps(systemNamespace).Get(w.Context(), "config-agent", metav1.GetOptions{})
-	if err != nil {
-		w.Fatal(err)
-	}
-	set := func(name, key, value string) {
-		w.platform("", "patch", "configmap", name, "--namespace="+servingNamespace, "--type=merge", fmt.Sprintf(`--patch={"data": {%q: %q}}`, key, value))
-	}
-	says := func(state v1alpha1.SubjectState, message string) {
-		apiserver.Eventually(w.TB, "the binding to say "+message, func() error {
-			status := w.binding().Status
-			if len(status.Subjects) != len(tools) {
-				return fmt.Errorf("it says %+v", status)
-			}
-			for _, subject := range status.Subjects {
-				if subject.State != state || !strings.Contains(subject.Message, message) {
-					return fmt.Errorf("it says %+v", subject)
-				}
-			}
-			return nil
-		})
-	}
-	isIn := func(containers int) func(*servingv1.Service) error {
-		return func(service *servingv1.Service) error {
-			if template := &service.Spec.Template; !sidecar.HasAgent(template) || len(template.Spec.Containers) != containers {
-				return fmt.Errorf("%s has the template %+v", service.Name, template)
-			}
-			return nil
-		}
-	}
-	stay := func(containers int) {
-		if err := w.each(isIn(containers)); err != nil {
-			w.Errorf("a running model got a Revision: %v", err)
-		}
-	}
-
-	set("config-features", "queueproxy.mount-podinfo", "allowed")
-	set("config-deployment", "queue-sidecar-image", agents.Data["queue-proxy-image"])
-	says(v1alpha1.SubjectBound, "until the next Revision")
-	stay(2)
-	w.deployUntil("the containers to leave", isIn(1))
-	w.run()
-	says(v1alpha1.SubjectBound, "in queue-proxy")
-
-	set("config-deployment", "queue-sidecar-image", "ko.local/knative.dev/serving/cmd/queue")
-	says(v1alpha1.SubjectNotBound, agents.Data["queue-proxy-image"])
-	stay(1)
-	w.deployUntil("the containers to return", isIn(2))
-}
-
-// endingWebhook does what each upgrade does. The API server asks the earlier pod for as long as their connection is open.
-func endingWebhook(w *team) {
-	w.include(true)
-	ending := w.running[webhook]
-	if err := ending.Process.Signal(syscall.SIGTERM); err != nil {
-		w.Fatal(err)
-	}
-	w.bind()
-	apiserver.Eventually(w.TB, "a new service to get the agent", func() error {
-		service, err := w.serving.ServingV1().Services(w.namespace).Create(w.Context(), &servingv1.Service{
-			ObjectMeta: metav1.ObjectMeta{Name: "new"}, Spec: servingv1.ServiceSpec{ConfigurationSpec: servingv1.ConfigurationSpec{Template: model()}},
-		}, dryRun)
-		if err != nil {
-			return err
-		}
-		return hasAgent(service)
-	})
-	_ = ending.Wait() // Its port is free then.
-	w.start(webhook)
-	w.awaitWebhooks()
-}
-
-// optOutWithoutWebhook does what docs/guides/security.md says. Until the namespace opts out, nobody can deploy: otherwise KServe
-// and GitOps tools would remove all agents at once, and each service would get a Revision.
-func optOutWithoutWebhook(w *team) {
-	w.bound()
-	w.stop(webhook)
-	defer w.awaitWebhooks()
-	defer w.start(webhook)
-	w.awaitRefusal("failed calling webhook")
-	w.include(false)
-	w.deployUntil("the agent to leave", w.isAsDeployed)
-}
-
-// optOutWithSpools takes the way out of docs/guides/bind-services.md: the owner's manifest removes the agent, and not its volume.
-func optOutWithSpools(w *team) {
-	w.logger = "spool: {sizeLimit: 64Mi}"
-	w.bound()
-	w.stop(webhook)
-	defer w.awaitWebhooks()
-	defer w.start(webhook)
-	w.include(false)
-	w.awaitRefusal("not mounted")
-	for tool := range tools {
-		if err := w.kubectl(w.manifest(tool)+"      volumes: []\n", tools["kubectl"]...); err != nil {
-			w.Fatalf("the way out fails: %v", err)
-		}
-	}
-	w.deployUntil("the agent to leave", w.isAsDeployed)
-}
-
-// awaitRefusal waits until a deployment by each tool fails for a reason.
-func (w *team) awaitRefusal(reason string) {
-	w.Helper()
-	w.version++
-	for tool, arguments := range tools {
-		apiserver.Eventually(w.TB, "a refusal that says "+reason, func() error {
-			err := w.kubectl(w.manifest(tool), arguments...)
-			if err == nil {
-				w.Fatalf("%s deploys, want a refusal that says %q", tool, reason)
-			}
-			if strings.Contains(err.Error(), reason) {
-				return nil
-			}
-			return err
+	for i, s := range clusterWideScenarios {
+		t.Run(s.name, func(t *testing.T) {
+			s.run(t, cluster.newTenant(t, fmt.Sprintf("serial-%d", i)))
 		})
 	}
 }
 
-// Somebody deletes the manifests, and skips the other steps of docs/install/control-plane.md.
-func uninstalled(w *team) {
-	w.bound()
-	(&team{TB: w.TB, cluster: w.cluster}).platform("", "delete", "--wait=false", "-f", "../../config", "-f", "../../config/inferenceservice")
-	w.stop(webhook)
-	w.stop(controller)
-	w.deployUntil("the agent to leave", w.isAsDeployed)
+func testNamespaceOptOut(_ *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.optOut()
+	tn.deployUntilAgentRemoved()
 }
 
-// configMaps has ConfigMaps with the names that an earlier version gave to the settings of agents.
-func configMaps(w *team) {
-	w.bound()
-	for tool := range tools {
-		if err := w.kubectl("", "create", "configmap", tool+"-logger", "--from-literal=settings.yaml=sink: {url: http://elsewhere.example}"); err != nil {
-			w.Fatal(err)
-		}
+func testServiceOptOut(_ *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	for name := range deployTools {
+		tn.mustKubectl("", "label", "ksvc", name, "bindings.knative.dev/exclude=true")
 	}
-	told := func(want string) func() error {
-		return func() error {
-			return w.each(func(service *servingv1.Service) error {
-				for _, volume := range service.Spec.Template.Spec.Volumes {
-					if volume.ConfigMap != nil {
-						w.Fatalf("the agent of %s reads the ConfigMap %s", service.Name, volume.ConfigMap.Name)
-					}
-				}
-				if got, err := w.settings(service.Name); err != nil || !strings.Contains(got, want) {
-					return fmt.Errorf("the agents of %s follow %q: %w", service.Name, got, err)
-				}
-				return nil
-			})
-		}
-	}
-	apiserver.Eventually(w.TB, "agents to send to the team's Broker", told("http://broker."+w.namespace))
-	if err := w.kubectl("", "delete", "loggerbinding", "payloads"); err != nil {
-		w.Fatal(err)
-	}
-	apiserver.Eventually(w.TB, "agents to be off", told(`"off": true`))
+	tn.deployUntilAgentRemoved()
 }
 
-// isRefused reports whether a role or a policy forbids a request.
-func isRefused(err error) bool { return apierrors.IsForbidden(err) || apierrors.IsInvalid(err) }
+// testConfigMapsCannotOverrideSettings verifies that permission to write ConfigMaps does not give control over agents.
+// It uses the ConfigMap names from which an earlier version of Sidenote read the agents' settings.
+func testConfigMapsCannotOverrideSettings(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	for name := range deployTools {
+		tn.mustKubectl("", "create", "configmap", name+"-logger",
+			"--from-literal=settings.yaml=sink: {url: http://elsewhere.example}")
+	}
 
-func copied(w *team) {
-	w.bound()
-	other := w.newTeam(w, w.namespace+"-copy")
-	other.version = w.version
-	if err := w.each(func(service *servingv1.Service) error {
-		_, err := w.serving.ServingV1().Services(other.namespace).Create(w.Context(), &servingv1.Service{
-			ObjectMeta: metav1.ObjectMeta{Name: service.Name}, Spec: service.Spec,
-		}, metav1.CreateOptions{})
+	waitForSettings := func(want string) {
+		t.Helper()
+		check := func(service *servingv1.Service) error {
+			for _, volume := range service.Spec.Template.Spec.Volumes {
+				if volume.ConfigMap != nil {
+					t.Fatalf("service %s: got ConfigMap volume %s, want none", service.Name, volume.ConfigMap.Name)
+				}
+			}
+			settings, err := tn.pollSettings(service.Name)
+			if err != nil {
+				return fmt.Errorf("poll settings for service %s: %w", service.Name, err)
+			}
+			if !strings.Contains(settings, want) {
+				return fmt.Errorf("service %s: got settings %q", service.Name, settings)
+			}
+			return nil
+		}
+		apiserver.Eventually(t, "settings containing "+want, func() error { return tn.forEachService(check) })
+	}
+
+	waitForSettings("http://broker." + tn.namespace)
+
+	tn.mustKubectl("", "delete", "loggerbinding", bindingName)
+	waitForSettings(`"off": true`)
+}
+
+// testServiceCopiedToAnotherNamespace verifies that the agent is removed from a spec that is copied to a namespace that
+// has not opted in.
+func testServiceCopiedToAnotherNamespace(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	destination := tn.cluster.newTenant(t, tn.namespace+"-copy")
+	destination.imageVersion = tn.imageVersion
+
+	err := tn.forEachService(func(service *servingv1.Service) error {
+		serviceCopy := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{Name: service.Name}, Spec: service.Spec}
+		_, err := destination.serviceClient().Create(t.Context(), serviceCopy, metav1.CreateOptions{})
 		return err
-	}); err != nil {
-		w.Fatal(err)
-	}
-	if err := other.each(other.isAsDeployed); err != nil {
-		w.Error(err)
-	}
-}
-
-func limitRange(w *team) {
-	most := corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("100Mi")}
-	if _, err := w.kube.CoreV1().LimitRanges(w.namespace).Create(w.Context(), &corev1.LimitRange{
-		ObjectMeta: metav1.ObjectMeta{Name: "small"}, Spec: corev1.LimitRangeSpec{Limits: []corev1.LimitRangeItem{{Type: corev1.LimitTypeContainer, Max: most}}},
-	}, metav1.CreateOptions{}); err != nil {
-		w.Fatal(err)
-	}
-	w.hasPods()
-}
-
-func quota(w *team) {
-	w.restrict(corev1.ResourceList{corev1.ResourceLimitsMemory: resource.MustParse("150Mi")})
-	w.hasPods()
-}
-
-func quotaOfLimits(w *team) {
-	w.restrict(corev1.ResourceList{corev1.ResourceLimitsCPU: resource.MustParse("10")})
-	w.hasPods()
-}
-
-// restrict gives the namespace a quota.
-func (w *team) restrict(hard corev1.ResourceList) {
-	w.Helper()
-	client := w.kube.CoreV1().ResourceQuotas(w.namespace)
-	quota, err := client.Create(w.Context(), &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Name: "team"}, Spec: corev1.ResourceQuotaSpec{Hard: hard}}, metav1.CreateOptions{})
-	if err == nil {
-		// A controller of Kubernetes counts elsewhere.
-		quota.Status = corev1.ResourceQuotaStatus{Hard: hard, Used: corev1.ResourceList{}}
-		for name := range hard {
-			quota.Status.Used[name] = resource.Quantity{}
-		}
-		_, err = client.UpdateStatus(w.Context(), quota, metav1.UpdateOptions{})
-	}
+	})
 	if err != nil {
-		w.Fatal(err)
+		t.Fatalf("copy services: %v", err)
 	}
+
+	destination.assertServices(destination.checkUnmodified)
 }
 
-// hasPods binds services, and sees that the API server takes their pods. A service without the agent is one that the
-// binding's status explains.
-func (w *team) hasPods() {
-	w.Helper()
-	w.include(true)
-	w.bind()
-	w.binding()
-	w.deploy()
-	if err := w.each(func(service *servingv1.Service) error {
+func testLimitRangeTooSmall(t *testing.T, tn *tenant) {
+	limitRange := &corev1.LimitRange{
+		ObjectMeta: metav1.ObjectMeta{Name: "small"},
+		Spec: corev1.LimitRangeSpec{
+			Limits: []corev1.LimitRangeItem{{
+				Type: corev1.LimitTypeContainer,
+				Max:  corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("100Mi")},
+			}},
+		},
+	}
+	client := tn.cluster.kubeClient.CoreV1().LimitRanges(tn.namespace)
+	if _, err := client.Create(t.Context(), limitRange, metav1.CreateOptions{}); err != nil {
+		t.Fatalf("create LimitRange: %v", err)
+	}
+	assertBindingDoesNotBlockPods(t, tn)
+}
+
+func testQuotaTooSmall(t *testing.T, tn *tenant) {
+	tn.createQuota(corev1.ResourceList{corev1.ResourceLimitsMemory: resource.MustParse("150Mi")})
+	assertBindingDoesNotBlockPods(t, tn)
+}
+
+// testQuotaRequiresLimits uses a quota on limits.cpu, under which every container must have a CPU limit.
+func testQuotaRequiresLimits(t *testing.T, tn *tenant) {
+	tn.createQuota(corev1.ResourceList{corev1.ResourceLimitsCPU: resource.MustParse("10")})
+	assertBindingDoesNotBlockPods(t, tn)
+}
+
+// assertBindingDoesNotBlockPods binds and deploys the tenant's services, and verifies that the API server admits their
+// pods. A service may be left without the agent, but then the binding's status must report why.
+func assertBindingDoesNotBlockPods(t *testing.T, tn *tenant) {
+	t.Helper()
+	tn.optIn()
+	tn.applyBinding()
+	tn.waitForBindingStatus()
+	tn.deploy()
+
+	tn.assertServices(func(service *servingv1.Service) error {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: service.Name}, Spec: service.Spec.Template.Spec.PodSpec}
 		for i := range pod.Spec.Containers {
-			// Knative Serving has queue-proxy run it.
+			// Knative Serving moves readiness probes to queue-proxy.
 			pod.Spec.Containers[i].ReadinessProbe = nil
 		}
-		if _, err := w.kube.CoreV1().Pods(w.namespace).Create(w.Context(), pod, dryRun); err != nil {
-			return fmt.Errorf("%s gets no pod: %w", service.Name, err)
+		pods := tn.cluster.kubeClient.CoreV1().Pods(tn.namespace)
+		if _, err := pods.Create(t.Context(), pod, dryRunCreate); err != nil {
+			return fmt.Errorf("create pod for service %s: %w", service.Name, err)
 		}
 		return nil
-	}); err != nil {
-		w.Error(err)
-	}
-	w.explained()
-}
-
-// explained waits until the binding says of each service why it has no agent, if it has none.
-func (w *team) explained() {
-	w.Helper()
-	apiserver.Eventually(w.TB, "the binding to name all services", func() error {
-		states := make(map[string]v1alpha1.SubjectStatus)
-		for _, subject := range w.binding().Status.Subjects {
-			states[subject.Name] = subject
-		}
-		return w.each(func(service *servingv1.Service) error {
-			state := states[service.Name]
-			if !sidecar.HasAgent(&service.Spec.Template) && (state.State != v1alpha1.SubjectNotBound || state.Message == "") {
-				return fmt.Errorf("%s has no agent, and the binding says %+v", service.Name, state)
-			}
-			return nil
-		})
 	})
+	tn.waitForUnboundServicesReported()
 }
 
-func probes(w *team) {
-	w.model = `livenessProbe: {httpGet: {path: /live}}
+func testProbesPreserved(_ *testing.T, tn *tenant) {
+	tn.containerFields = `livenessProbe: {httpGet: {path: /live}}
         startupProbe: {httpGet: {path: /started}}
         readinessProbe: {httpGet: {path: /ready}}`
-	w.include(true)
-	w.bind()
-	w.binding()
-	w.deploy()
-	if err := w.each(func(service *servingv1.Service) error {
-		if model := service.Spec.Template.Spec.Containers[0]; model.LivenessProbe == nil || model.StartupProbe == nil {
-			return fmt.Errorf("%s has lost probes", service.Name)
+	tn.optIn()
+	tn.applyBinding()
+	tn.waitForBindingStatus()
+	tn.deploy()
+
+	tn.assertServices(func(service *servingv1.Service) error {
+		container := service.Spec.Template.Spec.Containers[0]
+		if container.LivenessProbe == nil || container.StartupProbe == nil {
+			return fmt.Errorf("service %s: got %+v, want liveness and startup probes", service.Name, container)
 		}
 		return nil
-	}); err != nil {
-		w.Error(err)
-	}
-	w.explained()
+	})
+	tn.waitForUnboundServicesReported()
 }
 
-func stolenToken(w *team) {
-	thief := w.as("system:serviceaccount:" + systemNamespace + ":controller")
-	if _, err := kubernetes.NewForConfigOrDie(thief).CoreV1().ConfigMaps(w.namespace).Create(w.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "any"}}, dryRun); !isRefused(err) {
-		w.Errorf("it may write ConfigMaps: %v", err)
+// testStolenControllerToken verifies that the controller's service account can neither write ConfigMaps nor change the
+// image or service account of a model.
+func testStolenControllerToken(t *testing.T, tn *tenant) {
+	attackerConfig := tn.cluster.impersonate(serviceAccountUser(systemNamespace, "controller"))
+
+	configMaps := kubernetes.NewForConfigOrDie(attackerConfig).CoreV1().ConfigMaps(tn.namespace)
+	configMap := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "any"}}
+	if _, err := configMaps.Create(t.Context(), configMap, dryRunCreate); !isDenied(err) {
+		t.Errorf("create ConfigMap: got error %v, want the request to be denied", err)
 	}
-	client := servingclientset.NewForConfigOrDie(thief).ServingV1().Services(w.namespace)
-	steal := func(where string) {
-		if err := w.each(func(service *servingv1.Service) error {
-			for what, change := range map[string]func(*sidecar.Template){
-				"image":           func(t *sidecar.Template) { t.Spec.Containers[0].Image = "ko.local/other" },
-				"service account": func(t *sidecar.Template) { t.Spec.ServiceAccountName = "default" },
-			} {
-				changed := service.DeepCopy()
-				change(&changed.Spec.Template)
-				if _, err := client.Update(w.Context(), changed, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}}); !isRefused(err) {
-					return fmt.Errorf("it may change the %s of a model in a namespace that is %s: the response is %w", what, where, err)
+
+	services := servingclientset.NewForConfigOrDie(attackerConfig).ServingV1().Services(tn.namespace)
+	mutations := map[string]func(*sidecar.Template){
+		"image":           func(template *sidecar.Template) { template.Spec.Containers[0].Image = "ko.local/other" },
+		"service account": func(template *sidecar.Template) { template.Spec.ServiceAccountName = "default" },
+	}
+	assertUpdatesDenied := func(phase string) {
+		t.Helper()
+		tn.assertServices(func(service *servingv1.Service) error {
+			for field, mutate := range mutations {
+				update := service.DeepCopy()
+				mutate(&update.Spec.Template)
+				if _, err := services.Update(t.Context(), update, dryRunUpdate); !isDenied(err) {
+					t.Errorf("change %s of service %s %s: got error %v, want the request to be denied",
+						field, service.Name, phase, err)
 				}
 			}
 			return nil
-		}); err != nil {
-			w.Error(err)
-		}
+		})
 	}
-	w.deploy()
-	steal("not included")
-	w.bound()
-	steal("included")
+
+	tn.deploy()
+	assertUpdatesDenied("before opt-in")
+
+	tn.deployWithAgent()
+	assertUpdatesDenied("after opt-in")
 }
 
-// longTemplate is near the limit of Kubernetes for the annotations of an object. kubectl needs these for itself.
-func longTemplate(w *team) {
-	w.model = fmt.Sprintf("env: [{name: PROMPT, value: '%0262000d'}]", 0)
-	w.include(true)
-	w.bind()
-	w.binding()
-	if err := w.kubectl(w.manifest("flux"), tools["flux"]...); err != nil {
-		w.Fatalf("the owner's deployment fails: %.300s", err)
+// isDenied reports whether RBAC (Forbidden) or an admission policy (Invalid) rejected a request.
+func isDenied(err error) bool {
+	return apierrors.IsForbidden(err) || apierrors.IsInvalid(err)
+}
+
+// testLargeTemplate deploys a template that almost reaches the 256 KiB limit on an object's annotations, and verifies
+// that it can still become a Revision. It uses server-side apply only, because client-side apply would itself store the
+// manifest in an annotation.
+func testLargeTemplate(t *testing.T, tn *tenant) {
+	const tool = "flux"
+	tn.containerFields = "env: [{name: PROMPT, value: '" + strings.Repeat("0", 262_000) + "'}]"
+	tn.optIn()
+	tn.applyBinding()
+	tn.waitForBindingStatus()
+	if err := tn.kubectl(tn.serviceManifest(tool), deployTools[tool]...); err != nil {
+		t.Fatalf("deploy with %s: %.300s", tool, err)
 	}
-	service, err := w.serving.ServingV1().Services(w.namespace).Get(w.Context(), "flux", metav1.GetOptions{})
+
+	service, err := tn.serviceClient().Get(t.Context(), tool, metav1.GetOptions{})
 	if err != nil {
-		w.Fatal(err)
+		t.Fatalf("get service: %v", err)
 	}
-	if _, err := w.serving.ServingV1().Revisions(w.namespace).Create(w.Context(), &servingv1.Revision{
-		ObjectMeta: metav1.ObjectMeta{Name: service.Name, Annotations: service.Spec.Template.Annotations}, Spec: service.Spec.Template.Spec,
-	}, dryRun); err != nil {
-		w.Errorf("it can't become a Revision: %.300s", err)
+	revision := &servingv1.Revision{
+		ObjectMeta: metav1.ObjectMeta{Name: service.Name, Annotations: service.Spec.Template.Annotations},
+		Spec:       service.Spec.Template.Spec,
+	}
+	revisions := tn.cluster.servingClient.ServingV1().Revisions(tn.namespace)
+	if _, err := revisions.Create(t.Context(), revision, dryRunCreate); err != nil {
+		t.Errorf("create Revision from the template: %.300s", err)
 	}
 }
 
-func audit(w *team) {
-	name := "audit-of-" + w.namespace
-	w.include(true)
-	w.bind()
-	w.platform(fmt.Sprintf(`
+// testClusterBindingTakesPrecedence verifies that a ClusterLoggerBinding overrides a tenant's LoggerBinding, and that
+// the status of both reports it.
+func testClusterBindingTakesPrecedence(t *testing.T, tn *tenant) {
+	clusterBindingName := "audit-" + tn.namespace
+	tn.optIn()
+	tn.applyBinding()
+	tn.kubectlAsAdmin(fmt.Sprintf(`
 apiVersion: bindings.sidenote.dev/v1alpha1
 kind: ClusterLoggerBinding
 metadata: {name: %s}
 spec:
   namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: %s}}
   logger: {}
-`, name, w.namespace), "apply", "-f", "-")
-	w.deploy()
-	apiserver.Eventually(w.TB, "both bindings to say whose settings hold", func() error {
-		ofCluster, err := w.sidenote.BindingsV1alpha1().ClusterLoggerBindings().Get(w.Context(), name, metav1.GetOptions{})
+`, clusterBindingName, tn.namespace), "apply", "-f", "-")
+	tn.deploy()
+
+	clusterBindings := tn.cluster.sidenoteClient.BindingsV1alpha1().ClusterLoggerBindings()
+	apiserver.Eventually(t, "both bindings to report which one applies", func() error {
+		clusterBinding, err := clusterBindings.Get(t.Context(), clusterBindingName, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
-		if status := ofCluster.Status; len(status.Subjects) != len(tools) || status.NotBound > 0 {
-			return fmt.Errorf("the platform's says %+v", status)
+		if status := clusterBinding.Status; len(status.Subjects) != len(deployTools) || status.NotBound > 0 {
+			return fmt.Errorf("ClusterLoggerBinding: got status %+v, want %d bound subjects", status, len(deployTools))
 		}
-		for _, subject := range w.binding().Status.Subjects {
-			if subject.State != v1alpha1.SubjectNotBound || !strings.Contains(subject.Message, name) {
-				return fmt.Errorf("the team's says %+v", subject)
+
+		for _, subject := range tn.waitForBindingStatus().Status.Subjects {
+			if subject.State != v1alpha1.SubjectNotBound || !strings.Contains(subject.Message, clusterBindingName) {
+				return fmt.Errorf("LoggerBinding: got subject %+v, want NotBound because of %s",
+					subject, clusterBindingName)
 			}
 		}
 		return nil
 	})
 }
 
-func waitForReady(w *team) {
-	w.include(true)
-	w.deploy()
-	w.run()
-	w.bind()
-	w.awaitReady()
+// testBindingOfRunningServicesBecomesReady verifies that a binding becomes Ready while its services keep running
+// without the agent until their next deployment. Otherwise Flux, which waits for Ready, would block.
+func testBindingOfRunningServicesBecomesReady(_ *testing.T, tn *tenant) {
+	tn.optIn()
+	tn.deploy()
+	tn.markServicesReady()
+	tn.applyBinding()
+	tn.waitForBindingReady()
 }
 
-func serviceFirst(w *team) {
-	w.include(true)
-	w.deploy()
-	w.bind()
-	apiserver.Eventually(w.TB, "the agent, without another deployment", func() error { return w.each(hasAgent) })
-}
-
-func foreignSink(w *team) {
-	other := w.newTeam(w, w.namespace+"-other")
-	w.include(true)
-	err := w.kubectl(fmt.Sprintf(`
-apiVersion: bindings.sidenote.dev/v1alpha1
-kind: LoggerBinding
-metadata: {name: payloads}
-spec:
-  subject: {apiVersion: serving.knative.dev/v1, kind: Service, selector: {}}
-  logger: {sink: {ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default, namespace: %s}}}
-`, other.namespace), "apply", "-f", "-")
-	if err == nil && w.binding().Status.Sink != nil {
-		w.Error("events go to a Broker that the binding's owner may not read")
-	}
-}
-
-func sinkGoes(w *team) {
-	w.bound()
-	w.run()
-	w.awaitReady()
-	w.platform("", "delete", "broker", "default")
-	apiserver.Eventually(w.TB, "a warning", func() error {
-		events, err := w.kube.CoreV1().Events(w.namespace).List(w.Context(), metav1.ListOptions{FieldSelector: "type=Warning,involvedObject.kind=LoggerBinding"})
-		if err == nil && len(events.Items) == 0 {
-			err = errors.New("there is none")
-		}
-		return err
+// testServiceCreatedBeforeBinding creates the objects in the order that Helm may use.
+func testServiceCreatedBeforeBinding(t *testing.T, tn *tenant) {
+	tn.optIn()
+	tn.deploy()
+	tn.applyBinding()
+	apiserver.Eventually(t, "the agent to be injected without another deployment", func() error {
+		return tn.forEachService(checkHasAgent)
 	})
 }
 
-func optOutOfOne(w *team) {
-	w.bound()
-	for tool := range tools {
-		if err := w.kubectl("", "label", "ksvc", tool, "bindings.knative.dev/exclude=true"); err != nil {
-			w.Fatal(err)
-		}
+// testCrossNamespaceSink verifies that a binding cannot send events to a Broker that its owner may not read. The
+// binding must either be rejected or have no resolved sink.
+func testCrossNamespaceSink(t *testing.T, tn *tenant) {
+	otherTenant := tn.cluster.newTenant(t, tn.namespace+"-other")
+	tn.optIn()
+	tn.loggerFields = fmt.Sprintf(
+		"sink: {ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default, namespace: %s}}",
+		otherTenant.namespace)
+
+	if err := tn.kubectl(tn.bindingManifest(), "apply", "-f", "-"); err != nil {
+		return // Admission rejected the binding.
 	}
-	w.deployUntil("the agent to leave", w.isAsDeployed)
+	if sink := tn.waitForBindingStatus().Status.Sink; sink != nil {
+		t.Errorf("got sink %+v, want none for another tenant's Broker", sink)
+	}
 }
 
-// mistakes are those that the schema, our webhook and the rules of Serving find. Unit tests have the others.
-func mistakes(w *team) {
-	w.include(true)
-	const (
-		annotated = "{name: m, annotations: {team: ai-platform}}"
-		model     = "containers: [{image: ko.local/model}]"
-		subject   = "apiVersion: serving.knative.dev/v1, kind: Service"
-	)
-	for _, mistake := range []struct{ kind, metadata, spec, says string }{
-		{"InferenceService", annotated, "predictor: {logger: {metadataAnnotations: [team]}, " + model + "}", ""},
-		{"InferenceService", annotated, "predictor: {logger: {mode: everything}, " + model + "}", `"all", "request", "response"`},
-		{"InferenceService", annotated, "predictor: {logger: {metadataAnnotations: [api-token]}, " + model + "}", "spec.predictor.logger.metadataAnnotations[0]"},
-		{"InferenceService", `{name: m, annotations: {team: "a\nb"}}`, "predictor: {logger: {metadataAnnotations: [team]}, " + model + "}", "metadata.annotations[team]"},
-		{"InferenceService", annotated, "predictor: {logger: {url: 'http://a', sink: {uri: 'http://b'}}, " + model + "}", "remove one"},
-		{"InferenceService", annotated, "predictor: {logger: {metadataannotations: [team]}, " + model + "}", "spec.predictor.logger.metadataannotations"},
-		{"InferenceService", annotated, "predictor: {nodeSelector: {gpu: 'true'}, " + model + "}", "kubernetes.podspec-nodeselector"},
-		{"LoggerBinding", annotated, "subject: {name: m, " + subject + "}, logger: {}", ""},
-		{"LoggerBinding", annotated, "subject: {name: m, " + subject + "}", "spec.logger"},
-		{"LoggerBinding", annotated, "subject: {name: m, selector: {}, " + subject + "}, logger: {}", "either the name of a Knative Service or a selector"},
-		{"LoggerBinding", annotated, "subject: {name: m, namespace: other, " + subject + "}, logger: {}", "spec.subject.namespace"},
-		{"LoggerBinding", annotated, "subject: {name: m, " + subject + "}, logger: {}, rollout: Later", `"OnNextChange", "Now"`},
-	} {
-		version := map[string]string{"InferenceService": "serving.kubeflow.org/v1beta1", "LoggerBinding": "bindings.sidenote.dev/v1alpha1"}[mistake.kind]
-		manifest := fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: %s, spec: {%s}}", version, mistake.kind, mistake.metadata, mistake.spec)
-		for tool, arguments := range tools {
-			err := w.kubectl(manifest, append(arguments, "--dry-run=server")...)
-			if (err == nil) != (mistake.says == "") || err != nil && !strings.Contains(err.Error(), mistake.says) {
-				w.Errorf("%s of %s gives %v, want %q", tool, manifest, err, mistake.says)
+// testBrokerDeleted verifies that a binding records a Warning event when its sink is deleted.
+func testBrokerDeleted(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.markServicesReady()
+	tn.waitForBindingReady()
+
+	tn.kubectlAsAdmin("", "delete", "broker", "default")
+
+	bindingWarnings := metav1.ListOptions{FieldSelector: "type=Warning,involvedObject.kind=LoggerBinding"}
+	apiserver.Eventually(t, "a Warning event for the binding", func() error {
+		events, err := tn.cluster.kubeClient.CoreV1().Events(tn.namespace).List(t.Context(), bindingWarnings)
+		if err != nil {
+			return err
+		}
+		if len(events.Items) == 0 {
+			return errors.New("no events found")
+		}
+		return nil
+	})
+}
+
+// testValidationErrors samples the errors that come from the CRD schemas, Sidenote's webhook and Knative Serving's
+// validation rules. Unit tests cover the rest.
+func testValidationErrors(t *testing.T, tn *tenant) {
+	tn.optIn()
+
+	// inferenceService returns a manifest with the given predictor fields and value for the annotation "team".
+	inferenceService := func(team, predictor string) string {
+		return fmt.Sprintf("{apiVersion: serving.kubeflow.org/v1beta1, kind: InferenceService, "+
+			"metadata: {name: m, annotations: {team: %q}}, "+
+			"spec: {predictor: {%s, containers: [{image: ko.local/model}]}}}", team, predictor)
+	}
+	// loggerBinding returns a manifest with the given subject fields and other spec fields.
+	loggerBinding := func(subject, spec string) string {
+		return fmt.Sprintf("{apiVersion: bindings.sidenote.dev/v1alpha1, kind: LoggerBinding, "+
+			"metadata: {name: m, annotations: {team: ai-platform}}, "+
+			"spec: {subject: {%s, apiVersion: serving.knative.dev/v1, kind: Service}, %s}}", subject, spec)
+	}
+
+	tests := []struct {
+		name     string
+		manifest string
+		// wantErr is a substring of the error. It is empty if the manifest is valid.
+		wantErr string
+	}{
+		{
+			name:     "valid InferenceService",
+			manifest: inferenceService("ai-platform", "logger: {metadataAnnotations: [team]}"),
+		},
+		{
+			name:     "unknown mode",
+			manifest: inferenceService("ai-platform", "logger: {mode: everything}"),
+			wantErr:  `"all", "request", "response"`,
+		},
+		{
+			name:     "sensitive annotation key",
+			manifest: inferenceService("ai-platform", "logger: {metadataAnnotations: [api-token]}"),
+			wantErr:  "spec.predictor.logger.metadataAnnotations[0]",
+		},
+		{
+			name:     "newline in an annotation value",
+			manifest: inferenceService("a\nb", "logger: {metadataAnnotations: [team]}"),
+			wantErr:  "metadata.annotations[team]",
+		},
+		{
+			name:     "both url and sink",
+			manifest: inferenceService("ai-platform", "logger: {url: 'http://a', sink: {uri: 'http://b'}}"),
+			wantErr:  "remove one",
+		},
+		{
+			name:     "misspelled field",
+			manifest: inferenceService("ai-platform", "logger: {metadataannotations: [team]}"),
+			wantErr:  "spec.predictor.logger.metadataannotations",
+		},
+		{
+			name:     "field behind a Knative feature flag",
+			manifest: inferenceService("ai-platform", "nodeSelector: {gpu: 'true'}"),
+			wantErr:  "kubernetes.podspec-nodeselector",
+		},
+		{
+			name:     "valid LoggerBinding",
+			manifest: loggerBinding("name: m", "logger: {}"),
+		},
+		{
+			name:     "missing logger",
+			manifest: loggerBinding("name: m", ""),
+			wantErr:  "spec.logger",
+		},
+		{
+			name:     "both name and selector",
+			manifest: loggerBinding("name: m, selector: {}", "logger: {}"),
+			wantErr:  "either the name of a Knative Service or a selector",
+		},
+		{
+			name:     "subject in another namespace",
+			manifest: loggerBinding("name: m, namespace: other", "logger: {}"),
+			wantErr:  "spec.subject.namespace",
+		},
+		{
+			name:     "unknown rollout",
+			manifest: loggerBinding("name: m", "logger: {}, rollout: Later"),
+			wantErr:  `"OnNextChange", "Now"`,
+		},
+	}
+	for _, tc := range tests {
+		for tool, args := range deployTools {
+			err := tn.kubectl(tc.manifest, slices.Concat(args, []string{"--dry-run=server"})...)
+			switch {
+			case tc.wantErr == "" && err != nil:
+				t.Errorf("%s, with %s: got error %v, want none", tc.name, tool, err)
+			case tc.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tc.wantErr)):
+				t.Errorf("%s, with %s: got error %v, want one containing %q", tc.name, tool, err, tc.wantErr)
 			}
 		}
 	}
+}
+
+// testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/queue-proxy.md
+// describes, and back, as a Knative upgrade does. Running services must not change until their next deployment.
+func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.markServicesReady()
+
+	configMaps := tn.cluster.kubeClient.CoreV1().ConfigMaps(systemNamespace)
+	agentConfig, err := configMaps.Get(t.Context(), "config-agent", metav1.GetOptions{})
+	if err != nil {
+		t.Fatalf("get config-agent: %v", err)
+	}
+	sidenoteImage := agentConfig.Data["queue-proxy-image"]
+	const knativeImage = "ko.local/knative.dev/serving/cmd/queue"
+
+	setServingConfig := func(configMap, key, value string) {
+		tn.kubectlAsAdmin("", "patch", "configmap", configMap, "--namespace="+servingNamespace, "--type=merge",
+			fmt.Sprintf(`--patch={"data": {%q: %q}}`, key, value))
+	}
+	agentInQueueProxy := checkAgentAndContainerCount(1)
+	agentInOwnContainer := checkAgentAndContainerCount(2)
+
+	// Switch to Sidenote's queue-proxy.
+	setServingConfig("config-features", "queueproxy.mount-podinfo", "allowed")
+	setServingConfig("config-deployment", "queue-sidecar-image", sidenoteImage)
+	tn.waitForSubjects(v1alpha1.SubjectBound, "until the next Revision")
+	tn.assertServices(agentInOwnContainer)
+
+	tn.deployUntil("the agent to move into queue-proxy", agentInQueueProxy)
+	tn.markServicesReady()
+	tn.waitForSubjects(v1alpha1.SubjectBound, "in queue-proxy")
+
+	// Switch back to Knative's.
+	setServingConfig("config-deployment", "queue-sidecar-image", knativeImage)
+	tn.waitForSubjects(v1alpha1.SubjectNotBound, sidenoteImage)
+	tn.assertServices(agentInQueueProxy)
+
+	tn.deployUntil("the agent to move back into its own container", agentInOwnContainer)
+}
+
+// checkAgentAndContainerCount returns a check that a service has the agent and the given number of containers.
+func checkAgentAndContainerCount(want int) serviceCheck {
+	return func(service *servingv1.Service) error {
+		template := &service.Spec.Template
+		if !sidecar.HasAgent(template) || len(template.Spec.Containers) != want {
+			return fmt.Errorf("service %s: got template %+v, want the agent and %d containers",
+				service.Name, template, want)
+		}
+		return nil
+	}
+}
+
+// testTerminatingWebhookStillAdmits verifies that the webhook sees new bindings after SIGTERM. This matters in every
+// upgrade, because the API server keeps calling the old pod for as long as its connection is open.
+func testTerminatingWebhookStillAdmits(t *testing.T, tn *tenant) {
+	tn.optIn()
+	oldWebhook := tn.cluster.processes[sidenoteWebhook]
+	if err := oldWebhook.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatalf("signal webhook: %v", err)
+	}
+
+	tn.applyBinding()
+	apiserver.Eventually(t, "the agent to be injected into a new service", func() error {
+		service, err := tn.serviceClient().Create(t.Context(), minimalService("new"), dryRunCreate)
+		if err != nil {
+			return err
+		}
+		return checkHasAgent(service)
+	})
+
+	_ = oldWebhook.Wait() // The new process needs its port.
+	tn.cluster.restartWebhook()
+}
+
+// testOptOutWhileWebhookDown follows "When the webhook is down" in docs/guides/security.md. Deployments are rejected
+// until the namespace opts out. If they were admitted, KServe and GitOps tools would remove all agents at once, and
+// every service would get a new Revision.
+func testOptOutWhileWebhookDown(_ *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+	tn.cluster.killDeployment(sidenoteWebhook)
+	defer tn.cluster.restartWebhook()
+
+	tn.waitForDeployRejected("failed calling webhook")
+
+	tn.optOut()
+	tn.deployUntilAgentRemoved()
+}
+
+// testOptOutWithSpoolWhileWebhookDown follows the workaround in docs/guides/bind-services.md. The tenant's manifest
+// removes the agent but not its spool volume, and Knative rejects a volume that is not mounted.
+func testOptOutWithSpoolWhileWebhookDown(t *testing.T, tn *tenant) {
+	tn.loggerFields = "spool: {sizeLimit: 64Mi}"
+	tn.deployWithAgent()
+	tn.cluster.killDeployment(sidenoteWebhook)
+	defer tn.cluster.restartWebhook()
+
+	tn.optOut()
+	tn.waitForDeployRejected("not mounted")
+
+	for name := range deployTools {
+		manifest := tn.serviceManifest(name) + "      volumes: []\n"
+		if err := tn.kubectl(manifest, deployTools["kubectl"]...); err != nil {
+			t.Fatalf("apply service %s with an empty list of volumes: %v", name, err)
+		}
+	}
+	tn.deployUntilAgentRemoved()
+}
+
+// testUninstall deletes Sidenote's manifests but skips the other uninstall steps in docs/install/control-plane.md.
+// Tenants must still be able to deploy.
+func testUninstall(t *testing.T, tn *tenant) {
+	tn.deployWithAgent()
+
+	err := tn.cluster.runKubectl(t, clusterAdmin, metav1.NamespaceNone, "",
+		"delete", "--wait=false", "-f", repoRoot+"/config", "-f", repoRoot+"/config/inferenceservice")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tn.cluster.killDeployment(sidenoteWebhook)
+	tn.cluster.killDeployment(sidenoteController)
+
+	tn.deployUntilAgentRemoved()
 }

@@ -16,63 +16,79 @@ import (
 	"time"
 )
 
-// askEvery is the time between two questions of an agent.
-const askEvery = 10 * time.Second
+const (
+	// pollInterval is how often an agent polls the settings server.
+	pollInterval      = 10 * time.Second
+	settingsServerURL = "http://127.0.0.1:8081"
+)
 
-// agent asks the controller for settings, as pkg/agent does.
-type agent struct{ service, tag, settings string }
+// fakeAgent polls the settings server in the same way as pkg/agent.
+type fakeAgent struct {
+	// serviceKey is the "namespace/name" of the agent's Knative Service.
+	serviceKey string
+	etag       string
+	// settings is the body of the last 200 response.
+	settings string
+}
 
-func (a *agent) ask(client *http.Client) {
-	request, err := http.NewRequest(http.MethodGet, "http://127.0.0.1:8081/"+a.service, nil)
+func (a *fakeAgent) poll(client *http.Client) {
+	req, err := http.NewRequest(http.MethodGet, settingsServerURL+"/"+a.serviceKey, nil)
 	if err != nil {
 		panic(err)
 	}
-	request.Header.Set("If-None-Match", a.tag)
-	response, err := client.Do(request)
+	req.Header.Set("If-None-Match", a.etag)
+
+	resp, err := client.Do(req)
 	if err != nil {
-		return // The controller starts.
+		return // The controller is still starting.
 	}
-	defer response.Body.Close()
-	if text, err := io.ReadAll(response.Body); err == nil && response.StatusCode == http.StatusOK {
-		a.tag, a.settings = response.Header.Get("ETag"), string(text)
+	defer resp.Body.Close()
+
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return
 	}
+	a.etag = resp.Header.Get("ETag")
+	a.settings = string(body)
 }
 
-type agents []*agent
-
-// ask has each agent ask so many times, spread over the time between two questions.
-func (all agents) ask(t *testing.T, rounds int) {
-	t.Helper()
+// pollAll makes every agent poll once per round. A round lasts pollInterval, and the polls are spread evenly over it.
+func pollAll(agents []*fakeAgent, rounds int) {
+	const batchesPerRound = 100
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	const steps = 100
-	ticker := time.NewTicker(askEvery / steps)
+	ticker := time.NewTicker(pollInterval / batchesPerRound)
 	defer ticker.Stop()
-	var asking sync.WaitGroup
-	defer asking.Wait()
+
+	var wg sync.WaitGroup
 	for range rounds {
-		for step := range steps {
+		for batch := range batchesPerRound {
 			<-ticker.C
-			asking.Wait()
-			for i := step; i < len(all); i += steps {
-				asking.Go(func() { all[i].ask(client) })
+			wg.Wait() // At most one batch is in flight.
+			for i := batch; i < len(agents); i += batchesPerRound {
+				wg.Go(func() { agents[i].poll(client) })
 			}
 		}
 	}
+	wg.Wait()
 }
 
-// await has agents ask until all have settings with a text.
-func (all agents) await(t *testing.T, text string) {
+// waitForSettings polls until the settings of every agent contain want.
+func waitForSettings(t *testing.T, agents []*fakeAgent, want string) {
 	t.Helper()
-	for missing := len(all); missing > 0; {
-		all.ask(t, 1)
-		missing = 0
-		for _, a := range all {
-			if !strings.Contains(a.settings, text) {
-				missing++
+	for {
+		pollAll(agents, 1)
+
+		staleAgents := 0
+		for _, agent := range agents {
+			if !strings.Contains(agent.settings, want) {
+				staleAgents++
 			}
+		}
+		if staleAgents == 0 {
+			return
 		}
 		if t.Context().Err() != nil {
-			t.Fatalf("%d agents have no %q", missing, text)
+			t.Fatalf("got %d agents without %q in their settings, want 0", staleAgents, want)
 		}
 	}
 }

@@ -5,14 +5,13 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package scale measures the controller on a real API server with many objects and without a node.
+// Package scale measures the controller's resource usage with many objects, on a real API server without nodes.
 package scale
 
 import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -42,109 +41,16 @@ import (
 	_ "knative.dev/pkg/system/testing"
 )
 
-// TestManyServices has ten thousand Knative Services with an agent, in a hundred namespaces with a binding each.
-func TestManyServices(t *testing.T) {
-	const namespaces, services = 100, 100
-	w := newWorld(t)
-	var agents agents
-	for i := range namespaces {
-		namespace := fmt.Sprintf("team-%d", i)
-		w.include(namespace)
-		w.bind(namespace)
-		w.addServices(namespace, services)
-		for i := range services {
-			agents = append(agents, &agent{service: namespace + "/" + serviceName(i)})
-		}
-	}
-	controller := w.startController()
-	agents.await(t, "sink:")
-	agents.ask(t, 2) // Until the controller has nothing else to do.
-	before, _ := controller.statistics(t)
-	const rounds = 3
-	agents.ask(t, rounds)
-	after, memory := controller.statistics(t)
-	t.Logf("%d Knative Services: the controller has %d MiB, and takes %.1f %% of a core", len(agents), memory, 100*(after-before).Seconds()/(rounds*askEvery).Seconds())
+const (
+	systemNamespace = "sidenote-system"
+	// sinkHost is used in a sink URL rather than a Broker, so that the test does not need Knative Eventing.
+	sinkHost = "collector.example"
+	// maxConcurrentCreates bounds the requests in flight while services are created.
+	maxConcurrentCreates = 32
+)
 
-	start := time.Now()
-	none := &v1alpha1.ClusterLoggerBinding{ObjectMeta: metav1.ObjectMeta{Name: "without-bodies"}}
-	none.Spec.Logger = &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Payload: agentconfig.PayloadNone}, URL: apis.HTTP("collector.example")}
-	if _, err := w.sidenote.BindingsV1alpha1().ClusterLoggerBindings().Create(t.Context(), none, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	agents.await(t, "payload: None")
-	t.Logf("payload None has reached all agents after %s", time.Since(start).Round(time.Second))
-}
-
-type world struct {
-	*testing.T
-	kube       *kubernetes.Clientset
-	serving    *servingclientset.Clientset
-	sidenote   *sidenoteclientset.Clientset
-	kubeconfig string
-}
-
-// newWorld has the kinds that the controller reads, and its configuration.
-func newWorld(t *testing.T) *world {
-	t.Helper()
-	server := apiserver.Start(t)
-	w := &world{
-		t, kubernetes.NewForConfigOrDie(server.Config), servingclientset.NewForConfigOrDie(server.Config),
-		sidenoteclientset.NewForConfigOrDie(server.Config), server.Kubeconfig(t, ""),
-	}
-	for _, namespace := range []string{systemNamespace, "knative-serving", "knative-eventing"} {
-		w.include(namespace)
-	}
-	serving, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "knative.dev/serving").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	server.Create(t, nil, "../../config/300-*.yaml", "../../config/400-config-*.yaml",
-		filepath.Join(strings.TrimSpace(string(serving)), "config/core/300-resources/service.yaml"))
-	client := dynamic.NewForConfigOrDie(server.Config)
-	for _, kind := range []schema.GroupVersionResource{
-		servingv1.SchemeGroupVersion.WithResource("services"),
-		v1alpha1.SchemeGroupVersion.WithResource("loggerbindings"), v1alpha1.SchemeGroupVersion.WithResource("clusterloggerbindings"),
-	} {
-		apiserver.Eventually(t, "the API server to serve "+kind.Resource, func() error {
-			_, err := client.Resource(kind).List(t.Context(), metav1.ListOptions{})
-			return err
-		})
-	}
-	return w
-}
-
-const systemNamespace = "sidenote-system"
-
-func (w *world) include(namespace string) {
-	w.Helper()
-	if _, err := w.kube.CoreV1().Namespaces().Create(w.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
-		Name: namespace, Labels: map[string]string{bindings.IncludeLabelKey: "true"},
-	}}, metav1.CreateOptions{}); err != nil {
-		w.Fatal(err)
-	}
-}
-
-// loggerSpec sends to a URI, which needs no Eventing.
-func loggerSpec() *v1beta1.LoggerSpec {
-	return &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Mode: agentconfig.ModeAll, MetadataAnnotations: []string{"team", "owner"}}, URL: apis.HTTP("collector.example")}
-}
-
-// bind makes a LoggerBinding of all Knative Services of a namespace.
-func (w *world) bind(namespace string) {
-	w.Helper()
-	subject := tracker.Reference{APIVersion: servingv1.SchemeGroupVersion.String(), Kind: "Service", Selector: &metav1.LabelSelector{}}
-	if _, err := w.sidenote.BindingsV1alpha1().LoggerBindings(namespace).Create(w.Context(), &v1alpha1.LoggerBinding{
-		ObjectMeta: metav1.ObjectMeta{Name: "all"},
-		Spec:       v1alpha1.LoggerBindingSpec{Subject: subject, Binding: v1alpha1.Binding{Logger: loggerSpec(), Rollout: v1alpha1.RolloutOnNextChange}},
-	}, metav1.CreateOptions{}); err != nil {
-		w.Fatal(err)
-	}
-}
-
-func serviceName(i int) string { return fmt.Sprintf("model-%03d", i) }
-
-// model is a template as owners write them.
-const model = `
+// userTemplateYAML is a typical Revision template of a model.
+const userTemplateYAML = `
 metadata: {annotations: {autoscaling.knative.dev/min-scale: "1", autoscaling.knative.dev/target: "10"}}
 spec:
   serviceAccountName: models
@@ -153,67 +59,247 @@ spec:
   - name: model
     image: registry.example/models/iris:v1.2.3
     args: [--model_name=iris, --model_dir=/mnt/models, --http_port=8080]
-    env: [{name: STORAGE_URI, value: "s3://models/iris/v1.2.3"}, {name: LOG_LEVEL, value: info}, {name: WORKERS, value: "4"}]
+    env:
+    - {name: STORAGE_URI, value: "s3://models/iris/v1.2.3"}
+    - {name: LOG_LEVEL, value: info}
+    - {name: WORKERS, value: "4"}
     ports: [{containerPort: 8080}]
     resources: {requests: {cpu: "1", memory: 2Gi}, limits: {cpu: "2", memory: 4Gi, nvidia.com/gpu: "1"}}
     readinessProbe: {httpGet: {path: /v1/models/iris}, periodSeconds: 5}
 `
 
-// addServices makes ready Knative Services whose templates have the agent, as admission leaves them.
-func (w *world) addServices(namespace string, count int) {
-	w.Helper()
-	owner := new(sidecar.Template)
-	if err := yaml.Unmarshal([]byte(model), owner); err != nil {
-		w.Fatal(err)
+// TestManyServices runs the controller with 10,000 bound Knative Services in 100 namespaces. It logs the controller's
+// steady-state CPU and memory usage, and how long a cluster-wide change takes to reach every agent.
+func TestManyServices(t *testing.T) {
+	const (
+		namespaceCount       = 100
+		servicesPerNamespace = 100
+		warmupRounds         = 2
+		measuredRounds       = 3
+	)
+	cluster := newTestCluster(t)
+
+	var agents []*fakeAgent
+	for i := range namespaceCount {
+		namespace := fmt.Sprintf("team-%d", i)
+		cluster.createNamespace(namespace)
+		cluster.createBinding(namespace)
+		cluster.createServices(namespace, servicesPerNamespace)
+		for j := range servicesPerNamespace {
+			agents = append(agents, &fakeAgent{serviceKey: namespace + "/" + serviceName(j)})
+		}
 	}
-	var group errgroup.Group
-	group.SetLimit(32)
-	for i := range count {
-		group.Go(func() error {
-			subject := sidecar.Subject{Namespace: namespace, Service: serviceName(i), InferenceService: serviceName(i), Component: v1beta1.PredictorComponent, Logger: loggerSpec()}
-			service := &servingv1.Service{ObjectMeta: metav1.ObjectMeta{
-				Name: serviceName(i), Labels: map[string]string{"team": namespace},
-				Annotations: map[string]string{"team": namespace, "owner": "ml-ops", corev1.LastAppliedConfigAnnotation: model + model},
-			}}
-			service.Spec.Template = *sidecar.Inject(owner, subject.DesiredAgent(w.Context(), config.FromContextOrDefaults(w.Context())))
-			if _, err := w.serving.ServingV1().Services(namespace).Create(w.Context(), service, metav1.CreateOptions{}); err != nil {
-				return err
-			}
-			return apiserver.MarkServiceReady(w.Context(), w.serving, namespace, serviceName(i))
+
+	controllerPID := cluster.startController()
+	waitForSettings(t, agents, "sink:")
+	// Let the controller finish its initial reconciles.
+	pollAll(agents, warmupRounds)
+
+	before := readResourceUsage(t, controllerPID)
+	pollAll(agents, measuredRounds)
+	after := readResourceUsage(t, controllerPID)
+	cores := (after.cpuTime - before.cpuTime).Seconds() / (measuredRounds * pollInterval).Seconds()
+	t.Logf("%d Knative Services: the controller uses %d MiB and %.1f%% of a core", len(agents), after.rssMiB, 100*cores)
+
+	start := time.Now()
+	cluster.disablePayloadsClusterWide()
+	waitForSettings(t, agents, "payload: None")
+	t.Logf("payload: None reached all agents after %s", time.Since(start).Round(time.Second))
+}
+
+// testCluster is an API server with the CRDs and ConfigMaps that the controller reads. It runs no webhook.
+type testCluster struct {
+	t              *testing.T
+	kubeClient     *kubernetes.Clientset
+	servingClient  *servingclientset.Clientset
+	sidenoteClient *sidenoteclientset.Clientset
+	kubeconfig     string
+}
+
+func newTestCluster(t *testing.T) *testCluster {
+	t.Helper()
+	server := apiserver.Start(t)
+	c := &testCluster{
+		t:              t,
+		kubeClient:     kubernetes.NewForConfigOrDie(server.Config),
+		servingClient:  servingclientset.NewForConfigOrDie(server.Config),
+		sidenoteClient: sidenoteclientset.NewForConfigOrDie(server.Config),
+		kubeconfig:     server.WriteKubeconfig(t, ""),
+	}
+
+	for _, namespace := range []string{systemNamespace, "knative-serving", "knative-eventing"} {
+		c.createNamespace(namespace)
+	}
+	server.CreateObjects(t, nil,
+		"../../config/300-*.yaml",
+		"../../config/400-config-*.yaml",
+		filepath.Join(apiserver.ModuleDir(t, "knative.dev/serving"), "config/core/300-resources/service.yaml"),
+	)
+
+	dynamicClient := dynamic.NewForConfigOrDie(server.Config)
+	customResources := []schema.GroupVersionResource{
+		servingv1.SchemeGroupVersion.WithResource("services"),
+		v1alpha1.SchemeGroupVersion.WithResource("loggerbindings"),
+		v1alpha1.SchemeGroupVersion.WithResource("clusterloggerbindings"),
+	}
+	for _, gvr := range customResources {
+		apiserver.Eventually(t, "the API server to serve "+gvr.Resource, func() error {
+			_, err := dynamicClient.Resource(gvr).List(t.Context(), metav1.ListOptions{})
+			return err
 		})
 	}
+	return c
+}
+
+// createNamespace creates a namespace that has opted in to sidecar injection.
+func (c *testCluster) createNamespace(name string) {
+	c.t.Helper()
+	namespace := &corev1.Namespace{
+		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{bindings.IncludeLabelKey: "true"}},
+	}
+	client := c.kubeClient.CoreV1().Namespaces()
+	if _, err := client.Create(c.t.Context(), namespace, metav1.CreateOptions{}); err != nil {
+		c.t.Fatalf("create namespace %s: %v", name, err)
+	}
+}
+
+func newLoggerSpec() *v1beta1.LoggerSpec {
+	return &v1beta1.LoggerSpec{
+		EventSpec: loggerspec.EventSpec{Mode: agentconfig.ModeAll, MetadataAnnotations: []string{"team", "owner"}},
+		URL:       apis.HTTP(sinkHost),
+	}
+}
+
+// createBinding creates a LoggerBinding that selects every Knative Service in the namespace.
+func (c *testCluster) createBinding(namespace string) {
+	c.t.Helper()
+	binding := &v1alpha1.LoggerBinding{
+		ObjectMeta: metav1.ObjectMeta{Name: "all"},
+		Spec: v1alpha1.LoggerBindingSpec{
+			Subject: tracker.Reference{
+				APIVersion: servingv1.SchemeGroupVersion.String(),
+				Kind:       "Service",
+				Selector:   &metav1.LabelSelector{},
+			},
+			Binding: v1alpha1.Binding{Logger: newLoggerSpec(), Rollout: v1alpha1.RolloutOnNextChange},
+		},
+	}
+	client := c.sidenoteClient.BindingsV1alpha1().LoggerBindings(namespace)
+	if _, err := client.Create(c.t.Context(), binding, metav1.CreateOptions{}); err != nil {
+		c.t.Fatalf("create LoggerBinding in %s: %v", namespace, err)
+	}
+}
+
+// disablePayloadsClusterWide creates a ClusterLoggerBinding with "payload: None".
+func (c *testCluster) disablePayloadsClusterWide() {
+	c.t.Helper()
+	binding := &v1alpha1.ClusterLoggerBinding{ObjectMeta: metav1.ObjectMeta{Name: "no-payloads"}}
+	binding.Spec.Logger = &v1beta1.LoggerSpec{
+		EventSpec: loggerspec.EventSpec{Payload: agentconfig.PayloadNone},
+		URL:       apis.HTTP(sinkHost),
+	}
+	client := c.sidenoteClient.BindingsV1alpha1().ClusterLoggerBindings()
+	if _, err := client.Create(c.t.Context(), binding, metav1.CreateOptions{}); err != nil {
+		c.t.Fatalf("create ClusterLoggerBinding: %v", err)
+	}
+}
+
+func serviceName(index int) string {
+	return fmt.Sprintf("model-%03d", index)
+}
+
+// createServices creates count ready Knative Services in a namespace.
+func (c *testCluster) createServices(namespace string, count int) {
+	c.t.Helper()
+	userTemplate := new(sidecar.Template)
+	if err := yaml.Unmarshal([]byte(userTemplateYAML), userTemplate); err != nil {
+		c.t.Fatal(err)
+	}
+
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentCreates)
+	for i := range count {
+		group.Go(func() error { return c.createService(namespace, serviceName(i), userTemplate) })
+	}
 	if err := group.Wait(); err != nil {
-		w.Fatal(err)
+		c.t.Fatal(err)
 	}
 }
 
-// startController runs the controller as a process, with the limits of its Deployment.
-func (w *world) startController() process {
-	w.Helper()
-	program := filepath.Join(w.TempDir(), "controller")
-	if output, err := exec.Command("go", "build", "-o", program, "../../cmd/controller").CombinedOutput(); err != nil {
-		w.Fatalf("%v: %s", err, output)
+// createService creates a ready Knative Service with the agent already injected, as the webhook would have done.
+func (c *testCluster) createService(namespace, name string, userTemplate *sidecar.Template) error {
+	ctx := c.t.Context()
+	subject := sidecar.Subject{
+		Namespace:        namespace,
+		Service:          name,
+		InferenceService: name,
+		Component:        v1beta1.PredictorComponent,
+		Logger:           newLoggerSpec(),
 	}
-	return process{apiserver.Run(w.T, []string{
-		"KUBECONFIG=" + w.kubeconfig, "SYSTEM_NAMESPACE=" + systemNamespace, "POD_NAME=controller-0", "GOMAXPROCS=1", "GOMEMLIMIT=400MiB", "GOGC=50",
-		"CONFIG_LOGGING_NAME=config-logging", "CONFIG_OBSERVABILITY_NAME=config-observability", "CONFIG_LEADERELECTION_NAME=config-leader-election",
-		"KUBE_API_QPS=1000", "KUBE_API_BURST=1000",
-	}, program)}
+	service := &servingv1.Service{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:   name,
+			Labels: map[string]string{"team": namespace},
+			Annotations: map[string]string{
+				"team":  namespace,
+				"owner": "ml-ops",
+				// Only the size of this annotation matters.
+				corev1.LastAppliedConfigAnnotation: userTemplateYAML + userTemplateYAML,
+			},
+		},
+	}
+	service.Spec.Template = *sidecar.Inject(userTemplate, subject.DesiredAgent(ctx, config.FromContextOrDefaults(ctx)))
+
+	client := c.servingClient.ServingV1().Services(namespace)
+	if _, err := client.Create(ctx, service, metav1.CreateOptions{}); err != nil {
+		return fmt.Errorf("create Knative Service %s/%s: %w", namespace, name, err)
+	}
+	return apiserver.MarkServiceReady(ctx, c.servingClient, namespace, name)
 }
 
-// process is the controller.
-type process struct{ *exec.Cmd }
+// startController builds the controller, starts it with the Go runtime limits of its Deployment, and returns its PID.
+func (c *testCluster) startController() int {
+	c.t.Helper()
+	binary := filepath.Join(c.t.TempDir(), "controller")
+	if output, err := exec.Command("go", "build", "-o", binary, "../../cmd/controller").CombinedOutput(); err != nil {
+		c.t.Fatalf("build controller: %v: %s", err, output)
+	}
 
-// statistics returns the processor time that a process has used, and the memory that it has, in MiB.
-func (p process) statistics(t *testing.T) (cpu time.Duration, memory int) {
+	env := []string{
+		"KUBECONFIG=" + c.kubeconfig,
+		"SYSTEM_NAMESPACE=" + systemNamespace,
+		"POD_NAME=controller-0",
+		"GOMAXPROCS=1",
+		"GOMEMLIMIT=400MiB",
+		"GOGC=50",
+		"CONFIG_LOGGING_NAME=config-logging",
+		"CONFIG_OBSERVABILITY_NAME=config-observability",
+		"CONFIG_LEADERELECTION_NAME=config-leader-election",
+		"KUBE_API_QPS=1000",
+		"KUBE_API_BURST=1000",
+	}
+	return apiserver.StartProcess(c.t, env, binary).Process.Pid
+}
+
+// resourceUsage is a sample of a process's resource usage.
+type resourceUsage struct {
+	// cpuTime is the total since the process started.
+	cpuTime time.Duration
+	rssMiB  int
+}
+
+func readResourceUsage(t *testing.T, pid int) resourceUsage {
 	t.Helper()
-	of, err := procfs.NewProc(p.Process.Pid)
+	proc, err := procfs.NewProc(pid)
 	if err != nil {
 		t.Fatal(err)
 	}
-	stat, err := of.Stat()
+	stat, err := proc.Stat()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return time.Duration(stat.CPUTime() * float64(time.Second)), stat.ResidentMemory() >> 20
+	return resourceUsage{
+		cpuTime: time.Duration(stat.CPUTime() * float64(time.Second)),
+		rssMiB:  stat.ResidentMemory() >> 20,
+	}
 }
