@@ -3,10 +3,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package chart checks that the Helm chart installs what config has.
+// Package chart verifies that the Helm charts render the same objects as the manifests in config/, and that their
+// values take effect.
 package chart
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -23,54 +25,70 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const digest = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+// imageVersion is the tag and digest that every image has in these tests.
+const imageVersion = "v0.1.0@sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
-// manifests reads a folder as a release writes it.
-func manifests(t *testing.T, folder string) string {
+var (
+	// koImagePattern matches a ko:// reference and captures the last element of its import path.
+	koImagePattern    = regexp.MustCompile(`ko://[^\s]+/([^\s]+)`)
+	documentSeparator = regexp.MustCompile(`(?m)^---$`)
+)
+
+// releaseManifests concatenates the manifests in a subdirectory of config/ and resolves their images, as "ko resolve"
+// does for a release.
+func releaseManifests(t *testing.T, dir string) string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join("../../config", folder, "*.yaml"))
+	files, err := filepath.Glob(filepath.Join("../../config", dir, "*.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []string
+
+	var manifests strings.Builder
 	for _, file := range files {
 		content, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, string(content))
+		manifests.Write(content)
+		// ko also writes a separator after the last file, so the charts must handle an empty document.
+		manifests.WriteString("---\n")
 	}
-	// Ko ends with another document, which is empty.
-	return regexp.MustCompile(`ko://[^\s]+/([^\s]+)`).
-		ReplaceAllString(strings.Join(append(all, ""), "---\n"), "registry.example.com/sidenote/$1:v0.1.0@"+digest)
+	return koImagePattern.ReplaceAllString(manifests.String(), "registry.example.com/sidenote/$1:"+imageVersion)
 }
 
-type objects map[string]map[string]any
+// objectSet holds Kubernetes objects, keyed by "Kind namespace/name".
+type objectSet map[string]map[string]any
 
-func parse(t *testing.T, manifests string) objects {
+// parseManifests decodes multi-document YAML. Duplicate objects fail the test.
+func parseManifests(t *testing.T, manifests string) objectSet {
 	t.Helper()
-	all := make(objects)
-	for _, document := range regexp.MustCompile(`(?m)^---$`).Split(manifests, -1) {
+	objects := make(objectSet)
+	for _, document := range documentSeparator.Split(manifests, -1) {
 		var object map[string]any
 		if err := yaml.Unmarshal([]byte(document), &object); err != nil {
-			t.Fatalf("%v in %s", err, document)
+			t.Fatalf("decode YAML: %v\n%s", err, document)
 		}
-		if object == nil && strings.TrimSpace(document) != "" && !strings.HasPrefix(strings.TrimSpace(document), "#") {
-			t.Errorf("no object: %q", document)
-		}
-		if object != nil {
-			namespace, _ := at(object, "metadata", "namespace").(string)
-			name := object["kind"].(string) + " " + namespace + "/" + at(object, "metadata", "name").(string)
-			if all[name] != nil {
-				t.Errorf("%s is there twice", name)
+		if object == nil {
+			content := strings.TrimSpace(document)
+			if content != "" && !strings.HasPrefix(content, "#") {
+				t.Errorf("got document %q, want an object, a comment or nothing", document)
 			}
-			all[name] = object
+			continue
 		}
+
+		namespace, _ := nestedField(object, "metadata", "namespace").(string)
+		name := nestedField(object, "metadata", "name").(string)
+		key := fmt.Sprintf("%s %s/%s", object["kind"].(string), namespace, name)
+		if objects[key] != nil {
+			t.Errorf("duplicate object %s", key)
+		}
+		objects[key] = object
 	}
-	return all
+	return objects
 }
 
-func at(value any, path ...string) any {
+// nestedField returns the value at a path of map keys, or nil if there is none.
+func nestedField(value any, path ...string) any {
 	for _, key := range path {
 		fields, _ := value.(map[string]any)
 		value = fields[key]
@@ -78,68 +96,106 @@ func at(value any, path ...string) any {
 	return value
 }
 
-func render(t *testing.T, namespace, values string) string {
-	t.Helper()
-	rendered, err := renderChart(t, "sidenote", namespace, values)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return rendered
-}
-
-func renderChart(t *testing.T, name, namespace, values string) (string, error) {
+// renderChart renders charts/<name> with the manifests that a release packages into it. It returns an error if the
+// chart's schema or templates reject the values.
+func renderChart(t *testing.T, name, namespace, valuesYAML string) (string, error) {
 	t.Helper()
 	chart, err := loader.Load("../../charts/" + name)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("load chart %s: %v", name, err)
 	}
-	for name, folder := range map[string]string{"release": ".", "inferenceservice": "inferenceservice", "table": "table"} {
-		chart.Files = append(chart.Files, &common.File{Name: "manifests/" + name + ".yaml", Data: []byte(manifests(t, folder))})
+
+	configDirs := map[string]string{
+		"manifests/release.yaml":          ".",
+		"manifests/inferenceservice.yaml": "inferenceservice",
+		"manifests/table.yaml":            "table",
 	}
-	given, err := common.ReadValues([]byte(values))
+	for file, dir := range configDirs {
+		chart.Files = append(chart.Files, &common.File{Name: file, Data: []byte(releaseManifests(t, dir))})
+	}
+
+	userValues, err := common.ReadValues([]byte(valuesYAML))
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("parse values: %v", err)
 	}
-	all, err := util.ToRenderValues(chart, given, common.ReleaseOptions{Name: "sidenote", Namespace: namespace}, nil)
+	release := common.ReleaseOptions{Name: "sidenote", Namespace: namespace}
+	values, err := util.ToRenderValues(chart, userValues, release, nil)
 	if err != nil {
 		return "", err
 	}
-	rendered, err := engine.Render(chart, all)
-	return strings.Join(slices.Collect(maps.Values(rendered)), "---\n"), err
+
+	files, err := engine.Render(chart, values)
+	return strings.Join(slices.Collect(maps.Values(files)), "---\n"), err
 }
 
-func TestChartIsTheRelease(t *testing.T) {
-	for values, released := range map[string]string{
-		"":                       manifests(t, "."),
-		"inferenceService: true": manifests(t, ".") + "\n---\n" + manifests(t, "inferenceservice"),
-	} {
-		want := parse(t, released)
-		delete(want, "Namespace /sidenote-system")
-		for name, object := range want {
-			if strings.HasPrefix(name, "CustomResourceDefinition ") {
-				at(object, "metadata", "annotations").(map[string]any)["helm.sh/resource-policy"] = "keep"
+// renderControlPlane renders the chart "sidenote", which must accept the values.
+func renderControlPlane(t *testing.T, namespace, valuesYAML string) string {
+	t.Helper()
+	manifests, err := renderChart(t, "sidenote", namespace, valuesYAML)
+	if err != nil {
+		t.Fatalf("render chart: %v", err)
+	}
+	return manifests
+}
+
+// assertField compares the value at a dot-separated path in an object.
+func assertField(t *testing.T, object any, path string, want any) {
+	t.Helper()
+	if diff := cmp.Diff(want, nestedField(object, strings.Split(path, ".")...)); diff != "" {
+		t.Errorf("%s (-want, +got): %s", path, diff)
+	}
+}
+
+func TestChartMatchesRelease(t *testing.T) {
+	tests := []struct {
+		name          string
+		values        string
+		wantManifests string
+	}{
+		{
+			name:          "default values",
+			wantManifests: releaseManifests(t, "."),
+		},
+		{
+			name:          "with InferenceService",
+			values:        "inferenceService: true",
+			wantManifests: releaseManifests(t, ".") + "\n---\n" + releaseManifests(t, "inferenceservice"),
+		},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			// The chart does not create the namespace, and it keeps the CRDs on uninstall.
+			want := parseManifests(t, tc.wantManifests)
+			delete(want, "Namespace /sidenote-system")
+			for _, object := range want {
+				if object["kind"] == "CustomResourceDefinition" {
+					nestedField(object, "metadata", "annotations").(map[string]any)["helm.sh/resource-policy"] = "keep"
+				}
 			}
-		}
-		if diff := cmp.Diff(want, parse(t, render(t, "sidenote-system", values))); diff != "" {
-			t.Errorf("with the values %q (-release, +chart): %s", values, diff)
-		}
+
+			got := parseManifests(t, renderControlPlane(t, "sidenote-system", tc.values))
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("objects differ (-release, +chart): %s", diff)
+			}
+		})
 	}
 }
 
-func TestAnyNamespace(t *testing.T) {
-	rendered := render(t, "ml-events", "inferenceService: true")
-	for line := range strings.Lines(rendered) {
+func TestCustomNamespace(t *testing.T) {
+	manifests := renderControlPlane(t, "ml-events", "inferenceService: true")
+
+	for line := range strings.Lines(manifests) {
 		if strings.Contains(line, "sidenote-system") {
-			t.Errorf("in the namespace ml-events: %s", line)
+			t.Errorf("got line %q, want no reference to the default namespace", line)
 		}
 	}
-	if parse(t, rendered)["Deployment ml-events/controller"] == nil {
-		t.Error("the controller isn't in the namespace ml-events")
+	if parseManifests(t, manifests)["Deployment ml-events/controller"] == nil {
+		t.Error("Deployment ml-events/controller is missing")
 	}
 }
 
 func TestValues(t *testing.T) {
-	all := parse(t, render(t, "sidenote-system", `
+	objects := parseManifests(t, renderControlPlane(t, "sidenote-system", `
 repository: your.registry/copies
 imagePullSecrets: [{name: my-secret}]
 logger: {payload: None}
@@ -153,50 +209,53 @@ affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}}
 replicas: {webhook: 3, controller: 2, inferenceservice-controller: 2}
 inferenceService: true
 `))
-	for name, want := range map[string]float64{"controller": 2, "webhook": 3, "inferenceservice-controller": 2} {
-		deployment := all["Deployment sidenote-system/"+name]
-		pod := at(deployment, "spec", "template", "spec")
-		for _, check := range []struct{ got, want any }{
-			{at(deployment, "spec", "replicas"), want},
-			{at(pod, "nodeSelector"), map[string]any{"pool": "infra"}},
-			{at(pod, "tolerations"), []any{map[string]any{"key": "infra", "operator": "Exists"}}},
-			{at(pod, "priorityClassName"), "system-cluster-critical"},
-			{at(pod, "affinity", "nodeAffinity"), map[string]any{"preferredDuringSchedulingIgnoredDuringExecution": []any{}}},
-		} {
-			if diff := cmp.Diff(check.want, check.got); diff != "" {
-				t.Errorf("%s (-want, +got): %s", name, diff)
-			}
+	deployment := func(name string) any { return objects["Deployment sidenote-system/"+name] }
+	podSpec := func(name string) any { return nestedField(deployment(name), "spec", "template", "spec") }
+	container := func(name string) any { return nestedField(podSpec(name), "containers").([]any)[0] }
+
+	wantReplicas := map[string]float64{"controller": 2, "webhook": 3, "inferenceservice-controller": 2}
+	for name, replicas := range wantReplicas {
+		t.Run("scheduling/"+name, func(t *testing.T) {
+			assertField(t, deployment(name), "spec.replicas", replicas)
+			pod := podSpec(name)
+			assertField(t, pod, "nodeSelector", map[string]any{"pool": "infra"})
+			assertField(t, pod, "tolerations", []any{map[string]any{"key": "infra", "operator": "Exists"}})
+			assertField(t, pod, "priorityClassName", "system-cluster-critical")
+			assertField(t, pod, "affinity.nodeAffinity",
+				map[string]any{"preferredDuringSchedulingIgnoredDuringExecution": []any{}})
+		})
+	}
+
+	t.Run("controller has anti-affinity", func(t *testing.T) {
+		if nestedField(podSpec("controller"), "affinity", "podAntiAffinity") == nil {
+			t.Error("got no podAntiAffinity, want replicas to be spread over nodes")
 		}
+	})
+
+	wantMemoryLimits := map[string]string{"controller": "1Gi", "webhook": "512Mi"}
+	for name, memoryLimit := range wantMemoryLimits {
+		t.Run("container/"+name, func(t *testing.T) {
+			assertField(t, container(name), "image", "your.registry/copies/"+name+":"+imageVersion)
+			assertField(t, container(name), "resources.limits", map[string]any{"cpu": "1", "memory": memoryLimit})
+			assertField(t, podSpec(name), "imagePullSecrets", []any{map[string]any{"name": "my-secret"}})
+		})
 	}
-	if at(all["Deployment sidenote-system/controller"], "spec", "template", "spec", "affinity", "podAntiAffinity") == nil {
-		t.Error("replicas of the controller may share a node")
-	}
-	for name, want := range map[string]string{"controller": "1Gi", "webhook": "512Mi"} {
-		pod := at(all["Deployment sidenote-system/"+name], "spec", "template", "spec")
-		container := at(pod, "containers").([]any)[0]
-		for _, check := range []struct{ got, want any }{
-			{at(container, "image"), "your.registry/copies/" + name + ":v0.1.0@" + digest},
-			{at(container, "resources", "limits"), map[string]any{"cpu": "1", "memory": want}},
-			{at(pod, "imagePullSecrets"), []any{map[string]any{"name": "my-secret"}}},
-		} {
-			if diff := cmp.Diff(check.want, check.got); diff != "" {
-				t.Errorf("%s (-want, +got): %s", name, diff)
-			}
+
+	t.Run("GOMEMLIMIT follows the memory limit", func(t *testing.T) {
+		const want = "819MiB" // 80% of 1Gi
+		env := nestedField(container("controller"), "env").([]any)
+		found := slices.ContainsFunc(env, func(envVar any) bool {
+			return nestedField(envVar, "name") == "GOMEMLIMIT" && nestedField(envVar, "value") == want
+		})
+		if !found {
+			t.Errorf("got env %v, want GOMEMLIMIT=%s", env, want)
 		}
-	}
-	environment := at(at(all["Deployment sidenote-system/controller"], "spec", "template", "spec", "containers").([]any)[0], "env").([]any)
-	if !slices.ContainsFunc(environment, func(variable any) bool {
-		return at(variable, "name") == "GOMEMLIMIT" && at(variable, "value") == "819MiB"
-	}) {
-		t.Errorf("GOMEMLIMIT doesn't follow the memory limit: %v", environment)
-	}
-	for _, check := range []struct{ name, key, want string }{
-		{"config-agent", "image", "your.registry/copies/agent:v0.1.0@" + digest},
-		{"config-agent", "memory-limit", "256Mi"},
-		{"config-logger", "payload", "None"},
-	} {
-		if got := at(all["ConfigMap sidenote-system/"+check.name], "data", check.key); got != check.want {
-			t.Errorf("%s of %s is %v, want %s", check.key, check.name, got, check.want)
-		}
-	}
+	})
+
+	t.Run("ConfigMaps", func(t *testing.T) {
+		agentConfig := objects["ConfigMap sidenote-system/config-agent"]
+		assertField(t, agentConfig, "data.image", "your.registry/copies/agent:"+imageVersion)
+		assertField(t, agentConfig, "data.memory-limit", "256Mi")
+		assertField(t, objects["ConfigMap sidenote-system/config-logger"], "data.payload", "None")
+	})
 }

@@ -14,92 +14,143 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func table(t *testing.T, values string) objects {
+// maxShards is the maximum of the value "tables": events are sharded by the first hex digit of agentinstance.
+const maxShards = 16
+
+// renderTable renders the chart "sidenote-table" into the namespace team-a. The chart must accept the values.
+func renderTable(t *testing.T, valuesYAML string) objectSet {
 	t.Helper()
-	rendered, err := renderChart(t, "sidenote-table", "team-a", values)
+	manifests, err := renderChart(t, "sidenote-table", "team-a", valuesYAML)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("render chart: %v", err)
 	}
-	return parse(t, rendered)
+	return parseManifests(t, manifests)
 }
 
-func TestATableIsThatOfTheRelease(t *testing.T) {
-	want := parse(t, manifests(t, "table"))
-	at(want["PersistentVolumeClaim /sidenote-table"], "metadata").(map[string]any)["annotations"] = map[string]any{"helm.sh/resource-policy": "keep"}
-	if diff := cmp.Diff(want, table(t, "")); diff != "" {
-		t.Errorf("without values (-release, +chart): %s", diff)
+func TestTableChartMatchesRelease(t *testing.T) {
+	// The chart keeps the volume on uninstall.
+	want := parseManifests(t, releaseManifests(t, "table"))
+	claimMetadata := nestedField(want["PersistentVolumeClaim /sidenote-table"], "metadata").(map[string]any)
+	claimMetadata["annotations"] = map[string]any{"helm.sh/resource-policy": "keep"}
+
+	if diff := cmp.Diff(want, renderTable(t, "")); diff != "" {
+		t.Errorf("objects differ (-release, +chart): %s", diff)
 	}
 }
 
-func TestTablesShareTheWork(t *testing.T) {
-	for count := 1; count <= 16; count++ {
-		all := table(t, fmt.Sprintf("{tables: %d, catalog: 'https://catalog.example.com/api?warehouse=company', secret: keys, broker: other}", count))
-		if len(all) != count*len(table(t, "")) {
-			t.Errorf("%d tables have %d objects", count, len(all))
-		}
-		for _, agent := range strings.Split("0123456789abcdef", "") {
-			if takers := takersOf(all, agent+"5535dad"); len(takers) != 1 {
-				t.Errorf("of %d tables, %v take the events of an agent %s…", count, takers, agent)
+// TestTableSharding verifies that every event is routed to exactly one table server, for every number of shards.
+func TestTableSharding(t *testing.T) {
+	const (
+		broker     = "other"
+		catalogURL = "https://catalog.example.com/api?warehouse=company"
+	)
+	objectsPerShard := len(renderTable(t, ""))
+
+	for shards := 1; shards <= maxShards; shards++ {
+		t.Run(fmt.Sprintf("%d shards", shards), func(t *testing.T) {
+			values := fmt.Sprintf("{tables: %d, catalog: '%s', secret: keys, broker: %s}", shards, catalogURL, broker)
+			objects := renderTable(t, values)
+			if got, want := len(objects), shards*objectsPerShard; got != want {
+				t.Errorf("got %d objects, want %d", got, want)
 			}
-		}
-		// KServe's logger has no such attribute.
-		if takers := takersOf(all, ""); !slices.Equal(takers, []string{"sidenote-table"}) {
-			t.Errorf("of %d tables, %v take the events without an agent", count, takers)
-		}
-		for name, object := range all {
-			if container, is := at(object, "spec", "template", "spec", "containers").([]any); is {
-				if args := fmt.Sprint(at(container[0], "args")); !strings.Contains(args, "--catalog=https://catalog.example.com/api?warehouse=company") ||
-					strings.Contains(args, fmt.Sprintf("--tables=%d", count)) != (count > 1) {
-					t.Errorf("%s has the arguments %s", name, args)
+
+			for _, firstDigit := range "0123456789abcdef" {
+				agentInstance := string(firstDigit) + "5535dad"
+				if got := matchingSubscribers(objects, broker, agentInstance); len(got) != 1 {
+					t.Errorf("agentinstance %s: got subscribers %v, want exactly one", agentInstance, got)
 				}
 			}
-		}
-	}
-	for _, values := range []string{"tables: 2", "tables: 17", "table: 1", "{bucket: 's3://b', catalog: 'https://catalog.example.com'}"} {
-		if rendered, err := renderChart(t, "sidenote-table", "team-a", values); err == nil {
-			t.Errorf("%s is accepted: %s", values, rendered)
-		}
-	}
-}
 
-func TestATableOfSeveralNamespaces(t *testing.T) {
-	all := table(t, "{namespaces: [team-a, team-b], tables: 2, catalog: 'https://catalog.example.com'}")
-	var triggers []string
-	for name, object := range all {
-		if object["kind"] == "Trigger" {
-			triggers = append(triggers, fmt.Sprint(name, " to ", at(object, "spec", "subscriber", "ref", "namespace"), "/", at(object, "spec", "subscriber", "ref", "name")))
-		}
-	}
-	slices.Sort(triggers)
-	if diff := cmp.Diff([]string{
-		"Trigger team-a/sidenote-table to team-a/sidenote-table", "Trigger team-a/sidenote-table-1 to team-a/sidenote-table-1",
-		"Trigger team-b/sidenote-table to team-a/sidenote-table", "Trigger team-b/sidenote-table-1 to team-a/sidenote-table-1",
-	}, triggers); diff != "" {
-		t.Errorf("(-want, +got): %s", diff)
-	}
-}
+			// Events from KServe's logger have no agentinstance. They go to the first shard.
+			got := matchingSubscribers(objects, broker, "")
+			if want := []string{"sidenote-table"}; !slices.Equal(got, want) {
+				t.Errorf("no agentinstance: got subscribers %v, want %v", got, want)
+			}
 
-// takersOf returns the subscribers whose Triggers pass the events of an agent.
-func takersOf(all objects, agent string) (takers []string) {
-	passes := func(filter any) bool {
-		return slices.ContainsFunc(at(filter, "any").([]any), func(one any) bool {
-			prefix := at(one, "prefix", "agentinstance").(string)
-			return agent != "" && strings.HasPrefix(agent, prefix)
+			for key, object := range objects {
+				containers, ok := nestedField(object, "spec", "template", "spec", "containers").([]any)
+				if !ok {
+					continue
+				}
+				args := fmt.Sprint(nestedField(containers[0], "args"))
+				if !strings.Contains(args, "--catalog="+catalogURL) {
+					t.Errorf("%s: got args %s, want --catalog=%s", key, args, catalogURL)
+				}
+				shardsFlag := fmt.Sprintf("--tables=%d", shards)
+				if got, want := strings.Contains(args, shardsFlag), shards > 1; got != want {
+					t.Errorf("%s: args %s contain %s: got %t, want %t", key, args, shardsFlag, got, want)
+				}
+			}
 		})
 	}
-	for _, object := range all {
-		if object["kind"] != "Trigger" || at(object, "spec", "broker") != "other" {
-			continue
-		}
-		filters, _ := at(object, "spec", "filters").([]any)
-		if !slices.ContainsFunc(filters, func(filter any) bool {
-			if not := at(filter, "not"); not != nil {
-				return passes(not)
+}
+
+func TestTableChartRejectsInvalidValues(t *testing.T) {
+	tests := map[string]string{
+		"shards without a catalog": "tables: 2",
+		"too many shards":          "tables: 17",
+		"unknown key":              "table: 1",
+		"both bucket and catalog":  "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
+	}
+	for name, values := range tests {
+		t.Run(name, func(t *testing.T) {
+			if manifests, err := renderChart(t, "sidenote-table", "team-a", values); err == nil {
+				t.Errorf("got manifests, want an error:\n%s", manifests)
 			}
-			return !passes(filter)
-		}) {
-			takers = append(takers, at(object, "spec", "subscriber", "ref", "name").(string))
+		})
+	}
+}
+
+// TestTableForMultipleNamespaces verifies that each source namespace gets a Trigger for each shard.
+func TestTableForMultipleNamespaces(t *testing.T) {
+	objects := renderTable(t, "{namespaces: [team-a, team-b], tables: 2, catalog: 'https://catalog.example.com'}")
+
+	got := make(map[string]string)
+	for key, object := range objects {
+		if object["kind"] == "Trigger" {
+			ref := nestedField(object, "spec", "subscriber", "ref")
+			got[key] = fmt.Sprintf("%v/%v", nestedField(ref, "namespace"), nestedField(ref, "name"))
 		}
 	}
-	return takers
+
+	want := map[string]string{
+		"Trigger team-a/sidenote-table":   "team-a/sidenote-table",
+		"Trigger team-a/sidenote-table-1": "team-a/sidenote-table-1",
+		"Trigger team-b/sidenote-table":   "team-a/sidenote-table",
+		"Trigger team-b/sidenote-table-1": "team-a/sidenote-table-1",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("subscribers by Trigger (-want, +got): %s", diff)
+	}
+}
+
+// matchingSubscribers returns the subscribers of the Broker's Triggers that match an event with the given agentinstance
+// attribute. An empty agentInstance stands for an event without the attribute.
+func matchingSubscribers(objects objectSet, broker, agentInstance string) []string {
+	var subscribers []string
+	for _, object := range objects {
+		if object["kind"] != "Trigger" || nestedField(object, "spec", "broker") != broker {
+			continue
+		}
+		filters, _ := nestedField(object, "spec", "filters").([]any)
+		filteredOut := slices.ContainsFunc(filters, func(filter any) bool {
+			return !filterMatches(filter, agentInstance)
+		})
+		if !filteredOut {
+			subscribers = append(subscribers, nestedField(object, "spec", "subscriber", "ref", "name").(string))
+		}
+	}
+	return subscribers
+}
+
+// filterMatches evaluates the Trigger filters that the chart renders: "any" of several prefixes of agentinstance, or
+// "not" of such a filter.
+func filterMatches(filter any, agentInstance string) bool {
+	if negatedFilter := nestedField(filter, "not"); negatedFilter != nil {
+		return !filterMatches(negatedFilter, agentInstance)
+	}
+	return slices.ContainsFunc(nestedField(filter, "any").([]any), func(prefixFilter any) bool {
+		prefix := nestedField(prefixFilter, "prefix", "agentinstance").(string)
+		return agentInstance != "" && strings.HasPrefix(agentInstance, prefix)
+	})
 }
