@@ -18,78 +18,117 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 )
 
-// axe returns axe-core, which finds what people can't read, reach or hear. It comes from npm.
-func axe(t *testing.T) string {
-	t.Helper()
-	folder := t.TempDir()
-	install := exec.CommandContext(t.Context(), "npm", "install", "--prefix", folder, "--no-audit", "--no-fund", "--ignore-scripts", "axe-core@4.14.1")
-	if output, err := install.CombinedOutput(); err != nil {
-		t.Skipf("npm can't install axe-core: %v\n%s", err, output)
+// TestAccessibility runs axe-core on every kind of page in the web UI, in the light and the dark color scheme.
+func TestAccessibility(t *testing.T) {
+	axeSource := installAxe(t)
+	replayTarget := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"choices":[{"message":{"content":"# Two"}}]}`)
+	}))
+	defer replayTarget.Close()
+
+	server := newTestServer(t)
+	server.addEvents(accessibilityEvents(time.Now())...)
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+
+	paths := []string{
+		"/", "/?team=risk", "/?team=none", "/trigger?team=risk", "/complete", "/replays", "/exchange/none",
 	}
-	script, err := os.ReadFile(filepath.Join(folder, "node_modules", "axe-core", "axe.min.js"))
+	rowPaths := evaluate[[]string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")]
+		.map(link => link.pathname)`)
+	for _, path := range rowPaths {
+		paths = append(paths, path)
+		if strings.HasPrefix(path, "/exchange/") {
+			paths = append(paths, path+"?_as=raw", path+"/again")
+		}
+	}
+	// Seven fixed pages, one conversation, and three pages for each of three exchanges.
+	const wantPages = 7 + 1 + 3*3
+	if len(paths) != wantPages {
+		t.Fatalf("got %d pages, want %d: %v", len(paths), wantPages, paths)
+	}
+
+	for _, path := range paths {
+		b.navigate(server.url + path)
+		assertNoAxeViolations(b, axeSource, path)
+	}
+
+	// The last page is the replay form of an exchange. Submitting it shows a diff of the responses.
+	b.run(chromedp.SetValue(`//input[@name="to"]`, replayTarget.URL))
+	clickAndWaitForLoad(b, `//button[text()="Send"]`)
+	b.run(chromedp.WaitVisible(chromedp.CSS("ins")))
+	assertNoAxeViolations(b, axeSource, "replay result")
+}
+
+// accessibilityEvents returns a chat with Markdown, a failed prediction, a failed chat, and a session of two requests.
+func accessibilityEvents(now time.Time) []*cloudevents.Event {
+	// The newlines are escaped for JSON.
+	markdown := "# One\\n### Two\\n`code`, **bold**, [a link](https://example.com) and ~~none~~\\n\\n" +
+		"|a|b|\\n|-|-|\\n|1|2|\\n\\n" +
+		"> quoted\\n\\n" +
+		"```\\n" + strings.Repeat("a very long line of code, ", 4) + "a very long line of code\\n```"
+	markdownRequest := `{"temperature":0.5,"tools":[{"name":"search","description":"Finds"}],"messages":[` +
+		`{"role":"system","content":"Be brief"},{"role":"user","content":"` + markdown + markdown + `"}]}`
+	markdownResponse := `{"choices":[{"message":{"content":"` + markdown + `"}}]}`
+	chatRequest := func(content string) string {
+		return `{"messages":[{"role":"user","content":"` + content + `"}]}`
+	}
+
+	return []*cloudevents.Event{
+		newEvent("request", 1, now, markdownRequest, "subject", chatPath, "team", "risk"),
+		newEvent("response", 1, now, markdownResponse, "statuscode", "200"),
+
+		newEvent("request", 2, now, `{"instances":[[1,2]]}`, "subject", "/v1/models/m:predict"),
+		newEvent("failure", 2, now, `{"error":"no"}`, "statuscode", "503"),
+
+		newEvent("request", 3, now, chatRequest("Hello"), "subject", chatPath),
+		newEvent("failure", 3, now, `{"error":{"message":"no"}}`, "statuscode", "503"),
+
+		newEvent("request", 4, now, chatRequest("Hello"), "subject", chatPath, "sessionid", "one"),
+		newEvent("request", 5, now, chatRequest("Hello?"), "subject", chatPath, "sessionid", "one"),
+	}
+}
+
+// installAxe installs the accessibility checker axe-core with npm and returns its JavaScript source. It skips the test
+// if the installation fails.
+func installAxe(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), "npm", "install",
+		"--prefix", dir, "--no-audit", "--no-fund", "--ignore-scripts", "axe-core@4.14.1")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Skipf("failed to install axe-core: %v\n%s", err, output)
+	}
+
+	source, err := os.ReadFile(filepath.Join(dir, "node_modules", "axe-core", "axe.min.js"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(script)
+	return string(source)
 }
 
-// TestEverybodyCanUseThePages, in the light and in the dark: axe-core finds nothing.
-func TestEverybodyCanUseThePages(t *testing.T) {
-	script := axe(t)
-	const answer = "# One\\n### Two\\n`code`, **bold**, [a link](https://example.com) and ~~none~~\\n\\n|a|b|\\n|-|-|\\n|1|2|\\n\\n> quoted\\n\\n```\\n" +
-		"a very long line of code, a very long line of code, a very long line of code, a very long line of code, a very long line of code\\n```"
-	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"choices":[{"message":{"content":"# Two"}}]}`)
-	}))
-	defer model.Close()
-	s := serve(t)
-	now := time.Now()
-	s.add(
-		event("request", 1, now, `{"temperature":0.5,"tools":[{"name":"search","description":"Finds"}],"messages":[{"role":"system","content":"Be brief"},{"role":"user","content":"`+answer+answer+`"}]}`, "subject", "/v1/chat/completions", "team", "risk"),
-		event("response", 1, now, `{"choices":[{"message":{"content":"`+answer+`"}}]}`, "statuscode", "200"),
-		event("request", 2, now, `{"instances":[[1,2]]}`, "subject", "/v1/models/m:predict"),
-		event("failure", 2, now, `{"error":"no"}`, "statuscode", "503"),
-		event("request", 3, now, `{"messages":[{"role":"user","content":"Hello"}]}`, "subject", "/v1/chat/completions"),
-		event("failure", 3, now, `{"error":{"message":"no"}}`, "statuscode", "503"),
-		event("request", 4, now, `{"messages":[{"role":"user","content":"Hello"}]}`, "subject", "/v1/chat/completions", "sessionid", "one"),
-		event("request", 5, now, `{"messages":[{"role":"user","content":"Hello?"}]}`, "subject", "/v1/chat/completions", "sessionid", "one"),
-	)
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token))
-	pages := []string{"/", "/?team=risk", "/?team=none", "/trigger?team=risk", "/complete", "/replays", "/exchange/none"}
-	for _, link := range evaluate[[]string](t, ctx, `[...document.querySelectorAll("a.question")].map(link => link.pathname)`) {
-		pages = append(pages, link)
-		if strings.HasPrefix(link, "/exchange/") {
-			pages = append(pages, link+"?_as=raw", link+"/again")
+// assertNoAxeViolations checks the browser's current page in both color schemes.
+func assertNoAxeViolations(b *browser, axeSource, pageName string) {
+	b.t.Helper()
+	const listViolations = `axe.run().then(results => results.violations.flatMap(
+		rule => rule.nodes.map(node => rule.id + ": " + node.html + " " + node.failureSummary)))`
+
+	b.expandDetails()
+	evaluate[bool](b, axeSource+"; true")
+
+	for _, colorScheme := range []string{"light", "dark"} {
+		sendCommand(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: colorScheme}},
+		})
+		violations, err := chromedp.Run(b.ctx, chromedp.Evaluate[[]string](listViolations, chromedp.EvalAwaitPromise))
+		if err != nil {
+			b.t.Fatalf("run axe-core: %v", err)
+		}
+		for _, violation := range violations {
+			b.t.Errorf("%s, %s scheme: %s", pageName, colorScheme, violation)
 		}
 	}
-	if len(pages) != 17 {
-		t.Fatalf("the pages %v", pages)
-	}
-	check := func(where string) {
-		t.Helper()
-		evaluate[bool](t, ctx, `document.querySelectorAll("details").forEach(details => details.open = true); true`)
-		evaluate[bool](t, ctx, script+"; true")
-		for _, scheme := range []string{"light", "dark"} {
-			emulate(t, ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
-			faults, err := chromedp.Run(ctx, chromedp.Evaluate[[]string](
-				`axe.run().then(found => found.violations.flatMap(rule => rule.nodes.map(node => rule.id + ": " + node.html + " " + node.failureSummary)))`, chromedp.EvalAwaitPromise))
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, fault := range faults {
-				t.Errorf("%s, %s: %s", where, scheme, fault)
-			}
-		}
-	}
-	for _, page := range pages {
-		do(t, ctx, chromedp.Navigate(s.url+page))
-		check(page)
-	}
-	do(t, ctx, chromedp.SetValue(`//input[@name="to"]`, model.URL))
-	follow(t, ctx, `//button[text()="Send"]`)
-	do(t, ctx, chromedp.WaitVisible(chromedp.CSS("ins")))
-	check("sent again")
 }

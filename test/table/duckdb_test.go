@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,107 +22,178 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// TestQueriesOfTheDocumentation gives DuckDB each query of the how-to, for a table with a stream, a failure, an image and what
-// KServe's logger sends.
-func TestQueriesOfTheDocumentation(t *testing.T) {
-	s := serve(t)
-	at := time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC)
-	chat := []string{"subject", "/v1/chat/completions", "team", "risk"}
-	answered := append(chat, "statuscode", "200", "genaiinputtokens", "3", "genaioutputtokens", "2")
-	s.add(
-		event("request", 1, at, `{"messages":[{"role":"system","content":"Invoices only"},{"role":"user","content":"Hello"}]}`, chat...),
-		event("response", 1, at, `{"choices":[{"message":{"content":"Hi"}}]}`, append(answered, "durationms", "30")...),
-		event("request", 2, at.Add(1*time.Minute), `{"messages":[{"role":"user","content":"What came?"}],"stream":true}`, chat...),
-		event("response", 2, at.Add(1*time.Minute), "data: {\"choices\":[{\"delta\":{\"content\":\"An inv\"}}]}\n\n"+
-			"data: {\"choices\":[{\"delta\":{\"content\":\"oice\"}}]}\n\ndata: [DONE]\n\n", append(answered, "durationms", "20")...),
-		event("request", 3, at.Add(2*time.Minute), `{"instances":[1]}`, "team", "search"),
-		event("failure", 3, at.Add(2*time.Minute+time.Second), `overloaded`, "team", "search", "statuscode", "503", "durationms", "1000"),
-		event("request", 4, at.Add(3*time.Minute), "\xff\xd8\xff\xe0", "team", "search"),
-		event("response", 4, at.Add(3*time.Minute), `{"label":"cat"}`, "team", "search", "statuscode", "200", "durationms", "10"),
-	)
-	for _, kind := range []string{"request", "response"} {
-		e := cloudevents.New()
-		e.SetID("b1c6")
-		e.SetSource("http://localhost:9081/")
-		e.SetType("org.kubeflow.serving.inference." + kind)
-		e.SetTime(at.Add(4 * time.Minute))
-		e.SetExtension("inferenceservicename", "iris")
-		e.SetExtension("namespace", "default")
-		e.SetExtension("annotations", `{"team":"search"}`)
-		_ = e.SetData("application/json", []byte(`["`+kind+`"]`))
-		s.add(&e)
+const inferenceTableGuide = "../../docs/guides/inference-table.md"
+
+var sqlCodeBlock = regexp.MustCompile("(?s)```sql\n(.*?)```")
+
+// TestDocumentedQueries runs every SQL code block of the inference table guide in DuckDB.
+func TestDocumentedQueries(t *testing.T) {
+	server := newTestServer(t)
+	server.addEvents(sampleEvents(time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC))...)
+	server.flush()
+	replayDir := writeReplayResults(t, server.table)
+
+	// The rows that each query returns, in the order of the code blocks.
+	wantRows := [][]string{
+		nil, // The first block creates the view.
+		{`["request"] ["response"]`, "Hello Hi", "What came? An invoice"},
+		{"2026-12-21 14:02:00 Hello Hi", "2026-12-21 14:03:00 What came? An invoice"},
+		{"risk 6 4", "search <nil> <nil>"},
+		{
+			`2026-12-21 14:04:00 my-model 1000 {"instances":[1]}`,
+			"2026-12-21 14:02:00 my-model 30 Hello",
+			"2026-12-21 14:03:00 my-model 20 What came?",
+			"2026-12-21 14:05:00 my-model 10 <nil>",
+			`2026-12-21 14:06:00 iris <nil> ["request"]`,
+		},
+		{"2026-12-21 14:00:00 my-model 1"},
+		{"What came? An invoice Hi", `<nil> {"label":"cat"} Hi`},
 	}
-	if err := s.Write(t.Context(), true); err != nil {
-		t.Fatal(err)
-	}
-	// What sidenote replay --save writes.
-	replayed := t.TempDir()
-	if err := table.Folder(replayed).Write(t.Context(), table.File{Name: "answers.parquet"}, func(to io.Writer) error {
-		return table.WriteParquet(to, func(yield func(*table.Exchange, error) bool) {
-			for x, err := range s.Find(t.Context(), table.Filter{Where: map[string]string{"service": "my-model", "status": "2xx"}, OldestFirst: true}) {
-				if x.Outcome = "same"; x.Output != "Hi" {
-					x.Output, x.Outcome = "Hi", "changed"
-				}
-				yield(x, err)
-			}
-		}, nil)
-	}); err != nil {
-		t.Fatal(err)
-	}
-	page, err := os.ReadFile("../../docs/guides/inference-table.md")
+
+	guide, err := os.ReadFile(inferenceTableGuide)
 	if err != nil {
 		t.Fatal(err)
 	}
-	db, err := sql.Open("duckdb", "")
-	if err != nil {
-		t.Fatal(err)
+	codeBlocks := sqlCodeBlock.FindAllStringSubmatch(string(guide), -1)
+	if len(codeBlocks) != len(wantRows) {
+		t.Fatalf("got %d SQL code blocks in %s, want %d", len(codeBlocks), inferenceTableGuide, len(wantRows))
 	}
-	defer db.Close()
+
+	db := openDuckDB(t)
 	if _, err := db.Exec("SET TimeZone = 'UTC'"); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{
-		"", // It creates the view.
-		`["request"] ["response"] | Hello Hi | What came? An invoice`,
-		"2026-12-21 14:02:00 Hello Hi | 2026-12-21 14:03:00 What came? An invoice",
-		"risk 6 4 | search <nil> <nil>",
-		`2026-12-21 14:04:00 my-model 1000 {"instances":[1]} | 2026-12-21 14:02:00 my-model 30 Hello | 2026-12-21 14:03:00 my-model 20 What came? | ` +
-			`2026-12-21 14:05:00 my-model 10 <nil> | 2026-12-21 14:06:00 iris <nil> ["request"]`,
-		"2026-12-21 14:00:00 my-model 1",
-		`What came? An invoice Hi | <nil> {"label":"cat"} Hi`,
-	}
-	queries := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(queries) != len(want) {
-		t.Fatalf("%d queries", len(queries))
-	}
-	for i, query := range queries {
-		if got := answer(t, db, strings.NewReplacer("my-table", s.Dir, "my-replay", replayed).Replace(query[1])); got != want[i] {
-			t.Errorf("%s\ngot  %s\nwant %s", query[1], got, want[i])
+	placeholders := strings.NewReplacer("my-table", server.table.Dir, "my-replay", replayDir)
+	for i, codeBlock := range codeBlocks {
+		query := codeBlock[1]
+		if got := queryRows(t, db, placeholders.Replace(query)); !slices.Equal(got, wantRows[i]) {
+			t.Errorf("%s\ngot  %q\nwant %q", query, got, wantRows[i])
 		}
 	}
 }
 
-// answer returns the rows of a query.
-func answer(t *testing.T, db *sql.DB, query string) string {
+// sampleEvents returns five exchanges, one minute apart: a chat completion, a streamed chat completion, a failure, a
+// binary request, and an exchange from KServe's logger.
+func sampleEvents(start time.Time) []*cloudevents.Event {
+	const (
+		chatRequest = `{"messages":[{"role":"system","content":"Invoices only"},{"role":"user","content":"Hello"}]}`
+		chatReply   = `{"choices":[{"message":{"content":"Hi"}}]}`
+
+		streamRequest = `{"messages":[{"role":"user","content":"What came?"}],"stream":true}`
+		streamReply   = `data: {"choices":[{"delta":{"content":"An inv"}}]}` + "\n\n" +
+			`data: {"choices":[{"delta":{"content":"oice"}}]}` + "\n\n" +
+			"data: [DONE]\n\n"
+
+		jpegHeader = "\xff\xd8\xff\xe0"
+	)
+	minute := func(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
+	requestAttributes := []string{"subject", chatPath, "team", "risk"}
+	responseAttributes := func(durationMillis string) []string {
+		return slices.Concat(requestAttributes, []string{
+			"statuscode", "200",
+			"genaiinputtokens", "3",
+			"genaioutputtokens", "2",
+			"durationms", durationMillis,
+		})
+	}
+
+	return []*cloudevents.Event{
+		newEvent("request", 1, minute(0), chatRequest, requestAttributes...),
+		newEvent("response", 1, minute(0), chatReply, responseAttributes("30")...),
+
+		newEvent("request", 2, minute(1), streamRequest, requestAttributes...),
+		newEvent("response", 2, minute(1), streamReply, responseAttributes("20")...),
+
+		newEvent("request", 3, minute(2), `{"instances":[1]}`, "team", "search"),
+		newEvent("failure", 3, minute(2).Add(time.Second), "overloaded",
+			"team", "search", "statuscode", "503", "durationms", "1000"),
+
+		newEvent("request", 4, minute(3), jpegHeader, "team", "search"),
+		newEvent("response", 4, minute(3), `{"label":"cat"}`,
+			"team", "search", "statuscode", "200", "durationms", "10"),
+
+		newKServeEvent("request", minute(4)),
+		newKServeEvent("response", minute(4)),
+	}
+}
+
+// newKServeEvent returns an event as KServe's logger would send it. Its data is ["<kind>"].
+func newKServeEvent(kind string, timestamp time.Time) *cloudevents.Event {
+	event := cloudevents.New()
+	event.SetID("b1c6")
+	event.SetSource("http://localhost:9081/")
+	event.SetType("org.kubeflow.serving.inference." + kind)
+	event.SetTime(timestamp)
+	event.SetExtension("inferenceservicename", "iris")
+	event.SetExtension("namespace", "default")
+	event.SetExtension("annotations", `{"team":"search"}`)
+	_ = event.SetData("application/json", []byte(`["`+kind+`"]`))
+	return &event
+}
+
+// writeReplayResults writes what "sidenote replay --save" would for a model that always responds with "Hi". It returns
+// the output directory.
+func writeReplayResults(t *testing.T, source *table.Table) string {
+	t.Helper()
+	const replayOutput = "Hi"
+	filter := table.Filter{Where: map[string]string{"service": "my-model", "status": "2xx"}, OldestFirst: true}
+	results := func(yield func(*table.Exchange, error) bool) {
+		for row, err := range source.Find(t.Context(), filter) {
+			row.Outcome = "same"
+			if row.Output != replayOutput {
+				row.Output = replayOutput
+				row.Outcome = "changed"
+			}
+			yield(row, err)
+		}
+	}
+
+	dir := t.TempDir()
+	err := table.Folder(dir).Write(t.Context(), table.File{Name: "answers.parquet"}, func(w io.Writer) error {
+		return table.WriteParquet(w, results, nil)
+	})
+	if err != nil {
+		t.Fatalf("write replay results: %v", err)
+	}
+	return dir
+}
+
+// openDuckDB opens an in-memory database, which is closed after the test.
+func openDuckDB(t *testing.T) *sql.DB {
+	t.Helper()
+	db, err := sql.Open("duckdb", "")
+	if err != nil {
+		t.Fatalf("open DuckDB: %v", err)
+	}
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+// queryRows runs a query and formats each row as its space-separated values. NULL is "<nil>", and timestamps are in
+// UTC.
+func queryRows(t *testing.T, db *sql.DB, query string) []string {
 	t.Helper()
 	rows, err := db.Query(query)
 	if err != nil {
-		t.Fatalf("%s\n%v", query, err)
+		t.Fatalf("query failed: %v\n%s", err, query)
 	}
 	defer rows.Close()
+
 	columns, _ := rows.Columns()
 	var lines []string
 	for rows.Next() {
-		values, into := make([]any, len(columns)), make([]any, len(columns))
+		values := make([]any, len(columns))
+		pointers := make([]any, len(columns))
 		for i := range values {
-			into[i] = &values[i]
+			pointers[i] = &values[i]
 		}
-		if err := rows.Scan(into...); err != nil {
+		if err := rows.Scan(pointers...); err != nil {
 			t.Fatal(err)
 		}
+
 		for i, value := range values {
-			if at, is := value.(time.Time); is {
-				values[i] = at.UTC().Format(time.DateTime)
+			if timestamp, ok := value.(time.Time); ok {
+				values[i] = timestamp.UTC().Format(time.DateTime)
 			}
 		}
 		lines = append(lines, strings.TrimSpace(fmt.Sprintln(values...)))
@@ -129,5 +201,5 @@ func answer(t *testing.T, db *sql.DB, query string) string {
 	if err := rows.Err(); err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join(lines, " | ")
+	return lines
 }

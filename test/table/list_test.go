@@ -15,94 +15,151 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// TestAConversationIsOneThingToOpen, with a way to each request.
-func TestAConversationIsOneThingToOpen(t *testing.T) {
-	s := serve(t)
-	at := time.Now().Add(-time.Hour)
-	add := func(exchange int, earlier, question, answer string, attributes ...string) {
-		at = at.Add(time.Minute)
-		attributes = append(attributes, "subject", "/v1/chat/completions", "statuscode", "200")
-		s.add(event("request", exchange, at, `{"messages":[`+earlier+`{"role":"user","content":"`+question+`"}]}`, attributes...),
-			event("response", exchange, at, `{"choices":[{"message":{"role":"assistant","content":"`+answer+`"}}]}`, attributes...))
+// TestListGroupsConversations verifies that a conversation is one row in the list, and that its page links to each of
+// its exchanges. A conversation is recognized by its message history or by its session ID.
+func TestListGroupsConversations(t *testing.T) {
+	server := newTestServer(t)
+	timestamp := time.Now().Add(-time.Hour)
+	addTurn := func(exchangeNumber int, history, prompt, reply string, attributes ...string) {
+		timestamp = timestamp.Add(time.Minute)
+		attributes = append(attributes, "subject", chatPath, "statuscode", "200")
+		request := `{"messages":[` + history + `{"role":"user","content":"` + prompt + `"}]}`
+		response := `{"choices":[{"message":{"role":"assistant","content":"` + reply + `"}}]}`
+		server.addEvents(
+			newEvent("request", exchangeNumber, timestamp, request, attributes...),
+			newEvent("response", exchangeNumber, timestamp, response, attributes...),
+		)
 	}
-	add(1, "", "What is a fish?", "An animal.")
-	add(2, `{"role":"user","content":"What is a fish?"},{"role":"assistant","content":"An animal."},`, "And a whale?", "One, too.")
-	add(3, "", "First of a session", "1", "sessionid", "a")
-	add(4, "", "Second of a session", "2", "sessionid", "a")
+	const firstTurn = `{"role":"user","content":"What is a fish?"},{"role":"assistant","content":"An animal."},`
+	addTurn(1, "", "What is a fish?", "An animal.")
+	addTurn(2, firstTurn, "And a whale?", "One, too.")
+	addTurn(3, "", "First of a session", "1", "sessionid", "a")
+	addTurn(4, "", "Second of a session", "2", "sessionid", "a")
 
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token))
-	if rows := evaluate[string](t, ctx, `[...document.querySelectorAll(".question")].map(row => row.textContent).join(", ")`); rows != "Second of a session, And a whale?" {
-		t.Errorf("the list has %s", rows)
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+	got := evaluate[string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")]
+		.map(row => row.textContent)
+		.join(", ")`)
+	if want := "Second of a session, And a whale?"; got != want {
+		t.Errorf("got rows %q, want %q", got, want)
 	}
-	for row, texts := range map[string][]string{"And a whale?": {"What is a fish?", "An animal.", "One, too."}, "Second of a session": {"First of a session", "Second of a session"}} {
-		do(t, ctx, chromedp.Navigate(s.url))
-		follow(t, ctx, `//a[text()="`+row+`"]`)
-		for _, text := range texts {
-			do(t, ctx, chromedp.WaitVisible(`//p[text()="`+text+`"]`))
+
+	messagesByRow := map[string][]string{
+		"And a whale?":        {"What is a fish?", "An animal.", "One, too."},
+		"Second of a session": {"First of a session", "Second of a session"},
+	}
+	for row, messages := range messagesByRow {
+		b.navigate(server.url)
+		clickAndWaitForLoad(b, `//a[text()="`+row+`"]`)
+		for _, message := range messages {
+			b.waitVisible(`//p[text()="` + message + `"]`)
 		}
-		if links := evaluate[int](t, ctx, `new Set([...document.querySelectorAll("main a")].map(link => link.pathname).filter(path => path.startsWith("/exchange/"))).size`); links != 2 {
-			t.Errorf("%s has ways to %d requests", row, links)
+
+		linkedExchanges := evaluate[int](b, `new Set([...document.querySelectorAll("main a")]
+			.map(link => link.pathname)
+			.filter(path => path.startsWith("/exchange/"))).size`)
+		if linkedExchanges != 2 {
+			t.Errorf("conversation %q: got links to %d exchanges, want 2", row, linkedExchanges)
 		}
 	}
 }
 
-// TestNothingMovesWhatSomebodyReads: new requests wait until they are asked for.
-func TestNothingMovesWhatSomebodyReads(t *testing.T) {
-	s := serve(t)
+// TestListDefersNewRowsWhileFocused verifies that new rows do not shift the list while a row has the focus. They appear
+// when the user clicks the "1 new" link.
+func TestListDefersNewRowsWhileFocused(t *testing.T) {
+	server := newTestServer(t)
 	now := time.Now()
-	s.add(event("request", 1, now, `{"prompt":"One"}`, "subject", "/v1/completions"))
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token), chromedp.Focus(chromedp.CSS(".question")))
-	s.add(event("request", 2, now.Add(time.Millisecond), `{"prompt":"Two"}`, "subject", "/v1/completions"), event("response", 1, now, `"Answer"`, "statuscode", "200"))
-	do(t, ctx, chromedp.WaitVisible(`//a[text()="1 new"]`), chromedp.WaitVisible(`//p[text()='"Answer"']`))
-	if rows := evaluate[int](t, ctx, `document.querySelectorAll(".question").length`); rows != 1 {
-		t.Errorf("there are %d rows", rows)
+	server.addEvents(newEvent("request", 1, now, `{"prompt":"One"}`, "subject", completionsPath))
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+	b.run(chromedp.Focus(chromedp.CSS(rowLinkSelector)))
+
+	server.addEvents(
+		newEvent("request", 2, now.Add(time.Millisecond), `{"prompt":"Two"}`, "subject", completionsPath),
+		newEvent("response", 1, now, `"Answer"`, "statuscode", "200"),
+	)
+	b.waitVisible(`//a[text()="1 new"]`)
+	b.waitVisible(`//p[text()='"Answer"']`)
+	if got := b.rowCount(); got != 1 {
+		t.Errorf("got %d rows, want 1", got)
 	}
-	follow(t, ctx, `//a[text()="1 new"]`)
-	do(t, ctx, chromedp.WaitVisible(`//a[text()="Two"]`))
+
+	clickAndWaitForLoad(b, `//a[text()="1 new"]`)
+	b.waitVisible(`//a[text()="Two"]`)
 }
 
-// TestLiveOnlyWhileItLives: a page whose table has ended keeps its rows, and says that they are old.
-func TestLiveOnlyWhileItLives(t *testing.T) {
-	s := serve(t)
-	s.add(event("request", 1, time.Now(), `{"prompt":"One"}`, "subject", "/v1/completions"))
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token), chromedp.WaitVisible(`//span[text()="Live"]`))
-	s.server.CloseClientConnections()
-	s.server.Close()
-	do(t, ctx, chromedp.WaitNotPresent(`//span[text()="Live"]`), chromedp.WaitVisible(`//a[text()="One"]`))
+// TestLiveIndicatorClearsOnDisconnect verifies that the list keeps its rows after the table server shuts down, but no
+// longer claims to be live.
+func TestLiveIndicatorClearsOnDisconnect(t *testing.T) {
+	const liveIndicator = `//span[text()="Live"]`
+	server := newTestServer(t)
+	server.addEvents(newEvent("request", 1, time.Now(), `{"prompt":"One"}`, "subject", completionsPath))
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+	b.waitVisible(liveIndicator)
+
+	server.uiServer.CloseClientConnections()
+	server.uiServer.Close()
+
+	b.run(chromedp.WaitNotPresent(liveIndicator))
+	b.waitVisible(`//a[text()="One"]`)
 }
 
-// TestKeysAndMouse: keys move, and the text of a row can be selected although a click opens it.
-func TestKeysAndMouse(t *testing.T) {
-	s := serve(t)
-	for i := range 3 {
-		s.add(event("request", i+1, time.Now(), fmt.Sprintf(`{"prompt":"Question number %d"}`, i+1), "subject", "/v1/completions"))
+// TestListShortcutsAndTextSelection verifies the keyboard shortcuts of the list, and that the text of a row can be
+// selected with the mouse although a click opens the row.
+func TestListShortcutsAndTextSelection(t *testing.T) {
+	server := newTestServer(t)
+	for n := 1; n <= 3; n++ {
+		body := fmt.Sprintf(`{"prompt":"Question number %d"}`, n)
+		server.addEvents(newEvent("request", n, time.Now(), body, "subject", completionsPath))
 	}
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token), chromedp.KeyEvent("/"))
-	if name := evaluate[string](t, ctx, `document.activeElement.name`); name != "text" {
-		t.Errorf("/ leads to %q", name)
-	}
-	do(t, ctx, chromedp.KeyEvent(kb.Escape), chromedp.Navigate(s.url), chromedp.WaitVisible(`//a[text()="Question number 1"]`))
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
 
-	type place struct{ X, Y, Width, Height float64 }
-	held := func(p *input.DispatchMouseEventParams) {
-		p.Button, p.Buttons, p.ClickCount = input.MouseButtonLeft, 1, 1
+	// "/" focuses the search field.
+	b.pressKeys("/")
+	if got := evaluate[string](b, `document.activeElement.name`); got != "text" {
+		t.Errorf(`after "/": got focus on field %q, want "text"`, got)
 	}
-	for _, class := range []string{"question", "about"} {
-		at := evaluate[place](t, ctx, `document.querySelector(".`+class+`").getBoundingClientRect().toJSON()`)
-		left, right, y := at.X+1, at.X+at.Width-1, at.Y+at.Height/2
-		do(t, ctx, chromedp.MouseEvent(chromedp.MousePressed, left, y, held),
-			chromedp.MouseEvent(chromedp.MouseMoved, right, y, held),
-			chromedp.MouseEvent(chromedp.MouseReleased, right, y, held))
-		if selected := evaluate[string](t, ctx, `getSelection().toString()`); len(selected) < 5 {
-			t.Errorf("of the %s %q is selected", class, selected)
+	b.pressKeys(kb.Escape)
+	b.navigate(server.url)
+	b.waitVisible(`//a[text()="Question number 1"]`)
+
+	const minSelectionLength = 5
+	for _, selector := range []string{rowLinkSelector, ".about"} {
+		if got := selectByDragging(b, selector); len(got) < minSelectionLength {
+			t.Errorf("%s: got selection %q, want at least %d characters", selector, got, minSelectionLength)
 		}
 	}
-	do(t, ctx, chromedp.KeyEvent("j"), chromedp.KeyEvent("j"), chromedp.KeyEvent("j"), chromedp.KeyEvent("k"), chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(`//a[text()="All requests"]`))
-	if text := evaluate[string](t, ctx, `document.body.innerText.match(/Question number ./)[0]`); text != "Question number 2" {
-		t.Errorf("the keys open %q", text)
+
+	// "j" and "k" move down and up, and Enter opens the row.
+	b.pressKeys("j", "j", "j", "k", kb.Enter)
+	b.waitVisible(`//a[text()="All requests"]`)
+	got := evaluate[string](b, `document.body.innerText.match(/Question number ./)[0]`)
+	if want := "Question number 2"; got != want {
+		t.Errorf("got the page of %q, want %q", got, want)
 	}
+}
+
+// selectByDragging drags the mouse across the first element that matches a CSS selector, and returns the selected text.
+func selectByDragging(b *browser, selector string) string {
+	b.t.Helper()
+	type domRect struct{ X, Y, Width, Height float64 }
+	rect := evaluate[domRect](b, `document.querySelector("`+selector+`").getBoundingClientRect().toJSON()`)
+	left := rect.X + 1
+	right := rect.X + rect.Width - 1
+	middle := rect.Y + rect.Height/2
+
+	withLeftButton := func(params *input.DispatchMouseEventParams) {
+		params.Button = input.MouseButtonLeft
+		params.Buttons = 1
+		params.ClickCount = 1
+	}
+	b.run(
+		chromedp.MouseEvent(chromedp.MousePressed, left, middle, withLeftButton),
+		chromedp.MouseEvent(chromedp.MouseMoved, right, middle, withLeftButton),
+		chromedp.MouseEvent(chromedp.MouseReleased, right, middle, withLeftButton),
+	)
+	return evaluate[string](b, `getSelection().toString()`)
 }

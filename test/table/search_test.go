@@ -7,7 +7,6 @@ package table
 
 import (
 	"database/sql"
-	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
@@ -18,135 +17,184 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// said are what clients and models say in each API of a language model, as pkg/llm knows them, and in plain predictions.
-func said(t *testing.T) (events []*cloudevents.Event) {
-	t.Helper()
-	at, exchange := time.Now().Add(-time.Hour), 0
-	add := func(path, request, response string) {
-		exchange++
-		at = at.Add(time.Second)
-		events = append(events, event("request", exchange, at, request, "subject", path), event("response", exchange, at, response, "subject", path, "statuscode", "200"))
+// wordPattern matches words of at least five letters.
+var wordPattern = regexp.MustCompile(`\pL{5,}`)
+
+// detailViews are the query strings of the formatted and the raw view of an exchange.
+var detailViews = []string{"", "?_as=raw"}
+
+// TestDisplayedWordsAreSearchableAndErasable verifies that every payload word that the web UI displays is found by the
+// text search, which the web UI and the CLI share, and by SQL. After a word is erased, no search and no file has it.
+func TestDisplayedWordsAreSearchableAndErasable(t *testing.T) {
+	server := newTestServer(t)
+	server.addEvents(payloadCorpus(t)...)
+	server.flush()
+	db := openDuckDB(t)
+
+	var rows []*table.Exchange
+	for row, err := range server.table.Find(t.Context(), table.Filter{OldestFirst: true}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows = append(rows, row)
 	}
-	add("/", `{}`, `{}`)
-	add("/v1/models/m:predict", `{"instances":["a letter from M\u00fcnchen"]}`, `{"predictions":[{"category":"correspondence"}]}`)
-	add("/v2/models/m/infer", `{"inputs":[{"name":"feature","datatype":"BYTES","shape":[1],"data":["landscape"]}]}`, `{"outputs":[{"name":"caption","data":["mountains"]}]}`)
+	assertDisplayedWordsSearchable(t, server, db, rows[0], rows[1:])
+
+	for _, word := range []string{"München", "correspondence", "Erika", "weather"} {
+		if _, err := server.table.Erase(t.Context(), table.Filter{Text: word}); err != nil {
+			t.Fatalf("erase %q: %v", word, err)
+		}
+		if count, _, err := server.table.Count(t.Context(), table.Filter{Text: word}); err != nil || count != 0 {
+			t.Errorf("search for erased word %q: got %d rows and error %v, want 0 rows", word, count, err)
+		}
+		if count := countRowsWithSQL(t, db, server.table.Dir, word); count != 0 {
+			t.Errorf("SQL query for erased word %q: got %d rows, want 0", word, count)
+		}
+		assertNoFileContains(t, server.table.Dir, word)
+	}
+
+	// The second exchange of the corpus contained "München".
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.exchangeURL(rows[1]), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Cookie", "sidenote="+uiToken)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusNotFound {
+		t.Errorf("page of an erased exchange: got status %s, want 404", resp.Status)
+	}
+}
+
+// payloadCorpus returns the events of an exchange with empty payloads, of two KServe predictions, and of every response
+// in the test data of pkg/llm, in that order.
+func payloadCorpus(t *testing.T) []*cloudevents.Event {
+	t.Helper()
+	var events []*cloudevents.Event
+	timestamp := time.Now().Add(-time.Hour)
+	exchangeNumber := 0
+	addExchange := func(path, request, response string) {
+		exchangeNumber++
+		timestamp = timestamp.Add(time.Second)
+		events = append(events,
+			newEvent("request", exchangeNumber, timestamp, request, "subject", path),
+			newEvent("response", exchangeNumber, timestamp, response, "subject", path, "statuscode", "200"),
+		)
+	}
+
+	addExchange("/", `{}`, `{}`)
+	addExchange("/v1/models/m:predict",
+		`{"instances":["a letter from M\u00fcnchen"]}`,
+		`{"predictions":[{"category":"correspondence"}]}`)
+	addExchange("/v2/models/m/infer",
+		`{"inputs":[{"name":"feature","datatype":"BYTES","shape":[1],"data":["landscape"]}]}`,
+		`{"outputs":[{"name":"caption","data":["mountains"]}]}`)
+
+	const minTestDataFiles = 10
 	files, err := filepath.Glob("../../pkg/llm/testdata/*.txt")
-	if err != nil || len(files) < 10 {
-		t.Fatal(files, err)
+	if err != nil || len(files) < minTestDataFiles {
+		t.Fatalf("got test data files %v and error %v, want at least %d files", files, err, minTestDataFiles)
 	}
 	for _, file := range files {
-		requests := make(map[string]string)
-		datadriven.RunTestAny(t, file, func(_ testing.TB, d *datadriven.TestData) string {
-			switch path := d.CmdArgs[0].Key; d.Cmd {
+		lastRequests := make(map[string]string) // by path
+		datadriven.RunTestAny(t, file, func(_ testing.TB, testCase *datadriven.TestData) string {
+			path := testCase.CmdArgs[0].Key
+			switch testCase.Cmd {
 			case "request":
-				requests[path] = d.Input
+				lastRequests[path] = testCase.Input
 			case "answer":
-				add(path, requests[path], d.Input+"\n\n")
+				addExchange(path, lastRequests[path], testCase.Input+"\n\n")
 			}
-			return d.Expected
+			return testCase.Expected
 		})
 	}
 	return events
 }
 
-// TestAWordThatThePageShowsIsFoundAndErased: by the page, the commands, which ask in the same way, and SQL. After it is erased, it is
-// in no file and no answer.
-func TestAWordThatThePageShowsIsFoundAndErased(t *testing.T) {
-	s := serve(t)
-	s.add(said(t)...)
-	if err := s.Write(t.Context(), true); err != nil {
-		t.Fatal(err)
-	}
-	db, err := sql.Open("duckdb", "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	inFiles := func(word string) (rows int) {
+// assertDisplayedWordsSearchable searches for each word on the detail pages of rows. The pages of emptyRow, which has
+// no payload, show which words belong to the web UI itself.
+func assertDisplayedWordsSearchable(
+	t *testing.T, server *testServer, db *sql.DB, emptyRow *table.Exchange, rows []*table.Exchange,
+) {
+	t.Helper()
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+	displayedWords := func(row *table.Exchange) []string {
 		t.Helper()
-		if err := db.QueryRow("SELECT count(*) FROM '"+s.Dir+"/day=*/*.parquet' exchanges WHERE exchanges::VARCHAR ILIKE ?", "%"+word+"%").Scan(&rows); err != nil {
-			t.Fatal(err)
+		var words []string
+		for _, view := range detailViews {
+			b.navigate(server.exchangeURL(row) + view)
+			b.expandDetails()
+			pageText := evaluate[string](b, `document.querySelector("main").innerText`)
+			words = append(words, wordPattern.FindAllString(pageText, -1)...)
 		}
-		return rows
+		return words
 	}
 
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token))
-	words := regexp.MustCompile(`\pL{5,}`)
-	shown := func(x *table.Exchange, form string) []string {
-		t.Helper()
-		do(t, ctx, chromedp.Navigate(fmt.Sprintf("%s/exchange/%d-%s%s", s.url, x.Time, x.CorrelationID, form)))
-		return words.FindAllString(evaluate[string](t, ctx, `document.querySelectorAll("details").forEach(details => details.open = true); document.querySelector("main").innerText`), -1)
-	}
-	var all []*table.Exchange
-	for x, err := range s.Find(t.Context(), table.Filter{OldestFirst: true}) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, x)
-	}
-	// What the page says of an exchange without a word is its own, and so are some headings.
-	own, checked := append(shown(all[0], ""), shown(all[0], "?_as=raw")...), make(map[string]bool)
-	own = append(own, "Question", "Answer", "Reasoning", "earlier", "Parameters")
-	for _, x := range all[1:] {
-		for _, form := range []string{"", "?_as=raw"} {
-			for _, word := range shown(x, form) {
-				if checked[word] || slices.Contains(own, word) {
-					continue
-				}
-				checked[word] = true
-				id := map[string]string{"correlation_id": x.CorrelationID}
-				if found, _, err := s.Count(t.Context(), table.Filter{Where: id, Text: word}); err != nil || found != 1 {
-					t.Errorf("%s shows %q, and a search finds it %d times, %v", x.Path, word, found, err)
-				}
-				if inFiles(word) == 0 {
-					t.Errorf("%s shows %q, and SQL doesn't find it", x.Path, word)
-				}
+	// These labels only appear if there is a payload.
+	uiWords := append(displayedWords(emptyRow), "Question", "Answer", "Reasoning", "earlier", "Parameters")
+
+	checkedWords := make(map[string]bool)
+	for _, row := range rows {
+		for _, word := range displayedWords(row) {
+			if checkedWords[word] || slices.Contains(uiWords, word) {
+				continue
+			}
+			checkedWords[word] = true
+
+			filter := table.Filter{Where: map[string]string{"correlation_id": row.CorrelationID}, Text: word}
+			if count, _, err := server.table.Count(t.Context(), filter); err != nil || count != 1 {
+				t.Errorf("%s: search for %q: got %d rows and error %v, want 1 row", row.Path, word, count, err)
+			}
+			if countRowsWithSQL(t, db, server.table.Dir, word) == 0 {
+				t.Errorf("%s: SQL query for %q: got no rows, want at least one", row.Path, word)
 			}
 		}
-	}
-	if len(checked) < 200 {
-		t.Errorf("only %d words are checked", len(checked))
 	}
 
-	for _, word := range []string{"München", "correspondence", "Erika", "weather"} {
-		if _, err := s.Erase(t.Context(), table.Filter{Text: word}); err != nil {
-			t.Fatal(err)
-		}
-		if found, _, err := s.Count(t.Context(), table.Filter{Text: word}); err != nil || found != 0 || inFiles(word) != 0 {
-			t.Errorf("%q is erased, and there are %d, %v", word, found, err)
-		}
-		if err := filepath.WalkDir(s.Dir, func(path string, entry fs.DirEntry, err error) error {
-			if err != nil || entry.IsDir() {
-				return err
-			}
-			content, err := os.ReadFile(path)
-			if strings.Contains(string(content), word) {
-				t.Errorf("%q is still in %s", word, filepath.Base(path))
-			}
+	const minCheckedWords = 200
+	if len(checkedWords) < minCheckedWords {
+		t.Errorf("got %d distinct words, want at least %d", len(checkedWords), minCheckedWords)
+	}
+}
+
+// countRowsWithSQL counts the rows in the table's Parquet files that contain word in any column, ignoring case.
+func countRowsWithSQL(t *testing.T, db *sql.DB, tableDir, word string) int {
+	t.Helper()
+	query := "SELECT count(*) FROM '" + tableDir + "/day=*/*.parquet' exchanges WHERE exchanges::VARCHAR ILIKE ?"
+	var count int
+	if err := db.QueryRow(query, "%"+word+"%").Scan(&count); err != nil {
+		t.Fatalf("count rows containing %q: %v", word, err)
+	}
+	return count
+}
+
+// assertNoFileContains searches the raw bytes of every file below dir.
+func assertNoFileContains(t *testing.T, dir, word string) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
 			return err
-		}); err != nil {
-			t.Fatal(err)
 		}
-	}
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("%s/exchange/%d-%s", s.url, all[1].Time, all[1].CorrelationID), nil)
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if strings.Contains(string(content), word) {
+			t.Errorf("file %s still contains %q", filepath.Base(path), word)
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
-	}
-	request.Header.Set("Cookie", "sidenote="+token)
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
-	response.Body.Close()
-	if response.StatusCode != http.StatusNotFound {
-		t.Errorf("the page of an erased exchange: %s", response.Status)
 	}
 }

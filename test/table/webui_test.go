@@ -6,300 +6,361 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 )
 
-// browse opens a browser. Chromium is on the PATH, or named by CHROMIUM.
-func browse(t *testing.T) context.Context {
-	t.Helper()
-	path := os.Getenv("CHROMIUM")
-	if path == "" {
-		var err error
-		if path, err = exec.LookPath("chromium"); err != nil {
-			t.Skip("Chromium isn't installed")
-		}
-	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(path), chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
-		chromedp.WindowSize(1280, 900))
-	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox)
-	}
-	ctx, cancel := chromedp.NewExecAllocator(t.Context(), options...)
-	t.Cleanup(cancel)
-	ctx, cancel = chromedp.NewContext(ctx)
-	t.Cleanup(cancel)
-	return ctx
-}
+// TestUntrustedContentIsEscaped puts an XSS payload into bodies and attributes, and crawls the web UI. No page may
+// execute the payload, render it as HTML, or link to another origin.
+func TestUntrustedContentIsEscaped(t *testing.T) {
+	const (
+		minPages = 15
+		maxPages = 50
+	)
+	server := newTestServer(t)
+	server.addEvents(xssEvents(time.Now())...)
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
 
-func do(t *testing.T, ctx context.Context, actions ...chromedp.Action[chromedp.Void]) {
-	t.Helper()
-	if err := chromedp.Do(ctx, actions...); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// follow clicks on what leads to another page, and waits until that is there.
-func follow[S chromedp.Selectable](t *testing.T, ctx context.Context, link S) {
-	t.Helper()
-	if _, err := chromedp.RunResponse(ctx, chromedp.Click(link)); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// open opens the page that a link leads to.
-func open(t *testing.T, ctx context.Context, link string) {
-	t.Helper()
-	do(t, ctx, chromedp.Navigate(evaluate[string](t, ctx, `document.querySelector("`+link+`").href`)))
-}
-
-func evaluate[T any](t *testing.T, ctx context.Context, expression string) T {
-	t.Helper()
-	value, err := chromedp.Run(ctx, chromedp.Evaluate[T](expression))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return value
-}
-
-// emulate sends the browser a command, such as that for another colour scheme.
-func emulate[P any](t *testing.T, ctx context.Context, command cdp.Command[P, cdp.Empty], parameters P) {
-	t.Helper()
-	do(t, ctx, chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
-		_, err := cdp.Call(ctx, target, command, parameters)
-		return err
-	}))
-}
-
-// TestHostileTexts: whatever clients, models and owners write is shown as text, on each page.
-func TestHostileTexts(t *testing.T) {
-	const hostile = `</script></pre></textarea>"'><script>window.owned=1</script><img src=x onerror="window.owned=1"><b class=owned>owned</b>`
-	s := serve(t)
-	chat, _ := json.Marshal(map[string]any{"model": hostile, "messages": []any{map[string]any{"role": hostile, "content": hostile}}})
-	answer, _ := json.Marshal(map[string]any{"choices": []any{map[string]any{"message": map[string]any{"content": hostile}}}})
-	attributes := []string{"subject", "/" + hostile, "correlationid", "javascript:owned=1//" + hostile}
-	for _, name := range []string{"inferenceservicename", "namespace", "component", "revision", "clientrequestid", "team", "genairequestmodel", "genairesponsemodel", "genaifinishreasons", "statuscode", "durationms"} {
-		attributes = append(attributes, name, hostile)
-	}
-	now := time.Now()
-	s.add(event("request", 1, now, string(chat), attributes...), event("response", 1, now, string(answer), attributes...),
-		event("request", 2, now, hostile, append(attributes, "correlationid", "two")...),
-		event("failure", 2, now, hostile, append(attributes, "correlationid", "two", "omitted", hostile)...))
-
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token))
-	// The page loads some parts of the list later.
-	visited, left := make(map[string]bool), []string{s.url + "/", s.url + "/figures?_by=team", s.url + "/values/team"}
-	for len(left) > 0 && len(visited) < 50 {
-		address := left[0]
-		left = left[1:]
-		if visited[address] || !strings.HasPrefix(address, s.url) || strings.HasSuffix(address, "/request") || strings.HasSuffix(address, "/response") {
+	// No link leads to the last two URLs: they are fragments that the list page loads with JavaScript.
+	queue := []string{server.url + "/", server.url + "/figures?_by=team", server.url + "/values/team"}
+	visited := make(map[string]bool)
+	for len(queue) > 0 && len(visited) < maxPages {
+		url := queue[0]
+		queue = queue[1:]
+		isBodyDownload := strings.HasSuffix(url, "/request") || strings.HasSuffix(url, "/response")
+		if visited[url] || !strings.HasPrefix(url, server.url) || isBodyDownload {
 			continue
 		}
-		visited[address] = true
-		do(t, ctx, chromedp.Navigate(address))
-		if evaluate[bool](t, ctx, `window.owned !== undefined || document.querySelector(".owned") !== null`) {
-			t.Errorf("a text is obeyed at %s", address)
+		visited[url] = true
+
+		b.navigate(url)
+		if evaluate[bool](b, `window.owned !== undefined || document.querySelector(".owned") !== null`) {
+			t.Errorf("%s: the XSS payload was not escaped", url)
 		}
-		links := evaluate[[]string](t, ctx, `[...document.links].map(link => link.href)`)
-		for _, link := range links {
-			if !strings.HasPrefix(link, s.url) {
-				t.Errorf("a link leads to %s", link)
+
+		for _, link := range evaluate[[]string](b, `[...document.links].map(link => link.href)`) {
+			if !strings.HasPrefix(link, server.url) {
+				t.Errorf("%s: got a link to %s, want only same-origin links", url, link)
 			}
-			if strings.HasPrefix(link, s.url+"/?") { // There are very many filters.
-				left = append(left, link)
+			// Visit filtered lists last, because there are very many of them.
+			if strings.HasPrefix(link, server.url+"/?") {
+				queue = append(queue, link)
 			} else {
-				left = slices.Insert(left, 0, link)
+				queue = slices.Insert(queue, 0, link)
 			}
 		}
 	}
-	if len(visited) < 15 {
-		t.Errorf("only %d pages were visited", len(visited))
+
+	if len(visited) < minPages {
+		t.Errorf("got %d visited pages, want at least %d", len(visited), minPages)
 	}
 }
 
-// TestNewExchangesAppear without a reload: the question at once, and then its answer. Paused, the list stays.
-func TestNewExchangesAppear(t *testing.T) {
-	s := serve(t)
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token))
+// xssEvents returns a successful chat and a failure, with an XSS payload wherever a client, a model or the owner of a
+// service controls the content. If the payload takes effect, it sets window.owned or adds an element of class "owned".
+func xssEvents(now time.Time) []*cloudevents.Event {
+	const payload = `</script></pre></textarea>"'><script>window.owned=1</script>` +
+		`<img src=x onerror="window.owned=1"><b class=owned>owned</b>`
+	chatRequest, _ := json.Marshal(map[string]any{
+		"model":    payload,
+		"messages": []any{map[string]any{"role": payload, "content": payload}},
+	})
+	chatResponse, _ := json.Marshal(map[string]any{
+		"choices": []any{map[string]any{"message": map[string]any{"content": payload}}},
+	})
+
+	attributes := []string{"subject", "/" + payload, "correlationid", "javascript:owned=1//" + payload}
+	attributeNames := []string{
+		"inferenceservicename", "namespace", "component", "revision", "clientrequestid", "team",
+		"genairequestmodel", "genairesponsemodel", "genaifinishreasons", "statuscode", "durationms",
+	}
+	for _, name := range attributeNames {
+		attributes = append(attributes, name, payload)
+	}
+	secondRequestAttributes := slices.Concat(attributes, []string{"correlationid", "two"})
+	failureAttributes := slices.Concat(secondRequestAttributes, []string{"omitted", payload})
+
+	return []*cloudevents.Event{
+		newEvent("request", 1, now, string(chatRequest), attributes...),
+		newEvent("response", 1, now, string(chatResponse), attributes...),
+		newEvent("request", 2, now, payload, secondRequestAttributes...),
+		newEvent("failure", 2, now, payload, failureAttributes...),
+	}
+}
+
+// TestLiveUpdates verifies that the list shows a request and then its response without a reload, that it does not
+// change while paused, and that it loads nothing from other origins.
+func TestLiveUpdates(t *testing.T) {
+	const prompt = "Why is the sky blue?"
+	server := newTestServer(t)
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
 	now := time.Now()
-	s.add(event("request", 1, now, `{"messages":[{"role":"user","content":"Why is the sky blue?"}]}`))
-	do(t, ctx, chromedp.WaitVisible(`//a[text()="Why is the sky blue?"]`), chromedp.Focus(chromedp.CSS(".question")))
-	s.add(event("response", 1, now.Add(time.Second), `{"choices":[{"message":{"content":"Because of Rayleigh."}}]}`, "statuscode", "200"))
-	do(t, ctx, chromedp.WaitVisible(`//p[text()="Because of Rayleigh."]`))
-	if focused := evaluate[string](t, ctx, `document.activeElement.textContent`); focused != "Why is the sky blue?" {
-		t.Errorf("the focus moved to %q", focused)
+
+	server.addEvents(newEvent("request", 1, now, `{"messages":[{"role":"user","content":"`+prompt+`"}]}`))
+	b.waitVisible(`//a[text()="` + prompt + `"]`)
+	b.run(chromedp.Focus(chromedp.CSS(rowLinkSelector)))
+
+	const response = `{"choices":[{"message":{"content":"Because of Rayleigh."}}]}`
+	server.addEvents(newEvent("response", 1, now.Add(time.Second), response, "statuscode", "200"))
+	b.waitVisible(`//p[text()="Because of Rayleigh."]`)
+	if got := evaluate[string](b, `document.activeElement.textContent`); got != prompt {
+		t.Errorf("after the update: got focus on %q, want %q", got, prompt)
 	}
 
-	do(t, ctx, chromedp.Click(chromedp.ID("pause")), chromedp.WaitVisible(`//span[text()="Paused"]`))
-	s.add(event("request", 2, now, `{"prompt":"Are you there?"}`, "subject", "/v1/completions"))
-	do(t, ctx, chromedp.Sleep(3*time.Second))
-	if evaluate[bool](t, ctx, `document.body.textContent.includes("Are you there?")`) {
-		t.Error("the list changed although it was paused")
+	// Pause.
+	b.run(chromedp.Click(chromedp.ID("pause")))
+	b.waitVisible(`//span[text()="Paused"]`)
+	server.addEvents(newEvent("request", 2, now, `{"prompt":"Are you there?"}`, "subject", completionsPath))
+	b.run(chromedp.Sleep(3 * time.Second))
+	if evaluate[bool](b, `document.body.textContent.includes("Are you there?")`) {
+		t.Error("the list was updated while paused")
 	}
-	do(t, ctx, chromedp.Click(chromedp.ID("pause")), chromedp.WaitVisible(`//a[text()="Are you there?"]`))
-	for _, loaded := range evaluate[[]string](t, ctx, `performance.getEntriesByType("resource").map(entry => entry.name)`) {
-		if !strings.HasPrefix(loaded, s.url) {
-			t.Errorf("the page loads %s", loaded)
+
+	// Resume.
+	b.run(chromedp.Click(chromedp.ID("pause")))
+	b.waitVisible(`//a[text()="Are you there?"]`)
+
+	for _, url := range evaluate[[]string](b, `performance.getEntriesByType("resource").map(entry => entry.name)`) {
+		if !strings.HasPrefix(url, server.url) {
+			t.Errorf("got a request for %s, want only same-origin resources", url)
 		}
 	}
 }
 
-// TestSendAgain sends a request to another model, in a real browser: its own rules about the origin hold, too.
-func TestSendAgain(t *testing.T) {
-	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "another answer") }))
-	defer model.Close()
-	s := serve(t)
+// TestReplayForm replays a request to another model. It uses a real browser so that the browser's origin rules apply.
+func TestReplayForm(t *testing.T) {
+	replayTarget := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "another answer")
+	}))
+	defer replayTarget.Close()
+
+	server := newTestServer(t)
 	now := time.Now()
-	s.add(event("request", 1, now, `{"prompt":"One"}`, "subject", "/v1/completions"), event("response", 1, now, `{}`, "statuscode", "200"))
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token))
-	open(t, ctx, "a.question")
-	open(t, ctx, "a.button")
-	do(t, ctx, chromedp.SetValue(`//input[@name="to"]`, model.URL))
-	follow(t, ctx, `//button[text()="Send"]`)
-	do(t, ctx, chromedp.WaitVisible(`//ins[text()="another answer"]`))
+	server.addEvents(
+		newEvent("request", 1, now, `{"prompt":"One"}`, "subject", completionsPath),
+		newEvent("response", 1, now, `{}`, "statuscode", "200"),
+	)
+
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+	b.navigateToLink(rowLinkSelector)
+	b.navigateToLink("a.button")
+	b.run(chromedp.SetValue(`//input[@name="to"]`, replayTarget.URL))
+	clickAndWaitForLoad(b, `//button[text()="Send"]`)
+	b.waitVisible(`//ins[text()="another answer"]`)
 }
 
-// TestTheFilterOffersWhatExists, takes any other text, and is in the address.
-func TestTheFilterOffersWhatExists(t *testing.T) {
-	s := serve(t)
+// TestFilters verifies that a filter suggests existing values, accepts any other value, and is reflected in the URL.
+func TestFilters(t *testing.T) {
+	server := newTestServer(t)
 	now := time.Now()
 	for i, team := range []string{"risk", "risk", "search"} {
-		s.add(event("request", i+1, now, `{"prompt":"`+team+`"}`, "subject", "/v1/completions", "team", team), event("response", i+1, now, `{}`, "team", team, "statuscode", "200"))
+		server.addEvents(
+			newEvent("request", i+1, now, `{"prompt":"`+team+`"}`, "subject", completionsPath, "team", team),
+			newEvent("response", i+1, now, `{}`, "team", team, "statuscode", "200"),
+		)
 	}
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token), chromedp.Click(`//summary[text()="team"]`), chromedp.WaitVisible(`//a[starts-with(text(), "search")]`))
-	if offered := evaluate[string](t, ctx, `document.querySelector("[open] ul").innerText.replace(/\s+/g, " ")`); offered != "any risk 2 search 1" {
-		t.Errorf("the page offers %q", offered)
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+	assertQueryString := func(want string) {
+		t.Helper()
+		if got := evaluate[string](b, `location.search`); got != want {
+			t.Errorf("got query string %q, want %q", got, want)
+		}
 	}
-	follow(t, ctx, `//a[starts-with(text(), "risk")]`)
-	do(t, ctx, chromedp.WaitVisible(`//a[text()="risk"]`))
-	if address := evaluate[string](t, ctx, `location.search`); address != "?team=risk" || evaluate[bool](t, ctx, `document.querySelector("#exchanges").innerText.includes("search")`) {
-		t.Errorf("the address has %s, and the list another team", address)
+
+	// The suggestions are the existing values with their counts.
+	b.run(chromedp.Click(`//summary[text()="team"]`))
+	b.waitVisible(`//a[starts-with(text(), "search")]`)
+	got := evaluate[string](b, `document.querySelector("[open] ul").innerText.replace(/\s+/g, " ")`)
+	if want := "any risk 2 search 1"; got != want {
+		t.Errorf("got suggestions %q, want %q", got, want)
 	}
-	do(t, ctx, chromedp.Click(`//summary[starts-with(text(), "model")]`))
-	if _, err := chromedp.RunResponse(ctx, chromedp.SendKeys(`//input[@name="model"]`, "llama"+kb.Enter)); err != nil {
+
+	// Pick a suggestion.
+	clickAndWaitForLoad(b, `//a[starts-with(text(), "risk")]`)
+	b.waitVisible(`//a[text()="risk"]`)
+	assertQueryString("?team=risk")
+	if evaluate[bool](b, `document.querySelector("#exchanges").innerText.includes("search")`) {
+		t.Error("the filtered list contains an exchange of another team")
+	}
+
+	// Type a value that does not exist.
+	b.run(chromedp.Click(`//summary[starts-with(text(), "model")]`))
+	submitModel := chromedp.SendKeys(`//input[@name="model"]`, "llama"+kb.Enter)
+	if _, err := chromedp.RunResponse(b.ctx, submitModel); err != nil {
 		t.Fatal(err)
 	}
-	if address := evaluate[string](t, ctx, `location.search`); address != "?model=llama&team=risk" {
-		t.Errorf("the address has %s", address)
+	assertQueryString("?model=llama&team=risk")
+}
+
+// TestChartBarLinksToTimeRange verifies that a bar of the chart links to the exchanges in its time range, and that the
+// chart's data is also available as a table, for screen readers.
+func TestChartBarLinksToTimeRange(t *testing.T) {
+	server := newTestServer(t)
+	now := time.Now()
+	for i, age := range []time.Duration{5 * time.Hour, 5 * time.Hour, time.Minute} {
+		timestamp := now.Add(-age)
+		server.addEvents(
+			newEvent("request", i+1, timestamp, `{"prompt":"Hello"}`),
+			newEvent("failure", i+1, timestamp.Add(time.Second), `{}`, "statuscode", "503", "durationms", "400"),
+		)
+	}
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+
+	const tableToggle = `//summary[text()="As a table"]`
+	b.waitVisible(tableToggle)
+	b.run(chromedp.Click(tableToggle))
+	got := evaluate[string](b, `[...document.querySelectorAll("#figures tbody tr")]
+		.map(row => [...row.cells].slice(1, 3).map(cell => cell.innerText))
+		.join(" ")`)
+	if want := "2,2 1,1"; got != want {
+		t.Errorf("got request and failure counts %q, want %q", got, want)
+	}
+
+	clickAndWaitForLoad(b, chromedp.CSS("#figures .steps a"))
+	if got := b.rowCount(); got != 2 {
+		t.Errorf("after clicking the first bar: got %d rows, want 2", got)
 	}
 }
 
-// TestABarLeadsToItsTime, and a table has the same numbers for who sees no bars.
-func TestABarLeadsToItsTime(t *testing.T) {
-	s := serve(t)
+// TestKeyboardNavigation uses only Tab and Enter to find a failed exchange, view it raw and copy its curl command.
+func TestKeyboardNavigation(t *testing.T) {
+	server := newTestServer(t)
 	now := time.Now()
-	for i, ago := range []time.Duration{5 * time.Hour, 5 * time.Hour, time.Minute} {
-		at := now.Add(-ago)
-		s.add(event("request", i+1, at, `{"prompt":"Hello"}`), event("failure", i+1, at.Add(time.Second), `{}`, "statuscode", "503", "durationms", "400"))
+	server.addEvents(
+		newEvent("request", 1, now, `{"prompt":"One"}`),
+		newEvent("response", 1, now, `{}`, "statuscode", "200"),
+		newEvent("request", 2, now, `{"prompt":"Two"}`, "subject", completionsPath),
+		newEvent("failure", 2, now, `{}`, "statuscode", "503"),
+	)
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+
+	steps := []struct {
+		// label identifies the element to activate.
+		label string
+		// wantVisible is the XPath of an element that must then appear.
+		wantVisible string
+	}{
+		{label: "status", wantVisible: `//a[starts-with(text(), "503")]`},
+		{label: "503 1", wantVisible: `//a[text()="Clear"]`},
+		{label: "Two", wantVisible: `//h1[contains(., "503")]`},
+		{label: "Raw", wantVisible: `//a[text()="Raw" and @aria-current]`},
+		{label: "Send again", wantVisible: `//h1[text()="Send again"]`},
+		{label: "Copy", wantVisible: `//div[h2]/button[text()!="Copy"]`},
 	}
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token), chromedp.WaitVisible(`//summary[text()="As a table"]`), chromedp.Click(`//summary[text()="As a table"]`))
-	if numbers := evaluate[string](t, ctx, `[...document.querySelectorAll("#figures tbody tr")].map(row => [...row.cells].slice(1, 3).map(cell => cell.innerText)).join(" ")`); numbers != "2,2 1,1" {
-		t.Errorf("the table has %q", numbers)
-	}
-	follow(t, ctx, chromedp.CSS("#figures .steps a"))
-	if shown := evaluate[int](t, ctx, `document.querySelectorAll(".question").length`); shown != 2 {
-		t.Errorf("a bar of 2 requests leads to %d", shown)
+	for _, step := range steps {
+		tabTo(b, step.label)
+		b.pressKeys(kb.Enter)
+		b.waitVisible(step.wantVisible)
 	}
 }
 
-// TestTheKeyboardAlone finds a failure, reads it raw, and copies it.
-func TestTheKeyboardAlone(t *testing.T) {
-	s := serve(t)
-	now := time.Now()
-	s.add(event("request", 1, now, `{"prompt":"One"}`), event("response", 1, now, `{}`, "statuscode", "200"),
-		event("request", 2, now, `{"prompt":"Two"}`, "subject", "/v1/completions"), event("failure", 2, now, `{}`, "statuscode", "503"))
-	ctx := browse(t)
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token))
-	// tabTo presses the tab key until an element with a text has the focus.
-	tabTo := func(text string) {
-		t.Helper()
-		for range 60 {
-			do(t, ctx, chromedp.KeyEvent(kb.Tab))
-			if strings.TrimSpace(evaluate[string](t, ctx, `document.activeElement.name || document.activeElement.textContent`)) == text {
-				return
-			}
+// tabTo presses Tab until the focused element has the given name attribute or text.
+func tabTo(b *browser, label string) {
+	b.t.Helper()
+	const maxTabPresses = 60
+	for range maxTabPresses {
+		b.pressKeys(kb.Tab)
+		focusedLabel := evaluate[string](b, `document.activeElement.name || document.activeElement.textContent`)
+		if strings.TrimSpace(focusedLabel) == label {
+			return
 		}
-		t.Fatalf("the tab key doesn't reach %q", text)
 	}
-	tabTo("status")
-	do(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(`//a[starts-with(text(), "503")]`))
-	tabTo("503 1")
-	do(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(`//a[text()="Clear"]`))
-	tabTo("Two")
-	do(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(`//h1[contains(., "503")]`))
-	tabTo("Raw")
-	do(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(`//a[text()="Raw" and @aria-current]`))
-	tabTo("Send again")
-	do(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(`//h1[text()="Send again"]`))
-	tabTo("Copy")
-	do(t, ctx, chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(`//div[h2]/button[text()!="Copy"]`))
+	b.t.Fatalf("%q is not reachable with %d presses of Tab", label, maxTabPresses)
 }
 
-// TestTheAnswerIsInView, however long the question is, and however much there is to know.
-func TestTheAnswerIsInView(t *testing.T) {
-	s := serve(t)
-	image := "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="
-	content, _ := json.Marshal(strings.Repeat("Is this line a part of the question?\n\n", 300))
-	now := time.Now()
+// TestOutputVisibleWithoutScrolling verifies that the output of an exchange is in the viewport even if the input is
+// long and there are many tools, messages, images and attributes.
+func TestOutputVisibleWithoutScrolling(t *testing.T) {
+	const (
+		viewportWidth  = 1280
+		viewportHeight = 800
+
+		pngBase64 = `"iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="`
+	)
+	tools := strings.Repeat(`{"name":"a"},`, 50) + `{"name":"b"}`
+	history := strings.Repeat(`{"role":"assistant","content":"Before"},`, 50)
+	images := strings.Repeat(pngBase64+",", 20) + pngBase64
+	prompt, _ := json.Marshal(strings.Repeat("Is this line a part of the question?\n\n", 300))
+	request := fmt.Sprintf(`{"tools":[%s],"messages":[%s{"role":"user","content":%s,"images":[%s]}]}`,
+		tools, history, prompt, images)
+
 	attributes := []string{"statuscode", "200"}
 	for i := range 30 {
-		attributes = append(attributes, fmt.Sprint("attribute", i), "value")
+		attributes = append(attributes, fmt.Sprintf("attribute%d", i), "value")
 	}
-	s.add(event("request", 1, now, `{"tools":[`+strings.Repeat(`{"name":"a"},`, 50)+`{"name":"b"}],"messages":[`+strings.Repeat(`{"role":"assistant","content":"Before"},`, 50)+
-		`{"role":"user","content":`+string(content)+`,"images":[`+strings.Repeat(`"`+image+`",`, 20)+`"`+image+`"]}]}`),
-		event("response", 1, now, `{"choices":[{"message":{"content":"It is."}}]}`, attributes...))
-	ctx := browse(t)
-	do(t, ctx, chromedp.EmulateViewport(1280, 800), chromedp.Navigate(s.url+"/?token="+token))
-	open(t, ctx, "a.question")
-	if bottom := evaluate[float64](t, ctx, `[...document.querySelectorAll("p")].find(p => p.textContent === "It is.").getBoundingClientRect().bottom`); bottom > 800 {
-		t.Errorf("the answer ends %v pixels below the top", bottom)
+
+	server := newTestServer(t)
+	now := time.Now()
+	server.addEvents(
+		newEvent("request", 1, now, request),
+		newEvent("response", 1, now, `{"choices":[{"message":{"content":"It is."}}]}`, attributes...),
+	)
+
+	b := newBrowser(t)
+	b.run(chromedp.EmulateViewport(viewportWidth, viewportHeight))
+	b.navigate(server.loginURL())
+	b.navigateToLink(rowLinkSelector)
+
+	outputBottom := evaluate[float64](b, `[...document.querySelectorAll("p")]
+		.find(p => p.textContent === "It is.")
+		.getBoundingClientRect().bottom`)
+	if outputBottom > viewportHeight {
+		t.Errorf("got the bottom of the output at %v px, want at most %d px", outputBottom, viewportHeight)
 	}
 }
 
-// TestTimesAreInTheReadersZone, also in a list that follows new exchanges. Without scripts they are in UTC.
-func TestTimesAreInTheReadersZone(t *testing.T) {
-	s := serve(t)
-	at := time.Date(2026, 12, 20, 20, 0, 0, 0, time.UTC)
-	s.add(event("request", 1, at, `{"prompt":"One"}`, "subject", "/v1/completions"), event("response", 1, at, `{}`, "statuscode", "200"))
-	ctx := browse(t)
-	emulate(t, ctx, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Kolkata"})
-	times := func() string {
-		return evaluate[string](t, ctx, `[...document.querySelectorAll("time")].map(time => time.textContent).join()`)
+// TestTimesUseBrowserTimeZone verifies that times are shown in the browser's time zone, including those of rows that a
+// live update adds. Without JavaScript they are shown in UTC.
+func TestTimesUseBrowserTimeZone(t *testing.T) {
+	// 20:00 UTC is 1:30 in India.
+	timestamp := time.Date(2026, 12, 20, 20, 0, 0, 0, time.UTC)
+	const localTime = "1:30:00"
+
+	server := newTestServer(t)
+	server.addEvents(
+		newEvent("request", 1, timestamp, `{"prompt":"One"}`, "subject", completionsPath),
+		newEvent("response", 1, timestamp, `{}`, "statuscode", "200"),
+	)
+	b := newBrowser(t)
+	sendCommand(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Kolkata"})
+	displayedTimes := func() string {
+		return evaluate[string](b, `[...document.querySelectorAll("time")].map(time => time.textContent).join()`)
 	}
-	do(t, ctx, chromedp.Navigate(s.url+"/?token="+token), chromedp.WaitVisible(`//a[text()="One"]`))
-	s.add(event("request", 2, at, `{"prompt":"Two"}`, "subject", "/v1/completions"))
-	do(t, ctx, chromedp.WaitVisible(`//a[text()="Two"]`))
-	if list := times(); strings.Count(list, "1:30:00") != 2 || strings.Contains(list, "UTC") {
-		t.Errorf("the times of the list are %s", list)
+
+	b.navigate(server.loginURL())
+	b.waitVisible(`//a[text()="One"]`)
+	server.addEvents(newEvent("request", 2, timestamp, `{"prompt":"Two"}`, "subject", completionsPath))
+	b.waitVisible(`//a[text()="Two"]`)
+	if got := displayedTimes(); strings.Count(got, localTime) != 2 || strings.Contains(got, "UTC") {
+		t.Errorf("list: got times %q, want %s twice and none in UTC", got, localTime)
 	}
-	open(t, ctx, "a.question")
-	if one := times(); !strings.Contains(one, "1:30:00") || !strings.Contains(one, "GMT+5:30") {
-		t.Errorf("the time is %s", one)
+
+	b.navigateToLink(rowLinkSelector)
+	if got := displayedTimes(); !strings.Contains(got, localTime) || !strings.Contains(got, "GMT+5:30") {
+		t.Errorf("detail page: got times %q, want %s GMT+5:30", got, localTime)
 	}
-	emulate(t, ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
-	do(t, ctx, chromedp.Reload())
-	if one := times(); !strings.Contains(one, "20:00:00 UTC") {
-		t.Errorf("without scripts the time is %s", one)
+
+	sendCommand(b, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
+	b.run(chromedp.Reload())
+	if got := displayedTimes(); !strings.Contains(got, "20:00:00 UTC") {
+		t.Errorf("detail page without JavaScript: got times %q, want 20:00:00 UTC", got)
 	}
 }

@@ -1,0 +1,127 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/chromedp"
+)
+
+// rowLinkSelector selects the link in each row of the list of exchanges. The link's text is the exchange's input.
+const rowLinkSelector = "a.question"
+
+// browser is a headless Chromium. Its methods fail the test on error.
+type browser struct {
+	t   *testing.T
+	ctx context.Context
+}
+
+// newBrowser starts the Chromium in $CHROMIUM or on the PATH. It skips the test if there is none.
+func newBrowser(t *testing.T) *browser {
+	t.Helper()
+	path := os.Getenv("CHROMIUM")
+	if path == "" {
+		var err error
+		path, err = exec.LookPath("chromium")
+		if err != nil {
+			t.Skip("Chromium is not installed")
+		}
+	}
+
+	opts := append(chromedp.DefaultExecAllocatorOptions[:],
+		chromedp.ExecPath(path),
+		chromedp.Flag("disable-quic", true),
+		chromedp.Flag("disable-component-update", true),
+		chromedp.WindowSize(1280, 900),
+	)
+	if os.Geteuid() == 0 {
+		opts = append(opts, chromedp.NoSandbox)
+	}
+
+	allocatorCtx, cancelAllocator := chromedp.NewExecAllocator(t.Context(), opts...)
+	t.Cleanup(cancelAllocator)
+	ctx, cancel := chromedp.NewContext(allocatorCtx)
+	t.Cleanup(cancel)
+	return &browser{t: t, ctx: ctx}
+}
+
+func (b *browser) run(actions ...chromedp.Action[chromedp.Void]) {
+	b.t.Helper()
+	if err := chromedp.Do(b.ctx, actions...); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *browser) navigate(url string) {
+	b.t.Helper()
+	b.run(chromedp.Navigate(url))
+}
+
+// navigateToLink navigates to the target of the first link that matches a CSS selector.
+func (b *browser) navigateToLink(selector string) {
+	b.t.Helper()
+	b.navigate(evaluate[string](b, `document.querySelector("`+selector+`").href`))
+}
+
+// waitVisible waits until the element at an XPath is visible.
+func (b *browser) waitVisible(xpath string) {
+	b.t.Helper()
+	b.run(chromedp.WaitVisible(xpath))
+}
+
+// pressKeys presses keys one after another.
+func (b *browser) pressKeys(keys ...string) {
+	b.t.Helper()
+	for _, key := range keys {
+		b.run(chromedp.KeyEvent(key))
+	}
+}
+
+// expandDetails opens every <details> element on the page.
+func (b *browser) expandDetails() {
+	b.t.Helper()
+	evaluate[bool](b, `document.querySelectorAll("details").forEach(details => details.open = true); true`)
+}
+
+// rowCount returns the number of rows in the list of exchanges.
+func (b *browser) rowCount() int {
+	b.t.Helper()
+	return evaluate[int](b, `document.querySelectorAll("`+rowLinkSelector+`").length`)
+}
+
+// The following helpers are functions because methods cannot have type parameters.
+
+// clickAndWaitForLoad clicks an element that navigates to another page, and waits until that page has loaded.
+func clickAndWaitForLoad[S chromedp.Selectable](b *browser, selector S) {
+	b.t.Helper()
+	if _, err := chromedp.RunResponse(b.ctx, chromedp.Click(selector)); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// evaluate runs JavaScript in the page and returns the value of its last expression.
+func evaluate[T any](b *browser, script string) T {
+	b.t.Helper()
+	value, err := chromedp.Run(b.ctx, chromedp.Evaluate[T](script))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return value
+}
+
+// sendCommand sends a Chrome DevTools Protocol command, for example to emulate a color scheme.
+func sendCommand[P any](b *browser, command cdp.Command[P, cdp.Empty], params P) {
+	b.t.Helper()
+	b.run(chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
+		_, err := cdp.Call(ctx, target, command, params)
+		return err
+	}))
+}
