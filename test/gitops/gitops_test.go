@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package gitops applies Sidenote's examples as Flux does, and compares them
-// with the cluster as Flux and Argo CD do, by the libraries of both.
+// Package gitops verifies that Sidenote causes no drift in GitOps tools. It applies manifests with Flux's library, and
+// compares them with the cluster using the libraries of Flux and Argo CD.
 package gitops
 
 import (
@@ -33,28 +33,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/config"
 )
 
-// TestExample applies what the README shows.
-func TestExample(t *testing.T) {
-	c := connect(t)
-	objects := c.read(t, "samples/quickstart", "")
-	c.deploy(t, objects)
-	for _, object := range objects {
-		live := c.live(t, object)
-		if object.GetKind() == "InferenceService" && !isReady(live) {
-			t.Errorf("Flux doesn't wait for the InferenceService: %v", live.Object["status"])
-		}
-		if result, err := diff.Diff(object, live); err != nil {
-			t.Fatal(err)
-		} else if result.Modified {
-			t.Errorf("Argo CD shows a difference of %s (-live, +manifest): %s", utils.FmtUnstructured(object),
-				cmp.Diff(string(result.NormalizedLive), string(result.PredictedLive)))
-		}
-	}
-	c.unchanged(t, objects)
-	c.hasRevisions(t, 1)
-}
+// manifestNamespace is the namespace in all manifests. Each test replaces it with its own.
+const manifestNamespace = "sidenote-quickstart"
 
-const service = `
+const serviceManifests = `
 apiVersion: v1
 kind: Namespace
 metadata: {name: sidenote-quickstart, labels: {bindings.sidenote.dev/include: "true"}}
@@ -69,10 +51,12 @@ metadata: {name: my-service, namespace: sidenote-quickstart, annotations: {team:
 spec:
   template:
     spec:
-      containers: [{image: ko://github.com/sidenote-dev/sidenote/test/test_images/model, ports: [{containerPort: 8080}]}]
+      containers:
+      - image: ko://github.com/sidenote-dev/sidenote/test/test_images/model
+        ports: [{containerPort: 8080}]
 `
 
-const binding = `
+const bindingManifest = `
 apiVersion: bindings.sidenote.dev/v1alpha1
 kind: LoggerBinding
 metadata: {name: payloads, namespace: sidenote-quickstart}
@@ -82,154 +66,214 @@ spec:
   rollout: Now
 `
 
-// TestBoundService applies a Knative Service again after a binding changed it.
-func TestBoundService(t *testing.T) {
-	c := connect(t)
-	objects := c.read(t, "-", service)
-	c.deploy(t, objects)
-	// Flux takes a Knative Service without a status for ready.
-	for !isReady(c.live(t, objects[2])) {
-		time.Sleep(time.Second)
-	}
-	c.hasRevisions(t, 1)
-	c.deploy(t, c.read(t, "-", binding))
-	c.hasRevisions(t, 2)
+// TestQuickstartHasNoDrift applies samples/quickstart, which the README uses.
+func TestQuickstartHasNoDrift(t *testing.T) {
+	cluster := newTestCluster(t)
+	objects := cluster.resolveManifests(t, "samples/quickstart", "")
+	cluster.fluxApplyAndWait(t, objects)
 
 	for _, object := range objects {
-		c.force(t, object, client.FieldOwner("kubectl"))
-		// As Argo CD does with ServerSideDiff=true,IncludeMutationWebhook=true.
-		predicted := c.force(t, object, client.FieldOwner("argocd-controller"), client.DryRunAll)
-		live := c.live(t, object)
-		for _, compared := range []*unstructured.Unstructured{live, predicted} {
-			compared.SetManagedFields(nil)
-			compared.SetResourceVersion("")
+		liveObject := cluster.getLiveObject(t, object)
+		if object.GetKind() == "InferenceService" && !isReady(liveObject) {
+			t.Errorf("InferenceService after Flux's wait: got status %v, want Ready", liveObject.Object["status"])
 		}
-		if difference := cmp.Diff(live.Object, predicted.Object); difference != "" {
-			t.Errorf("Argo CD shows a difference of %s (-live, +manifest): %s", utils.FmtUnstructured(object), difference)
+
+		result, err := diff.Diff(object, liveObject)
+		if err != nil {
+			t.Fatalf("diff %s: %v", utils.FmtUnstructured(object), err)
 		}
-		if object.GetKind() == "Service" && !strings.Contains(utils.ObjectToYAML(live), "name: sidenote-agent") {
-			t.Errorf("the agent is gone: %s", utils.ObjectToYAML(live))
+		if result.Modified {
+			t.Errorf("Argo CD reports drift in %s (-live, +manifest): %s", utils.FmtUnstructured(object),
+				cmp.Diff(string(result.NormalizedLive), string(result.PredictedLive)))
 		}
 	}
-	c.unchanged(t, objects)
-	c.hasRevisions(t, 2)
+
+	cluster.assertNoFluxDrift(t, objects)
+	cluster.assertRevisionCount(t, 1)
 }
 
-// cluster is that of KUBECONFIG, with a namespace for a test.
-type cluster struct {
-	client.Client
+// TestBoundServiceHasNoDrift reapplies a Knative Service after a binding has injected the agent into it.
+func TestBoundServiceHasNoDrift(t *testing.T) {
+	cluster := newTestCluster(t)
+	objects := cluster.resolveManifests(t, "-", serviceManifests)
+	service := objects[2]
+	cluster.fluxApplyAndWait(t, objects)
+	// Flux considers a Knative Service ready while it has no status yet.
+	for !isReady(cluster.getLiveObject(t, service)) {
+		time.Sleep(time.Second)
+	}
+	cluster.assertRevisionCount(t, 1)
+
+	cluster.fluxApplyAndWait(t, cluster.resolveManifests(t, "-", bindingManifest))
+	cluster.assertRevisionCount(t, 2)
+
+	for _, object := range objects {
+		cluster.serverSideApply(t, object, client.FieldOwner("kubectl"))
+
+		// This is how Argo CD compares with ServerSideDiff=true,IncludeMutationWebhook=true.
+		dryRunObject := cluster.serverSideApply(t, object, client.FieldOwner("argocd-controller"), client.DryRunAll)
+		liveObject := cluster.getLiveObject(t, object)
+		clearVolatileMetadata(dryRunObject)
+		clearVolatileMetadata(liveObject)
+		if drift := cmp.Diff(liveObject.Object, dryRunObject.Object); drift != "" {
+			t.Errorf("Argo CD reports drift in %s (-live, +manifest): %s", utils.FmtUnstructured(object), drift)
+		}
+
+		liveYAML := utils.ObjectToYAML(liveObject)
+		if object.GetKind() == "Service" && !strings.Contains(liveYAML, "name: sidenote-agent") {
+			t.Errorf("reapplying the service removed the agent:\n%s", liveYAML)
+		}
+	}
+
+	cluster.assertNoFluxDrift(t, objects)
+	cluster.assertRevisionCount(t, 2)
+}
+
+// testCluster is the cluster in KUBECONFIG, with a namespace name that is unique to one test.
+type testCluster struct {
+	client    client.Client
 	flux      *ssa.ResourceManager
 	namespace string
 }
 
-func connect(t *testing.T) *cluster {
+// newTestCluster connects to the cluster, or skips the test if there is no cluster with Sidenote. The test's manifests
+// create the namespace. It is deleted after the test, unless the test fails.
+func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
 	if os.Getenv("KUBECONFIG") == "" {
-		t.Skip("KUBECONFIG names no cluster")
+		t.Skip("KUBECONFIG is not set")
 	}
-	config := config.GetConfigOrDie()
-	config.WarningHandler = rest.NoWarnings{}
-	kube, err := client.New(config, client.Options{})
+	restConfig := config.GetConfigOrDie()
+	restConfig.WarningHandler = rest.NoWarnings{}
+	kubeClient, err := client.New(restConfig, client.Options{})
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("create client: %v", err)
 	}
-	if _, err = kube.RESTMapper().RESTMapping(schema.GroupKind{Group: "bindings.sidenote.dev", Kind: "LoggerBinding"}); meta.IsNoMatchError(err) {
-		t.Skip("the cluster has no Sidenote")
-	} else if err != nil {
-		t.Fatal(err)
+
+	bindingKind := schema.GroupKind{Group: "bindings.sidenote.dev", Kind: "LoggerBinding"}
+	_, err = kubeClient.RESTMapper().RESTMapping(bindingKind)
+	if meta.IsNoMatchError(err) {
+		t.Skip("Sidenote is not installed in the cluster")
 	}
-	c := &cluster{Client: kube, namespace: "gitops-" + rand.String(5)}
-	c.flux = ssa.NewResourceManager(kube, polling.NewStatusPoller(kube, kube.RESTMapper(), polling.Options{}),
-		ssa.Owner{Field: "kustomize-controller", Group: "kustomize.toolkit.fluxcd.io"})
+	if err != nil {
+		t.Fatalf("look up the LoggerBinding CRD: %v", err)
+	}
+
+	poller := polling.NewStatusPoller(kubeClient, kubeClient.RESTMapper(), polling.Options{})
+	owner := ssa.Owner{Field: "kustomize-controller", Group: "kustomize.toolkit.fluxcd.io"}
+	cluster := &testCluster{
+		client:    kubeClient,
+		flux:      ssa.NewResourceManager(kubeClient, poller, owner),
+		namespace: "gitops-" + rand.String(5),
+	}
+
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the namespace %s stays for a look", c.namespace)
+			t.Logf("keeping namespace %s for debugging", cluster.namespace)
 			return
 		}
-		if err := kube.Delete(context.Background(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: c.namespace}}); err != nil {
-			t.Error(err)
+		namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: cluster.namespace}}
+		if err := kubeClient.Delete(context.Background(), namespace); err != nil {
+			t.Errorf("delete namespace %s: %v", cluster.namespace, err)
 		}
 	})
-	return c
+	return cluster
 }
 
-// read builds the images of manifests by the ko on the PATH, and puts them into
-// the test's namespace. The path - reads stdin.
-func (c *cluster) read(t *testing.T, path, stdin string) []*unstructured.Unstructured {
+// resolveManifests runs "ko resolve" and returns the objects, moved to the test's namespace and labeled as Flux does.
+// path is relative to the repository root, or "-" to read stdin.
+func (c *testCluster) resolveManifests(t *testing.T, path, stdin string) []*unstructured.Unstructured {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), "ko", "resolve", "--sbom=none", "-f", path)
-	command.Dir, command.Stdin = "../..", strings.NewReader(stdin)
-	var log bytes.Buffer
-	command.Stderr = &log
-	resolved, err := command.Output()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), "ko", "resolve", "--sbom=none", "-f", path)
+	cmd.Dir = "../.."
+	cmd.Stdin = strings.NewReader(stdin)
+	cmd.Stderr = &stderr
+	manifests, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("ko: %v: %s", err, &log)
+		t.Fatalf("ko resolve: %v: %s", err, &stderr)
 	}
-	objects, err := utils.ReadObjects(bytes.NewReader(bytes.ReplaceAll(resolved, []byte("sidenote-quickstart"), []byte(c.namespace))))
+
+	manifests = bytes.ReplaceAll(manifests, []byte(manifestNamespace), []byte(c.namespace))
+	objects, err := utils.ReadObjects(bytes.NewReader(manifests))
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("decode manifests: %v", err)
 	}
 	c.flux.SetOwnerLabels(objects, "sidenote", "flux-system")
 	return objects
 }
 
-// deploy applies objects and waits until they are ready, as Flux does.
-func (c *cluster) deploy(t *testing.T, objects []*unstructured.Unstructured) {
+// fluxApplyAndWait applies objects and waits until Flux considers them ready.
+func (c *testCluster) fluxApplyAndWait(t *testing.T, objects []*unstructured.Unstructured) {
 	t.Helper()
 	changes, err := c.flux.ApplyAllStaged(t.Context(), objects, ssa.DefaultApplyOptions())
-	if err == nil {
-		err = c.flux.WaitForSet(changes.ToObjMetadataSet(), ssa.WaitOptions{Interval: time.Second, Timeout: 5 * time.Minute})
-	}
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("apply objects: %v", err)
+	}
+	waitOptions := ssa.WaitOptions{Interval: time.Second, Timeout: 5 * time.Minute}
+	if err := c.flux.WaitForSet(changes.ToObjMetadataSet(), waitOptions); err != nil {
+		t.Fatalf("wait for objects: %v", err)
 	}
 }
 
-// unchanged applies objects again as Flux does, which must change nothing.
-func (c *cluster) unchanged(t *testing.T, objects []*unstructured.Unstructured) {
+// assertNoFluxDrift reapplies objects with Flux and verifies that it reports them as unchanged.
+func (c *testCluster) assertNoFluxDrift(t *testing.T, objects []*unstructured.Unstructured) {
 	t.Helper()
 	for _, object := range objects {
-		before := c.live(t, object)
+		before := c.getLiveObject(t, object)
 		change, err := c.flux.Apply(t.Context(), object, ssa.DefaultApplyOptions())
 		if err != nil {
-			t.Fatal(err)
+			t.Fatalf("apply %s: %v", utils.FmtUnstructured(object), err)
 		}
 		if change.Action != ssa.UnchangedAction {
-			t.Errorf("Flux: %s (-before, +after): %s", change, cmp.Diff(before, c.live(t, object)))
+			after := c.getLiveObject(t, object)
+			t.Errorf("Flux reports drift: %s (-before, +after): %s", change, cmp.Diff(before, after))
 		}
 	}
 }
 
-// force applies an object as kubectl apply --server-side --force-conflicts does.
-func (c *cluster) force(t *testing.T, object *unstructured.Unstructured, options ...client.ApplyOption) *unstructured.Unstructured {
+// serverSideApply is the equivalent of "kubectl apply --server-side --force-conflicts". It returns the API server's
+// response.
+func (c *testCluster) serverSideApply(
+	t *testing.T, object *unstructured.Unstructured, opts ...client.ApplyOption,
+) *unstructured.Unstructured {
 	t.Helper()
-	applied := object.DeepCopy()
-	if err := c.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(applied), append(options, client.ForceOwnership)...); err != nil {
-		t.Fatal(err)
+	result := object.DeepCopy()
+	opts = append(opts, client.ForceOwnership)
+	if err := c.client.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(result), opts...); err != nil {
+		t.Fatalf("apply %s: %v", utils.FmtUnstructured(object), err)
 	}
-	return applied
+	return result
 }
 
-func (c *cluster) live(t *testing.T, object *unstructured.Unstructured) *unstructured.Unstructured {
+// getLiveObject fetches the cluster's current version of an object.
+func (c *testCluster) getLiveObject(t *testing.T, object *unstructured.Unstructured) *unstructured.Unstructured {
 	t.Helper()
-	live := object.DeepCopy()
-	if err := c.Get(t.Context(), client.ObjectKeyFromObject(object), live); err != nil {
-		t.Fatal(err)
+	liveObject := object.DeepCopy()
+	if err := c.client.Get(t.Context(), client.ObjectKeyFromObject(object), liveObject); err != nil {
+		t.Fatalf("get %s: %v", utils.FmtUnstructured(object), err)
 	}
-	return live
+	return liveObject
 }
 
-// hasRevisions counts the Revisions of the test's one Knative Service.
-func (c *cluster) hasRevisions(t *testing.T, want int) {
+// assertRevisionCount counts all Revisions in the namespace. Each test has only one Knative Service.
+func (c *testCluster) assertRevisionCount(t *testing.T, want int) {
 	t.Helper()
 	revisions := &unstructured.UnstructuredList{}
-	revisions.SetGroupVersionKind(schema.GroupVersionKind{Group: "serving.knative.dev", Version: "v1", Kind: "RevisionList"})
-	if err := c.List(t.Context(), revisions, client.InNamespace(c.namespace)); err != nil {
-		t.Fatal(err)
+	revisions.SetAPIVersion("serving.knative.dev/v1")
+	revisions.SetKind("RevisionList")
+	if err := c.client.List(t.Context(), revisions, client.InNamespace(c.namespace)); err != nil {
+		t.Fatalf("list Revisions: %v", err)
 	}
 	if got := len(revisions.Items); got != want {
-		t.Errorf("%d Revisions, want %d", got, want)
+		t.Errorf("got %d Revisions, want %d", got, want)
 	}
+}
+
+// clearVolatileMetadata removes the metadata that differs between a dry run and the live object even without drift.
+func clearVolatileMetadata(object *unstructured.Unstructured) {
+	object.SetManagedFields(nil)
+	object.SetResourceVersion("")
 }
 
 func isReady(object *unstructured.Unstructured) bool {

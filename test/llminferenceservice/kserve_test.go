@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package llminferenceservice tests config/llminferenceservice with KServe's own controller.
+// Package llminferenceservice tests config/llminferenceservice. KServe's LLMInferenceService controller renders a pod
+// against a fake cluster, and the pod's containers then run as local processes.
 package llminferenceservice
 
 import (
@@ -18,8 +19,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	clientgo "k8s.io/client-go/kubernetes/fake"
-	"k8s.io/client-go/kubernetes/scheme"
+	kubefake "k8s.io/client-go/kubernetes/fake"
+	kubescheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/record"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -30,97 +31,169 @@ import (
 
 	"github.com/kserve/kserve/pkg/apis/serving/v1alpha2"
 	"github.com/kserve/kserve/pkg/controller/v1alpha2/llmisvc"
-	kserve "github.com/kserve/kserve/pkg/scheme"
+	kservescheme "github.com/kserve/kserve/pkg/scheme"
 )
 
-// pod has KServe's controller make the pod of a model, with the presets of a version of KServe. The certificates
-// that it mounts come into a folder.
-func pod(t *testing.T, version, spec string, tls bool, certificates string) *corev1.PodSpec {
+const (
+	kserveNamespace  = "kserve"
+	serviceNamespace = "team-a"
+)
+
+// renderOptions are the inputs of renderPod.
+type renderOptions struct {
+	// kserveVersion selects the KServe release whose configuration and presets are used, such as "v0.20.0".
+	kserveVersion string
+	// spec is the spec of the LLMInferenceService, in YAML flow style.
+	spec      string
+	enableTLS bool
+	// certDir is where the certificates that the pod would mount are written.
+	certDir string
+}
+
+// renderPod runs KServe's controller once for an LLMInferenceService named my-llm, and returns the spec of the pod that
+// serves its requests.
+func renderPod(t *testing.T, opts renderOptions) *corev1.PodSpec {
 	t.Helper()
-	known := runtime.NewScheme()
-	if err := scheme.AddToScheme(known); err != nil {
-		t.Fatal(err)
-	}
-	if err := kserve.AddLLMISVCAPIs(known); err != nil {
-		t.Fatal(err)
-	}
-	model := read[v1alpha2.LLMInferenceService](t, []byte(`
-metadata: {name: my-llm, namespace: team-a, uid: "1", annotations: {team: 'risk\EU'}}
-spec: `+spec))
-	config := read[corev1.ConfigMap](t, file(t, folder(t, version)+"/config/configmap/inferenceservice.yaml"))
-	config.Namespace = "kserve"
-	if tls {
-		config.Data["ingress"] = strings.Replace(config.Data["ingress"], "{", `{"enableLLMInferenceServiceTLS": true,`, 1)
-	}
-	ours := read[v1alpha2.LLMInferenceServiceConfig](t, file(t, "../../config/llminferenceservice/sidenote.yaml"))
-	objects := []client.Object{model, config, ours}
-	presets, _ := filepath.Glob(folder(t, version) + "/config/llmisvcconfig/config-*.yaml")
-	for _, preset := range presets {
-		object := read[v1alpha2.LLMInferenceServiceConfig](t, file(t, preset))
-		object.Namespace = "kserve"
-		objects = append(objects, object)
-	}
-	cluster := fake.NewClientBuilder().WithScheme(known).WithStatusSubresource(model).WithObjects(objects...).Build()
-	admit(t, cluster, ours)
-	controller := llmisvc.LLMISVCReconciler{
-		Client: cluster, Clientset: clientgo.NewClientset(config), EventRecorder: record.NewFakeRecorder(100),
-		Config: &rest.Config{Host: "127.0.0.1:1"}, // It asks there which routes it can make, when the pods are made.
-		Validator: func(ctx context.Context, merged *v1alpha2.LLMInferenceService) error {
-			_, err := new(v1alpha2.LLMInferenceServiceValidator).ValidateCreate(ctx, merged)
+	service := decodeYAML[v1alpha2.LLMInferenceService](t, []byte(`
+metadata: {name: my-llm, namespace: `+serviceNamespace+`, uid: "1", annotations: {team: 'risk\EU'}}
+spec: `+opts.spec))
+	sidenoteConfig := decodeYAML[v1alpha2.LLMInferenceServiceConfig](t,
+		readFile(t, "../../config/llminferenceservice/sidenote.yaml"))
+
+	kserveDir := downloadKServe(t, opts.kserveVersion)
+	kserveConfig := loadKServeConfig(t, kserveDir, opts.enableTLS)
+	cluster := fake.NewClientBuilder().
+		WithScheme(newScheme(t)).
+		WithStatusSubresource(service).
+		WithObjects(service, kserveConfig, sidenoteConfig).
+		WithObjects(loadPresets(t, kserveDir)...).
+		Build()
+	assertConfigAdmitted(t, cluster, sidenoteConfig)
+
+	reconciler := llmisvc.LLMISVCReconciler{
+		Client:        cluster,
+		Clientset:     kubefake.NewClientset(kserveConfig),
+		EventRecorder: record.NewFakeRecorder(100),
+		// The controller uses this unreachable server only to discover routing APIs, after it has created the workload.
+		Config: &rest.Config{Host: "127.0.0.1:1"},
+		Validator: func(ctx context.Context, mergedService *v1alpha2.LLMInferenceService) error {
+			_, err := new(v1alpha2.LLMInferenceServiceValidator).ValidateCreate(ctx, mergedService)
 			return err
 		},
 	}
-	_, err := controller.Reconcile(t.Context(), ctrl.Request{NamespacedName: client.ObjectKeyFromObject(model)})
+	request := ctrl.Request{NamespacedName: client.ObjectKeyFromObject(service)}
+	// An error only matters if there is no workload.
+	_, reconcileErr := reconciler.Reconcile(t.Context(), request)
 
-	var secret corev1.Secret
-	_ = cluster.Get(t.Context(), client.ObjectKey{Namespace: "team-a", Name: "my-llm-kserve-self-signed-certs"}, &secret)
-	for name, content := range secret.Data {
-		if err := os.WriteFile(filepath.Join(certificates, name), content, 0o600); err != nil {
-			t.Fatal(err)
-		}
+	writeCertificates(t, cluster, opts.certDir)
+	podSpec, ok := findPodSpec(t.Context(), cluster)
+	if !ok {
+		t.Fatalf("KServe created neither a Deployment nor a LeaderWorkerSet: %v", reconcileErr)
 	}
-	var deployment appsv1.Deployment
-	var set lwsapi.LeaderWorkerSet
-	if cluster.Get(t.Context(), client.ObjectKey{Namespace: "team-a", Name: "my-llm-kserve"}, &deployment) == nil {
-		return &deployment.Spec.Template.Spec
-	}
-	if cluster.Get(t.Context(), client.ObjectKey{Namespace: "team-a", Name: "my-llm-kserve-mn"}, &set) == nil {
-		return &set.Spec.LeaderWorkerTemplate.LeaderTemplate.Spec
-	}
-	t.Fatal("KServe makes no pod:", err)
-	return nil
+	return podSpec
 }
 
-// admit validates the file as KServe's webhook does.
-func admit(t *testing.T, cluster client.Client, config *v1alpha2.LLMInferenceServiceConfig) {
+func newScheme(t *testing.T) *runtime.Scheme {
 	t.Helper()
-	settings, err := llmisvc.LoadConfig(t.Context(), cluster)
-	if err != nil {
+	scheme := runtime.NewScheme()
+	if err := kubescheme.AddToScheme(scheme); err != nil {
 		t.Fatal(err)
 	}
-	webhook := v1alpha2.LLMInferenceServiceConfigValidator{
-		ConfigValidationFunc: func(_ context.Context, config *v1alpha2.LLMInferenceServiceConfig) error {
-			_, err := llmisvc.ReplaceVariables(llmisvc.LLMInferenceServiceSample(), config, settings)
-			return err
-		},
+	if err := kservescheme.AddLLMISVCAPIs(scheme); err != nil {
+		t.Fatal(err)
 	}
-	if _, err := webhook.ValidateCreate(t.Context(), config); err != nil {
-		t.Error(err)
-	}
+	return scheme
 }
 
-// folder returns where the module of a version of KServe is.
-func folder(t *testing.T, version string) string {
+// downloadKServe downloads a version of KServe's Go module and returns its directory.
+func downloadKServe(t *testing.T, version string) string {
 	t.Helper()
-	output, err := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", "github.com/kserve/kserve@"+version).Output()
+	cmd := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", "github.com/kserve/kserve@"+version)
+	output, downloadErr := cmd.Output()
+
 	var module struct{ Dir string }
-	if json.Unmarshal(output, &module) != nil || module.Dir == "" {
-		t.Fatalf("%v: %s", err, output)
+	if err := json.Unmarshal(output, &module); err != nil || module.Dir == "" {
+		t.Fatalf("download KServe %s: %v: %s", version, downloadErr, output)
 	}
 	return module.Dir
 }
 
-func file(t *testing.T, path string) []byte {
+// loadKServeConfig returns KServe's default inferenceservice-config ConfigMap.
+func loadKServeConfig(t *testing.T, kserveDir string, enableTLS bool) *corev1.ConfigMap {
+	t.Helper()
+	config := decodeYAML[corev1.ConfigMap](t, readFile(t, kserveDir+"/config/configmap/inferenceservice.yaml"))
+	config.Namespace = kserveNamespace
+	if enableTLS {
+		const tlsField = `"enableLLMInferenceServiceTLS": true,`
+		config.Data["ingress"] = strings.Replace(config.Data["ingress"], "{", "{"+tlsField, 1)
+	}
+	return config
+}
+
+// loadPresets returns the LLMInferenceServiceConfigs that KServe ships.
+func loadPresets(t *testing.T, kserveDir string) []client.Object {
+	t.Helper()
+	files, _ := filepath.Glob(kserveDir + "/config/llmisvcconfig/config-*.yaml")
+	var presets []client.Object
+	for _, file := range files {
+		preset := decodeYAML[v1alpha2.LLMInferenceServiceConfig](t, readFile(t, file))
+		preset.Namespace = kserveNamespace
+		presets = append(presets, preset)
+	}
+	return presets
+}
+
+// assertConfigAdmitted validates an LLMInferenceServiceConfig as KServe's webhook does.
+func assertConfigAdmitted(t *testing.T, cluster client.Client, config *v1alpha2.LLMInferenceServiceConfig) {
+	t.Helper()
+	controllerConfig, err := llmisvc.LoadConfig(t.Context(), cluster)
+	if err != nil {
+		t.Fatalf("load KServe's configuration: %v", err)
+	}
+
+	validator := v1alpha2.LLMInferenceServiceConfigValidator{
+		ConfigValidationFunc: func(_ context.Context, config *v1alpha2.LLMInferenceServiceConfig) error {
+			_, err := llmisvc.ReplaceVariables(llmisvc.LLMInferenceServiceSample(), config, controllerConfig)
+			return err
+		},
+	}
+	if _, err := validator.ValidateCreate(t.Context(), config); err != nil {
+		t.Errorf("KServe's webhook rejects the config: %v", err)
+	}
+}
+
+// writeCertificates writes the self-signed certificates that KServe generated, if any, to dir.
+func writeCertificates(t *testing.T, cluster client.Client, dir string) {
+	t.Helper()
+	var secret corev1.Secret
+	key := client.ObjectKey{Namespace: serviceNamespace, Name: "my-llm-kserve-self-signed-certs"}
+	if err := cluster.Get(t.Context(), key, &secret); err != nil {
+		return
+	}
+	for name, content := range secret.Data {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// findPodSpec returns the pod spec of a single-node Deployment, or of the leader of a multi-node LeaderWorkerSet.
+func findPodSpec(ctx context.Context, cluster client.Client) (*corev1.PodSpec, bool) {
+	var deployment appsv1.Deployment
+	deploymentKey := client.ObjectKey{Namespace: serviceNamespace, Name: "my-llm-kserve"}
+	if err := cluster.Get(ctx, deploymentKey, &deployment); err == nil {
+		return &deployment.Spec.Template.Spec, true
+	}
+
+	var leaderWorkerSet lwsapi.LeaderWorkerSet
+	leaderWorkerSetKey := client.ObjectKey{Namespace: serviceNamespace, Name: "my-llm-kserve-mn"}
+	if err := cluster.Get(ctx, leaderWorkerSetKey, &leaderWorkerSet); err == nil {
+		return &leaderWorkerSet.Spec.LeaderWorkerTemplate.LeaderTemplate.Spec, true
+	}
+	return nil, false
+}
+
+func readFile(t *testing.T, path string) []byte {
 	t.Helper()
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -129,11 +202,12 @@ func file(t *testing.T, path string) []byte {
 	return content
 }
 
-func read[T any](t *testing.T, content []byte) *T {
+// decodeYAML decodes YAML or JSON into a new T. Unknown fields fail the test.
+func decodeYAML[T any](t *testing.T, content []byte) *T {
 	t.Helper()
 	object := new(T)
 	if err := yaml.UnmarshalStrict(content, object); err != nil {
-		t.Fatal(err)
+		t.Fatalf("decode %T: %v", object, err)
 	}
 	return object
 }

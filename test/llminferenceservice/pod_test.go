@@ -25,112 +25,184 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// TestEveryModelHasEvents runs the containers of KServe's pods on the loopback: vLLM's with its own script, and the
-// agent's.
-func TestEveryModelHasEvents(t *testing.T) {
-	agent := filepath.Join(t.TempDir(), "agent")
-	if output, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-o", agent, "./cmd/agent").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, output)
-	}
-	const model = "baseRefs: [{name: sidenote}], model: {uri: hf://my-org/my-llm, name: my-llm}"
-	const onCPU = `, template: {containers: [{name: main,
+const (
+	agentContainerName = "sidenote-agent"
+	vllmContainerName  = "main"
+
+	// hangTimeout only stops a test that hangs. It must allow for vLLM starting on a CPU.
+	hangTimeout = 15 * time.Minute
+)
+
+var kserveVersions = []string{"v0.19.0", "v0.20.0"}
+
+// cpuTemplate configures vLLM to run on a CPU.
+const cpuTemplate = `template: {containers: [{name: main,
   args: [--host=127.0.0.1, --dtype=float32, --enforce-eager, --max-model-len=448, --kv-cache-memory-bytes=500M],
   env: [{name: VLLM_NO_USAGE_STATS, value: "1"}, {name: VLLM_HOST_IP, value: 127.0.0.1}]}]}`
-	for _, test := range []struct {
-		name, spec string
-		secure     bool
-		// port is the one of the pod that the gateway, or llm-d's sidecar, asks.
-		port string
-		// silent says that the model serves without events.
-		silent bool
-		// real is the version of KServe with which vLLM itself runs. It takes minutes to start, so the others have a stand-in.
-		real string
-	}{
-		{name: "single node", spec: model, port: "8000"},
-		{name: "prefill and decode", spec: model + ", prefill: {}", port: "8001"},
-		{name: "data parallel", spec: model + ", parallelism: {data: 2, dataLocal: 1}, worker: {containers: []}", port: "8000"},
-		{name: "arguments of the user", spec: model + ", template: {containers: [{name: main, args: [--max-model-len=4096]}]}", port: "8000"},
-		{name: "the variable of the user", spec: model + ", template: {containers: [{name: main, env: [{name: VLLM_ADDITIONAL_ARGS, value: --max-model-len=4096}]}]}", port: "8000"},
-		{
-			name: "both of the user", port: "8000", silent: true,
-			spec: model + ", template: {containers: [{name: main, args: [--seed=1], env: [{name: VLLM_ADDITIONAL_ARGS, value: --max-model-len=4096}]}]}",
-		},
-		{name: "prefill and decode with TLS", spec: model + ", prefill: {}", secure: true, port: "8001"},
-		{name: "TLS", spec: model, secure: true, port: "8000"},
-		{name: "on a CPU", spec: model + onCPU, port: "8000", real: "v0.19.0"},
-		{name: "on a CPU with TLS", spec: model + onCPU, secure: true, port: "8000", real: "v0.20.0"},
-	} {
-		for _, version := range []string{"v0.19.0", "v0.20.0"} {
-			t.Run(test.name+"/"+version, func(t *testing.T) {
-				events := new(sink)
-				broker := httptest.NewServer(events)
-				t.Cleanup(broker.Close)
-				folder := t.TempDir()
-				install(t, folder, test.real == version)
-				places := []string{
-					"http://broker-ingress.knative-eventing.svc.cluster.local", broker.URL,
-					"/etc/sidenote", folder, "/var/run/kserve/tls", folder,
-					"/mnt/models", *installed + "/vllm/chat", `"/home"`, `"` + folder + `"`,
-				}
-				ports := make(map[string]string)
-				for _, port := range []string{"8000", "8001", "8002"} {
-					ports[port] = free(t)
-					places = append(places, port, ports[port])
-				}
-				made := pod(t, version, "{"+test.spec+"}", test.secure, folder)
-				text, err := json.Marshal(made)
-				if err != nil {
-					t.Fatal(err)
-				}
-				made = read[corev1.PodSpec](t, []byte(strings.NewReplacer(places...).Replace(string(text))))
-				run(t, folder, agent, made)
 
-				address := "http://127.0.0.1:" + ports[test.port]
-				if test.secure {
-					address = strings.Replace(address, "http", "https", 1)
-				}
-				ask(t, http.MethodGet, address+"/health", "")
-				ask(t, http.MethodGet, address+"/metrics", "")
-				ask(t, http.MethodPost, address+"/v1/chat/completions", `{"model": "my-llm", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}`)
-				want := []string{`request my-llm team-a risk\EU`, `response my-llm team-a risk\EU 1`}
-				if test.silent {
-					want = nil
-					eventually(t, "the agent says that it waits", func() bool {
-						return strings.Contains(string(file(t, folder+"/sidenote-agent.log")), "the agent waits for the model")
-					})
-				}
-				eventually(t, "the events have arrived", func() bool { return len(events.all()) >= len(want) })
-				if got := events.all(); !slices.Equal(got, want) {
-					t.Errorf("got %q, want %q", got, want)
-				}
+type podTestCase struct {
+	name string
+	// extraSpec has additional fields of the LLMInferenceService's spec, in YAML flow style.
+	extraSpec string
+	enableTLS bool
+	// servingPort is the pod's port that the gateway, or llm-d's routing sidecar, sends requests to.
+	servingPort string
+	// bypassesAgent is set if vLLM itself listens on servingPort. The model then serves, but there are no events.
+	bypassesAgent bool
+	// realVLLMWith is the KServe version for which the real vLLM runs. It takes minutes to start, so all other
+	// combinations use fakeVLLM.
+	realVLLMWith string
+}
+
+// TestPodSendsEvents runs the agent and vLLM containers of KServe's pods as local processes, and verifies the events of
+// a chat completion.
+func TestPodSendsEvents(t *testing.T) {
+	agentBinary := filepath.Join(t.TempDir(), "agent")
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", "../..", "-o", agentBinary, "./cmd/agent")
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build agent: %v: %s", err, output)
+	}
+
+	const additionalArgsEnv = "env: [{name: VLLM_ADDITIONAL_ARGS, value: --max-model-len=4096}]"
+	tests := []podTestCase{
+		{
+			name:        "single node",
+			servingPort: "8000",
+		},
+		{
+			name:        "prefill and decode",
+			extraSpec:   "prefill: {}",
+			servingPort: "8001",
+		},
+		{
+			name:        "data parallel",
+			extraSpec:   "parallelism: {data: 2, dataLocal: 1}, worker: {containers: []}",
+			servingPort: "8000",
+		},
+		{
+			name:        "user sets args",
+			extraSpec:   "template: {containers: [{name: main, args: [--max-model-len=4096]}]}",
+			servingPort: "8000",
+		},
+		{
+			name:        "user sets VLLM_ADDITIONAL_ARGS",
+			extraSpec:   "template: {containers: [{name: main, " + additionalArgsEnv + "}]}",
+			servingPort: "8000",
+		},
+		{
+			// This overrides both places in which sidenote.yaml moves vLLM to another port.
+			name:          "user sets args and VLLM_ADDITIONAL_ARGS",
+			extraSpec:     "template: {containers: [{name: main, args: [--seed=1], " + additionalArgsEnv + "}]}",
+			servingPort:   "8000",
+			bypassesAgent: true,
+		},
+		{
+			name:        "prefill and decode with TLS",
+			extraSpec:   "prefill: {}",
+			enableTLS:   true,
+			servingPort: "8001",
+		},
+		{
+			name:        "TLS",
+			enableTLS:   true,
+			servingPort: "8000",
+		},
+		{
+			name:         "CPU",
+			extraSpec:    cpuTemplate,
+			servingPort:  "8000",
+			realVLLMWith: "v0.19.0",
+		},
+		{
+			name:         "CPU with TLS",
+			extraSpec:    cpuTemplate,
+			enableTLS:    true,
+			servingPort:  "8000",
+			realVLLMWith: "v0.20.0",
+		},
+	}
+	for _, tc := range tests {
+		for _, kserveVersion := range kserveVersions {
+			t.Run(tc.name+"/"+kserveVersion, func(t *testing.T) {
+				runPodTest(t, tc, kserveVersion, agentBinary)
 			})
 		}
 	}
 }
 
-// sink keeps what the events of predictions say.
-type sink struct {
-	mu   sync.Mutex
-	seen []string
-}
+func runPodTest(t *testing.T, tc podTestCase, kserveVersion, agentBinary string) {
+	sink := new(recordingSink)
+	broker := httptest.NewServer(sink)
+	t.Cleanup(broker.Close)
 
-func (s *sink) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
-	kind := strings.TrimPrefix(r.Header.Get("Ce-Type"), "io.kubeflow.serving.inference.")
-	if kind == "report" {
-		return
+	dir := t.TempDir()
+	installVLLMCommand(t, dir, tc.realVLLMWith == kserveVersion)
+
+	spec := "baseRefs: [{name: sidenote}], model: {uri: hf://my-org/my-llm, name: my-llm}"
+	if tc.extraSpec != "" {
+		spec += ", " + tc.extraSpec
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.seen = append(s.seen, strings.TrimSpace(fmt.Sprintln(kind, r.Header.Get("Ce-Source"), r.Header.Get("Ce-Namespace"), r.Header.Get("Ce-Team"), r.Header.Get("Ce-Genaioutputtokens"))))
+	podSpec := renderPod(t, renderOptions{
+		kserveVersion: kserveVersion,
+		spec:          "{" + spec + "}",
+		enableTLS:     tc.enableTLS,
+		certDir:       dir,
+	})
+	podSpec, localPorts := adaptToLocalhost(t, podSpec, dir, broker.URL)
+	startContainers(t, podSpec, dir, agentBinary)
+
+	scheme := "http"
+	if tc.enableTLS {
+		scheme = "https"
+	}
+	baseURL := scheme + "://127.0.0.1:" + localPorts[tc.servingPort]
+	sendRequest(t, http.MethodGet, baseURL+"/health", "")
+	sendRequest(t, http.MethodGet, baseURL+"/metrics", "")
+	sendRequest(t, http.MethodPost, baseURL+"/v1/chat/completions",
+		`{"model": "my-llm", "messages": [{"role": "user", "content": "Hi"}], "max_tokens": 1}`)
+
+	want := []string{`request my-llm team-a risk\EU`, `response my-llm team-a risk\EU 1`}
+	if tc.bypassesAgent {
+		want = nil
+		waitFor(t, "the agent to log that it is waiting for the model", func() bool {
+			agentLog := readFile(t, containerLogPath(dir, agentContainerName))
+			return strings.Contains(string(agentLog), "the agent waits for the model")
+		})
+	}
+	waitFor(t, "events", func() bool { return len(sink.summaries()) >= len(want) })
+	if got := sink.summaries(); !slices.Equal(got, want) {
+		t.Errorf("got events %q, want %q", got, want)
+	}
 }
 
-func (s *sink) all() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Sorted(slices.Values(s.seen))
+// adaptToLocalhost returns a copy of the pod spec that refers to the given Broker, to dir instead of its volumes, and
+// to free ports. The map translates the original ports to the new ones.
+func adaptToLocalhost(
+	t *testing.T, podSpec *corev1.PodSpec, dir, brokerURL string,
+) (*corev1.PodSpec, map[string]string) {
+	t.Helper()
+	replacements := []string{
+		"http://broker-ingress.knative-eventing.svc.cluster.local", brokerURL,
+		"/etc/sidenote", dir,
+		"/var/run/kserve/tls", dir,
+		"/mnt/models", *installDir + "/vllm/chat",
+		`"/home"`, `"` + dir + `"`,
+	}
+	localPorts := make(map[string]string)
+	for _, port := range []string{"8000", "8001", "8002"} {
+		localPorts[port] = freePort(t)
+		replacements = append(replacements, port, localPorts[port])
+	}
+
+	podJSON, err := json.Marshal(podSpec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	localJSON := strings.NewReplacer(replacements...).Replace(string(podJSON))
+	return decodeYAML[corev1.PodSpec](t, []byte(localJSON)), localPorts
 }
 
-func free(t *testing.T) string {
+func freePort(t *testing.T) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -141,70 +213,115 @@ func free(t *testing.T) string {
 	return port
 }
 
-// run runs the agent and vLLM as a pod's containers say, until the test ends.
-func run(t *testing.T, folder, agent string, pod *corev1.PodSpec) {
+// startContainers starts the pod's agent and vLLM containers as local processes, and ignores its other containers. dir
+// must contain the vllm command.
+func startContainers(t *testing.T, podSpec *corev1.PodSpec, dir, agentBinary string) {
 	t.Helper()
-	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
-		var command *exec.Cmd
+	for _, container := range slices.Concat(podSpec.InitContainers, podSpec.Containers) {
+		var cmd *exec.Cmd
 		switch container.Name {
-		case "sidenote-agent":
-			command = exec.Command(agent, append(container.Args, "--admin-port=0")...)
-		case "main":
-			line := append(container.Command, container.Args...)
-			command = exec.Command(line[0], line[1:]...)
-			command.Env = append(os.Environ(), "PATH="+folder+":"+os.Getenv("PATH"), "LWS_LEADER_ADDRESS=127.0.0.1")
-			for _, variable := range container.Env {
-				command.Env = append(command.Env, variable.Name+"="+variable.Value)
+		case agentContainerName:
+			cmd = exec.Command(agentBinary, append(container.Args, "--admin-port=0")...)
+		case vllmContainerName:
+			argv := slices.Concat(container.Command, container.Args)
+			cmd = exec.Command(argv[0], argv[1:]...)
+			cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "LWS_LEADER_ADDRESS=127.0.0.1")
+			for _, envVar := range container.Env {
+				cmd.Env = append(cmd.Env, envVar.Name+"="+envVar.Value)
 			}
 		default:
 			continue
 		}
-		log, err := os.Create(filepath.Join(folder, container.Name+".log"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		command.Stdout, command.Stderr = log, log
-		if err := command.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			_ = command.Process.Signal(syscall.SIGTERM) // vLLM ends its workers.
-			_ = command.Wait()
-			if t.Failed() {
-				t.Logf("%s:\n%s", container.Name, file(t, log.Name()))
-			}
-		})
+		startProcess(t, cmd, containerLogPath(dir, container.Name))
 	}
 }
 
-// ask asks until there is an answer.
-func ask(t *testing.T, method, address, body string) {
+func containerLogPath(dir, containerName string) string {
+	return filepath.Join(dir, containerName+".log")
+}
+
+// startProcess starts cmd with its output in logPath, and stops it after the test.
+func startProcess(t *testing.T, cmd *exec.Cmd, logPath string) {
 	t.Helper()
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
-	eventually(t, method+" "+address, func() bool {
-		request, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(body))
+	logFile, err := os.Create(logPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd.Stdout = logFile
+	cmd.Stderr = logFile
+	if err := cmd.Start(); err != nil {
+		t.Fatalf("start %s: %v", cmd.Path, err)
+	}
+
+	t.Cleanup(func() {
+		// SIGTERM lets vLLM shut down its workers.
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Wait()
+		if t.Failed() {
+			t.Logf("%s:\n%s", filepath.Base(logPath), readFile(t, logPath))
+		}
+	})
+}
+
+// recordingSink is an event sink that records a summary of every event except reports.
+type recordingSink struct {
+	mu     sync.Mutex
+	events []string
+}
+
+func (s *recordingSink) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+	kind := strings.TrimPrefix(r.Header.Get("Ce-Type"), "io.kubeflow.serving.inference.")
+	if kind == "report" {
+		return
+	}
+	summary := fmt.Sprintf("%s %s %s %s %s", kind, r.Header.Get("Ce-Source"), r.Header.Get("Ce-Namespace"),
+		r.Header.Get("Ce-Team"), r.Header.Get("Ce-Genaioutputtokens"))
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.events = append(s.events, strings.TrimSpace(summary))
+}
+
+// summaries returns "<kind> <source> <namespace> <team> [<output tokens>]" for each event, sorted.
+func (s *recordingSink) summaries() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(slices.Values(s.events))
+}
+
+// sendRequest retries a request until the server responds. The status must be 200.
+func sendRequest(t *testing.T, method, url, body string) {
+	t.Helper()
+	client := http.Client{
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true},
+	}
+	waitFor(t, "a response to "+method+" "+url, func() bool {
+		req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
-		request.Header.Set("Content-Type", "application/json")
-		response, err := client.Do(request)
+		req.Header.Set("Content-Type", "application/json")
+
+		resp, err := client.Do(req)
 		if err != nil {
 			return false
 		}
-		defer response.Body.Close()
-		if response.StatusCode != http.StatusOK {
-			t.Fatalf("%s %s: %s", method, address, response.Status)
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s %s: got status %s, want 200", method, url, resp.Status)
 		}
 		return true
 	})
 }
 
-// eventually waits until a condition holds. Its limit ends a test that hangs.
-func eventually(t *testing.T, what string, condition func() bool) {
+// waitFor polls condition until it returns true, and fails the test after hangTimeout.
+func waitFor(t *testing.T, description string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(15 * time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
+	deadline := time.Now().Add(hangTimeout)
+	for !condition() {
 		if time.Now().After(deadline) {
-			t.Fatal("not seen:", what)
+			t.Fatalf("timed out waiting for %s", description)
 		}
+		time.Sleep(10 * time.Millisecond)
 	}
 }
