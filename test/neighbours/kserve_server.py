@@ -7,7 +7,7 @@
 import socket
 import sys
 
-import flowers
+import sklearn_models as flowers
 import kserve
 from kserve.protocol.rest.server import RESTServer
 from kserve.utils.utils import get_predict_input, get_predict_response

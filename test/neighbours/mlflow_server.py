@@ -8,7 +8,7 @@ import os
 import sys
 import tempfile
 
-import flowers
+import sklearn_models as flowers
 import mlflow
 
 names, flower, _ = flowers.trained(sys.argv[1])

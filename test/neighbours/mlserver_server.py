@@ -7,7 +7,7 @@
 import asyncio
 import sys
 
-import flowers
+import sklearn_models as flowers
 from mlserver import MLModel, MLServer, ModelSettings, Settings
 from mlserver.codecs import NumpyCodec
 from mlserver.types import InferenceResponse

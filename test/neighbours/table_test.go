@@ -91,12 +91,12 @@ func TestTable(t *testing.T) {
 	}
 
 	for _, reader := range []struct{ name, program, script, module string }{
-		{"DuckDB", "python3", "read.py", "duckdb"},
-		{"ClickHouse", "python3", "read.py", "chdb"},
-		{"Polars", "python3", "read.py", "polars"},
-		{"pandas", "pandas/bin/python", "read.py", "pandas"},
-		{"Spark", "spark/bin/python", "read.py", "spark"},
-		{"hyparquet", "node", "read.mjs", "node_modules/hyparquet"},
+		{"DuckDB", "python3", "query_parquet.py", "duckdb"},
+		{"ClickHouse", "python3", "query_parquet.py", "chdb"},
+		{"Polars", "python3", "query_parquet.py", "polars"},
+		{"pandas", "pandas/bin/python", "query_parquet.py", "pandas"},
+		{"Spark", "spark/bin/python", "query_parquet.py", "spark"},
+		{"hyparquet", "node", "query_parquet.mjs", "node_modules/hyparquet"},
 	} {
 		t.Run(reader.name, func(t *testing.T) {
 			need(t, reader.module)

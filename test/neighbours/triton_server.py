@@ -12,7 +12,7 @@ from pytriton.decorators import batch
 from pytriton.model_config import ModelConfig, Tensor
 from pytriton.triton import Triton, TritonConfig
 
-import flowers
+import sklearn_models as flowers
 
 names, flower, _ = flowers.trained(sys.argv[1])
 
