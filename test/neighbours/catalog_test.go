@@ -18,67 +18,111 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestAnalysts does what docs/guides/iceberg-catalog.md says, with its files: Ada queries the table of her team in Spark, and for her that of
-// another one doesn't exist. SeaweedFS has its usual ports.
-func TestAnalysts(t *testing.T) {
-	weed, spark := need(t, "weed"), need(t, "spark/bin/spark-sql")
-	samples, err := filepath.Abs("../../samples/analysts")
+const catalogGuide = "../../docs/guides/iceberg-catalog.md"
+
+var (
+	// sparkSQLArgument matches the query in a spark-sql command line.
+	sparkSQLArgument = regexp.MustCompile(`-e '(SELECT .*)'`)
+	sqlCodeBlock     = regexp.MustCompile("(?s)```sql\n(.*?)```")
+)
+
+// TestIcebergCatalogGuide follows docs/guides/iceberg-catalog.md with the files in samples/analysts. An analyst of team
+// A can query that team's table in Spark, and cannot see team B's. Like the guide, it uses SeaweedFS's default ports.
+func TestIcebergCatalogGuide(t *testing.T) {
+	weed := requireInstalled(t, "weed")
+	sparkSQL := requireInstalled(t, "spark/bin/spark-sql")
+	samplesDir, err := filepath.Abs("../../samples/analysts")
 	if err != nil {
 		t.Fatal(err)
 	}
-	samples += "/"
-	leaves := t.TempDir() // Spark leaves files where it runs.
-	run := func(input string, environment []string, program string, arguments ...string) string {
-		t.Helper()
-		command := exec.CommandContext(t.Context(), program, arguments...)
-		command.Env, command.Stdin = append(os.Environ(), environment...), strings.NewReader(input)
-		if program == spark {
-			command.Dir = leaves
-		}
-		said, err := command.CombinedOutput()
-		t.Logf("%s %s: %v", filepath.Base(program), strings.Join(arguments, " "), err)
-		return string(said)
-	}
-	start(t, "env", "-C", t.TempDir(), weed, "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir="+t.TempDir(), "-s3.config="+samples+"identities.json")
-	get(t, "http://127.0.0.1:8181")
-	run("s3tables.bucket -create -name warehouse -account 000000000000\n", nil, weed, "shell", "-master=127.0.0.1:9333")
 
-	programs := t.TempDir()
-	for _, module := range []string{"cmd/sidenote", "cmd/sidenote-table"} {
-		if said := run("", nil, "go", "-C", "../../"+module, "build", "-o", programs, "."); said != "" {
-			t.Fatal(said)
+	// Start SeaweedFS, which provides both the bucket and the Iceberg REST catalog.
+	startProcess(t, "env", "-C", t.TempDir(), weed, "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
+		"-dir="+t.TempDir(), "-s3.config="+filepath.Join(samplesDir, "identities.json"))
+	getWithRetry(t, "http://127.0.0.1:8181")
+	runWeedShell(t, weed, "s3tables.bucket -create -name warehouse -account 000000000000")
+
+	// Start the table server, and send it the exchanges of both teams.
+	binDir := t.TempDir()
+	for _, dir := range []string{"cmd/sidenote", "cmd/sidenote-table"} {
+		build := exec.CommandContext(t.Context(), "go", "-C", "../../"+dir, "build", "-o", binDir, ".")
+		if output := runAndLog(t, build); output != "" {
+			t.Fatalf("build %s: %s", dir, output)
 		}
 	}
-	start(t, "env", "-C", t.TempDir(), "ICEBERG_CREDENTIAL=sidenote:sidenote-secret", "AWS_ACCESS_KEY_ID=sidenote", "AWS_SECRET_ACCESS_KEY=sidenote-secret",
-		programs+"/sidenote-table", "table", "--flush-interval=1s", "--listen=127.0.0.1:8080",
+	startProcess(t, "env", "-C", t.TempDir(),
+		"ICEBERG_CREDENTIAL=sidenote:sidenote-secret",
+		"AWS_ACCESS_KEY_ID=sidenote",
+		"AWS_SECRET_ACCESS_KEY=sidenote-secret",
+		filepath.Join(binDir, "sidenote-table"), "table", "--flush-interval=1s", "--listen=127.0.0.1:8080",
 		"--catalog=http://localhost:8181?warehouse=warehouse&s3.endpoint=http://localhost:8333&s3.region=us-east-1")
-	get(t, "http://127.0.0.1:8080")
-	run("", nil, programs+"/sidenote", "dev", "-f", samples+"models.yaml", "--once")
+	getWithRetry(t, "http://127.0.0.1:8080")
+	runAndLog(t, exec.CommandContext(t.Context(), filepath.Join(binDir, "sidenote"),
+		"dev", "-f", filepath.Join(samplesDir, "models.yaml"), "--once"))
 
-	// Ada gets the table as soon as it is there.
-	give := "s3tables.table -put-policy -bucket warehouse -account 000000000000 -namespace sidenote -name team_a -file " + samples + "policy.json\n"
-	agenttest.Eventually(t, "the table is there", func() bool {
-		return strings.Contains(run(give, nil, weed, "shell", "-master=127.0.0.1:9333"), "updated")
+	// Grant the analyst access. This fails until the table server has created the table.
+	putPolicy := "s3tables.table -put-policy -bucket warehouse -account 000000000000 -namespace sidenote " +
+		"-name team_a -file " + filepath.Join(samplesDir, "policy.json")
+	agenttest.Eventually(t, "team A's table in the catalog", func() bool {
+		return strings.Contains(runWeedShell(t, weed, putPolicy), "updated")
 	})
-	ask := func(query string) string {
-		return run("", []string{"SPARK_LOCAL_IP=127.0.0.1", "PATH=" + filepath.Dir(spark) + ":" + os.Getenv("PATH")}, spark, "--properties-file", samples+"spark.conf", "--conf", "spark.ui.enabled=false", "-e", query)
-	}
-	page, err := os.ReadFile("../../docs/guides/iceberg-catalog.md")
+
+	// Run the guide's queries.
+	guide, err := os.ReadFile(catalogGuide)
 	if err != nil {
 		t.Fatal(err)
 	}
-	queries := regexp.MustCompile(`-e '(SELECT .*)'`).FindAllStringSubmatch(string(page), -1)
-	if len(queries) != 2 {
-		t.Fatalf("the page has the queries %q", queries)
+	teamQueries := sparkSQLArgument.FindAllStringSubmatch(string(guide), -1)
+	if len(teamQueries) != 2 {
+		t.Fatalf("got spark-sql queries %q in %s, want 2", teamQueries, catalogGuide)
 	}
-	if got := ask(queries[0][1]); !strings.Contains(got, `{"predictions":[0.8,0.2]}`) || !strings.Contains(got, "Fetched 1 row") {
-		t.Errorf("the table of team A: %s", got)
+	failuresQuery := sqlCodeBlock.FindStringSubmatch(string(guide))[1]
+
+	tests := []struct {
+		name       string
+		query      string
+		wantOutput []string
+	}{
+		{
+			name:       "own table",
+			query:      teamQueries[0][1],
+			wantOutput: []string{`{"predictions":[0.8,0.2]}`, "Fetched 1 row"},
+		},
+		{name: "other team's table", query: teamQueries[1][1], wantOutput: []string{"TABLE_OR_VIEW_NOT_FOUND"}},
+		{name: "yesterday's failures", query: failuresQuery, wantOutput: []string{"Time taken"}},
 	}
-	if got := ask(queries[1][1]); !strings.Contains(got, "TABLE_OR_VIEW_NOT_FOUND") {
-		t.Errorf("the table of team B: %s", got)
+	sparkWorkDir := t.TempDir() // Spark writes files to its working directory.
+	for _, tc := range tests {
+		cmd := exec.CommandContext(t.Context(), sparkSQL,
+			"--properties-file", filepath.Join(samplesDir, "spark.conf"),
+			"--conf", "spark.ui.enabled=false",
+			"-e", tc.query,
+		)
+		cmd.Dir = sparkWorkDir
+		cmd.Env = append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1", "PATH="+filepath.Dir(sparkSQL)+":"+os.Getenv("PATH"))
+
+		output := runAndLog(t, cmd)
+		for _, want := range tc.wantOutput {
+			if !strings.Contains(output, want) {
+				t.Errorf("%s: got output %s, want it to contain %q", tc.name, output, want)
+			}
+		}
 	}
-	failures := regexp.MustCompile("(?s)```sql\n(.*?)```").FindStringSubmatch(string(page))[1]
-	if got := ask(failures); !strings.Contains(got, "Time taken") {
-		t.Errorf("failures of yesterday: %s", got)
-	}
+}
+
+// runWeedShell runs a command in SeaweedFS's admin shell and returns its output.
+func runWeedShell(t *testing.T, weed, command string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), weed, "shell", "-master=127.0.0.1:9333")
+	cmd.Stdin = strings.NewReader(command + "\n")
+	return runAndLog(t, cmd)
+}
+
+// runAndLog runs cmd and returns its combined output. An error is only logged, because some commands are expected to
+// fail.
+func runAndLog(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	output, err := cmd.CombinedOutput()
+	t.Logf("%s: %v", cmd, err)
+	return string(output)
 }

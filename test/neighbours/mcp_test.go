@@ -14,26 +14,35 @@ import (
 	"testing"
 )
 
-// TestTools has a real client call the tools of a real server, in the protocols of two years.
-func TestTools(t *testing.T) {
-	python, sidenote := need(t, "mcp/bin/python"), build(t, "sidenote")
+// TestMCPToolCalls runs the client and the server of the Model Context Protocol's Python SDK through the agent, with
+// the legacy and the 2026-07-28 protocol, and verifies that the tool calls are recorded.
+func TestMCPToolCalls(t *testing.T) {
+	python := requireInstalled(t, "mcp/bin/python")
+	sidenoteBinary := buildBinary(t, "sidenote")
+
 	for _, protocol := range []string{"legacy", "2026-07-28"} {
 		t.Run(protocol, func(t *testing.T) {
-			target := start(t, python, "mcp_tools.py").await(t, `(http://\S+)`)
-			page, agent := dev(t, sidenote, target)
-			for _, address := range []string{target, agent} {
-				output, err := exec.CommandContext(t.Context(), python, "mcp_tools.py", address+"/mcp", protocol).Output()
-				if err != nil || string(output) != "3 True\n" {
-					t.Fatalf("the client of %s: %v: %s", address, err, output)
+			serverURL := startPythonServer(t, python, "mcp_tools.py")
+			dev := startDev(t, sidenoteBinary, serverURL)
+
+			// The client prints the result of add(1, 2), and whether delete failed.
+			const wantOutput = "3 True\n"
+			for _, baseURL := range []string{serverURL, dev.agentURL} {
+				client := exec.CommandContext(t.Context(), python, "mcp_tools.py", baseURL+"/mcp", protocol)
+				output, err := client.Output()
+				if err != nil || string(output) != wantOutput {
+					t.Fatalf("client for %s: got output %q and error %v, want %q", baseURL, output, err, wantOutput)
 				}
 			}
-			var calls []string
-			for _, row := range find(t, sidenote, page, 2, "--where", "mcpmethod=tools/call") {
-				calls = append(calls, strings.TrimSpace(row.Metadata["genaitool"]+" "+row.ErrorType))
+
+			wantCalls := []string{"add", "delete tool_error"}
+			var gotCalls []string
+			for _, row := range dev.waitForRows(t, len(wantCalls), "--where", "mcpmethod=tools/call") {
+				gotCalls = append(gotCalls, strings.TrimSpace(row.Metadata["genaitool"]+" "+row.ErrorType))
 			}
-			slices.Sort(calls)
-			if !slices.Equal(calls, []string{"add", "delete tool_error"}) {
-				t.Errorf("the table has %q", calls)
+			slices.Sort(gotCalls)
+			if !slices.Equal(gotCalls, wantCalls) {
+				t.Errorf("got tool calls %q, want %q", gotCalls, wantCalls)
 			}
 		})
 	}

@@ -1,31 +1,44 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Serves a model of scikit-learn with MLServer: mlserver_server.py first|same|other
-# It prints its address.
+"""Serves a scikit-learn model with MLServer, and prints its URL.
+
+Usage: mlserver_server.py baseline|equivalent|different
+"""
 
 import asyncio
 import sys
 
-import sklearn_models as flowers
 from mlserver import MLModel, MLServer, ModelSettings, Settings
 from mlserver.codecs import NumpyCodec
 from mlserver.types import InferenceResponse
 
-names, flower, _ = flowers.trained(sys.argv[1])
+import sklearn_models
+
+classifier = sklearn_models.train_iris_classifier(sys.argv[1])
+http_port, grpc_port, metrics_port = sklearn_models.free_ports(3)
 
 
-class Flower(MLModel):
+class IrisModel(MLModel):
     async def load(self):
-        print("http://127.0.0.1:%d" % http, flush=True)
+        print(f"http://127.0.0.1:{http_port}", flush=True)
         return True
 
     async def predict(self, request):
-        x = self.decode(request.inputs[0], default_codec=NumpyCodec)
-        outputs = {"class": flower.predict(x), "probabilities": flower.predict_proba(x)}
-        return InferenceResponse(model_name=self.name, outputs=[NumpyCodec.encode_output(name, data) for name, data in outputs.items()])
+        features = self.decode(request.inputs[0], default_codec=NumpyCodec)
+        outputs = [
+            NumpyCodec.encode_output("class", classifier.predict(features)),
+            NumpyCodec.encode_output("probabilities", classifier.predict_proba(features)),
+        ]
+        return InferenceResponse(model_name=self.name, outputs=outputs)
 
 
-http, grpc, metrics = flowers.free_ports(3)
-server = MLServer(Settings(host="127.0.0.1", http_port=http, grpc_port=grpc, metrics_port=metrics, parallel_workers=0))
-asyncio.run(server.start([ModelSettings(name="flower", implementation=Flower)]))
+settings = Settings(
+    host="127.0.0.1",
+    http_port=http_port,
+    grpc_port=grpc_port,
+    metrics_port=metrics_port,
+    parallel_workers=0,
+)
+server = MLServer(settings)
+asyncio.run(server.start([ModelSettings(name="iris", implementation=IrisModel)]))

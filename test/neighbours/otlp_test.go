@@ -17,8 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// jaeger is the least that Jaeger needs, with the ports for spans and for queries.
-const jaeger = `--config=yaml:
+// jaegerConfigFormat is a minimal Jaeger configuration. Its two verbs are the OTLP port and the query port.
+const jaegerConfigFormat = `
 service:
   extensions: [jaeger_storage, jaeger_query]
   pipelines: {traces: {receivers: [otlp], exporters: [jaeger_storage_exporter]}}
@@ -29,54 +29,84 @@ extensions:
   jaeger_storage: {backends: {memory: {memory: {max_traces: 100}}}}
   jaeger_query: {storage: {traces: memory}, http: {endpoint: "127.0.0.1:%s"}, grpc: {endpoint: "127.0.0.1:0"}}`
 
-// TestSpans asks backends what they have made of the spans of a chat and of a failure.
-func TestSpans(t *testing.T) {
-	python, sidenote := need(t, "llama/bin/python"), build(t, "sidenote")
-	model := start(t, python, "llama_server.py", "chat", "first").await(t, `(http://\S+)`)
-	// check takes what the backend must have in a list of spans, by the paths of gjson.
-	check := func(t *testing.T, receiver, list string, want map[string]string) {
+// TestOTLPExport exports the spans of a chat and of a failed request to real trace backends, and verifies how each
+// backend interprets them.
+func TestOTLPExport(t *testing.T) {
+	python := requireInstalled(t, "llama/bin/python")
+	sidenoteBinary := buildBinary(t, "sidenote")
+	modelURL := startPythonServer(t, python, "llama_server.py", "chat", baselineModel)
+
+	// exportSpans sends both requests, waits until the backend lists their spans at queryURL, and returns that JSON.
+	exportSpans := func(t *testing.T, otlpPort, queryURL string) string {
 		t.Helper()
-		get(t, list)
-		_, agent := dev(t, sidenote, model, "--otlp=http://127.0.0.1:"+receiver, "--otlp-content", "--metadata=team=risk")
-		ask(t, agent, "chat", chats["stream"])
-		ask(t, agent, "failure", prediction{path: "/v1/chat/completions", body: "{}"})
-		agenttest.Eventually(t, "the backend has both spans", func() bool { return gjson.Get(get(t, list), "data.#").Int() == 2 })
-		spans := get(t, list)
-		for path, part := range want {
-			if got := gjson.Get(spans, path).String(); !strings.Contains(got, part) {
-				t.Errorf("%s is %q, want %q in %s", path, got, part, spans)
-			}
-		}
+		getWithRetry(t, queryURL) // Wait for the backend to start.
+		dev := startDev(t, sidenoteBinary, modelURL,
+			"--otlp=http://127.0.0.1:"+otlpPort, "--otlp-content", "--metadata=team=risk")
+
+		sendRequest(t, dev.agentURL, "chat", chatCases["chat-stream"].request)
+		sendRequest(t, dev.agentURL, "failure", modelRequest{path: chatPath, body: "{}"})
+
+		agenttest.Eventually(t, "both spans in the backend", func() bool { return countResults(t, queryURL) == 2 })
+		return getWithRetry(t, queryURL)
 	}
+
 	t.Run("Phoenix", func(t *testing.T) {
 		port := freePort(t)
-		start(t, need(t, "phoenix/bin/python"), "phoenix_server.py", port, t.TempDir())
-		const chat = `data.#(status_code!="ERROR").`
-		check(t, port, "http://127.0.0.1:"+port+"/v1/projects/default/spans", map[string]string{
-			chat + "span_kind": "LLM",
-			chat + `attributes.llm\.token_count\.completion`:              "12",
-			chat + `attributes.llm\.input_messages\.0\.message\.content`:  "The capital of France is",
-			chat + `attributes.llm\.output_messages\.0\.message\.content`: "The capital of France",
-			chat + `attributes.sidenote\.team`:                            "risk",
-			`data.#(status_code="ERROR").attributes.error\.type`:          "invalid_request_error",
+		startProcess(t, requireInstalled(t, "phoenix/bin/python"), "phoenix_server.py", port, t.TempDir())
+		spans := exportSpans(t, port, "http://127.0.0.1:"+port+"/v1/projects/default/spans")
+
+		const (
+			chatSpan    = `data.#(status_code!="ERROR").`
+			failureSpan = `data.#(status_code="ERROR").`
+		)
+		assertJSONContains(t, spans, map[string]string{
+			chatSpan + "span_kind":                                            "LLM",
+			chatSpan + `attributes.llm\.token_count\.completion`:              "12",
+			chatSpan + `attributes.llm\.input_messages\.0\.message\.content`:  "The capital of France is",
+			chatSpan + `attributes.llm\.output_messages\.0\.message\.content`: capitalOutput,
+			chatSpan + `attributes.sidenote\.team`:                            "risk",
+			failureSpan + `attributes.error\.type`:                            "invalid_request_error",
 		})
 	})
+
 	t.Run("Jaeger", func(t *testing.T) {
-		receiver, port := freePort(t), freePort(t)
-		start(t, need(t, "jaeger"), fmt.Sprintf(jaeger, receiver, port))
-		list := "http://127.0.0.1:" + port + "/api/traces?service=model"
-		const tags = `data.#.spans.0.tags|@flatten|`
-		check(t, receiver, list, map[string]string{
-			tags + `#(key="gen_ai.usage.output_tokens").value`: "12",
-			tags + `#(key="gen_ai.output.messages").value`:     "The capital of France",
-			tags + `#(key="sidenote.team").value`:              "risk",
-			tags + `#(key="error").value`:                      "true",
+		otlpPort := freePort(t)
+		queryPort := freePort(t)
+		config := fmt.Sprintf(jaegerConfigFormat, otlpPort, queryPort)
+		startProcess(t, requireInstalled(t, "jaeger"), "--config=yaml:"+config)
+		queryURL := "http://127.0.0.1:" + queryPort + "/api/traces?service=model"
+		traces := exportSpans(t, otlpPort, queryURL)
+
+		const allTags = `data.#.spans.0.tags|@flatten|`
+		assertJSONContains(t, traces, map[string]string{
+			allTags + `#(key="gen_ai.usage.output_tokens").value`: "12",
+			allTags + `#(key="gen_ai.output.messages").value`:     capitalOutput,
+			allTags + `#(key="sidenote.team").value`:              "risk",
+			allTags + `#(key="error").value`:                      "true",
 		})
-		// docs/guides/brokers.md says how to find failures.
-		for tag, want := range map[string]int64{"error:true": 0, "http.response.status_code:400": 1} {
-			if got := gjson.Get(get(t, list+"&tag="+tag), "data.#").Int(); got != want {
-				t.Errorf("%s finds %d traces, want %d", tag, got, want)
+
+		// docs/guides/brokers.md relies on this: a search finds failures by status code, but not by the error tag.
+		wantCounts := map[string]int64{"error:true": 0, "http.response.status_code:400": 1}
+		for tag, want := range wantCounts {
+			if got := countResults(t, queryURL+"&tag="+tag); got != want {
+				t.Errorf("search for tag %s: got %d traces, want %d", tag, got, want)
 			}
 		}
 	})
+}
+
+// countResults returns the length of the "data" array in a response from Phoenix or Jaeger.
+func countResults(t *testing.T, queryURL string) int64 {
+	t.Helper()
+	return gjson.Get(getWithRetry(t, queryURL), "data.#").Int()
+}
+
+// assertJSONContains verifies that the value at each gjson path in want contains the given substring.
+func assertJSONContains(t *testing.T, document string, want map[string]string) {
+	t.Helper()
+	for path, substring := range want {
+		if got := gjson.Get(document, path).String(); !strings.Contains(got, substring) {
+			t.Errorf("%s: got %q, want it to contain %q\n%s", path, got, substring, document)
+		}
+	}
 }

@@ -1,27 +1,38 @@
 // Copyright 2026 The Sidenote Authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Asks hyparquet about a folder with Parquet files: read.mjs hyparquet FOLDER FILTER...
-// It prints the correlation ids of each answer on a line.
+// Queries the Parquet files of an inference table with hyparquet.
+//
+// Usage: query_parquet.mjs ENGINE TABLE_DIR FILTER...
+//
+// ENGINE is ignored: it only gives this script the same arguments as query_parquet.py. Each FILTER is a JavaScript
+// expression. For each one, the script prints the sorted correlation IDs of the matching rows on one line.
 
 import { asyncBufferFromFile, parquetQuery } from 'hyparquet'
 import { compressors } from 'hyparquet-compressors'
 import { readdirSync } from 'node:fs'
 
-const [, folder, ...filters] = process.argv.slice(2)
-const files = readdirSync(folder, { recursive: true }).filter((name) => name.endsWith('.parquet'))
+const [, tableDir, ...filterExpressions] = process.argv.slice(2)
+const fileNames = readdirSync(tableDir, { recursive: true }).filter((name) => name.endsWith('.parquet'))
 
-for (const filter of filters) {
-  const ids = []
-  for (const name of files) {
-    const file = await asyncBufferFromFile(`${folder}/${name}`)
-    try {
-      const rows = await parquetQuery({ file, compressors, filter: eval(`(${filter})`), useOffsetIndex: true })
-      ids.push(...rows.map((row) => row.correlation_id))
-    } catch (error) {
-      // A file may be older than a column.
-      if (!error.message.includes('columns not found')) throw error
+async function queryFile(fileName, filter) {
+  const file = await asyncBufferFromFile(`${tableDir}/${fileName}`)
+  try {
+    return await parquetQuery({ file, compressors, filter, useOffsetIndex: true })
+  } catch (error) {
+    // A file with an older schema may lack a column of the filter.
+    if (error.message.includes('columns not found')) {
+      return []
     }
+    throw error
   }
-  console.log(ids.sort().join(' '))
+}
+
+for (const expression of filterExpressions) {
+  const correlationIds = []
+  for (const fileName of fileNames) {
+    const rows = await queryFile(fileName, eval(`(${expression})`))
+    correlationIds.push(...rows.map((row) => row.correlation_id))
+  }
+  console.log(correlationIds.sort().join(' '))
 }

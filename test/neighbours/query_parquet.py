@@ -1,46 +1,88 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Asks DuckDB, ClickHouse, Polars, pandas or Spark about a folder with Parquet files: read.py READER FOLDER QUERY...
-# It prints the values of each answer on a line.
+"""Runs SQL queries over the Parquet files of an inference table, which they see as the view "exchanges".
+
+Usage: query_parquet.py duckdb|chdb|polars|pandas|spark TABLE_DIR QUERY...
+
+For each query, it prints all values of the result on one line.
+"""
 
 import glob
 import sys
 
-reader, folder, *queries = sys.argv[1:]
-files = folder + "/day=*/*.parquet"
-if reader == "duckdb":
+engine, table_dir, *queries = sys.argv[1:]
+file_pattern = table_dir + "/day=*/*.parquet"
+
+# Each open_* function returns a function that runs a query and returns its rows. The engines are imported inside them,
+# because they are installed in different environments.
+
+
+def open_duckdb():
     import duckdb
 
-    duckdb.execute(f"SET TimeZone = 'UTC'; CREATE VIEW exchanges AS FROM read_parquet('{files}', union_by_name = true)")
-    ask = lambda query: duckdb.execute(query).fetchall()
-elif reader == "chdb":
+    duckdb.execute("SET TimeZone = 'UTC'")
+    duckdb.execute(f"CREATE VIEW exchanges AS FROM read_parquet('{file_pattern}', union_by_name = true)")
+    return lambda query: duckdb.execute(query).fetchall()
+
+
+def open_clickhouse():
     from chdb.dbapi import connect
 
-    clickhouse = connect().cursor()
-    clickhouse.execute(f"CREATE VIEW exchanges AS SELECT * FROM file('{files}') SETTINGS schema_inference_mode = 'union'")
-    ask = lambda query: clickhouse.execute(query) and clickhouse.fetchall()
-elif reader == "polars":
+    cursor = connect().cursor()
+    cursor.execute(
+        f"CREATE VIEW exchanges AS SELECT * FROM file('{file_pattern}') SETTINGS schema_inference_mode = 'union'"
+    )
+
+    def run_query(query):
+        row_count = cursor.execute(query)
+        return cursor.fetchall() if row_count else []
+
+    return run_query
+
+
+def open_polars():
     import polars
 
-    exchanges = polars.concat([polars.scan_parquet(file) for file in sorted(glob.glob(files))], how="diagonal")
-    ask = lambda query: polars.SQLContext(exchanges=exchanges).execute(query).collect().rows()
-elif reader == "pandas":
+    frames = [polars.scan_parquet(path) for path in sorted(glob.glob(file_pattern))]
+    exchanges = polars.concat(frames, how="diagonal")
+    return lambda query: polars.SQLContext(exchanges=exchanges).execute(query).collect().rows()
+
+
+def open_pandas():
     import sqlite3
 
     import pandas
 
-    # pandas has no SQL, so SQLite asks what it has read.
-    exchanges = pandas.concat(map(pandas.read_parquet, glob.glob(files)))
+    # pandas has no SQL, so the data frame that it has read is queried through SQLite.
+    exchanges = pandas.concat(map(pandas.read_parquet, glob.glob(file_pattern)))
     database = sqlite3.connect(":memory:")
     exchanges.assign(metadata=exchanges.metadata.map(str)).to_sql("exchanges", database)
-    ask = lambda query: database.execute(query).fetchall()
-elif reader == "spark":
+    return lambda query: database.execute(query).fetchall()
+
+
+def open_spark():
     from pyspark.sql import SparkSession
 
-    spark = SparkSession.builder.config(map={"spark.sql.session.timeZone": "UTC", "spark.ui.enabled": False, "spark.driver.host": "127.0.0.1"}).getOrCreate()
-    spark.read.parquet(folder, mergeSchema=True).createTempView("exchanges")
-    ask = lambda query: spark.sql(query).collect()
+    config = {
+        "spark.sql.session.timeZone": "UTC",
+        "spark.ui.enabled": False,
+        "spark.driver.host": "127.0.0.1",
+    }
+    spark = SparkSession.builder.config(map=config).getOrCreate()
+    spark.read.parquet(table_dir, mergeSchema=True).createTempView("exchanges")
+    return lambda query: spark.sql(query).collect()
 
+
+ENGINES = {
+    "duckdb": open_duckdb,
+    "chdb": open_clickhouse,
+    "polars": open_polars,
+    "pandas": open_pandas,
+    "spark": open_spark,
+}
+
+run_query = ENGINES[engine]()
 for query in queries:
-    print(*(value for row in ask(query) or () for value in row))
+    rows = run_query(query) or []
+    print(*(value for row in rows for value in row))

@@ -5,14 +5,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package neighbours tests Sidenote with programs of others.
 package neighbours
 
 import (
-	"errors"
-	"flag"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -22,61 +20,237 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-var installed = flag.String("installed", "", "absolute path of the `folder` with what install.sh installed")
-
-// question is one about the table. hyparquet takes a filter in the place of SQL, if there is one.
-type question struct{ sql, filter, want string }
-
-var questions = []question{
-	{"SELECT correlation_id FROM exchanges ORDER BY 1", "{}", "chat error image kserve long older stream"},
-	{"SELECT correlation_id FROM exchanges WHERE input = 'Grüße'", "{input: 'Grüße'}", "chat"},
-	{"SELECT correlation_id FROM exchanges WHERE output = '你好 🎉'", "{output: '你好 🎉'}", "stream"},
-	{"SELECT correlation_id FROM exchanges WHERE output IN ('overloaded', '[4]') ORDER BY 1", "{output: {$in: ['overloaded', '[4]']}}", "error kserve"},
-	{"SELECT correlation_id FROM exchanges WHERE request = '[1]' ORDER BY 1", "{request: '[1]'}", "error older"},
-	{"SELECT correlation_id FROM exchanges WHERE response > 'data:' ORDER BY 1", "{response: {$gt: 'data:'}}", "chat error stream"},
-	{"SELECT correlation_id FROM exchanges WHERE request LIKE '%the end'", "", "long"},
-	{"SELECT correlation_id FROM exchanges WHERE request_binary IS NOT NULL", "{request_binary: {$ne: null}}", "image"},
-	{"SELECT correlation_id FROM exchanges WHERE status IS NULL ORDER BY 1", "{status: null}", "kserve"},
-	{"SELECT correlation_id FROM exchanges WHERE failed", "{failed: true}", "error"},
-	{
-		"SELECT correlation_id FROM exchanges WHERE time >= '2026-12-21 15:00:00' AND time < '2026-12-21 17:00:00' ORDER BY 1",
-		"{time: {$gte: new Date('2026-12-21T15:00Z'), $lt: new Date('2026-12-21T17:00Z')}}", "error stream",
-	},
-	{"SELECT count(*) AS n FROM exchanges GROUP BY metadata ORDER BY n", "", "1 1 5"},
+// parquetQuery is a query over the inference table's Parquet files.
+type parquetQuery struct {
+	sql string
+	// filter is the equivalent hyparquet filter, or empty if there is none.
+	filter string
+	// want is all values of the result, separated by spaces.
+	want string
 }
 
-// TestTable asks several readers the same questions about the same files.
-func TestTable(t *testing.T) {
-	need(t, "")
-	const chat = "/v1/chat/completions"
-	no, yes := false, true
+var parquetQueries = []parquetQuery{
+	{
+		sql:    "SELECT correlation_id FROM exchanges ORDER BY 1",
+		filter: "{}",
+		want:   "chat error image kserve long older stream",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE input = 'Grüße'",
+		filter: "{input: 'Grüße'}",
+		want:   "chat",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE output = '你好 🎉'",
+		filter: "{output: '你好 🎉'}",
+		want:   "stream",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE output IN ('overloaded', '[4]') ORDER BY 1",
+		filter: "{output: {$in: ['overloaded', '[4]']}}",
+		want:   "error kserve",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE request = '[1]' ORDER BY 1",
+		filter: "{request: '[1]'}",
+		want:   "error older",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE response > 'data:' ORDER BY 1",
+		filter: "{response: {$gt: 'data:'}}",
+		want:   "chat error stream",
+	},
+	{
+		sql:  "SELECT correlation_id FROM exchanges WHERE request LIKE '%the end'",
+		want: "long",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE request_binary IS NOT NULL",
+		filter: "{request_binary: {$ne: null}}",
+		want:   "image",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE status IS NULL ORDER BY 1",
+		filter: "{status: null}",
+		want:   "kserve",
+	},
+	{
+		sql:    "SELECT correlation_id FROM exchanges WHERE failed",
+		filter: "{failed: true}",
+		want:   "error",
+	},
+	{
+		sql: "SELECT correlation_id FROM exchanges " +
+			"WHERE time >= '2026-12-21 15:00:00' AND time < '2026-12-21 17:00:00' ORDER BY 1",
+		filter: "{time: {$gte: new Date('2026-12-21T15:00Z'), $lt: new Date('2026-12-21T17:00Z')}}",
+		want:   "error stream",
+	},
+	{
+		sql:  "SELECT count(*) AS n FROM exchanges GROUP BY metadata ORDER BY n",
+		want: "1 1 5",
+	},
+}
+
+// queryEngine describes how to run a third-party Parquet reader.
+type queryEngine struct {
+	name string
+	// interpreter is on the PATH, or relative to the installation directory.
+	interpreter string
+	// module is the engine's path in the installation directory. It is also the script's first argument.
+	module string
+	// usesFilters is set for hyparquet, which runs query_parquet.mjs with filters. The other engines run
+	// query_parquet.py with SQL.
+	usesFilters bool
+}
+
+// TestQueryEngines verifies that several query engines return the same results for the inference table's files.
+func TestQueryEngines(t *testing.T) {
+	requireInstallDir(t)
+	tableDir := t.TempDir()
+	writeSampleRows(t, tableDir)
+	writeOlderSchemaFile(t, tableDir)
+
+	engines := []queryEngine{
+		{name: "DuckDB", interpreter: "python3", module: "duckdb"},
+		{name: "ClickHouse", interpreter: "python3", module: "chdb"},
+		{name: "Polars", interpreter: "python3", module: "polars"},
+		{name: "pandas", interpreter: "pandas/bin/python", module: "pandas"},
+		{name: "Spark", interpreter: "spark/bin/python", module: "spark"},
+		{name: "hyparquet", interpreter: "node", module: "node_modules/hyparquet", usesFilters: true},
+	}
+	for _, engine := range engines {
+		t.Run(engine.name, func(t *testing.T) {
+			requireInstalled(t, engine.module)
+
+			var queries, want []string
+			for _, query := range parquetQueries {
+				statement := query.sql
+				if engine.usesFilters {
+					statement = query.filter
+				}
+				if statement != "" {
+					queries = append(queries, statement)
+					want = append(want, query.want)
+				}
+			}
+
+			got := engine.run(t, tableDir, queries)
+			if len(got) != len(want) {
+				t.Fatalf("got %d results, want %d", len(got), len(want))
+			}
+			for i, query := range queries {
+				if got[i] != want[i] {
+					t.Errorf("%s\ngot  %s\nwant %s", query, got[i], want[i])
+				}
+			}
+		})
+	}
+}
+
+// run runs queries over the files in tableDir and returns one line of output for each.
+func (e queryEngine) run(t *testing.T, tableDir string, queries []string) []string {
+	t.Helper()
+	scriptName := "query_parquet.py"
+	if e.usesFilters {
+		scriptName = "query_parquet.mjs"
+	}
+	script, err := os.Open(scriptName)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer script.Close()
+
+	// When the script comes from stdin, both Python and Node.js resolve modules from the working directory.
+	cmd := exec.CommandContext(t.Context(), e.interpreter, append([]string{"-", e.module, tableDir}, queries...)...)
+	cmd.Dir = *installDir
+	cmd.Stdin = script
+	cmd.Stderr = os.Stderr
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("run %s: %v", scriptName, err)
+	}
+	return strings.Split(strings.TrimSuffix(string(output), "\n"), "\n")
+}
+
+// writeSampleRows writes six rows, one hour apart, starting at 2026-12-21 14:00 UTC.
+func writeSampleRows(t *testing.T, tableDir string) {
+	t.Helper()
 	metadata := map[string]string{"team": "risk", "tier": "gold", "region": "eu", "project": "letters", "stage": "test"}
 	rows := []*table.Exchange{
-		{CorrelationID: "chat", Path: chat, Status: 200, Failed: &no, Metadata: metadata, Request: `{"messages":[{"role":"user","content":"Grüße"}]}`, Response: `{}`},
-		{CorrelationID: "error", Status: 503, Failed: &yes, Metadata: metadata, Request: "[1]", Response: "overloaded"},
-		{CorrelationID: "stream", Path: chat, Status: 200, Failed: &no, Metadata: metadata, Request: `{"messages":[]}`, Response: "data: {\"choices\":[{\"delta\":{\"content\":\"你好 \"}}]}\n\n" +
-			"data: {\"choices\":[{\"delta\":{\"content\":\"🎉\"}}]}\n\ndata: [DONE]\n\n"},
-		{CorrelationID: "long", Status: 200, Failed: &no, Metadata: metadata, Request: strings.Repeat("long ", 1<<20) + "the end", Response: "[2]"},
-		{CorrelationID: "image", Status: 200, Failed: &no, Metadata: metadata, RequestBinary: []byte("\xff\xd8\xff\xe0"), Response: "[3]"},
-		// KServe's logger says no more.
-		{CorrelationID: "kserve", Request: "[4]", Response: "[4]"},
+		{
+			CorrelationID: "chat",
+			Path:          chatPath,
+			Status:        200,
+			Failed:        new(false),
+			Metadata:      metadata,
+			Request:       `{"messages":[{"role":"user","content":"Grüße"}]}`,
+			Response:      `{}`,
+		},
+		{
+			CorrelationID: "error",
+			Status:        503,
+			Failed:        new(true),
+			Metadata:      metadata,
+			Request:       "[1]",
+			Response:      "overloaded",
+		},
+		{
+			CorrelationID: "stream",
+			Path:          chatPath,
+			Status:        200,
+			Failed:        new(false),
+			Metadata:      metadata,
+			Request:       `{"messages":[]}`,
+			Response: `data: {"choices":[{"delta":{"content":"你好 "}}]}` + "\n\n" +
+				`data: {"choices":[{"delta":{"content":"🎉"}}]}` + "\n\n" +
+				"data: [DONE]\n\n",
+		},
+		{
+			CorrelationID: "long",
+			Status:        200,
+			Failed:        new(false),
+			Metadata:      metadata,
+			Request:       strings.Repeat("long ", 1<<20) + "the end",
+			Response:      "[2]",
+		},
+		{
+			CorrelationID: "image",
+			Status:        200,
+			Failed:        new(false),
+			Metadata:      metadata,
+			RequestBinary: []byte("\xff\xd8\xff\xe0"),
+			Response:      "[3]",
+		},
+		{
+			// Events from KServe's logger have no status.
+			CorrelationID: "kserve",
+			Request:       "[4]",
+			Response:      "[4]",
+		},
 	}
-	for i, x := range rows {
-		x.Time, x.Namespace, x.Service = table.MicrosOf(time.Date(2026, 12, 21, 14+i, 0, 0, 0, time.UTC)), "default", "my-model"
-		x.ReadTexts()
+	for i, row := range rows {
+		row.Time = table.MicrosOf(time.Date(2026, 12, 21, 14+i, 0, 0, 0, time.UTC))
+		row.Namespace = "default"
+		row.Service = "my-model"
+		row.ReadTexts()
 	}
-	folder := t.TempDir()
-	if err := table.Save(t.Context(), table.Folder(folder), func(yield func(*table.Exchange, error) bool) {
-		for _, x := range rows {
-			if !yield(x, nil) {
+
+	allRows := func(yield func(*table.Exchange, error) bool) {
+		for _, row := range rows {
+			if !yield(row, nil) {
 				return
 			}
 		}
-	}); err != nil {
-		t.Fatal(err)
 	}
-	// A file from before some columns.
-	type older struct {
+	if err := table.Save(t.Context(), table.Folder(tableDir), allRows); err != nil {
+		t.Fatalf("save rows: %v", err)
+	}
+}
+
+// writeOlderSchemaFile writes one row in a file that lacks most columns, as if an older version had written it.
+func writeOlderSchemaFile(t *testing.T, tableDir string) {
+	t.Helper()
+	type olderRow struct {
 		Time          time.Time         `parquet:"time,timestamp(microsecond)"`
 		Metadata      map[string]string `parquet:"metadata"`
 		Status        int64             `parquet:"status,optional"`
@@ -84,53 +258,19 @@ func TestTable(t *testing.T) {
 		Request       string            `parquet:"request,optional"`
 		CorrelationID string            `parquet:"correlation_id,optional"`
 	}
-	if err := errors.Join(os.Mkdir(folder+"/day=2026-12-20", 0o700), parquet.WriteFile(folder+"/day=2026-12-20/default.my-model.1.parquet", []older{
-		{time.Date(2026, 12, 20, 14, 0, 0, 0, time.UTC), map[string]string{"team": "risk"}, 200, false, "[1]", "older"},
-	})); err != nil {
+	rows := []olderRow{{
+		Time:          time.Date(2026, 12, 20, 14, 0, 0, 0, time.UTC),
+		Metadata:      map[string]string{"team": "risk"},
+		Status:        200,
+		Request:       "[1]",
+		CorrelationID: "older",
+	}}
+
+	partitionDir := filepath.Join(tableDir, "day=2026-12-20")
+	if err := os.Mkdir(partitionDir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-
-	for _, reader := range []struct{ name, program, script, module string }{
-		{"DuckDB", "python3", "query_parquet.py", "duckdb"},
-		{"ClickHouse", "python3", "query_parquet.py", "chdb"},
-		{"Polars", "python3", "query_parquet.py", "polars"},
-		{"pandas", "pandas/bin/python", "query_parquet.py", "pandas"},
-		{"Spark", "spark/bin/python", "query_parquet.py", "spark"},
-		{"hyparquet", "node", "query_parquet.mjs", "node_modules/hyparquet"},
-	} {
-		t.Run(reader.name, func(t *testing.T) {
-			need(t, reader.module)
-			script, err := os.Open(reader.script)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer script.Close()
-			// Both languages look for modules in the folder in which they run, if the script is their input.
-			ask := exec.CommandContext(t.Context(), reader.program, "-", reader.module, folder)
-			ask.Dir, ask.Stdin, ask.Stderr = *installed, script, os.Stderr
-			var asked []question
-			for _, q := range questions {
-				text := q.sql
-				if reader.name == "hyparquet" {
-					text = q.filter
-				}
-				if text != "" {
-					ask.Args, asked = append(ask.Args, text), append(asked, q)
-				}
-			}
-			answers, err := ask.Output()
-			if err != nil {
-				t.Fatal(err)
-			}
-			lines := strings.Split(strings.TrimSuffix(string(answers), "\n"), "\n")
-			if len(lines) != len(asked) {
-				t.Fatalf("%d answers to %d questions", len(lines), len(asked))
-			}
-			for i, q := range asked {
-				if lines[i] != q.want {
-					t.Errorf("%s\ngot  %s\nwant %s", q.sql, lines[i], q.want)
-				}
-			}
-		})
+	if err := parquet.WriteFile(filepath.Join(partitionDir, "default.my-model.1.parquet"), rows); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -24,176 +24,330 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// vllm serves a model that install.sh has fetched, and returns its address.
-func vllm(t testing.TB, model string) string {
+// startVLLM serves one of the models that install.sh downloads, "chat" or "speech", and returns the server's URL.
+func startVLLM(t testing.TB, model string) string {
 	t.Helper()
 	t.Setenv("VLLM_NO_USAGE_STATS", "1")
 	t.Setenv("VLLM_HOST_IP", "127.0.0.1")
 	t.Setenv("VLLM_ENABLE_RESPONSES_API_STORE", "1")
+
 	port := freePort(t)
-	start(t, need(t, "vllm/bin/vllm"), "serve", need(t, "vllm/"+model), "--served-model-name=my-llm", "--host=127.0.0.1", "--port="+port,
-		"--dtype=float32", "--enforce-eager", "--max-model-len=448", "--kv-cache-memory-bytes=500M", "--enable-prompt-tokens-details")
-	get(t, "http://127.0.0.1:"+port+"/health")
-	return "http://127.0.0.1:" + port
+	startProcess(t, requireInstalled(t, "vllm/bin/vllm"), "serve", requireInstalled(t, "vllm/"+model),
+		"--served-model-name=my-llm",
+		"--host=127.0.0.1",
+		"--port="+port,
+		"--dtype=float32",
+		"--enforce-eager",
+		"--max-model-len=448",
+		"--kv-cache-memory-bytes=500M",
+		"--enable-prompt-tokens-details",
+	)
+	url := "http://127.0.0.1:" + port
+	getWithRetry(t, url+"/health")
+	return url
 }
 
-func freePort(t testing.TB) string {
-	server := agenttest.Serve(t, http.NotFoundHandler())
-	defer server.Close()
-	return server.Port()
+// tokenUsage holds token counts. cachedInput is the part of input that came from the prefix cache.
+type tokenUsage struct {
+	input       int64
+	cachedInput int64
+	output      int64
 }
 
-// tokens are those of the input, from the cache, and of the output.
-type tokens [3]int64
-
-func tokensOf(row table.Exchange) tokens {
-	return tokens{value(row.InputTokens), value(row.CachedTokens), value(row.OutputTokens)}
+func (u tokenUsage) sub(other tokenUsage) tokenUsage {
+	return tokenUsage{
+		input:       u.input - other.input,
+		cachedInput: u.cachedInput - other.cachedInput,
+		output:      u.output - other.output,
+	}
 }
 
-// counted returns the tokens that vLLM's metrics have counted since it had those before.
-func counted(t *testing.T, server string, before tokens) (since tokens) {
+// recordedUsage returns the token counts in a row of the inference table.
+func recordedUsage(row table.Exchange) tokenUsage {
+	return tokenUsage{
+		input:       valueOrZero(row.InputTokens),
+		cachedInput: valueOrZero(row.CachedTokens),
+		output:      valueOrZero(row.OutputTokens),
+	}
+}
+
+// scrapeUsage returns the totals in vLLM's Prometheus metrics.
+func scrapeUsage(t *testing.T, vllmURL string) tokenUsage {
 	t.Helper()
-	metrics := get(t, server+"/metrics")
-	for i, name := range []string{"prompt_tokens", "prompt_tokens_cached", "generation_tokens"} {
-		total, _ := strconv.ParseFloat(regexp.MustCompile(`vllm:` + name + `_total{.*} (.*)`).FindStringSubmatch(metrics)[1], 64)
-		since[i] = int64(total) - before[i]
+	metrics := getWithRetry(t, vllmURL+"/metrics")
+	counter := func(name string) int64 {
+		match := regexp.MustCompile(name + `{.*} (.*)`).FindStringSubmatch(metrics)
+		if match == nil {
+			t.Fatalf("vLLM has no metric %s", name)
+		}
+		value, _ := strconv.ParseFloat(match[1], 64)
+		return int64(value)
 	}
-	return since
+	return tokenUsage{
+		input:       counter("vllm:prompt_tokens_total"),
+		cachedInput: counter("vllm:prompt_tokens_cached_total"),
+		output:      counter("vllm:generation_tokens_total"),
+	}
 }
 
-// TestVLLM asks with and without the agent, and compares the tokens of events with those that vLLM counts itself.
-func TestVLLM(t *testing.T) {
-	// vLLM's cache has blocks of 128 tokens.
-	question := `"` + strings.Repeat("Paris is a city. ", 30) + `What is the capital of France?", `
-	chat := `{"model": "my-llm", "max_tokens": 8, "temperature": 0, "messages": [{"content": ` + question + `"role": "user"}]`
-	response := `{"input": ` + question + `"max_output_tokens": 8, "temperature": 0`
-	const stream, usage = `, "stream": true}`, `, "stream": true, "stream_options": {"include_usage": true}}`
-	server := vllm(t, "chat")
-	sidenote := build(t, "sidenote")
-	page, agent := dev(t, sidenote, server)
-	ask(t, server, "", prediction{path: "/v1/chat/completions", body: chat + "}"}) // It fills the cache.
-
-	want := make(map[string]tokens)
-	for name, asked := range map[string]prediction{
-		"chat":            {path: "/v1/chat/completions", body: chat + "}"},
-		"stream":          {path: "/v1/chat/completions", body: chat + usage},
-		"message":         {path: "/v1/messages", body: chat + "}"},
-		"message-stream":  {path: "/v1/messages", body: chat + stream},
-		"response":        {path: "/v1/responses", body: response + "}"},
-		"response-stream": {path: "/v1/responses", body: response + stream},
-		"prompts":         {path: "/v1/completions", body: `{"prompt": ["Paris is the capital", "The capital"], "max_tokens": 8, "temperature": 0` + usage},
-		"refused":         {path: "/v1/chat/completions", body: chat + `, "top_p": 2}`},
-	} {
-		without, before := ask(t, server, name, asked), counted(t, server, tokens{})
-		same(t, name, without, ask(t, agent, name, asked))
-		want[name] = counted(t, server, before)
+// TestVLLMTokenUsage verifies that vLLM responds the same with and without the agent, and that the recorded token
+// counts match vLLM's own metrics.
+func TestVLLMTokenUsage(t *testing.T) {
+	// The prompt must fill at least one block of vLLM's prefix cache, which is 128 tokens.
+	prompt := strings.Repeat("Paris is a city. ", 30) + "What is the capital of France?"
+	chatFields := `"model": "my-llm", "max_tokens": 8, "temperature": 0, ` +
+		`"messages": [{"content": "` + prompt + `", "role": "user"}]`
+	responsesFields := `"input": "` + prompt + `", "max_output_tokens": 8, "temperature": 0`
+	const (
+		completionsFields = `"prompt": ["Paris is the capital", "The capital"], "max_tokens": 8, "temperature": 0`
+		stream            = `"stream": true`
+		streamWithUsage   = `"stream": true, "stream_options": {"include_usage": true}`
+		invalidRequestID  = "invalid"
+	)
+	requests := map[string]modelRequest{
+		"chat":             jsonRequest(chatPath, chatFields),
+		"chat-stream":      jsonRequest(chatPath, chatFields, streamWithUsage),
+		"messages":         jsonRequest("/v1/messages", chatFields),
+		"messages-stream":  jsonRequest("/v1/messages", chatFields, stream),
+		"responses":        jsonRequest("/v1/responses", responsesFields),
+		"responses-stream": jsonRequest("/v1/responses", responsesFields, stream),
+		"multiple-prompts": jsonRequest("/v1/completions", completionsFields, streamWithUsage),
+		invalidRequestID:   jsonRequest(chatPath, chatFields, `"top_p": 2`),
 	}
 
-	before := counted(t, server, tokens{})
-	queued := ask(t, agent, "queued", prediction{path: "/v1/responses", body: response + `, "background": true}`})
-	fetch := prediction{path: "/v1/responses/" + regexp.MustCompile(`resp_[^"]+`).FindString(queued)}
-	agenttest.Eventually(t, "the answer is made", func() bool { return strings.Contains(get(t, server+fetch.path), "output_tokens") })
-	for _, name := range []string{"fetched", "fetched-again"} {
-		same(t, name, ask(t, server, name, fetch), ask(t, agent, name, fetch))
-	}
-	want["queued"], want["fetched"], want["fetched-again"] = tokens{}, counted(t, server, before), tokens{}
+	vllmURL := startVLLM(t, "chat")
+	dev := startDev(t, buildBinary(t, "sidenote"), vllmURL)
+	sendRequest(t, vllmURL, "", requests["chat"]) // Warm the prefix cache.
 
-	for name, row := range find(t, sidenote, page, len(want)) {
-		got := tokensOf(row)
-		if got != want[name] || *row.Failed != (name == "refused") || got[2] > 0 && !strings.Contains(row.Output, "France") {
-			t.Errorf("%s: %v tokens, want %v: %+v", name, got, want[name], row)
+	wantUsage := make(map[string]tokenUsage)
+	for requestID, request := range requests {
+		directResponse := sendRequest(t, vllmURL, requestID, request)
+		usageBefore := scrapeUsage(t, vllmURL)
+		proxiedResponse := sendRequest(t, dev.agentURL, requestID, request)
+		wantUsage[requestID] = scrapeUsage(t, vllmURL).sub(usageBefore)
+		assertSameResponse(t, requestID, directResponse, proxiedResponse)
+	}
+
+	// The tokens of a background response are counted once, when its result is first fetched.
+	usageBefore := scrapeUsage(t, vllmURL)
+	backgroundRequest := jsonRequest("/v1/responses", responsesFields, `"background": true`)
+	queuedResponse := sendRequest(t, dev.agentURL, "background", backgroundRequest)
+	fetchRequest := modelRequest{path: "/v1/responses/" + regexp.MustCompile(`resp_[^"]+`).FindString(queuedResponse)}
+	agenttest.Eventually(t, "the background response to complete", func() bool {
+		return strings.Contains(getWithRetry(t, vllmURL+fetchRequest.path), "output_tokens")
+	})
+	assertAgentIsTransparent(t, vllmURL, dev.agentURL, "first-fetch", fetchRequest)
+	assertAgentIsTransparent(t, vllmURL, dev.agentURL, "second-fetch", fetchRequest)
+	wantUsage["background"] = tokenUsage{}
+	wantUsage["first-fetch"] = scrapeUsage(t, vllmURL).sub(usageBefore)
+	wantUsage["second-fetch"] = tokenUsage{}
+
+	for requestID, row := range dev.waitForRows(t, len(wantUsage)) {
+		usage := recordedUsage(row)
+		if usage != wantUsage[requestID] {
+			t.Errorf("%s: got usage %+v, want %+v\n%+v", requestID, usage, wantUsage[requestID], row)
+		}
+		if wantFailed := requestID == invalidRequestID; *row.Failed != wantFailed {
+			t.Errorf("%s: got failed=%t, want %t\n%+v", requestID, *row.Failed, wantFailed, row)
+		}
+		if usage.output > 0 && !strings.Contains(row.Output, "France") {
+			t.Errorf("%s: got output %q, want it to contain France", requestID, row.Output)
 		}
 	}
 }
 
-// TestTranscriptions of vLLM have tokens only in a stream. Its usage has 100 for the sound, which its metrics lack.
-func TestTranscriptions(t *testing.T) {
-	server, sidenote := vllm(t, "speech"), build(t, "sidenote")
-	page, agent := dev(t, sidenote, server)
-	// A second of silence, with 16 bits at 16 kHz.
-	wave := "RIFF\x24\x7d\x00\x00WAVEfmt \x10\x00\x00\x00\x01\x00\x01\x00\x80\x3e\x00\x00\x00\x7d\x00\x00\x02\x00\x10\x00data\x00\x7d\x00\x00" + string(make([]byte, 32000))
-	const field = "--X\r\nContent-Disposition: form-data; name=%s\r\n\r\n%s\r\n"
-	want := map[string]tokens{"false": {}, "true": {104, 0, 2}}
-	for stream := range want {
-		form := fmt.Sprintf(strings.Repeat(field, 5)+"--X--\r\n", "model", "my-llm", "language", "en", "stream", stream, "stream_include_usage", stream, "file; filename=a.wav", wave)
-		asked := prediction{path: "/v1/audio/transcriptions", body: form, form: "multipart/form-data; boundary=X"}
-		same(t, stream, ask(t, server, stream, asked), ask(t, agent, stream, asked))
-	}
-	for stream, row := range find(t, sidenote, page, len(want)) {
-		if *row.Failed || row.Output != " you" || row.RequestModel != "my-llm" || tokensOf(row) != want[stream] {
-			t.Errorf("stream %s: %v tokens of %q: %s", stream, tokensOf(row), row.RequestModel, row.Response)
+// jsonRequest returns a request whose body is a JSON object with the given fields.
+func jsonRequest(path string, fields ...string) modelRequest {
+	return modelRequest{path: path, body: "{" + strings.Join(fields, ", ") + "}"}
+}
+
+// TestVLLMTranscriptions verifies the rows of audio transcriptions. vLLM reports token usage only in streamed
+// responses. The usage cannot be compared with its metrics, which lack the 100 input tokens for the audio.
+func TestVLLMTranscriptions(t *testing.T) {
+	vllmURL := startVLLM(t, "speech")
+	dev := startDev(t, buildBinary(t, "sidenote"), vllmURL)
+
+	assertAgentIsTransparent(t, vllmURL, dev.agentURL, "unary", transcriptionRequest(false))
+	assertAgentIsTransparent(t, vllmURL, dev.agentURL, "stream", transcriptionRequest(true))
+
+	// This is what Whisper transcribes silence as.
+	const wantOutput = " you"
+	wantUsage := map[string]tokenUsage{"unary": {}, "stream": {input: 104, output: 2}}
+	for requestID, row := range dev.waitForRows(t, len(wantUsage)) {
+		if *row.Failed || row.Output != wantOutput {
+			t.Errorf("%s: got response %s, want a success with output %q", requestID, row.Response, wantOutput)
+		}
+		if row.RequestModel != "my-llm" {
+			t.Errorf("%s: got request model %q, want my-llm", requestID, row.RequestModel)
+		}
+		if got := recordedUsage(row); got != wantUsage[requestID] {
+			t.Errorf("%s: got usage %+v, want %+v", requestID, got, wantUsage[requestID])
 		}
 	}
 }
 
-// BenchmarkVLLM times rounds of 8 streams: without the agent, with it, and without it again, which shows the noise. Their order
-// rotates. It reports the times without the agent, and how many percent the others add, with a confidence of 95 %.
+// transcriptionRequest returns a multipart request with one second of silence, as a 16-bit, 16 kHz mono WAV file.
+func transcriptionRequest(stream bool) modelRequest {
+	const (
+		wavHeader = "RIFF\x24\x7d\x00\x00WAVE" +
+			"fmt \x10\x00\x00\x00\x01\x00\x01\x00\x80\x3e\x00\x00\x00\x7d\x00\x00\x02\x00\x10\x00" +
+			"data\x00\x7d\x00\x00"
+		sampleBytes = 32000
+	)
+
+	var body strings.Builder
+	writePart := func(name, value string) {
+		fmt.Fprintf(&body, "--X\r\nContent-Disposition: form-data; name=%s\r\n\r\n%s\r\n", name, value)
+	}
+	writePart("model", "my-llm")
+	writePart("language", "en")
+	writePart("stream", strconv.FormatBool(stream))
+	writePart("stream_include_usage", strconv.FormatBool(stream))
+	writePart("file; filename=a.wav", wavHeader+string(make([]byte, sampleBytes)))
+	body.WriteString("--X--\r\n")
+
+	return modelRequest{
+		path:        "/v1/audio/transcriptions",
+		body:        body.String(),
+		contentType: "multipart/form-data; boundary=X",
+	}
+}
+
+const (
+	concurrentStreams = 8
+	tokensPerStream   = 16
+)
+
+// latencySeries holds one value per benchmark round, in seconds. Each value is the mean over the round's streams.
+type latencySeries struct {
+	timeToFirstToken []float64
+	interToken       []float64
+}
+
+// BenchmarkVLLM measures the latency that the agent adds to concurrent streams. Each round runs three times, in
+// rotating order: directly (the baseline), through the agent, and directly again (the control, which shows the noise).
+//
+// For the time to first token (ttft) and the inter-token latency (itl), it reports the baseline in milliseconds, and
+// the overhead of the agent and of the control in percent, each with its 95% confidence interval.
 func BenchmarkVLLM(b *testing.B) {
-	server, path := vllm(b, "chat"), build(b, "agent")
-	rig := agenttest.NewHarness(b, agenttest.Process(func(line []string) *exec.Cmd { return exec.Command(path, line...) }),
-		agenttest.WithArgs("--target="+server, "--log-level=info"))
-	ways := [...]string{server, rig.URL, server}
-	round(b, server)
-	round(b, rig.URL)
-	var rounds [][len(ways)][2]float64
-	for b.Loop() {
-		var times [len(ways)][2]float64
-		for i := range ways {
-			way := (i + len(rounds)) % len(ways)
-			times[way] = round(b, ways[way])
-		}
-		rounds = append(rounds, times)
-	}
-	rig.Sink.WaitForEvents(2 * streams * (len(rounds) + 1))
+	vllmURL := startVLLM(b, "chat")
+	agentBinary := buildBinary(b, "agent")
+	harness := agenttest.NewHarness(b,
+		agenttest.Process(func(args []string) *exec.Cmd { return exec.Command(agentBinary, args...) }),
+		agenttest.WithArgs("--target="+vllmURL, "--log-level=info"),
+	)
 
-	n := float64(len(rounds))
-	for i, what := range []string{"first", "between"} {
-		for way, name := range map[int]string{1: "agent", 2: "control"} {
-			var without, added, squares float64
-			for _, times := range rounds {
-				more := times[way][i] - times[0][i]
-				without, added, squares = without+times[0][i]/n, added+more/n, squares+more*more/n
-			}
-			b.ReportMetric(1000*without, what+"-ms")
-			b.ReportMetric(100*added/without, what+"-"+name+"-%")
-			b.ReportMetric(100*1.96*math.Sqrt((squares-added*added)/max(n-1, 1))/without, what+"-"+name+"-±")
-		}
+	// Warm up.
+	new(latencySeries).measureRound(b, vllmURL)
+	new(latencySeries).measureRound(b, harness.URL)
+
+	var baseline, agent, control latencySeries
+	targets := []struct {
+		url    string
+		series *latencySeries
+	}{
+		{url: vllmURL, series: &baseline},
+		{url: harness.URL, series: &agent},
+		{url: vllmURL, series: &control},
 	}
+	rounds := 0
+	for b.Loop() {
+		for i := range targets {
+			target := targets[(i+rounds)%len(targets)]
+			target.series.measureRound(b, target.url)
+		}
+		rounds++
+	}
+
+	// Every stream through the agent, including the warm-up, must have produced two events.
+	harness.Sink.WaitForEvents(2 * concurrentStreams * (rounds + 1))
+
+	b.ReportMetric(1000*mean(baseline.timeToFirstToken), "ttft-ms")
+	reportOverhead(b, "ttft-agent", baseline.timeToFirstToken, agent.timeToFirstToken)
+	reportOverhead(b, "ttft-control", baseline.timeToFirstToken, control.timeToFirstToken)
+
+	b.ReportMetric(1000*mean(baseline.interToken), "itl-ms")
+	reportOverhead(b, "itl-agent", baseline.interToken, agent.interToken)
+	reportOverhead(b, "itl-control", baseline.interToken, control.interToken)
 }
 
-const streams = 8
+// measureRound reads concurrentStreams streams from baseURL and appends their mean latencies to the series.
+func (s *latencySeries) measureRound(b *testing.B, baseURL string) {
+	timeToFirstToken := make([]float64, concurrentStreams)
+	interToken := make([]float64, concurrentStreams)
 
-// round reads streams at the same time, and returns their mean seconds to the first token, and between tokens.
-func round(b *testing.B, address string) (mean [2]float64) {
-	const length = 16
-	request := fmt.Sprintf(`{"messages": [{"role": "user", "content": "Tell a story."}], "max_tokens": %d, "ignore_eos": true, "temperature": 0, "stream": true}`, length)
-	var clients sync.WaitGroup
-	var mu sync.Mutex
-	for range streams {
-		clients.Go(func() {
-			begun := time.Now()
-			response, err := http.Post(address+"/v1/chat/completions", "application/json", strings.NewReader(request))
+	var wg sync.WaitGroup
+	for i := range concurrentStreams {
+		wg.Go(func() {
+			arrivals, err := readTokenArrivals(baseURL)
 			if err != nil {
 				b.Error(err)
 				return
 			}
-			defer response.Body.Close()
-			var arrived []float64
-			for lines := bufio.NewScanner(response.Body); lines.Scan(); {
-				if strings.Contains(lines.Text(), `"delta":{"content":`) {
-					arrived = append(arrived, time.Since(begun).Seconds())
-				}
-			}
-			if len(arrived) == 0 {
-				b.Error("no tokens:", response.Status)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			mean[0] += arrived[0] / streams
-			mean[1] += (arrived[len(arrived)-1] - arrived[0]) / (length - 1) / streams
+			first, last := arrivals[0], arrivals[len(arrivals)-1]
+			timeToFirstToken[i] = first.Seconds()
+			interToken[i] = (last - first).Seconds() / (tokensPerStream - 1)
 		})
 	}
-	clients.Wait()
-	return mean
+	wg.Wait()
+
+	s.timeToFirstToken = append(s.timeToFirstToken, mean(timeToFirstToken))
+	s.interToken = append(s.interToken, mean(interToken))
+}
+
+// readTokenArrivals streams one chat completion and returns how long after the request each content frame arrived. It
+// returns an error if there is none.
+func readTokenArrivals(baseURL string) ([]time.Duration, error) {
+	body := fmt.Sprintf(`{"messages": [{"role": "user", "content": "Tell a story."}], `+
+		`"max_tokens": %d, "ignore_eos": true, "temperature": 0, "stream": true}`, tokensPerStream)
+
+	start := time.Now()
+	resp, err := http.Post(baseURL+chatPath, "application/json", strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+
+	var arrivals []time.Duration
+	scanner := bufio.NewScanner(resp.Body)
+	for scanner.Scan() {
+		if strings.Contains(scanner.Text(), `"delta":{"content":`) {
+			arrivals = append(arrivals, time.Since(start))
+		}
+	}
+	if len(arrivals) == 0 {
+		return nil, fmt.Errorf("no tokens in response with status %s", resp.Status)
+	}
+	return arrivals, nil
+}
+
+// reportOverhead reports the mean of the paired differences between samples and baseline, and the half-width of its 95%
+// confidence interval. Both are percentages of the baseline's mean.
+func reportOverhead(b *testing.B, metricName string, baseline, samples []float64) {
+	const zScore95 = 1.96
+
+	differences := make([]float64, len(samples))
+	for i := range samples {
+		differences[i] = samples[i] - baseline[i]
+	}
+	meanDifference := mean(differences)
+
+	var sumOfSquares float64
+	for _, difference := range differences {
+		sumOfSquares += (difference - meanDifference) * (difference - meanDifference)
+	}
+	n := float64(len(differences))
+	variance := sumOfSquares / max(n-1, 1)
+	standardError := math.Sqrt(variance / n)
+
+	b.ReportMetric(100*meanDifference/mean(baseline), metricName+"-%")
+	b.ReportMetric(100*zScore95*standardError/mean(baseline), metricName+"-±")
+}
+
+func mean(values []float64) float64 {
+	var sum float64
+	for _, value := range values {
+		sum += value
+	}
+	return sum / float64(len(values))
 }
