@@ -3,9 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package metadata maps annotations, labels, headers of requests and fixed values
-// to CloudEvents extension attributes. It is pure. Webhook, reconciler and agent
-// all use it, so that they apply the same rules.
+// Package metadata validates the user-defined CloudEvents extension attributes that a logger derives from
+// annotations, labels, request headers and literal values. The webhook, the reconcilers and the agent share it, so
+// that they apply the same rules. It does no I/O.
 package metadata
 
 import (
@@ -13,29 +13,34 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
-// Bounds of what one logger may attach to its events. CloudEvents
-// 1.0 recommends names of at most 20 characters, and intermediaries commonly
-// take about 8 KiB of HTTP headers in all.
+// Limits on the metadata attributes of an event.
 const (
+	// MaxNameLength is the maximum length of an attribute name, as CloudEvents 1.0 recommends.
 	MaxNameLength = 20
+	// MaxAttributes is the maximum number of metadata attributes.
 	MaxAttributes = 32
+	// MaxValueBytes is the maximum size of one value.
 	MaxValueBytes = 1 << 10
+	// MaxTotalBytes is the maximum combined size of all names and values. Attributes are sent as HTTP headers,
+	// which proxies commonly limit to about 8 KiB in total.
 	MaxTotalBytes = 4 << 10
 )
 
-var validName = regexp.MustCompile(fmt.Sprintf(`^[a-z][a-z0-9]{0,%d}$`, MaxNameLength-1))
+var namePattern = regexp.MustCompile(fmt.Sprintf(`^[a-z][a-z0-9]{0,%d}$`, MaxNameLength-1))
 
-// Object has the annotations and labels that attributes come from.
+// Object holds the annotations and labels of the Kubernetes object that attribute values are read from.
 type Object struct {
-	Annotations, Labels map[string]string
+	Annotations map[string]string
+	Labels      map[string]string
 }
 
-// DefaultName derives an attribute's name from the key of an annotation or the
-// name of a header: what follows the last slash, lower-cased, without characters
-// other than a-z and 0-9. The result may still be invalid: ValidateName tells.
+// DefaultName derives an attribute name from an annotation key or a header name. It lowercases the part after the
+// last slash and drops every character other than a-z and 0-9, so "example.com/Cost-Center" becomes "costcenter".
+// The result may be invalid; check it with ValidateName.
 func DefaultName(key string) string {
 	name := key[strings.LastIndex(key, "/")+1:]
 	return strings.Map(func(r rune) rune {
@@ -43,52 +48,59 @@ func DefaultName(key string) string {
 		case r >= 'a' && r <= 'z', r >= '0' && r <= '9':
 			return r
 		case r >= 'A' && r <= 'Z':
-			return r - 'A' + 'a'
+			return unicode.ToLower(r)
+		default:
+			return -1
 		}
-		return -1
 	}, name)
 }
 
-// ValidateName says why a name can't be that of a metadata attribute: it must
-// match ^[a-z][a-z0-9]{0,19}$ (Knative's Trigger filters accept no other names)
-// and must not be reserved by CloudEvents, by Knative or by us.
+// ValidateName returns an error if name is reserved or does not match ^[a-z][a-z0-9]{0,19}$. Knative's Trigger
+// filters accept no other names.
 func ValidateName(name string) error {
-	if !validName.MatchString(name) {
-		return fmt.Errorf("%q is not a valid attribute name: write 1 to %d characters a-z and 0-9, beginning with a letter", name, MaxNameLength)
+	if !namePattern.MatchString(name) {
+		return fmt.Errorf("invalid attribute name %q: must be 1 to %d characters a-z or 0-9, starting with a letter",
+			name, MaxNameLength)
 	}
 	if IsReserved(name) {
-		return fmt.Errorf("%q is a reserved attribute name: CloudEvents, Knative or the event itself uses it", name)
+		return fmt.Errorf("attribute name %q is reserved by CloudEvents, Knative or Sidenote", name)
 	}
 	return nil
 }
 
-// ValidateValue says why a value can't be a CloudEvents String (section 1.2,
-// Type System): control characters, so newlines too, and code points that
-// Unicode calls noncharacters are excluded. The message never quotes the
-// value.
+// ValidateValue returns an error if value exceeds MaxValueBytes or is not a valid CloudEvents String. The
+// specification's type system requires Unicode without control characters (including newlines) and noncharacters.
+// The error never contains the value, which may be a secret.
 func ValidateValue(value string) error {
 	if len(value) > MaxValueBytes {
-		return fmt.Errorf("the value has %d bytes: at most %d can go into an attribute", len(value), MaxValueBytes)
+		return fmt.Errorf("value is %d bytes long: must be at most %d bytes", len(value), MaxValueBytes)
 	}
 	if !utf8.ValidString(value) {
-		return errors.New("the value is not valid UTF-8")
+		return errors.New("value is not valid UTF-8")
 	}
+
 	for _, r := range value {
-		if r <= 0x1f || (r >= 0x7f && r <= 0x9f) {
-			return fmt.Errorf("the value contains the control character %U, which CloudEvents forbids: write it on one line of printable text", r)
+		if unicode.IsControl(r) {
+			return fmt.Errorf("value contains the control character %U: must be one line of printable characters", r)
 		}
-		if (r >= 0xfdd0 && r <= 0xfdef) || r&0xfffe == 0xfffe {
-			return fmt.Errorf("the value contains the noncharacter %U, which CloudEvents forbids", r)
+		if isNoncharacter(r) {
+			return fmt.Errorf("value contains the Unicode noncharacter %U, which CloudEvents forbids", r)
 		}
 	}
 	return nil
 }
 
-// Set has the value of each attribute that an event carries, by its name. Add keeps it within the bounds.
+// isNoncharacter reports whether r is in U+FDD0..U+FDEF or is one of the last two code points of a Unicode plane.
+func isNoncharacter(r rune) bool {
+	return (r >= 0xfdd0 && r <= 0xfdef) || r&0xfffe == 0xfffe
+}
+
+// Set maps the names of an event's metadata attributes to their values. Use Add to enforce the limits.
 type Set map[string]string
 
-// Add adds an attribute, or says why an event can't carry it beside the others. So those that are added first take
-// precedence. The error never quotes the value.
+// Add adds an attribute. It returns an error and leaves the set unchanged if the name or value is invalid, the name
+// is a duplicate, or the set would exceed MaxAttributes or MaxTotalBytes. Earlier attributes therefore take
+// precedence. The error never contains the value.
 func (s Set) Add(name, value string) error {
 	if err := ValidateName(name); err != nil {
 		return err
@@ -96,36 +108,43 @@ func (s Set) Add(name, value string) error {
 	if err := ValidateValue(value); err != nil {
 		return fmt.Errorf("attribute %q: %w", name, err)
 	}
-	if _, isTaken := s[name]; isTaken {
-		return fmt.Errorf("attribute %q is given twice", name)
+	if _, exists := s[name]; exists {
+		return fmt.Errorf("duplicate attribute %q", name)
 	}
 	if len(s) == MaxAttributes {
-		return fmt.Errorf("attribute %q is one too many: at most %d can go into an event", name, MaxAttributes)
+		return fmt.Errorf("attribute %q exceeds the limit of %d attributes per event", name, MaxAttributes)
 	}
-	bytes := bytesOf(name, value)
-	for name, value := range s {
-		bytes += bytesOf(name, value)
+	if totalBytes := s.size() + attributeSize(name, value); totalBytes > MaxTotalBytes {
+		return fmt.Errorf("attribute %q brings the total size of attributes to %d bytes: must be at most %d bytes",
+			name, totalBytes, MaxTotalBytes)
 	}
-	if bytes > MaxTotalBytes {
-		return fmt.Errorf("with attribute %q the attributes have %d bytes in all: at most %d can go into an event", name, bytes, MaxTotalBytes)
-	}
+
 	s[name] = value
 	return nil
 }
 
-// bytesOf is what an attribute takes in an event. One without a value isn't sent.
-func bytesOf(name, value string) int {
+// AddArgument adds an attribute from a command-line argument of the form name=value. The value may contain "=".
+func (s Set) AddArgument(argument string) error {
+	name, value, found := strings.Cut(argument, "=")
+	if !found {
+		return errors.New(`missing "=": must have the form attribute=value`)
+	}
+	return s.Add(name, value)
+}
+
+// size returns the combined size of the attributes in bytes.
+func (s Set) size() int {
+	total := 0
+	for name, value := range s {
+		total += attributeSize(name, value)
+	}
+	return total
+}
+
+// attributeSize returns the number of bytes that an attribute adds to an event. Empty attributes are not sent.
+func attributeSize(name, value string) int {
 	if value == "" {
 		return 0
 	}
 	return len(name) + len(value)
-}
-
-// AddArgument adds an attribute that is written as name=value. Everything after the first "=" is the value.
-func (s Set) AddArgument(argument string) error {
-	name, value, found := strings.Cut(argument, "=")
-	if !found {
-		return errors.New(`missing "=": write attribute=value`)
-	}
-	return s.Add(name, value)
 }

@@ -14,21 +14,21 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of the patterns of denied values. A pattern is matched in a time that is
-// linear in the value's length, because Go's regular expressions are RE2's.
+// Limits on the denied-value patterns. They bound the cost of matching, which RE2 keeps linear in the length of
+// the value.
 const (
 	MaxDeniedValues       = 64
 	MaxDeniedPatternBytes = 512
 )
 
-// DeniedValues are regular expressions. A value that one of them matches anywhere
-// must never reach an event.
+// DeniedValues is a list of regular expressions that detect secrets. A value that contains a match must not be
+// added to an event.
 type DeniedValues []*regexp.Regexp
 
 var defaultDeniedValues = mustParseDeniedValues(
-	// Private keys in PEM, also on one line or with escaped newlines.
+	// PEM private keys, including those on one line or with escaped newlines.
 	`-----BEGIN [A-Z0-9 ]*PRIVATE KEY`,
-	// Credentials of an Authorization header.
+	// Bearer tokens, as in an Authorization header.
 	`(?i)\bbearer\s+[a-z0-9._~+/-]{16,}`,
 	// JSON Web Tokens, signed or encrypted.
 	`eyJ[A-Za-z0-9_-]{8,}\.[A-Za-z0-9_-]*\.[A-Za-z0-9_-]{8,}`,
@@ -46,79 +46,83 @@ var defaultDeniedValues = mustParseDeniedValues(
 	`glpat-[A-Za-z0-9_-]{20,}`,
 	// Slack.
 	`\bxox[a-z]-[A-Za-z0-9-]{10,}`,
-	// Providers of models: Hugging Face, OpenAI and Anthropic.
+	// Model providers: Hugging Face, OpenAI and Anthropic.
 	`\bhf_[A-Za-z0-9]{30,}`,
 	`\bsk-[A-Za-z0-9_-]{32,}`,
 	// Stripe.
 	`\b[rs]k_live_[A-Za-z0-9]{16,}`,
 )
 
-// DefaultDeniedValues returns the patterns that hold where nobody sets others:
-// private keys, bearer tokens, JSON Web Tokens and keys of clouds.
-func DefaultDeniedValues() DeniedValues { return slices.Clone(defaultDeniedValues) }
+// DefaultDeniedValues returns the default patterns, which match private keys, bearer tokens, JSON Web Tokens and
+// the API keys of common providers.
+func DefaultDeniedValues() DeniedValues {
+	return slices.Clone(defaultDeniedValues)
+}
 
-// ParseDeniedValues compiles patterns in the syntax of RE2. An error says which one
-// is invalid, by its number from 1.
+// ParseDeniedValues compiles up to MaxDeniedValues patterns with ParseDeniedValue. The error identifies an invalid
+// pattern by its 1-based position.
 func ParseDeniedValues(patterns []string) (DeniedValues, error) {
 	if len(patterns) > MaxDeniedValues {
-		return nil, fmt.Errorf("%d patterns: write at most %d", len(patterns), MaxDeniedValues)
+		return nil, fmt.Errorf("too many patterns (%d): must have at most %d", len(patterns), MaxDeniedValues)
 	}
-	denied := make(DeniedValues, 0, len(patterns))
+
+	deniedValues := make(DeniedValues, 0, len(patterns))
 	for i, pattern := range patterns {
-		compiled, err := ParseDeniedValue(pattern)
+		re, err := ParseDeniedValue(pattern)
 		if err != nil {
 			return nil, fmt.Errorf("pattern %d: %w", i+1, err)
 		}
-		denied = append(denied, compiled)
+		deniedValues = append(deniedValues, re)
 	}
-	return denied, nil
+	return deniedValues, nil
 }
 
-// ParseDeniedValue compiles one pattern. It refuses one that matches the empty
-// value: such a pattern denies every value.
+// ParseDeniedValue compiles an RE2 pattern of at most MaxDeniedPatternBytes. It rejects a pattern that matches the
+// empty string, because such a pattern would deny every value.
 func ParseDeniedValue(pattern string) (*regexp.Regexp, error) {
 	if len(pattern) > MaxDeniedPatternBytes {
-		return nil, fmt.Errorf("it has %d bytes: write at most %d", len(pattern), MaxDeniedPatternBytes)
+		return nil, fmt.Errorf("too long (%d bytes): must be at most %d bytes", len(pattern), MaxDeniedPatternBytes)
 	}
 	if !utf8.ValidString(pattern) {
-		return nil, errors.New("it is not valid UTF-8")
+		return nil, errors.New("not valid UTF-8")
 	}
-	compiled, err := regexp.Compile(pattern)
+
+	re, err := regexp.Compile(pattern)
 	if err != nil {
-		// The error itself quotes the pattern, which may not be printable.
-		why := new(syntax.Error)
-		errors.As(err, &why)
-		return nil, fmt.Errorf("it is not a regular expression of RE2: %s", why.Code)
+		// Report only the error code: the full error quotes the pattern, which may not be printable.
+		syntaxErr := new(syntax.Error)
+		errors.As(err, &syntaxErr)
+		return nil, fmt.Errorf("invalid RE2 regular expression: %s", syntaxErr.Code)
 	}
-	if compiled.MatchString("") {
-		return nil, errors.New("it matches the empty value, and so denies every value: write what a denied value contains")
+	if re.MatchString("") {
+		return nil, errors.New("must not match the empty string, which denies every value")
 	}
-	return compiled, nil
+	return re, nil
 }
 
 func mustParseDeniedValues(patterns ...string) DeniedValues {
-	denied, err := ParseDeniedValues(patterns)
+	deniedValues, err := ParseDeniedValues(patterns)
 	if err != nil {
 		panic(err)
 	}
-	return denied
+	return deniedValues
 }
 
-// Match returns the first pattern that a value matches.
+// Match reports whether value is denied, and returns the first pattern that matches it.
 func (d DeniedValues) Match(value string) (pattern string, denied bool) {
-	for _, compiled := range d {
-		if compiled.MatchString(value) {
-			return compiled.String(), true
+	for _, re := range d {
+		if re.MatchString(value) {
+			return re.String(), true
 		}
 	}
 	return "", false
 }
 
-// Patterns returns the source texts of the patterns.
+// Patterns returns the regular expressions as strings.
 func (d DeniedValues) Patterns() []string {
 	patterns := make([]string, 0, len(d))
-	for _, compiled := range d {
-		patterns = append(patterns, compiled.String())
+	for _, re := range d {
+		patterns = append(patterns, re.String())
 	}
 	return patterns
 }

@@ -11,13 +11,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/wildcard"
 )
 
-// Denylist holds patterns of keys of annotations and labels, and of names of
-// headers, that must never reach an event. In it "*" stands for any run of
-// characters, slashes too. Case doesn't count.
+// Denylist holds wildcard patterns for the annotation keys, label keys and header names whose values must not be
+// added to an event. "*" matches any sequence of characters, including slashes. Matching is case-insensitive.
 type Denylist []string
 
-// DefaultDenylist returns the patterns that hold where nobody sets others: keys that
-// tell of credentials, and those of kubectl.
+// DefaultDenylist returns the default patterns, which match kubectl's annotations and keys that suggest credentials.
 func DefaultDenylist() Denylist {
 	return Denylist{
 		"kubectl.kubernetes.io/*",
@@ -29,7 +27,7 @@ func DefaultDenylist() Denylist {
 	}
 }
 
-// Match returns the first pattern that a key matches.
+// Match reports whether key is denied, and returns the first pattern that matches it.
 func (d Denylist) Match(key string) (pattern string, denied bool) {
 	for _, pattern := range d {
 		if wildcard.Match(strings.ToLower(pattern), strings.ToLower(key)) {

@@ -10,26 +10,30 @@ import (
 	"strings"
 )
 
-// maxHeaderNameBytes bounds the name of a header.
 const maxHeaderNameBytes = 256
 
-// credentialHeaders are the headers that have credentials, whatever the cluster
-// denies.
+// credentialHeaders are always rejected, regardless of the cluster's denylist.
 var credentialHeaders = toSet("authorization", "proxy-authorization", "cookie", "set-cookie")
 
-// ValidateHeader says why a header of a request can't give the value of an
-// attribute: its name is not a token of HTTP, or it has credentials.
+// ValidateHeader returns an error if the named request header cannot be the source of an attribute: the name is not
+// an HTTP token of at most 256 bytes, or the header carries credentials.
 func ValidateHeader(name string) error {
-	if name == "" || len(name) > maxHeaderNameBytes || strings.ContainsFunc(name, func(r rune) bool { return !isTokenRune(r) }) {
-		return fmt.Errorf("%q is not the name of a header: write letters, digits and hyphens, such as X-Tenant", name)
+	if len(name) > maxHeaderNameBytes || !isToken(name) {
+		return fmt.Errorf("invalid header name %q: use letters, digits and hyphens, as in X-Tenant", name)
 	}
 	if credentialHeaders[strings.ToLower(name)] {
-		return fmt.Errorf("the header %q has credentials, which no event may carry: name another header", name)
+		return fmt.Errorf("header %q carries credentials and must not be logged: use another header", name)
 	}
 	return nil
 }
 
-// isTokenRune takes the characters of a token (RFC 9110, 5.6.2).
-func isTokenRune(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("!#$%&'*+-.^_`|~", r)
+// isToken reports whether s is a token as defined in RFC 9110, section 5.6.2.
+func isToken(s string) bool {
+	for _, r := range s {
+		isAlphanumeric := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
+		if !isAlphanumeric && !strings.ContainsRune("!#$%&'*+-.^_`|~", r) {
+			return false
+		}
+	}
+	return s != ""
 }

@@ -12,14 +12,15 @@ import (
 )
 
 func TestDefaultName(t *testing.T) {
-	for key, want := range map[string]string{
+	wantNames := map[string]string{
 		"team":                    "team",
 		"example.com/team":        "team",
 		"example.com/Cost-Center": "costcenter",
 		"data_class.v2":           "dataclassv2",
 		"example.com/日本":          "",
 		"":                        "",
-	} {
+	}
+	for key, want := range wantNames {
 		if got := DefaultName(key); got != want {
 			t.Errorf("DefaultName(%q) = %q, want %q", key, got, want)
 		}
@@ -27,108 +28,148 @@ func TestDefaultName(t *testing.T) {
 }
 
 func TestValidateName(t *testing.T) {
-	for _, test := range []struct {
-		name  string
-		valid bool
-	}{
-		{"team", true},
-		{"t", true},
-		{"v2", true},
-		{strings.Repeat("a", MaxNameLength), true},
-		{strings.Repeat("a", MaxNameLength+1), false},
-		{"", false},
-		{"2v", false},
-		{"Team", false},
-		{"cost-center", false},
-		{"id", false},
-		{"traceparent", false},
-		{"correlationid", false},
-		{"knativearrivaltime", false},
-		{"requestid", false},
-	} {
-		if err := ValidateName(test.name); (err == nil) != test.valid {
-			t.Errorf("ValidateName(%q) = %v, want valid: %t", test.name, err, test.valid)
+	validNames := []string{"team", "t", "v2", strings.Repeat("a", MaxNameLength)}
+	for _, name := range validNames {
+		if err := ValidateName(name); err != nil {
+			t.Errorf("ValidateName(%q) = %v, want nil", name, err)
+		}
+	}
+
+	invalidNames := []string{
+		// Malformed.
+		strings.Repeat("a", MaxNameLength+1), "", "2v", "Team", "cost-center",
+		// Reserved.
+		"id", "traceparent", "correlationid", "knativearrivaltime", "requestid",
+	}
+	for _, name := range invalidNames {
+		if ValidateName(name) == nil {
+			t.Errorf("ValidateName(%q) = nil, want an error", name)
 		}
 	}
 }
 
 func TestValidateValue(t *testing.T) {
-	for what, test := range map[string]struct {
-		value string
-		valid bool
+	tests := map[string]struct {
+		value   string
+		wantErr bool
 	}{
-		"plain text":          {"ai-platform", true},
-		"nothing":             {"", true},
-		"punctuation":         {`a"b, c=d;$(X) 50%`, true},
-		"any script":          {"東京 🚀", true},
-		"the longest":         {strings.Repeat("x", MaxValueBytes), true},
-		"too long":            {strings.Repeat("x", MaxValueBytes+1), false},
-		"a newline":           {"a\nb", false},
-		"a tab":               {"a\tb", false},
-		"a delete character":  {"a\x7fb", false},
-		"a C1 control":        {"a\u0085b", false},
-		"a noncharacter":      {"a\ufffeb", false},
-		"a noncharacter pair": {"a\U0001ffffb", false},
-		"broken UTF-8":        {"a\xffb", false},
-	} {
-		err := ValidateValue(test.value)
-		if (err == nil) != test.valid {
-			t.Errorf("%s: ValidateValue = %v, want valid: %t", what, err, test.valid)
-		}
-		if err != nil && len(test.value) < 100 && strings.Contains(err.Error(), test.value) {
-			t.Errorf("%s: the message quotes the value: %v", what, err)
-		}
+		"ASCII":                      {value: "ai-platform"},
+		"empty":                      {value: ""},
+		"punctuation":                {value: `a"b, c=d;$(X) 50%`},
+		"non-ASCII":                  {value: "東京 🚀"},
+		"maximum length":             {value: strings.Repeat("x", MaxValueBytes)},
+		"too long":                   {value: strings.Repeat("x", MaxValueBytes+1), wantErr: true},
+		"newline":                    {value: "a\nb", wantErr: true},
+		"tab":                        {value: "a\tb", wantErr: true},
+		"DEL":                        {value: "a\x7fb", wantErr: true},
+		"C1 control character":       {value: "a\u0085b", wantErr: true},
+		"noncharacter":               {value: "a\ufffeb", wantErr: true},
+		"supplementary noncharacter": {value: "a\U0001ffffb", wantErr: true},
+		"invalid UTF-8":              {value: "a\xffb", wantErr: true},
 	}
-}
-
-func TestASetTakesWhatAnEventCanCarry(t *testing.T) {
-	long := strings.Repeat("x", MaxValueBytes)
-	var many []string
-	for i := range MaxAttributes + 1 {
-		many = append(many, fmt.Sprintf("a%d=1", i))
-	}
-	for what, test := range map[string]struct {
-		given   []string
-		refused int
-	}{
-		"a line break":       {[]string{"a=1\n2", "b=2"}, 0},
-		"a name twice":       {[]string{"a=1", "a=2", "b=3=4"}, 1},
-		"a reserved name":    {[]string{"id=1", "b="}, 0},
-		"no name":            {[]string{"=1", "b=2"}, 0},
-		"no equals sign":     {[]string{"a", "b=2"}, 0},
-		"too much in all":    {[]string{"a=" + long, "b=" + long, "c=" + long, "d=" + long, "e=1"}, 3},
-		"no value, no bytes": {[]string{"z=", "a=" + long[1:], "b=" + long[1:], "c=" + long[1:], "d=" + long[1:], "e=", "f=1"}, 6},
-		"too many":           {many, MaxAttributes},
-	} {
-		set := make(Set)
-		for i, argument := range test.given {
-			name, value, _ := strings.Cut(argument, "=")
-			if err := set.AddArgument(argument); (err != nil) != (i == test.refused) || err == nil && set[name] != value {
-				t.Errorf("%s: argument %d: %v", what, i, err)
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			err := ValidateValue(test.value)
+			if (err != nil) != test.wantErr {
+				t.Errorf("got error %v, want error: %t", err, test.wantErr)
 			}
+			if err != nil && strings.Contains(err.Error(), test.value) {
+				t.Errorf("got error %q, want one that does not contain the value", err)
+			}
+		})
+	}
+}
+
+func TestValidateHeader(t *testing.T) {
+	validNames := []string{"X-Tenant", "x-tenant", "User-Agent", "Host", "x_y.z~1", "Authorization-Scheme"}
+	for _, name := range validNames {
+		if err := ValidateHeader(name); err != nil {
+			t.Errorf("ValidateHeader(%q) = %v, want nil", name, err)
 		}
-		if len(set) != len(test.given)-1 {
-			t.Errorf("%s: the set is %v", what, set)
+	}
+
+	invalidNames := []string{
+		// Malformed.
+		"", "a b", "a:b", "ä", "a\n", strings.Repeat("a", 257),
+		// Credentials.
+		"Authorization", "authorization", "PROXY-Authorization", "Cookie", "set-cookie",
+	}
+	for _, name := range invalidNames {
+		if ValidateHeader(name) == nil {
+			t.Errorf("ValidateHeader(%q) = nil, want an error", name)
 		}
 	}
 }
 
-func TestDenylist(t *testing.T) {
-	list := Denylist{"kubectl.kubernetes.io/*", "*secret*", "exact", "a*b*c"}
-	for key, denied := range map[string]bool{
-		"kubectl.kubernetes.io/last-applied-configuration": true,
-		"example.com/my-SECRET-key":                        true,
-		"exact":                                            true,
-		"exactly":                                          false,
-		"axxbxxc":                                          true,
-		"abc":                                              true,
-		"acb":                                              false,
-		"ab":                                               false,
-		"team":                                             false,
-		"kubernetes.io/kubectl":                            false,
-	} {
-		if _, got := list.Match(key); got != denied {
-			t.Errorf("Match(%q) = %t, want %t", key, got, denied)
+func TestSetAddArgument(t *testing.T) {
+	maxValue := strings.Repeat("x", MaxValueBytes)
+	// Four of these, each with a one-letter name, add up to exactly MaxTotalBytes.
+	quarterValue := strings.Repeat("x", MaxTotalBytes/4-1)
+	var tooManyArgs []string
+	for i := range MaxAttributes + 1 {
+		tooManyArgs = append(tooManyArgs, fmt.Sprintf("a%d=1", i))
+	}
+
+	// In each case, exactly one argument is rejected and all others are added.
+	tests := map[string]struct {
+		args          []string
+		rejectedIndex int
+	}{
+		"newline in value":    {args: []string{"a=1\n2", "b=2"}, rejectedIndex: 0},
+		"duplicate name":      {args: []string{"a=1", "a=2", "b=3=4"}, rejectedIndex: 1},
+		"reserved name":       {args: []string{"id=1", "b="}, rejectedIndex: 0},
+		"empty name":          {args: []string{"=1", "b=2"}, rejectedIndex: 0},
+		"missing equals sign": {args: []string{"a", "b=2"}, rejectedIndex: 0},
+		"too many attributes": {args: tooManyArgs, rejectedIndex: MaxAttributes},
+		"total size exceeded": {
+			args:          []string{"a=" + maxValue, "b=" + maxValue, "c=" + maxValue, "d=" + maxValue, "e=1"},
+			rejectedIndex: 3,
+		},
+		"empty values do not count toward the total size": {
+			args: []string{
+				"z=", "a=" + quarterValue, "b=" + quarterValue, "c=" + quarterValue, "d=" + quarterValue, "e=", "f=1",
+			},
+			rejectedIndex: 6,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			set := make(Set)
+			for i, arg := range test.args {
+				err := set.AddArgument(arg)
+				if wantErr := i == test.rejectedIndex; (err != nil) != wantErr {
+					t.Errorf("argument %d: got error %v, want error: %t", i, err, wantErr)
+				}
+
+				attribute, value, _ := strings.Cut(arg, "=")
+				if err == nil && set[attribute] != value {
+					t.Errorf("argument %d: got value %q, want %q", i, set[attribute], value)
+				}
+			}
+
+			if got, want := len(set), len(test.args)-1; got != want {
+				t.Errorf("got %d attributes, want %d", got, want)
+			}
+		})
+	}
+}
+
+func TestDenylistMatch(t *testing.T) {
+	denylist := Denylist{"kubectl.kubernetes.io/*", "*secret*", "exact", "a*b*c"}
+
+	deniedKeys := []string{
+		"kubectl.kubernetes.io/last-applied-configuration", "example.com/my-SECRET-key", "exact", "axxbxxc", "abc",
+	}
+	for _, key := range deniedKeys {
+		if _, denied := denylist.Match(key); !denied {
+			t.Errorf("Match(%q): got no match, want a match", key)
+		}
+	}
+
+	allowedKeys := []string{"exactly", "acb", "ab", "team", "kubernetes.io/kubectl"}
+	for _, key := range allowedKeys {
+		if pattern, denied := denylist.Match(key); denied {
+			t.Errorf("Match(%q) = %q, want no match", key, pattern)
 		}
 	}
 }

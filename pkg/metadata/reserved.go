@@ -7,14 +7,14 @@ package metadata
 
 import "strings"
 
-// reservedPrefix belongs to Knative: brokers add knativearrivaltime,
-// knativeerrorcode and their like on the way.
+// reservedPrefix covers the attributes that Knative Brokers add during delivery, such as knativearrivaltime and
+// knativeerrorcode.
 const reservedPrefix = "knative"
 
-var reserved = toSet(
-	// CloudEvents 1.0, context attributes, and members of its JSON format.
+var reservedNames = toSet(
+	// CloudEvents 1.0 context attributes, and the data field of the JSON format.
 	"id", "source", "specversion", "type", "datacontenttype", "dataschema", "subject", "time", "data",
-	// CloudEvents' documented extensions.
+	// Documented CloudEvents extensions.
 	"authtype", "authid", "authclaims",
 	"correlationid", "causationid",
 	"dataref", "dataclassification", "dataregulation", "datacategory",
@@ -22,20 +22,22 @@ var reserved = toSet(
 	"expirytime", "partitionkey", "recordedtime", "sampledrate", "sequence", "sequencetype",
 	"severitytext", "severitynumber",
 	"traceparent", "tracestate",
-	// What the agent sets itself (docs/reference/events.md).
+	// Attributes that the agent sets (docs/reference/events.md).
 	"agenthops", "agentinstance", "agentsequence",
 	"clientrequestid", "component", "durationms", "grpcstatus",
 	"genaicachedtokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms", "genaiinputtokens",
-	"genaioperation", "genaioutputtokens", "genaireasoningtokens", "genairequestmodel", "genairesponsemodel", "genaitool",
-	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "namespace", "omitted", "partial", "revision", "statuscode", "urlquery",
-	// What other inference loggers set, so that a subscriber of both is never misled.
+	"genaioperation", "genaioutputtokens", "genaireasoningtokens",
+	"genairequestmodel", "genairesponsemodel", "genaitool",
+	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "namespace",
+	"omitted", "partial", "revision", "statuscode", "urlquery",
+	// Attributes that other payload loggers set. Reusing them would confuse a subscriber that receives both.
 	"annotations", "endpoint", "metadata", "modelid", "protocol", "requestid",
 )
 
-// IsReserved reports whether CloudEvents, Knative or the event itself uses a name,
-// so that it can't carry an annotation.
+// IsReserved reports whether name is unavailable for metadata because CloudEvents, Knative, Sidenote or another
+// payload logger uses it.
 func IsReserved(name string) bool {
-	return reserved[name] || strings.HasPrefix(name, reservedPrefix)
+	return reservedNames[name] || strings.HasPrefix(name, reservedPrefix)
 }
 
 func toSet(names ...string) map[string]bool {
