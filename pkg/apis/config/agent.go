@@ -17,24 +17,24 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// AgentConfigName is the ConfigMap that Agent is read from.
+// AgentConfigName is the name of the ConfigMap that Agent is parsed from.
 const AgentConfigName = "config-agent"
 
-// Agent is what an agent's container gets when a template is made or changed
-// by its owner. A change of it alone changes no running template.
+// Agent holds the cluster-wide defaults for the agent sidecar. The image and resources are applied when a user
+// creates or changes a template. Changing them does not by itself update existing templates.
 type Agent struct {
 	// Image is the agent's container image.
 	Image string `json:"image"`
-	// QueueProxyImage is that of our queue-proxy. Where Knative Serving runs it, most agents need no container.
+	// QueueProxyImage is the image of Sidenote's queue-proxy, which embeds the agent. If Knative Serving is
+	// configured to use it, most models need no separate agent container.
 	QueueProxyImage string `json:"queueProxyImage,omitempty"`
-	// Resources are the requests and limits of the agent's container.
+	// Resources are the requests and limits of the agent container.
 	Resources corev1.ResourceRequirements `json:"resources"`
-	// MaxPayloadBytes is the largest body that an event carries.
+	// MaxPayloadBytes is the default maximum size of a body in an event.
 	MaxPayloadBytes int64 `json:"maxPayloadBytes"`
 }
 
-// NewAgentFromConfigMap reads Agent, with a default for each absent key but
-// the image, which is made with the release.
+// NewAgentFromConfigMap parses config-agent. Every key has a default except image, which the release manifest sets.
 func NewAgentFromConfigMap(configMap *corev1.ConfigMap) (*Agent, error) {
 	agent := defaultAgent()
 	var cpuRequest, cpuLimit, memoryRequest, memoryLimit *resource.Quantity
@@ -49,11 +49,16 @@ func NewAgentFromConfigMap(configMap *corev1.ConfigMap) (*Agent, error) {
 	); err != nil {
 		return nil, err
 	}
-	override(agent.Resources.Requests, corev1.ResourceCPU, cpuRequest)
-	override(agent.Resources.Limits, corev1.ResourceCPU, cpuLimit)
-	override(agent.Resources.Requests, corev1.ResourceMemory, memoryRequest)
-	override(agent.Resources.Limits, corev1.ResourceMemory, memoryLimit)
-	return agent, errors.Join(agent.checkMemory(memoryRequest != nil), agent.validate())
+
+	overrideQuantity(agent.Resources.Requests, corev1.ResourceCPU, cpuRequest)
+	overrideQuantity(agent.Resources.Limits, corev1.ResourceCPU, cpuLimit)
+	overrideQuantity(agent.Resources.Requests, corev1.ResourceMemory, memoryRequest)
+	overrideQuantity(agent.Resources.Limits, corev1.ResourceMemory, memoryLimit)
+	if memoryRequest == nil {
+		agent.capMemoryRequest()
+	}
+
+	return agent, errors.Join(agent.validateMemoryLimit(), agent.validate())
 }
 
 func defaultAgent() *Agent {
@@ -63,8 +68,8 @@ func defaultAgent() *Agent {
 				corev1.ResourceCPU:    resource.MustParse("25m"),
 				corev1.ResourceMemory: resource.MustParse("64Mi"),
 			},
-			// No CPU: a quota that is used up stops the agent for up to 100 ms, and
-			// with it every request that it proxies.
+			// There is no CPU limit, because throttling pauses the agent, and every request that it proxies, for up
+			// to 100 ms.
 			Limits: corev1.ResourceList{
 				corev1.ResourceMemory: resource.MustParse("128Mi"),
 			},
@@ -75,20 +80,24 @@ func defaultAgent() *Agent {
 
 func (a *Agent) validate() error {
 	if a.Image == "" {
-		return errors.New("image is missing: write the agent's container image")
+		return errors.New("image is required: set it to the agent's container image")
 	}
 	if a.MaxPayloadBytes < 1 {
-		return fmt.Errorf("max-payload-bytes is %d: write at least 1", a.MaxPayloadBytes)
+		return fmt.Errorf("invalid max-payload-bytes %d: must be at least 1", a.MaxPayloadBytes)
 	}
+
 	for name, request := range a.Resources.Requests {
-		if limit, limited := a.Resources.Limits[name]; limited && request.Cmp(limit) > 0 {
-			return fmt.Errorf("%s-request %s is more than %s-limit %s", name, request.String(), name, limit.String())
+		limit, hasLimit := a.Resources.Limits[name]
+		if hasLimit && request.Cmp(limit) > 0 {
+			return fmt.Errorf("invalid %s-request %s: must not exceed %s-limit %s",
+				name, request.String(), name, limit.String())
 		}
 	}
 	return nil
 }
 
-func override(list corev1.ResourceList, name corev1.ResourceName, quantity *resource.Quantity) {
+// overrideQuantity sets a resource in list, unless quantity is nil.
+func overrideQuantity(list corev1.ResourceList, name corev1.ResourceName, quantity *resource.Quantity) {
 	if quantity != nil {
 		list[name] = *quantity
 	}

@@ -21,70 +21,72 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// LoggerConfigName is the ConfigMap that Logger is read from.
+// LoggerConfigName is the name of the ConfigMap that Logger is parsed from.
 const LoggerConfigName = "config-logger"
 
-// Logger is what holds for every logger of the cluster.
+// The keys of config-logger.
+const (
+	defaultSinkKey         = "default-sink"
+	deniedAnnotationsKey   = "denied-annotations"
+	deniedValuesKey        = "denied-values"
+	allowedAudiencesKey    = "allowed-audiences"
+	payloadKey             = "payload"
+	crossNamespaceSinksKey = "cross-namespace-sinks"
+	allowedURIHostsKey     = "allowed-uri-hosts"
+)
+
+// Logger holds the cluster-wide defaults and policy for all loggers.
 type Logger struct {
-	// DefaultSink is where events go for a logger that names no sink. A ref
-	// without a namespace is one of the InferenceService's own.
+	// DefaultSink receives the events of loggers that specify no sink. A ref without a namespace is resolved in the
+	// namespace of the logged service.
 	DefaultSink duckv1.Destination
-	// DeniedAnnotations are the keys of annotations and labels and the names of
-	// headers that no event may carry.
+	// DeniedAnnotations matches the annotation keys, label keys and header names that must not be logged.
 	DeniedAnnotations metadata.Denylist
-	// DeniedValues are the values that no event may carry, whatever brings them.
+	// DeniedValues matches the attribute values that must not be logged, whatever their source.
 	DeniedValues metadata.DeniedValues
-	// AllowedAudiences are the audiences that a sink may ask a token for beside
-	// its own.
+	// AllowedAudiences are the OIDC audiences that a sink may request a token for, in addition to its own.
 	AllowedAudiences []string
-	// Payload says whether events may carry bodies. With PayloadNone, none of any
-	// logger does.
+	// Payload controls whether events may include bodies. PayloadNone overrides the setting of every logger.
 	Payload agentconfig.Payload
-	// CrossNamespaceSinks says whether sinks may be in other namespaces.
+	// CrossNamespaceSinks is the policy for sinks in other namespaces.
 	CrossNamespaceSinks CrossNamespaceSinks
-	// AllowedURIHosts are patterns of the hosts that a sink by URI may have. None
-	// means all.
+	// AllowedURIHosts are lowercase wildcard patterns for the host of a sink URI. If empty, all hosts are allowed.
 	AllowedURIHosts []string
 }
 
-// options read the value of each key of the ConfigMap into a Logger.
-var options = map[string]func(l *Logger, text string) error{
-	"default-sink":       (*Logger).setDefaultSink,
-	"denied-annotations": func(l *Logger, text string) error { l.DeniedAnnotations = strings.Fields(text); return nil },
-	"denied-values":      (*Logger).setDeniedValues,
-	"allowed-audiences": func(l *Logger, text string) error {
-		if l.AllowedAudiences = slices.Collect(strings.FieldsSeq(text)); strings.Contains(text, "*") {
-			return errors.New("an audience can't be a pattern: write each in full")
-		}
-		return nil
-	},
-	"payload": func(l *Logger, text string) error {
-		return choose(&l.Payload, text, agentconfig.PayloadAll, agentconfig.PayloadNone)
-	},
-	crossNamespaceSinksKey: func(l *Logger, text string) error {
-		return choose(&l.CrossNamespaceSinks, strings.TrimSpace(text), CrossNamespaceAllowed, CrossNamespaceDenied, CrossNamespaceReview)
-	},
-	allowedURIHostsKey: (*Logger).setAllowedURIHosts,
+// loggerParsers maps each key of config-logger to the method that parses its value.
+var loggerParsers = map[string]func(l *Logger, value string) error{
+	defaultSinkKey:         (*Logger).parseDefaultSink,
+	deniedAnnotationsKey:   (*Logger).parseDeniedAnnotations,
+	deniedValuesKey:        (*Logger).parseDeniedValues,
+	allowedAudiencesKey:    (*Logger).parseAllowedAudiences,
+	payloadKey:             (*Logger).parsePayload,
+	crossNamespaceSinksKey: (*Logger).parseCrossNamespaceSinks,
+	allowedURIHostsKey:     (*Logger).parseAllowedURIHosts,
 }
 
-// NewLoggerFromConfigMap reads Logger, with a default for each absent key.
+// NewLoggerFromConfigMap parses config-logger. Missing keys get their defaults, and unknown keys are ignored.
 func NewLoggerFromConfigMap(configMap *corev1.ConfigMap) (*Logger, error) {
 	logger := defaultLogger()
 	for _, key := range slices.Sorted(maps.Keys(configMap.Data)) {
-		if read, isOption := options[key]; isOption {
-			if err := read(logger, configMap.Data[key]); err != nil {
-				return nil, fmt.Errorf("%s: %w", key, err)
-			}
+		parse, ok := loggerParsers[key]
+		if !ok {
+			continue
+		}
+		if err := parse(logger, configMap.Data[key]); err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 	}
 	return logger, nil
 }
 
-// admitLogger also refuses a key that isn't an option: with a misspelt "payload", events would go on having bodies.
-func admitLogger(configMap *corev1.ConfigMap) (*Logger, error) {
+// newLoggerFromConfigMapStrict is like NewLoggerFromConfigMap, but rejects unknown keys. Otherwise a typo in
+// "payload" would silently leave bodies in events.
+func newLoggerFromConfigMapStrict(configMap *corev1.ConfigMap) (*Logger, error) {
 	for _, key := range slices.Sorted(maps.Keys(configMap.Data)) {
-		if key != configmap.ExampleKey && options[key] == nil {
-			return nil, fmt.Errorf("%s is not an option: use one of %s", key, strings.Join(slices.Sorted(maps.Keys(options)), ", "))
+		if key != configmap.ExampleKey && loggerParsers[key] == nil {
+			knownKeys := slices.Sorted(maps.Keys(loggerParsers))
+			return nil, fmt.Errorf("unknown key %q: must be one of %s", key, strings.Join(knownKeys, ", "))
 		}
 	}
 	return NewLoggerFromConfigMap(configMap)
@@ -92,50 +94,95 @@ func admitLogger(configMap *corev1.ConfigMap) (*Logger, error) {
 
 func defaultLogger() *Logger {
 	return &Logger{
-		Payload:             agentconfig.PayloadAll,
-		CrossNamespaceSinks: CrossNamespaceReview,
 		DefaultSink: duckv1.Destination{
 			Ref: &duckv1.KReference{APIVersion: "eventing.knative.dev/v1", Kind: "Broker", Name: "default"},
 		},
-		DeniedAnnotations: metadata.DefaultDenylist(),
-		DeniedValues:      metadata.DefaultDeniedValues(),
+		DeniedAnnotations:   metadata.DefaultDenylist(),
+		DeniedValues:        metadata.DefaultDeniedValues(),
+		Payload:             agentconfig.PayloadAll,
+		CrossNamespaceSinks: CrossNamespaceReview,
 	}
 }
 
-func choose[V ~string](value *V, text string, from ...V) error {
-	if *value = V(text); !slices.Contains(from, *value) {
-		return fmt.Errorf("it is %q: write one of %q", text, from)
+func (l *Logger) parseDefaultSink(value string) error {
+	var sink duckv1.Destination
+	if err := yaml.UnmarshalStrict([]byte(value), &sink); err != nil {
+		return fmt.Errorf("must be a Knative Destination with a ref or a uri: %w", err)
 	}
+
+	switch {
+	case sink.Ref != nil:
+		if sink.Ref.APIVersion == "" || sink.Ref.Kind == "" || sink.Ref.Name == "" {
+			return errors.New("ref must have apiVersion, kind and name")
+		}
+	case sink.URI == nil:
+		return errors.New("must have a ref or a uri")
+	case !sink.URI.URL().IsAbs() || sink.URI.Host == "":
+		return fmt.Errorf("invalid uri %q: must be absolute, with a scheme and a host", sink.URI)
+	}
+
+	l.DefaultSink = sink
 	return nil
 }
 
-// setDeniedValues reads a pattern from each line that isn't blank.
-func (l *Logger) setDeniedValues(text string) (err error) {
+func (l *Logger) parseDeniedAnnotations(value string) error {
+	l.DeniedAnnotations = strings.Fields(value)
+	return nil
+}
+
+// parseDeniedValues parses one pattern per line, skipping blank lines.
+func (l *Logger) parseDeniedValues(value string) error {
 	var patterns []string
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(value) {
 		if pattern := strings.TrimSpace(line); pattern != "" {
 			patterns = append(patterns, pattern)
 		}
 	}
 	if len(patterns) == 0 {
-		return errors.New("empty: write a pattern on each line, or remove the key for the default ones")
+		return errors.New("must not be empty: list one pattern per line, or remove the key to use the defaults")
 	}
-	l.DeniedValues, err = metadata.ParseDeniedValues(patterns)
-	return err
+
+	deniedValues, err := metadata.ParseDeniedValues(patterns)
+	if err != nil {
+		return err
+	}
+	l.DeniedValues = deniedValues
+	return nil
 }
 
-func (l *Logger) setDefaultSink(text string) error {
-	var sink duckv1.Destination
-	switch err := yaml.UnmarshalStrict([]byte(text), &sink); {
-	case err != nil:
-		return fmt.Errorf("not a Knative Destination, write ref or uri: %w", err)
-	case sink.Ref == nil && sink.URI == nil:
-		return errors.New("empty: write ref or uri")
-	case sink.Ref != nil && (sink.Ref.Kind == "" || sink.Ref.Name == "" || sink.Ref.APIVersion == ""):
-		return errors.New("ref needs apiVersion, kind and name")
-	case sink.Ref == nil && (!sink.URI.URL().IsAbs() || sink.URI.Host == ""):
-		return fmt.Errorf("uri %q is not absolute: write scheme and host", sink.URI)
+func (l *Logger) parseAllowedAudiences(value string) error {
+	if strings.Contains(value, "*") {
+		return errors.New("wildcards are not supported: list each audience in full")
 	}
-	l.DefaultSink = sink
+	// Unlike strings.Fields, this leaves the slice nil for an empty value, as in the defaults.
+	l.AllowedAudiences = slices.Collect(strings.FieldsSeq(value))
+	return nil
+}
+
+func (l *Logger) parsePayload(value string) error {
+	return parseEnum(&l.Payload, value, agentconfig.PayloadAll, agentconfig.PayloadNone)
+}
+
+func (l *Logger) parseCrossNamespaceSinks(value string) error {
+	return parseEnum(&l.CrossNamespaceSinks, strings.TrimSpace(value),
+		CrossNamespaceAllowed, CrossNamespaceDenied, CrossNamespaceReview)
+}
+
+func (l *Logger) parseAllowedURIHosts(value string) error {
+	for host := range strings.FieldsSeq(value) {
+		if strings.ContainsAny(host, "/:@") {
+			return fmt.Errorf("invalid host %q: must have no scheme, port or path, as in *.example.com", host)
+		}
+		l.AllowedURIHosts = append(l.AllowedURIHosts, normalizeHost(host))
+	}
+	return nil
+}
+
+// parseEnum stores value in target if it is one of validValues.
+func parseEnum[T ~string](target *T, value string, validValues ...T) error {
+	if !slices.Contains(validValues, T(value)) {
+		return fmt.Errorf("invalid value %q: must be one of %q", value, validValues)
+	}
+	*target = T(value)
 	return nil
 }

@@ -14,33 +14,45 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// minMemoryLimit leaves an agent something to hold events in.
-const minMemoryLimit = 32 << 20
+const (
+	mebibyte = 1 << 20
 
-// PayloadBytesLimit is the largest body that an agent with these settings can keep: half of what it holds for
-// events, because a body that grows is there twice for a moment, and a spool has a part of its own.
+	// minMemoryLimit is the lowest container limit that leaves the agent memory to buffer events in.
+	minMemoryLimit = 32 * mebibyte
+)
+
+// PayloadBytesLimit returns the size of the largest body that fits the agent's memory limit. It is half of the
+// memory for events, because a growing buffer briefly exists twice and the spool uses part of that memory too.
 func (a *Agent) PayloadBytesLimit() int64 {
-	return agentconfig.EventMemoryLimit(agentconfig.RuntimeMemoryLimit(a.Resources.Limits.Memory().Value())) / 2
+	runtimeLimit := agentconfig.RuntimeMemoryLimit(a.Resources.Limits.Memory().Value())
+	return agentconfig.EventMemoryLimit(runtimeLimit) / 2
 }
 
-// checkMemory lowers a request that wasn't set to the limit, and refuses a limit that is too low.
-func (a *Agent) checkMemory(requestSet bool) error {
+// capMemoryRequest lowers the memory request to the memory limit if it exceeds it.
+func (a *Agent) capMemoryRequest() {
+	request := a.Resources.Requests[corev1.ResourceMemory]
 	limit := a.Resources.Limits[corev1.ResourceMemory]
-	if request := a.Resources.Requests[corev1.ResourceMemory]; !requestSet && request.Cmp(limit) > 0 {
+	if request.Cmp(limit) > 0 {
 		a.Resources.Requests[corev1.ResourceMemory] = limit
 	}
-	if limit.Value() < minMemoryLimit {
-		return fmt.Errorf("memory-limit is %s: write at least %s", quantity(limit.Value()), quantity(minMemoryLimit))
+}
+
+// validateMemoryLimit returns an error if the memory limit is below the minimum or too low for MaxPayloadBytes.
+func (a *Agent) validateMemoryLimit() error {
+	limit := a.Resources.Limits.Memory().Value()
+	if limit < minMemoryLimit {
+		return fmt.Errorf("invalid memory-limit %s: must be at least %s",
+			formatBytes(limit), formatBytes(minMemoryLimit))
 	}
-	if most := a.PayloadBytesLimit(); a.MaxPayloadBytes > most {
-		return fmt.Errorf("max-payload-bytes is %d, but memory-limit %s allows %d: write at most that, or raise memory-limit",
-			a.MaxPayloadBytes, quantity(limit.Value()), most)
+	if payloadLimit := a.PayloadBytesLimit(); a.MaxPayloadBytes > payloadLimit {
+		return fmt.Errorf("max-payload-bytes %d is too large for memory-limit %s: lower it to %d or raise memory-limit",
+			a.MaxPayloadBytes, formatBytes(limit), payloadLimit)
 	}
 	return nil
 }
 
-// quantity writes bytes as Kubernetes does, rounded up to whole mebibytes.
-func quantity(bytes int64) string {
-	const mebibyte = 1 << 20
-	return resource.NewQuantity((bytes+mebibyte-1)/mebibyte*mebibyte, resource.BinarySI).String()
+// formatBytes formats a size as a Kubernetes quantity, rounded up to whole mebibytes.
+func formatBytes(size int64) string {
+	mebibytes := (size + mebibyte - 1) / mebibyte
+	return resource.NewQuantity(mebibytes*mebibyte, resource.BinarySI).String()
 }

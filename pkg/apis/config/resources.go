@@ -15,78 +15,90 @@ import (
 	"knative.dev/pkg/apis"
 )
 
-// ownResources are the resources that one service may set for its agent.
-var ownResources = []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage}
+// supportedResources are the resources that a logger may set for its agent.
+var supportedResources = []corev1.ResourceName{
+	corev1.ResourceCPU,
+	corev1.ResourceMemory,
+	corev1.ResourceEphemeralStorage,
+}
 
-// maxMemoryLimit is a bound against typing errors.
-var maxMemoryLimit = resource.MustParse("1Ti")
+// maxMemory is an upper bound on memory requests and limits that catches typos.
+var maxMemory = resource.MustParse("1Ti")
 
-// WithResources returns the settings of an agent whose service sets resources of
-// its own. Each quantity replaces the cluster's one of the same name. A
-// request that the service doesn't set is lowered to the limit. The receiver
-// stays as it is. An error names the field below the resources.
-func (a *Agent) WithResources(own *corev1.ResourceRequirements) (*Agent, *apis.FieldError) {
-	if own == nil {
+// WithResources returns the agent configuration with a logger's resource overrides applied. It does not modify the
+// receiver, and returns it if overrides is nil.
+//
+// Each override replaces the cluster default of the same name. A default request that exceeds the resulting limit is
+// lowered to that limit. The field paths of errors are relative to overrides, as in "limits.memory".
+func (a *Agent) WithResources(overrides *corev1.ResourceRequirements) (*Agent, *apis.FieldError) {
+	if overrides == nil {
 		return a, nil
 	}
-	if errs := validateOwn(own); errs != nil {
+	if errs := validateOverrides(overrides); errs != nil {
 		return nil, errs
 	}
+
 	agent := *a
 	agent.Resources = *a.Resources.DeepCopy()
-	agent.Resources.Requests = merged(agent.Resources.Requests, own.Requests)
-	agent.Resources.Limits = merged(agent.Resources.Limits, own.Limits)
-	for _, name := range ownResources {
-		limit, limited := agent.Resources.Limits[name]
-		request, requested := agent.Resources.Requests[name]
-		if !limited || !requested || request.Cmp(limit) <= 0 {
+	agent.Resources.Requests = mergeResourceLists(agent.Resources.Requests, overrides.Requests)
+	agent.Resources.Limits = mergeResourceLists(agent.Resources.Limits, overrides.Limits)
+
+	for _, name := range supportedResources {
+		limit, hasLimit := agent.Resources.Limits[name]
+		request, hasRequest := agent.Resources.Requests[name]
+		exceedsLimit := hasLimit && hasRequest && request.Cmp(limit) > 0
+		if !exceedsLimit {
 			continue
 		}
-		if _, isOwn := own.Requests[name]; isOwn {
-			return nil, apis.ErrInvalidValue(request.String(), "requests."+string(name),
-				fmt.Sprintf("it is more than the limit %s: write at most that, or a higher limit in limits.%s", limit.String(), name))
+		if _, isOverride := overrides.Requests[name]; isOverride {
+			details := fmt.Sprintf("must not exceed the limit %s: lower the request or raise limits.%s",
+				limit.String(), name)
+			return nil, apis.ErrInvalidValue(request.String(), "requests."+string(name), details)
 		}
 		agent.Resources.Requests[name] = limit
 	}
-	if limit, limited := own.Limits[corev1.ResourceMemory]; limited {
-		if err := agent.checkMemory(true); err != nil {
+
+	if limit, isOverride := overrides.Limits[corev1.ResourceMemory]; isOverride {
+		if err := agent.validateMemoryLimit(); err != nil {
 			return nil, apis.ErrInvalidValue(limit.String(), "limits.memory", err.Error())
 		}
 	}
 	return &agent, nil
 }
 
-func validateOwn(own *corev1.ResourceRequirements) (errs *apis.FieldError) {
-	if len(own.Claims) > 0 {
+func validateOverrides(overrides *corev1.ResourceRequirements) *apis.FieldError {
+	var errs *apis.FieldError
+	if len(overrides.Claims) > 0 {
 		errs = errs.Also(apis.ErrDisallowedFields("claims"))
 	}
-	for _, list := range []struct {
-		field     string
-		resources corev1.ResourceList
-	}{{"requests", own.Requests}, {"limits", own.Limits}} {
-		for _, name := range slices.Sorted(maps.Keys(list.resources)) {
-			quantity := list.resources[name]
-			field := fmt.Sprintf("%s.%s", list.field, name)
-			switch {
-			case !slices.Contains(ownResources, name):
-				errs = errs.Also(&apis.FieldError{
-					Message: "not a resource of the agent",
-					Paths:   []string{field},
-					Details: "write cpu, memory or ephemeral-storage: set the model's resources in its own container",
-				})
-			case quantity.Sign() <= 0:
-				errs = errs.Also(apis.ErrInvalidValue(quantity.String(), field, "write more than 0, or leave it out"))
-			case name == corev1.ResourceMemory && quantity.Cmp(maxMemoryLimit) > 0:
-				errs = errs.Also(apis.ErrInvalidValue(quantity.String(), field, "write at most "+maxMemoryLimit.String()))
-			}
+	errs = errs.Also(validateResourceList(overrides.Requests, "requests"))
+	return errs.Also(validateResourceList(overrides.Limits, "limits"))
+}
+
+func validateResourceList(list corev1.ResourceList, listPath string) *apis.FieldError {
+	var errs *apis.FieldError
+	for _, name := range slices.Sorted(maps.Keys(list)) {
+		quantity := list[name]
+		path := listPath + "." + string(name)
+		switch {
+		case !slices.Contains(supportedResources, name):
+			errs = errs.Also(&apis.FieldError{
+				Message: "unsupported resource for the agent",
+				Paths:   []string{path},
+				Details: "must be cpu, memory or ephemeral-storage: set the model's resources on the model container",
+			})
+		case quantity.Sign() <= 0:
+			errs = errs.Also(apis.ErrInvalidValue(quantity.String(), path, "must be greater than 0, or omitted"))
+		case name == corev1.ResourceMemory && quantity.Cmp(maxMemory) > 0:
+			errs = errs.Also(apis.ErrInvalidValue(quantity.String(), path, "must be at most "+maxMemory.String()))
 		}
 	}
 	return errs
 }
 
-func merged(cluster, own corev1.ResourceList) corev1.ResourceList {
-	list := make(corev1.ResourceList, len(cluster)+len(own))
-	maps.Copy(list, cluster)
-	maps.Copy(list, own)
+func mergeResourceLists(defaults, overrides corev1.ResourceList) corev1.ResourceList {
+	list := make(corev1.ResourceList, len(defaults)+len(overrides))
+	maps.Copy(list, defaults)
+	maps.Copy(list, overrides)
 	return list
 }

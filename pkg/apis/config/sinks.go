@@ -7,72 +7,81 @@ package config
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
+	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/wildcard"
 )
 
-const (
-	crossNamespaceSinksKey = "cross-namespace-sinks"
-	allowedURIHostsKey     = "allowed-uri-hosts"
-)
-
-// CrossNamespaceSinks says whether a logger may name an object of another
-// namespace as a sink.
+// CrossNamespaceSinks is the policy for sinks that refer to an object in another namespace.
 type CrossNamespaceSinks string
 
 // The values of cross-namespace-sinks.
 const (
-	// CrossNamespaceAllowed permits every namespace.
+	// CrossNamespaceAllowed allows sinks in any namespace.
 	CrossNamespaceAllowed CrossNamespaceSinks = "allowed"
-	// CrossNamespaceDenied permits the logger's own namespace alone.
+	// CrossNamespaceDenied allows only sinks in the logger's own namespace.
 	CrossNamespaceDenied CrossNamespaceSinks = "denied"
-	// CrossNamespaceReview permits what the user who names the sink may get.
+	// CrossNamespaceReview allows a sink in another namespace if a SubjectAccessReview at admission confirms that
+	// the requesting user can get it.
 	CrossNamespaceReview CrossNamespaceSinks = "review"
 )
 
-// SinkViolation says why events may not go to a destination, and what to do.
-type SinkViolation struct{ Message, Remedy string }
+// SinkViolation describes a sink that the cluster's policy forbids.
+type SinkViolation struct {
+	// Message describes the violation.
+	Message string
+	// Remedy describes how the user can fix it.
+	Remedy string
+}
 
-// CheckSink says why a logger of a namespace may not name a destination, or
-// returns nil. A destination by URI belongs to no namespace.
+// CheckSink checks the sink of a logger in namespace against the cluster's policy, and returns nil if it is allowed.
+// A ref is checked against cross-namespace-sinks. A plain URI has no namespace and is checked against
+// allowed-uri-hosts. The SubjectAccessReview for CrossNamespaceReview is left to the webhook.
 func (l *Logger) CheckSink(destination duckv1.Destination, namespace string) *SinkViolation {
-	if ref := destination.Ref; ref != nil {
-		if l.CrossNamespaceSinks != CrossNamespaceDenied || !IsCrossNamespace(ref, namespace) {
-			return nil
-		}
-		return &SinkViolation{
-			Message: fmt.Sprintf("%s %s/%s is in another namespace", ref.Kind, ref.Namespace, ref.Name),
-			Remedy:  fmt.Sprintf("name a sink of the namespace %s, or have the cluster's administrator change %s of Sidenote's ConfigMap %s", namespace, crossNamespaceSinksKey, LoggerConfigName),
-		}
+	if destination.Ref != nil {
+		return l.checkSinkRef(destination.Ref, namespace)
 	}
-	if destination.URI == nil || destination.URI.Host == "" || len(l.AllowedURIHosts) == 0 {
-		return nil
-	}
-	host := strings.ToLower(strings.TrimSuffix(destination.URI.URL().Hostname(), "."))
-	if slices.ContainsFunc(l.AllowedURIHosts, func(pattern string) bool { return wildcard.Match(pattern, host) }) {
+	return l.checkSinkURI(destination.URI)
+}
+
+func (l *Logger) checkSinkRef(ref *duckv1.KReference, namespace string) *SinkViolation {
+	if l.CrossNamespaceSinks != CrossNamespaceDenied || !IsCrossNamespace(ref, namespace) {
 		return nil
 	}
 	return &SinkViolation{
-		Message: fmt.Sprintf("the cluster doesn't allow the host %q", host),
-		Remedy:  fmt.Sprintf("name another sink, or have the cluster's administrator add the host to %s of Sidenote's ConfigMap %s", allowedURIHostsKey, LoggerConfigName),
+		Message: fmt.Sprintf("%s %s/%s is in another namespace", ref.Kind, ref.Namespace, ref.Name),
+		Remedy: fmt.Sprintf("use a sink in namespace %s, or ask a cluster administrator to change %s in Sidenote's "+
+			"%s ConfigMap", namespace, crossNamespaceSinksKey, LoggerConfigName),
 	}
 }
 
-// IsCrossNamespace reports whether a ref names an object of another namespace.
+func (l *Logger) checkSinkURI(uri *apis.URL) *SinkViolation {
+	if uri == nil || uri.Host == "" || len(l.AllowedURIHosts) == 0 {
+		return nil
+	}
+
+	host := normalizeHost(uri.URL().Hostname())
+	for _, pattern := range l.AllowedURIHosts {
+		if wildcard.Match(pattern, host) {
+			return nil
+		}
+	}
+	return &SinkViolation{
+		Message: fmt.Sprintf("host %q is not allowed in this cluster", host),
+		Remedy: fmt.Sprintf("use another sink, or ask a cluster administrator to add the host to %s in Sidenote's "+
+			"%s ConfigMap", allowedURIHostsKey, LoggerConfigName),
+	}
+}
+
+// IsCrossNamespace reports whether ref refers to an object outside namespace. It is false for a nil ref.
 func IsCrossNamespace(ref *duckv1.KReference, namespace string) bool {
 	return ref != nil && ref.Namespace != "" && ref.Namespace != namespace
 }
 
-func (l *Logger) setAllowedURIHosts(text string) error {
-	for _, host := range strings.Fields(text) {
-		if strings.ContainsAny(host, "/:@") {
-			return fmt.Errorf("%q is no host: write it without scheme, port and path, such as *.example.com", host)
-		}
-		l.AllowedURIHosts = append(l.AllowedURIHosts, strings.ToLower(strings.TrimSuffix(host, ".")))
-	}
-	return nil
+// normalizeHost lowercases a host name and removes the trailing dot of a fully qualified one.
+func normalizeHost(host string) string {
+	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
