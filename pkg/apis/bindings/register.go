@@ -3,29 +3,35 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package bindings holds what every version of the bindings.sidenote.dev API
-// group shares: its name, and the labels and annotations that mean something
-// to Sidenote.
+// Package bindings contains the name, labels and annotations shared by all versions of the bindings.sidenote.dev API
+// group.
 package bindings
 
-// GroupName is the API group.
+// GroupName is the name of the API group.
 const GroupName = "bindings.sidenote.dev"
 
 const (
-	// IncludeLabelKey on a namespace, with the value "true", opts the namespace in:
-	// only there does admission look at Knative Services.
+	// IncludeLabelKey is the namespace label that enables sidecar injection when set to "true". The webhook injects
+	// the agent only into Knative Services in such namespaces.
 	IncludeLabelKey = GroupName + "/include"
-	// WithoutProbesAnnotationKey on a template, with the value "true", has its owner agree to an agent beside which Knative
-	// Serving refuses probes of the model.
+
+	// WithoutProbesAnnotationKey is a template annotation that users set to "true" to allow injection even though it
+	// disables some of the model's probes. Knative Serving rejects those probes in a pod with a sidecar unless
+	// multi-container-probing is enabled.
 	WithoutProbesAnnotationKey = GroupName + "/without-probes"
-	// RecordAnnotationKey on a template holds what its owner gave before the agent was added. It is on the
-	// template, so that each Revision has its own.
+
+	// RecordAnnotationKey is the template annotation that holds the injection record, a JSON object with the user's
+	// template as it was before injection. It is on the template so that each Revision has its own copy.
 	RecordAnnotationKey = GroupName + "/record"
-	// AgentAnnotationKey on a template has our queue-proxy do what an agent does. The control plane writes it: the
-	// agent's arguments, as a list in JSON.
+
+	// AgentAnnotationKey is the template annotation that enables the agent embedded in Sidenote's queue-proxy. The
+	// control plane sets it to the agent's arguments, as a JSON array of strings.
 	AgentAnnotationKey = GroupName + "/agent"
-	// BindingAnnotationKey on a template names the binding that added the agent, for people.
+
+	// BindingAnnotationKey is an informational template annotation that names the binding that injected the agent.
 	BindingAnnotationKey = GroupName + "/binding"
-	// AttemptsAnnotationKey on a Knative Service counts how often the controller has added the agent.
+
+	// AttemptsAnnotationKey is the Knative Service annotation in which the controller counts its attempts to write
+	// the same template, to detect another client that keeps reverting it. The value is "<count> <digest>".
 	AttemptsAnnotationKey = GroupName + "/attempts"
 )

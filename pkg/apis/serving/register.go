@@ -3,19 +3,18 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package serving holds what every version of the serving.kubeflow.org API
-// group shares: its name, and the annotations and labels that mean something
-// to Sidenote.
+// Package serving contains the name and labels shared by all versions of the serving.kubeflow.org API group.
 package serving
 
-// GroupName is the API group, kept from KFServing so that its manifests with
-// containers of their own keep working.
+// GroupName is the name of the API group. It is the same as KFServing's, so that KFServing manifests with custom
+// containers keep working.
 const GroupName = "serving.kubeflow.org"
 
-// InferenceServiceLabelKey is on every object that Sidenote makes for an
-// InferenceService, with the InferenceService's name as its value.
-const InferenceServiceLabelKey = GroupName + "/inferenceservice"
+// Labels on every object that Sidenote creates for an InferenceService.
+const (
+	// InferenceServiceLabelKey holds the name of the InferenceService.
+	InferenceServiceLabelKey = GroupName + "/inferenceservice"
 
-// ComponentLabelKey is on every object that Sidenote makes for a component of
-// an InferenceService, with the component's name as its value.
-const ComponentLabelKey = GroupName + "/component"
+	// ComponentLabelKey holds the name of the component: predictor, transformer or explainer.
+	ComponentLabelKey = GroupName + "/component"
+)

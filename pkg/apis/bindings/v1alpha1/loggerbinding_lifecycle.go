@@ -6,8 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package v1alpha1
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 
 	"knative.dev/pkg/apis"
 
@@ -15,66 +15,91 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// The condition of a binding beside those of every logger. Ready derives from it and from SinkResolved.
+// Bindings have this condition in addition to v1beta1.LoggerConditions. Together with SinkResolved, it determines
+// Ready.
 const (
-	// SubjectsBound: each selected Knative Service serves with the agent, or gets it with the next change of its
-	// template, as rollout says. status.waiting counts the latter.
+	// SubjectsBound: every selected Knative Service is running with the agent or, depending on rollout, is waiting for
+	// the next change to its template. status.waiting counts the latter.
 	SubjectsBound apis.ConditionType = "SubjectsBound"
 )
 
+// maxStatusEntries is the maximum length of status.subjects and status.newRevisions.
+const maxStatusEntries = 100
+
 var conditionSet = apis.NewLivingConditionSet(v1beta1.SinkResolved, SubjectsBound)
 
-// IsReady reports whether the binding does what its specification asks for.
+// statesByUrgency lists the subject states, starting with the one that most needs the user's attention.
+var statesByUrgency = []SubjectState{SubjectNotBound, SubjectRollingOut, SubjectWaiting, SubjectBound}
+
+// IsReady reports whether the controller has observed the latest spec and the Ready condition is true.
 func (b *LoggerBinding) IsReady() bool {
 	return b.Status.ObservedGeneration == b.Generation && b.GetConditionSet().Manage(&b.Status).IsHappy()
 }
 
-// MarkLogger says what is wrong with the logger.
+// MarkLogger sets each logger condition to false if problems has an entry for it, and to true otherwise.
 func (s *LoggerBindingStatus) MarkLogger(problems v1beta1.Problems) {
 	problems.Mark(conditionSet.Manage(s), v1beta1.LoggerConditions()...)
 }
 
-// FullName returns the name of a Knative Service, after its namespace unless that is the binding's.
-func (s SubjectStatus) FullName() string { return strings.TrimPrefix(s.Namespace+"/"+s.Name, "/") }
-
-// maxListed bounds the lists of a status.
-const maxListed = 100
-
-// MarkSubjects says how far the selected Knative Services follow, and of which a rollout creates a Revision. Missing says
-// what there has to be before the binding can select any, or is empty.
-//
-// Ready doesn't wait for the owners of Knative Services: tools that deploy a binding wait for Ready.
-func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, missing string) {
-	said := make(map[SubjectState][]string)
-	for _, subject := range subjects {
-		said[subject.State] = append(said[subject.State], subject.FullName()+": "+subject.Message)
+// FullName returns "namespace/name", or just the name if the namespace is not set.
+func (s SubjectStatus) FullName() string {
+	if s.Namespace == "" {
+		return s.Name
 	}
-	count := func(state SubjectState) int32 { return int32(len(said[state])) }
-	s.Bound, s.Waiting, s.NotBound = count(SubjectBound), count(SubjectWaiting)+count(SubjectRollingOut), count(SubjectNotBound)
-	manager, all := conditionSet.Manage(s), len(subjects)
+	return s.Namespace + "/" + s.Name
+}
+
+// MarkSubjects records the state of the selected Knative Services and sets the SubjectsBound condition. newRevisions
+// names those for which a rollout creates a Revision. If the binding cannot select anything, for example because its
+// namespace has not opted in, selectionError is the message for the user. Otherwise it is empty.
+//
+// Subjects that wait for their next template change do not block Ready, because deployment tools wait for Ready.
+func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionError string) {
+	messagesByState := make(map[SubjectState][]string)
+	for _, subject := range subjects {
+		message := subject.FullName() + ": " + subject.Message
+		messagesByState[subject.State] = append(messagesByState[subject.State], message)
+	}
+	notBoundMessages := messagesByState[SubjectNotBound]
+	rollingOutMessages := messagesByState[SubjectRollingOut]
+	waitingMessages := messagesByState[SubjectWaiting]
+
+	s.Bound = int32(len(messagesByState[SubjectBound]))
+	s.Waiting = int32(len(waitingMessages) + len(rollingOutMessages))
+	s.NotBound = int32(len(notBoundMessages))
+	s.Subjects = truncateSubjects(subjects)
+	s.NewRevisions = newRevisions[:min(len(newRevisions), maxStatusEntries)]
+
+	manager := conditionSet.Manage(s)
 	switch {
-	case missing != "":
-		manager.MarkFalse(SubjectsBound, "NothingSelected", "%s", missing)
-	case s.NotBound > 0:
-		manager.MarkFalse(SubjectsBound, "NotBound", "%d of %d Knative Services don't follow the binding: %s", s.NotBound, all, v1beta1.JoinTruncated(said[SubjectNotBound]))
-	case count(SubjectRollingOut) > 0:
-		manager.MarkUnknown(SubjectsBound, "RollingOut", "%d of %d Knative Services are still to serve with the agent: %s", count(SubjectRollingOut), all, v1beta1.JoinTruncated(said[SubjectRollingOut]))
-	case s.Waiting > 0:
-		manager.MarkTrueWithReason(SubjectsBound, "Waiting", "%d of %d Knative Services follow later: %s", s.Waiting, all, v1beta1.JoinTruncated(said[SubjectWaiting]))
-	case all == 0:
-		manager.MarkTrueWithReason(SubjectsBound, "NothingSelected", "no Knative Service is selected yet: one needs the labels of the selector, and a namespace with the label %s=true", bindings.IncludeLabelKey)
+	case selectionError != "":
+		manager.MarkFalse(SubjectsBound, "NothingSelected", "%s", selectionError)
+	case len(notBoundMessages) > 0:
+		manager.MarkFalse(SubjectsBound, "NotBound", "%d of %d Knative Services cannot be bound: %s",
+			len(notBoundMessages), len(subjects), v1beta1.JoinTruncated(notBoundMessages))
+	case len(rollingOutMessages) > 0:
+		manager.MarkUnknown(SubjectsBound, "RollingOut", "%d of %d Knative Services are still rolling out: %s",
+			len(rollingOutMessages), len(subjects), v1beta1.JoinTruncated(rollingOutMessages))
+	case len(waitingMessages) > 0:
+		manager.MarkTrueWithReason(SubjectsBound, "Waiting", "%d of %d Knative Services are waiting to be bound: %s",
+			len(waitingMessages), len(subjects), v1beta1.JoinTruncated(waitingMessages))
+	case len(subjects) == 0:
+		manager.MarkTrueWithReason(SubjectsBound, "NothingSelected",
+			"no Knative Service matches the selector yet in a namespace labeled %s=true", bindings.IncludeLabelKey)
 	default:
 		manager.MarkTrue(SubjectsBound)
 	}
-	if len(subjects) > maxListed {
-		subjects = slices.Clone(subjects)
-		slices.SortStableFunc(subjects, func(a, b SubjectStatus) int { return rank(a) - rank(b) })
-		subjects = subjects[:maxListed]
-	}
-	s.Subjects, s.NewRevisions = subjects, newRevisions[:min(len(newRevisions), maxListed)]
 }
 
-// rank puts those first that need attention.
-func rank(subject SubjectStatus) int {
-	return slices.Index([]SubjectState{SubjectNotBound, SubjectRollingOut, SubjectWaiting, SubjectBound}, subject.State)
+// truncateSubjects returns at most maxStatusEntries subjects, preferring those that need attention.
+func truncateSubjects(subjects []SubjectStatus) []SubjectStatus {
+	if len(subjects) <= maxStatusEntries {
+		return subjects
+	}
+
+	subjects = slices.Clone(subjects)
+	slices.SortStableFunc(subjects, func(a, b SubjectStatus) int {
+		return cmp.Compare(slices.Index(statesByUrgency, a.State), slices.Index(statesByUrgency, b.State))
+	})
+	return subjects[:maxStatusEntries]
 }

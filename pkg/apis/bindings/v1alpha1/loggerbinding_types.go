@@ -17,8 +17,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// LoggerBinding adds the agent to Knative Services that somebody else keeps: a user, a GitOps tool or KServe.
-// The agent sends each request and response as a CloudEvent.
+// LoggerBinding enables payload logging for existing Knative Services in its namespace, whether they are managed by a
+// user, a GitOps tool or KServe. It injects a sidecar, the agent, which sends each request and response to a sink as a
+// CloudEvent.
 //
 // +genclient
 // +genreconciler
@@ -39,12 +40,11 @@ type LoggerBinding struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// Spec is the desired state. Its owner writes it.
+	// Spec is the desired state.
 	Spec LoggerBindingSpec `json:"spec"`
-	// Status is the observed state. The controller writes it.
+	// Status is the most recently observed state. It is set by the controller.
 	// ---
-	// Its default says that the controller hasn't seen the object yet. Flux takes an object without a status
-	// for ready.
+	// The default marks the object as not yet reconciled. Flux would consider an object without a status ready.
 	// +optional
 	// +kubebuilder:default={observedGeneration: 0, bound: 0, waiting: 0, notBound: 0}
 	Status LoggerBindingStatus `json:"status,omitempty"`
@@ -62,46 +62,46 @@ type LoggerBindingList struct {
 
 // LoggerBindingSpec is the desired state of a LoggerBinding.
 //
-// +kubebuilder:validation:XValidation:rule="has(self.subject.name) != has(self.subject.selector)",message="subject: write either the name of a Knative Service or a selector of its labels"
-// +kubebuilder:validation:XValidation:rule="has(self.subject.apiVersion) && self.subject.apiVersion == 'serving.knative.dev/v1' && has(self.subject.kind) && self.subject.kind == 'Service'",message="subject: only Knative Services can be bound: write apiVersion: serving.knative.dev/v1 and kind: Service"
+// +kubebuilder:validation:XValidation:rule="has(self.subject.name) != has(self.subject.selector)",message="subject must have either the name of a Knative Service or a selector, but not both"
+// +kubebuilder:validation:XValidation:rule="has(self.subject.apiVersion) && self.subject.apiVersion == 'serving.knative.dev/v1' && has(self.subject.kind) && self.subject.kind == 'Service'",message="subject must be a Knative Service: set apiVersion to serving.knative.dev/v1 and kind to Service"
 type LoggerBindingSpec struct {
-	// Subject selects Knative Services of the binding's namespace, by name or by selector. apiVersion is
-	// serving.knative.dev/v1 and kind is Service. The namespace needs the label bindings.sidenote.dev/include
-	// with the value true. Only one binding binds a Knative Service: a ClusterLoggerBinding comes before a
-	// LoggerBinding, and then the oldest one comes first. Required.
+	// Subject selects Knative Services in the binding's namespace, by name or by label selector. The namespace must
+	// have the label bindings.sidenote.dev/include=true. If several bindings select the same Knative Service, only one
+	// applies: a ClusterLoggerBinding takes precedence over a LoggerBinding, and an older binding over a newer one.
+	// Required.
 	Subject tracker.Reference `json:"subject"`
 
 	Binding `json:",inline"`
 }
 
-// Binding is what every kind of binding specifies.
+// Binding holds the spec fields that LoggerBinding and ClusterLoggerBinding have in common.
 type Binding struct {
-	// Logger selects the events, their attributes and their sink, as in an InferenceService. Its annotations are
-	// those of the Knative Service; on a Knative Service of KServe those of the template, to which KServe copies
-	// the annotations of its InferenceService. Required.
+	// Logger configures which events are sent, their attributes and their sink. It has the same fields as the logger of
+	// an InferenceService. Annotations are read from the Knative Service. If KServe manages the Knative Service, they
+	// are read from its template, where KServe copies the annotations of its InferenceService. Required.
 	Logger *v1beta1.LoggerSpec `json:"logger"`
-	// Rollout selects when a Knative Service without the agent gets it. OnNextChange waits for the next change of
-	// its template, which creates a Revision anyway. Now creates a Revision of a few Knative Services at a time,
-	// and waits until they are ready; status.newRevisions says of which. OnNextChange pauses that. Default:
-	// OnNextChange.
+	// Rollout controls when the agent is injected into existing Knative Services. OnNextChange waits for the next
+	// change to the template, which creates a Revision anyway. Now creates a new Revision for each Knative Service in
+	// status.newRevisions, a few at a time, and waits for them to become ready. Switching back to OnNextChange pauses
+	// the rollout. Defaults to OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
 }
 
-// Rollout selects when a Knative Service gets the agent.
+// Rollout is the strategy for injecting the agent into existing Knative Services.
 //
 // +kubebuilder:validation:Enum=OnNextChange;Now
 type Rollout string
 
 const (
-	// RolloutOnNextChange changes a template together with its owner's next change.
+	// RolloutOnNextChange injects the agent the next time that the user changes the template.
 	RolloutOnNextChange Rollout = "OnNextChange"
-	// RolloutNow changes templates at once, a few Knative Services at a time.
+	// RolloutNow injects the agent without waiting for a change, a few Knative Services at a time.
 	RolloutNow Rollout = "Now"
 )
 
-// ClusterLoggerBinding adds the agent to the Knative Services of many namespaces. It comes before the LoggerBindings of
-// these.
+// ClusterLoggerBinding enables payload logging for Knative Services across namespaces. It is the cluster-scoped
+// counterpart of LoggerBinding, and takes precedence over any LoggerBinding that selects the same Knative Service.
 //
 // +genclient
 // +genclient:nonNamespaced
@@ -122,12 +122,11 @@ type ClusterLoggerBinding struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// Spec is the desired state. Its owner writes it.
+	// Spec is the desired state.
 	Spec ClusterLoggerBindingSpec `json:"spec"`
-	// Status is the observed state. The controller writes it.
+	// Status is the most recently observed state. It is set by the controller.
 	// ---
-	// Its default says that the controller hasn't seen the object yet. Flux takes an object without a status
-	// for ready.
+	// The default marks the object as not yet reconciled. Flux would consider an object without a status ready.
 	// +optional
 	// +kubebuilder:default={observedGeneration: 0, bound: 0, waiting: 0, notBound: 0}
 	Status LoggerBindingStatus `json:"status,omitempty"`
@@ -143,106 +142,109 @@ type ClusterLoggerBindingList struct {
 	Items []ClusterLoggerBinding `json:"items"`
 }
 
-// ClusterLoggerBindingSpec is the desired state of a ClusterLoggerBinding. A sink without a namespace is one of
-// the Knative Service's own.
+// ClusterLoggerBindingSpec is the desired state of a ClusterLoggerBinding. A sink reference without a namespace is
+// resolved in the namespace of each Knative Service.
 type ClusterLoggerBindingSpec struct {
-	// NamespaceSelector selects namespaces by their labels, of those that have the label
-	// bindings.sidenote.dev/include with the value true. Default: all of them.
+	// NamespaceSelector selects namespaces by label. Only namespaces with the label bindings.sidenote.dev/include=true
+	// are considered. Defaults to all such namespaces.
 	// +optional
 	NamespaceSelector *metav1.LabelSelector `json:"namespaceSelector,omitempty"`
-	// Selector selects Knative Services by their labels. Default: all of the namespaces.
+	// Selector selects Knative Services by label. Defaults to all Knative Services in the selected namespaces.
 	// +optional
 	Selector *metav1.LabelSelector `json:"selector,omitempty"`
 
 	Binding `json:",inline"`
 }
 
-// LoggerBindingStatus is the observed state of a binding.
+// LoggerBindingStatus is the observed state of a LoggerBinding or a ClusterLoggerBinding.
 type LoggerBindingStatus struct {
 	duckv1.Status `json:",inline"`
 
-	// Bound is the number of selected Knative Services that serve with the agent.
+	// Bound is the number of selected Knative Services that are running with the agent.
 	Bound int32 `json:"bound"`
-	// Waiting is the number of selected Knative Services that get the agent, or another one that the logger asks
-	// for, with their next Revision.
+	// Waiting is the number of selected Knative Services that need a new Revision to get the agent, or to apply a
+	// change to the agent's resources or spool.
 	Waiting int32 `json:"waiting"`
-	// NotBound is the number of selected Knative Services that don't follow the binding.
+	// NotBound is the number of selected Knative Services that the binding cannot be applied to.
 	NotBound int32 `json:"notBound"`
-	// NewRevisions names the Knative Services of which rollout: Now creates a Revision. At most 100.
+	// NewRevisions lists up to 100 Knative Services that get a new Revision if rollout is Now. Use it to preview a
+	// rollout.
 	// +optional
 	// +listType=atomic
 	NewRevisions []string `json:"newRevisions,omitempty"`
-	// Subjects says of selected Knative Services how far they follow, in the order of their names. At most 100;
-	// those that aren't bound come first if there are more.
+	// Subjects lists the state of up to 100 selected Knative Services, sorted by name. If more are selected, those that
+	// are not bound are listed first.
 	// +optional
 	// +listType=atomic
 	Subjects []SubjectStatus `json:"subjects,omitempty"`
-	// Sink is the address that receives the events: the last one that the sink had, if it has none now. Absent if
-	// each namespace has its own.
+	// Sink is the resolved address of the sink, or its last known address if it cannot currently be resolved. It is not
+	// set if the sink differs by namespace.
 	// +optional
 	Sink *duckv1.Addressable `json:"sink,omitempty"`
-	// DeadLetterSink is the address that receives the events that the sink doesn't accept.
+	// DeadLetterSink is the resolved address of the dead letter sink, which receives the events that could not be
+	// delivered.
 	// +optional
 	DeadLetterSink *duckv1.Addressable `json:"deadLetterSink,omitempty"`
-	// NeedsTokens is true if each namespace has its own sink, and these ask for a token.
+	// NeedsTokens is true if the sink differs by namespace and at least one of these sinks requires an OIDC token.
 	// +optional
 	NeedsTokens bool `json:"needsTokens,omitempty"`
 }
 
-// SubjectState says how far a Knative Service follows a binding.
+// SubjectState describes whether a binding has been applied to a Knative Service.
 type SubjectState string
 
 // The states of a subject.
 const (
-	// SubjectBound: the Knative Service serves with the agent.
+	// SubjectBound means that the Knative Service is running with the agent.
 	SubjectBound SubjectState = "Bound"
-	// SubjectRollingOut: rollout: Now gives it the agent, or has done so, and it doesn't serve with the agent yet.
+	// SubjectRollingOut means that the Knative Service is part of a rollout (rollout: Now), and no Revision with the
+	// agent is ready yet.
 	SubjectRollingOut SubjectState = "RollingOut"
-	// SubjectWaiting: it gets the agent later. The message says when.
+	// SubjectWaiting means that the agent will be injected later. The message explains when.
 	SubjectWaiting SubjectState = "Waiting"
-	// SubjectNotBound: it doesn't follow the binding. The message says why, and what to do.
+	// SubjectNotBound means that the binding cannot be applied. The message has the cause and the remedy.
 	SubjectNotBound SubjectState = "NotBound"
 )
 
-// SubjectStatus is the state of one Knative Service.
+// SubjectStatus is the state of one Knative Service that a binding selects.
 type SubjectStatus struct {
-	// Namespace is that of the Knative Service. Absent for a LoggerBinding, which has the same.
+	// Namespace is the namespace of the Knative Service. It is set only for a ClusterLoggerBinding.
 	// +optional
 	Namespace string `json:"namespace,omitempty"`
 	// Name is the name of the Knative Service.
 	Name string `json:"name"`
-	// State is Bound, RollingOut, Waiting or NotBound.
+	// State is one of Bound, RollingOut, Waiting and NotBound.
 	State SubjectState `json:"state"`
-	// Message says why the state isn't Bound, and what to do; or, in a cluster with Sidenote's queue-proxy, where
-	// the agent runs.
+	// Message explains why the state is not Bound and how to fix it. For a bound Knative Service in a cluster that uses
+	// Sidenote's queue-proxy, it describes where the agent runs.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
 
-// GetGroupVersionKind returns the type's group, version and kind.
+// GetGroupVersionKind implements kmeta.OwnerRefable.
 func (*LoggerBinding) GetGroupVersionKind() schema.GroupVersionKind {
 	return SchemeGroupVersion.WithKind("LoggerBinding")
 }
 
-// SetDefaults implements apis.Defaultable. Whoever reads the logger sets its defaults.
+// SetDefaults implements apis.Defaultable. It does nothing: the logger is defaulted when it is read.
 func (*LoggerBinding) SetDefaults(context.Context) {}
 
-// GetStatus returns the part of the status that all Knative types share.
+// GetStatus implements duckv1.KRShaped.
 func (b *LoggerBinding) GetStatus() *duckv1.Status { return &b.Status.Status }
 
-// GetConditionSet returns the conditions that Ready derives from.
+// GetConditionSet implements duckv1.KRShaped. It returns the conditions that determine Ready.
 func (*LoggerBinding) GetConditionSet() apis.ConditionSet { return conditionSet }
 
-// GetGroupVersionKind returns the type's group, version and kind.
+// GetGroupVersionKind implements kmeta.OwnerRefable.
 func (*ClusterLoggerBinding) GetGroupVersionKind() schema.GroupVersionKind {
 	return SchemeGroupVersion.WithKind("ClusterLoggerBinding")
 }
 
-// SetDefaults implements apis.Defaultable, as that of a LoggerBinding.
+// SetDefaults implements apis.Defaultable. It does nothing: the logger is defaulted when it is read.
 func (*ClusterLoggerBinding) SetDefaults(context.Context) {}
 
-// GetStatus returns the part of the status that all Knative types share.
+// GetStatus implements duckv1.KRShaped.
 func (b *ClusterLoggerBinding) GetStatus() *duckv1.Status { return &b.Status.Status }
 
-// GetConditionSet returns the conditions that Ready derives from.
+// GetConditionSet implements duckv1.KRShaped. It returns the conditions that determine Ready.
 func (*ClusterLoggerBinding) GetConditionSet() apis.ConditionSet { return conditionSet }

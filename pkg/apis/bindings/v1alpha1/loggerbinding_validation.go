@@ -15,31 +15,37 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// Validate implements apis.Validatable. The schema refuses most of what is invalid.
+// Validate implements apis.Validatable. It checks only what the CRD schema does not.
 func (b *LoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).violations)
+	return v1beta1.RejectNewViolations(ctx, b, (*LoggerBinding).validateSpec)
 }
 
-func (b *LoggerBinding) violations(ctx context.Context) *apis.FieldError {
-	errs := b.Spec.validate(apis.WithinParent(ctx, b.ObjectMeta)).Also(validateSelector(b.Spec.Subject.Selector, "spec.subject.selector"))
-	if b.Spec.Subject.Namespace != "" && b.Spec.Subject.Namespace != b.Namespace {
-		errs = errs.Also(apis.ErrInvalidValue(b.Spec.Subject.Namespace, "spec.subject.namespace", "a LoggerBinding selects Knative Services of its own namespace: remove it, or write a ClusterLoggerBinding"))
+func (b *LoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
+	subject := b.Spec.Subject
+
+	errs := b.Spec.validateLogger(apis.WithinParent(ctx, b.ObjectMeta))
+	errs = errs.Also(validateSelector(subject.Selector, "spec.subject.selector"))
+	if subject.Namespace != "" && subject.Namespace != b.Namespace {
+		errs = errs.Also(apis.ErrInvalidValue(subject.Namespace, "spec.subject.namespace",
+			"must be the namespace of the LoggerBinding: remove the field, or use a ClusterLoggerBinding"))
 	}
 	return errs
 }
 
-// Validate implements apis.Validatable, as that of a LoggerBinding.
+// Validate implements apis.Validatable. It checks only what the CRD schema does not.
 func (b *ClusterLoggerBinding) Validate(ctx context.Context) *apis.FieldError {
-	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).violations)
+	return v1beta1.RejectNewViolations(ctx, b, (*ClusterLoggerBinding).validateSpec)
 }
 
-func (b *ClusterLoggerBinding) violations(ctx context.Context) *apis.FieldError {
-	return b.Spec.validate(ctx).
-		Also(validateSelector(b.Spec.NamespaceSelector, "spec.namespaceSelector")).Also(validateSelector(b.Spec.Selector, "spec.selector"))
+func (b *ClusterLoggerBinding) validateSpec(ctx context.Context) *apis.FieldError {
+	return b.Spec.validateLogger(ctx).
+		Also(validateSelector(b.Spec.NamespaceSelector, "spec.namespaceSelector")).
+		Also(validateSelector(b.Spec.Selector, "spec.selector"))
 }
 
-// validate leaves out the annotations and labels: those are of the Knative Services.
-func (b *Binding) validate(ctx context.Context) *apis.FieldError {
+// validateLogger validates a defaulted copy of the logger. It cannot check the values of annotations and labels,
+// because those belong to the selected Knative Services.
+func (b *Binding) validateLogger(ctx context.Context) *apis.FieldError {
 	if b.Logger == nil {
 		return nil
 	}

@@ -12,38 +12,93 @@ import (
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-// What a logger means is in pkg/loggerspec, and what an update may keep in pkg/apis/serving.
-func TestWhatAdmissionRefuses(t *testing.T) {
-	const invalid = "{matchExpressions: [{key: a, operator: Is}]}"
-	own := func(spec string) apis.Validatable {
-		return FromYAML[v1alpha1.LoggerBinding]("{metadata: {namespace: team-a}, spec: {subject: {name: iris}, logger: {}}}", "spec: {"+spec+"}")
-	}
-	general := func(spec string) apis.Validatable {
-		return FromYAML[v1alpha1.ClusterLoggerBinding]("spec: {logger: {}}", "spec: {"+spec+"}")
-	}
-	for binding, want := range map[apis.Validatable]string{
-		own("subject: {name: null, selector: {matchLabels: {a: b}}}, logger: {metadataAnnotations: [team]}"): "",
-		own("subject: {namespace: team-a}"): "",
-		own("logger: {sink: {ref: {apiVersion: serving.knative.dev/v1, kind: Service, name: iris, namespace: team-b}}}"): "",
-		general("namespaceSelector: {matchLabels: {team: a}}, selector: {matchLabels: {kind: model}}"):                   "",
+// loggerBinding returns a valid LoggerBinding in the namespace team-a, with specFields merged into its spec.
+func loggerBinding(specFields string) *v1alpha1.LoggerBinding {
+	const base = "{metadata: {namespace: team-a}, spec: {subject: {name: iris}, logger: {}}}"
+	return fixture.FromYAML[v1alpha1.LoggerBinding](base, "spec: {"+specFields+"}")
+}
 
-		own("subject: {namespace: team-b}"):                 "spec.subject.namespace",
-		own("subject: {selector: " + invalid + "}"):         "spec.subject.selector",
-		own("logger: {metadataAnnotations: [team-secret]}"): "spec.logger.metadataAnnotations[0]",
-		own("logger: {delivery: {format: binary}}"):         "spec.logger.delivery.format",
-		general("namespaceSelector: " + invalid):            "spec.namespaceSelector",
-		general("selector: " + invalid):                     "spec.selector",
-		general("logger: {paths: [a]}"):                     "spec.logger.paths",
-	} {
-		ctx := apis.AllowDifferentNamespace(t.Context())
-		if err := binding.Validate(apis.WithinCreate(ctx)); (err == nil) != (want == "") || err != nil && !slices.Equal(err.WrappedErrors()[0].Paths, []string{want}) {
-			t.Errorf("%+v: %v, want %q", binding, err, want)
-		}
-		if err := binding.Validate(apis.WithinUpdate(ctx, binding)); err.Filter(apis.ErrorLevel) != nil || (err == nil) != (want == "") {
-			t.Errorf("%+v was so before: %v, want a warning at most", binding, err)
-		}
+// clusterLoggerBinding returns a valid ClusterLoggerBinding, with specFields merged into its spec.
+func clusterLoggerBinding(specFields string) *v1alpha1.ClusterLoggerBinding {
+	return fixture.FromYAML[v1alpha1.ClusterLoggerBinding]("spec: {logger: {}}", "spec: {"+specFields+"}")
+}
+
+// The logger's fields are tested in depth in pkg/loggerspec, and the rules for updates in pkg/apis/serving.
+func TestValidateAcceptsValidBindings(t *testing.T) {
+	bindings := map[string]apis.Validatable{
+		"subject selector": loggerBinding(
+			"subject: {name: null, selector: {matchLabels: {a: b}}}, logger: {metadataAnnotations: [team]}"),
+		"subject in the same namespace": loggerBinding("subject: {namespace: team-a}"),
+		"sink in another namespace": loggerBinding(`logger: {
+			sink: {ref: {apiVersion: serving.knative.dev/v1, kind: Service, name: iris, namespace: team-b}}}`),
+		"cluster binding with selectors": clusterLoggerBinding(
+			"namespaceSelector: {matchLabels: {team: a}}, selector: {matchLabels: {kind: model}}"),
+	}
+	for name, binding := range bindings {
+		t.Run(name, func(t *testing.T) {
+			ctx := apis.AllowDifferentNamespace(t.Context())
+			if errs := binding.Validate(apis.WithinCreate(ctx)); errs != nil {
+				t.Errorf("create: got %v, want nil", errs)
+			}
+			if errs := binding.Validate(apis.WithinUpdate(ctx, binding)); errs != nil {
+				t.Errorf("update: got %v, want nil", errs)
+			}
+		})
+	}
+}
+
+func TestValidateRejectsInvalidBindings(t *testing.T) {
+	const invalidSelector = "{matchExpressions: [{key: a, operator: Is}]}"
+	tests := map[string]struct {
+		binding  apis.Validatable
+		wantPath string
+	}{
+		"subject in another namespace": {
+			binding:  loggerBinding("subject: {namespace: team-b}"),
+			wantPath: "spec.subject.namespace",
+		},
+		"invalid subject selector": {
+			binding:  loggerBinding("subject: {selector: " + invalidSelector + "}"),
+			wantPath: "spec.subject.selector",
+		},
+		"denied annotation": {
+			binding:  loggerBinding("logger: {metadataAnnotations: [team-secret]}"),
+			wantPath: "spec.logger.metadataAnnotations[0]",
+		},
+		"unsupported delivery format": {
+			binding:  loggerBinding("logger: {delivery: {format: binary}}"),
+			wantPath: "spec.logger.delivery.format",
+		},
+		"cluster binding with invalid namespace selector": {
+			binding:  clusterLoggerBinding("namespaceSelector: " + invalidSelector),
+			wantPath: "spec.namespaceSelector",
+		},
+		"cluster binding with invalid selector": {
+			binding:  clusterLoggerBinding("selector: " + invalidSelector),
+			wantPath: "spec.selector",
+		},
+		"cluster binding with invalid path pattern": {
+			binding:  clusterLoggerBinding("logger: {paths: [a]}"),
+			wantPath: "spec.logger.paths",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			ctx := apis.AllowDifferentNamespace(t.Context())
+
+			errs := test.binding.Validate(apis.WithinCreate(ctx))
+			if errs == nil || !slices.Equal(errs.WrappedErrors()[0].Paths, []string{test.wantPath}) {
+				t.Errorf("create: got %v, want an error at %s", errs, test.wantPath)
+			}
+
+			// A violation that the object already had does not block an update.
+			errs = test.binding.Validate(apis.WithinUpdate(ctx, test.binding))
+			if errs == nil || errs.Filter(apis.ErrorLevel) != nil {
+				t.Errorf("update: got %v, want only a warning", errs)
+			}
+		})
 	}
 }

@@ -16,7 +16,7 @@ import (
 // SchemeGroupVersion is the group and version of this package's types.
 var SchemeGroupVersion = schema.GroupVersion{Group: bindings.GroupName, Version: "v1alpha1"}
 
-// Resource qualifies a resource with this package's group.
+// Resource returns the GroupResource for an unqualified resource name.
 func Resource(resource string) schema.GroupResource {
 	return SchemeGroupVersion.WithResource(resource).GroupResource()
 }
@@ -29,7 +29,12 @@ var (
 )
 
 func addKnownTypes(scheme *runtime.Scheme) error {
-	scheme.AddKnownTypes(SchemeGroupVersion, &LoggerBinding{}, &LoggerBindingList{}, &ClusterLoggerBinding{}, &ClusterLoggerBindingList{})
+	scheme.AddKnownTypes(SchemeGroupVersion,
+		&LoggerBinding{},
+		&LoggerBindingList{},
+		&ClusterLoggerBinding{},
+		&ClusterLoggerBindingList{},
+	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)
 	return nil
 }

@@ -13,25 +13,25 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 )
 
-// DefaultAudience returns the audience that Knative Eventing gives the object that a
-// destination names (knative.dev/eventing/pkg/auth.GetAudience), or "" for one
-// of Kubernetes' own kinds and for a URI, which have none.
+// DefaultAudience returns the OIDC audience that Knative Eventing assigns to the object that destination refers to:
+// <group>/<kind>/<namespace>/<name> in lowercase, as in knative.dev/eventing/pkg/auth.GetAudience. It returns "" for
+// URIs and for kinds in the core API group, which have no audience.
 func DefaultAudience(destination duckv1.Destination) string {
 	ref := destination.Ref
 	if ref == nil {
 		return ""
 	}
-	version, err := schema.ParseGroupVersion(ref.APIVersion)
-	if err != nil || version.Group == "" {
+	groupVersion, err := schema.ParseGroupVersion(ref.APIVersion)
+	if err != nil || groupVersion.Group == "" {
 		return ""
 	}
-	return strings.ToLower(version.Group + "/" + ref.Kind + "/" + ref.Namespace + "/" + ref.Name)
+	return strings.ToLower(groupVersion.Group + "/" + ref.Kind + "/" + ref.Namespace + "/" + ref.Name)
 }
 
-// PermitsAudience reports whether a token of the model's service account for
-// an audience may go to a destination: the audience is the destination's own,
-// or the cluster allows it. Whoever writes the status of a sink would get a
-// credential of the model's for any service otherwise.
-func PermitsAudience(destination duckv1.Destination, audience string, allowed []string) bool {
-	return slices.Contains(allowed, audience) || audience != "" && audience == DefaultAudience(destination)
+// PermitsAudience reports whether a token of the model's service account with this audience may be sent to destination.
+// The audience must be the destination's default audience or be listed in allowedAudiences. Without this check, anyone
+// who can update a sink's status could obtain the model's credentials for any service.
+func PermitsAudience(destination duckv1.Destination, audience string, allowedAudiences []string) bool {
+	isDefault := audience != "" && audience == DefaultAudience(destination)
+	return isDefault || slices.Contains(allowedAudiences, audience)
 }

@@ -12,60 +12,95 @@ import (
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 )
 
-func refTo(apiVersion, kind, namespace, name string) duckv1.Destination {
-	return duckv1.Destination{Ref: &duckv1.KReference{APIVersion: apiVersion, Kind: kind, Namespace: namespace, Name: name}}
-}
-
-// The form of knative.dev/eventing/pkg/auth.GetAudience, a package with many
-// dependencies.
-func TestOwnAudienceIsEventings(t *testing.T) {
-	for want, destination := range map[string]duckv1.Destination{
-		"eventing.knative.dev/broker/models/default":    refTo("eventing.knative.dev/v1", "Broker", "models", "default"),
-		"eventing.knative.dev/kafkasink/models/a":       refTo("eventing.knative.dev/v1alpha1", "KafkaSink", "models", "a"),
-		"messaging.knative.dev/inmemorychannel/other/a": refTo("messaging.knative.dev/v1", "InMemoryChannel", "other", "a"),
-		"sinks.knative.dev/jobsink/models/a":            refTo("sinks.knative.dev/v1alpha1", "JobSink", "models", "a"),
-	} {
-		if got := DefaultAudience(destination); got != want {
-			t.Errorf("it is %q, want %q", got, want)
-		}
-	}
-	for what, destination := range map[string]duckv1.Destination{
-		"a Kubernetes Service": refTo("v1", "Service", "models", "a"),
-		"a URI":                {URI: apis.HTTPS("collector.example")},
-		"a broken version":     refTo("a/b/c", "Broker", "models", "a"),
-		"nothing":              {},
-	} {
-		if got := DefaultAudience(destination); got != "" {
-			t.Errorf("of %s it is %q", what, got)
-		}
+func refDestination(apiVersion, kind, namespace, name string) duckv1.Destination {
+	return duckv1.Destination{
+		Ref: &duckv1.KReference{APIVersion: apiVersion, Kind: kind, Namespace: namespace, Name: name},
 	}
 }
 
-func TestWhichAudienceADestinationMayHave(t *testing.T) {
-	broker := refTo("eventing.knative.dev/v1", "Broker", "models", "default")
-	uri := duckv1.Destination{URI: apis.HTTPS("collector.example")}
-	for what, test := range map[string]struct {
+// The expected values have the format of knative.dev/eventing/pkg/auth.GetAudience. That package is not imported
+// because it has many dependencies.
+func TestDefaultAudience(t *testing.T) {
+	tests := map[string]struct {
 		destination duckv1.Destination
-		audience    string
-		allowed     []string
-		permitted   bool
+		want        string
 	}{
-		"a Broker's own":                  {broker, "eventing.knative.dev/broker/models/default", nil, true},
-		"a cloud's":                       {broker, "sts.amazonaws.com", nil, false},
-		"the API server's":                {broker, "https://kubernetes.default.svc.cluster.local", nil, false},
-		"another Broker's":                {broker, "eventing.knative.dev/broker/models/other", nil, false},
-		"one of another namespace":        {broker, "eventing.knative.dev/broker/other/default", nil, false},
-		"another kind's":                  {broker, "messaging.knative.dev/inmemorychannel/models/default", nil, false},
-		"an own one with more at its end": {broker, "eventing.knative.dev/broker/models/default/x", nil, false},
-		"an own one in upper case":        {broker, "eventing.knative.dev/Broker/models/default", nil, false},
-		"none":                            {broker, "", nil, false},
-		"one that the cluster allows":     {broker, "sts.amazonaws.com", []string{"a", "sts.amazonaws.com"}, true},
-		"a URI's":                         {uri, "https://collector.example", nil, false},
-		"a URI's that the cluster allows": {uri, "https://collector.example", []string{"https://collector.example"}, true},
-		"a Kubernetes Service's":          {refTo("v1", "Service", "models", "a"), "/service/models/a", nil, false},
-	} {
-		if got := PermitsAudience(test.destination, test.audience, test.allowed); got != test.permitted {
-			t.Errorf("%s: permitted is %v, want %v", what, got, test.permitted)
-		}
+		"Broker": {
+			destination: refDestination("eventing.knative.dev/v1", "Broker", "models", "default"),
+			want:        "eventing.knative.dev/broker/models/default",
+		},
+		"KafkaSink": {
+			destination: refDestination("eventing.knative.dev/v1alpha1", "KafkaSink", "models", "a"),
+			want:        "eventing.knative.dev/kafkasink/models/a",
+		},
+		"InMemoryChannel": {
+			destination: refDestination("messaging.knative.dev/v1", "InMemoryChannel", "other", "a"),
+			want:        "messaging.knative.dev/inmemorychannel/other/a",
+		},
+		"JobSink": {
+			destination: refDestination("sinks.knative.dev/v1alpha1", "JobSink", "models", "a"),
+			want:        "sinks.knative.dev/jobsink/models/a",
+		},
+		"Kubernetes Service": {destination: refDestination("v1", "Service", "models", "a")},
+		"URI":                {destination: duckv1.Destination{URI: apis.HTTPS("collector.example")}},
+		"invalid apiVersion": {destination: refDestination("a/b/c", "Broker", "models", "a")},
+		"empty destination":  {},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := DefaultAudience(test.destination); got != test.want {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+		})
+	}
+}
+
+func TestPermitsAudience(t *testing.T) {
+	broker := refDestination("eventing.knative.dev/v1", "Broker", "models", "default")
+	uri := duckv1.Destination{URI: apis.HTTPS("collector.example")}
+
+	tests := map[string]struct {
+		destination      duckv1.Destination
+		audience         string
+		allowedAudiences []string
+		want             bool
+	}{
+		"default audience": {
+			destination: broker,
+			audience:    "eventing.knative.dev/broker/models/default",
+			want:        true,
+		},
+		"allowed by the cluster": {
+			destination:      broker,
+			audience:         "sts.amazonaws.com",
+			allowedAudiences: []string{"a", "sts.amazonaws.com"},
+			want:             true,
+		},
+		"URI allowed by the cluster": {
+			destination:      uri,
+			audience:         "https://collector.example",
+			allowedAudiences: []string{"https://collector.example"},
+			want:             true,
+		},
+		"cloud provider":    {destination: broker, audience: "sts.amazonaws.com"},
+		"API server":        {destination: broker, audience: "https://kubernetes.default.svc.cluster.local"},
+		"another Broker":    {destination: broker, audience: "eventing.knative.dev/broker/models/other"},
+		"another namespace": {destination: broker, audience: "eventing.knative.dev/broker/other/default"},
+		"another kind":      {destination: broker, audience: "messaging.knative.dev/inmemorychannel/models/default"},
+		"extra suffix":      {destination: broker, audience: "eventing.knative.dev/broker/models/default/x"},
+		"different case":    {destination: broker, audience: "eventing.knative.dev/Broker/models/default"},
+		"empty audience":    {destination: broker, audience: ""},
+		"URI":               {destination: uri, audience: "https://collector.example"},
+		"Kubernetes Service": {
+			destination: refDestination("v1", "Service", "models", "a"),
+			audience:    "/service/models/a",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := PermitsAudience(test.destination, test.audience, test.allowedAudiences); got != test.want {
+				t.Errorf("got %t, want %t", got, test.want)
+			}
+		})
 	}
 }

@@ -13,29 +13,27 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// ComponentType names a part of an InferenceService. Each is a Knative Service.
+// ComponentType identifies a component of an InferenceService. Each component runs as a Knative Service.
 type ComponentType string
 
 const (
-	// PredictorComponent is the model.
+	// PredictorComponent is the model server.
 	PredictorComponent ComponentType = "predictor"
-	// TransformerComponent stands in front of the model: it changes requests and
-	// responses, and calls the predictor.
+	// TransformerComponent pre-processes requests for the predictor and post-processes its responses.
 	TransformerComponent ComponentType = "transformer"
-	// ExplainerComponent explains predictions, and calls the predictor.
+	// ExplainerComponent calls the predictor to explain its predictions.
 	ExplainerComponent ComponentType = "explainer"
 )
 
-// ComponentTypes returns all of them, the predictor first.
+// ComponentTypes returns all component types, starting with the predictor.
 func ComponentTypes() []ComponentType {
 	return []ComponentType{PredictorComponent, TransformerComponent, ExplainerComponent}
 }
 
-// Path returns the path of the component's specification.
+// Path returns the field path of the component's spec, such as "spec.predictor".
 func (c ComponentType) Path() string { return "spec." + string(c) }
 
-// ReadyCondition returns the condition that says whether the component's Knative
-// Service is ready.
+// ReadyCondition returns the condition type that reports the readiness of the component's Knative Service.
 func (c ComponentType) ReadyCondition() apis.ConditionType {
 	switch c {
 	case TransformerComponent:
@@ -47,7 +45,7 @@ func (c ComponentType) ReadyCondition() apis.ConditionType {
 	}
 }
 
-// Component returns the specification of a component, or nil without one.
+// Component returns the spec of a component, or nil if the component is not configured.
 func (s *InferenceServiceSpec) Component(component ComponentType) *PredictorSpec {
 	switch component {
 	case PredictorComponent:
@@ -61,17 +59,21 @@ func (s *InferenceServiceSpec) Component(component ComponentType) *PredictorSpec
 	}
 }
 
-// Components returns the components that there are, the predictor first.
+// Components returns the configured components, starting with the predictor.
 func (s *InferenceServiceSpec) Components() []ComponentType {
-	return slices.DeleteFunc(ComponentTypes(), func(component ComponentType) bool { return s.Component(component) == nil })
+	return slices.DeleteFunc(ComponentTypes(), func(component ComponentType) bool {
+		return s.Component(component) == nil
+	})
 }
 
-// HasLogger reports whether a component has a logger.
+// HasLogger reports whether any component has a logger.
 func (s *InferenceServiceSpec) HasLogger() bool {
-	return slices.ContainsFunc(s.Components(), func(component ComponentType) bool { return s.Component(component).Logger != nil })
+	return slices.ContainsFunc(s.Components(), func(component ComponentType) bool {
+		return s.Component(component).Logger != nil
+	})
 }
 
-// MetadataObject returns what a logger reads of an InferenceService.
+// MetadataObject returns the annotations and labels that loggers read attribute values from.
 func (is *InferenceService) MetadataObject() metadata.Object {
 	return metadata.Object{Annotations: is.Annotations, Labels: is.Labels}
 }

@@ -16,15 +16,13 @@ import (
 )
 
 const (
-	// DefaultContainerName is what a lone container without a name is called.
+	// DefaultContainerName is the name of the first container that has no name.
 	DefaultContainerName = "kfserving-container"
-	// DefaultPort is where a lone container without a port is expected to
-	// listen.
+	// DefaultPort is the port of a component's only container if it declares none.
 	DefaultPort int32 = 8080
 )
 
-// SetDefaults implements apis.Defaultable. It is idempotent, and sets nothing
-// that Knative Serving defaults itself.
+// SetDefaults implements apis.Defaultable. It is idempotent, and does not set fields that Knative Serving defaults.
 func (is *InferenceService) SetDefaults(ctx context.Context) {
 	if is.DeletionTimestamp != nil {
 		return
@@ -34,10 +32,9 @@ func (is *InferenceService) SetDefaults(ctx context.Context) {
 	}
 }
 
-// SetDefaults names containers that have no name, and gives a lone container
-// without a port the default one.
+// SetDefaults names unnamed containers, sets DefaultPort on a single container without ports, and defaults the logger.
 func (s *PredictorSpec) SetDefaults(ctx context.Context) {
-	nameContainers(s.Containers)
+	setDefaultContainerNames(s.Containers)
 	if len(s.Containers) == 1 && len(s.Containers[0].Ports) == 0 {
 		s.Containers[0].Ports = []corev1.ContainerPort{{ContainerPort: DefaultPort}}
 	}
@@ -46,7 +43,7 @@ func (s *PredictorSpec) SetDefaults(ctx context.Context) {
 	}
 }
 
-// SetDefaults makes the mode and the sinks' namespaces explicit.
+// SetDefaults defaults the mode to "all", and the namespace of each sink reference to that of the parent object.
 func (s *LoggerSpec) SetDefaults(ctx context.Context) {
 	s.Sink.SetDefaults(ctx)
 	if s.Delivery != nil {
@@ -57,23 +54,23 @@ func (s *LoggerSpec) SetDefaults(ctx context.Context) {
 	}
 }
 
-// nameContainers calls the first container without a name
-// DefaultContainerName and any further one that with a number, around the
-// names that are taken.
-func nameContainers(containers []corev1.Container) {
-	taken := make(map[string]bool, len(containers))
+// setDefaultContainerNames gives each unnamed container the first unused name of DefaultContainerName,
+// DefaultContainerName-2, DefaultContainerName-3 and so on.
+func setDefaultContainerNames(containers []corev1.Container) {
+	usedNames := make(map[string]bool, len(containers))
 	for _, container := range containers {
-		taken[container.Name] = true
+		usedNames[container.Name] = true
 	}
+
 	for i := range containers {
 		if containers[i].Name != "" {
 			continue
 		}
 		name := DefaultContainerName
-		for n := 2; taken[name]; n++ {
-			name = fmt.Sprintf("%s-%d", DefaultContainerName, n)
+		for suffix := 2; usedNames[name]; suffix++ {
+			name = fmt.Sprintf("%s-%d", DefaultContainerName, suffix)
 		}
 		containers[i].Name = name
-		taken[name] = true
+		usedNames[name] = true
 	}
 }

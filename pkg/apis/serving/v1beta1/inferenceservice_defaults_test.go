@@ -10,32 +10,77 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-func TestDefaults(t *testing.T) {
-	const port, name = "ports: [{containerPort: 8080}]", "name: kfserving-container"
-	for given, want := range map[string]string{
-		Model(""):                               Model(name + ", " + port),
-		Model("name: own"):                      Model("name: own, " + port),
-		Model("ports: [{containerPort: 9000}]"): Model(name + ", ports: [{containerPort: 9000}]"),
-		Predictor("containers: []"):             "",
-		// Several get no port. Names go around those that are taken, later ones too.
-		Predictor("containers: [{}, {}, {}]"):                               Predictor("containers: [{" + name + "}, {" + name + "-2}, {" + name + "-3}]"),
-		Predictor("containers: [{}, {" + name + "-2}, {}, {" + name + "}]"): Predictor("containers: [{" + name + "-3}, {" + name + "-2}, {" + name + "-4}, {" + name + "}]"),
+func TestSetDefaults(t *testing.T) {
+	const (
+		defaultName = "name: kfserving-container"
+		defaultPort = "ports: [{containerPort: 8080}]"
+	)
+	tests := map[string]struct {
+		// patch turns a fully defaulted InferenceService into the input.
+		patch string
+		// wantPatch turns the input into the expected result. It is empty if nothing should change.
+		wantPatch string
+	}{
+		"container without name and port": {
+			patch:     fixture.Model(""),
+			wantPatch: fixture.Model(defaultName + ", " + defaultPort),
+		},
+		"container with name": {
+			patch:     fixture.Model("name: custom"),
+			wantPatch: fixture.Model("name: custom, " + defaultPort),
+		},
+		"container with port": {
+			patch:     fixture.Model("ports: [{containerPort: 9000}]"),
+			wantPatch: fixture.Model(defaultName + ", ports: [{containerPort: 9000}]"),
+		},
+		"no containers": {
+			patch: fixture.Predictor("containers: []"),
+		},
+		"multiple containers get names but no port": {
+			patch: fixture.Predictor("containers: [{}, {}, {}]"),
+			wantPatch: fixture.Predictor(`containers: [
+				{name: kfserving-container}, {name: kfserving-container-2}, {name: kfserving-container-3}]`),
+		},
+		"names of later containers are skipped": {
+			patch: fixture.Predictor(`containers: [
+				{}, {name: kfserving-container-2}, {}, {name: kfserving-container}]`),
+			wantPatch: fixture.Predictor(`containers: [
+				{name: kfserving-container-3}, {name: kfserving-container-2},
+				{name: kfserving-container-4}, {name: kfserving-container}]`),
+		},
+		"logger without mode": {
+			patch:     fixture.Logger("mode: null"),
+			wantPatch: fixture.Logger("mode: all"),
+		},
+		"logger with mode": {
+			patch: fixture.Logger("mode: request"),
+		},
+		"sink without namespace": {
+			patch:     fixture.Logger("sink: " + fixture.Broker("a")),
+			wantPatch: fixture.Logger("sink: {ref: {namespace: models}}"),
+		},
+		"sink with namespace": {
+			patch: fixture.Logger("sink: " + fixture.Broker("a, namespace: ops")),
+		},
+		"object being deleted": {
+			patch: "{metadata: {deletionTimestamp: 2026-01-01T00:00:00Z}, spec: {predictor: {containers: [{}]}}}",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			got := fixture.InferenceService(fixture.Model(defaultName+", "+defaultPort), test.patch)
+			want := fixture.Patched(got, test.wantPatch)
 
-		Logger("mode: null"):                           Logger("mode: all"),
-		Logger("mode: request"):                        "",
-		Logger("sink: " + Broker("a")):                 Logger("sink: {ref: {namespace: models}}"),
-		Logger("sink: " + Broker("a, namespace: ops")): "",
-		"{metadata: {deletionTimestamp: 2026-01-01T00:00:00Z}, spec: {predictor: {containers: [{}]}}}": "",
-	} {
-		is := InferenceService(Model(name+", "+port), given)
-		wanted := Patched(is, want)
-		for range 2 {
-			if is.SetDefaults(t.Context()); !cmp.Equal(wanted, is) {
-				t.Errorf("%s (-want, +got): %s", given, cmp.Diff(wanted, is))
+			// The second call checks that defaulting is idempotent.
+			for call := 1; call <= 2; call++ {
+				got.SetDefaults(t.Context())
+				if diff := cmp.Diff(want, got); diff != "" {
+					t.Errorf("unexpected result of call %d (-want, +got): %s", call, diff)
+				}
 			}
-		}
+		})
 	}
 }

@@ -6,32 +6,31 @@ SPDX-License-Identifier: Apache-2.0
 package v1beta1
 
 import (
-	"slices"
-
 	"knative.dev/pkg/apis"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 )
 
-// The conditions of an InferenceService. Ready derives from those of the components alone. Each logger has
-// further ones.
+// The conditions of an InferenceService, in addition to LoggerConditions. Only the component conditions determine
+// Ready.
 const (
-	// PredictorReady: the model's Knative Service is ready.
+	// PredictorReady: the predictor's Knative Service is ready.
 	PredictorReady apis.ConditionType = "PredictorReady"
-	// TransformerReady: the transformer's Knative Service is ready. It exists only
-	// if there is a transformer.
+	// TransformerReady: the transformer's Knative Service is ready. Present only if there is a transformer.
 	TransformerReady apis.ConditionType = "TransformerReady"
-	// ExplainerReady: the explainer's Knative Service is ready. It exists only if
-	// there is an explainer.
+	// ExplainerReady: the explainer's Knative Service is ready. Present only if there is an explainer.
 	ExplainerReady apis.ConditionType = "ExplainerReady"
-	// LoggerReady: there is an agent, and it knows an address of the sink, so that events
-	// are sent.
+	// LoggerReady: the agent is injected and has an address for the sink, so events are being sent.
 	LoggerReady apis.ConditionType = "LoggerReady"
 )
 
-// conditionSet has what every InferenceService has.
-var conditionSet = conditionSetOf([]ComponentType{PredictorComponent})
+// baseConditionSet is the condition set of an InferenceService that has only a predictor.
+var baseConditionSet = newConditionSet([]ComponentType{PredictorComponent})
 
-func conditionSetOf(components []ComponentType) apis.ConditionSet {
+// allLoggerConditions are present only if a component has a logger.
+var allLoggerConditions = append(LoggerConditions(), LoggerReady)
+
+// newConditionSet returns a condition set in which Ready depends on components.
+func newConditionSet(components []ComponentType) apis.ConditionSet {
 	conditions := make([]apis.ConditionType, 0, len(components))
 	for _, component := range components {
 		conditions = append(conditions, component.ReadyCondition())
@@ -39,113 +38,111 @@ func conditionSetOf(components []ComponentType) apis.ConditionSet {
 	return apis.NewLivingConditionSet(conditions...)
 }
 
-// manageComponent manages the conditions of the components that the status knows
-// of, and of the one that is about to be said.
-func (s *InferenceServiceStatus) manageComponent(component ComponentType) apis.ConditionManager {
-	components := slices.DeleteFunc(ComponentTypes(), func(other ComponentType) bool {
-		return other != component && other != PredictorComponent && !s.hasComponent(other)
-	})
-	return conditionSetOf(components).Manage(s)
+// IsReady reports whether the controller has observed the latest spec and all components are ready.
+func (is *InferenceService) IsReady() bool {
+	return is.Status.ObservedGeneration == is.Generation &&
+		is.GetConditionSet().Manage(&is.Status).IsHappy()
+}
+
+// conditionManager returns the manager for updating the condition of component. Its Ready condition depends on that
+// component, the predictor, and any other component that already has a condition.
+func (s *InferenceServiceStatus) conditionManager(component ComponentType) apis.ConditionManager {
+	var components []ComponentType
+	for _, candidate := range ComponentTypes() {
+		if candidate == component || candidate == PredictorComponent || s.hasComponent(candidate) {
+			components = append(components, candidate)
+		}
+	}
+	return newConditionSet(components).Manage(s)
 }
 
 func (s *InferenceServiceStatus) hasComponent(component ComponentType) bool {
 	return s.GetCondition(component.ReadyCondition()) != nil
 }
 
-// RemoveComponent removes what the status says of a component, because there is none.
-// The predictor is always there.
+// RemoveComponent removes the status and condition of a transformer or explainer that is no longer in the spec.
 func (s *InferenceServiceStatus) RemoveComponent(component ComponentType) {
 	delete(s.Components, component)
-	// The only error is that the condition may not be cleared, which holds for the
-	// predictor's alone.
-	_ = conditionSet.Manage(s).ClearCondition(component.ReadyCondition())
+	// ClearCondition fails only for conditions that Ready depends on, which in this set is just PredictorReady.
+	_ = baseConditionSet.Manage(s).ClearCondition(component.ReadyCondition())
 }
 
-// loggerConditions are there only where there is a logger.
-var loggerConditions = append(LoggerConditions(), LoggerReady)
-
-// IsReady reports whether the latest specification is served.
-func (is *InferenceService) IsReady() bool {
-	return is.Status.ObservedGeneration == is.Generation &&
-		is.GetConditionSet().Manage(&is.Status).IsHappy()
-}
-
-// ClearLogger removes what the status says of a logger, because there is none.
-func (s *InferenceServiceStatus) ClearLogger() {
-	s.Logger = nil
-	for _, condition := range loggerConditions {
-		// The only error is that a condition may not be cleared, which holds for
-		// none of these.
-		_ = conditionSet.Manage(s).ClearCondition(condition)
-	}
-}
-
-// MarkServiceNotOwned says that a component's Knative Service belongs to
-// something else.
+// MarkServiceNotOwned marks a component as not ready because a Knative Service with its name already exists and is
+// not owned by this InferenceService.
 func (s *InferenceServiceStatus) MarkServiceNotOwned(component ComponentType, name string) {
-	s.manageComponent(component).MarkFalse(component.ReadyCondition(), "NotOwned",
-		"there is a Knative Service %q that this InferenceService doesn't own: delete it, or rename the InferenceService", name)
+	s.conditionManager(component).MarkFalse(component.ReadyCondition(), "NotOwned",
+		"Knative Service %q already exists and is not owned by this InferenceService: "+
+			"delete it, or rename the InferenceService", name)
 }
 
-// MarkServiceRejected says that a component's Knative Service couldn't be
-// written.
+// MarkServiceRejected marks a component as not ready because its Knative Service could not be created or updated.
 func (s *InferenceServiceStatus) MarkServiceRejected(component ComponentType, err error) {
-	s.manageComponent(component).MarkFalse(component.ReadyCondition(), "ServiceNotWritten", "%s", err.Error())
+	s.conditionManager(component).MarkFalse(component.ReadyCondition(), "ServiceNotWritten", "%s", err.Error())
 }
 
-// PropagateService takes over what a component's Knative Service says of
-// itself. The transformer is in front of the predictor, so its address is that of
-// both.
+// PropagateService updates the status and condition of a component from its Knative Service.
 func (s *InferenceServiceStatus) PropagateService(component ComponentType, service *servingv1.Service) {
-	last := s.Components[component]
+	oldStatus := s.Components[component]
 	s.setComponent(component, ComponentStatus{
 		ServiceName:               service.Name,
 		ServiceGeneration:         service.Generation,
 		URL:                       service.Status.URL,
 		LatestCreatedRevision:     service.Status.LatestCreatedRevisionName,
 		LatestReadyRevision:       service.Status.LatestReadyRevisionName,
-		LatestRolledoutRevision:   last.LatestRolledoutRevision,
-		PreviousRolledoutRevision: last.PreviousRolledoutRevision,
+		LatestRolledoutRevision:   oldStatus.LatestRolledoutRevision,
+		PreviousRolledoutRevision: oldStatus.PreviousRolledoutRevision,
 		Traffic:                   service.Status.DeepCopy().Traffic,
-		Logger:                    last.Logger,
+		Logger:                    oldStatus.Logger,
 	})
-	if component == TransformerComponent || (component == PredictorComponent && !s.hasComponent(TransformerComponent)) {
+
+	// Clients call the transformer if there is one, and the predictor otherwise.
+	isEntryPoint := component == TransformerComponent ||
+		(component == PredictorComponent && !s.hasComponent(TransformerComponent))
+	if isEntryPoint {
 		s.URL = service.Status.URL
 		s.Address = service.Status.Address
 	}
 
-	ready := service.Status.GetCondition(apis.ConditionReady)
-	// Where the Configuration failed too, it knows the cause, such as an image
-	// that can't be pulled; the Route only knows that there is no Revision.
-	if cause := service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady); ready.IsFalse() && cause.IsFalse() {
-		ready = cause
+	s.propagateReadiness(component, service)
+}
+
+func (s *InferenceServiceStatus) propagateReadiness(component ComponentType, service *servingv1.Service) {
+	readyCondition := service.Status.GetCondition(apis.ConditionReady)
+	// Prefer the Configuration's failure, which names the root cause, such as an image that cannot be pulled. The
+	// Route reports only that there is no Revision.
+	configurationCondition := service.Status.GetCondition(servingv1.ServiceConditionConfigurationsReady)
+	if readyCondition.IsFalse() && configurationCondition.IsFalse() {
+		readyCondition = configurationCondition
 	}
-	manager, condition := s.manageComponent(component), component.ReadyCondition()
+
+	manager := s.conditionManager(component)
+	conditionType := component.ReadyCondition()
 	switch {
 	case service.Generation != service.Status.ObservedGeneration:
-		manager.MarkUnknown(condition, "OutOfDate", "Knative Serving has not yet processed the latest change")
-	case ready == nil:
-		manager.MarkUnknown(condition, "Deploying", "Knative Serving has not yet reported a status")
-	case ready.IsTrue():
-		manager.MarkTrue(condition)
-	case ready.IsFalse():
-		manager.MarkFalse(condition, ready.Reason, "%s", ready.Message)
+		manager.MarkUnknown(conditionType, "OutOfDate", "Knative Serving has not yet processed the latest change")
+	case readyCondition == nil:
+		manager.MarkUnknown(conditionType, "Deploying", "Knative Serving has not yet reported a status")
+	case readyCondition.IsTrue():
+		manager.MarkTrue(conditionType)
+	case readyCondition.IsFalse():
+		manager.MarkFalse(conditionType, readyCondition.Reason, "%s", readyCondition.Message)
 	default:
-		manager.MarkUnknown(condition, ready.Reason, "%s", ready.Message)
+		manager.MarkUnknown(conditionType, readyCondition.Reason, "%s", readyCondition.Message)
 	}
 }
 
-// SetRollout says which Revisions of a component had all of its traffic.
-func (s *InferenceServiceStatus) SetRollout(component ComponentType, latest, previous string) {
+// SetRollout records the names of the last two Revisions that received all of a component's traffic.
+func (s *InferenceServiceStatus) SetRollout(component ComponentType, latestRevision, previousRevision string) {
 	status, found := s.Components[component]
-	if !found && latest == "" && previous == "" {
+	if !found && latestRevision == "" && previousRevision == "" {
 		return
 	}
-	status.LatestRolledoutRevision, status.PreviousRolledoutRevision = latest, previous
+	status.LatestRolledoutRevision = latestRevision
+	status.PreviousRolledoutRevision = previousRevision
 	s.setComponent(component, status)
 }
 
-// GetLogger returns what the status says of a component's logger, or nil.
+// GetLogger returns the status of a component's logger, or nil if it has none.
 func (s *InferenceServiceStatus) GetLogger(component ComponentType) *LoggerStatus {
 	if component == PredictorComponent {
 		return s.Logger
@@ -153,12 +150,13 @@ func (s *InferenceServiceStatus) GetLogger(component ComponentType) *LoggerStatu
 	return s.Components[component].Logger
 }
 
-// SetLogger says which settings a component's logger has, or nil for none.
+// SetLogger sets the status of a component's logger. A nil logger clears it.
 func (s *InferenceServiceStatus) SetLogger(component ComponentType, logger *LoggerStatus) {
 	if component == PredictorComponent {
 		s.Logger = logger
 		return
 	}
+
 	status, found := s.Components[component]
 	if !found && logger == nil {
 		return
@@ -167,14 +165,24 @@ func (s *InferenceServiceStatus) SetLogger(component ComponentType, logger *Logg
 	s.setComponent(component, status)
 }
 
+// MarkLoggers sets each logger condition to false if problems has an entry for it, and to true otherwise. The
+// conditions cover the loggers of all components.
+func (s *InferenceServiceStatus) MarkLoggers(problems Problems) {
+	problems.Mark(baseConditionSet.Manage(s), allLoggerConditions...)
+}
+
+// ClearLogger removes status.logger and the logger conditions. Call it when no component has a logger.
+func (s *InferenceServiceStatus) ClearLogger() {
+	s.Logger = nil
+	for _, conditionType := range allLoggerConditions {
+		// ClearCondition fails only for conditions that Ready depends on, which logger conditions are not.
+		_ = baseConditionSet.Manage(s).ClearCondition(conditionType)
+	}
+}
+
 func (s *InferenceServiceStatus) setComponent(component ComponentType, status ComponentStatus) {
 	if s.Components == nil {
 		s.Components = make(map[ComponentType]ComponentStatus, 1)
 	}
 	s.Components[component] = status
-}
-
-// MarkLoggers says what is wrong with the loggers of all components.
-func (s *InferenceServiceStatus) MarkLoggers(problems Problems) {
-	problems.Mark(conditionSet.Manage(s), loggerConditions...)
 }

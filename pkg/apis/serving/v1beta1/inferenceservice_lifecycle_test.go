@@ -18,93 +18,141 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
 
-// said returns a condition's status, reason and message as one text.
-func said(status *v1beta1.InferenceServiceStatus, condition apis.ConditionType) string {
-	got := status.GetCondition(condition)
-	if got == nil {
+// formatCondition returns a condition as "<status> <reason> <message>", or "absent".
+func formatCondition(status *v1beta1.InferenceServiceStatus, conditionType apis.ConditionType) string {
+	condition := status.GetCondition(conditionType)
+	if condition == nil {
 		return "absent"
 	}
-	return strings.TrimSpace(string(got.Status) + " " + got.Reason + " " + got.Message)
+	return strings.TrimSpace(string(condition.Status) + " " + condition.Reason + " " + condition.Message)
 }
 
-// reporting returns a Knative Service whose condition Ready has these fields.
-func reporting(ready string, patches ...string) *servingv1.Service {
-	return fixture.Patched(fixture.FromYAML[servingv1.Service]("{metadata: {generation: 3}, status: {observedGeneration: 3, conditions: [{type: Ready, "+ready+"}]}}"), patches...)
+// knativeService returns a Knative Service at generation 3 whose Ready condition has readyFields, with patches applied.
+func knativeService(readyFields string, patches ...string) *servingv1.Service {
+	service := fixture.FromYAML[servingv1.Service](
+		"metadata: {generation: 3}",
+		"status: {observedGeneration: 3, conditions: [{type: Ready, "+readyFields+"}]}",
+	)
+	return fixture.Patched(service, patches...)
 }
 
-func TestReadyFollowsTheKnativeService(t *testing.T) {
-	const ready, failed, changed = `status: "True"`, `status: "False", reason: RevisionFailed, message: no 100% of it`, "metadata: {generation: 4}"
-	for what, test := range map[string]struct {
-		service *servingv1.Service
-		want    string
+// The messages in these tests contain a percent sign, to check that they are never used as format strings.
+
+func TestPropagateServiceReadiness(t *testing.T) {
+	const (
+		readyFields    = `status: "True"`
+		failureFields  = `status: "False", reason: RevisionFailed, message: 100% of pods failed`
+		nextGeneration = "metadata: {generation: 4}"
+	)
+	tests := map[string]struct {
+		service    *servingv1.Service
+		wantPrefix string
 	}{
-		"it has said nothing":         {reporting("", "status: {conditions: null}"), "Unknown Deploying"},
-		"it is ready":                 {reporting(ready), "True"},
-		"it has failed":               {reporting(failed), "False RevisionFailed no 100% of it"},
-		"it is deploying":             {reporting("status: Unknown, reason: Deploying, message: pods"), "Unknown Deploying pods"},
-		"it is ready with the last":   {reporting(ready, changed), "Unknown OutOfDate"},
-		"it had failed with the last": {reporting(failed, changed), "Unknown OutOfDate"},
-	} {
-		t.Run(what, func(t *testing.T) {
+		"no conditions": {
+			service:    knativeService("", "status: {conditions: null}"),
+			wantPrefix: "Unknown Deploying",
+		},
+		"ready": {
+			service:    knativeService(readyFields),
+			wantPrefix: "True",
+		},
+		"failed": {
+			service:    knativeService(failureFields),
+			wantPrefix: "False RevisionFailed 100% of pods failed",
+		},
+		"deploying": {
+			service:    knativeService("status: Unknown, reason: Deploying, message: pods"),
+			wantPrefix: "Unknown Deploying pods",
+		},
+		"ready at an older generation": {
+			service:    knativeService(readyFields, nextGeneration),
+			wantPrefix: "Unknown OutOfDate",
+		},
+		"failed at an older generation": {
+			service:    knativeService(failureFields, nextGeneration),
+			wantPrefix: "Unknown OutOfDate",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
 			var status v1beta1.InferenceServiceStatus
 			status.PropagateService(v1beta1.PredictorComponent, test.service)
-			for _, condition := range []apis.ConditionType{v1beta1.PredictorReady, apis.ConditionReady} {
-				if got := said(&status, condition); !strings.HasPrefix(got, test.want) {
-					t.Errorf("%s is %q, want %q", condition, got, test.want)
+
+			for _, conditionType := range []apis.ConditionType{v1beta1.PredictorReady, apis.ConditionReady} {
+				if got := formatCondition(&status, conditionType); !strings.HasPrefix(got, test.wantPrefix) {
+					t.Errorf("%s: got %q, want prefix %q", conditionType, got, test.wantPrefix)
 				}
 			}
 		})
 	}
 }
 
-// An object may have any number of problems, of any length.
-func TestAMessageIsBounded(t *testing.T) {
+func TestMarkLoggersTruncatesMessage(t *testing.T) {
 	problems := make(v1beta1.Problems)
 	problems.Add(v1beta1.LoggerValid, "Ignored", strings.Repeat("東", 10_000))
 	for range 1000 {
-		problems.Add(v1beta1.LoggerValid, "Ignored", "100% none")
+		problems.Add(v1beta1.LoggerValid, "Ignored", "100% invalid")
 	}
+
 	var status v1beta1.InferenceServiceStatus
 	status.MarkLoggers(problems)
-	got := said(&status, v1beta1.LoggerValid)
-	if !strings.HasPrefix(got, "False Ignored 東") || !strings.Contains(got, "100% none") ||
-		!strings.HasSuffix(got, "; and 993 more") || len(got) > 1000 || !utf8.ValidString(got) {
-		t.Errorf("it says %q", got)
+
+	got := formatCondition(&status, v1beta1.LoggerValid)
+	if want := "False Ignored 東"; !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want prefix %q", got, want)
+	}
+	if want := "100% invalid"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want substring %q", got, want)
+	}
+	if want := "; and 993 more"; !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want suffix %q", got, want)
+	}
+	if len(got) > 1000 {
+		t.Errorf("got %d bytes, want at most 1000", len(got))
+	}
+	if !utf8.ValidString(got) {
+		t.Errorf("got %q, want valid UTF-8", got)
 	}
 }
 
-func TestServingNeverDependsOnLogging(t *testing.T) {
+func TestReadyIgnoresLoggerConditions(t *testing.T) {
+	loggerConditions := append(v1beta1.LoggerConditions(), v1beta1.LoggerReady)
 	var status v1beta1.InferenceServiceStatus
-	status.PropagateService(v1beta1.PredictorComponent, reporting(`status: "True"`))
+	status.PropagateService(v1beta1.PredictorComponent, knativeService(`status: "True"`))
 
-	conditions := append(v1beta1.LoggerConditions(), v1beta1.LoggerReady)
+	// A broken logger leaves the InferenceService ready.
 	problems := make(v1beta1.Problems)
-	for _, condition := range conditions {
-		problems.Add(condition, "Wrong", "100% gone")
+	for _, conditionType := range loggerConditions {
+		problems.Add(conditionType, "TestReason", "100% broken")
 	}
 	status.MarkLoggers(problems)
-	for _, condition := range conditions {
-		if got := status.GetCondition(condition); !got.IsFalse() || got.Severity != apis.ConditionSeverityInfo {
-			t.Errorf("%s is %+v, want False with severity Info", condition, got)
+	for _, conditionType := range loggerConditions {
+		if got := status.GetCondition(conditionType); !got.IsFalse() || got.Severity != apis.ConditionSeverityInfo {
+			t.Errorf("%s: got %+v, want False with severity Info", conditionType, got)
 		}
 	}
-	if got := said(&status, apis.ConditionReady); got != "True" {
-		t.Errorf("Ready is %q", got)
+	if got := formatCondition(&status, apis.ConditionReady); got != "True" {
+		t.Errorf("Ready: got %q, want True", got)
 	}
+
+	// The logger conditions recover.
 	status.MarkLoggers(nil)
-	for _, condition := range append(conditions, apis.ConditionReady) {
-		if got := said(&status, condition); got != "True" {
-			t.Errorf("%s is %q, want True", condition, got)
+	for _, conditionType := range append(loggerConditions, apis.ConditionReady) {
+		if got := formatCondition(&status, conditionType); got != "True" {
+			t.Errorf("%s: got %q, want True", conditionType, got)
 		}
 	}
 
-	// And logging that is well makes no model ready.
-	status.MarkServiceRejected(v1beta1.PredictorComponent, errors.New("admission says 100% no"))
-	if got, want := said(&status, apis.ConditionReady), "False ServiceNotWritten admission says 100% no"; got != want {
-		t.Errorf("Ready is %q, want %q", got, want)
+	// A healthy logger does not hide a failed predictor.
+	status.MarkServiceRejected(v1beta1.PredictorComponent, errors.New("quota is 100% used"))
+	got := formatCondition(&status, apis.ConditionReady)
+	if want := "False ServiceNotWritten quota is 100% used"; got != want {
+		t.Errorf("Ready: got %q, want %q", got, want)
 	}
-	status.MarkServiceNotOwned(v1beta1.PredictorComponent, "theirs")
-	if got := said(&status, apis.ConditionReady); !strings.HasPrefix(got, "False NotOwned") || !strings.Contains(got, "rename the InferenceService") {
-		t.Errorf("Ready is %q, want NotOwned with a remedy", got)
+
+	status.MarkServiceNotOwned(v1beta1.PredictorComponent, "other-service")
+	got = formatCondition(&status, apis.ConditionReady)
+	if !strings.HasPrefix(got, "False NotOwned") || !strings.Contains(got, "rename the InferenceService") {
+		t.Errorf("Ready: got %q, want False NotOwned with a remedy", got)
 	}
 }

@@ -14,10 +14,10 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 )
 
-// InferenceService runs a model on Knative Serving. With a logger, it sends
-// each request and response of the model to a sink as a CloudEvent.
+// InferenceService runs a model on Knative Serving. If it has a logger, each request and response is sent to a sink as
+// a CloudEvent.
 //
-// +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,36}[a-z0-9])?$')",message="metadata.name: write at most 38 characters a-z, 0-9 and -, beginning with a letter: names that derive from it must fit a DNS label"
+// +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,36}[a-z0-9])?$')",message="metadata.name must be at most 38 characters a-z, 0-9 or -, start with a letter and not end with -, so that derived names are valid DNS labels"
 // +genclient
 // +genreconciler
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -40,13 +40,12 @@ type InferenceService struct {
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// Spec is the desired state. Its owner writes it.
+	// Spec is the desired state.
 	// +optional
 	Spec InferenceServiceSpec `json:"spec,omitempty"`
-	// Status is the observed state. The controller writes it.
+	// Status is the most recently observed state. It is set by the controller.
 	// ---
-	// Its default says that the controller hasn't seen the object yet. Flux takes an object without a status
-	// for ready.
+	// The default marks the object as not yet reconciled. Flux would consider an object without a status ready.
 	// +optional
 	// +kubebuilder:default={observedGeneration: 0}
 	Status InferenceServiceStatus `json:"status,omitempty"`
@@ -64,88 +63,77 @@ type InferenceServiceList struct {
 
 // InferenceServiceSpec is the desired state of an InferenceService.
 type InferenceServiceSpec struct {
-	// Predictor describes the pod that serves the model, its scaling and its
-	// logger. Required.
+	// Predictor configures the model server's pod, autoscaling and logger. Required.
 	Predictor PredictorSpec `json:"predictor"`
-	// Transformer describes a pod in front of the model, which changes requests and
-	// responses. Its container gets the predictor's address in the environment
-	// variable PREDICTOR_HOST and, as from KServe, the arguments --model_name,
-	// --predictor_host and --http_port. It has the same fields as the predictor, and
-	// a logger of its own. Default: none.
+	// Transformer configures an optional component in front of the predictor that pre-processes requests and
+	// post-processes responses. Its container receives the predictor's address in the PREDICTOR_HOST environment
+	// variable and, as in KServe, the arguments --model_name, --predictor_host and --http_port. It has the same fields
+	// as the predictor, including its own logger.
 	// +optional
 	Transformer *PredictorSpec `json:"transformer,omitempty"`
-	// Explainer describes a pod that explains predictions. It gets the predictor's
-	// address as a transformer does, and has the same fields as the predictor.
-	// Default: none.
+	// Explainer configures an optional component that explains predictions. It receives the predictor's address in the
+	// same way as the transformer, and has the same fields as the predictor.
 	// +optional
 	Explainer *PredictorSpec `json:"explainer,omitempty"`
 }
 
-// PredictorSpec describes the predictor, the transformer or the explainer. It is a Pod's specification, extended by the settings of Knative
-// Serving and of the logger. It supports the Pod fields that Knative Serving
-// supports.
+// PredictorSpec configures a predictor, transformer or explainer. It extends a PodSpec with Knative Serving settings
+// and a logger. Only the PodSpec fields that Knative Serving supports can be used.
 type PredictorSpec struct {
 	corev1.PodSpec `json:",inline"`
 
-	// MinReplicas is the smallest number of pods, 0 or more. With 0 the service
-	// scales to zero when it is idle. Default: Knative's min-scale.
+	// MinReplicas is the minimum number of pods. With 0, the component scales to zero when idle. Defaults to Knative's
+	// min-scale.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	MinReplicas *int32 `json:"minReplicas,omitempty"`
-	// MaxReplicas is the largest number of pods. 0 means no limit. Default:
-	// Knative's max-scale.
+	// MaxReplicas is the maximum number of pods. 0 means no limit. Defaults to Knative's max-scale.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	MaxReplicas *int32 `json:"maxReplicas,omitempty"`
-	// ScaleTarget is the value of scaleMetric that Knative's autoscaler aims at for
-	// each pod, 1 or more: a number of requests at once, requests per second, a
-	// percentage of the requested CPU, or MiB of memory. Default: Knative's
+	// ScaleTarget is the autoscaler's target value of scaleMetric per pod: concurrent requests, requests per second, a
+	// percentage of the CPU request, or MiB of memory. Must be at least 1. Defaults to Knative's
 	// container-concurrency-target-default or requests-per-second-target-default.
 	// +optional
 	// +kubebuilder:validation:Minimum=1
 	ScaleTarget *int32 `json:"scaleTarget,omitempty"`
-	// ScaleMetric is the metric that Knative's autoscaler scales by: concurrency or
-	// rps. cpu and memory need the annotation autoscaling.knative.dev/class:
-	// hpa.autoscaling.knative.dev. Default: concurrency.
+	// ScaleMetric is the metric that Knative's autoscaler uses: concurrency, rps, cpu or memory. cpu and memory require
+	// the annotation autoscaling.knative.dev/class: hpa.autoscaling.knative.dev. Defaults to concurrency.
 	// +optional
 	ScaleMetric ScaleMetric `json:"scaleMetric,omitempty"`
-	// ContainerConcurrency is the largest number of requests that one pod handles
-	// at a time; further ones wait. 0 means no limit. Default: Knative's
-	// container-concurrency.
+	// ContainerConcurrency is the maximum number of concurrent requests per pod. Additional requests are queued. 0
+	// means no limit. Defaults to Knative's container-concurrency.
 	// +optional
 	ContainerConcurrency *int64 `json:"containerConcurrency,omitempty"`
-	// Timeout is the longest duration of a request in seconds, and the grace
-	// period of the pod. Default: Knative's revision-timeout-seconds.
+	// Timeout is the maximum duration of a request in seconds. It is also the pod's termination grace period. Defaults
+	// to Knative's revision-timeout-seconds.
 	// +optional
 	Timeout *int64 `json:"timeout,omitempty"`
-	// ResponseStartTimeoutSeconds is the longest time in seconds until the model
-	// begins to respond. At most timeout. Default: Knative's
-	// revision-response-start-timeout-seconds.
+	// ResponseStartTimeoutSeconds is the maximum time in seconds to wait for the model to start responding. Must not
+	// exceed timeout. Defaults to Knative's revision-response-start-timeout-seconds.
 	// +optional
 	ResponseStartTimeoutSeconds *int64 `json:"responseStartTimeoutSeconds,omitempty"`
-	// IdleTimeoutSeconds is the longest time in seconds in which an exchange may
-	// transfer no byte. At most timeout. Default: Knative's
-	// revision-idle-timeout-seconds.
+	// IdleTimeoutSeconds is the maximum time in seconds that a request may stay open without transferring any data.
+	// Must not exceed timeout. Defaults to Knative's revision-idle-timeout-seconds.
 	// +optional
 	IdleTimeoutSeconds *int64 `json:"idleTimeoutSeconds,omitempty"`
-	// CanaryTrafficPercent is the percentage of the traffic that the latest Revision
-	// gets, from 0 to 100. The Revision that had all of the traffic before gets the
-	// rest, and has the tag prev. If the latest Revision itself had all of it, the
-	// one before that gets the rest, so that 0 rolls back. Without such a Revision,
-	// the latest one gets everything. A change creates no Revision. Default: 100.
+	// CanaryTrafficPercent is the percentage of traffic, from 0 to 100, that is routed to the latest Revision. The rest
+	// goes to the last fully rolled out Revision, which is tagged "prev". If the latest Revision is itself fully rolled
+	// out, the rest goes to the one before it, so setting 0 rolls back. If there is no earlier Revision, the latest one
+	// receives all traffic. Changing this field does not create a Revision. Defaults to 100.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=100
 	CanaryTrafficPercent *int64 `json:"canaryTrafficPercent,omitempty"`
 
-	// Logger adds an agent to the pod, which sends requests and responses as
-	// CloudEvents. It selects the events, their attributes and their sink.
-	// Without it no agent runs, and nothing is sent.
+	// Logger enables payload logging. It injects a sidecar, the agent, which sends requests and responses as
+	// CloudEvents, and configures which events are sent, their attributes and their sink. If it is not set, no agent is
+	// injected and nothing is logged.
 	// +optional
 	Logger *LoggerSpec `json:"logger,omitempty"`
 }
 
-// ScaleMetric is what Knative's autoscaler scales by.
+// ScaleMetric is a metric that Knative's autoscaler can scale on.
 //
 // +kubebuilder:validation:Enum=concurrency;rps;cpu;memory
 type ScaleMetric string
@@ -154,74 +142,71 @@ type ScaleMetric string
 type InferenceServiceStatus struct {
 	duckv1.Status `json:",inline"`
 
-	// URL is the address for clients: that of the transformer, or else of the predictor.
+	// URL is the URL for clients. It points to the transformer if there is one, and to the predictor otherwise.
 	// +optional
 	URL *apis.URL `json:"url,omitempty"`
-	// Address is the same within the cluster.
+	// Address is the cluster-local counterpart of url.
 	// +optional
 	Address *duckv1.Addressable `json:"address,omitempty"`
-	// Components has the state of each component's Knative Service. The keys are
-	// predictor, transformer and explainer.
+	// Components holds the status of each component's Knative Service, keyed by predictor, transformer or explainer.
 	// +optional
 	Components map[ComponentType]ComponentStatus `json:"components,omitempty"`
-	// Logger shows the logger settings that the predictor's running template has.
-	// Absent if no agent runs.
+	// Logger reports the effective settings of the predictor's logger. It is not set if the predictor has no agent.
 	// +optional
 	Logger *LoggerStatus `json:"logger,omitempty"`
 }
 
-// ComponentStatus is the state of a component's Knative Service.
+// ComponentStatus is the observed state of a component's Knative Service.
 type ComponentStatus struct {
-	// ServiceName is the name of the Knative Service, and the source attribute of
-	// the events.
+	// ServiceName is the name of the Knative Service. It is also the source attribute of the component's events.
 	ServiceName string `json:"serviceName"`
-	// ServiceGeneration is the generation of the Knative Service when the
-	// controller last wrote or confirmed it. If the two differ, another client
-	// changed the Knative Service.
+	// ServiceGeneration is the generation of the Knative Service when the controller last updated or verified it. A
+	// different current generation means that another client has modified the Knative Service.
 	// +optional
 	ServiceGeneration int64 `json:"serviceGeneration,omitempty"`
-	// URL is the address of the Knative Service.
+	// URL is the URL of the Knative Service.
 	// +optional
 	URL *apis.URL `json:"url,omitempty"`
-	// LatestCreatedRevision is the name of the Revision that was created last.
+	// LatestCreatedRevision is the name of the most recently created Revision.
 	// +optional
 	LatestCreatedRevision string `json:"latestCreatedRevision,omitempty"`
-	// LatestReadyRevision is the name of the Revision that became ready last.
+	// LatestReadyRevision is the name of the Revision that most recently became ready.
 	// +optional
 	LatestReadyRevision string `json:"latestReadyRevision,omitempty"`
-	// LatestRolledoutRevision is the name of the Revision that got all of the
-	// traffic last. It gets the rest of the traffic of a canary.
+	// LatestRolledoutRevision is the name of the Revision that most recently received 100% of the traffic. During a
+	// canary rollout, it receives the traffic that the canary does not.
 	// +optional
 	LatestRolledoutRevision string `json:"latestRolledoutRevision,omitempty"`
-	// PreviousRolledoutRevision is the name of the Revision that got all of the
-	// traffic before latestRolledoutRevision.
+	// PreviousRolledoutRevision is the name of the Revision that received 100% of the traffic before
+	// latestRolledoutRevision.
 	// +optional
 	PreviousRolledoutRevision string `json:"previousRolledoutRevision,omitempty"`
-	// Traffic shows which Revisions get traffic, as Knative Serving reports it.
+	// Traffic is the traffic split between Revisions, as reported by Knative Serving.
 	// +optional
 	// +listType=atomic
 	Traffic []servingv1.TrafficTarget `json:"traffic,omitempty"`
-	// Logger shows the logger settings that the running template of the transformer
-	// or the explainer has. Those of the predictor are in status.logger.
+	// Logger reports the effective settings of the transformer's or explainer's logger. For the predictor, see
+	// status.logger.
 	// +optional
 	Logger *LoggerStatus `json:"logger,omitempty"`
 }
 
-// GetGroupVersionKind returns the type's group, version and kind.
+// GetGroupVersionKind implements kmeta.OwnerRefable.
 func (*InferenceService) GetGroupVersionKind() schema.GroupVersionKind {
 	return SchemeGroupVersion.WithKind("InferenceService")
 }
 
-// GetStatus returns the part of the status that all Knative types share.
-func (is *InferenceService) GetStatus() *duckv1.Status { return &is.Status.Status }
-
-// GetConditionSet returns the conditions that Ready derives from.
-func (is *InferenceService) GetConditionSet() apis.ConditionSet {
-	return conditionSetOf(is.Spec.Components())
+// GetStatus implements duckv1.KRShaped.
+func (is *InferenceService) GetStatus() *duckv1.Status {
+	return &is.Status.Status
 }
 
-// ServiceName returns the name of a component's Knative Service, which is also
-// the source of its events.
+// GetConditionSet implements duckv1.KRShaped. It returns the conditions that determine Ready.
+func (is *InferenceService) GetConditionSet() apis.ConditionSet {
+	return newConditionSet(is.Spec.Components())
+}
+
+// ServiceName returns the name of a component's Knative Service, which is also the source attribute of its events.
 func (is *InferenceService) ServiceName(component ComponentType) string {
 	return is.Name + "-" + string(component) + "-default"
 }

@@ -10,128 +10,149 @@ import (
 	"fmt"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// leastTimeoutToDrain is the timeout in seconds below which a pod's end
-// leaves an agent too little time: Knative's queue-proxy drains for 30 s of
-// it.
-const leastTimeoutToDrain = 45
+// Names and ports that are reserved for the agent. The user's containers and volumes must not use them.
+const (
+	// AgentContainerName is the name of the sidecar container.
+	AgentContainerName = "sidenote-agent"
+	// ReservedNamePrefix is the name prefix of the containers and volumes that Sidenote injects.
+	ReservedNamePrefix = "sidenote-"
+	// AgentPort is the port on which the agent accepts requests for the model.
+	AgentPort int32 = agentconfig.DefaultPort
+	// AgentAdminPort is the port of the agent's readiness and metrics endpoints.
+	AgentAdminPort int32 = agentconfig.DefaultAdminPort
+)
 
-// ChildValidation says what Knative Serving would refuse of the Knative
-// Services that an InferenceService makes, with the InferenceService's paths.
+// minRecommendedTimeoutSeconds is the shortest request timeout that leaves the agent time to deliver its events at
+// shutdown. The timeout is also the pod's grace period, and Knative's queue-proxy drains for 30 s of it.
+const minRecommendedTimeoutSeconds = 45
+
+// ChildValidation applies Knative Serving's validation to the Knative Services that would be created for an
+// InferenceService. The field paths of the errors refer to the InferenceService.
 type ChildValidation func(context.Context, *InferenceService) *apis.FieldError
 
 type childValidationKey struct{}
 
-// WithChildValidation returns a context in which Validate also asks Knative
-// Serving.
+// WithChildValidation returns a context in which InferenceService.Validate also calls validate.
 func WithChildValidation(ctx context.Context, validate ChildValidation) context.Context {
 	return context.WithValue(ctx, childValidationKey{}, validate)
 }
 
 // Validate implements apis.Validatable.
 func (is *InferenceService) Validate(ctx context.Context) *apis.FieldError {
-	return RejectNewViolations(ctx, is, (*InferenceService).violations)
+	return RejectNewViolations(ctx, is, (*InferenceService).validateSpec)
 }
 
-// RejectNewViolations refuses only the violations that a request adds: those that the object had before are warnings. An object
-// that is being deleted or whose status alone is written passes.
-func RejectNewViolations[T metav1.Object](ctx context.Context, object T, violations func(T, context.Context) *apis.FieldError) *apis.FieldError {
+// RejectNewViolations implements validation ratcheting. It calls validate on object and, for an update, downgrades
+// the errors that the old object also had to warnings. Status updates and objects that are being deleted are not
+// validated.
+func RejectNewViolations[T metav1.Object](
+	ctx context.Context, object T, validate func(T, context.Context) *apis.FieldError,
+) *apis.FieldError {
 	if apis.IsInStatusUpdate(ctx) || object.GetDeletionTimestamp() != nil {
 		return nil
 	}
-	errs := violations(object, ctx)
-	if old, isUpdate := apis.GetBaseline(ctx).(T); isUpdate {
-		return warnOfOld(errs, violations(old, ctx))
+
+	errs := validate(object, ctx)
+	if oldObject, isUpdate := apis.GetBaseline(ctx).(T); isUpdate {
+		return downgradeExistingErrors(errs, validate(oldObject, ctx))
 	}
 	return errs
 }
 
-// warnOfOld turns every error that was there before into a warning: path by
-// path, for apis.FieldError merges like violations into one of several paths.
-func warnOfOld(errs, old *apis.FieldError) (result *apis.FieldError) {
-	type place struct{ message, details, path string }
-	known := make(map[place]bool)
-	for _, violation := range old.WrappedErrors() {
-		for _, path := range violation.Paths {
-			known[place{violation.Message, violation.Details, path}] = true
+// downgradeExistingErrors turns each error in errs that is also in oldErrs into a warning. It compares one path at a
+// time, because apis.FieldError merges errors with the same message into one error with several paths.
+func downgradeExistingErrors(errs, oldErrs *apis.FieldError) *apis.FieldError {
+	type errorKey struct{ message, details, path string }
+
+	oldKeys := make(map[errorKey]bool)
+	for _, fieldErr := range oldErrs.WrappedErrors() {
+		for _, path := range fieldErr.Paths {
+			oldKeys[errorKey{message: fieldErr.Message, details: fieldErr.Details, path: path}] = true
 		}
 	}
-	for _, violation := range errs.WrappedErrors() {
-		for _, path := range violation.Paths {
-			one := *violation
-			one.Paths = []string{path}
-			if known[place{one.Message, one.Details, path}] {
-				result = result.Also(one.At(apis.WarningLevel))
+
+	var result *apis.FieldError
+	for _, fieldErr := range errs.WrappedErrors() {
+		for _, path := range fieldErr.Paths {
+			pathErr := *fieldErr
+			pathErr.Paths = []string{path}
+			if oldKeys[errorKey{message: fieldErr.Message, details: fieldErr.Details, path: path}] {
+				result = result.Also(pathErr.At(apis.WarningLevel))
 			} else {
-				result = result.Also(&one)
+				result = result.Also(&pathErr)
 			}
 		}
 	}
 	return result
 }
 
-func (is *InferenceService) violations(ctx context.Context) (errs *apis.FieldError) {
+// validateSpec validates a defaulted copy of the InferenceService.
+func (is *InferenceService) validateSpec(ctx context.Context) *apis.FieldError {
 	is = is.DeepCopy()
 	is.SetDefaults(ctx)
 	ctx = apis.WithinParent(ctx, is.ObjectMeta)
+
+	var errs *apis.FieldError
 	for _, component := range is.Spec.Components() {
 		spec := is.Spec.Component(component)
 		errs = errs.Also(spec.validate().ViaField("spec", string(component)))
-		if logger := spec.Logger; logger != nil {
-			errs = errs.Also(logger.ValidateAt(ctx, component.Path()+".logger", is.MetadataObject()))
+		if spec.Logger != nil {
+			errs = errs.Also(spec.Logger.ValidateAt(ctx, component.Path()+".logger", is.MetadataObject()))
 		}
 	}
-	if validate, found := ctx.Value(childValidationKey{}).(ChildValidation); found {
-		errs = errs.Also(validate(ctx, is))
+
+	if validateChildren, ok := ctx.Value(childValidationKey{}).(ChildValidation); ok {
+		errs = errs.Also(validateChildren(ctx, is))
 	}
 	return errs
 }
 
-// validate refuses what takes the agent's place in the pod. Knative Serving judges the rest.
-func (s *PredictorSpec) validate() (errs *apis.FieldError) {
-	refuse := func(name, list string, i int) {
-		if strings.HasPrefix(name, ReservedNamePrefix) {
-			errs = errs.Also(apis.ErrInvalidValue(name, "name", fmt.Sprintf("names that begin with %q are Sidenote's own: write another one", ReservedNamePrefix)).ViaFieldIndex(list, i))
-		}
-	}
+// validate checks for conflicts with the agent. The rest of the pod is left to Knative Serving's validation.
+func (s *PredictorSpec) validate() *apis.FieldError {
+	var errs *apis.FieldError
 	for i, container := range s.Containers {
-		refuse(container.Name, "containers", i)
-		for j, port := range container.Ports {
-			if port.ContainerPort == AgentPort || port.ContainerPort == AgentAdminPort {
-				errs = errs.Also(apis.ErrInvalidValue(port.ContainerPort, "containerPort", "the port is taken by Sidenote's agent: let the container listen on another one").
-					ViaFieldIndex("ports", j).ViaFieldIndex("containers", i))
-			}
-		}
+		errs = errs.Also(validateNameNotReserved(container.Name).ViaFieldIndex("containers", i))
+		errs = errs.Also(validatePortsNotReserved(container.Ports).ViaFieldIndex("containers", i))
 	}
 	for i, container := range s.InitContainers {
-		refuse(container.Name, "initContainers", i)
+		errs = errs.Also(validateNameNotReserved(container.Name).ViaFieldIndex("initContainers", i))
 	}
 	for i, volume := range s.Volumes {
-		refuse(volume.Name, "volumes", i)
+		errs = errs.Also(validateNameNotReserved(volume.Name).ViaFieldIndex("volumes", i))
 	}
-	if s.Logger != nil && s.Timeout != nil && *s.Timeout < leastTimeoutToDrain {
-		errs = errs.Also((&apis.FieldError{
-			// On one line, as kubectl shows each line of a warning as one more.
-			Message: fmt.Sprintf("with %d s the agent may lose events when a pod ends, write at least %d", *s.Timeout, leastTimeoutToDrain),
-			Paths:   []string{"timeout"},
-		}).At(apis.WarningLevel))
+
+	if s.Logger != nil && s.Timeout != nil && *s.Timeout < minRecommendedTimeoutSeconds {
+		// The remedy is part of the message instead of Details, because kubectl prints each line as its own warning.
+		message := fmt.Sprintf("a timeout of %d s may lose events when a pod shuts down, use at least %d s",
+			*s.Timeout, minRecommendedTimeoutSeconds)
+		errs = errs.Also(apis.ErrGeneric(message, "timeout").At(apis.WarningLevel))
 	}
 	return errs
 }
 
-// The agent's place in a pod. Nothing of the user's may take it.
-const (
-	// AgentContainerName is the container that stands in front of the model.
-	AgentContainerName = "sidenote-agent"
-	// ReservedNamePrefix begins the names of our containers and volumes.
-	ReservedNamePrefix = "sidenote-"
-	// AgentPort is where the agent serves the model.
-	AgentPort int32 = agentconfig.DefaultPort
-	// AgentAdminPort is where the agent serves readiness and metrics.
-	AgentAdminPort int32 = agentconfig.DefaultAdminPort
-)
+func validateNameNotReserved(name string) *apis.FieldError {
+	if !strings.HasPrefix(name, ReservedNamePrefix) {
+		return nil
+	}
+	details := fmt.Sprintf("the prefix %q is reserved for Sidenote: use another name", ReservedNamePrefix)
+	return apis.ErrInvalidValue(name, "name", details)
+}
+
+func validatePortsNotReserved(ports []corev1.ContainerPort) *apis.FieldError {
+	var errs *apis.FieldError
+	for i, port := range ports {
+		if port.ContainerPort == AgentPort || port.ContainerPort == AgentAdminPort {
+			portErr := apis.ErrInvalidValue(port.ContainerPort, "containerPort",
+				"the port is reserved for the Sidenote agent: use another port")
+			errs = errs.Also(portErr.ViaFieldIndex("ports", i))
+		}
+	}
+	return errs
+}

@@ -7,7 +7,6 @@ package v1beta1
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"knative.dev/pkg/apis"
@@ -15,105 +14,119 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// The conditions of a logger. Serving never depends on them.
+// The conditions of a logger. The model keeps serving regardless of them.
 const (
-	// SinkResolved: the sink has an address, and agents have the token that the sink asks for, if any.
+	// SinkResolved: the sink has an address, and the agents have an OIDC token for it if it requires one.
 	SinkResolved apis.ConditionType = "SinkResolved"
-	// MetadataReady: events carry every attribute that the logger lists.
+	// MetadataReady: every metadata attribute that the logger lists is added to events.
 	MetadataReady apis.ConditionType = "MetadataReady"
-	// LoggerValid: everything else that the logger specifies holds, such as the dead letter sink, and somebody
-	// runs each probe of the model that its owner doesn't do without.
+	// LoggerValid: all other logger settings, such as the dead letter sink, are in effect, and the agent disables
+	// none of the model's probes without the user's consent.
 	LoggerValid apis.ConditionType = "LoggerValid"
-	// AgentCurrent: running agents follow the present settings, and have the image and the token that a new one
-	// would get.
+	// AgentCurrent: running agents use the current settings, and have the same image and token as a newly injected
+	// agent would.
 	AgentCurrent apis.ConditionType = "AgentCurrent"
 )
 
-// LoggerConditions returns the conditions of every logger.
+// ReasonNotResolved is the condition reason for a sink that has no address.
+const ReasonNotResolved = "NotResolved"
+
+// SinkLoopMessage completes a condition message about a sink that points to the logged service itself. The caller
+// prepends the subject, such as "the sink ".
+const SinkLoopMessage = "is this service itself, which would cause an infinite loop: use another sink"
+
+// Limits on a condition message. An object can have any number of problems, of any length.
+const (
+	maxJoinedMessages = 8
+	maxMessageBytes   = 400
+)
+
+// LoggerConditions returns the logger conditions that InferenceServices and bindings have in common.
 func LoggerConditions() []apis.ConditionType {
 	return []apis.ConditionType{SinkResolved, MetadataReady, LoggerValid, AgentCurrent}
 }
 
-// Problems has what is wrong with loggers, by the conditions that say so.
+// Problems collects the logger problems found during a reconciliation, keyed by the condition that reports them.
 //
 // +k8s:deepcopy-gen=false
 type Problems map[apis.ConditionType][]Problem
 
-// Problem says what is wrong, and what to do.
+// Problem is one reason for a condition to be false.
 //
 // +k8s:deepcopy-gen=false
-type Problem struct{ Reason, Message string }
-
-// Add adds a problem of a condition.
-func (p Problems) Add(condition apis.ConditionType, reason, message string) {
-	p[condition] = append(p[condition], Problem{reason, strings.Join(strings.Fields(message), " ")})
+type Problem struct {
+	// Reason is the CamelCase reason of the condition.
+	Reason string
+	// Message describes the problem and its remedy, on one line.
+	Message string
 }
 
-// AddResolved adds what is wrong with a logger, after the name of whose it is. Whoever asks for the address of a sink says
-// more of that.
-func (p Problems) AddResolved(name string, problems []loggerspec.Problem) {
+// Add records a problem for a condition. It collapses whitespace in message, including newlines.
+func (p Problems) Add(conditionType apis.ConditionType, reason, message string) {
+	message = strings.Join(strings.Fields(message), " ")
+	p[conditionType] = append(p[conditionType], Problem{Reason: reason, Message: message})
+}
+
+// AddResolved records the problems that LoggerSpec.Resolve returned, starting each message with prefix. It skips
+// sink problems, which are reported in more detail when the sink's address is resolved.
+func (p Problems) AddResolved(prefix string, problems []loggerspec.Problem) {
 	for _, problem := range problems {
+		message := problem.String()
 		switch problem.Reason {
 		case loggerspec.AttributeMissing:
-			p.Add(MetadataReady, string(problem.Reason), name+"events go without an attribute: "+problem.String())
+			p.Add(MetadataReady, string(problem.Reason), prefix+"an attribute is omitted from events: "+message)
 		case loggerspec.Invalid:
-			p.Add(LoggerValid, string(loggerspec.Ignored), name+"agents keep their last settings: "+problem.String())
+			p.Add(LoggerValid, string(loggerspec.Ignored), prefix+"agents keep their last settings: "+message)
 		case loggerspec.Ignored:
-			p.Add(LoggerValid, string(problem.Reason), name+problem.String())
+			p.Add(LoggerValid, string(problem.Reason), prefix+message)
 		}
 	}
 }
 
-// SinkLoopMessage says of a sink that it is the service whose events it would receive.
-const SinkLoopMessage = "is this service itself, which would receive its own events without end: name another sink"
-
-// ReasonNotResolved is that of a sink without an address.
-const ReasonNotResolved = "NotResolved"
-
-// AreTransient reports whether a sink may get an address later, without a change that wakes the controller.
+// AreTransient reports whether any problem is an unresolved sink. Such a sink can get an address without triggering
+// a reconciliation, so the caller should requeue.
 func (p Problems) AreTransient() bool {
 	for _, problems := range p {
-		if slices.ContainsFunc(problems, func(problem Problem) bool { return problem.Reason == ReasonNotResolved }) {
-			return true
+		for _, problem := range problems {
+			if problem.Reason == ReasonNotResolved {
+				return true
+			}
 		}
 	}
 	return false
 }
 
-// Mark sets conditions: each is true without a problem.
-func (p Problems) Mark(manager apis.ConditionManager, conditions ...apis.ConditionType) {
-	for _, condition := range conditions {
-		if len(p[condition]) == 0 {
-			manager.MarkTrue(condition)
+// Mark sets each of conditionTypes to true if it has no problems. Otherwise it sets the condition to false, with the
+// reason of the first problem and the joined messages of all.
+func (p Problems) Mark(manager apis.ConditionManager, conditionTypes ...apis.ConditionType) {
+	for _, conditionType := range conditionTypes {
+		problems := p[conditionType]
+		if len(problems) == 0 {
+			manager.MarkTrue(conditionType)
 			continue
 		}
-		messages := make([]string, 0, len(p[condition]))
-		for _, problem := range p[condition] {
+
+		messages := make([]string, 0, len(problems))
+		for _, problem := range problems {
 			messages = append(messages, problem.Message)
 		}
-		manager.MarkFalse(condition, p[condition][0].Reason, "%s", JoinTruncated(messages))
+		manager.MarkFalse(conditionType, problems[0].Reason, "%s", JoinTruncated(messages))
 	}
 }
 
-// Bounds of a condition's message, because what an object may have is not bounded.
-const (
-	maxListed      = 8
-	maxListedBytes = 400
-)
-
-// JoinTruncated lists texts in a condition's message, each cut to 400 bytes, and the number of those after the
-// first 8.
-func JoinTruncated(texts []string) string {
-	listed := make([]string, 0, maxListed+1)
-	for i, text := range texts {
-		if i == maxListed {
-			listed = append(listed, fmt.Sprintf("and %d more", len(texts)-i))
+// JoinTruncated joins messages with semicolons for use in a condition. It truncates each message to 400 bytes, and
+// replaces all but the first 8 with "and N more".
+func JoinTruncated(messages []string) string {
+	parts := make([]string, 0, maxJoinedMessages+1)
+	for i, message := range messages {
+		if i == maxJoinedMessages {
+			parts = append(parts, fmt.Sprintf("and %d more", len(messages)-i))
 			break
 		}
-		if len(text) > maxListedBytes {
-			text = strings.ToValidUTF8(text[:maxListedBytes], "") + "…"
+		if len(message) > maxMessageBytes {
+			message = strings.ToValidUTF8(message[:maxMessageBytes], "") + "…"
 		}
-		listed = append(listed, text)
+		parts = append(parts, message)
 	}
-	return strings.Join(listed, "; ")
+	return strings.Join(parts, "; ")
 }

@@ -16,78 +16,73 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// LoggerSpec selects the events, their attributes and their sink.
+// LoggerSpec configures payload logging: which events are sent, their attributes and their sink.
 type LoggerSpec struct {
 	loggerspec.EventSpec `json:",inline"`
 
-	// Sink receives the events: an addressable object such as a Broker or a
-	// Knative Service (ref), or a URI. Default: the default-sink of the ConfigMap
-	// config-logger, which is the Broker "default" of the namespace. Must not be
-	// combined with url.
+	// Sink is the destination of the events: a reference to an Addressable, such as a Broker or a Knative Service, or a
+	// URI. Mutually exclusive with url. Defaults to default-sink in the config-logger ConfigMap, which is initially the
+	// Broker named "default" in the same namespace.
 	// +optional
 	Sink *duckv1.Destination `json:"sink,omitempty"`
-	// URL is the address that receives the events, as in KFServing. It is short
-	// for a sink with a uri. Must not be combined with sink.
+	// URL is shorthand for sink.uri, compatible with KFServing. Mutually exclusive with sink.
 	// +optional
 	URL *apis.URL `json:"url,omitempty"`
-	// Delivery sets retries, backoff, timeout and the dead letter sink. Its field
-	// format is not supported. Default: 10 retries, the first after 200 ms, each after
-	// twice the time. Then the event is lost and counted.
+	// Delivery configures retries, backoff, the request timeout and the dead letter sink. By default, an event is
+	// retried 10 times with exponential backoff starting at 200 ms, and is then dropped and counted as lost. The format
+	// field is not supported.
 	// +optional
 	Delivery *eventingduckv1.DeliverySpec `json:"delivery,omitempty"`
 
-	// Spool adds a volume on which the agent keeps events while the sink is slow
-	// or unavailable. Default: none. When the agent's memory for events is full, they
-	// go without their bodies, and then they are lost and counted.
+	// Spool adds a volume where the agent buffers events while the sink is slow or unavailable. By default, events are
+	// buffered only in memory. When that memory is full, bodies are omitted first, and then events are dropped and
+	// counted as lost.
 	// +optional
 	Spool *SpoolSpec `json:"spool,omitempty"`
 
-	// Resources sets requests and limits of the agent's container: cpu, memory
-	// and ephemeral-storage. Each quantity replaces that of the ConfigMap
-	// config-agent. Events may hold a quarter of the memory limit. Default: the
-	// settings of config-agent.
+	// Resources sets the agent container's requests and limits for cpu, memory and ephemeral-storage. Each quantity
+	// overrides the corresponding default in the config-agent ConfigMap. Buffered events can use up to a quarter of the
+	// memory limit.
 	// +optional
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
 }
 
-// SpoolSpec describes the spool's volume. It is an emptyDir, which survives a
-// crash of the agent and is deleted with the pod. A full spool drops the oldest events.
+// SpoolSpec configures the spool, the agent's on-disk event buffer. Its emptyDir volume survives a crash of the agent,
+// but is deleted with the pod. When the spool is full, the oldest events are dropped.
 type SpoolSpec struct {
-	// SizeLimit is the size of the volume, from 16Mi to 1Ti. The spool uses three
-	// quarters of it, because the kubelet evicts a pod whose volume exceeds its
-	// limit. Required.
+	// SizeLimit is the size of the volume, from 16Mi to 1Ti. The spool uses at most three quarters of it, because the
+	// kubelet evicts a pod that exceeds the limit. Required.
 	// +optional
 	SizeLimit *resource.Quantity `json:"sizeLimit,omitempty"`
 }
 
-// LoggerStatus shows what running agents do.
+// LoggerStatus reports the effective settings of a logger's agents.
 type LoggerStatus struct {
-	// Mode shows which sides of an exchange are sent: all, request or response.
+	// Mode reports whether requests, responses or both are logged: request, response or all.
 	// +kubebuilder:validation:Enum=all;request;response
 	Mode agentconfig.Mode `json:"mode"`
-	// Sink is the address that receives the events: the last one that the sink had, if it
-	// has none now. Without it no event is sent.
+	// Sink is the resolved address of the sink, or its last known address if it cannot currently be resolved. No events
+	// are sent while it is not set.
 	// +optional
 	Sink *duckv1.Addressable `json:"sink,omitempty"`
-	// DeadLetterSink is the address that receives the events that the sink doesn't
-	// accept. Absent if there is none.
+	// DeadLetterSink is the resolved address of the dead letter sink, if there is one. It receives the events that
+	// could not be delivered.
 	// +optional
 	DeadLetterSink *duckv1.Addressable `json:"deadLetterSink,omitempty"`
-	// Attributes lists the names of the metadata attributes that each event
-	// carries.
+	// Attributes lists the names of the metadata attributes that are added to every event.
 	// +optional
 	// +listType=atomic
 	Attributes []string `json:"attributes,omitempty"`
-	// HeaderAttributes lists the names of the metadata attributes that the events of
-	// an exchange carry if the request has their headers.
+	// HeaderAttributes lists the names of the metadata attributes that are read from request headers. Each is added
+	// only if the request has its header.
 	// +optional
 	// +listType=atomic
 	HeaderAttributes []string `json:"headerAttributes,omitempty"`
-	// AgentImage is the image of the agent's container in the running template.
+	// AgentImage is the image of the agent container in the current template.
 	// +optional
 	AgentImage string `json:"agentImage,omitempty"`
-	// AgentPlace says whether the agent has a container of its own or runs in Knative's queue-proxy, and why. Absent
-	// if Knative Serving doesn't run Sidenote's queue-proxy: then all agents have a container.
+	// AgentPlace describes whether the agent runs in its own container or inside queue-proxy, and why. It is set only
+	// if Knative Serving uses Sidenote's queue-proxy. Otherwise, the agent always runs in its own container.
 	// +optional
 	AgentPlace string `json:"agentPlace,omitempty"`
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/resource"
+	eventingduckv1 "knative.dev/eventing/pkg/apis/duck/v1"
 	"knative.dev/pkg/apis"
 	duckv1 "knative.dev/pkg/apis/duck/v1"
 
@@ -20,68 +21,114 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// Bounds of a spool's volume.
+// Limits on the size of the spool volume.
 var (
-	// MinSpoolSize holds some of the largest bodies that an event carries.
+	// MinSpoolSize is large enough for several events of the default maximum payload size.
 	MinSpoolSize = resource.MustParse("16Mi")
-	// MaxSpoolSize is what a node's disk may have, and a typing error has more of.
+	// MaxSpoolSize is about the size of a node's disk. Anything larger is probably a typo.
 	MaxSpoolSize = resource.MustParse("1Ti")
 )
 
-// Resolve returns what agents follow, or nil if they keep what they have, and what the owner should know. Path is the
-// logger's in its object, as in spec.predictor.logger, and object is the one whose annotations and labels the logger reads,
-// as far as it is known.
-func (s *LoggerSpec) Resolve(path string, object metadata.Object, cluster *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
-	l := loggerspec.Spec{FieldPath: path, EventSpec: s.EventSpec, Sink: withoutKubernetes(s.Sink)}
+// Resolve combines the logger with the cluster's configuration, using loggerspec.Resolve. It returns the agent
+// settings and the problems to report to the user. The settings are nil if the logger is invalid, in which case
+// running agents keep their last settings.
+//
+// path is the field path of the logger, such as "spec.predictor.logger". object holds the annotations and labels that
+// attribute values are read from, and is empty if they are not known.
+func (s *LoggerSpec) Resolve(
+	path string, object metadata.Object, clusterConfig *config.Config,
+) (*agentconfig.Settings, []loggerspec.Problem) {
+	spec := loggerspec.Spec{
+		FieldPath: path,
+		EventSpec: s.EventSpec,
+		Sink:      convertDestination(s.Sink),
+		Delivery:  convertDelivery(s.Delivery),
+	}
 	if s.URL != nil {
-		l.URL = new(s.URL.String())
+		spec.URL = new(s.URL.String())
 	}
-	if d := s.Delivery; d != nil {
-		l.Delivery = &loggerspec.Delivery{
-			DeadLetterSink: withoutKubernetes(d.DeadLetterSink), Retry: d.Retry, BackoffPolicy: (*string)(d.BackoffPolicy),
-			BackoffDelay: d.BackoffDelay, Timeout: d.Timeout, RetryAfterMax: d.RetryAfterMax, Format: (*string)(d.Format),
-		}
+
+	policy := loggerspec.Policy{
+		DeniedAnnotations:      clusterConfig.Logger.DeniedAnnotations,
+		DeniedValues:           clusterConfig.Logger.DeniedValues,
+		Payload:                clusterConfig.Logger.Payload,
+		DefaultMaxPayloadBytes: clusterConfig.Agent.MaxPayloadBytes,
 	}
-	rules := loggerspec.Policy{
-		DeniedAnnotations: cluster.Logger.DeniedAnnotations, DeniedValues: cluster.Logger.DeniedValues,
-		Payload: cluster.Logger.Payload, DefaultMaxPayloadBytes: cluster.Agent.MaxPayloadBytes,
+	// ValidateAt reports invalid resources.
+	if agent, errs := clusterConfig.Agent.WithResources(s.Resources); errs == nil {
+		policy.PayloadBytesLimit = agent.PayloadBytesLimit()
 	}
-	if agent, err := cluster.Agent.WithResources(s.Resources); err == nil {
-		rules.PayloadBytesLimit = agent.PayloadBytesLimit()
-	}
-	return loggerspec.Resolve(l, object, rules)
+
+	return loggerspec.Resolve(spec, object, policy)
 }
 
-func withoutKubernetes(d *duckv1.Destination) *loggerspec.Destination {
-	if d == nil {
+// convertDestination converts a Knative Destination to its counterpart in loggerspec, which has no Kubernetes
+// dependencies.
+func convertDestination(destination *duckv1.Destination) *loggerspec.Destination {
+	if destination == nil {
 		return nil
 	}
-	destination := &loggerspec.Destination{URI: d.URI.String()}
-	if ref := d.Ref; ref != nil {
-		destination.Ref = &loggerspec.ObjectReference{APIVersion: ref.APIVersion, Kind: ref.Kind, Name: ref.Name, Namespace: ref.Namespace}
+
+	result := &loggerspec.Destination{URI: destination.URI.String()}
+	if ref := destination.Ref; ref != nil {
+		result.Ref = &loggerspec.ObjectReference{
+			APIVersion: ref.APIVersion,
+			Kind:       ref.Kind,
+			Name:       ref.Name,
+			Namespace:  ref.Namespace,
+		}
 	}
-	return destination
+	return result
 }
 
-// ValidateAt refuses what the logger can't mean, and what only a cluster knows: its sinks, and the agent's container.
-func (s *LoggerSpec) ValidateAt(ctx context.Context, path string, object metadata.Object) (errs *apis.FieldError) {
-	cluster := config.FromContextOrDefaults(ctx)
-	_, problems := s.Resolve(path, object, cluster)
+// convertDelivery converts a Knative DeliverySpec to its counterpart in loggerspec.
+func convertDelivery(delivery *eventingduckv1.DeliverySpec) *loggerspec.Delivery {
+	if delivery == nil {
+		return nil
+	}
+	return &loggerspec.Delivery{
+		DeadLetterSink: convertDestination(delivery.DeadLetterSink),
+		Retry:          delivery.Retry,
+		BackoffPolicy:  (*string)(delivery.BackoffPolicy),
+		BackoffDelay:   delivery.BackoffDelay,
+		Timeout:        delivery.Timeout,
+		RetryAfterMax:  delivery.RetryAfterMax,
+		Format:         (*string)(delivery.Format),
+	}
+}
+
+// ValidateAt validates the logger at the field path path. It reports the blocking problems that Resolve finds, and
+// checks what applies only in a cluster: the sink policy, the spool volume and the agent's resources. The errors
+// have absolute field paths.
+func (s *LoggerSpec) ValidateAt(ctx context.Context, path string, object metadata.Object) *apis.FieldError {
+	clusterConfig := config.FromContextOrDefaults(ctx)
+
+	var errs *apis.FieldError
+	_, problems := s.Resolve(path, object, clusterConfig)
 	for _, problem := range problems {
 		if problem.Blocking {
 			errs = errs.Also(&apis.FieldError{Message: problem.Message, Paths: problem.Fields, Details: problem.Remedy})
 		}
 	}
-	_, resources := cluster.Agent.WithResources(s.Resources)
-	return errs.Also(s.validateSinks(ctx).Also(s.Spool.validate().ViaField("spool"), resources.ViaField("resources")).ViaField(strings.Split(path, ".")...))
+
+	_, resourceErrs := clusterConfig.Agent.WithResources(s.Resources)
+	clusterErrs := s.validateSinks(ctx).
+		Also(s.Spool.validate().ViaField("spool")).
+		Also(resourceErrs.ViaField("resources"))
+	return errs.Also(clusterErrs.ViaField(strings.Split(path, ".")...))
 }
 
 func (s *SpoolSpec) validate() *apis.FieldError {
-	if s == nil || s.SizeLimit != nil && s.SizeLimit.Cmp(MinSpoolSize) >= 0 && s.SizeLimit.Cmp(MaxSpoolSize) <= 0 {
+	if s == nil {
 		return nil
 	}
-	return &apis.FieldError{
-		Message: "missing or invalid size", Paths: []string{"sizeLimit"},
-		Details: fmt.Sprintf("write from %s to %s, as 1Gi: the pod's volume gets that size", MinSpoolSize.String(), MaxSpoolSize.String()),
+	if s.SizeLimit == nil || s.SizeLimit.Cmp(MinSpoolSize) < 0 || s.SizeLimit.Cmp(MaxSpoolSize) > 0 {
+		return &apis.FieldError{
+			Message: "missing or invalid size",
+			Paths:   []string{"sizeLimit"},
+			Details: fmt.Sprintf("the size of the spool volume must be between %s and %s, for example 1Gi",
+				MinSpoolSize.String(), MaxSpoolSize.String()),
+		}
 	}
+	return nil
 }

@@ -16,12 +16,25 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 )
 
-// validateSinks refuses sinks for what only a cluster knows of them.
-func (s *LoggerSpec) validateSinks(ctx context.Context) (errs *apis.FieldError) {
+// SinkReview authorizes a reference to a sink in another namespace. It returns an error if the user who made the
+// admission request is not allowed to use that sink.
+type SinkReview func(context.Context, *duckv1.KReference) error
+
+type sinkReviewKey struct{}
+
+// WithSinkReview returns a context in which validation calls review for each sink in another namespace.
+func WithSinkReview(ctx context.Context, review SinkReview) context.Context {
+	return context.WithValue(ctx, sinkReviewKey{}, review)
+}
+
+// validateSinks applies the cluster-specific checks to the sink and the dead letter sink. The syntax of their URLs is
+// checked by loggerspec.
+func (s *LoggerSpec) validateSinks(ctx context.Context) *apis.FieldError {
+	var errs *apis.FieldError
 	if s.Sink != nil {
 		errs = validateDestination(ctx, s.Sink).ViaField("sink")
 	} else {
-		errs = validateMaySend(ctx, &duckv1.Destination{URI: s.URL}, "url")
+		errs = validateSinkPolicy(ctx, &duckv1.Destination{URI: s.URL}, "url")
 	}
 	if s.Delivery != nil && s.Delivery.DeadLetterSink != nil {
 		errs = errs.Also(validateDestination(ctx, s.Delivery.DeadLetterSink).ViaField("delivery", "deadLetterSink"))
@@ -29,72 +42,75 @@ func (s *LoggerSpec) validateSinks(ctx context.Context) (errs *apis.FieldError) 
 	return errs
 }
 
-func validateDestination(ctx context.Context, destination *duckv1.Destination) (errs *apis.FieldError) {
+func validateDestination(ctx context.Context, destination *duckv1.Destination) *apis.FieldError {
+	var errs *apis.FieldError
 	if destination.Ref != nil || destination.CACerts != nil {
-		// The cluster decides which namespaces a sink may be in: see validateMaySend.
+		// Other namespaces are allowed here, because validateSinkPolicy applies the cluster's policy to them.
 		errs = destination.Validate(apis.AllowDifferentNamespace(ctx))
 	}
-	if err := ValidateAddressable(destination.Ref); errs == nil && err != nil {
-		errs = apis.ErrInvalidValue(destination.Ref.Kind, "ref.kind", err.Error())
+	if errs == nil {
+		if err := ValidateAddressable(destination.Ref); err != nil {
+			errs = apis.ErrInvalidValue(destination.Ref.Kind, "ref.kind", err.Error())
+		}
 	}
-	field := "uri"
+
+	path := "uri"
 	if destination.Ref != nil {
-		field = "ref"
+		path = "ref"
 	}
-	errs = errs.Also(validateMaySend(ctx, destination, field))
+	errs = errs.Also(validateSinkPolicy(ctx, destination, path))
 	return errs.Also(validateAudience(destination, config.FromContextOrDefaults(ctx).Logger.AllowedAudiences))
 }
 
-// validateMaySend refuses a destination that the cluster's rules forbid to the
-// namespace of the object.
-func validateMaySend(ctx context.Context, destination *duckv1.Destination, field string) *apis.FieldError {
+// validateSinkPolicy checks that config-logger and the SinkReview, if any, allow the parent object to send events to
+// destination.
+func validateSinkPolicy(ctx context.Context, destination *duckv1.Destination, path string) *apis.FieldError {
 	namespace := apis.ParentMeta(ctx).Namespace
-	if refusal := config.FromContextOrDefaults(ctx).Logger.CheckSink(*destination, namespace); refusal != nil {
-		return &apis.FieldError{Message: refusal.Message, Paths: []string{field}, Details: refusal.Remedy}
+	if violation := config.FromContextOrDefaults(ctx).Logger.CheckSink(*destination, namespace); violation != nil {
+		return &apis.FieldError{Message: violation.Message, Paths: []string{path}, Details: violation.Remedy}
 	}
-	if review, found := ctx.Value(sinkReviewKey{}).(SinkReview); found && config.IsCrossNamespace(destination.Ref, namespace) {
+
+	review, hasReview := ctx.Value(sinkReviewKey{}).(SinkReview)
+	if hasReview && config.IsCrossNamespace(destination.Ref, namespace) {
 		if err := review(ctx, destination.Ref); err != nil {
-			return &apis.FieldError{Message: err.Error(), Paths: []string{field}}
+			return apis.ErrGeneric(err.Error(), path)
 		}
 	}
 	return nil
 }
 
-// SinkReview says why the user of a request may not name an object of another namespace as a sink.
-type SinkReview func(context.Context, *duckv1.KReference) error
-
-type sinkReviewKey struct{}
-
-// WithSinkReview returns a context in which Validate also asks for a review.
-func WithSinkReview(ctx context.Context, review SinkReview) context.Context {
-	return context.WithValue(ctx, sinkReviewKey{}, review)
-}
-
-// validateAudience refuses an audience that no token would be mounted for.
-func validateAudience(destination *duckv1.Destination, allowed []string) *apis.FieldError {
+// validateAudience rejects an audience for which the agent would not be given a token.
+func validateAudience(destination *duckv1.Destination, allowedAudiences []string) *apis.FieldError {
 	audience := destination.Audience
-	if audience == nil || *audience == "" || PermitsAudience(*destination, *audience, allowed) {
+	if audience == nil || *audience == "" || PermitsAudience(*destination, *audience, allowedAudiences) {
 		return nil
 	}
-	return apis.ErrInvalidValue(*audience, "audience", fmt.Sprintf(
-		"the sink gets a token for its own audience only: remove it, or add the audience to allowed-audiences of Sidenote's ConfigMap %s", config.LoggerConfigName))
+	details := fmt.Sprintf("must be the sink's own audience: remove the field, or add the audience to "+
+		"allowed-audiences in Sidenote's %s ConfigMap", config.LoggerConfigName)
+	return apis.ErrInvalidValue(*audience, "audience", details)
 }
 
-// ValidateAddressable says why the kind of a ref is never a sink. Of
-// Kubernetes' core kinds only a Service has an address. To look another one up
-// would list all objects of that kind in the cluster, and tell whether one of a
-// name is there. Of custom kinds the controller may read those that a
-// ClusterRole declares to be addressable, which the API server enforces.
+// ValidateAddressable returns an error if ref has an invalid apiVersion or a kind that can never be a sink. A nil ref
+// is valid.
+//
+// In the core API group, only a Service has an address. Resolving another core kind would list all objects of that
+// kind in the cluster, and reveal whether an object with a given name exists. Other API groups need no check here:
+// RBAC lets the controller read only the kinds that a ClusterRole declares as Addressable.
 func ValidateAddressable(ref *duckv1.KReference) error {
 	if ref == nil {
 		return nil
 	}
-	version, err := schema.ParseGroupVersion(ref.APIVersion)
-	switch {
-	case err != nil:
-		return fmt.Errorf("apiVersion %q is not valid: write for example eventing.knative.dev/v1", ref.APIVersion)
-	case version.Group == "" && (ref.Kind != "Service" || version.Version != "v1"):
-		return fmt.Errorf("a %s of %s has no address: name a Broker, a Knative Service, another addressable kind, or a Service of v1", ref.Kind, ref.APIVersion)
+
+	groupVersion, err := schema.ParseGroupVersion(ref.APIVersion)
+	if err != nil {
+		return fmt.Errorf("invalid apiVersion %q: must have a form such as eventing.knative.dev/v1", ref.APIVersion)
+	}
+
+	isCoreGroup := groupVersion.Group == ""
+	isV1Service := groupVersion.Version == "v1" && ref.Kind == "Service"
+	if isCoreGroup && !isV1Service {
+		return fmt.Errorf("kind %s in %s is not addressable: use a Broker, a Knative Service, a Kubernetes Service "+
+			"or another Addressable", ref.Kind, ref.APIVersion)
 	}
 	return nil
 }

@@ -7,25 +7,36 @@ package v1beta1
 
 import "testing"
 
-func TestOnlyAddressableKindsAreSinks(t *testing.T) {
-	for apiVersion, kinds := range map[string]map[string]bool{
-		"v1":                           {"Service": true, "ConfigMap": false, "configmap": false, "Secret": false, "Pod": false, "service": false, "Namespace": false, "": false},
-		"v2":                           {"Service": false},
-		"":                             {"ConfigMap": false},
-		"a/b/c":                        {"Broker": false},
-		"eventing.knative.dev/v1":      {"Broker": true},
-		"serving.knative.dev/v1":       {"Service": true},
-		"serving.kubeflow.org/v1beta1": {"InferenceService": true},
-		"example.com/v1":               {"Mailbox": true},
-	} {
-		for kind, addressable := range kinds {
-			destination := refTo(apiVersion, kind, "models", "a")
-			if err := ValidateAddressable(destination.Ref); (err == nil) != addressable {
-				t.Errorf("%s of %q: %v, want addressable: %v", kind, apiVersion, err, addressable)
-			}
+func TestValidateAddressable(t *testing.T) {
+	tests := []struct {
+		apiVersion string
+		kind       string
+		wantErr    bool
+	}{
+		{apiVersion: "v1", kind: "Service"},
+		{apiVersion: "eventing.knative.dev/v1", kind: "Broker"},
+		{apiVersion: "serving.knative.dev/v1", kind: "Service"},
+		{apiVersion: "serving.kubeflow.org/v1beta1", kind: "InferenceService"},
+		{apiVersion: "example.com/v1", kind: "Mailbox"},
+		{apiVersion: "v1", kind: "ConfigMap", wantErr: true},
+		{apiVersion: "v1", kind: "configmap", wantErr: true},
+		{apiVersion: "v1", kind: "Secret", wantErr: true},
+		{apiVersion: "v1", kind: "Pod", wantErr: true},
+		{apiVersion: "v1", kind: "service", wantErr: true},
+		{apiVersion: "v1", kind: "Namespace", wantErr: true},
+		{apiVersion: "v1", kind: "", wantErr: true},
+		{apiVersion: "v2", kind: "Service", wantErr: true},
+		{apiVersion: "", kind: "ConfigMap", wantErr: true},
+		{apiVersion: "a/b/c", kind: "Broker", wantErr: true},
+	}
+	for _, test := range tests {
+		destination := refDestination(test.apiVersion, test.kind, "models", "a")
+		if err := ValidateAddressable(destination.Ref); (err != nil) != test.wantErr {
+			t.Errorf("kind %q in %q: got error %v, want error: %t", test.kind, test.apiVersion, err, test.wantErr)
 		}
 	}
+
 	if err := ValidateAddressable(nil); err != nil {
-		t.Errorf("without a ref: %v", err)
+		t.Errorf("ValidateAddressable(nil) = %v, want nil", err)
 	}
 }
