@@ -6,33 +6,34 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 )
 
+// These tests check the generated CRDs that are committed to the repository.
 const (
-	installed = "../../config/inferenceservice/300-inferenceservice.yaml"
-	binding   = "../../config/300-loggerbinding.yaml"
+	inferenceServiceCRDFile = "../../config/inferenceservice/300-inferenceservice.yaml"
+	loggerBindingCRDFile    = "../../config/300-loggerbinding.yaml"
 )
 
-// The whole object goes as JSON into an annotation of a client-side apply, which
-// takes 256 KiB.
-const maxBytes = 200_000
+// maxCRDBytes leaves a margin below the 256 KiB limit on annotations. Client-side apply stores the whole object as JSON
+// in an annotation.
+const maxCRDBytes = 200_000
 
-type schema = map[string]any
-
-func readInstalled(t *testing.T, file string) (content []byte, whole schema) {
+// readCRD returns the content of a CRD file and the root schema of its only version.
+func readCRD(t *testing.T, file string) (content []byte, root schema) {
 	t.Helper()
 	content, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var definition struct {
+
+	var crd struct {
 		Metadata struct{ Labels map[string]string }
 		Spec     struct {
 			Versions []struct {
@@ -41,139 +42,175 @@ func readInstalled(t *testing.T, file string) (content []byte, whole schema) {
 			}
 		}
 	}
-	if err := yaml.Unmarshal(content, &definition); err != nil {
+	if err := yaml.Unmarshal(content, &crd); err != nil {
 		t.Fatal(err)
 	}
-	if got := definition.Metadata.Labels["knative.dev/crd-install"]; got != "true" {
-		t.Errorf("the label knative.dev/crd-install is %q", got)
+
+	if got := crd.Metadata.Labels["knative.dev/crd-install"]; got != "true" {
+		t.Errorf("got label knative.dev/crd-install=%q, want true", got)
 	}
-	if len(definition.Spec.Versions) != 1 || definition.Spec.Versions[0].Subresources["status"] == nil {
-		t.Fatalf("versions: %+v", definition.Spec.Versions)
+	if got := len(crd.Spec.Versions); got != 1 {
+		t.Fatalf("got %d versions, want 1", got)
 	}
-	return content, definition.Spec.Versions[0].Schema.OpenAPIV3Schema
+	version := crd.Spec.Versions[0]
+	if version.Subresources["status"] == nil {
+		t.Fatalf("got subresources %v, want status", version.Subresources)
+	}
+	return content, version.Schema.OpenAPIV3Schema
 }
 
-// at walks down properties.
-func at(t *testing.T, from schema, path ...string) schema {
+// mustLookup returns the schema of the nested property at path.
+func mustLookup(t *testing.T, node schema, path ...string) schema {
 	t.Helper()
 	for _, name := range path {
-		properties, _ := from["properties"].(schema)
-		next, found := properties[name].(schema)
-		if !found {
-			t.Fatalf("the schema has no %s", name)
+		property, err := lookupProperty(node, name)
+		if err != nil {
+			t.Fatal(err)
 		}
-		from = next
+		node = property
 	}
-	return from
+	return node
 }
 
-func TestTheInstalledDefinitionCanBeApplied(t *testing.T) {
-	content, _ := readInstalled(t, installed)
-	applied, err := yaml.YAMLToJSON(content)
+// assertDescribed checks that the field at path has a description for kubectl explain.
+func assertDescribed(t *testing.T, path string, node schema) {
+	t.Helper()
+	// A list or map describes its elements, and the API server describes metadata.
+	if strings.HasSuffix(path, "[]") || strings.HasSuffix(path, "{}") || path == ".metadata" {
+		return
+	}
+	if description, _ := node["description"].(string); description == "" {
+		t.Errorf("%s has no description", path)
+	}
+}
+
+// isWithinPodSpec reports whether path is in one of the PodSpec fields of a component.
+func isWithinPodSpec(path string) bool {
+	for _, component := range components {
+		if fieldName, ok := strings.CutPrefix(path, ".spec."+component+"."); ok {
+			if i := strings.IndexAny(fieldName, ".[{"); i >= 0 {
+				fieldName = fieldName[:i]
+			}
+			return podSpecFields()[fieldName]
+		}
+	}
+	return false
+}
+
+func TestInferenceServiceCRDSize(t *testing.T) {
+	content, _ := readCRD(t, inferenceServiceCRDFile)
+	crdJSON, err := yaml.YAMLToJSON(content)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(applied) > maxBytes {
-		t.Errorf("it has %d bytes, more than %d", len(applied), maxBytes)
+	if len(crdJSON) > maxCRDBytes {
+		t.Errorf("got %d bytes, want at most %d", len(crdJSON), maxCRDBytes)
 	}
 }
 
-func TestTheInstalledSchemaLeavesToTheWebhookWhatItSaysBetter(t *testing.T) {
-	_, whole := readInstalled(t, installed)
-	spec := at(t, whole, "spec")
-	predictor := at(t, spec, "predictor")
-	for path, kept := range map[string]schema{"spec": spec, "predictor": predictor, "transformer": at(t, spec, "transformer"), "explainer": at(t, spec, "explainer")} {
-		if _, found := kept["required"]; found {
-			t.Errorf("%s has required fields: %v", path, kept["required"])
+func TestLoggerBindingCRDSize(t *testing.T) {
+	content, _ := readCRD(t, loggerBindingCRDFile)
+	if len(content) > maxCRDBytes {
+		t.Errorf("got %d bytes, want at most %d", len(content), maxCRDBytes)
+	}
+}
+
+// The webhook reports missing fields instead, and names are defaulted.
+func TestInferenceServiceCRDHasNoRequiredFields(t *testing.T) {
+	_, root := readCRD(t, inferenceServiceCRDFile)
+
+	for _, path := range []string{"spec", "spec.predictor", "spec.transformer", "spec.explainer"} {
+		if required, ok := mustLookup(t, root, strings.Split(path, ".")...)["required"]; ok {
+			t.Errorf("%s: got required fields %v, want none", path, required)
 		}
 	}
-	for _, list := range []string{"containers", "initContainers", "volumes", "imagePullSecrets"} {
-		items, _ := at(t, predictor, list)["items"].(schema)
+
+	for _, listName := range []string{"containers", "initContainers", "volumes", "imagePullSecrets"} {
+		items, _ := mustLookup(t, root, "spec", "predictor", listName)["items"].(schema)
 		required, _ := items["required"].([]any)
 		if slices.Contains(required, any("name")) {
-			t.Errorf("%s[] require a name, which the webhook gives", list)
+			t.Errorf("%s[]: got required fields %v, want name to be optional", listName, required)
 		}
-	}
-	visited := 0
-	walk("spec", spec, func(path string, at schema) {
-		visited++
-		if at["x-kubernetes-list-map-keys"] != nil || at["x-kubernetes-list-type"] == "map" {
-			t.Errorf("%s is merged by keys, which an element may lack", path)
-		}
-		if at["default"] != nil {
-			t.Errorf("%s has the default %v, which is Knative Serving's to set", path, at["default"])
-		}
-	})
-	if visited < 500 {
-		t.Errorf("walked over %d fields only: is this the predictor's Pod?", visited)
 	}
 }
 
-// TestEveryFieldOfOursHasADescription: kubectl explain shows it. Fields of the
-// inlined Pod refer to the Pod's own description instead.
-func TestEveryFieldOfOursHasADescription(t *testing.T) {
-	_, whole := readInstalled(t, installed)
-	predictor := at(t, whole, "spec", "predictor")
-	ours := 0
-	for name, field := range predictor["properties"].(schema) {
-		if !podFields()[name] {
-			ours++
+func TestInferenceServiceCRDHasNoDefaultsOrListKeys(t *testing.T) {
+	_, root := readCRD(t, inferenceServiceCRDFile)
+
+	fieldCount := 0
+	walkSchema("spec", mustLookup(t, root, "spec"), func(path string, node schema) {
+		fieldCount++
+		if node["x-kubernetes-list-map-keys"] != nil || node["x-kubernetes-list-type"] == "map" {
+			t.Errorf("%s: got a list with merge keys, want none", path)
+		}
+		if node["default"] != nil {
+			t.Errorf("%s: got default %v, want none", path, node["default"])
+		}
+	})
+	if fieldCount < 500 {
+		t.Errorf("got %d fields, want at least 500 with the PodSpec", fieldCount)
+	}
+}
+
+func TestPodSpecDescriptionsAreReplaced(t *testing.T) {
+	_, root := readCRD(t, inferenceServiceCRDFile)
+	podFields := podSpecFields()
+
+	otherFieldCount := 0
+	for name, property := range mustLookup(t, root, "spec", "predictor")["properties"].(schema) {
+		if !podFields[name] {
+			otherFieldCount++
 			continue
 		}
-		description, _ := field.(schema)["description"].(string)
-		if !strings.Contains(description, "pod.spec."+name) {
-			t.Errorf("predictor.%s doesn't refer to the Pod's field: %q", name, description)
+
+		field := property.(schema)
+		if description, _ := field["description"].(string); !strings.Contains(description, "pod.spec."+name) {
+			t.Errorf("predictor.%s: got description %q, want a reference to pod.spec.%s", name, description, name)
 		}
-		walk(name, field.(schema), func(path string, at schema) {
-			if path != name && at["description"] != nil {
-				t.Errorf("predictor.%s has a description, and the definition has no room for those of a Pod", path)
+		walkSchema(name, field, func(path string, node schema) {
+			if path != name && node["description"] != nil {
+				t.Errorf("predictor.%s: got description %q, want none", path, node["description"])
 			}
 		})
 	}
-	if ours < 7 {
-		t.Errorf("the predictor has only %d fields of its own", ours)
+	if otherFieldCount < 7 {
+		t.Errorf("got %d predictor fields that are not from the PodSpec, want at least 7", otherFieldCount)
 	}
-	walk("", whole, func(path string, at schema) {
-		// Elements of lists and maps are described by their list or map, and the
-		// API server describes metadata.
-		if strings.HasSuffix(path, "[]") || strings.HasSuffix(path, "{}") || path == ".metadata" {
-			return
-		}
-		for _, component := range components {
-			rest, isWithin := strings.CutPrefix(path, ".spec."+component+".")
-			if name, _, _ := strings.Cut(strings.NewReplacer("[]", ".", "{}", ".").Replace(rest), "."); isWithin && podFields()[name] {
-				return
-			}
-		}
-		if description, _ := at["description"].(string); description == "" {
-			t.Errorf("%s has no description", path)
+}
+
+func TestInferenceServiceFieldsHaveDescriptions(t *testing.T) {
+	_, root := readCRD(t, inferenceServiceCRDFile)
+	walkSchema("", root, func(path string, node schema) {
+		if !isWithinPodSpec(path) {
+			assertDescribed(t, path, node)
 		}
 	})
 }
 
-func TestTheInstalledLoggerBinding(t *testing.T) {
-	content, whole := readInstalled(t, binding)
-	if len(content) > maxBytes {
-		t.Errorf("it has %d bytes, more than %d", len(content), maxBytes)
-	}
-	spec := at(t, whole, "spec")
-	walk("", whole, func(path string, at schema) {
-		description, _ := at["description"].(string)
-		if description == "" && !strings.HasSuffix(path, "[]") && !strings.HasSuffix(path, "{}") && path != ".metadata" {
-			t.Errorf("%s has no description", path)
-		}
+func TestLoggerBindingFieldsHaveDescriptions(t *testing.T) {
+	_, root := readCRD(t, loggerBindingCRDFile)
+	walkSchema("", root, func(path string, node schema) {
+		assertDescribed(t, path, node)
 	})
-	// One type, one documentation.
-	_, other := readInstalled(t, installed)
-	ours, theirs := make(map[string]string), make(map[string]string)
-	for into, logger := range map[*map[string]string]schema{&ours: at(t, spec, "logger"), &theirs: at(t, other, "spec", "predictor", "logger")} {
-		walk("logger", logger, func(path string, at schema) {
+}
+
+func TestLoggerDescriptionsMatchAcrossCRDs(t *testing.T) {
+	collectDescriptions := func(logger schema) map[string]string {
+		descriptions := make(map[string]string)
+		walkSchema("logger", logger, func(path string, node schema) {
+			// The descriptions of the logger itself and of a sink's default namespace depend on the kind.
 			if path != "logger" && !strings.HasSuffix(path, "ref.namespace") {
-				(*into)[path], _ = at["description"].(string)
+				descriptions[path], _ = node["description"].(string)
 			}
 		})
+		return descriptions
 	}
-	if !maps.Equal(ours, theirs) {
-		t.Errorf("the loggers of the kinds differ: %v and %v", ours, theirs)
+	_, inferenceServiceRoot := readCRD(t, inferenceServiceCRDFile)
+	_, bindingRoot := readCRD(t, loggerBindingCRDFile)
+
+	want := collectDescriptions(mustLookup(t, inferenceServiceRoot, "spec", "predictor", "logger"))
+	got := collectDescriptions(mustLookup(t, bindingRoot, "spec", "logger"))
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("logger descriptions differ (-InferenceService, +LoggerBinding): %s", diff)
 	}
 }
