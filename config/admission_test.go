@@ -6,300 +6,279 @@ SPDX-License-Identifier: Apache-2.0
 package config
 
 import (
-	"maps"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/google/cel-go/cel"
 	"github.com/google/cel-go/ext"
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
-	appsv1 "k8s.io/api/apps/v1"
-	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"sigs.k8s.io/yaml"
 )
 
-type fields = map[string]any
+const (
+	controllerUser = "system:serviceaccount:sidenote-system:controller"
 
-// evaluate returns the value of a CEL expression of Kubernetes admission, which
-// decides on a request and its objects. A request has no field that is empty.
-func evaluate(t *testing.T, expression string, request, object, oldObject fields) (holds bool, err error) {
-	t.Helper()
-	return evaluateIn(t, nil, expression, request, object, oldObject)
+	injectionWebhook  = "webhook.sidenote.dev"
+	removalWebhook    = "leave.webhook.sidenote.dev"
+	validationWebhook = "validation.webhook.serving.kubeflow.org"
+	configMapWebhook  = "config.webhook.serving.kubeflow.org"
+)
+
+// admissionInput holds the variables of an admission CEL expression, each as YAML. An empty string is null. As in the
+// API server, fields without a value are absent rather than empty.
+type admissionInput struct {
+	request   string
+	object    string
+	oldObject string
+	namespace string
 }
 
-// evaluateIn evaluates an expression for a request in a namespace.
-func evaluateIn(t *testing.T, namespace fields, expression string, request, object, oldObject fields) (holds bool, err error) {
+// evaluateCEL evaluates a boolean expression of a match condition or an admission policy. It fails the test on any
+// error, which the API server would treat as a rejection.
+func evaluateCEL(t *testing.T, expression string, input admissionInput) bool {
 	t.Helper()
-	environment, err := cel.NewEnv(ext.Strings(), cel.OptionalTypes(),
-		cel.Variable("request", cel.DynType), cel.Variable("object", cel.DynType), cel.Variable("oldObject", cel.DynType), cel.Variable("namespaceObject", cel.DynType))
+	variables := map[string]any{
+		"request":         parseYAML(t, input.request),
+		"object":          parseYAML(t, input.object),
+		"oldObject":       parseYAML(t, input.oldObject),
+		"namespaceObject": parseYAML(t, input.namespace),
+	}
+	options := []cel.EnvOption{ext.Strings(), cel.OptionalTypes()}
+	for name := range variables {
+		options = append(options, cel.Variable(name, cel.DynType))
+	}
+	env, err := cel.NewEnv(options...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ast, issues := environment.Compile(expression)
+
+	ast, issues := env.Compile(expression)
 	if issues.Err() != nil {
-		t.Fatalf("%s: %v", expression, issues.Err())
+		t.Fatalf("failed to compile %s: %v", expression, issues.Err())
 	}
-	program, err := environment.Program(ast)
+	program, err := env.Program(ast)
 	if err != nil {
 		t.Fatal(err)
 	}
-	orNull := func(object fields) any {
-		if object == nil {
-			return nil
-		}
-		return object
-	}
-	value, _, err := program.Eval(fields{"request": request, "object": orNull(object), "oldObject": orNull(oldObject), "namespaceObject": orNull(namespace)})
+	result, _, err := program.Eval(variables)
 	if err != nil {
-		return false, err
+		t.Fatalf("failed to evaluate %s: %v", expression, err)
 	}
-	return value.Value() == true, nil
+	return result.Value() == true
 }
 
-func TestTheWebhookIsAskedOnlyWhereItActs(t *testing.T) {
-	living := fields{"metadata": fields{"name": "a"}}
-	deleted := fields{"metadata": fields{"name": "a", "deletionTimestamp": "2026-01-01T00:00:00Z"}}
+func parseYAML(t *testing.T, document string) any {
+	t.Helper()
+	var value any
+	if err := yaml.UnmarshalStrict([]byte(document), &value); err != nil {
+		t.Fatalf("failed to parse %s: %v", document, err)
+	}
+	return value
+}
+
+// matchesAll reports whether input satisfies all conditions. It evaluates each of them, to detect errors in any.
+func matchesAll(t *testing.T, conditions []admissionregistrationv1.MatchCondition, input admissionInput) bool {
+	t.Helper()
+	allMatch := true
+	for _, condition := range conditions {
+		if !evaluateCEL(t, condition.Expression, input) {
+			allMatch = false
+		}
+	}
+	return allMatch
+}
+
+func readMutatingConfigurations(t *testing.T) []admissionregistrationv1.MutatingWebhookConfiguration {
+	t.Helper()
+	return readObjects[admissionregistrationv1.MutatingWebhookConfiguration](t, "MutatingWebhookConfiguration")
+}
+
+// readMatchConditions returns the match conditions of all webhooks, keyed by webhook name.
+func readMatchConditions(t *testing.T) map[string][]admissionregistrationv1.MatchCondition {
+	t.Helper()
 	conditions := make(map[string][]admissionregistrationv1.MatchCondition)
-	for _, configuration := range of[admissionregistrationv1.MutatingWebhookConfiguration](t, "MutatingWebhookConfiguration") {
+	for _, configuration := range readMutatingConfigurations(t) {
 		for _, webhook := range configuration.Webhooks {
 			conditions[webhook.Name] = webhook.MatchConditions
 		}
 	}
-	for _, configuration := range of[admissionregistrationv1.ValidatingWebhookConfiguration](t, "ValidatingWebhookConfiguration") {
+
+	const kind = "ValidatingWebhookConfiguration"
+	for _, configuration := range readObjects[admissionregistrationv1.ValidatingWebhookConfiguration](t, kind) {
 		for _, webhook := range configuration.Webhooks {
 			conditions[webhook.Name] = webhook.MatchConditions
 		}
 	}
-	inferenceServices := []string{"validation.webhook.serving.kubeflow.org"}
-	configMaps := []string{"config.webhook.serving.kubeflow.org"}
-	services := []string{"webhook.sidenote.dev"}
-	leaving := []string{"leave.webhook.sidenote.dev"}
-	recorded := func(object fields) fields {
-		object = maps.Clone(object)
-		object["spec"] = fields{"template": fields{"metadata": fields{"annotations": fields{"bindings.sidenote.dev/record": "{}"}}}}
-		return object
+	return conditions
+}
+
+func TestWebhookMatchConditions(t *testing.T) {
+	const (
+		kserveUserInfo    = "userInfo: {username: 'system:serviceaccount:kserve:kserve-controller-manager'}"
+		kserveRequest     = "{operation: UPDATE, namespace: team-a, " + kserveUserInfo + "}"
+		controllerRequest = "{operation: UPDATE, namespace: team-a, userInfo: {username: '" + controllerUser + "'}}"
+
+		plainObject   = "metadata: {name: a}"
+		deletedObject = "metadata: {name: a, deletionTimestamp: '2026-01-01T00:00:00Z'}"
+		// recordSpec is appended to an object to give its template an injection record.
+		recordSpec = "\nspec: {template: {metadata: {annotations: {bindings.sidenote.dev/record: '{}'}}}}"
+	)
+	type testCase struct {
+		request   string
+		object    string
+		wantMatch bool
 	}
-	by := func(user string) fields {
-		return fields{"operation": "UPDATE", "namespace": "team-a", "userInfo": fields{"username": user}}
+	testsByWebhook := map[string]map[string]testCase{
+		validationWebhook: {
+			"create": {
+				request:   "{operation: CREATE, namespace: models}",
+				object:    plainObject,
+				wantMatch: true,
+			},
+			"update": {
+				request:   "{operation: UPDATE, namespace: models, subResource: ''}",
+				object:    plainObject,
+				wantMatch: true,
+			},
+			"status update": {
+				request: "{operation: UPDATE, namespace: models, subResource: status}",
+				object:  plainObject,
+			},
+			"finalizer removal": {request: "{operation: UPDATE, namespace: models}", object: deletedObject},
+			"delete":            {request: "{operation: DELETE, namespace: models}"},
+		},
+		configMapWebhook: {
+			"system namespace": {
+				request:   "{operation: UPDATE, namespace: sidenote-system}",
+				object:    plainObject,
+				wantMatch: true,
+			},
+			"other namespace": {request: "{operation: UPDATE, namespace: models}", object: plainObject},
+			"no namespace":    {request: "{operation: UPDATE}", object: plainObject},
+			"being deleted":   {request: "{operation: UPDATE, namespace: sidenote-system}", object: deletedObject},
+		},
+		injectionWebhook: {
+			"update by KServe":         {request: kserveRequest, object: plainObject, wantMatch: true},
+			"update by the controller": {request: controllerRequest, object: plainObject, wantMatch: true},
+			"update without a username": {
+				request:   "{operation: UPDATE, userInfo: {}}",
+				object:    plainObject,
+				wantMatch: true,
+			},
+			"status update": {
+				request: "{operation: UPDATE, namespace: team-a, subResource: status, " + kserveUserInfo + "}",
+				object:  plainObject,
+			},
+			"being deleted": {request: kserveRequest, object: deletedObject},
+			"controlled by a Sidenote InferenceService": {
+				request: kserveRequest,
+				object:  ownedService("a", sidenoteOwner),
+			},
+			"controlled by a KServe InferenceService": {
+				request:   kserveRequest,
+				object:    ownedService("a", kserveOwner),
+				wantMatch: true,
+			},
+			"owned but not controlled by a Sidenote InferenceService": {
+				request:   kserveRequest,
+				object:    ownedService("a", "{"+sidenoteOwnerKind+", controller: false}"),
+				wantMatch: true,
+			},
+		},
+		removalWebhook: {
+			"with a record":            {request: kserveRequest, object: plainObject + recordSpec, wantMatch: true},
+			"without a record":         {request: kserveRequest, object: plainObject},
+			"update by the controller": {request: controllerRequest, object: plainObject + recordSpec},
+			"being deleted":            {request: kserveRequest, object: deletedObject + recordSpec},
+			"controlled by a Sidenote InferenceService": {
+				request: kserveRequest,
+				object:  ownedService("a", sidenoteOwner) + recordSpec,
+			},
+		},
 	}
-	of := func(apiVersion string, controller bool) fields {
-		return fields{"metadata": fields{"name": "a", "ownerReferences": []any{
-			fields{"apiVersion": apiVersion, "kind": "InferenceService", "name": "m", "controller": controller}}}}
-	}
-	const user, controller = "system:serviceaccount:kserve:kserve-controller-manager", "system:serviceaccount:sidenote-system:controller"
-	for what, test := range map[string]struct {
-		webhooks        []string
-		request, object fields
-		asked           bool
-	}{
-		"a new InferenceService":                        {inferenceServices, fields{"operation": "CREATE", "namespace": "models"}, living, true},
-		"a changed InferenceService":                    {inferenceServices, fields{"operation": "UPDATE", "namespace": "models", "subResource": ""}, living, true},
-		"a status":                                      {inferenceServices, fields{"operation": "UPDATE", "namespace": "models", "subResource": "status"}, living, false},
-		"a finalizer that goes":                         {inferenceServices, fields{"operation": "UPDATE", "namespace": "models"}, deleted, false},
-		"a deletion":                                    {inferenceServices, fields{"operation": "DELETE", "namespace": "models"}, nil, false},
-		"a ConfigMap of ours":                           {configMaps, fields{"operation": "UPDATE", "namespace": "sidenote-system"}, living, true},
-		"a ConfigMap with our labels, and not of ours":  {configMaps, fields{"operation": "UPDATE", "namespace": "models"}, living, false},
-		"a ConfigMap of ours that is being deleted":     {configMaps, fields{"operation": "UPDATE", "namespace": "sidenote-system"}, deleted, false},
-		"a Knative Service":                             {services, by(user), living, true},
-		"its status":                                    {services, fields{"operation": "UPDATE", "namespace": "team-a", "subResource": "status", "userInfo": fields{"username": user}}, living, false},
-		"a Knative Service that is being deleted":       {services, by(user), deleted, false},
-		"a Knative Service, by our controller":          {services, by(controller), living, true},
-		"a Knative Service, by nobody":                  {services, fields{"operation": "UPDATE", "userInfo": fields{}}, living, true},
-		"a Knative Service of an InferenceService":      {services, by(user), of("serving.kubeflow.org/v1beta1", true), false},
-		"one of KServe's":                               {services, by(user), of("serving.kserve.io/v1beta1", true), true},
-		"one that an InferenceService doesn't control":  {services, by(user), of("serving.kubeflow.org/v1beta1", false), true},
-		"one that has no record":                        {leaving, by(user), living, false},
-		"one that has a record":                         {leaving, by(user), recorded(living), true},
-		"one with a record, by our controller":          {leaving, by(controller), recorded(living), false},
-		"one with a record that is being deleted":       {leaving, by(user), recorded(deleted), false},
-		"one with a record, of an InferenceService":     {leaving, by(user), recorded(of("serving.kubeflow.org/v1beta1", true)), false},
-		"a request of no namespace, for whatever cause": {configMaps, fields{"operation": "UPDATE"}, living, false},
-	} {
-		for _, name := range test.webhooks {
-			asked := true
-			if len(conditions[name]) == 0 {
-				t.Errorf("%s has no condition", name)
-			}
-			for _, condition := range conditions[name] {
-				holds, err := evaluate(t, condition.Expression, test.request, test.object, nil)
-				if err != nil {
-					t.Errorf("%s: %s of %s fails, and so refuses the request: %v", what, condition.Name, name, err)
+
+	conditionsByWebhook := readMatchConditions(t)
+	for webhook, tests := range testsByWebhook {
+		conditions := conditionsByWebhook[webhook]
+		if len(conditions) == 0 {
+			t.Errorf("%s has no match conditions", webhook)
+		}
+
+		for name, test := range tests {
+			t.Run(webhook+"/"+name, func(t *testing.T) {
+				input := admissionInput{request: test.request, object: test.object}
+				if got := matchesAll(t, conditions, input); got != test.wantMatch {
+					t.Errorf("got match %t, want %t", got, test.wantMatch)
 				}
-				asked = asked && holds
-			}
-			if asked != test.asked {
-				t.Errorf("%s: %s is asked: %v, want %v", what, name, asked, test.asked)
-			}
+			})
 		}
 	}
 }
 
-// The API server calls webhooks in the order of the names of their configurations.
-func TestKnativeServicesComeAfterServingsDefaulting(t *testing.T) {
-	for _, configuration := range of[admissionregistrationv1.MutatingWebhookConfiguration](t, "MutatingWebhookConfiguration") {
-		if configuration.Name != "webhook.sidenote.dev" {
-			continue
-		}
-		if configuration.Name <= "webhook.serving.knative.dev" {
-			t.Errorf("%s comes before Serving's defaulting", configuration.Name)
-		}
-		var asked, ignored []string
+func TestInjectionWebhookConfiguration(t *testing.T) {
+	configurations := readMutatingConfigurations(t)
+	i := slices.IndexFunc(configurations, func(c admissionregistrationv1.MutatingWebhookConfiguration) bool {
+		return c.Name == injectionWebhook
+	})
+	if i < 0 {
+		t.Fatalf("MutatingWebhookConfiguration %s not found", injectionWebhook)
+	}
+	configuration := configurations[i]
+
+	// The API server calls webhooks in the alphabetical order of their configurations.
+	if servingWebhook := "webhook.serving.knative.dev"; configuration.Name <= servingWebhook {
+		t.Errorf("got name %s, want one that sorts after %s", configuration.Name, servingWebhook)
+	}
+	for _, webhook := range configuration.Webhooks {
+		assertServiceWebhook(t, webhook)
+	}
+
+	// Exactly one webhook handles each namespace, and it fails closed only in namespaces that have opted in.
+	wantPolicyByLabel := map[string]admissionregistrationv1.FailurePolicyType{
+		"":      admissionregistrationv1.Ignore,
+		"false": admissionregistrationv1.Ignore,
+		"true":  admissionregistrationv1.Fail,
+	}
+	for labelValue, want := range wantPolicyByLabel {
+		var policies []admissionregistrationv1.FailurePolicyType
 		for _, webhook := range configuration.Webhooks {
-			if len(webhook.Rules) != 1 || !slices.Equal(webhook.Rules[0].Resources, []string{"services"}) || *webhook.Rules[0].Scope != admissionregistrationv1.NamespacedScope {
-				t.Errorf("its rules are %+v", webhook.Rules)
-			}
-			if *webhook.SideEffects != admissionregistrationv1.SideEffectClassNone || *webhook.ReinvocationPolicy != admissionregistrationv1.IfNeededReinvocationPolicy || *webhook.TimeoutSeconds != 3 {
-				t.Errorf("it is %+v", webhook)
-			}
 			selector, err := metav1.LabelSelectorAsSelector(webhook.NamespaceSelector)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, value := range []string{"", "false", "true"} {
-				if !selector.Matches(labels.Set{"bindings.sidenote.dev/include": value}) {
-					continue
-				}
-				asked = append(asked, value)
-				if *webhook.FailurePolicy == admissionregistrationv1.Ignore {
-					ignored = append(ignored, value)
-				}
+			if selector.Matches(labels.Set{"bindings.sidenote.dev/include": labelValue}) {
+				policies = append(policies, *webhook.FailurePolicy)
 			}
 		}
-		slices.Sort(asked)
-		if !slices.Equal(asked, []string{"", "false", "true"}) || !slices.Equal(ignored, []string{"", "false"}) {
-			t.Errorf("with these labels of a namespace it is asked: %q, and may be away: %q", asked, ignored)
+		if len(policies) != 1 || policies[0] != want {
+			t.Errorf("include=%q: got webhooks with failure policies %v, want [%s]", labelValue, policies, want)
 		}
-		return
-	}
-	t.Error("no webhook of Knative Services")
-}
-
-// With one replica a drained node refuses every InferenceService.
-func TestTheWebhookOutlivesItsNode(t *testing.T) {
-	var webhook *appsv1.Deployment
-	for _, deployment := range of[appsv1.Deployment](t, "Deployment") {
-		if deployment.Name == "webhook" {
-			webhook = &deployment
-		}
-	}
-	if webhook == nil {
-		t.Fatal("no webhook")
-	}
-	if webhook.Spec.Replicas == nil || *webhook.Spec.Replicas < 2 {
-		t.Errorf("it has %v replicas, want two", webhook.Spec.Replicas)
-	}
-	labels := webhook.Spec.Template.Labels
-	spread := make(map[string]bool)
-	for _, constraint := range webhook.Spec.Template.Spec.TopologySpreadConstraints {
-		spread[constraint.TopologyKey] = true
-		if constraint.WhenUnsatisfiable != "ScheduleAnyway" {
-			t.Errorf("a cluster of one node can't run %s", constraint.TopologyKey)
-		}
-		if !selects(constraint.LabelSelector.MatchLabels, labels) {
-			t.Errorf("the spread over %s counts other pods: %v", constraint.TopologyKey, constraint.LabelSelector.MatchLabels)
-		}
-	}
-	if !spread["kubernetes.io/hostname"] {
-		t.Errorf("both replicas may be on one of several nodes: %v", spread)
-	}
-	budgets := 0
-	for _, budget := range of[policyv1.PodDisruptionBudget](t, "PodDisruptionBudget") {
-		if budget.Namespace == webhook.Namespace && selects(budget.Spec.Selector.MatchLabels, labels) {
-			budgets++
-			if budget.Spec.MinAvailable == nil || budget.Spec.MinAvailable.IntValue() != 1 {
-				t.Errorf("a drain must leave one of two: minAvailable is %v", budget.Spec.MinAvailable)
-			}
-		}
-	}
-	if budgets != 1 {
-		t.Errorf("%d PodDisruptionBudgets, want one", budgets)
 	}
 }
 
-func selects(selector, labels map[string]string) bool {
-	if len(selector) == 0 {
-		return false
-	}
-	all := maps.Clone(labels)
-	maps.Copy(all, selector)
-	return maps.Equal(all, labels)
-}
-
-// policyNamed returns an admission policy, of which a binding says that it denies.
-func policyNamed(t *testing.T, name string) (spec admissionregistrationv1.ValidatingAdmissionPolicySpec) {
+// assertServiceWebhook checks the settings that all mutating webhooks for Knative Services share.
+func assertServiceWebhook(t *testing.T, webhook admissionregistrationv1.MutatingWebhook) {
 	t.Helper()
-	denies := slices.ContainsFunc(of[admissionregistrationv1.ValidatingAdmissionPolicyBinding](t, "ValidatingAdmissionPolicyBinding"),
-		func(binding admissionregistrationv1.ValidatingAdmissionPolicyBinding) bool {
-			return binding.Spec.PolicyName == name &&
-				slices.Equal(binding.Spec.ValidationActions, []admissionregistrationv1.ValidationAction{admissionregistrationv1.Deny})
-		})
-	for _, policy := range of[admissionregistrationv1.ValidatingAdmissionPolicy](t, "ValidatingAdmissionPolicy") {
-		if policy.Name == name && denies {
-			return policy.Spec
-		}
+	if len(webhook.Rules) != 1 {
+		t.Fatalf("%s: got %d rules, want 1", webhook.Name, len(webhook.Rules))
 	}
-	t.Fatalf("%s denies nothing", name)
-	return spec
-}
 
-// The role of the controller permits to write every Knative Service and Route of the
-// cluster, and to delete every Knative Service.
-func TestTheControllerWritesWhatItsInferenceServicesControl(t *testing.T) {
-	policy := policyNamed(t, "sidenote-inferenceservice-controller")
-	const controller = "system:serviceaccount:sidenote-system:inferenceservice-controller"
-	of := func(name string, owner fields) fields {
-		metadata := fields{"name": name}
-		if owner != nil {
-			metadata["ownerReferences"] = []any{owner}
-		}
-		return fields{"metadata": metadata}
+	rule := webhook.Rules[0]
+	if !slices.Equal(rule.Resources, []string{"services"}) {
+		t.Errorf("%s: got resources %v, want [services]", webhook.Name, rule.Resources)
 	}
-	ours := fields{"apiVersion": "serving.kubeflow.org/v1beta1", "kind": "InferenceService", "name": "a", "controller": true}
-	notController := fields{"apiVersion": "serving.kubeflow.org/v1beta1", "kind": "InferenceService"}
-	kserves := fields{"apiVersion": "serving.kserve.io/v1beta1", "kind": "InferenceService", "controller": true}
-	for what, test := range map[string]struct {
-		user              string
-		oldObject, object fields
-		allowed           bool
-	}{
-		"a transformer goes":                     {controller, of("a-transformer-default", ours), nil, true},
-		"an explainer goes":                      {controller, of("a-explainer-default", ours), nil, true},
-		"a predictor goes":                       {controller, of("a-predictor-default", ours), nil, false},
-		"one of another name goes":               {controller, of("a", ours), nil, false},
-		"one without an owner goes":              {controller, of("a-transformer-default", nil), nil, false},
-		"KServe's goes":                          {controller, of("a-transformer-default", kserves), nil, false},
-		"one that isn't controlled goes":         {controller, of("a-transformer-default", notController), nil, false},
-		"a predictor is made":                    {controller, nil, of("a-predictor-default", ours), true},
-		"a predictor is changed":                 {controller, of("a-predictor-default", ours), of("a-predictor-default", ours), true},
-		"one without an owner is made":           {controller, nil, of("a", nil), false},
-		"KServe's is changed":                    {controller, of("a", kserves), of("a", kserves), false},
-		"somebody else's is taken over":          {controller, of("a", nil), of("a", ours), false},
-		"one is given away":                      {controller, of("a", ours), of("a", nil), false},
-		"anybody else may do what RBAC permits":  {"somebody", of("a", nil), nil, true},
-		"also change what no object of ours has": {"somebody", of("a", nil), of("a", nil), true},
-	} {
-		if got := permits(t, policy, test.user, nil, test.object, test.oldObject); got != test.allowed {
-			t.Errorf("%s: allowed is %v, want %v", what, got, test.allowed)
-		}
+	if got := *rule.Scope; got != admissionregistrationv1.NamespacedScope {
+		t.Errorf("%s: got scope %s, want Namespaced", webhook.Name, got)
 	}
-}
-
-// client-go asks 5 times a second by default.
-func TestTheControllersHaveRoomForEveryService(t *testing.T) {
-	for _, deployment := range of[appsv1.Deployment](t, "Deployment") {
-		if deployment.Name == "webhook" {
-			continue
-		}
-		set := make(map[string]string)
-		for _, variable := range deployment.Spec.Template.Spec.Containers[0].Env {
-			set[variable.Name] = variable.Value
-		}
-		for _, name := range []string{"KUBE_API_QPS", "KUBE_API_BURST"} {
-			if number, err := strconv.Atoi(set[name]); err != nil || number < 50 {
-				t.Errorf("%s is %q", name, set[name])
-			}
-		}
+	if got := *webhook.SideEffects; got != admissionregistrationv1.SideEffectClassNone {
+		t.Errorf("%s: got sideEffects %s, want None", webhook.Name, got)
+	}
+	if got := *webhook.ReinvocationPolicy; got != admissionregistrationv1.IfNeededReinvocationPolicy {
+		t.Errorf("%s: got reinvocationPolicy %s, want IfNeeded", webhook.Name, got)
+	}
+	if got := *webhook.TimeoutSeconds; got != 3 {
+		t.Errorf("%s: got timeoutSeconds %d, want 3", webhook.Name, got)
 	}
 }

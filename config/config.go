@@ -3,13 +3,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package config has the CustomResourceDefinitions of Sidenote for programs that
-// check manifests without a cluster.
+// Package config embeds Sidenote's CustomResourceDefinitions, for programs that validate manifests without a cluster.
 package config
 
 import _ "embed"
 
-// The CustomResourceDefinitions, in YAML.
+// The CustomResourceDefinitions, as YAML.
 var (
 	//go:embed inferenceservice/300-inferenceservice.yaml
 	InferenceService []byte

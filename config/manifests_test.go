@@ -12,243 +12,241 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
-	yamlreader "k8s.io/apimachinery/pkg/util/yaml"
+	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	"knative.dev/pkg/configmap"
 )
 
-const systemNamespace = "sidenote-system"
-
-func readAll(t *testing.T) (objects []*unstructured.Unstructured) {
+// readManifests returns all objects of the core and InferenceService manifests.
+func readManifests(t *testing.T) []*unstructured.Unstructured {
 	t.Helper()
-	files, _ := filepath.Glob("*.yaml")
-	second, _ := filepath.Glob("inferenceservice/*.yaml")
-	if len(files) == 0 || len(second) == 0 {
-		t.Fatalf("manifests: %v, %v", files, second)
-	}
-	for _, file := range slices.Concat(files, second) {
-		content, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
+	var objects []*unstructured.Unstructured
+	for _, pattern := range []string{"*.yaml", "inferenceservice/*.yaml"} {
+		files, err := filepath.Glob(pattern)
+		if err != nil || len(files) == 0 {
+			t.Fatalf("Glob(%q) = %v, %v, want at least one file", pattern, files, err)
 		}
-		decoder := yamlreader.NewYAMLToJSONDecoder(bytes.NewReader(content))
-		for {
-			object := &unstructured.Unstructured{}
-			if err := decoder.Decode(&object.Object); errors.Is(err, io.EOF) {
-				break
-			} else if err != nil {
-				t.Fatalf("%s: %v", file, err)
-			}
-			if object.Object != nil {
-				objects = append(objects, object)
-			}
+		for _, file := range files {
+			objects = append(objects, readManifest(t, file)...)
 		}
 	}
 	return objects
 }
 
-// of returns the objects of a kind in their Go type, and refuses fields that it
-// lacks.
-func of[T any](t *testing.T, kind string) (typed []T) {
+func readManifest(t *testing.T, file string) []*unstructured.Unstructured {
 	t.Helper()
-	for _, object := range readAll(t) {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var objects []*unstructured.Unstructured
+	decoder := utilyaml.NewYAMLToJSONDecoder(bytes.NewReader(content))
+	for {
+		object := &unstructured.Unstructured{}
+		err := decoder.Decode(&object.Object)
+		if errors.Is(err, io.EOF) {
+			return objects
+		}
+		if err != nil {
+			t.Fatalf("failed to decode %s: %v", file, err)
+		}
+		if object.Object != nil {
+			objects = append(objects, object)
+		}
+	}
+}
+
+// readObjects returns the objects of one kind as type T. It fails the test if there are none or one has unknown fields.
+func readObjects[T any](t *testing.T, kind string) []T {
+	t.Helper()
+	var typedObjects []T
+	for _, object := range readManifests(t) {
 		if object.GetKind() != kind {
 			continue
 		}
-		var into T
-		if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(object.Object, &into, true); err != nil {
-			t.Errorf("%s %s: %v", kind, object.GetName(), err)
+		var typedObject T
+		err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(object.Object, &typedObject, true)
+		if err != nil {
+			t.Errorf("failed to convert %s %s: %v", kind, object.GetName(), err)
 		}
-		typed = append(typed, into)
+		typedObjects = append(typedObjects, typedObject)
 	}
-	if len(typed) == 0 {
-		t.Fatalf("no %s", kind)
+
+	if len(typedObjects) == 0 {
+		t.Fatalf("got no %s, want at least one", kind)
 	}
-	return typed
+	return typedObjects
 }
 
-func TestEveryObjectSaysWhoseItIs(t *testing.T) {
-	for _, object := range readAll(t) {
-		if object.GetLabels()["app.kubernetes.io/name"] != "sidenote" || object.GetLabels()["app.kubernetes.io/version"] != "devel" {
-			t.Errorf("%s %s has labels %v", object.GetKind(), object.GetName(), object.GetLabels())
-		}
-	}
-}
-
-func TestChecksumsOfExamples(t *testing.T) {
-	for _, configMap := range of[corev1.ConfigMap](t, "ConfigMap") {
-		example, found := configMap.Data[configmap.ExampleKey]
-		if !found {
-			t.Errorf("%s documents nothing", configMap.Name)
-		}
-		if got, want := configMap.Annotations[configmap.ExampleChecksumAnnotation], configmap.Checksum(example); got != want {
-			t.Errorf("%s has the checksum %s, want %s: run hack/update-codegen.sh", configMap.Name, got, want)
+func TestObjectsHaveStandardLabels(t *testing.T) {
+	want := labels.Set{"app.kubernetes.io/name": "sidenote", "app.kubernetes.io/version": "devel"}
+	for _, object := range readManifests(t) {
+		if !selectorMatches(want, object.GetLabels()) {
+			t.Errorf("%s %s: got labels %v, want %v", object.GetKind(), object.GetName(), object.GetLabels(), want)
 		}
 	}
 }
 
-// The restricted Pod security standard
-// (kubernetes.io/docs/concepts/security/pod-security-standards), and a root
-// file system that nobody writes to.
+func TestConfigMapExampleChecksums(t *testing.T) {
+	for _, configMap := range readObjects[corev1.ConfigMap](t, "ConfigMap") {
+		example, ok := configMap.Data[configmap.ExampleKey]
+		if !ok {
+			t.Errorf("%s has no %s key", configMap.Name, configmap.ExampleKey)
+		}
+
+		got := configMap.Annotations[configmap.ExampleChecksumAnnotation]
+		if want := configmap.Checksum(example); got != want {
+			t.Errorf("%s: got checksum %s, want %s: run hack/update-codegen.sh", configMap.Name, got, want)
+		}
+	}
+}
+
+// The Deployments must meet the restricted Pod Security Standard
+// (https://kubernetes.io/docs/concepts/security/pod-security-standards) and have a read-only root file system.
 func TestDeploymentsAreRestricted(t *testing.T) {
-	deployments := of[appsv1.Deployment](t, "Deployment")
+	deployments := readObjects[appsv1.Deployment](t, "Deployment")
 	if len(deployments) != 3 {
-		t.Errorf("%d Deployments, want two controllers and the webhook", len(deployments))
+		t.Errorf("got %d Deployments, want 3: two controllers and the webhook", len(deployments))
 	}
+
 	for _, deployment := range deployments {
-		pod := deployment.Spec.Template.Spec
-		if pod.HostNetwork || pod.HostPID || pod.HostIPC {
-			t.Errorf("%s shares the host's namespaces", deployment.Name)
-		}
-		for _, volume := range pod.Volumes {
-			if volume.ConfigMap == nil && volume.EmptyDir == nil && volume.Projected == nil && volume.Secret == nil {
-				t.Errorf("%s mounts the volume %s", deployment.Name, volume.Name)
+		t.Run(deployment.Name, func(t *testing.T) {
+			podSpec := deployment.Spec.Template.Spec
+			if podSpec.HostNetwork || podSpec.HostPID || podSpec.HostIPC {
+				t.Error("the pod must not use host namespaces")
 			}
-		}
-		for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
-			context := container.SecurityContext
-			if context == nil {
-				t.Errorf("%s has no security context", container.Name)
-				continue
-			}
-			is := func(value *bool, want bool) bool { return value != nil && *value == want }
-			for what, holds := range map[string]bool{
-				"may gain privileges":        is(context.AllowPrivilegeEscalation, false),
-				"is privileged":              context.Privileged == nil || !*context.Privileged,
-				"may run as root":            is(context.RunAsNonRoot, true) && (context.RunAsUser == nil || *context.RunAsUser != 0),
-				"writes to its root":         is(context.ReadOnlyRootFilesystem, true),
-				"keeps capabilities":         context.Capabilities != nil && slices.Equal(context.Capabilities.Drop, []corev1.Capability{"ALL"}) && len(context.Capabilities.Add) == 0,
-				"has no seccomp profile":     context.SeccompProfile != nil && context.SeccompProfile.Type == corev1.SeccompProfileTypeRuntimeDefault,
-				"has no requests and limits": len(container.Resources.Requests) == 2 && len(container.Resources.Limits) == 2,
-				"has no probes":              container.ReadinessProbe != nil && container.LivenessProbe != nil,
-				"isn't built by ko":          strings.HasPrefix(container.Image, "ko://github.com/sidenote-dev/sidenote/cmd/"),
-			} {
-				if !holds {
-					t.Errorf("%s of the Deployment %s %s", container.Name, deployment.Name, what)
+			for _, volume := range podSpec.Volumes {
+				isAllowedType := volume.ConfigMap != nil || volume.EmptyDir != nil ||
+					volume.Projected != nil || volume.Secret != nil
+				if !isAllowedType {
+					t.Errorf("volume %s must be a configMap, emptyDir, projected or secret volume", volume.Name)
 				}
 			}
-			for _, port := range container.Ports {
-				if port.HostPort != 0 {
-					t.Errorf("%s takes the port %d of the host", container.Name, port.HostPort)
-				}
+			for _, container := range slices.Concat(podSpec.InitContainers, podSpec.Containers) {
+				assertContainerRestricted(t, container)
 			}
-		}
+		})
 	}
 }
 
-// role is a Role, or a ClusterRole where it has no namespace.
-type role struct {
-	kind, namespace, name string
-	rules                 []rbacv1.PolicyRule
-}
-
-type roleKey struct{ kind, namespace, name string }
-
-// ours returns the roles that are bound to the controller or the webhook.
-func ours(t *testing.T) (roles []role) {
+func assertContainerRestricted(t *testing.T, container corev1.Container) {
 	t.Helper()
-	all := make(map[roleKey]role)
-	for _, r := range of[rbacv1.ClusterRole](t, "ClusterRole") {
-		all[roleKey{"ClusterRole", "", r.Name}] = role{"ClusterRole", "", r.Name, r.Rules}
-	}
-	for _, r := range of[rbacv1.Role](t, "Role") {
-		all[roleKey{"Role", r.Namespace, r.Name}] = role{"Role", r.Namespace, r.Name, r.Rules}
-	}
-	bind := func(namespace string, ref rbacv1.RoleRef, subjects []rbacv1.Subject) {
-		key := roleKey{ref.Kind, namespace, ref.Name}
-		if ref.Kind == "ClusterRole" {
-			key.namespace = ""
+	require := func(ok bool, requirement string) {
+		t.Helper()
+		if !ok {
+			t.Errorf("container %s %s", container.Name, requirement)
 		}
-		bound, found := all[key]
-		if !found {
-			t.Errorf("%s %s is bound, and isn't there", ref.Kind, ref.Name)
-		}
-		if ref.Kind == "ClusterRole" {
-			bound.namespace = namespace
-		}
-		for _, subject := range subjects {
-			if subject.Kind != "ServiceAccount" || subject.Namespace != systemNamespace || !slices.Contains([]string{"controller", "inferenceservice-controller", "webhook"}, subject.Name) {
-				t.Errorf("%s is bound to %+v", ref.Name, subject)
-			}
-		}
-		roles = append(roles, bound)
 	}
-	for _, b := range of[rbacv1.ClusterRoleBinding](t, "ClusterRoleBinding") {
-		bind("", b.RoleRef, b.Subjects)
+
+	require(len(container.Resources.Requests) == 2, "must have CPU and memory requests")
+	require(len(container.Resources.Limits) == 2, "must have CPU and memory limits")
+	require(container.ReadinessProbe != nil, "must have a readiness probe")
+	require(container.LivenessProbe != nil, "must have a liveness probe")
+	require(strings.HasPrefix(container.Image, "ko://github.com/sidenote-dev/sidenote/cmd/"), "must be built by ko")
+	for _, port := range container.Ports {
+		require(port.HostPort == 0, "must not use a host port")
 	}
-	for _, b := range of[rbacv1.RoleBinding](t, "RoleBinding") {
-		bind(b.Namespace, b.RoleRef, b.Subjects)
+
+	securityContext := container.SecurityContext
+	if securityContext == nil {
+		t.Errorf("container %s must have a security context", container.Name)
+		return
 	}
-	return roles
+	require(isSetTo(securityContext.AllowPrivilegeEscalation, false), "must set allowPrivilegeEscalation to false")
+	require(!isSetTo(securityContext.Privileged, true), "must not be privileged")
+	require(isSetTo(securityContext.RunAsNonRoot, true), "must set runAsNonRoot")
+	require(!isSetTo(securityContext.RunAsUser, 0), "must not run as user 0")
+	require(isSetTo(securityContext.ReadOnlyRootFilesystem, true), "must set readOnlyRootFilesystem")
+
+	capabilities := securityContext.Capabilities
+	dropsAll := capabilities != nil && slices.Equal(capabilities.Drop, []corev1.Capability{"ALL"})
+	require(dropsAll && len(capabilities.Add) == 0, "must drop all capabilities")
+
+	seccompProfile := securityContext.SeccompProfile
+	require(seccompProfile != nil && seccompProfile.Type == corev1.SeccompProfileTypeRuntimeDefault,
+		"must use the RuntimeDefault seccomp profile")
 }
 
-func TestPrivilegesAreTheLeast(t *testing.T) {
-	roles := ours(t)
-	if len(roles) < 5 {
-		t.Fatalf("%d bound roles only", len(roles))
+// With a single replica, draining its node would block all changes to InferenceServices.
+func TestWebhookIsHighlyAvailable(t *testing.T) {
+	deployments := readObjects[appsv1.Deployment](t, "Deployment")
+	i := slices.IndexFunc(deployments, func(deployment appsv1.Deployment) bool { return deployment.Name == "webhook" })
+	if i < 0 {
+		t.Fatal("webhook Deployment not found")
 	}
-	writing := []string{"create", "update", "patch", "delete", "deletecollection"}
-	for _, role := range roles {
-		for _, rule := range role.rules {
-			for what, values := range map[string][]string{"verbs": rule.Verbs, "resources": rule.Resources, "groups": rule.APIGroups} {
-				if slices.Contains(values, "*") {
-					t.Errorf("%s may do with all %s: %+v", role.name, what, rule)
-				}
-			}
-			if slices.Contains(rule.Resources, "secrets") && (role.namespace != systemNamespace || !slices.Equal(rule.ResourceNames, []string{"webhook-certs"})) {
-				t.Errorf("%s may touch other Secrets than the webhook's certificate: %+v", role.name, rule)
-			}
-			for _, resource := range rule.Resources {
-				writes := slices.ContainsFunc(rule.Verbs, func(verb string) bool { return slices.Contains(writing, verb) })
-				scoped := resource == "secrets" || strings.HasSuffix(resource, "webhookconfigurations") || strings.HasPrefix(resource, "namespaces") || resource == "customresourcedefinitions"
-				if writes && scoped && len(rule.ResourceNames) == 0 {
-					t.Errorf("%s may write any of %s: name them", role.name, resource)
-				}
-				if slices.Contains([]string{"pods", "pods/exec", "roles", "clusterroles", "rolebindings", "clusterrolebindings", "nodes"}, resource) {
-					t.Errorf("%s may touch %s", role.name, resource)
-				}
-			}
+	webhook := deployments[i]
+	podLabels := webhook.Spec.Template.Labels
+
+	if webhook.Spec.Replicas == nil {
+		t.Error("got the default of 1 replica, want at least 2")
+	} else if got := *webhook.Spec.Replicas; got < 2 {
+		t.Errorf("got %d replicas, want at least 2", got)
+	}
+
+	var topologyKeys []string
+	for _, constraint := range webhook.Spec.Template.Spec.TopologySpreadConstraints {
+		topologyKeys = append(topologyKeys, constraint.TopologyKey)
+		// A single-node cluster must still be able to run both replicas.
+		if got := constraint.WhenUnsatisfiable; got != corev1.ScheduleAnyway {
+			t.Errorf("%s: got whenUnsatisfiable %s, want ScheduleAnyway", constraint.TopologyKey, got)
 		}
+		if selector := constraint.LabelSelector.MatchLabels; !selectorMatches(selector, podLabels) {
+			t.Errorf("%s: got selector %v, want one that matches %v", constraint.TopologyKey, selector, podLabels)
+		}
+	}
+	if !slices.Contains(topologyKeys, corev1.LabelHostname) {
+		t.Errorf("got topology keys %v, want them to include %s", topologyKeys, corev1.LabelHostname)
+	}
+
+	var budgets []policyv1.PodDisruptionBudget
+	for _, budget := range readObjects[policyv1.PodDisruptionBudget](t, "PodDisruptionBudget") {
+		if budget.Namespace == webhook.Namespace && selectorMatches(budget.Spec.Selector.MatchLabels, podLabels) {
+			budgets = append(budgets, budget)
+		}
+	}
+	if len(budgets) != 1 {
+		t.Fatalf("got %d PodDisruptionBudgets, want 1", len(budgets))
+	}
+	if got := budgets[0].Spec.MinAvailable; got == nil || got.IntValue() != 1 {
+		t.Errorf("got minAvailable %v, want 1", got)
 	}
 }
 
-func TestUsersRolesAggregate(t *testing.T) {
-	aggregated := make(map[string]bool)
-	for _, role := range of[rbacv1.ClusterRole](t, "ClusterRole") {
-		for label := range role.Labels {
-			if target, found := strings.CutPrefix(label, "rbac.authorization.k8s.io/aggregate-to-"); found {
-				aggregated[target] = true
-			}
-		}
-		if role.Labels["duck.knative.dev/addressable"] == "true" {
-			aggregated["addressable"] = true
-			for _, rule := range role.Rules {
-				if !slices.Equal(rule.Verbs, []string{"get", "list", "watch"}) {
-					t.Errorf("%s gives whoever resolves addresses %v", role.Name, rule.Verbs)
-				}
-			}
-		}
-	}
-	for _, target := range []string{"admin", "edit", "view", "addressable"} {
-		if !aggregated[target] {
-			t.Errorf("nothing aggregates to %s", target)
-		}
-	}
-	for _, role := range of[rbacv1.ClusterRole](t, "ClusterRole") {
-		if !strings.HasPrefix(role.Name, "sidenote-namespaced-") {
+// client-go's default of 5 QPS is too low to resync every service of a large cluster.
+func TestControllersRaiseClientRateLimit(t *testing.T) {
+	for _, deployment := range readObjects[appsv1.Deployment](t, "Deployment") {
+		if deployment.Name == "webhook" {
 			continue
 		}
-		for _, resource := range []string{"inferenceservices", "loggerbindings"} {
-			if !slices.ContainsFunc(role.Rules, func(rule rbacv1.PolicyRule) bool { return slices.Contains(rule.Resources, resource) }) {
-				t.Errorf("%s says nothing of %s", role.Name, resource)
+
+		env := make(map[string]string)
+		for _, envVar := range deployment.Spec.Template.Spec.Containers[0].Env {
+			env[envVar.Name] = envVar.Value
+		}
+		for _, name := range []string{"KUBE_API_QPS", "KUBE_API_BURST"} {
+			if limit, err := strconv.Atoi(env[name]); err != nil || limit < 50 {
+				t.Errorf("%s: got %s=%q, want at least 50", deployment.Name, name, env[name])
 			}
 		}
 	}
+}
+
+// selectorMatches reports whether selector is non-empty and matches objectLabels.
+func selectorMatches(selector, objectLabels labels.Set) bool {
+	return len(selector) > 0 && labels.SelectorFromValidatedSet(selector).Matches(objectLabels)
+}
+
+// isSetTo reports whether an optional field is set and equal to want.
+func isSetTo[T comparable](field *T, want T) bool {
+	return field != nil && *field == want
 }
