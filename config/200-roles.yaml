@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# What the controller may do in every namespace.
+# The controller's cluster-wide permissions.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -17,37 +17,38 @@ rules:
 - apiGroups: ["bindings.sidenote.dev"]
   resources: ["loggerbindings/status", "clusterloggerbindings/status"]
   verbs: ["get", "update"]
-# An agent fits in with these, or stays out.
+# The agent is injected only if its resources fit the namespace's LimitRanges and ResourceQuotas.
 - apiGroups: [""]
   resources: ["limitranges", "resourcequotas"]
   verbs: ["list", "watch"]
-# A label says whether admission binds the Knative Services of a namespace.
+# Namespaces opt in to injection with a label.
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["get", "list", "watch"]
-# It adds agents to Knative Services that a binding selects.
+# To inject the agent into the Knative Services that a binding selects.
 - apiGroups: ["serving.knative.dev"]
   resources: ["services"]
   verbs: ["get", "list", "watch", "update"]
-# A new Knative Service that gets the agent has a Revision too many. The
-# ValidatingAdmissionPolicy sidenote-controller-revisions limits this to the first one,
-# while it isn't ready.
+# Injecting the agent into a new Knative Service supersedes its first Revision, which the controller
+# then deletes. The ValidatingAdmissionPolicy sidenote-controller-revisions restricts this to first
+# Revisions that are not ready.
 - apiGroups: ["serving.knative.dev"]
   resources: ["revisions"]
   verbs: ["deletecollection"]
-# The authorities that Knative Eventing trusts. Its namespace may come later, so no Role there can permit this.
+# To read Knative Eventing's CA trust bundles. A Role in Eventing's namespace would not work,
+# because that namespace may not exist yet.
 - apiGroups: [""]
   resources: ["configmaps"]
   verbs: ["list", "watch"]
 - apiGroups: [""]
   resources: ["events"]
   verbs: ["create", "patch"]
-# A Kubernetes Service can be a sink, also where Eventing isn't installed.
+# A Kubernetes Service can be a sink, even if Knative Eventing is not installed.
 - apiGroups: [""]
   resources: ["services"]
   verbs: ["get", "list", "watch"]
 ---
-# Whatever the cluster's owners declare to be addressable can be a sink.
+# Aggregates read access to every Addressable kind, so that any of them can be a sink.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -61,8 +62,8 @@ aggregationRule:
   - matchLabels:
       duck.knative.dev/addressable: "true"
 ---
-# What the webhook may do outside its own namespace: read the bindings that
-# Knative Services follow, and keep the certificate of its own configurations.
+# The webhook's cluster-wide permissions: it reads bindings, and updates the CA bundle in its own
+# webhook configurations.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -72,19 +73,19 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: devel
 rules:
-# Which binding binds a Knative Service, and where its sinks are.
+# To find the binding that applies to a Knative Service, and the addresses of its sinks.
 - apiGroups: ["bindings.sidenote.dev"]
   resources: ["loggerbindings", "clusterloggerbindings"]
   verbs: ["list", "watch"]
-# An agent fits in with these, or stays out.
+# The agent is injected only if its resources fit the namespace's LimitRanges and ResourceQuotas.
 - apiGroups: [""]
   resources: ["limitranges", "resourcequotas"]
   verbs: ["list", "watch"]
-# Their labels say whether a binding applies.
+# Namespace labels determine whether a binding applies.
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["list", "watch"]
-# Admission asks whether a user may get the sink of another namespace.
+# To check that a user can get a sink that they reference in another namespace.
 - apiGroups: ["authorization.k8s.io"]
   resources: ["subjectaccessreviews"]
   verbs: ["create"]
@@ -98,7 +99,7 @@ rules:
   - validation.webhook.serving.kubeflow.org
   - config.webhook.serving.kubeflow.org
   - webhook.sidenote.dev
-# The configurations are owned by the namespace, and go with it.
+# The webhook configurations are owned by the namespace, so that they are deleted with it.
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["get"]
@@ -108,7 +109,7 @@ rules:
   verbs: ["update"]
   resourceNames: ["sidenote-system"]
 ---
-# In Sidenote's own namespace: configuration and leader election.
+# Permissions in Sidenote's namespace, for configuration and leader election.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -128,7 +129,7 @@ rules:
   resources: ["events"]
   verbs: ["create", "patch"]
 ---
-# The webhook's certificate is the one Secret that Sidenote reads.
+# The webhook's certificate is the only Secret that Sidenote can read.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -144,7 +145,7 @@ rules:
   verbs: ["get", "list", "watch", "update"]
   resourceNames: ["webhook-certs"]
 ---
-# Admission asks what Knative Serving would refuse, as it is configured.
+# To read Knative Serving's configuration, which determines what is valid in a Knative Service.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

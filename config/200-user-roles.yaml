@@ -1,8 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# What the users of a namespace may do, added to Kubernetes' own admin, edit
-# and view.
+# User-facing roles, aggregated into the built-in admin, edit and view ClusterRoles.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

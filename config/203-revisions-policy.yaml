@@ -1,9 +1,9 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The controller may delete only the first Revision of a Knative Service, while it isn't
-# ready, although RBAC can permit no less than all: a new Knative Service that gets the
-# agent has one too many.
+# Injecting the agent into a new Knative Service supersedes its first Revision, which the controller
+# then deletes. RBAC can only grant permission to delete all Revisions, so this policy restricts the
+# controller to first Revisions that are not ready.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -21,7 +21,7 @@ spec:
       operations: ["DELETE"]
       resources: ["revisions"]
   matchConditions:
-  - name: of-the-controller
+  - name: is-controller
     expression: 'request.userInfo.username == "system:serviceaccount:sidenote-system:controller"'
   validations:
   - expression: >-
@@ -30,7 +30,9 @@ spec:
       oldObject.metadata.labels["serving.knative.dev/configurationGeneration"] == "1" &&
       !(has(oldObject.status) && has(oldObject.status.conditions) &&
       oldObject.status.conditions.exists(condition, condition.type == "Ready" && condition.status == "True"))
-    message: Sidenote's controller deletes only the first Revision of a Knative Service, while it isn't ready, where a binding can select it
+    message: >-
+      Sidenote's controller may delete only the first Revision of a Knative Service, only while it is not
+      ready, and only in a namespace labeled bindings.sidenote.dev/include=true
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,9 +1,10 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The controller may change Knative Services only where the webhook webhook.sidenote.dev is
-# asked, which writes the template itself: it adds the agent or removes it. Nothing else
-# of a Knative Service may change.
+# RBAC cannot restrict access by field, so this policy limits the controller to updating the
+# template of a Knative Service. It also limits the controller to Knative Services that pass through
+# webhook.sidenote.dev, because that webhook writes the template itself when it injects or removes
+# the agent.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -21,7 +22,7 @@ spec:
       operations: ["UPDATE"]
       resources: ["services"]
   matchConditions:
-  - name: of-the-controller
+  - name: is-controller
     expression: 'request.userInfo.username == "system:serviceaccount:sidenote-system:controller"'
   validations:
   - expression: >-
@@ -29,15 +30,17 @@ spec:
       !has(object.metadata.deletionTimestamp) &&
       !object.metadata.?ownerReferences.orValue([]).exists(owner,
       owner.kind == "InferenceService" && owner.apiVersion.startsWith("serving.kubeflow.org/"))
-    message: Sidenote's controller changes a Knative Service only where a binding can select it
+    message: >-
+      Sidenote's controller may update a Knative Service only in a namespace labeled
+      bindings.sidenote.dev/include=true, and not if it is being deleted or belongs to a Sidenote InferenceService
   - expression: >-
       ["labels", "ownerReferences", "finalizers"].all(field, object.metadata[?field] == oldObject.metadata[?field]) &&
-      [object, oldObject].all(one,
-      one.spec.all(field, field == "template" || object.spec[?field] == oldObject.spec[?field]) &&
-      one.metadata.?annotations.orValue({}).all(key,
+      [object, oldObject].all(service,
+      service.spec.all(field, field == "template" || object.spec[?field] == oldObject.spec[?field]) &&
+      service.metadata.?annotations.orValue({}).all(key,
       key in ["bindings.sidenote.dev/attempts", "serving.knative.dev/lastModifier"] ||
       object.metadata.?annotations[?key] == oldObject.metadata.?annotations[?key]))
-    message: Sidenote's controller changes only the template of a Knative Service
+    message: Sidenote's controller may update only the template of a Knative Service
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

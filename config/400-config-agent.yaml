@@ -11,11 +11,11 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "df5dbdae"
+    knative.dev/example-checksum: "66d53444"
 data:
-  # The container image of the agent.
+  # The container image of the agent sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
-  # The same for Knative's queue-proxy: see docs/install/queue-proxy.md.
+  # The image of Sidenote's queue-proxy. See docs/install/queue-proxy.md.
   queue-proxy-image: ko://github.com/sidenote-dev/sidenote/cmd/queue-proxy
   _example: |
     ################################
@@ -24,30 +24,35 @@ data:
     #                              #
     ################################
 
-    # This block is not configuration: it shows the options with their
-    # defaults. To change one, copy it to the data block, unindented.
+    # This block is documentation and has no effect. It shows the available options
+    # and their defaults. To change an option, copy it out of this block and
+    # unindent it into the data block.
 
-    # Running agents follow max-payload-bytes. All else reaches an InferenceService
-    # with the next change that its owner makes: nothing here rolls a running model.
+    # Running agents pick up a change to max-payload-bytes. All other options apply
+    # to a service the next time its template is changed. Editing this ConfigMap
+    # never restarts a model.
 
-    # image is the container image of the agent. It has no default.
+    # image is the container image of the agent sidecar. It is required.
     image: registry.example.com/sidenote/agent:v0.1.0
 
-    # queue-proxy-image is Knative's queue-proxy, which also sends the events. Where
-    # queue-sidecar-image in Knative Serving's ConfigMap config-deployment is from the
-    # same repository, models get no agent's container.
+    # queue-proxy-image is a build of Knative's queue-proxy that embeds the agent.
+    # If queue-sidecar-image in Knative Serving's config-deployment ConfigMap is
+    # from the same image repository, the agent runs in queue-proxy instead of its
+    # own container.
     queue-proxy-image: registry.example.com/sidenote/queue-proxy:v0.1.0
 
-    # cpu-request, memory-request and memory-limit are those of the agent's
-    # container. One service can set its own in spec.predictor.logger.resources.
-    # There is no CPU limit unless cpu-limit sets one. A container that has used
-    # up its CPU quota is stopped for up to 100 ms, and the agent is on the path
-    # of every request. Events may hold a quarter of memory-limit, and one body half
-    # of that.
+    # cpu-request, cpu-limit, memory-request and memory-limit set the resources of
+    # the agent container. A logger can override them in its resources field.
+    #
+    # There is no default cpu-limit, because throttling pauses a container for up to
+    # 100 ms and every request passes through the agent.
+    #
+    # Buffered events can use up to a quarter of memory-limit, and a single body up
+    # to an eighth.
     cpu-request: 25m
     memory-request: 64Mi
     memory-limit: 128Mi
 
-    # max-payload-bytes is the largest body that an event carries, where a logger
-    # doesn't say. Kafka brokers refuse events over 1 MiB.
+    # max-payload-bytes is the maximum size of a body in an event, unless the logger
+    # sets maxPayloadBytes. By default, Kafka brokers reject events over 1 MiB.
     max-payload-bytes: "716800"

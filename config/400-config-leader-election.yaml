@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: controller
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "ae9b7e53"
+    knative.dev/example-checksum: "1fa3d656"
 data:
   _example: |
     ################################
@@ -20,20 +20,21 @@ data:
     #                              #
     ################################
 
-    # This block is not configuration: it shows the options with their
-    # defaults. To change one, copy it to the data block, unindented.
+    # This block is documentation and has no effect. It shows the available options
+    # and their defaults. To change an option, copy it out of this block and
+    # unindent it into the data block.
 
-    # lease-duration is how long others wait before they take over a lease that is
-    # not renewed.
+    # lease-duration is how long other replicas wait before they take over a lease
+    # that has not been renewed.
     lease-duration: "60s"
 
-    # renew-deadline is how long a leader tries to renew its lease before it gives
-    # up.
+    # renew-deadline is how long the leader retries renewing its lease before it
+    # gives up leadership.
     renew-deadline: "40s"
 
-    # retry-period is how long a client waits between tries.
+    # retry-period is the interval between attempts to acquire or renew a lease.
     retry-period: "10s"
 
-    # buckets is how many parts the work is cut into. With several replicas, each
-    # part has one leader.
+    # buckets is the number of partitions of the key space. Each bucket elects its
+    # own leader, so more buckets spread the work over more replicas.
     buckets: "1"

@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: logger
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "583fdac5"
+    knative.dev/example-checksum: "81836657"
 data:
   _example: |
     ################################
@@ -20,30 +20,33 @@ data:
     #                              #
     ################################
 
-    # This block is not configuration: it shows the options with their
-    # defaults. To change one, copy it to the data block, unindented. Running agents
-    # follow a change within about ten seconds.
+    # This block is documentation and has no effect. It shows the available options
+    # and their defaults. To change an option, copy it out of this block and
+    # unindent it into the data block.
+    #
+    # Running agents pick up changes within about ten seconds.
 
-    # default-sink is where events go for a logger that names no sink: a Knative
-    # Destination, with a ref or a uri. A ref without a namespace is one of the
-    # InferenceService's own.
+    # default-sink receives the events of loggers that specify no sink. It is a
+    # Knative Destination with a ref or a uri. A ref without a namespace is resolved
+    # in the namespace of the logged service.
     default-sink: |
       ref:
         apiVersion: eventing.knative.dev/v1
         kind: Broker
         name: default
 
-    # payload says whether events may carry the bodies of requests and responses:
-    # All, or None. With None no event of any logger carries one, whatever the
-    # logger says. Events have everything else.
+    # payload controls whether events may include request and response bodies: All
+    # or None. None overrides the setting of every logger. Events are still sent,
+    # with all of their attributes.
     payload: All
 
-    # denied-annotations are patterns of keys of annotations and labels and of
-    # names of headers, separated by white space, that no event may carry. "*"
-    # stands for any run of characters; case doesn't count. Each pattern must be
-    # listed: this replaces the defaults. Admission refuses a logger that lists
-    # such a key. If an object lists one already, the agents of its latest Revision
-    # leave the attribute out.
+    # denied-annotations is a whitespace-separated list of patterns for annotation
+    # keys, label keys and header names that must not be logged. "*" matches any
+    # sequence of characters, and matching is case-insensitive. Setting this option
+    # replaces the default list.
+    #
+    # The webhook rejects a logger that lists a denied key. If an existing logger
+    # lists one, the attribute is omitted from its events.
     denied-annotations: |
       kubectl.kubernetes.io/*
       *password*
@@ -67,11 +70,12 @@ data:
       *cookie*
       *jwt*
 
-    # denied-values are regular expressions (RE2), one on each line, of values
-    # that no event may carry, whether an annotation, a label, the specification
-    # or a header brings them. A pattern matches anywhere in a value. This
-    # replaces the defaults: private keys, bearer tokens, JSON Web Tokens and
-    # keys of clouds. At most 64 patterns of 512 bytes.
+    # denied-values is a list of RE2 regular expressions, one per line, for values
+    # that must not be logged, whether they come from an annotation, a label, a
+    # header or a literal value. A pattern can match anywhere in a value. Setting
+    # this option replaces the default list, which matches private keys, bearer
+    # tokens, JSON Web Tokens and the API keys of common providers. The limit is 64
+    # patterns of 512 bytes each.
     denied-values: |
       -----BEGIN [A-Z0-9 ]*PRIVATE KEY
       (?i)\bbearer\s+[a-z0-9._~+/-]{16,}
@@ -89,25 +93,30 @@ data:
       \bsk-[A-Za-z0-9_-]{32,}
       \b[rs]k_live_[A-Za-z0-9]{16,}
 
-    # allowed-audiences are audiences, separated by white space, for which a sink
-    # may get a token of the model's service account, in addition to the sink's
-    # own audience. That is <group>/<kind>/<namespace>/<name> of the object that a
-    # ref names, as Knative Eventing gives it to its Brokers, channels and sinks.
-    # Whoever may write the status of a sink can have it sent a token for each
-    # audience in this list, and use the token as a credential of the model's.
+    # allowed-audiences is a whitespace-separated list of additional OIDC audiences
+    # for which a sink may receive a token of the model's service account. A sink's
+    # own audience is always allowed. That is <group>/<kind>/<namespace>/<name> of
+    # the referenced object, as Knative Eventing assigns it to Brokers, channels and
+    # sinks.
+    #
+    # WARNING: Anyone who can update the status of a sink can obtain a token for any
+    # audience in this list, and use it to authenticate as the model.
     allowed-audiences: ""
 
-    # cross-namespace-sinks says whether a logger may name an object of another
-    # namespace as a sink or dead letter sink. "review" asks at admission whether the
-    # user who names the sink may get the object; a sink that was admitted stays.
-    # "allowed" permits every object. "denied" permits none, and such a sink gets no more
-    # events. The default sink is exempt. A sink by uri belongs to no namespace: see
-    # allowed-uri-hosts.
+    # cross-namespace-sinks is the policy for a sink or dead letter sink that refers
+    # to an object in another namespace:
+    # - review: the webhook checks that the requesting user can get the object.
+    #   Sinks that were already admitted keep working.
+    # - allowed: all namespaces are allowed.
+    # - denied: such sinks are rejected, and existing ones stop receiving events.
+    # The default sink is exempt. For sinks given as a URI, see allowed-uri-hosts.
     cross-namespace-sinks: "review"
 
-    # allowed-uri-hosts are patterns of hosts, separated by white space, that a sink
-    # by uri or url may have, such as *.example.com. "*" stands for any run of
-    # characters. Hosts of the cluster count, too: *.svc.cluster.local permits them.
-    # Without a pattern every host is permitted. Admission refuses another host, and
-    # such a sink gets no more events. The default sink is exempt.
+    # allowed-uri-hosts is a whitespace-separated list of patterns, such as
+    # *.example.com, for the host of a sink given as uri or url. "*" matches any
+    # sequence of characters. The list also applies to cluster-local hosts: add
+    # *.svc.cluster.local to allow them. If it is empty, all hosts are allowed.
+    #
+    # The webhook rejects sinks with any other host, and existing ones stop
+    # receiving events. The default sink is exempt.
     allowed-uri-hosts: ""

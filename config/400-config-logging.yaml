@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: logging
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "8f716747"
+    knative.dev/example-checksum: "2ee4ed6a"
 data:
   _example: |
     ################################
@@ -20,11 +20,12 @@ data:
     #                              #
     ################################
 
-    # This block is not configuration: it shows the options with their
-    # defaults. To change one, copy it to the data block, unindented.
+    # This block is documentation and has no effect. It shows the available options
+    # and their defaults. To change an option, copy it out of this block and
+    # unindent it into the data block.
 
-    # zap-logger-config is the configuration of the logger of controller and
-    # webhook (go.uber.org/zap, Config, as JSON).
+    # zap-logger-config configures the logs of the controllers and the webhook. It
+    # is a go.uber.org/zap Config in JSON.
     zap-logger-config: |
       {
         "level": "info",
@@ -47,7 +48,7 @@ data:
         }
       }
 
-    # loglevel.COMPONENT is the level of one component. A change is picked up at
-    # once.
+    # loglevel.<component> overrides the log level of one component. Changes take
+    # effect immediately.
     loglevel.controller: "info"
     loglevel.webhook: "info"

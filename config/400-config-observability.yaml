@@ -11,10 +11,11 @@ metadata:
     app.kubernetes.io/component: observability
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "8e0325ae"
+    knative.dev/example-checksum: "7a20d3be"
 data:
   metrics-protocol: prometheus
-  # Empty, so that an upgrade leaves no endpoint that belongs to another protocol.
+  # Explicitly empty, so that an upgrade clears an endpoint that was set for another
+  # protocol.
   metrics-endpoint: ""
   _example: |
     ################################
@@ -23,32 +24,33 @@ data:
     #                              #
     ################################
 
-    # This block is not configuration: it shows the options with their
-    # defaults. To change one, copy it to the data block, unindented.
+    # This block is documentation and has no effect. It shows the available options
+    # and their defaults. To change an option, copy it out of this block and
+    # unindent it into the data block.
 
-    # metrics-protocol is how controllers and webhook export metrics: prometheus
-    # (on port 9090, as above), none, http/protobuf or grpc (OTLP). They read
-    # the options of metrics and traces when they start.
+    # metrics-protocol selects how the controllers and the webhook export metrics:
+    # prometheus (on port 9090), http/protobuf or grpc (both OTLP), or none. Changes
+    # to the metrics and tracing options require a restart.
     metrics-protocol: prometheus
 
-    # metrics-endpoint is where metrics are exported to. It must be set for
-    # http/protobuf and grpc, and must not be for none. For prometheus it is an
+    # metrics-endpoint is the destination of the metrics. It is required for
+    # http/protobuf and grpc, and must be empty for none. For prometheus, it is an
     # optional host:port to listen on.
     metrics-endpoint: http://collector.observability:4318/v1/metrics
 
-    # metrics-export-interval is how often metrics are exported; 60s if zero.
+    # metrics-export-interval is the interval between exports. Zero means 60s.
     metrics-export-interval: 60s
 
     # runtime-profiling enables pprof on port 8008: enabled or disabled.
     runtime-profiling: disabled
 
-    # tracing-protocol is how controller and webhook export traces: none
-    # (the default), http/protobuf, grpc or stdout.
+    # tracing-protocol selects how the controllers and the webhook export traces:
+    # none, http/protobuf, grpc or stdout.
     tracing-protocol: none
 
-    # tracing-endpoint is where traces are exported to, for grpc without a path. It
-    # must be set for http/protobuf and grpc, and must not be for none.
+    # tracing-endpoint is the destination of the traces. It is required for
+    # http/protobuf and grpc, and must be empty for none. For grpc, omit the path.
     tracing-endpoint: http://collector.observability:4318/v1/traces
 
-    # tracing-sampling-rate is the share of traces that is exported, from 0 to 1.
+    # tracing-sampling-rate is the fraction of traces to export, from 0 to 1.
     tracing-sampling-rate: "1"

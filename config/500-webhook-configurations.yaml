@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The webhook makes its certificate here, and renews it.
+# The webhook generates its certificate, stores it in this Secret and renews it.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -12,9 +12,9 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: devel
 ---
-# Gives Knative Services the agent of a LoggerBinding. The API server calls webhooks
-# in the order of their configurations' names, and this one comes after Serving's
-# defaulting, webhook.serving.knative.dev.
+# Injects the agent into the Knative Services that a binding selects. The API server calls mutating
+# webhooks in the alphabetical order of their configurations, so this name must sort after Knative
+# Serving's defaulting webhook, webhook.serving.knative.dev.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -37,13 +37,13 @@ webhooks:
     operations: ["CREATE", "UPDATE"]
     resources: ["services"]
     scope: Namespaced
-  # Namespaces that opted in. Anywhere else nothing depends on the webhook.
+  # Only namespaces that have opted in depend on the availability of this webhook.
   namespaceSelector:
     matchLabels:
       bindings.sidenote.dev/include: "true"
-  # Without the webhook a client that sends its template without the agent, as KServe
-  # does, would remove the agent and make a Revision. The webhook itself refuses only
-  # what our controller may not do.
+  # If the webhook were skipped, a client that submits its template without the agent, as KServe
+  # does, would remove the agent and create a Revision. The webhook itself rejects only unauthorized
+  # changes by Sidenote's controller.
   failurePolicy: Fail
   sideEffects: None
   reinvocationPolicy: IfNeeded
@@ -51,18 +51,19 @@ webhooks:
   matchConditions:
   - name: not-a-subresource
     expression: '!has(request.subResource) || request.subResource == ""'
-  # Its finalizers must go while the webhook is down.
+  # Finalizers must be removable while the webhook is down.
   - name: not-being-deleted
     expression: 'object == null || !has(object.metadata.deletionTimestamp)'
-  # An InferenceService of Sidenote has its own logger.
-  - name: not-of-an-inferenceservice
+  # A Sidenote InferenceService configures its own logger.
+  - name: not-owned-by-inferenceservice
     expression: >-
       object == null || !has(object.metadata.ownerReferences) ||
       !object.metadata.ownerReferences.exists(owner, has(owner.controller) && owner.controller &&
       owner.kind == "InferenceService" && owner.apiVersion.startsWith("serving.kubeflow.org/"))
-# Where no namespace opted in, it takes out the agent that a template still has: after the namespace
-# opted out, or in a copy from another one. An owner's manifest replaces the containers, and a volume of
-# the agent's would stay, which Serving refuses.
+# Removes a leftover agent from a template in a namespace that has not opted in, for example after
+# the namespace opted out or the Knative Service was copied from another one. Otherwise, applying
+# the user's manifest would replace the containers but leave the agent's volume unmounted, which
+# Knative Serving rejects.
 - name: leave.webhook.sidenote.dev
   admissionReviewVersions: ["v1"]
   clientConfig:
@@ -81,21 +82,24 @@ webhooks:
     - key: bindings.sidenote.dev/include
       operator: NotIn
       values: ["true"]
-  # Nothing here depends on the webhook.
+  # These namespaces must not depend on the availability of the webhook.
   failurePolicy: Ignore
   sideEffects: None
   reinvocationPolicy: IfNeeded
   timeoutSeconds: 3
   matchConditions:
-  - name: has-a-record
+  - name: has-injection-record
     expression: >-
-      [object, oldObject].exists(o, o != null && has(o.spec) && has(o.spec.template) && has(o.spec.template.metadata) &&
-      has(o.spec.template.metadata.annotations) && "bindings.sidenote.dev/record" in o.spec.template.metadata.annotations)
+      [object, oldObject].exists(service, service != null && has(service.spec) && has(service.spec.template) &&
+      has(service.spec.template.metadata) && has(service.spec.template.metadata.annotations) &&
+      "bindings.sidenote.dev/record" in service.spec.template.metadata.annotations)
   - name: not-being-deleted
     expression: 'object == null || !has(object.metadata.deletionTimestamp)'
-  - name: not-by-the-controller
-    expression: '!has(request.userInfo.username) || request.userInfo.username != "system:serviceaccount:sidenote-system:controller"'
-  - name: not-of-an-inferenceservice
+  - name: not-controller
+    expression: >-
+      !has(request.userInfo.username) ||
+      request.userInfo.username != "system:serviceaccount:sidenote-system:controller"
+  - name: not-owned-by-inferenceservice
     expression: >-
       object == null || !has(object.metadata.ownerReferences) ||
       !object.metadata.ownerReferences.exists(owner, has(owner.controller) && owner.controller &&
@@ -119,11 +123,11 @@ webhooks:
   failurePolicy: Fail
   sideEffects: None
   timeoutSeconds: 10
-  # An error in a condition counts as a failure of the webhook, so each field is
-  # looked for before it is read.
+  # An error in a match condition counts as a webhook failure, so each field is tested with has()
+  # before it is read.
   matchConditions:
-  # knative.dev/pkg registers subresources and deletions, too. While the webhook is down, the
-  # controller writes a status, and objects with finalizers go.
+  # knative.dev/pkg also registers the webhook for subresources and deletions. Skip those, so that
+  # status updates and finalizer removal work while the webhook is down.
   - name: not-a-subresource
     expression: '!has(request.subResource) || request.subResource == ""'
   - name: not-being-deleted
@@ -147,7 +151,7 @@ webhooks:
   failurePolicy: Fail
   sideEffects: None
   timeoutSeconds: 10
-  # A ConfigMap of another namespace is not Sidenote's, whatever its labels say.
+  # ConfigMaps in other namespaces are not Sidenote's, even if their labels match.
   matchConditions:
   - name: sidenote-namespace
     expression: 'has(request.namespace) && request.namespace == "sidenote-system"'

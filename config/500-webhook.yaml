@@ -11,8 +11,8 @@ metadata:
     app.kubernetes.io/component: webhook
     app.kubernetes.io/version: devel
 spec:
-  # Each replica serves admission; one of them, the leader, keeps the
-  # certificate and the webhook configurations.
+  # All replicas serve admission requests. The leader also manages the certificate and the webhook
+  # configurations.
   replicas: 2
   strategy:
     rollingUpdate:
@@ -34,8 +34,7 @@ spec:
         runAsNonRoot: true
         seccompProfile:
           type: RuntimeDefault
-      # Replicas in different zones and on different nodes, where there are any:
-      # a cluster of one node runs both.
+      # Spread the replicas across zones and nodes where possible. A single-node cluster runs both.
       topologySpreadConstraints:
       - topologyKey: topology.kubernetes.io/zone
         maxSkew: 1
@@ -71,8 +70,8 @@ spec:
           value: webhook
         - name: WEBHOOK_PORT
           value: "8443"
-        # The namespace of Knative Serving, whose configuration decides what a
-        # Knative Service may have.
+        # The namespace of Knative Serving, whose configuration determines what is valid in a
+        # Knative Service.
         - name: SERVING_NAMESPACE
           value: knative-serving
         resources:
@@ -109,7 +108,7 @@ spec:
           httpGet:
             scheme: HTTPS
             port: https-webhook
-      # It keeps responding while its endpoint is being taken out.
+      # The webhook keeps serving while its endpoint is being removed from the Service.
       terminationGracePeriodSeconds: 300
 ---
 apiVersion: policy/v1
@@ -123,7 +122,7 @@ metadata:
     app.kubernetes.io/version: devel
 spec:
   minAvailable: 1
-  # A replica that is not ready protects nothing: let a drain have it.
+  # An unready replica adds no availability, so it must not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# What the controller of InferenceServices may do.
+# The service account and permissions of the InferenceService controller.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -27,40 +27,42 @@ rules:
 - apiGroups: ["serving.kubeflow.org"]
   resources: ["inferenceservices/status"]
   verbs: ["get", "update"]
-# An owner that blocks its own deletion must be permitted to be one.
+# Required to set blockOwnerDeletion in owner references to an InferenceService.
 - apiGroups: ["serving.kubeflow.org"]
   resources: ["inferenceservices/finalizers"]
   verbs: ["update"]
-# The Knative Service of a component goes with the component. The
-# ValidatingAdmissionPolicy sidenote-inferenceservice-controller limits these verbs to the
-# objects of an InferenceService.
+# Removing a component deletes its Knative Service. The ValidatingAdmissionPolicy
+# sidenote-inferenceservice-controller restricts writes to Knative Services that an InferenceService
+# controls.
 - apiGroups: ["serving.knative.dev"]
   resources: ["services"]
   verbs: ["get", "list", "watch", "create", "update", "delete"]
-# An agent gets resources within the LimitRanges. The cache of bindings has both kinds.
+# The agent's resources must fit the namespace's LimitRanges. The shared binding cache also watches
+# ResourceQuotas.
 - apiGroups: [""]
   resources: ["limitranges", "resourcequotas"]
   verbs: ["list", "watch"]
-# A ClusterLoggerBinding may keep bodies out of events. The cache of bindings has both kinds.
+# "payload: None" in a ClusterLoggerBinding also applies to InferenceServices. The shared binding
+# cache also watches LoggerBindings.
 - apiGroups: ["bindings.sidenote.dev"]
   resources: ["loggerbindings", "clusterloggerbindings"]
   verbs: ["list", "watch"]
 - apiGroups: [""]
   resources: ["namespaces"]
   verbs: ["list", "watch"]
-# The authorities that Knative Eventing trusts, as for the other controller.
+# To read Knative Eventing's CA trust bundles.
 - apiGroups: [""]
   resources: ["configmaps"]
   verbs: ["list", "watch"]
 - apiGroups: [""]
   resources: ["events"]
   verbs: ["create", "patch"]
-# A Kubernetes Service can be a sink, also where Eventing isn't installed.
+# A Kubernetes Service can be a sink, even if Knative Eventing is not installed.
 - apiGroups: [""]
   resources: ["services"]
   verbs: ["get", "list", "watch"]
 ---
-# An InferenceService can be the subscriber of a Trigger, or a sink.
+# Makes InferenceServices Addressable, so that one can be a sink or a Trigger's subscriber.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -145,8 +147,8 @@ roleRef:
   kind: Role
   name: sidenote-webhook
 ---
-# The controller may write only what an InferenceService controls, and delete only the
-# Knative Services of components that it had.
+# RBAC cannot restrict access by owner, so this policy limits the controller to Knative Services
+# that an InferenceService controls. Of those, it may delete only transformers and explainers.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -164,15 +166,16 @@ spec:
       operations: ["CREATE", "UPDATE", "DELETE"]
       resources: ["services"]
   matchConditions:
-  - name: of-the-controller
+  - name: is-controller
     expression: 'request.userInfo.username == "system:serviceaccount:sidenote-system:inferenceservice-controller"'
   validations:
   - expression: >-
-      [object, oldObject].all(one, one == null || one.metadata.?ownerReferences.orValue([]).exists(owner,
-      owner.?controller.orValue(false) && owner.kind == "InferenceService" && owner.apiVersion.startsWith("serving.kubeflow.org/")))
-    message: Sidenote's controller writes Knative Services of its InferenceServices only
+      [object, oldObject].all(service, service == null || service.metadata.?ownerReferences.orValue([]).exists(owner,
+      owner.?controller.orValue(false) && owner.kind == "InferenceService" &&
+      owner.apiVersion.startsWith("serving.kubeflow.org/")))
+    message: Sidenote's controller may modify only Knative Services that a Sidenote InferenceService controls
   - expression: 'object != null || oldObject.metadata.name.matches("-(transformer|explainer)-default$")'
-    message: Sidenote's controller deletes only Knative Services of transformers and explainers
+    message: Sidenote's controller may delete only the Knative Services of transformers and explainers
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -27,7 +27,7 @@ spec:
         runAsNonRoot: true
         seccompProfile:
           type: RuntimeDefault
-      # Replicas on different nodes.
+      # Prefer to run replicas on different nodes.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -50,24 +50,25 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
-        # Where Knative Eventing is installed: its trust bundles are ours.
+        # The namespace of Knative Eventing, whose CA trust bundles Sidenote also uses.
         - name: EVENTING_NAMESPACE
           value: knative-eventing
-        # Where Knative Serving is installed: what it takes decides what we ask for.
+        # The namespace of Knative Serving, whose configuration determines what is valid in a
+        # Knative Service.
         - name: SERVING_NAMESPACE
           value: knative-serving
         - name: CONFIG_LOGGING_NAME
           value: config-logging
         - name: CONFIG_OBSERVABILITY_NAME
           value: config-observability
-        # A new trust bundle or default sink has every InferenceService looked at
-        # again. client-go's default is 5 requests a second.
+        # A change to a trust bundle or the default sink resyncs every InferenceService. client-go's
+        # default of 5 QPS is too low for that.
         - name: KUBE_API_QPS
           value: "50"
         - name: KUBE_API_BURST
           value: "100"
-        # Below the limit, so that the Go runtime collects garbage before the kernel ends
-        # the controller of a cluster with thousands of models.
+        # Set below the memory limit, so that in a cluster with thousands of models the Go runtime
+        # collects garbage before the controller is OOM-killed.
         - name: GOMEMLIMIT
           value: 400MiB
         resources:
@@ -106,7 +107,7 @@ spec:
             path: /health
             port: probes
 ---
-# Agents ask it for their settings.
+# The settings server, which agents poll for their dynamic settings.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,20 +1,22 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Puts the agent in front of each LLMInferenceService of KServe that names it:
+# Adds the agent in front of each KServe LLMInferenceService that references this config:
 #   spec: {baseRefs: [{name: sidenote}]}
-# KServe fills in what is in {{ }}, for each model. docs/install/llminferenceservice.md has more.
+# KServe evaluates the Go template actions for each model. See docs/install/llminferenceservice.md.
 apiVersion: serving.kserve.io/v1alpha2
 kind: LLMInferenceServiceConfig
 metadata:
   name: sidenote
-  # For the models of all namespaces. In a model's own namespace, it is for those there.
+  # In KServe's namespace, this config is available to all namespaces. In any other, it is available
+  # only to the models there.
   namespace: kserve
 spec:
   template:
     containers:
       - name: main
-        # vLLM leaves its port to the agent, and takes 8002. A model may replace one of the two.
+        # The agent takes over vLLM's port, so vLLM moves to 8002. The port is set twice, because a
+        # model may override either args or this variable.
         args: [--port=8002]
         env: [{name: VLLM_ADDITIONAL_ARGS, value: --port=8002}]
     initContainers:
@@ -23,13 +25,14 @@ spec:
         restartPolicy: Always
         args:
           - --listen=
-          # Behind llm-d's sidecar it is 8001.
+          # With disaggregated prefill, the agent listens on 8001, behind llm-d's routing sidecar.
           - --port={{ if .Spec.Prefill }}8001{{ else }}8000{{ end }}
           - --target={{ if .GlobalConfig.EnableTLS }}https{{ else }}http{{ end }}://127.0.0.1:8002
           - --tls-dir={{ if .GlobalConfig.EnableTLS }}/var/run/kserve/tls{{ end }}
           - --sink=http://broker-ingress.knative-eventing.svc.cluster.local/{{ .ObjectMeta.Namespace }}/default
-          # The attributes of events, from the model's annotations. KServe fills them into JSON as they are, so they
-          # are quoted twice: for the settings, and for that.
+          # Event attributes are read from the model's annotations. KServe substitutes them into
+          # JSON without escaping, so they are quoted twice: once for the settings YAML and once for
+          # the JSON.
           - |-
             --settings=
             metadata:
@@ -38,7 +41,8 @@ spec:
             service: {{ .ObjectMeta.Name }}
             inferenceService: {{ .ObjectMeta.Name }}
             namespace: {{ .ObjectMeta.Namespace }}
-          # The ConfigMap of the model's namespace replaces the other settings while the model runs.
+          # Dynamic settings. The optional "sidenote" ConfigMap in the model's namespace overrides
+          # the settings above without a restart.
           - --settings-url=file:///etc/sidenote/settings
         volumeMounts:
           - {name: sidenote, mountPath: /etc/sidenote}

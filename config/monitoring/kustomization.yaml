@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# For a cluster with the Prometheus operator: kubectl apply -k config/monitoring
+# Requires the Prometheus Operator. Install with: kubectl apply -k config/monitoring
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [podmonitors.yaml, rules.yaml]

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Every agent, in all namespaces.
+# Scrapes the agents in all namespaces.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -14,11 +14,11 @@ spec:
   namespaceSelector: {any: true}
   selector: {}
   podMetricsEndpoints:
-  # Knative lets a pod declare one port alone, the model's, so the port of the
-  # metrics can't be selected. The agent's container has the model's port: that
-  # is one target for each agent, and its address gets the other port.
+  # Knative allows only one container port per pod, so the metrics port is not declared and cannot
+  # be selected by name. Instead, keep the target of the agent container's serving port, and rewrite
+  # its address to the metrics port.
   - relabelings:
-    # The agent that KServe starts is Sidenote's if its image is.
+    # Also keep the "agent" container that KServe injects, if it runs Sidenote's image.
     - action: keep
       sourceLabels: [__meta_kubernetes_pod_container_name, __meta_kubernetes_pod_container_image]
       regex: sidenote-agent;.*|agent;.*sidenote.*
@@ -26,7 +26,8 @@ spec:
       regex: (.+):\d+
       targetLabel: __address__
       replacement: $1:9082
-    # The Knative Service, or what KServe calls its Deployment without Knative.
+    # The service label is the name of the Knative Service or, without Knative, of KServe's
+    # Deployment.
     - sourceLabels: [__meta_kubernetes_pod_label_serving_kserve_io_inferenceservice, __meta_kubernetes_pod_label_component]
       separator: "-"
       regex: (.+-.+)
@@ -37,7 +38,7 @@ spec:
     - sourceLabels: [__meta_kubernetes_pod_label_serving_knative_dev_revision]
       targetLabel: revision
 ---
-# Controllers and webhook.
+# Scrapes the controllers and the webhook.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -47,7 +48,7 @@ metadata:
     app.kubernetes.io/name: sidenote
     app.kubernetes.io/version: devel
 spec:
-  # The label job is "sidenote", in whatever namespace this is.
+  # Sets the job label to "sidenote", regardless of the namespace that Sidenote is installed in.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:

@@ -14,8 +14,8 @@ spec:
   - name: sidenote
     rules:
     - alert: SidenoteEventsLost
-      # increase() needs two samples, and a model that scales to zero may live for
-      # one. So all that a new counter has counts, also after its pod has ended.
+      # increase() needs two samples, but a model that scales to zero may be scraped only once. So
+      # the full value of a new counter is counted, even after its pod has terminated.
       expr: |
         sum by (namespace, service, reason) (
             (last_over_time(sidenote_events_lost_total[10m]) unless present_over_time(sidenote_events_lost_total[1h] offset 10m))
@@ -24,18 +24,23 @@ spec:
         ) > 0
       labels: {severity: warning}
       annotations:
-        summary: Events of {{ $labels.namespace }}/{{ $labels.service }} are lost.
-        description: About {{ $value | printf "%.0f" }} events were lost in 10 minutes, for the reason {{ $labels.reason }}. The model serves.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenoteeventslost
+        summary: Sidenote is losing events from {{ $labels.namespace }}/{{ $labels.service }}.
+        description: >-
+          About {{ $value | printf "%.0f" }} events were lost in the last 10 minutes (reason: {{ $labels.reason }}).
+          The model is not affected.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventslost
     - alert: SidenoteSinkFails
       expr: max by (namespace, service) (sidenote_sink_failing_seconds) > 300
       labels: {severity: warning}
       annotations:
-        summary: The sink of {{ $labels.namespace }}/{{ $labels.service }} takes no events.
-        description: It has taken nothing for {{ $value | humanizeDuration }}. Events wait, and are lost when the agent's memory or spool is full.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenotesinkfails
+        summary: Event delivery from {{ $labels.namespace }}/{{ $labels.service }} is failing.
+        description: >-
+          The sink has not accepted any events for {{ $value | humanizeDuration }}. Events are buffered, and will be
+          lost when the agent's memory or spool is full.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfails
     - alert: SidenoteDown
-      # What has run in the last day, so that no cluster needs all components.
+      # Only components that were seen in the last day count, because not every cluster runs all of
+      # them.
       expr: |
         group by (namespace, component) (present_over_time(up{job="sidenote"}[1d]))
           unless
@@ -43,11 +48,13 @@ spec:
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: No {{ $labels.component }} of Sidenote responds.
-        description: Models serve and send events. Changes of loggers and models wait, or are refused while it is the webhook.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenotedown
+        summary: Sidenote's {{ $labels.component }} is down.
+        description: >-
+          No replica can be scraped. Models keep serving and sending events. Changes to loggers and models are
+          delayed while a controller is down, and rejected while the webhook is down.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotedown
     - alert: SidenoteReconcilesFail
-      # An object that fails is tried again after 17 minutes at most.
+      # A failed reconciliation is retried with a backoff of up to 17 minutes.
       expr: |
         sum by (namespace, component) (increase(sidenote_reconcile_errors_total[20m])) > 0
           or
@@ -55,6 +62,6 @@ spec:
       for: 30m
       labels: {severity: warning}
       annotations:
-        summary: Sidenote's {{ $labels.component }} can't do its work.
-        description: For half an hour it has failed to reconcile an object, or it hangs. Agents keep their last settings.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/troubleshooting.md#sidenotereconcilesfail
+        summary: Sidenote's {{ $labels.component }} is failing to reconcile.
+        description: Reconciliation has been failing or stuck for 30 minutes. Agents keep their last settings.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcilesfail
