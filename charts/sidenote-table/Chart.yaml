@@ -1,8 +1,8 @@
 apiVersion: v2
 name: sidenote-table
-description: Keeps what the models of a namespace were asked and answered, and shows it
+description: Sidenote's table server, which stores model requests and responses in an inference table with a web UI
 home: https://github.com/sidenote-dev/sidenote
-# A release sets the version.
+# The release script sets the version.
 version: 0.0.0
 appVersion: devel
 kubeVersion: ">=1.34.0-0"

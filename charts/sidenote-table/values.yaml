@@ -1,35 +1,44 @@
-# Where the files are if there is no catalog: on the volume, or in a bucket such as s3://my-bucket?region=eu-central-1.
+# The object storage URL for the table's files, such as s3://my-bucket?region=eu-central-1. If
+# neither bucket nor catalog is set, the files are stored on the persistent volume.
 bucket: ""
 
-# An Apache Iceberg REST catalog, which gets a table for each team: https://catalog.example.com/api?warehouse=company
+# The URL of an Apache Iceberg REST catalog, in which one table per team is created, such as
+# https://catalog.example.com/api?warehouse=company. Mutually exclusive with bucket.
 catalog: ""
 
-# A Secret whose entries are variables of the table, such as ICEBERG_CREDENTIAL or AWS_ACCESS_KEY_ID.
+# The name of a Secret with environment variables for the table server, such as ICEBERG_CREDENTIAL
+# or AWS_ACCESS_KEY_ID.
 secret: ""
 
-# An attribute whose values are the teams, such as team. Without one, each namespace is a team.
+# The event attribute that identifies the team, such as "team". By default, each namespace is a
+# team.
 teamBy: ""
 
-# How many tables share the work, 16 at most. Several of them need a catalog, which makes them one.
+# The number of table servers to shard events across, up to 16. More than one requires a catalog,
+# which combines their data.
 tables: 1
 
-# After which time a day is deleted, such as 30d.
+# The retention period, such as 30d. Data is deleted a day at a time. By default, it is kept
+# forever.
 retention: ""
 
-# The namespaces whose events are kept, such as [team-a, team-b]. Without any, that of the table.
+# The namespaces whose events are stored, such as [team-a, team-b]. Defaults to the release
+# namespace.
 namespaces: []
 
-# The Broker there whose events are kept.
+# The name of the Broker to subscribe to in each of those namespaces.
 broker: default
 
-# The size of each volume. It has what isn't in the bucket or the catalog yet, or else everything.
+# The size of each table server's persistent volume. It holds the data that has not yet been written
+# to the bucket or catalog, or all data if there is neither.
 storage: 10Gi
 
-# More arguments, as sidenote table --help shows them.
+# Extra arguments for the table server. See "sidenote table --help".
 args: []
 
-# More containers of the pods, such as a proxy before the page of teams.
+# Extra containers for the table server's pod, such as an authenticating proxy for the per-team web
+# UI.
 containers: []
 
-# Requests and limits of each table. What is not here stays as it is.
+# Resource requests and limits of each table server, merged over the defaults.
 resources: {}

@@ -1,8 +1,8 @@
 apiVersion: v2
 name: sidenote
-description: Sends every request and response of a model as a CloudEvent, with the annotations that the model's owner chose
+description: A payload logger for Knative Serving and KServe that sends model requests and responses as CloudEvents
 home: https://github.com/sidenote-dev/sidenote
-# A release sets the version.
+# The release script sets the version.
 version: 0.0.0
 appVersion: devel
 kubeVersion: ">=1.34.0-0"

@@ -1,32 +1,32 @@
-# Also install the InferenceService of Sidenote. KServe has its own.
+# Whether to install Sidenote's own InferenceService CRD and controller. Not needed with KServe.
 inferenceService: false
 
-# Where the images are, if you copied them: your.registry/sidenote
+# The repository to pull the images from if you have mirrored them, such as your.registry/sidenote.
 repository: ""
 
-# Secrets that pull the images of the controller and the webhook: [{name: my-secret}].
-# The agent's image is pulled with the Secrets of each model.
+# Image pull secrets for the controllers and the webhook, such as [{name: my-secret}]. The agent
+# image is pulled with the image pull secrets of each model's pod.
 imagePullSecrets: []
 
-# Where the pods of Sidenote run, and how important they are, as in a PodSpec.
+# Scheduling options for Sidenote's pods, as in a PodSpec.
 nodeSelector: {}
 tolerations: []
 #  - {key: infra, operator: Exists}
 affinity: {}
 priorityClassName: ""
 
-# Replicas by Deployment. With a single webhook, nobody can drain its node.
+# The number of replicas, by Deployment name. A single webhook replica blocks node drains.
 replicas: {}
 #  controller: 2
 
-# Defaults and limits for all loggers. The ConfigMap config-logger documents them.
+# Defaults and policy for all loggers. See the _example block of the config-logger ConfigMap.
 logger: {}
 #  payload: None
 
-# Defaults for all agents, such as their memory. The ConfigMap config-agent documents them.
+# Defaults for all agents, such as resources. See the _example block of the config-agent ConfigMap.
 agent: {}
 #  memory-limit: 256Mi
 
-# Requests and limits by Deployment. What is not here stays as it is.
+# Resource requests and limits, by Deployment name. They are merged over the defaults.
 resources: {}
 #  controller: {limits: {memory: 1Gi}}

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The models of two teams. Their events go to an inference table on this machine.
+# Two models, each owned by a different team. Both send their events to a table server on localhost.
 apiVersion: serving.kubeflow.org/v1beta1
 kind: InferenceService
 metadata:

@@ -1,8 +1,8 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# What stands for a real model server and a real download of a model. A KServe
-# of your own has runtimes and a storage initializer already.
+# Stand-ins for a model server and a storage initializer. A real KServe installation already has
+# both.
 apiVersion: serving.kserve.io/v1alpha1
 kind: ClusterServingRuntime
 metadata:

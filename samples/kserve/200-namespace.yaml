@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The label lets Sidenote add agents to the Knative Services of the namespace.
+# The label allows Sidenote to inject the agent into Knative Services in this namespace.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# A team that subscribes to the events of its models, and prints them.
+# A subscriber that prints the events from the ai-platform team's models.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

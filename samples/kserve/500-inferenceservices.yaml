@@ -1,8 +1,9 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# InferenceServices of KServe, as its users write them: nothing in them knows of
-# Sidenote. A model of a format, which a runtime serves:
+# Ordinary KServe InferenceServices, with no Sidenote-specific configuration.
+#
+# A model served by a ServingRuntime:
 apiVersion: serving.kserve.io/v1beta1
 kind: InferenceService
 metadata:

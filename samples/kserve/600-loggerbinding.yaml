@@ -1,9 +1,9 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Every component of every InferenceService of the namespace sends its requests
-# and responses as events with the attributes team and owner. Each component
-# gets one new Revision for it, a few components at a time.
+# Logs the requests and responses of every InferenceService component in the namespace, with the
+# team and owner annotations as event attributes. "rollout: Now" creates a new Revision for each
+# component, a few at a time.
 apiVersion: bindings.sidenote.dev/v1alpha1
 kind: LoggerBinding
 metadata:

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# A logger that names no sink sends to the Broker `default` of its namespace.
+# By default, a logger sends events to the Broker named "default" in its namespace.
 apiVersion: eventing.knative.dev/v1
 kind: Broker
 metadata:

@@ -1,7 +1,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Two teams that subscribe. Each prints the events that it gets.
+# One subscriber for each of two teams. Each prints the events that it receives.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

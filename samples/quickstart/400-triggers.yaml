@@ -1,8 +1,8 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Each team gets the events of its own models: the annotation `team` is an
-# attribute of every event.
+# Each team receives only the events from its own models. The Triggers filter on the team attribute,
+# which Sidenote copies from the model's annotation.
 apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata:

@@ -13,9 +13,9 @@ metadata:
 spec:
   predictor:
     logger:
-      # Requests and responses. `request` or `response` chooses a side.
+      # Log both requests and responses. Use `request` or `response` to log only one of them.
       mode: all
-      # `version` is not listed, so it is not sent.
+      # The annotations to add as event attributes. `version` is not listed, so it is not sent.
       metadataAnnotations: [team, owner]
     containers:
       - image: ko://github.com/sidenote-dev/sidenote/test/test_images/model

@@ -1,35 +1,38 @@
 {{- /*
-The chart has the manifests of the release as they are, in the folder manifests. This writes them once for each table, with the
-values.
+The chart bundles the unmodified release manifests in its manifests directory. This template applies the values to them
+and renders one copy per table server.
 */}}
 {{- if and (gt (int .Values.tables) 1) (not .Values.catalog) }}
-{{- fail "several tables need a catalog, which makes them one: set catalog, or tables=1" }}
+{{- fail "tables greater than 1 requires a catalog: set catalog, or set tables=1" }}
 {{- end }}
 {{- if and .Values.catalog .Values.bucket }}
-{{- fail "a catalog has a bucket of its own: leave out bucket" }}
+{{- fail "bucket and catalog are mutually exclusive: remove bucket, because a catalog has its own storage" }}
 {{- end }}
-{{- $digits := splitList "" "0123456789abcdef" }}
+{{- $hexDigits := splitList "" "0123456789abcdef" }}
 {{- $args := .Values.args }}
 {{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention }}
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
 {{- if gt (int .Values.tables) 1 }}{{ $args = append $args (printf "--tables=%d" (int .Values.tables)) }}{{ end }}
-{{- range $number := until (int .Values.tables) }}
-{{- /* The first one has the name that a single one has, and its volume. */}}
-{{- $name := ternary "sidenote-table" (printf "sidenote-table-%d" $number) (eq $number 0) }}
-{{- /* An agent's events go to one table: its random name begins with one of the table's digits. The first table has all others. */}}
-{{- $its := list }}
-{{- range $i, $digit := $digits }}
-{{- $table := mod $i (int $.Values.tables) }}
-{{- if ternary (eq (int $table) $number) (gt (int $table) 0) (gt $number 0) }}
-{{- $its = append $its (dict "prefix" (dict "agentinstance" $digit)) }}
+{{- range $shard := until (int .Values.tables) }}
+{{- /* The first shard has no suffix, so that it keeps its name and volume when shards are added. */}}
+{{- $name := ternary "sidenote-table" (printf "sidenote-table-%d" $shard) (eq $shard 0) }}
+{{- /*
+Events are sharded by the first hex digit of their random agentinstance attribute, so all events of an agent reach the
+same table server. Shard 0 lists the prefixes of all other shards and negates the filter, so it receives the remainder.
+*/}}
+{{- $prefixFilters := list }}
+{{- range $i, $digit := $hexDigits }}
+{{- $digitShard := mod $i (int $.Values.tables) }}
+{{- if ternary (eq (int $digitShard) $shard) (gt (int $digitShard) 0) (gt $shard 0) }}
+{{- $prefixFilters = append $prefixFilters (dict "prefix" (dict "agentinstance" $digit)) }}
 {{- end }}
 {{- end }}
 {{- range regexSplit "(?m)^---$" ($.Files.Get "manifests/table.yaml") -1 }}
 {{- $object := fromYaml (regexReplaceAll "(name|app|claimName): sidenote-table" . (printf "${1}: %s" $name)) }}
 {{- with $object.Error }}{{ fail . }}{{ end }}
 {{- if eq $object.kind "PersistentVolumeClaim" }}
-{{- /* It may have exchanges that are nowhere else. */}}
+{{- /* Keep the volume on uninstall: it may hold the only copy of some exchanges. */}}
 {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
 {{- $_ := set $object.spec.resources.requests "storage" $.Values.storage }}
 {{- else if eq $object.kind "Deployment" }}
@@ -40,9 +43,9 @@ values.
 {{- with $.Values.secret }}{{ $_ := set $container "envFrom" (list (dict "secretRef" (dict "name" .))) }}{{ end }}
 {{- else if eq $object.kind "Trigger" }}
 {{- $_ := set $object.spec "broker" $.Values.broker }}
-{{- if $its }}
-{{- $any := dict "any" $its }}
-{{- $_ := set $object.spec "filters" (list (ternary (dict "not" $any) $any (eq $number 0))) }}
+{{- if $prefixFilters }}
+{{- $anyFilter := dict "any" $prefixFilters }}
+{{- $_ := set $object.spec "filters" (list (ternary (dict "not" $anyFilter) $anyFilter (eq $shard 0))) }}
 {{- end }}
 {{- range $.Values.namespaces }}
 {{- $_ := set $object.metadata "namespace" . }}

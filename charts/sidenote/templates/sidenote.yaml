@@ -1,6 +1,5 @@
 {{- /*
-The chart has the manifests of the release as they are, in the folder manifests.
-This writes them with the values.
+The chart bundles the unmodified release manifests in its manifests directory. This template applies the values to them.
 */}}
 {{- $manifests := $.Files.Get "manifests/release.yaml" }}
 {{- if .Values.inferenceService }}
@@ -17,7 +16,7 @@ This writes them with the values.
 {{- $kind := get $object "kind" }}
 {{- $name := dig "metadata" "name" "" $object }}
 {{- if eq $kind "CustomResourceDefinition" }}
-{{- /* Without its definition, every object that users wrote would go. */}}
+{{- /* Keep CRDs on uninstall: deleting a CRD deletes all of its custom resources. */}}
 {{- $_ := set $object.metadata.annotations "helm.sh/resource-policy" "keep" }}
 {{- else if eq $kind "ConfigMap" }}
 {{- $_ := mergeOverwrite $object.data (get $data $name | default dict) }}
@@ -34,12 +33,12 @@ This writes them with the values.
 {{- $memory := dig "limits" "memory" "" $resources }}
 {{- range $container.env }}
 {{- if and (eq .name "GOMEMLIMIT") (regexMatch "^[0-9]+[MG]i$" $memory) }}
-{{- /* Four fifths of the limit: 819 of the next smaller unit. */}}
+{{- /* Set GOMEMLIMIT to 80% of the limit: 819 MiB per GiB, or 819 KiB per MiB. */}}
 {{- $_ := set . "value" (printf "%d%s" (mul 819 (regexFind "[0-9]+" $memory)) (hasSuffix "Gi" $memory | ternary "MiB" "KiB")) }}
 {{- end }}
 {{- end }}
 {{- end }}
-{{- /* Helm makes the namespace. */}}
+{{- /* Skip the Namespace, which Helm manages. */}}
 {{- if not (has $kind (list "" "Namespace")) }}
 ---
 {{ toYaml $object }}
