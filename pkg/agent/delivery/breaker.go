@@ -8,73 +8,122 @@ package delivery
 import "time"
 
 const (
-	firstWindow = 8
-	lastWindow  = 64
-	growsEvery  = 100 * time.Millisecond
-	// hangsAfter is when one more attempt may begin beside those that have no response: a receiver that is
-	// back is noticed before they time out.
-	hangsAfter = 10 * time.Second
+	initialConcurrency = 8
+	maxConcurrency     = 64
+	// rampUpInterval is the minimum time between two increments of the concurrency limit.
+	rampUpInterval = 100 * time.Millisecond
+	// stallTimeout is the time after the latest attempt at which another may start despite the concurrency limit.
+	// This detects that a hanging destination has recovered before the stalled attempts time out.
+	stallTimeout = 10 * time.Second
 
-	failuresInARow = 3
-	firstPause     = 200 * time.Millisecond
-	longestPause   = 10 * time.Second
+	minFailuresToTrip = 3
+	initialCooldown   = 200 * time.Millisecond
+	maxCooldown       = 10 * time.Second
+	// maxCooldownDoublings prevents an overflow during a long outage.
+	maxCooldownDoublings = 10
 )
 
-// gate says how many attempts a receiver gets at the same time. If that many fail in a row, and at least
-// three, it gets none for a pause, and then one at a time until it takes an event. From then on the
-// number grows by one in 100 ms at most. So a Broker that has just come back is spared.
-type gate struct {
-	window, inFlight int
-	// failures and pauses are those in a row.
-	failures, pauses int
-	failingSince     time.Time
-	until            time.Time // the end of the pause
-	begun            time.Time // the youngest attempt
-	grown            time.Time // the last change of window
-	// era counts pauses. The result of an attempt from an earlier one says nothing any more.
-	era int
+// circuitBreaker limits the concurrent attempts to one destination, and stops them during an outage.
+//
+// It trips when the number of consecutive retryable failures reaches both the concurrency limit and
+// minFailuresToTrip, or when a response has a Retry-After header. It then allows no attempt during a cooldown, and
+// afterwards one probe at a time. Each failed probe doubles the cooldown. A probe that is delivered or rejected closes
+// the breaker. The concurrency limit then grows by one per rampUpInterval, so that a Broker that has just recovered
+// is not overloaded.
+//
+// Call reset before the first use.
+type circuitBreaker struct {
+	concurrencyLimit int
+	inFlightCount    int
+	lastAttemptAt    time.Time
+	lastRampUpAt     time.Time
+
+	consecutiveFailures int
+	// consecutiveTrips is the number of cooldowns since the breaker was last closed.
+	consecutiveTrips int
+	// trippedAt is the time of the first of these trips.
+	trippedAt     time.Time
+	cooldownUntil time.Time
+
+	// generation increases with each trip and reset. Results of attempts from earlier generations are ignored.
+	generation int
 }
 
-// open reports whether an attempt may begin now.
-func (g *gate) open(now time.Time) bool {
-	return !now.Before(g.until) && (g.inFlight < g.window || now.Sub(g.begun) >= hangsAfter)
+// reset returns the breaker to its initial state, for a new destination.
+func (b *circuitBreaker) reset() {
+	*b = circuitBreaker{concurrencyLimit: initialConcurrency, generation: b.generation + 1}
 }
 
-// failing reports whether the receiver has taken nothing since its last pause.
-func (g *gate) failing() bool { return g.pauses > 0 }
-
-// reset forgets everything: it is another receiver now.
-func (g *gate) reset() { *g = gate{window: firstWindow, era: g.era + 1} }
-
-func (g *gate) begin(now time.Time) (era int) {
-	g.inFlight++
-	g.begun = now
-	return g.era
+// isTripped reports whether the destination is considered down.
+func (b *circuitBreaker) isTripped() bool {
+	return b.consecutiveTrips > 0
 }
 
-// ended takes the result of an attempt: whether the receiver gave a final response, and how long it asked
-// to be left alone. random is in [0, 1).
-func (g *gate) ended(now time.Time, era int, final bool, retryAfter time.Duration, random float64) {
-	if era != g.era {
+// allowsAttempt reports whether an attempt may start now.
+func (b *circuitBreaker) allowsAttempt(now time.Time) bool {
+	if now.Before(b.cooldownUntil) {
+		return false
+	}
+	return b.inFlightCount < b.concurrencyLimit || now.Sub(b.lastAttemptAt) >= stallTimeout
+}
+
+// recordAttempt records the start of an attempt, and returns the generation to pass to recordResult.
+func (b *circuitBreaker) recordAttempt(now time.Time) (generation int) {
+	b.inFlightCount++
+	b.lastAttemptAt = now
+	return b.generation
+}
+
+// recordResult records the end of an attempt. jitter is a random number in [0, 1).
+func (b *circuitBreaker) recordResult(now time.Time, generation int, result sendResult, jitter float64) {
+	if generation != b.generation {
 		return
 	}
-	full := g.inFlight >= g.window
-	g.inFlight--
-	switch {
-	case final:
-		g.failures, g.pauses = 0, 0
-		g.window = max(g.window, g.inFlight+1) // Those that hang don't hold the others.
-		if full && g.window < lastWindow && now.Sub(g.grown) >= growsEvery {
-			g.window, g.grown = g.window+1, now
-		}
-	case g.failures+1 < max(g.window, failuresInARow) && !g.failing() && retryAfter == 0:
-		g.failures++
-	default:
-		if !g.failing() {
-			g.failingSince = now
-		}
-		pause := min(firstPause<<min(g.pauses, 10), longestPause)
-		pause = max(retryAfter, time.Duration((1+random)/2*float64(pause)))
-		*g = gate{window: 1, pauses: g.pauses + 1, failingSince: g.failingSince, until: now.Add(pause), era: g.era + 1}
+	wasAtLimit := b.inFlightCount >= b.concurrencyLimit
+	b.inFlightCount--
+
+	// A permanent failure also shows that the destination is up.
+	if result.outcome() != outcomeRetryable {
+		b.recordSuccess(now, wasAtLimit)
+		return
+	}
+
+	b.consecutiveFailures++
+	hasTooManyFailures := b.consecutiveFailures >= max(b.concurrencyLimit, minFailuresToTrip)
+	if hasTooManyFailures || b.isTripped() || result.retryAfter != 0 {
+		b.trip(now, result.retryAfter, jitter)
+	}
+}
+
+func (b *circuitBreaker) recordSuccess(now time.Time, wasAtLimit bool) {
+	b.consecutiveFailures = 0
+	b.consecutiveTrips = 0
+
+	// Keep one slot free, so that stalled attempts do not block the others.
+	b.concurrencyLimit = max(b.concurrencyLimit, b.inFlightCount+1)
+
+	canRampUp := b.concurrencyLimit < maxConcurrency && now.Sub(b.lastRampUpAt) >= rampUpInterval
+	if wasAtLimit && canRampUp {
+		b.concurrencyLimit++
+		b.lastRampUpAt = now
+	}
+}
+
+// trip starts a cooldown of at least retryAfter.
+func (b *circuitBreaker) trip(now time.Time, retryAfter time.Duration, jitter float64) {
+	if !b.isTripped() {
+		b.trippedAt = now
+	}
+
+	cooldown := min(initialCooldown<<min(b.consecutiveTrips, maxCooldownDoublings), maxCooldown)
+	// Wait between 50% and 100% of the cooldown.
+	cooldown = time.Duration((1 + jitter) / 2 * float64(cooldown))
+
+	*b = circuitBreaker{
+		concurrencyLimit: 1,
+		consecutiveTrips: b.consecutiveTrips + 1,
+		trippedAt:        b.trippedAt,
+		cooldownUntil:    now.Add(max(cooldown, retryAfter)),
+		generation:       b.generation + 1,
 	}
 }

@@ -6,53 +6,92 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
-	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
+	"strconv"
 	"testing"
 	"time"
+
+	"github.com/cloudevents/sdk-go/v2/binding"
+	"github.com/cloudevents/sdk-go/v2/binding/transformer"
+	"github.com/cloudevents/sdk-go/v2/protocol"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-func TestRetryAfter(t *testing.T) {
-	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	for value, want := range map[string]time.Duration{
-		"1": time.Second, " 5 ": 5 * time.Second, "0": 0, "-1": 0, "soon": 0, "": 0, "1.5": 0,
-		"99999999999999999999": 0, "1000000000000000000": 20 * time.Second, "100000": 20 * time.Second,
-		"Thu, 01 Jan 2026 00:00:07 GMT": 7 * time.Second, "Thu, 01 Jan 1970 00:00:00 GMT": 0, "Fri, 31 Dec 9999 23:59:59 GMT": 20 * time.Second,
-	} {
-		if got := parseRetryAfter(503, value, now, 20*time.Second); got != want {
-			t.Errorf("%q: %s, want %s", value, got, want)
+// A protocol.Sender has to apply transformers, finish the message, and return an ACK or a NACK.
+func TestClientImplementsProtocolSender(t *testing.T) {
+	sink := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		status, _ := strconv.Atoi(r.Header.Get("Ce-Wantstatus"))
+		w.WriteHeader(status)
+	}))
+	defer sink.Close()
+	client := newClient(agentconfig.Destination{URL: sink.URL}, Config{}, "")
+
+	for status, wantACK := range map[string]bool{"202": true, "400": false, "503": false} {
+		isFinished := false
+		message := binding.WithFinish(binding.ToMessage(event.New(nil, "", nil)), func(error) { isFinished = true })
+
+		result := client.Send(t.Context(), message, transformer.AddExtension("wantstatus", status))
+		if protocol.IsACK(result) != wantACK || protocol.IsNACK(result) == wantACK {
+			t.Errorf("status %s: got ACK %t and NACK %t, want ACK %t and NACK %t",
+				status, protocol.IsACK(result), protocol.IsNACK(result), wantACK, !wantACK)
 		}
-	}
-	if got := parseRetryAfter(500, "1", now, time.Minute); got != 0 {
-		t.Errorf("on a 500 it counts: %s", got)
+		if !isFinished {
+			t.Errorf("status %s: got no call to Finish, want one", status)
+		}
 	}
 }
 
-func TestWhereATokenMayGo(t *testing.T) {
-	for address, want := range map[string]bool{
-		"https://sink.example/": true, "http://sink.example/": false,
-		"http://broker-ingress.knative-eventing.svc.cluster.local/a/b": true, "http://b.ns.svc./": true,
-		"http://b.svc.example/": false, "http://svc/": false,
-	} {
-		parsed, err := url.Parse(address)
+func TestParseRetryAfter(t *testing.T) {
+	const maxDelay = 20 * time.Second
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+	tests := map[string]time.Duration{
+		"1":                             time.Second,
+		" 5 ":                           5 * time.Second,
+		"0":                             0,
+		"-1":                            0,
+		"soon":                          0,
+		"":                              0,
+		"1.5":                           0,
+		"99999999999999999999":          0,
+		"1000000000000000000":           maxDelay,
+		"100000":                        maxDelay,
+		"Thu, 01 Jan 2026 00:00:07 GMT": 7 * time.Second,
+		"Thu, 01 Jan 1970 00:00:00 GMT": 0,
+		"Fri, 31 Dec 9999 23:59:59 GMT": maxDelay,
+	}
+	for value, want := range tests {
+		if got := parseRetryAfter(http.StatusServiceUnavailable, value, now, maxDelay); got != want {
+			t.Errorf("Retry-After %q: got %s, want %s", value, got, want)
+		}
+	}
+
+	if got := parseRetryAfter(http.StatusInternalServerError, "1", now, time.Minute); got != 0 {
+		t.Errorf("status 500: got %s, want 0", got)
+	}
+}
+
+func TestIsSafeForToken(t *testing.T) {
+	tests := map[string]bool{
+		"http://broker-ingress.knative-eventing.svc.cluster.local/a/b": true,
+
+		"https://sink.example/": true,
+		"http://b.ns.svc./":     true,
+		"http://sink.example/":  false,
+		"http://b.svc.example/": false,
+		"http://svc/":           false,
+	}
+	for rawURL, want := range tests {
+		sinkURL, err := url.Parse(rawURL)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := mayHaveToken(parsed); got != want {
-			t.Errorf("%s: %v", address, got)
-		}
-	}
-}
-
-// TestBackoff: the waits of Eventing's DeliverySpec.
-func TestBackoff(t *testing.T) {
-	for policy, want := range map[bool]string{true: "[1s 2s 3s 4s]", false: "[1s 2s 4s 8s]"} {
-		s := schedule{linear: policy, delay: time.Second}
-		if got := fmt.Sprint([]time.Duration{s.backoff(1), s.backoff(2), s.backoff(3), s.backoff(4)}); got != want {
-			t.Errorf("linear %v: %s, want %s", policy, got, want)
-		}
-		if got := s.backoff(1000); got != longestDelay {
-			t.Errorf("linear %v: after a thousand failures %s", policy, got)
+		if got := isSafeForToken(sinkURL); got != want {
+			t.Errorf("%s: got %t, want %t", rawURL, got, want)
 		}
 	}
 }

@@ -10,7 +10,12 @@ package delivery
 import (
 	"net"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
-// ifSilent writes in any case. Only developers run an agent on such a system.
-func ifSilent(_ net.Conn, _ time.Time, write func() error) error { return write() }
+// writeIfIdle writes the request without checking that the connection is idle. On these platforms, the agent is used
+// only for development.
+func writeIfIdle(conn net.Conn, _ time.Time, request *event.HTTPMessage) error {
+	return request.Write(conn)
+}

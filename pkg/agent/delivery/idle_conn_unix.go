@@ -15,36 +15,57 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 )
 
-// ifSilent writes a request, and waits until its response begins. It returns errUnfit instead if anything has come on the
-// connection since its last response: its end, or a response that no event asked for. The caller has set the deadline.
-func ifSilent(connection net.Conn, deadline time.Time, write func() error) error {
-	var rest [1]byte
-	if secured, ok := connection.(*tls.Conn); ok {
-		// TLS returns buffered data even after the deadline.
-		_ = secured.SetReadDeadline(time.Unix(1, 0))
-		if _, err := secured.Read(rest[:]); !errors.Is(err, os.ErrDeadlineExceeded) || secured.SetReadDeadline(deadline) != nil {
-			return errUnfit
+// writeIfIdle writes a request to a reused connection, and waits until the connection is readable. It returns
+// errStaleConnection without writing if EOF or an unsolicited response has arrived since the previous response.
+// deadline is the one that the caller has set on conn.
+func writeIfIdle(conn net.Conn, deadline time.Time, request *event.HTTPMessage) error {
+	tcpConn := conn
+	if tlsConn, ok := conn.(*tls.Conn); ok {
+		if !isTLSBufferEmpty(tlsConn, deadline) {
+			return errStaleConnection
 		}
-		connection = secured.NetConn()
+		tcpConn = tlsConn.NetConn()
 	}
-	raw, err := connection.(syscall.Conn).SyscallConn()
+	rawConn, err := tcpConn.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return err
 	}
-	// The runtime waits only after a read that finds nothing. The check for silence is that read, which saves a system call.
-	isWritten := false
-	waited := raw.Read(func(descriptor uintptr) (done bool) {
-		if isWritten {
+
+	// Before the runtime waits for a socket, it needs a read that returns EAGAIN. The idle check doubles as that read,
+	// which saves a system call per event. Returning false from the callback waits until the socket is readable, and
+	// then calls it again.
+	var writeErr error
+	hasWritten := false
+	waitErr := rawConn.Read(func(fd uintptr) (done bool) {
+		if hasWritten {
 			return true
 		}
-		if _, err = syscall.Read(int(descriptor), rest[:]); errors.Is(err, syscall.EAGAIN) {
-			isWritten, err = true, write()
-		} else {
-			err = errUnfit
+
+		var buffer [1]byte
+		if _, err := syscall.Read(int(fd), buffer[:]); !errors.Is(err, syscall.EAGAIN) {
+			writeErr = errStaleConnection
+			return true
 		}
-		return err != nil
+
+		hasWritten = true
+		writeErr = request.Write(conn)
+		return writeErr != nil
 	})
-	return cmp.Or(err, waited)
+	return cmp.Or(writeErr, waitErr)
+}
+
+// isTLSBufferEmpty reports whether the TLS layer has neither data nor a close alert buffered. If so, it restores the
+// read deadline.
+func isTLSBufferEmpty(conn *tls.Conn, deadline time.Time) bool {
+	// With a deadline in the past, Read returns only what is already buffered.
+	_ = conn.SetReadDeadline(time.Unix(1, 0))
+	var buffer [1]byte
+	if _, err := conn.Read(buffer[:]); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
+	}
+	return conn.SetReadDeadline(deadline) == nil
 }

@@ -6,132 +6,123 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
-	"math"
 	"slices"
 	"time"
-
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-const (
-	defaultRetries = 10 // as Eventing's own for a Broker, and so is defaultDelay
-	defaultDelay   = 200 * time.Millisecond
-	longestDelay   = 10 * time.Minute
-	leastPatience  = 20 * time.Second // longer than a gate's longest pause
-)
+// backlogAge is the wait of the oldest new event beyond which a queue has a backlog.
+const backlogAge = time.Second
 
-// schedule says how often and when an event is tried again.
-type schedule struct {
-	retries int
-	// strict counts each failure. Otherwise only those count that are the event's own: the receiver took
-	// others since the one before.
-	strict bool
-	linear bool
-	delay  time.Duration
-	// patience is how long an event waits for a receiver that takes nothing. 0 is forever.
-	patience time.Duration
-}
-
-func scheduleOf(d agentconfig.Delivery) schedule {
-	s := schedule{retries: defaultRetries, linear: d.BackoffPolicy == agentconfig.BackoffLinear, delay: defaultDelay}
-	if d.BackoffDelay != nil {
-		s.delay = *d.BackoffDelay
-	}
-	if d.Retry == nil {
-		return s
-	}
-	s.retries, s.strict = *d.Retry, true
-	if d.DeadLetterSink != nil {
-		// As long as its own attempts would take.
-		for n := 1; n <= s.retries && s.patience < longestDelay; n++ {
-			s.patience += s.backoff(n)
-		}
-		s.patience = max(s.patience, leastPatience)
-	}
-	return s
-}
-
-// backoff is the wait after so many failures, from 1.
-func (s schedule) backoff(failures int) time.Duration {
-	factor := math.Exp2(float64(min(failures, 64) - 1))
-	if s.linear {
-		factor = float64(failures)
-	}
-	return time.Duration(min(float64(s.delay)*factor, float64(longestDelay)))
-}
-
-// queue holds the events that wait for one receiver, and decides which goes next.
+// queue holds the events that are waiting for one destination, and selects the next one to send.
 type queue struct {
-	schedule schedule
-	gate     gate
-	// fresh are events that were never tried, the oldest first. old are those that were, or that come
-	// from the disk, by when they may be tried.
-	fresh, old []*item
-	// newest has the newest event served in every other turn, so that it doesn't wait for a backlog.
-	newest bool
-	// taken counts the events that the receiver took.
-	taken uint64
+	policy  retryPolicy
+	breaker circuitBreaker
+
+	// newEntries have not been attempted at this destination. They are ordered from oldest to newest.
+	newEntries []*entry
+	// retryEntries have been attempted before or come from the spool. They are ordered by notBefore.
+	retryEntries []*entry
+	// preferNew alternates with each pop, so that recent events do not have to wait behind a backlog.
+	preferNew bool
+
+	// deliveredCount is the number of events that the destination has accepted.
+	deliveredCount uint64
 }
 
-// next returns the event whose attempt begins now, or nil.
-func (q *queue) next(now time.Time) (i *item) {
-	due := len(q.old) > 0 && !q.old[0].notBefore.After(now)
-	last := len(q.fresh) - 1
-	if !due && last < 0 || !q.gate.open(now) {
+// push adds an event for its first attempt.
+func (q *queue) push(e *entry) {
+	q.newEntries = append(q.newEntries, e)
+}
+
+// requeue adds an event to retryEntries, behind all that are due at the same time or earlier.
+func (q *queue) requeue(e *entry) {
+	index := len(q.retryEntries)
+	for index > 0 && q.retryEntries[index-1].notBefore.After(e.notBefore) {
+		index--
+	}
+	q.retryEntries = slices.Insert(q.retryEntries, index, e)
+}
+
+// pop removes the next event to send and registers the attempt with the circuit breaker. It returns nil if no event is
+// due or the breaker allows no attempt.
+//
+// Retries and new events alternate. New events are sent oldest first, but with a backlog every second pop returns the
+// newest one.
+func (q *queue) pop(now time.Time) *entry {
+	hasDueRetry := len(q.retryEntries) > 0 && !q.retryEntries[0].notBefore.After(now)
+	hasNew := len(q.newEntries) > 0
+	if !hasDueRetry && !hasNew {
 		return nil
 	}
-	q.newest = !q.newest
+	if !q.breaker.allowsAttempt(now) {
+		return nil
+	}
+
+	q.preferNew = !q.preferNew
+	var e *entry
 	switch {
-	case last < 0, due && !q.newest:
-		i = pop(&q.old)
-	case q.newest && now.Sub(q.fresh[0].since) > time.Second:
-		i, q.fresh[last], q.fresh = q.fresh[last], nil, q.fresh[:last]
+	case !hasNew, hasDueRetry && !q.preferNew:
+		e = popFront(&q.retryEntries)
+	case q.preferNew && now.Sub(q.newEntries[0].enqueuedAt) > backlogAge:
+		e = popBack(&q.newEntries)
 	default:
-		i = pop(&q.fresh)
+		e = popFront(&q.newEntries)
 	}
-	i.era = q.gate.begin(now)
-	return i
+
+	e.breakerGeneration = q.breaker.recordAttempt(now)
+	return e
 }
 
-func pop(items *[]*item) *item {
-	first := (*items)[0]
-	(*items)[0] = nil
-	*items = (*items)[1:]
-	return first
-}
-
-// failed puts an event back after a failure, and reports false if that was its last attempt.
-func (q *queue) failed(now time.Time, i *item) bool {
-	if q.schedule.strict || q.taken > i.taken {
-		i.failures++
+// scheduleRetry requeues an event after a retryable failure. It returns false instead if its retries are exhausted.
+func (q *queue) scheduleRetry(now time.Time, e *entry) bool {
+	othersWereDelivered := q.deliveredCount > e.deliveredAtLastFailure
+	if q.policy.countAllFailures || othersWereDelivered {
+		e.failureCount++
 	}
-	i.taken = q.taken
-	if i.failures > q.schedule.retries {
+	e.deliveredAtLastFailure = q.deliveredCount
+	if e.failureCount > q.policy.maxRetries {
 		return false
 	}
-	i.notBefore = now.Add(q.schedule.backoff(max(i.failures, 1)))
-	q.putOld(i)
+
+	e.notBefore = now.Add(q.policy.backoff(max(e.failureCount, 1)))
+	q.requeue(e)
 	return true
 }
 
-func (q *queue) putOld(i *item) {
-	at := len(q.old)
-	for at > 0 && q.old[at-1].notBefore.After(i.notBefore) {
-		at--
-	}
-	q.old = slices.Insert(q.old, at, i)
+// contains reports whether any queued event matches.
+func (q *queue) contains(matches func(*entry) bool) bool {
+	return slices.ContainsFunc(q.retryEntries, matches) || slices.ContainsFunc(q.newEntries, matches)
 }
 
-// take takes out at most so many waiting events, the oldest first.
-func (q *queue) take(most int, wanted func(*item) bool) (out []*item) {
-	take := func(i *item) bool {
-		if len(out) == most || !wanted(i) {
+// removeMatching removes and returns up to limit matching events: first retries, then new events, each in queue order.
+func (q *queue) removeMatching(limit int, matches func(*entry) bool) []*entry {
+	var removedEntries []*entry
+	remove := func(e *entry) bool {
+		if len(removedEntries) == limit || !matches(e) {
 			return false
 		}
-		out = append(out, i)
+		removedEntries = append(removedEntries, e)
 		return true
 	}
-	q.old = slices.DeleteFunc(q.old, take)
-	q.fresh = slices.DeleteFunc(q.fresh, take)
-	return out
+
+	q.retryEntries = slices.DeleteFunc(q.retryEntries, remove)
+	q.newEntries = slices.DeleteFunc(q.newEntries, remove)
+	return removedEntries
+}
+
+// popFront removes the first entry. It clears the slot, so that the backing array does not retain the event.
+func popFront(entries *[]*entry) *entry {
+	e := (*entries)[0]
+	(*entries)[0] = nil
+	*entries = (*entries)[1:]
+	return e
+}
+
+// popBack is like popFront, but removes the last entry.
+func popBack(entries *[]*entry) *entry {
+	last := len(*entries) - 1
+	e := (*entries)[last]
+	(*entries)[last] = nil
+	*entries = (*entries)[:last]
+	return e
 }

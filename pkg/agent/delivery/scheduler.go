@@ -8,7 +8,6 @@ package delivery
 import (
 	"maps"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -18,269 +17,324 @@ import (
 )
 
 const (
-	letterPatience = 2 * time.Minute // how long an event waits for a dead letter sink that takes nothing
-	spillAge       = 2 * time.Second // how long an event waits in memory alone if there is a spool
+	// deadLetterMaxAge is how long an event waits for a dead letter sink that is down.
+	deadLetterMaxAge = 2 * time.Minute
+	// spillAge is how long an event waits in memory before it is moved to the spool, if there is one.
+	spillAge = 2 * time.Second
+	// maxSpillEvents is the most events in one spool segment.
+	maxSpillEvents = 64
 )
 
-// Stats say what became of all events at one instant. Always
-//
-//	Numbered + Recovered = Sent + DeadLettered + Lost + Pending
-type Stats struct {
-	// Numbered is also the highest agentsequence. Recovered come from an earlier process's spool.
-	Numbered  uint64 `json:"numbered"`
-	Recovered uint64 `json:"recovered"`
-	// Sent were taken by the sink, DeadLettered by the dead letter sink.
-	Sent         uint64 `json:"sent"`
-	DeadLettered uint64 `json:"deadLettered"`
-	// Lost is by reason. Each of these events leaves a gap in agentsequence.
-	Lost map[string]uint64 `json:"lost"`
-	// Pending wait or are in flight. Spooled of them are on the disk, and survive the process.
-	Pending uint64 `json:"pending"`
-	Spooled uint64 `json:"spooled"`
+// entry is an event in memory with its delivery state.
+type entry struct {
+	event       *event.Event
+	reservation *memory.Reservation
+	sequence    uint64
+	// segment is the spool segment that the event was loaded from, or nil if the event is only in memory.
+	segment *spool.Segment
 
-	// Filtered is by reason. These events have no number.
-	Filtered map[string]uint64 `json:"filtered"`
-	// Retried counts attempts after the first ones. FailingSeconds is how long the sink has taken nothing.
-	Retried        uint64  `json:"retried"`
-	FailingSeconds float64 `json:"failingSeconds"`
+	// queue is the sink's queue or the dead letter queue. It stays set while the event is in flight.
+	queue      *queue
+	enqueuedAt time.Time
+	// notBefore is the earliest time for the next attempt.
+	notBefore time.Time
 
-	// SpoolBytes of SpoolLimit are in use on the disk, which has failed SpoolErrors times.
-	SpoolBytes  int64  `json:"spoolBytes"`
-	SpoolLimit  int64  `json:"spoolLimit"`
-	SpoolErrors uint64 `json:"spoolErrors"`
+	wasAttempted bool
+	// failureCount is the number of failed attempts that count toward the retry limit.
+	failureCount int
+	// deliveredAtLastFailure is the value of queue.deliveredCount at the event's last failure.
+	deliveredAtLastFailure uint64
+	// breakerGeneration is the circuit breaker's generation at the start of the last attempt.
+	breakerGeneration int
+	// lastSinkResult is the result of the last attempt at the sink. It is attached to a dead letter.
+	lastSinkResult sendResult
+
+	isReleased bool
 }
 
-// item is one event on its way.
-type item struct {
-	event     *event.Event
-	held      *memory.Reservation
-	number    uint64
-	queue     *queue    // where it waits: for the sink, or as a dead letter
-	since     time.Time // when it came there
-	notBefore time.Time // when it may be tried
-	tried     bool
-	failures  int
-	taken     uint64         // what the receiver had taken at the last failure
-	era       int            // that of the gate at the last attempt
-	refusal   result         // the sink's last one
-	file      *spool.Segment // where it is on the disk, or nil
-	ended     bool
+func (e *entry) isOnlyInMemory() bool {
+	return e.segment == nil
 }
 
-// core decides what becomes of each event. It does no I/O, has no clock, and isn't safe for concurrent
-// use.
+// scheduler is the state machine that decides when each event is sent, retried, dead-lettered, spooled or lost. It
+// does no I/O and does not read the clock, so tests can drive it deterministically. It is not safe for concurrent use.
 //
-//	add -> next -> attempted -> sent
-//	  |     ^  ^       |------> again: next
-//	spill   |  |       |------> dead letter: next -> attempted -> dead-lettered, lost
-//	  |     |  \-------/------> lost
-//	disk -> readBack
-type core struct {
-	counts Stats
-	// events wait for the sink, and letters for the dead letter sink, if there is one.
-	events, letters queue
-	deadLetters     bool
-	inFlight        map[*item]struct{}
-	// held counts the events in memory, onDisk those on the disk alone, and both the others, which hold
-	// readAhead bytes.
-	held, onDisk, both uint64
-	readAhead          int64
-	// over has the file of each event that has ended.
-	over   []*spool.Segment
-	closed bool
+//	add ---> sink queue ---> in flight ---> delivered
+//	          |  ^   ^          |  |
+//	    spill |  |   +- retry --+  +------> dead letter queue ---> in flight ---> dead-lettered
+//	          v  | restore         |                                  |
+//	          spool                +------> lost <--------------------+
+type scheduler struct {
+	stats Stats
+
+	sinkQueue         queue
+	deadLetterQueue   queue
+	hasDeadLetterSink bool
+	inFlight          map[*entry]struct{}
+
+	// inMemoryCount is the number of entries that have not been released.
+	inMemoryCount uint64
+	// restoredCount is how many of those entries were loaded from the spool, and restoredBytes is their memory.
+	restoredCount uint64
+	restoredBytes int64
+	// onlyOnDiskCount is the number of spooled events that have not been loaded.
+	onlyOnDiskCount uint64
+	// pendingAcks has one element per restored event that was released, but is not yet acknowledged to the spool.
+	pendingAcks []*spool.Segment
+
+	isClosed bool
+	// random returns a number in [0, 1) for jitter.
 	random func() float64
 }
 
-func newCore(d agentconfig.Delivery, random func() float64) *core {
-	c := &core{random: random, inFlight: make(map[*item]struct{})}
-	c.counts.Lost, c.counts.Filtered = make(map[string]uint64), make(map[string]uint64)
-	c.configure(d)
-	return c
+func newScheduler(delivery agentconfig.Delivery, random func() float64) *scheduler {
+	s := &scheduler{
+		stats:    Stats{Lost: make(map[string]uint64), Filtered: make(map[string]uint64)},
+		inFlight: make(map[*entry]struct{}),
+		random:   random,
+	}
+	s.configure(delivery)
+	return s
 }
 
-// configure follows changed settings. A sink that failed may be another one now.
-func (c *core) configure(d agentconfig.Delivery) {
-	c.events.schedule, c.letters.schedule, c.deadLetters = scheduleOf(d), scheduleOf(d), d.DeadLetterSink != nil
-	c.letters.schedule.patience = letterPatience
-	c.events.gate.reset()
-	c.letters.gate.reset()
+// configure applies new settings. It resets the circuit breakers, because the destinations may have changed.
+func (s *scheduler) configure(delivery agentconfig.Delivery) {
+	s.hasDeadLetterSink = delivery.DeadLetterSink != nil
+
+	policy := newRetryPolicy(delivery)
+	s.sinkQueue.policy = policy
+	s.deadLetterQueue.policy = policy
+	s.deadLetterQueue.policy.maxAge = deadLetterMaxAge
+
+	s.sinkQueue.breaker.reset()
+	s.deadLetterQueue.breaker.reset()
 }
 
-// add takes a new event over, and numbers it.
-func (c *core) add(i *item) {
-	c.counts.Numbered++
-	c.held++
-	i.number, i.queue = c.counts.Numbered, &c.events
-	event.SetSequence(i.event, i.number)
-	if c.closed {
-		c.lose(i, event.LostShutdown)
+// add takes ownership of a new event and assigns its sequence number.
+func (s *scheduler) add(e *entry) {
+	s.stats.Numbered++
+	s.inMemoryCount++
+	e.sequence = s.stats.Numbered
+	e.queue = &s.sinkQueue
+	event.SetSequence(e.event, e.sequence)
+
+	if s.isClosed {
+		s.markLost(e, event.LostShutdown)
 		return
 	}
-	c.events.fresh = append(c.events.fresh, i)
+	s.sinkQueue.push(e)
 }
 
-// next returns an event whose attempt begins now, or nil.
-func (c *core) next(now time.Time) *item {
-	if c.closed {
+// startAttempt returns the next event to send and marks it as in flight. It returns nil if no event can be sent now.
+func (s *scheduler) startAttempt(now time.Time) *entry {
+	if s.isClosed {
 		return nil
 	}
-	i := c.events.next(now)
-	if i == nil {
-		i = c.letters.next(now)
+	e := s.sinkQueue.pop(now)
+	if e == nil {
+		e = s.deadLetterQueue.pop(now)
 	}
-	if i != nil {
-		if i.tried {
-			c.counts.Retried++
-		}
-		i.tried = true
-		c.inFlight[i] = struct{}{}
+	if e == nil {
+		return nil
 	}
-	return i
+
+	if e.wasAttempted {
+		s.stats.Retried++
+	}
+	e.wasAttempted = true
+	s.inFlight[e] = struct{}{}
+	return e
 }
 
-// tick gives up the events that have waited long enough for a receiver that takes nothing.
-func (c *core) tick(now time.Time) {
-	for _, q := range []*queue{&c.events, &c.letters} {
-		if patience := q.schedule.patience; patience > 0 && q.gate.failing() {
-			for _, i := range q.take(math.MaxInt, func(i *item) bool { return now.Sub(i.since) >= patience }) {
-				c.giveUp(now, i, event.LostRetries)
-			}
-		}
+// finishAttempt records the result of an attempt, and releases, requeues or dead-letters the event.
+func (s *scheduler) finishAttempt(now time.Time, e *entry, result sendResult) {
+	if _, ok := s.inFlight[e]; !ok {
+		// close has already requeued the event.
+		return
 	}
-}
+	delete(s.inFlight, e)
 
-// attempted takes the result of an attempt.
-func (c *core) attempted(now time.Time, i *item, r result) {
-	if _, ok := c.inFlight[i]; !ok {
-		return // Deliveries have ended.
+	if !s.isDeadLetter(e) {
+		e.lastSinkResult = result
 	}
-	delete(c.inFlight, i)
-	q, sent := i.queue, &c.counts.DeadLettered
-	if q == &c.events {
-		sent, i.refusal = &c.counts.Sent, r
-	}
-	verdict := r.verdict()
-	q.gate.ended(now, i.era, verdict != again, r.retryAfter, c.random())
+	e.queue.breaker.recordResult(now, e.breakerGeneration, result, s.random())
+
 	switch {
-	case r.panicked:
-		c.lose(i, event.LostPanic)
-	case verdict == taken:
-		q.taken++
-		*sent++
-		c.end(i)
-	case verdict == refused:
-		c.giveUp(now, i, event.LostRejected)
-	case !q.failed(now, i):
-		c.giveUp(now, i, event.LostRetries)
+	case result.panicked:
+		s.markLost(e, event.LostPanic)
+	case result.outcome() == outcomeDelivered:
+		s.markDelivered(e)
+	case result.outcome() == outcomePermanentFailure:
+		s.deadLetterOrLose(now, e, event.LostRejected)
+	default:
+		if willRetry := e.queue.scheduleRetry(now, e); !willRetry {
+			s.deadLetterOrLose(now, e, event.LostRetries)
+		}
 	}
 }
 
-// giveUp makes a dead letter of an event that the sink doesn't take, or loses it.
-func (c *core) giveUp(now time.Time, i *item, reason string) {
-	if !c.deadLetters || i.queue == &c.letters {
-		c.lose(i, reason)
+// expire dead-letters or loses the events that have exceeded their maximum age while their destination is down.
+func (s *scheduler) expire(now time.Time) {
+	for _, q := range []*queue{&s.sinkQueue, &s.deadLetterQueue} {
+		if q.policy.maxAge == noMaxAge || !q.breaker.isTripped() {
+			continue
+		}
+		isExpired := func(e *entry) bool { return now.Sub(e.enqueuedAt) >= q.policy.maxAge }
+		for _, e := range q.removeMatching(math.MaxInt, isExpired) {
+			s.deadLetterOrLose(now, e, event.LostRetries)
+		}
+	}
+}
+
+func (s *scheduler) isDeadLetter(e *entry) bool {
+	return e.queue == &s.deadLetterQueue
+}
+
+// deadLetterOrLose moves an undeliverable event to the dead letter queue. If there is no dead letter sink, or that is
+// what failed, the event is lost for the given reason.
+func (s *scheduler) deadLetterOrLose(now time.Time, e *entry, reason string) {
+	if !s.hasDeadLetterSink || s.isDeadLetter(e) {
+		s.markLost(e, reason)
 		return
 	}
-	i.queue, i.since, i.tried, i.failures = &c.letters, now, false, 0
-	c.letters.fresh = append(c.letters.fresh, i)
+
+	e.queue = &s.deadLetterQueue
+	e.enqueuedAt = now
+	e.wasAttempted = false
+	e.failureCount = 0
+	s.deadLetterQueue.push(e)
 }
 
-// lose ends an event that nobody got.
-func (c *core) lose(i *item, reason string) {
-	if !i.ended {
-		c.counts.Lost[reason]++
-		c.end(i)
+func (s *scheduler) markDelivered(e *entry) {
+	e.queue.deliveredCount++
+	if s.isDeadLetter(e) {
+		s.stats.DeadLettered++
+	} else {
+		s.stats.Sent++
 	}
+	s.release(e)
 }
 
-// end gives back what an event holds.
-func (c *core) end(i *item) {
-	i.ended = true
-	c.held--
-	if i.file != nil {
-		c.both--
-		c.readAhead -= i.held.Bytes()
-		c.over = append(c.over, i.file)
+// markLost counts an event as lost, unless it has already been released.
+func (s *scheduler) markLost(e *entry, reason string) {
+	if e.isReleased {
+		return
 	}
-	i.held.Release()
+	s.stats.Lost[reason]++
+	s.release(e)
 }
 
-// spill takes out the events for a file of so many bytes, or for one that is larger by itself. They go together
-// when one of them has waited for a while, or if memory is short. written takes them back.
-func (c *core) spill(now time.Time, short bool, bytes int64) []*item {
-	late := func(i *item) bool { return i.file == nil && now.Sub(i.since) >= spillAge }
-	if !short && !c.closed && !slices.ContainsFunc(c.events.old, late) && !slices.ContainsFunc(c.events.fresh, late) {
+// release removes an entry from the memory accounting, and queues its acknowledgement if it came from the spool.
+func (s *scheduler) release(e *entry) {
+	e.isReleased = true
+	s.inMemoryCount--
+	if !e.isOnlyInMemory() {
+		s.restoredCount--
+		s.restoredBytes -= e.reservation.Bytes()
+		s.pendingAcks = append(s.pendingAcks, e.segment)
+	}
+	e.reservation.Release()
+}
+
+// takePendingAcks returns the acknowledgements that the caller has to pass to the spool.
+func (s *scheduler) takePendingAcks() []*spool.Segment {
+	acks := s.pendingAcks
+	s.pendingAcks = nil
+	return acks
+}
+
+// startSpill removes a batch of events from the sink queue for writing to the spool. The caller must pass it to
+// finishSpill. The batch holds at most maxBytes of memory, unless it is a single event.
+//
+// Events are spilled if any has waited for spillAge, if memory is low, or at shutdown. Otherwise the batch is empty.
+func (s *scheduler) startSpill(now time.Time, isMemoryLow bool, maxBytes int64) []*entry {
+	isOverdue := func(e *entry) bool { return e.isOnlyInMemory() && now.Sub(e.enqueuedAt) >= spillAge }
+	shouldSpill := isMemoryLow || s.isClosed || s.sinkQueue.contains(isOverdue)
+	if !shouldSpill {
 		return nil
 	}
-	const atOnce = 64
-	held := int64(0)
-	return c.events.take(atOnce, func(i *item) bool {
-		if i.file != nil || held > 0 && held+i.held.Bytes() > bytes {
+
+	var batchBytes int64
+	return s.sinkQueue.removeMatching(maxSpillEvents, func(e *entry) bool {
+		fitsInBatch := batchBytes == 0 || batchBytes+e.reservation.Bytes() <= maxBytes
+		if !e.isOnlyInMemory() || !fitsInBatch {
 			return false
 		}
-		held += i.held.Bytes()
+		batchBytes += e.reservation.Bytes()
 		return true
 	})
 }
 
-// written ends events in memory that the disk has now, or puts them back.
-func (c *core) written(items []*item, ok bool, disk spool.Stats) {
-	c.readDisk(disk)
-	for _, i := range items {
-		if ok {
-			c.end(i)
+// finishSpill releases a batch that was written to the spool, or requeues it if the write failed.
+func (s *scheduler) finishSpill(batch []*entry, wasWritten bool, spoolStats spool.Stats) {
+	s.updateSpoolStats(spoolStats)
+	for _, e := range batch {
+		if wasWritten {
+			s.release(e)
 		} else {
-			c.events.putOld(i)
+			s.sinkQueue.requeue(e)
 		}
 	}
 }
 
-// hungry reports whether an event is to be read back from the disk. A sink that fails gets one to be
-// tried with, and one that works gets as many as have room in so many bytes.
-func (c *core) hungry(most int64) bool {
-	return !c.closed && (c.readAhead == 0 || c.readAhead < most && !c.events.gate.failing())
-}
-
-// readBack takes an event from the disk.
-func (c *core) readBack(i *item) {
-	c.held++
-	c.both++
-	c.readAhead += i.held.Bytes()
-	i.queue = &c.events
-	c.events.putOld(i)
-}
-
-func (c *core) readDisk(disk spool.Stats) {
-	c.counts.Recovered, c.onDisk, c.counts.SpoolBytes = disk.Recovered, disk.Unread, disk.Bytes
-	if disk.Lost > 0 {
-		c.counts.Lost[event.LostSpool] = disk.Lost
+// shouldRestore reports whether to load more events from the spool. While the sink is down, only enough are loaded to
+// probe it. Otherwise events are loaded until they hold maxBytes of memory.
+func (s *scheduler) shouldRestore(maxBytes int64) bool {
+	switch {
+	case s.isClosed:
+		return false
+	case s.restoredBytes == 0:
+		return true
+	default:
+		return s.restoredBytes < maxBytes && !s.sinkQueue.breaker.isTripped()
 	}
 }
 
-// close begins no more attempts. What was in flight waits, for the disk.
-func (c *core) close() {
-	c.closed = true
-	for i := range c.inFlight {
-		i.queue.putOld(i)
-	}
-	clear(c.inFlight)
+// restore takes ownership of an event that was loaded from the spool.
+func (s *scheduler) restore(e *entry) {
+	s.inMemoryCount++
+	s.restoredCount++
+	s.restoredBytes += e.reservation.Bytes()
+	e.queue = &s.sinkQueue
+	s.sinkQueue.requeue(e)
 }
 
-// loseAll gives up whatever is in memory alone.
-func (c *core) loseAll() {
-	alone := func(i *item) bool { return i.file == nil }
-	for _, i := range append(c.events.take(math.MaxInt, alone), c.letters.take(math.MaxInt, alone)...) {
-		c.lose(i, event.LostShutdown)
+func (s *scheduler) updateSpoolStats(spoolStats spool.Stats) {
+	s.onlyOnDiskCount = spoolStats.Unread
+	s.stats.Recovered = spoolStats.Recovered
+	s.stats.SpoolBytes = spoolStats.Bytes
+	if spoolStats.Lost > 0 {
+		s.stats.Lost[event.LostSpool] = spoolStats.Lost
 	}
 }
 
-// snapshot returns the counts.
-func (c *core) snapshot(now time.Time) Stats {
-	counts := c.counts
-	counts.Lost, counts.Filtered = maps.Clone(counts.Lost), maps.Clone(counts.Filtered)
-	counts.Pending, counts.Spooled = c.held+c.onDisk, c.both+c.onDisk
-	if gate := c.events.gate; gate.failing() {
-		counts.FailingSeconds = now.Sub(gate.failingSince).Seconds()
+// close stops new attempts. It requeues the events that are in flight, so that they can be spilled.
+func (s *scheduler) close() {
+	s.isClosed = true
+	for e := range s.inFlight {
+		e.queue.requeue(e)
 	}
-	return counts
+	clear(s.inFlight)
+}
+
+// discardUnspooled counts all queued events that are not on disk as lost. It is the last step of a shutdown.
+func (s *scheduler) discardUnspooled() {
+	for _, q := range []*queue{&s.sinkQueue, &s.deadLetterQueue} {
+		for _, e := range q.removeMatching(math.MaxInt, (*entry).isOnlyInMemory) {
+			s.markLost(e, event.LostShutdown)
+		}
+	}
+}
+
+// snapshot returns a copy of the counters.
+func (s *scheduler) snapshot(now time.Time) Stats {
+	stats := s.stats
+	stats.Lost = maps.Clone(s.stats.Lost)
+	stats.Filtered = maps.Clone(s.stats.Filtered)
+	stats.Pending = s.inMemoryCount + s.onlyOnDiskCount
+	stats.Spooled = s.restoredCount + s.onlyOnDiskCount
+	if breaker := &s.sinkQueue.breaker; breaker.isTripped() {
+		stats.FailingSeconds = now.Sub(breaker.trippedAt).Seconds()
+	}
+	return stats
 }

@@ -6,8 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,205 +24,264 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// TestScenarios plays the stories in testdata. Their commands are:
+// TestScheduler runs the scripts in testdata against a scheduler with a simulated clock. Events are identified by
+// their sequence numbers. A status of "none" means no response. The commands are:
 //
-//	start retry=2 policy=linear delay=1s dead-letters    an agent, with these settings
-//	send 3                                               three new events
-//	reply 503 to=(1,2) retry-after=5s                    the receiver's response to attempts; none is no response
-//	responds 202                                         the sink gives this response to all attempts, 100 ms later.
-//	                                                     The dead letter sink takes everything then
-//	responds 202 but-not=3                               it fails on one of them
-//	hangs                                                it gives none any more
-//	wait 5s                                              the time passes, in steps of 100 ms
-//	pass 5m sending=1s                                   the same with new events, and the output has no attempts
-//	spill, spill short                                   the disk takes events, also if memory is short
-//	read 2                                               two events come back from the disk, the newest first
-//	end                                                  the agent ends, with what is left in memory
-//	counts                                               what became of all events
+//	init [retry=2] [policy=linear] [delay=1s] [dead-letter-sink]
+//	    Create the scheduler with these delivery settings.
+//	enqueue count=3
+//	    Add new events.
+//	respond status=503 events=(1,2) [retry-after=5s]
+//	    Finish the attempts for these events.
+//	auto-respond status=202 [failing-event=3]
+//	    From now on, the sink responds to every attempt after 100 ms, with status 500 for the failing event. The dead
+//	    letter sink accepts every event.
+//	advance duration=5s [enqueue-every=1s] [quiet]
+//	    Advance the clock in steps of 100 ms. With quiet, the attempts during that time are not printed.
+//	spill [low-memory]
+//	    Move a batch of events to the spool, if the scheduler selects one.
+//	restore max=2
+//	    Load events from the spool, newest first, as long as the scheduler accepts them.
+//	shutdown
+//	    Close the scheduler, and discard the events that are only in memory.
+//	stats
+//	    Print the counters.
 //
-// The output of each has the attempts that begin. The law of the counts is checked after each.
-func TestScenarios(t *testing.T) {
+// Each command prints the attempts that it starts. The invariant of Stats is checked after each command.
+func TestScheduler(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		s := &story{now: start, items: make(map[string]*item)}
+		sim := &simulation{now: simulationStart, entries: make(map[uint64]*entry)}
+
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			s.output.Reset()
-			s.play(t, d)
-			if s.core.counts.Numbered > 0 {
-				holdsTheLaw(t, d.Pos, s.core.snapshot(s.now))
+			sim.output.Reset()
+			sim.runCommand(t, d)
+			sim.startAttempts()
+
+			stats := sim.scheduler.snapshot(sim.now)
+			accountedFor := stats.Sent + stats.DeadLettered + stats.Pending
+			for _, count := range stats.Lost {
+				accountedFor += count
 			}
-			return s.output.String()
+			if want := stats.Numbered + stats.Recovered; accountedFor != want {
+				t.Errorf("%s: got %d events accounted for, want %d: %+v", d.Pos, accountedFor, want, stats)
+			}
+			return sim.output.String()
 		})
 	})
 }
 
-func holdsTheLaw(t *testing.T, where string, c Stats) {
-	t.Helper()
-	ended := c.Sent + c.DeadLettered + c.Pending
-	for _, lost := range c.Lost {
-		ended += lost
-	}
-	if c.Numbered+c.Recovered != ended {
-		t.Errorf("%s: the counts don't add up: %+v", where, c)
-	}
-}
+var simulationStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+// Each simulated event reserves one byte, so these limits are also numbers of events.
+const (
+	simulatedSegmentBytes   = 100
+	simulatedReadAheadBytes = 10
+)
 
-type story struct {
-	core   *core
-	now    time.Time
-	items  map[string]*item
-	disk   spool.Stats
-	onDisk []*item
-	// responds is the response to all attempts, if automatic says so.
-	responds  result
-	automatic bool
-	// bad is an event that the sink can't take.
-	bad    string
+// simulation stands in for the Sender, the spooler, the clock and the destinations.
+type simulation struct {
+	scheduler *scheduler
+	now       time.Time
+	// entries is indexed by sequence number.
+	entries map[uint64]*entry
+	// spooledSequences is the content of the spool, in the order in which it was written.
+	spooledSequences []uint64
+
+	autoRespond     bool
+	autoStatus      int
+	failingSequence uint64
+
 	output strings.Builder
 }
 
-func (s *story) play(t *testing.T, d *datadriven.TestData) {
-	word := ""
-	if len(d.CmdArgs) > 0 {
-		word = d.CmdArgs[0].Key
-	}
-	number, _ := strconv.Atoi(word)
+func (s *simulation) runCommand(t *testing.T, d *datadriven.TestData) {
 	switch d.Cmd {
-	case "start":
-		s.core = newCore(deliveryOf(t, d), func() float64 { return 1 })
-	case "send":
-		for range number {
-			s.send()
+	case "init":
+		noJitter := func() float64 { return 1 }
+		s.scheduler = newScheduler(scanDelivery(t, d), noJitter)
+	case "enqueue":
+		var count int
+		d.ScanArgs(t, "count", &count)
+		for range count {
+			s.enqueue()
 		}
-	case "reply":
-		r := result{status: number}
-		for _, argument := range d.CmdArgs[1:] {
-			if argument.Key == "retry-after" {
-				r.retryAfter = duration(t, argument.Vals[0])
-			}
-		}
-		for _, argument := range d.CmdArgs[1:] {
-			for _, of := range argument.Vals {
-				if argument.Key == "to" {
-					s.core.attempted(s.now, s.items[of], r)
-				}
-			}
-		}
-	case "responds":
-		s.responds, s.automatic = result{status: number}, true
-		if len(d.CmdArgs) > 1 {
-			s.bad = d.CmdArgs[1].Vals[0]
-		}
-	case "hangs":
-		s.automatic = false
-	case "wait", "pass":
-		for end := s.now.Add(duration(t, word)); s.now.Before(end); {
-			s.now = s.now.Add(looksEvery)
-			s.core.tick(s.now)
-			if len(d.CmdArgs) > 1 && s.now.Sub(start)%duration(t, d.CmdArgs[1].Vals[0]) == 0 {
-				s.send()
-			}
-			for _, i := range slices.SortedFunc(maps.Keys(s.core.inFlight), func(a, b *item) int { return int(a.number - b.number) }) {
-				if s.automatic && s.items[s.bad] == i {
-					s.core.attempted(s.now, i, result{status: 500})
-				} else if s.automatic && i.queue == &s.core.letters {
-					s.core.attempted(s.now, i, result{status: 202})
-				} else if s.automatic {
-					s.core.attempted(s.now, i, s.responds)
-				}
-			}
-			s.attempts()
-		}
-		if d.Cmd == "pass" {
-			s.output.Reset()
-		}
+	case "respond":
+		s.respond(t, d)
+	case "auto-respond":
+		s.autoRespond = true
+		s.autoStatus = scanStatus(t, d)
+		d.MaybeScanArgs(t, "failing-event", &s.failingSequence)
+	case "advance":
+		s.advance(t, d)
 	case "spill":
-		items := s.core.spill(s.now, word == "short", 100)
-		for _, i := range items {
-			s.disk.Unread++
-			s.onDisk = append(s.onDisk, i)
-			fmt.Fprintf(&s.output, "to the disk: %d\n", i.number)
-		}
-		s.core.written(items, true, s.disk)
-	case "read":
-		for n := 0; n < number && s.core.hungry(10); n++ {
-			last := len(s.onDisk) - 1
-			i := &item{number: s.onDisk[last].number, since: s.now, held: memory.NewLimiter(1).Reserve(1), file: new(spool.Segment)}
-			s.disk.Unread--
-			s.onDisk, s.items[strconv.FormatUint(i.number, 10)] = s.onDisk[:last], i
-			s.core.readDisk(s.disk)
-			s.core.readBack(i)
-		}
-	case "end":
-		s.core.close()
-		s.core.loseAll()
-	case "counts":
-		c := s.core.snapshot(s.now)
-		fmt.Fprintf(&s.output, "sent %d, dead letters %d, pending %d, retried %d\n", c.Sent, c.DeadLettered, c.Pending, c.Retried)
-		for _, reason := range slices.Sorted(maps.Keys(c.Lost)) {
-			fmt.Fprintf(&s.output, "lost %d: %s\n", c.Lost[reason], reason)
-		}
-		if c.FailingSeconds > 0 {
-			fmt.Fprintf(&s.output, "the sink has taken nothing for %vs\n", c.FailingSeconds)
-		}
+		s.spill(d.HasArg("low-memory"))
+	case "restore":
+		var maxCount int
+		d.ScanArgs(t, "max", &maxCount)
+		s.restore(maxCount)
+	case "shutdown":
+		s.scheduler.close()
+		s.scheduler.discardUnspooled()
+	case "stats":
+		s.printStats()
 	default:
-		d.Fatalf(t, "there is no command %s", d.Cmd)
+		d.Fatalf(t, "unknown command %q", d.Cmd)
 	}
-	s.attempts()
 }
 
-func (s *story) send() {
-	i := &item{event: event.New(nil, "", nil), held: memory.NewLimiter(1).Reserve(1), since: s.now}
-	s.core.add(i)
-	s.items[strconv.FormatUint(i.number, 10)] = i
+func (s *simulation) newEntry() *entry {
+	return &entry{event: event.New(nil, "", nil), reservation: memory.NewLimiter(1).Reserve(1), enqueuedAt: s.now}
 }
 
-// attempts tells which begin now.
-func (s *story) attempts() {
-	begun := make(map[string][]uint64)
-	for i := s.core.next(s.now); i != nil; i = s.core.next(s.now) {
-		to := "sink"
-		if i.queue == &s.core.letters {
-			to = "dead letter sink"
+func (s *simulation) enqueue() {
+	e := s.newEntry()
+	s.scheduler.add(e)
+	s.entries[e.sequence] = e
+}
+
+func (s *simulation) respond(t *testing.T, d *datadriven.TestData) {
+	result := sendResult{status: scanStatus(t, d)}
+	d.MaybeScanArgs(t, "retry-after", &result.retryAfter)
+
+	var sequences []uint64
+	d.ScanArgs(t, "events", &sequences)
+	for _, sequence := range sequences {
+		s.scheduler.finishAttempt(s.now, s.entries[sequence], result)
+	}
+}
+
+func (s *simulation) advance(t *testing.T, d *datadriven.TestData) {
+	var duration, enqueueInterval time.Duration
+	d.ScanArgs(t, "duration", &duration)
+	shouldEnqueue := d.MaybeScanArgs(t, "enqueue-every", &enqueueInterval)
+
+	for end := s.now.Add(duration); s.now.Before(end); {
+		s.now = s.now.Add(tickInterval)
+		s.scheduler.expire(s.now)
+		if shouldEnqueue && s.now.Sub(simulationStart)%enqueueInterval == 0 {
+			s.enqueue()
 		}
-		begun[to] = append(begun[to], i.number)
-	}
-	for _, to := range slices.Sorted(maps.Keys(begun)) {
-		what := strings.Trim(fmt.Sprint(begun[to]), "[]")
-		if len(begun[to]) > 8 {
-			what = fmt.Sprintf("%d events", len(begun[to]))
+		if s.autoRespond {
+			s.respondToAll()
 		}
-		fmt.Fprintf(&s.output, "%.1fs to the %s: %s\n", s.now.Sub(start).Seconds(), to, what)
+		s.startAttempts()
+	}
+
+	if d.HasArg("quiet") {
+		s.output.Reset()
 	}
 }
 
-func deliveryOf(t *testing.T, d *datadriven.TestData) (settings agentconfig.Delivery) {
-	for _, argument := range d.CmdArgs {
-		switch argument.Key {
-		case "retry":
-			retry, err := strconv.Atoi(argument.Vals[0])
-			if err != nil {
-				t.Fatal(err)
-			}
-			settings.Retry = &retry
-		case "policy":
-			settings.BackoffPolicy = agentconfig.BackoffPolicy(argument.Vals[0])
-		case "delay":
-			delay := duration(t, argument.Vals[0])
-			settings.BackoffDelay = &delay
-		case "dead-letters":
-			settings.DeadLetterSink = &agentconfig.Destination{}
+// respondToAll finishes all attempts in flight, in the order of their sequence numbers.
+func (s *simulation) respondToAll() {
+	bySequence := func(a, b *entry) int { return cmp.Compare(a.sequence, b.sequence) }
+	for _, e := range slices.SortedFunc(maps.Keys(s.scheduler.inFlight), bySequence) {
+		status := s.autoStatus
+		switch {
+		case e.sequence == s.failingSequence:
+			status = http.StatusInternalServerError
+		case s.scheduler.isDeadLetter(e):
+			status = http.StatusAccepted
 		}
+		s.scheduler.finishAttempt(s.now, e, sendResult{status: status})
 	}
-	return settings
 }
 
-func duration(t *testing.T, text string) time.Duration {
-	t.Helper()
-	d, err := time.ParseDuration(text)
+func (s *simulation) spoolStats() spool.Stats {
+	return spool.Stats{Unread: uint64(len(s.spooledSequences))}
+}
+
+func (s *simulation) spill(isMemoryLow bool) {
+	batch := s.scheduler.startSpill(s.now, isMemoryLow, simulatedSegmentBytes)
+	for _, e := range batch {
+		s.spooledSequences = append(s.spooledSequences, e.sequence)
+		fmt.Fprintf(&s.output, "spilled: %d\n", e.sequence)
+	}
+	s.scheduler.finishSpill(batch, true, s.spoolStats())
+}
+
+func (s *simulation) restore(maxCount int) {
+	for range maxCount {
+		if !s.scheduler.shouldRestore(simulatedReadAheadBytes) {
+			return
+		}
+		last := len(s.spooledSequences) - 1
+		e := s.newEntry()
+		e.sequence = s.spooledSequences[last]
+		e.segment = new(spool.Segment)
+		s.entries[e.sequence] = e
+		s.spooledSequences = s.spooledSequences[:last]
+
+		s.scheduler.updateSpoolStats(s.spoolStats())
+		s.scheduler.restore(e)
+	}
+}
+
+// startAttempts starts all attempts that are due, and prints one line per destination.
+func (s *simulation) startAttempts() {
+	const maxListedEvents = 8
+
+	sequencesByDestination := make(map[string][]string)
+	for e := s.scheduler.startAttempt(s.now); e != nil; e = s.scheduler.startAttempt(s.now) {
+		destination := "sink"
+		if s.scheduler.isDeadLetter(e) {
+			destination = "dead letter sink"
+		}
+		sequencesByDestination[destination] = append(sequencesByDestination[destination], fmt.Sprint(e.sequence))
+	}
+
+	for _, destination := range slices.Sorted(maps.Keys(sequencesByDestination)) {
+		sequences := sequencesByDestination[destination]
+		summary := strings.Join(sequences, " ")
+		if len(sequences) > maxListedEvents {
+			summary = fmt.Sprintf("%d events", len(sequences))
+		}
+		fmt.Fprintf(&s.output, "%.1fs send to %s: %s\n", s.now.Sub(simulationStart).Seconds(), destination, summary)
+	}
+}
+
+func (s *simulation) printStats() {
+	stats := s.scheduler.snapshot(s.now)
+	fmt.Fprintf(&s.output, "sent %d, dead-lettered %d, pending %d, retried %d\n",
+		stats.Sent, stats.DeadLettered, stats.Pending, stats.Retried)
+	for _, reason := range slices.Sorted(maps.Keys(stats.Lost)) {
+		fmt.Fprintf(&s.output, "lost %d: %s\n", stats.Lost[reason], reason)
+	}
+	if stats.FailingSeconds > 0 {
+		fmt.Fprintf(&s.output, "sink failing for %vs\n", stats.FailingSeconds)
+	}
+}
+
+func scanDelivery(t *testing.T, d *datadriven.TestData) agentconfig.Delivery {
+	var delivery agentconfig.Delivery
+	if d.HasArg("retry") {
+		delivery.Retry = new(int)
+		d.ScanArgs(t, "retry", delivery.Retry)
+	}
+	if d.HasArg("delay") {
+		delivery.BackoffDelay = new(time.Duration)
+		d.ScanArgs(t, "delay", delivery.BackoffDelay)
+	}
+	if d.HasArg("dead-letter-sink") {
+		delivery.DeadLetterSink = &agentconfig.Destination{}
+	}
+
+	var policy string
+	d.MaybeScanArgs(t, "policy", &policy)
+	delivery.BackoffPolicy = agentconfig.BackoffPolicy(policy)
+	return delivery
+}
+
+func scanStatus(t *testing.T, d *datadriven.TestData) int {
+	var value string
+	d.ScanArgs(t, "status", &value)
+	if value == "none" {
+		return statusNoResponse
+	}
+
+	status, err := strconv.Atoi(value)
 	if err != nil {
-		t.Fatal(err)
+		d.Fatalf(t, "invalid status %q: must be a number or none", value)
 	}
-	return d
+	return status
 }

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package delivery brings events to their sink.
+// Package delivery sends events to a sink, with retries, a circuit breaker, a dead letter sink and an optional spool.
 package delivery
 
 import (
@@ -27,240 +27,326 @@ import (
 )
 
 const (
-	looksEvery = 100 * time.Millisecond // how often the sink and its disk look whether something is due
-	diskEnds   = 2 * time.Second        // how long the end of Run waits for the disk
-	newsAfter  = 3                      // how many pauses of the sink's gate are worth a line in the log
-	tellsEvery = time.Minute            // how often the log has that the sink refuses events
-	idleEnds   = time.Second            // how long a goroutine waits for its next attempt at most
+	// tickInterval is how often the Sender and the spooler check for work that has become due.
+	tickInterval = 100 * time.Millisecond
+	// workerIdleTimeout is the longest that an idle worker waits for another event.
+	workerIdleTimeout = time.Second
+	// spoolShutdownTimeout is how long Run waits for the remaining events to be spooled.
+	spoolShutdownTimeout = 2 * time.Second
+
+	// outageLogThreshold is the number of consecutive circuit breaker trips at which the sink is logged as down.
+	outageLogThreshold = 3
+	// rejectionLogInterval is the minimum time between two log lines about rejected events.
+	rejectionLogInterval = time.Minute
+
+	defaultSpoolBytes = 1 << 30
 )
 
-// Config say where events go, and how often and how long they are tried.
+// Config configures a Sender.
 type Config struct {
-	Sink     agentconfig.Destination
+	// Sink is the destination of events. While its URL is invalid, events stay queued.
+	Sink agentconfig.Destination
+	// Delivery holds the retry settings, the timeout and the dead letter sink.
 	Delivery agentconfig.Delivery
-	// TokenDir has the tokens for both sinks (agentconfig.TokenFile).
+	// TokenDir is the directory that contains agentconfig.TokenFile and agentconfig.DeadLetterTokenFile.
 	TokenDir string
-	// MaxConnsPerSink is how many each of both sinks may have. 0 is no bound of the caller's.
+	// MaxConnsPerSink limits the connections to the sink and, separately, to the dead letter sink. 0 selects the
+	// default of 128, which is also the maximum.
 	MaxConnsPerSink int
-	// SpoolDir is where events wait on the disk, and SpoolBytes how many. Empty: none. Only New reads
-	// them.
-	SpoolDir   string
+
+	// SpoolDir is the spool's directory. If it is empty, events are kept only in memory. Configure ignores it.
+	SpoolDir string
+	// SpoolBytes is the spool's size limit. 0 selects 1 GiB. Configure ignores it.
 	SpoolBytes int64
 }
 
-// Sender delivers events to a sink, and what that one doesn't take to the dead letter sink. It
-// numbers each event (agentsequence), so that a lost one leaves a gap, and counts what became of it.
+// Sender delivers events to a sink, and undeliverable events to the dead letter sink. It assigns each event a
+// sequence number (agentsequence), so that subscribers can detect a lost event by the gap, and counts all outcomes.
 //
-// Its core decides which attempts begin. Each is made in a goroutine. A Sender is safe for concurrent use,
-// and none of its methods but Run waits for anything.
+// A scheduler decides which events to send, and worker goroutines send them. A Sender is safe for concurrent use.
+// Only Run blocks.
 type Sender struct {
-	budget *memory.Limiter
-	log    *zap.Logger
-	disk   *disk // nil without a spool
-	// idle takes an event to a goroutine that has made an attempt before. A new one would first have to grow
-	// its stack. Nil dismisses one.
-	idle chan *item
-	// closed is closed when no more attempts begin.
-	closed chan struct{}
+	limiter *memory.Limiter
+	logger  *zap.Logger
+	// spooler is nil if no spool is configured.
+	spooler *spooler
+	// idleWorkers passes an event to a waiting worker. Reusing workers avoids growing a new goroutine's stack for each
+	// event. A worker that receives nil exits.
+	idleWorkers chan *entry
 
-	mu   sync.Mutex
-	core *core
-	// sink and deadLetterSink make the attempts, and sinkURL is for dead letters.
-	sink, deadLetterSink protocol.Sender
-	sinkURL              string
-	// toldAt is when the log last had a refusal.
-	toldAt time.Time
+	// mu guards the fields below.
+	mu                 sync.Mutex
+	scheduler          *scheduler
+	sinkClient         protocol.Sender
+	deadLetterClient   protocol.Sender
+	sinkURL            string
+	lastRejectionLogAt time.Time
 }
 
-// New returns a Sender. What it reads back from the disk has room in the budget.
-func New(settings Config, budget *memory.Limiter, log *zap.Logger) *Sender {
-	s := &Sender{budget: budget, log: log, idle: make(chan *item), closed: make(chan struct{}), core: newCore(settings.Delivery, rand.Float64)}
-	if settings.SpoolDir != "" {
-		s.core.counts.SpoolLimit = cmp.Or(settings.SpoolBytes, 1<<30)
-		s.disk = &disk{sender: s, directory: settings.SpoolDir, limit: s.core.counts.SpoolLimit}
+// New returns a Sender. It reserves memory from limiter for the events that it loads from the spool.
+func New(config Config, limiter *memory.Limiter, logger *zap.Logger) *Sender {
+	s := &Sender{
+		limiter:     limiter,
+		logger:      logger,
+		idleWorkers: make(chan *entry),
+		scheduler:   newScheduler(config.Delivery, rand.Float64),
 	}
-	s.Configure(settings)
+	if config.SpoolDir != "" {
+		maxBytes := cmp.Or(config.SpoolBytes, defaultSpoolBytes)
+		s.spooler = &spooler{sender: s, directory: config.SpoolDir, maxBytes: maxBytes}
+		s.scheduler.stats.SpoolLimit = maxBytes
+	}
+	s.Configure(config)
 	return s
 }
 
-// Configure follows changed settings. Attempts in flight go on as they began.
-func (s *Sender) Configure(settings Config) {
-	d := settings.Delivery
-	sink := newReceiver(settings.Sink, d, settings.MaxConnsPerSink, filepath.Join(settings.TokenDir, agentconfig.TokenFile))
-	deadLetterSink := sink // For letters that wait when the owner takes theirs away.
-	if d.DeadLetterSink != nil {
-		deadLetterSink = newReceiver(*d.DeadLetterSink, d, settings.MaxConnsPerSink, filepath.Join(settings.TokenDir, agentconfig.DeadLetterTokenFile))
+// Configure applies a new configuration to all queued and future events. Attempts in flight are not affected.
+func (s *Sender) Configure(config Config) {
+	sinkClient := newClient(config.Sink, config, filepath.Join(config.TokenDir, agentconfig.TokenFile))
+
+	// If the dead letter sink is removed, dead letters that are still queued go to the sink.
+	deadLetterClient := sinkClient
+	if destination := config.Delivery.DeadLetterSink; destination != nil {
+		tokenFile := filepath.Join(config.TokenDir, agentconfig.DeadLetterTokenFile)
+		deadLetterClient = newClient(*destination, config, tokenFile)
 	}
-	s.locked(func(time.Time) {
-		s.sink, s.deadLetterSink, s.sinkURL = sink, deadLetterSink, settings.Sink.URL
-		s.core.configure(d)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sinkClient = sinkClient
+	s.deadLetterClient = deadLetterClient
+	s.sinkURL = config.Sink.URL
+	s.scheduler.configure(config.Delivery)
+}
+
+// Enqueue queues an event for delivery. It takes ownership of the event and of its memory reservation, which may be
+// nil. That includes the event's data, whose buffer is reused after delivery.
+func (s *Sender) Enqueue(e *event.Event, reservation *memory.Reservation) {
+	newEntry := &entry{event: e, reservation: reservation}
+	s.updateEntry(newEntry, func(now time.Time) {
+		newEntry.enqueuedAt = now
+		s.scheduler.add(newEntry)
+		s.dispatchLocked(now)
 	})
 }
 
-// Enqueue takes an event over with its data, and with the memory that it holds, or nil.
-func (s *Sender) Enqueue(e *event.Event, held *memory.Reservation) {
-	i := &item{event: e, held: held}
-	s.guarded(i, func(now time.Time) {
-		i.since = now
-		s.core.add(i)
-		s.begin(now)
-	})
-}
-
-// RecordLost counts an event that was never made. It takes a number, and so leaves a gap.
+// RecordLost counts an event that was lost before it could be enqueued. It consumes a sequence number, so that
+// subscribers see a gap. reason is one of the event.Lost* constants.
 func (s *Sender) RecordLost(reason string) {
-	s.locked(func(time.Time) {
-		s.core.counts.Numbered++
-		s.core.counts.Lost[reason]++
-	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scheduler.stats.Numbered++
+	s.scheduler.stats.Lost[reason]++
 }
 
-// RecordFiltered counts an event that was left out on purpose.
+// RecordFiltered counts an event that was intentionally not sent. reason is one of the event.Filtered* constants.
 func (s *Sender) RecordFiltered(reason string) {
-	s.locked(func(time.Time) { s.core.counts.Filtered[reason]++ })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scheduler.stats.Filtered[reason]++
 }
 
-// Stats returns what became of all events.
-func (s *Sender) Stats() (counts Stats) {
-	s.locked(func(now time.Time) { counts = s.core.snapshot(now) })
-	return counts
+// Stats returns a snapshot of the counters.
+func (s *Sender) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.scheduler.snapshot(time.Now())
 }
 
-// Run delivers events until ctx is done. What is left then goes to the spool, or is lost.
+// Run drives retries and the spool until ctx is done. It then spools the pending events, and counts those that it
+// cannot spool as lost. It does not wait for attempts in flight. Run must be called only once.
 func (s *Sender) Run(ctx context.Context) {
-	diskEnded := make(chan struct{})
+	stopSpooler := make(chan struct{})
+	spoolerDone := make(chan struct{})
 	go func() {
-		defer close(diskEnded)
-		s.disk.run(s.closed)
+		defer close(spoolerDone)
+		if s.spooler != nil {
+			s.spooler.run(stopSpooler)
+		}
 	}()
-	ticker, dismissal := time.NewTicker(looksEvery), time.NewTicker(idleEnds)
+
+	s.runTimers(ctx)
+
+	s.withLock(func(time.Time) { s.scheduler.close() })
+	close(stopSpooler)
+	// A closed scheduler starts no attempts, so nothing is sent on this channel any more.
+	close(s.idleWorkers)
+
+	select {
+	case <-spoolerDone:
+	case <-time.After(spoolShutdownTimeout):
+	}
+	s.withLock(func(time.Time) { s.scheduler.discardUnspooled() })
+}
+
+// runTimers expires events, dispatches retries and stops idle workers until ctx is done.
+func (s *Sender) runTimers(ctx context.Context) {
+	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
-	defer dismissal.Stop()
+	idleTicker := time.NewTicker(workerIdleTimeout)
+	defer idleTicker.Stop()
+
 	for ctx.Err() == nil {
-		s.guard(func() {
-			s.locked(func(now time.Time) {
-				s.core.tick(now)
-				s.begin(now)
+		s.runRecovering(func() {
+			s.withLock(func(now time.Time) {
+				s.scheduler.expire(now)
+				s.dispatchLocked(now)
 			})
 		})
+
 		select {
 		case <-ticker.C:
-		case <-dismissal.C:
-			for s.handOver(nil) {
-			}
+		case <-idleTicker.C:
+			s.stopIdleWorkers()
 		case <-ctx.Done():
 		}
 	}
-	s.locked(func(time.Time) { s.core.close() })
-	close(s.closed)
-	close(s.idle)
-	select {
-	case <-diskEnded:
-	case <-time.After(diskEnds):
-	}
-	s.locked(func(time.Time) { s.core.loseAll() })
 }
 
-// begin starts the attempts that are due. It needs the lock.
-func (s *Sender) begin(now time.Time) {
-	for i := s.core.next(now); i != nil; i = s.core.next(now) {
-		if !s.handOver(i) {
-			go s.deliver(i)
+// dispatchLocked passes each event that can be sent now to a worker. s.mu must be held.
+func (s *Sender) dispatchLocked(now time.Time) {
+	for e := s.scheduler.startAttempt(now); e != nil; e = s.scheduler.startAttempt(now) {
+		select {
+		case s.idleWorkers <- e:
+		default:
+			go s.runWorker(e)
 		}
 	}
 }
 
-// handOver gives an attempt to a goroutine that waits for one, and reports whether there was any.
-func (s *Sender) handOver(i *item) bool {
-	select {
-	case s.idle <- i:
-		return true
-	default:
-		return false
-	}
-}
-
-// deliver makes an attempt, and then those that are due, until it is dismissed.
-func (s *Sender) deliver(i *item) {
-	for i != nil {
-		r := result{panicked: true}
-		s.guard(func() { r = s.attempt(i) })
-		var next *item
-		before, after, isNews := 0, 0, false
-		s.guarded(i, func(now time.Time) {
-			before = s.core.events.gate.pauses
-			s.core.attempted(now, i, r)
-			if r.verdict() == taken && !s.core.closed {
-				memory.PutBuffer(i.event.Data()) // No attempt and no disk reads it any more.
-			}
-			after = s.core.events.gate.pauses
-			if isNews = r.verdict() == refused && now.Sub(s.toldAt) > tellsEvery; isNews {
-				s.toldAt = now
-			}
-			next = s.core.next(now)
-			s.begin(now)
-		})
-		if down := after >= newsAfter; down != (before >= newsAfter) {
-			s.log.Warn("the sink goes down or comes back", zap.Bool("down", down), zap.Int("status", r.status))
-		}
-		if isNews {
-			s.log.Warn("a sink refuses events", zap.Int("status", r.status))
-		}
-		if i = next; i == nil {
-			i = <-s.idle
+func (s *Sender) stopIdleWorkers() {
+	for {
+		select {
+		case s.idleWorkers <- nil:
+		default:
+			return
 		}
 	}
 }
 
-func (s *Sender) attempt(i *item) result {
+// runWorker sends e, and then further events until the worker is stopped.
+func (s *Sender) runWorker(e *entry) {
+	for e != nil {
+		var result sendResult
+		if ok := s.runRecovering(func() { result = s.send(e) }); !ok {
+			result = sendResult{panicked: true}
+		}
+
+		e = s.handleResult(e, result)
+		if e == nil {
+			e = <-s.idleWorkers
+		}
+	}
+}
+
+// send makes one attempt to deliver an event to the sink or the dead letter sink.
+func (s *Sender) send(e *entry) sendResult {
 	s.mu.Lock()
-	to, url, isLetter := s.sink, s.sinkURL, i.queue == &s.core.letters
-	if isLetter {
-		to = s.deadLetterSink
+	isDeadLetter := s.scheduler.isDeadLetter(e)
+	sinkURL := s.sinkURL
+	client := s.sinkClient
+	if isDeadLetter {
+		client = s.deadLetterClient
 	}
 	s.mu.Unlock()
-	e := i.event
-	if isLetter {
-		// As Eventing's own dispatchers do. The code is -1 without a response.
-		e = event.ShallowClone(e)
-		e.SetExtension("knativeerrordest", url)
-		e.SetExtension("knativeerrorcode", strconv.Itoa(cmp.Or(i.refusal.status, -1)))
-		if body := i.refusal.body; len(body) > 0 {
-			e.SetExtension("knativeerrordata", base64.StdEncoding.EncodeToString(body))
-		}
+
+	outgoingEvent := e.event
+	if isDeadLetter {
+		outgoingEvent = newDeadLetter(e.event, sinkURL, e.lastSinkResult)
 	}
-	err := to.Send(context.Background(), binding.ToMessage(e))
-	if r, ok := errors.AsType[*result](err); ok {
-		return *r
+
+	err := client.Send(context.Background(), binding.ToMessage(outgoingEvent))
+	if result, ok := errors.AsType[*sendResult](err); ok {
+		return *result
 	}
-	s.log.Debug("no response to an event", zap.Error(err))
-	return result{}
+	s.logger.Debug("failed to send event", zap.Error(err))
+	return sendResult{status: statusNoResponse}
 }
 
-func (s *Sender) locked(do func(now time.Time)) {
+// newDeadLetter returns a clone of an event with the extensions that Knative Eventing adds to dead letters.
+func newDeadLetter(original *event.Event, sinkURL string, sinkResult sendResult) *event.Event {
+	errorCode := sinkResult.status
+	if errorCode == statusNoResponse {
+		// Eventing's code for a missing response.
+		errorCode = -1
+	}
+
+	deadLetter := event.ShallowClone(original)
+	deadLetter.SetExtension("knativeerrordest", sinkURL)
+	deadLetter.SetExtension("knativeerrorcode", strconv.Itoa(errorCode))
+	if len(sinkResult.body) > 0 {
+		deadLetter.SetExtension("knativeerrordata", base64.StdEncoding.EncodeToString(sinkResult.body))
+	}
+	return deadLetter
+}
+
+// handleResult passes the result of an attempt to the scheduler, and returns the worker's next event or nil.
+func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
+	var wasDown, isDown, shouldLogRejection bool
+	s.updateEntry(e, func(now time.Time) {
+		wasDown = s.isSinkDownLocked()
+		s.scheduler.finishAttempt(now, e, result)
+		isDown = s.isSinkDownLocked()
+
+		// Once the scheduler is closed, the spooler may be reading the data of events that were in flight.
+		if result.outcome() == outcomeDelivered && !s.scheduler.isClosed {
+			memory.PutBuffer(e.event.Data())
+		}
+
+		isRejected := result.outcome() == outcomePermanentFailure
+		if isRejected && now.Sub(s.lastRejectionLogAt) > rejectionLogInterval {
+			shouldLogRejection = true
+			s.lastRejectionLogAt = now
+		}
+
+		next = s.scheduler.startAttempt(now)
+		s.dispatchLocked(now)
+	})
+
+	// Log outside the lock, because a write to the log can block.
+	if isDown != wasDown {
+		message := "sink has recovered"
+		if isDown {
+			message = "sink is down"
+		}
+		s.logger.Warn(message, zap.Bool("down", isDown), zap.Int("status", result.status))
+	}
+	if shouldLogRejection {
+		s.logger.Warn("sink rejected an event", zap.Int("status", result.status))
+	}
+	return next
+}
+
+func (s *Sender) isSinkDownLocked() bool {
+	return s.scheduler.sinkQueue.breaker.consecutiveTrips >= outageLogThreshold
+}
+
+// withLock calls f with s.mu held, and passes it the current time.
+func (s *Sender) withLock(f func(now time.Time)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	do(time.Now())
+	f(time.Now())
 }
 
-// guarded does the work on one event under the lock. A panic costs the event.
-func (s *Sender) guarded(i *item, do func(now time.Time)) {
-	if !s.guard(func() { s.locked(do) }) {
-		s.locked(func(time.Time) {
-			delete(s.core.inFlight, i)
-			s.core.lose(i, event.LostPanic)
-		})
+// updateEntry is like withLock for work on one event. If f panics, the event is counted as lost.
+func (s *Sender) updateEntry(e *entry, f func(now time.Time)) {
+	if ok := s.runRecovering(func() { s.withLock(f) }); ok {
+		return
 	}
+	s.withLock(func(time.Time) {
+		delete(s.scheduler.inFlight, e)
+		s.scheduler.markLost(e, event.LostPanic)
+	})
 }
 
-// guard does work that must not end the agent, and reports whether it went without a panic. The log has
-// the place of a panic, not its value, which may quote an event.
-func (s *Sender) guard(do func()) (sound bool) {
+// runRecovering calls f and returns false if it panics, so that a bug in delivery does not crash the proxy. It logs
+// the stack but not the panic value, which could contain a payload.
+func (s *Sender) runRecovering(f func()) (ok bool) {
 	defer func() {
 		if recover() != nil {
-			s.log.Error("a panic, which cost an event at most", zap.Stack("stack"))
+			s.logger.Error("recovered from a panic in event delivery, at most one event was lost", zap.Stack("stack"))
 		}
 	}()
-	do()
+	f()
 	return true
 }

@@ -14,117 +14,159 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
 )
 
-// restsFor is how long a disk that failed is left alone.
-const restsFor = 5 * time.Second
+const (
+	// spoolErrorBackoff is how long the spool is not used after a disk error.
+	spoolErrorBackoff = 5 * time.Second
 
-// disk moves events between a Sender and its spool. A disk that hangs holds nobody but its own goroutine.
-type disk struct {
+	// The following divide the memory limit.
+
+	// lowMemoryDivisor makes events spill immediately when more than half of the memory is in use.
+	lowMemoryDivisor = 2
+	// segmentSizeDivisor limits a segment to 1/32 of the memory.
+	segmentSizeDivisor = 32
+	// readAheadDivisor stops loading segments when restored events hold 1/8 of the memory.
+	readAheadDivisor = 8
+)
+
+var errSpoolPanic = errors.New("panic while writing to the spool")
+
+// spooler moves events between a Sender's scheduler and its spool. It never holds the Sender's lock during disk I/O,
+// so a hanging disk blocks only the spooler's own goroutine.
+type spooler struct {
 	sender    *Sender
 	directory string
-	limit     int64
-	spool     *spool.Spool
-	restUntil time.Time
+	maxBytes  int64
+
+	// spool is nil until it has been opened successfully.
+	spool        *spool.Spool
+	backoffUntil time.Time
 }
 
-// run works until the core is closed, and then writes what still waits. A nil disk does nothing.
-func (d *disk) run(closed <-chan struct{}) {
-	if d == nil {
-		return
-	}
-	ticker := time.NewTicker(looksEvery)
+// run synchronizes periodically until stop is closed, and then once more to spill the remaining events.
+func (s *spooler) run(stop <-chan struct{}) {
+	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
+
 	for {
-		d.sender.guard(d.step)
+		s.sender.runRecovering(s.sync)
+
 		select {
 		case <-ticker.C:
-		case <-closed:
-			d.restUntil = time.Time{}
-			d.sender.guard(d.step)
+		case <-stop:
+			// This is the last chance to save events, so try even after a recent error.
+			s.backoffUntil = time.Time{}
+			s.sender.runRecovering(s.sync)
 			return
 		}
 	}
 }
 
-func (d *disk) step() {
-	if time.Now().Before(d.restUntil) {
+// sync acknowledges finished events, spills waiting events to disk, and loads spooled events into memory.
+func (s *spooler) sync() {
+	if time.Now().Before(s.backoffUntil) {
 		return
 	}
-	if d.spool == nil {
+	if s.spool == nil {
 		var err error
-		if d.spool, err = spool.Open(d.directory, d.limit); err != nil {
-			d.failed(err)
+		if s.spool, err = spool.Open(s.directory, s.maxBytes); err != nil {
+			s.handleError(err)
 			return
 		}
 	}
-	var over []*spool.Segment
-	d.sender.locked(func(time.Time) { over, d.sender.core.over = d.sender.core.over, nil })
-	for _, file := range over {
-		d.spool.Ack(file)
+
+	s.acknowledge()
+	for s.spillSegment() {
 	}
-	d.sender.locked(func(time.Time) { d.sender.core.readDisk(d.spool.Stats()) })
-	for d.write() {
-	}
-	for d.read() {
+	for s.restoreSegment() {
 	}
 }
 
-func (d *disk) failed(err error) {
-	d.restUntil = time.Now().Add(restsFor)
-	d.sender.log.Warn("the spool's disk fails: events wait in memory", zap.Error(err))
-	d.sender.locked(func(time.Time) { d.sender.core.counts.SpoolErrors++ })
+func (s *spooler) acknowledge() {
+	var acks []*spool.Segment
+	s.sender.withLock(func(time.Time) { acks = s.sender.scheduler.takePendingAcks() })
+
+	for _, segment := range acks {
+		s.spool.Ack(segment)
+	}
+	s.sender.withLock(func(time.Time) { s.sender.scheduler.updateSpoolStats(s.spool.Stats()) })
 }
 
-// write writes a file of events that are to be on the disk, and reports whether there may be more.
-func (d *disk) write() (more bool) {
-	var items []*item
-	budget := d.sender.budget
-	d.sender.locked(func(now time.Time) {
-		items = d.sender.core.spill(now, budget.Used() > budget.Limit()/2, budget.Limit()/32)
+// spillSegment writes one batch of events to the spool, and reports whether to continue with another.
+func (s *spooler) spillSegment() bool {
+	limiter := s.sender.limiter
+	var batch []*entry
+	s.sender.withLock(func(now time.Time) {
+		isMemoryLow := limiter.Used() > limiter.Limit()/lowMemoryDivisor
+		batch = s.sender.scheduler.startSpill(now, isMemoryLow, limiter.Limit()/segmentSizeDivisor)
 	})
-	if len(items) == 0 {
+	if len(batch) == 0 {
 		return false
 	}
-	records := make([]spool.Record, 0, len(items))
-	for _, i := range items {
-		records = append(records, spool.Record{Sequence: i.number, Event: i.event})
+
+	records := make([]spool.Record, 0, len(batch))
+	for _, e := range batch {
+		records = append(records, spool.Record{Sequence: e.sequence, Event: e.event})
 	}
-	err := errors.New("a panic")
-	d.sender.guard(func() { err = d.spool.Write(records) })
+	var err error
+	if ok := s.sender.runRecovering(func() { err = s.spool.Write(records) }); !ok {
+		err = errSpoolPanic
+	}
 	if err != nil {
-		d.failed(err)
+		s.handleError(err)
 	}
-	d.sender.locked(func(time.Time) { d.sender.core.written(items, err == nil, d.spool.Stats()) })
-	return err == nil
+
+	wasWritten := err == nil
+	s.sender.withLock(func(time.Time) { s.sender.scheduler.finishSpill(batch, wasWritten, s.spool.Stats()) })
+	return wasWritten
 }
 
-// read reads a file of events back if there is room for it, and reports whether there may be more.
-func (d *disk) read() (more bool) {
-	hungry := false
-	d.sender.locked(func(time.Time) { hungry = d.sender.core.hungry(d.sender.budget.Limit() / 8) })
-	if !hungry {
+// restoreSegment loads one segment if there is memory for it, and reports whether to continue with another.
+func (s *spooler) restoreSegment() bool {
+	limiter := s.sender.limiter
+	var shouldRestore bool
+	s.sender.withLock(func(time.Time) {
+		shouldRestore = s.sender.scheduler.shouldRestore(limiter.Limit() / readAheadDivisor)
+	})
+	if !shouldRestore {
 		return false
 	}
-	file, bytes := d.spool.Next()
-	if file == nil {
+
+	segment, memoryBytes := s.spool.Next()
+	if segment == nil {
 		return false
 	}
-	if bytes > d.sender.budget.Limit() {
-		// The file is damaged, or a process with more memory wrote it. It would block all older files.
-		d.spool.Drop(file)
+	if memoryBytes > limiter.Limit() {
+		// The segment is corrupt, or was written by a process with more memory. It would block all older segments.
+		s.spool.Drop(segment)
 		return true
 	}
-	held := d.sender.budget.Reserve(bytes)
-	if held == nil {
+
+	reservation := limiter.Reserve(memoryBytes)
+	if reservation == nil {
 		return false
 	}
-	defer held.Release() // They hold less, and none if they are damaged.
-	records := d.spool.Read(file)
-	d.sender.locked(func(now time.Time) {
-		d.sender.core.readDisk(d.spool.Stats())
-		for _, r := range records {
-			d.sender.core.readBack(&item{number: r.Sequence, event: r.Event, held: held.Split(r.Bytes()), since: now, file: file})
+	// memoryBytes is an upper bound. Release whatever is not split off for the records.
+	defer reservation.Release()
+
+	records := s.spool.Read(segment)
+	s.sender.withLock(func(now time.Time) {
+		s.sender.scheduler.updateSpoolStats(s.spool.Stats())
+		for _, record := range records {
+			s.sender.scheduler.restore(&entry{
+				event:       record.Event,
+				reservation: reservation.Split(record.Bytes()),
+				sequence:    record.Sequence,
+				segment:     segment,
+				enqueuedAt:  now,
+			})
 		}
-		d.sender.begin(now)
+		s.sender.dispatchLocked(now)
 	})
 	return true
+}
+
+func (s *spooler) handleError(err error) {
+	s.backoffUntil = time.Now().Add(spoolErrorBackoff)
+	s.sender.logger.Warn("failed to write to the spool, keeping events in memory", zap.Error(err))
+	s.sender.withLock(func(time.Time) { s.sender.scheduler.stats.SpoolErrors++ })
 }

@@ -1,0 +1,239 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/cloudevents/sdk-go/v2/protocol"
+	"github.com/valyala/fasthttp"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/egress"
+)
+
+const (
+	defaultTimeout       = 30 * time.Second
+	defaultMaxRetryAfter = 20 * time.Second
+
+	// maxConnections exceeds maxConcurrency because stalled attempts keep their connections.
+	maxConnections = 2 * maxConcurrency
+	// maxConnectionAge limits the reuse of a connection, so that new replicas of a Broker also receive traffic.
+	maxConnectionAge = 5 * time.Minute
+
+	// maxResponseHeaderBytes is the size of the read buffer, which has to hold all response headers.
+	maxResponseHeaderBytes = 8 << 10
+	maxResponseBodyBytes   = 64 << 10
+	// maxErrorDataBytes is how much of a response body a dead letter carries. It is 1 KiB after base64 encoding.
+	maxErrorDataBytes = 768
+	// maxResponsesPerRequest limits the 1xx responses and the final response to one request.
+	maxResponsesPerRequest = 16
+)
+
+var (
+	// errStaleConnection means that a pooled connection cannot be reused. Nothing has been written to it.
+	errStaleConnection = errors.New("stale connection")
+
+	errTooManyInformational = errors.New("too many 1xx responses from the sink")
+	errMalformedResponse    = errors.New("malformed or truncated HTTP response from the sink")
+)
+
+// httpClient posts events to one URL over HTTP/1.1. It does not follow redirects.
+//
+// It replaces the SDK's HTTP protocol, which is built on net/http's client and needs more CPU per event.
+type httpClient struct {
+	// pool is used only to manage connections. Its Do method mistakes a 1xx response for the final one, and an
+	// unsolicited response for the response to the next event.
+	pool fasthttp.HostClient
+	// requestPrefix is the request line and the headers that all requests have.
+	requestPrefix string
+	// tokenSource is nil if requests are not authenticated.
+	tokenSource   *tokenSource
+	timeout       time.Duration
+	maxRetryAfter time.Duration
+}
+
+func newHTTPClient(sinkURL *url.URL, destination agentconfig.Destination, config Config, tokenFile string) *httpClient {
+	timeout := cmp.Or(config.Delivery.Timeout, defaultTimeout)
+	useTLS := sinkURL.Scheme == "https"
+
+	c := &httpClient{
+		pool: fasthttp.HostClient{
+			Addr: fasthttp.AddMissingPort(sinkURL.Host, useTLS),
+			Dial: func(address string) (net.Conn, error) {
+				return egress.Dial(context.Background(), "tcp", address)
+			},
+			IsTLS:              useTLS,
+			MaxConns:           min(cmp.Or(config.MaxConnsPerSink, maxConnections), maxConnections),
+			MaxConnWaitTimeout: timeout,
+			// The pool uses WriteTimeout for the TLS handshake.
+			WriteTimeout:   timeout,
+			ReadBufferSize: maxResponseHeaderBytes,
+		},
+		requestPrefix: "POST " + sinkURL.RequestURI() + " HTTP/1.1\r\n" +
+			"Host: " + sinkURL.Host + "\r\n" +
+			"User-Agent: sidenote-agent\r\n",
+		timeout:       timeout,
+		maxRetryAfter: defaultMaxRetryAfter,
+	}
+
+	if config.Delivery.RetryAfterMax != nil {
+		c.maxRetryAfter = *config.Delivery.RetryAfterMax
+	}
+	if destination.Audience != "" && isSafeForToken(sinkURL) {
+		c.tokenSource = &tokenSource{path: tokenFile, audience: destination.Audience}
+	}
+	if useTLS {
+		c.pool.TLSConfig = &tls.Config{
+			MinVersion:         tls.VersionTLS12,
+			RootCAs:            newCertPool(destination.CACerts),
+			InsecureSkipVerify: destination.SkipVerify,
+		}
+	}
+	return c
+}
+
+// newCertPool returns the system's root CAs together with the given PEM-encoded certificates.
+func newCertPool(extraCerts string) *x509.CertPool {
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	pool.AppendCertsFromPEM([]byte(extraCerts))
+	return pool
+}
+
+// post sends one event. The attempt is bounded by the client's timeout: canceling ctx does not abort it.
+func (c *httpClient) post(ctx context.Context, e *event.Event) protocol.Result {
+	startTime := time.Now()
+
+	buffer := memory.GetBuffer(event.SmallMessageBytes)
+	defer memory.PutBuffer(buffer)
+	request, err := event.EncodeHTTP(ctx, c.appendRequestPrefix(buffer, startTime), e)
+	if err != nil {
+		return err
+	}
+
+	response := fasthttp.AcquireResponse()
+	defer fasthttp.ReleaseResponse(response)
+	err = c.roundTrip(startTime, request, response)
+	if errors.Is(err, io.EOF) {
+		// EOF without a response usually means that the server closed an idle connection as the request was sent.
+		err = c.roundTrip(startTime, request, response)
+	}
+	// The status of a response is valid even if its body is too large.
+	if err != nil && !errors.Is(err, fasthttp.ErrBodyTooLarge) {
+		return err
+	}
+
+	result := &sendResult{status: response.StatusCode()}
+	if result.outcome() != outcomeDelivered {
+		retryAfter := string(response.Header.Peek("Retry-After"))
+		result.retryAfter = parseRetryAfter(result.status, retryAfter, time.Now(), c.maxRetryAfter)
+
+		body := response.Body()
+		result.body = bytes.Clone(body[:min(len(body), maxErrorDataBytes)])
+	}
+	return result
+}
+
+// appendRequestPrefix appends the request line and the headers that do not depend on the event.
+func (c *httpClient) appendRequestPrefix(buffer []byte, now time.Time) []byte {
+	buffer = append(buffer, c.requestPrefix...)
+	if c.tokenSource == nil {
+		return buffer
+	}
+	if token, ok := c.tokenSource.token(now); ok {
+		buffer = append(buffer, "Authorization: Bearer "+token+"\r\n"...)
+	}
+	return buffer
+}
+
+// roundTrip sends a request and reads its response, skipping stale connections. The timeout counts from startTime.
+func (c *httpClient) roundTrip(startTime time.Time, request *event.HTTPMessage, response *fasthttp.Response) error {
+	for {
+		err := c.tryRoundTrip(startTime, request, response)
+		if !errors.Is(err, errStaleConnection) {
+			return err
+		}
+	}
+}
+
+// tryRoundTrip is like roundTrip, but uses only one connection.
+func (c *httpClient) tryRoundTrip(startTime time.Time, request *event.HTTPMessage, response *fasthttp.Response) error {
+	pooledConn, err := c.pool.AcquireConn(c.timeout, false)
+	if err != nil {
+		return err
+	}
+	conn := pooledConn.Conn()
+	reader := c.pool.AcquireReader(conn)
+	defer c.pool.ReleaseReader(reader)
+
+	deadline := startTime.Add(c.timeout)
+	err = conn.SetDeadline(deadline)
+	if err == nil {
+		switch {
+		case pooledConn.LastUseTime().IsZero():
+			// On a new connection, the server may send first: TLS 1.3 has session tickets.
+			err = request.Write(conn)
+		case startTime.Sub(pooledConn.CreatedTime()) > maxConnectionAge:
+			err = errStaleConnection
+		default:
+			err = writeIfIdle(conn, deadline, request)
+		}
+	}
+	if err == nil {
+		err = readFinalResponse(reader, response)
+	}
+
+	// Bytes after the response would be mistaken for the response to the next event.
+	isReusable := err == nil && !response.ConnectionClose() && reader.Buffered() == 0
+	if isReusable {
+		c.pool.ReleaseConn(pooledConn)
+	} else {
+		c.pool.CloseConn(pooledConn)
+	}
+	return err
+}
+
+// readFinalResponse reads the first response whose status is not 1xx.
+func readFinalResponse(reader *bufio.Reader, response *fasthttp.Response) error {
+	for range maxResponsesPerRequest {
+		if err := response.ReadLimitBody(reader, maxResponseBodyBytes); err != nil {
+			return redactReadError(err)
+		}
+		if response.StatusCode() >= http.StatusOK {
+			return nil
+		}
+	}
+	return errTooManyInformational
+}
+
+// redactReadError makes an error from fasthttp safe to log. Such errors quote the response, which may echo a payload.
+func redactReadError(err error) error {
+	for _, sentinel := range []error{io.EOF, fasthttp.ErrBodyTooLarge, fasthttp.ErrTimeout} {
+		if errors.Is(err, sentinel) {
+			return sentinel
+		}
+	}
+	if netErr, ok := errors.AsType[*net.OpError](err); ok {
+		return netErr
+	}
+	return errMalformedResponse
+}

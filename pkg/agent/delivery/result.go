@@ -1,0 +1,86 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cloudevents/sdk-go/v2/protocol"
+)
+
+// statusNoResponse is the status of an attempt that received no HTTP response.
+const statusNoResponse = 0
+
+// sendResult is the result of one delivery attempt. A pointer to it is a protocol.Result.
+type sendResult struct {
+	// status is the HTTP status code, or statusNoResponse.
+	status int
+	// retryAfter is the delay that the destination requested with Retry-After, or 0.
+	retryAfter time.Duration
+	// body is the start of the response body, if the status is not 2xx.
+	body     []byte
+	panicked bool
+}
+
+// outcome classifies a sendResult.
+type outcome int
+
+const (
+	outcomeDelivered outcome = iota
+	outcomeRetryable
+	outcomePermanentFailure
+)
+
+// outcome follows the Knative Eventing data plane contract (knative/specs, eventing/data-plane.md).
+func (r *sendResult) outcome() outcome {
+	switch r.status {
+	case http.StatusNotFound, http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
+		return outcomeRetryable
+	}
+
+	switch {
+	case r.status >= 200 && r.status <= 299:
+		return outcomeDelivered
+	case r.status < 100, r.status >= 500:
+		return outcomeRetryable
+	default:
+		return outcomePermanentFailure
+	}
+}
+
+// Error implements protocol.Result.
+func (r *sendResult) Error() string {
+	return "HTTP status " + strconv.Itoa(r.status)
+}
+
+// Unwrap makes protocol.IsACK and protocol.IsNACK work on a sendResult.
+func (r *sendResult) Unwrap() error {
+	if r.outcome() == outcomeDelivered {
+		return protocol.ResultACK
+	}
+	return protocol.ResultNACK
+}
+
+// parseRetryAfter parses a Retry-After header (RFC 9110, section 10.2.3) into a delay of at most maxDelay. It returns
+// 0 if the value is invalid, or if the status is neither 429 nor 503.
+func parseRetryAfter(status int, value string, now time.Time, maxDelay time.Duration) time.Duration {
+	if status != http.StatusTooManyRequests && status != http.StatusServiceUnavailable {
+		return 0
+	}
+
+	var delay time.Duration
+	if seconds, err := strconv.ParseUint(strings.TrimSpace(value), 10, 64); err == nil {
+		// Clamp before multiplying, to prevent an overflow.
+		maxSeconds := uint64(maxDelay/time.Second) + 1
+		delay = time.Duration(min(seconds, maxSeconds)) * time.Second
+	} else if date, err := http.ParseTime(value); err == nil {
+		delay = date.Sub(now)
+	}
+	return min(max(delay, 0), maxDelay)
+}

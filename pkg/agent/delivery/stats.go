@@ -1,0 +1,40 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+// Stats is a consistent snapshot of a Sender's counters. It always satisfies
+//
+//	Numbered + Recovered = Sent + DeadLettered + sum(Lost) + Pending
+type Stats struct {
+	// Numbered counts the events that were assigned a sequence number, so it is also the highest agentsequence.
+	Numbered uint64 `json:"numbered"`
+	// Recovered counts the events that an earlier process left in the spool.
+	Recovered uint64 `json:"recovered"`
+	// Sent counts the events that the sink accepted.
+	Sent uint64 `json:"sent"`
+	// DeadLettered counts the events that the dead letter sink accepted.
+	DeadLettered uint64 `json:"deadLettered"`
+	// Lost counts lost events by event.Lost* reason. Each leaves a gap in agentsequence.
+	Lost map[string]uint64 `json:"lost"`
+	// Pending is the number of events that are queued, spooled or in flight.
+	Pending uint64 `json:"pending"`
+	// Spooled is the number of pending events that are on disk, and would survive a restart.
+	Spooled uint64 `json:"spooled"`
+
+	// Filtered counts filtered events by event.Filtered* reason. They have no sequence number.
+	Filtered map[string]uint64 `json:"filtered"`
+	// Retried counts the delivery attempts that were not an event's first.
+	Retried uint64 `json:"retried"`
+	// FailingSeconds is the time since the sink's circuit breaker tripped, or 0 if the sink is healthy.
+	FailingSeconds float64 `json:"failingSeconds"`
+
+	// SpoolBytes is the spool's disk usage.
+	SpoolBytes int64 `json:"spoolBytes"`
+	// SpoolLimit is the spool's size limit in bytes, or 0 without a spool.
+	SpoolLimit int64 `json:"spoolLimit"`
+	// SpoolErrors counts failures to open or write to the spool.
+	SpoolErrors uint64 `json:"spoolErrors"`
+}
