@@ -118,12 +118,12 @@ func TestBearerToken(t *testing.T) {
 	}
 
 	tests := []struct {
-		name       string
-		newServer  serverFactory
-		audience   string
-		wantHeader string
+		name      string
+		newServer serverFactory
+		audience  string
+		want      string
 	}{
-		{name: "matching audience", newServer: httptest.NewTLSServer, audience: "the-broker", wantHeader: "Bearer " + token},
+		{name: "same audience", newServer: httptest.NewTLSServer, audience: "the-broker", want: "Bearer " + token},
 		{name: "different audience", newServer: httptest.NewTLSServer, audience: "a-broker"},
 		{name: "no audience", newServer: httptest.NewTLSServer},
 		{name: "plain HTTP outside the cluster", newServer: httptest.NewServer, audience: "the-broker"},
@@ -140,8 +140,8 @@ func TestBearerToken(t *testing.T) {
 			sender.enqueue("a")
 			sender.waitUntilDrained()
 
-			if got := sink.singleEvent(t).header.Get("Authorization"); got != test.wantHeader {
-				t.Errorf("got Authorization %q, want %q", got, test.wantHeader)
+			if got := sink.singleEvent(t).header.Get("Authorization"); got != test.want {
+				t.Errorf("got Authorization %q, want %q", got, test.want)
 			}
 		})
 	}
@@ -317,12 +317,12 @@ func TestResponsesAreMatchedToTheirEvents(t *testing.T) {
 	)
 	// In each format, %s is the status line.
 	responseFormats := map[string]string{
-		"early hints":                 earlyHints + finalResponse,
-		"several 1xx responses":       other1xx + earlyHints + earlyHints + finalResponse,
-		"extra response":              finalResponse + acceptedResponse,
-		"data after Content-Length":   "%s\r\nContent-Length: 2\r\n\r\nno" + acceptedResponse,
-		"data after chunked body":     "%s\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nno\r\n0\r\n\r\n" + acceptedResponse,
-		"body despite 204 No Content": "%s\r\nContent-Length: 44\r\n\r\n" + acceptedResponse,
+		"early hints":               earlyHints + finalResponse,
+		"several 1xx responses":     other1xx + earlyHints + earlyHints + finalResponse,
+		"extra response":            finalResponse + acceptedResponse,
+		"data after Content-Length": "%s\r\nContent-Length: 2\r\n\r\nno" + acceptedResponse,
+		"data after chunks":         "%s\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nno\r\n0\r\n\r\n" + acceptedResponse,
+		"body despite 204":          "%s\r\nContent-Length: 44\r\n\r\n" + acceptedResponse,
 	}
 	for name, responseFormat := range responseFormats {
 		t.Run(name, func(t *testing.T) {

@@ -154,6 +154,7 @@ func encodeJSONLine(t *testing.T, e *event.Event) []byte {
 }
 
 func TestEncodeRoundTrip(t *testing.T) {
+	longValue := strings.Repeat("x", 8000)
 	largeJSON := `["` + strings.Repeat("<x> ", 30_000) + `"]`
 
 	tests := []struct {
@@ -173,7 +174,7 @@ func TestEncodeRoundTrip(t *testing.T) {
 		{name: "quotes", team: `a"b\c`, contentType: jsonType, data: `{"a": 1}`, wantMode: structuredMode},
 		{name: "space", team: "a b", contentType: jsonType, data: "not JSON", wantMode: structuredMode},
 		{name: "percent sign", team: "50%", wantMode: structuredMode},
-		{name: "long value", team: strings.Repeat("x", 8000), contentType: jsonType, data: `{}`, wantMode: structuredMode},
+		{name: "long value", team: longValue, contentType: jsonType, data: `{}`, wantMode: structuredMode},
 		{name: "structured text", team: "é", contentType: "text/plain", data: "text", wantMode: structuredMode},
 		{name: "structured bytes", team: "é", contentType: binaryType, data: "\x00\xff\x01", wantMode: structuredMode},
 		{name: "invalid UTF-8 in JSON", team: "é", contentType: jsonType, data: "\"\xff\"", wantMode: structuredMode},
@@ -310,7 +311,8 @@ func TestInvalidAttributeValues(t *testing.T) {
 		t.Errorf("sidenote profile: got revision %q, want %q", got, want)
 	}
 
-	kserveEvent := newEvent(map[string]string{"revision": value, "type": "org.kubeflow.serving.inference.request"}, "", "")
+	const kserveType = "org.kubeflow.serving.inference.request"
+	kserveEvent := newEvent(map[string]string{"revision": value, "type": kserveType}, "", "")
 	if got, want := transmit(t, kserveEvent).attribute(t, "revision"), "a%FF%FE%0D%0Ab"; got != want {
 		t.Errorf("kserve profile: got revision %q, want %q", got, want)
 	}

@@ -22,7 +22,8 @@ func TestGetBufferLengthAndCapacity(t *testing.T) {
 		memory.PutBuffer(make([]byte, size))
 		buffer := memory.GetBuffer(size)
 		if len(buffer) != 0 || int64(cap(buffer)) != capacity {
-			t.Fatalf("GetBuffer(%d): got length %d and capacity %d, want 0 and %d", size, len(buffer), cap(buffer), capacity)
+			t.Fatalf("GetBuffer(%d): got length %d and capacity %d, want 0 and %d",
+				size, len(buffer), cap(buffer), capacity)
 		}
 		memory.PutBuffer(buffer[:size])
 	}
