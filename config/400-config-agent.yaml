@@ -11,7 +11,7 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/version: devel
   annotations:
-    knative.dev/example-checksum: "66d53444"
+    knative.dev/example-checksum: "8dc5e10d"
 data:
   # The container image of the agent sidecar.
   image: ko://github.com/sidenote-dev/sidenote/cmd/agent
@@ -37,8 +37,7 @@ data:
 
     # queue-proxy-image is a build of Knative's queue-proxy that embeds the agent.
     # If queue-sidecar-image in Knative Serving's config-deployment ConfigMap is
-    # from the same image repository, the agent runs in queue-proxy instead of its
-    # own container.
+    # from the same image repository, most models need no separate agent container.
     queue-proxy-image: registry.example.com/sidenote/queue-proxy:v0.1.0
 
     # cpu-request, cpu-limit, memory-request and memory-limit set the resources of

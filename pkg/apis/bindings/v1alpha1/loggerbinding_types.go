@@ -17,8 +17,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// LoggerBinding enables payload logging for existing Knative Services in its namespace, whether they are managed by a
-// user, a GitOps tool or KServe. It injects a sidecar, the agent, which sends each request and response to a sink as a
+// LoggerBinding enables payload logging for Knative Services in its namespace, whether they are managed by a user, a
+// GitOps tool or KServe. It injects a sidecar, the agent, which sends each request and response to a sink as a
 // CloudEvent.
 //
 // +genclient
@@ -81,9 +81,9 @@ type Binding struct {
 	// are read from its template, where KServe copies the annotations of its InferenceService. Required.
 	Logger *v1beta1.LoggerSpec `json:"logger"`
 	// Rollout controls when the agent is injected into existing Knative Services. OnNextChange waits for the next
-	// change to the template, which creates a Revision anyway. Now creates a new Revision for each Knative Service in
-	// status.newRevisions, a few at a time, and waits for them to become ready. Switching back to OnNextChange pauses
-	// the rollout. Defaults to OnNextChange.
+	// change to the template, which creates a Revision anyway. Now creates new Revisions, a few at a time, and waits
+	// for them to become ready; status.newRevisions previews which Knative Services are affected. Switching back to
+	// OnNextChange pauses the rollout. Defaults to OnNextChange.
 	// +optional
 	Rollout Rollout `json:"rollout,omitempty"`
 }
