@@ -2,57 +2,76 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Runs the long forms of the tests for about the time that is given, in rounds:
-# every round kills agents with a spool, fuzzes each target, and runs every
-# scenario of the battery, with other random choices each time. The first round
-# ends with a measurement of the overhead.
-# The first failure ends it all.
+# Repeats the randomized tests for roughly the given duration, and stops at the
+# first failure.
 #
 #   ./hack/soak.sh 1h
 #
-# A step that has begun is not cut off, so it may end some minutes later. Under
-# ten minutes there is only the spool: make test has the rest in its short form.
-# It leaves out the search for new inputs, because a find there would stop a
-# change that has nothing to do with it.
+# Each iteration runs the spool's fault tests, every fuzz target, and then all
+# fault tests, with a new random seed each time. A running step is never
+# interrupted, so the script can overrun by several minutes.
+#
+# With a duration under ten minutes it runs only the spool's fault tests, once.
+# make test and make faults cover the rest in short form. Such a run does not
+# fuzz, because a new failing input would block an unrelated change.
 
 set -o errexit -o nounset -o pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+readonly MIN_FULL_SOAK_SECONDS=600
+
 case "${1:-}" in
-*[0-9]h) seconds=$((${1%h} * 3600)) ;;
-*[0-9]m) seconds=$((${1%m} * 60)) ;;
-*[0-9]s) seconds=${1%s} ;;
+*[0-9]h) total_seconds=$((${1%h} * 3600)) ;;
+*[0-9]m) total_seconds=$((${1%m} * 60)) ;;
+*[0-9]s) total_seconds=${1%s} ;;
 *)
-  echo 'soak: say for how long, as 90m or 1h' >&2
+  echo 'usage: hack/soak.sh DURATION, for example 90m or 1h' >&2
   exit 2
   ;;
 esac
 
-# A round of the spool takes some twenty seconds, and all of them a sixth of the time.
-rounds=$((seconds / 120 < 20 ? seconds / 120 + 1 : 20))
-# One round is to fit into a quarter of the time, and be no longer than needed.
-fuzz=$((seconds / 360 < 60 ? (seconds / 360 > 2 ? seconds / 360 : 2) : 60))
+# Prints a value limited to the range from min to max.
+clamp() {
+  local value="$1" min="$2" max="$3"
+  echo $((value < min ? min : (value > max ? max : value)))
+}
+
+has_time_left() {
+  ((SECONDS < total_seconds))
+}
+
+log_step() {
+  printf '== soak: %dm of %dm, iteration %d: %s\n' $((SECONDS / 60)) $((total_seconds / 60)) "${iteration}" "$1"
+}
+
+run_fault_tests() {
+  (cd test/faults && go test -tags=faults -count=1 -timeout=2h "$@")
+}
+
+# A round of the spool tests takes about 20 s, so this step uses about a sixth of the time.
+spool_rounds=$(clamp $((total_seconds / 120 + 1)) 1 20)
+# Time per fuzz target, chosen so that an iteration fits into about a quarter of the time.
+fuzz_seconds=$(clamp $((total_seconds / 360)) 2 60)
 
 SECONDS=0
-left() { ((SECONDS < seconds)); }
-step() { printf '== soak: %dm of %dm, round %d: %s\n' $((SECONDS / 60)) $((seconds / 60)) "${round}" "$1"; }
-
-round=1
-while left; do
-  step 'the spool, killed again and again'
-  (cd test/faults && go test -tags=faults -count=1 -timeout=2h -run='Kills|Disks|Damaged|Newest' -faults.rounds="${rounds}")
-  if ((seconds < 600)); then
+iteration=1
+while has_time_left; do
+  log_step 'spool fault tests'
+  run_fault_tests -run='^TestSpool' -faults.rounds="${spool_rounds}"
+  if ((total_seconds < MIN_FULL_SOAK_SECONDS)); then
     break
   fi
-  if left; then
-    step "every fuzz target for ${fuzz} s"
-    ./hack/fuzz.sh "${fuzz}s"
+
+  if has_time_left; then
+    log_step "fuzzing each target for ${fuzz_seconds}s"
+    ./hack/fuzz.sh "${fuzz_seconds}s"
   fi
-  if left; then
-    step 'the battery'
-    (cd test/faults && go test -tags=faults -count=1 -timeout=2h -faults.rounds=2)
+
+  if has_time_left; then
+    log_step 'all fault tests'
+    run_fault_tests -faults.rounds=2
   fi
-  round=$((round + 1))
+  iteration=$((iteration + 1))
 done
-printf '== soak: done after %dm\n' $((SECONDS / 60))
+printf '== soak: finished after %dm\n' $((SECONDS / 60))

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package faults
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -19,115 +20,171 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// memoryGroup is a memory cgroup of one agent's own, as a container has one.
-type memoryGroup struct {
-	t    *testing.T
-	path string
-	// peakFile and eventsFile are named otherwise by each version of cgroups.
-	peakFile, eventsFile string
+const cgroupRoot = "/sys/fs/cgroup"
+
+// cgroupFiles names the memory controller's files, which differ between cgroup v1 and v2. See cgroups(7).
+type cgroupFiles struct {
+	memoryLimit string
+	swapLimit   string
+	// swapLimitIncludesMemory is true if swapLimit applies to the sum of memory and swap.
+	swapLimitIncludesMemory bool
+	peakUsage               string
+	oomEvents               string
 }
 
-var memoryGroups atomic.Int64
+var (
+	cgroupV1Files = cgroupFiles{
+		memoryLimit:             "memory.limit_in_bytes",
+		swapLimit:               "memory.memsw.limit_in_bytes",
+		swapLimitIncludesMemory: true,
+		peakUsage:               "memory.max_usage_in_bytes",
+		oomEvents:               "memory.oom_control",
+	}
+	cgroupV2Files = cgroupFiles{
+		memoryLimit: "memory.max",
+		swapLimit:   "memory.swap.max",
+		peakUsage:   "memory.peak",
+		oomEvents:   "memory.events",
+	}
+)
 
-// newMemoryGroup returns a group with a limit in bytes and without swap. Where
-// there can be none, the test is skipped and says why.
-func newMemoryGroup(t *testing.T, limit int64) *memoryGroup {
+// cgroupCount makes cgroup names unique within the test process.
+var cgroupCount atomic.Int64
+
+// memoryCgroup limits the memory of one agent, as a container runtime does.
+type memoryCgroup struct {
+	t     *testing.T
+	path  string
+	files cgroupFiles
+}
+
+// newMemoryCgroup creates a cgroup with a memory limit and no swap. It skips the test if that is not possible.
+func newMemoryCgroup(t *testing.T, limitBytes int64) *memoryCgroup {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("a memory cgroup needs root")
+		t.Skip("creating a memory cgroup requires root")
 	}
-	parent, version, err := memoryParent()
+	parent, files, err := findParentCgroup()
 	if err != nil {
-		t.Skip("no memory cgroup can be made here:", err)
+		t.Skip("cannot create a memory cgroup:", err)
 	}
-	g := &memoryGroup{t: t, path: filepath.Join(parent, fmt.Sprintf("sidenote-faults-%d-%d", os.Getpid(), memoryGroups.Add(1)))}
-	if err := os.Mkdir(g.path, 0o755); err != nil {
-		t.Skip("no memory cgroup can be made here:", err)
+
+	name := fmt.Sprintf("sidenote-faults-%d-%d", os.Getpid(), cgroupCount.Add(1))
+	c := &memoryCgroup{t: t, path: filepath.Join(parent, name), files: files}
+	if err := os.Mkdir(c.path, 0o755); err != nil {
+		t.Skip("cannot create a memory cgroup:", err)
 	}
 	t.Cleanup(func() {
-		agenttest.Eventually(t, "the memory cgroup is empty", func() bool { return os.Remove(g.path) == nil })
+		// Removal fails as long as the cgroup contains a process.
+		agenttest.Eventually(t, "the memory cgroup is removed", func() bool { return os.Remove(c.path) == nil })
 	})
-	text := strconv.FormatInt(limit, 10)
-	settings := []struct{ name, value string }{{"memory.limit_in_bytes", text}, {"memory.memsw.limit_in_bytes", text}}
-	g.peakFile, g.eventsFile = "memory.max_usage_in_bytes", "memory.oom_control"
-	if version == 2 {
-		settings = []struct{ name, value string }{{"memory.max", text}, {"memory.swap.max", "0"}}
-		g.peakFile, g.eventsFile = "memory.peak", "memory.events"
+
+	if err := c.setLimit(limitBytes); err != nil {
+		t.Skip("cannot set the cgroup's memory limit:", err)
 	}
-	if err := os.WriteFile(filepath.Join(g.path, settings[0].name), []byte(settings[0].value), 0o600); err != nil {
-		t.Skip("the memory cgroup takes no limit:", err)
+	if _, err := os.Stat(filepath.Join(c.path, files.peakUsage)); err != nil {
+		t.Skip("the kernel does not report a cgroup's peak memory usage:", err)
 	}
-	// A kernel may count no swap; then there is none to keep from.
-	_ = os.WriteFile(filepath.Join(g.path, settings[1].name), []byte(settings[1].value), 0o600)
-	if _, err := os.Stat(filepath.Join(g.path, g.peakFile)); err != nil {
-		t.Skip("the kernel tells no peak of a memory cgroup:", err)
-	}
-	return g
+	return c
 }
 
-// memoryParent finds where this process may make memory cgroups: beside its
-// own under version 1, under version 2 (cgroups(7)) at the top, for only there
-// may processes and groups be in one group.
-func memoryParent() (path string, version int, err error) {
-	controllers, err := os.ReadFile("/sys/fs/cgroup/cgroup.controllers")
-	if err == nil {
-		if !strings.Contains(string(controllers), "memory") {
-			return "", 0, fmt.Errorf("cgroups here have the controllers %s", strings.TrimSpace(string(controllers)))
-		}
-		if err := os.WriteFile("/sys/fs/cgroup/cgroup.subtree_control", []byte("+memory"), 0o600); err != nil {
-			return "", 0, fmt.Errorf("giving the memory controller on: %w", err)
-		}
-		return "/sys/fs/cgroup", 2, nil
-	}
-	own, err := os.ReadFile("/proc/self/cgroup")
+// findParentCgroup returns the directory in which to create memory cgroups. With cgroup v2 that is the root, the only
+// cgroup that may contain both processes and children with controllers. With v1 it is the test process's own cgroup.
+func findParentCgroup() (string, cgroupFiles, error) {
+	controllers, err := os.ReadFile(filepath.Join(cgroupRoot, "cgroup.controllers"))
 	if err != nil {
-		return "", 0, fmt.Errorf("reading this process's cgroups: %w", err)
+		// Only cgroup v2 has this file.
+		path, err := findOwnV1Cgroup()
+		return path, cgroupV1Files, err
 	}
-	for line := range strings.Lines(string(own)) {
+
+	if !strings.Contains(string(controllers), "memory") {
+		return "", cgroupFiles{}, fmt.Errorf("no memory controller in %q", strings.TrimSpace(string(controllers)))
+	}
+	if err := os.WriteFile(filepath.Join(cgroupRoot, "cgroup.subtree_control"), []byte("+memory"), 0o600); err != nil {
+		return "", cgroupFiles{}, fmt.Errorf("enable the memory controller for child cgroups: %w", err)
+	}
+	return cgroupRoot, cgroupV2Files, nil
+}
+
+// findOwnV1Cgroup returns the directory of the test process's v1 memory cgroup, or else the root of that hierarchy.
+func findOwnV1Cgroup() (string, error) {
+	memberships, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return "", fmt.Errorf("read cgroup membership: %w", err)
+	}
+
+	memoryRoot := filepath.Join(cgroupRoot, "memory")
+	for line := range strings.Lines(string(memberships)) {
+		// Each line is hierarchy-ID:controller-list:cgroup-path.
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(fields) == 3 && fields[1] == "memory" {
-			for _, path := range []string{filepath.Join("/sys/fs/cgroup/memory", fields[2]), "/sys/fs/cgroup/memory"} {
-				if _, err := os.Stat(filepath.Join(path, "cgroup.procs")); err == nil {
-					return path, 1, nil
-				}
+		if len(fields) != 3 || fields[1] != "memory" {
+			continue
+		}
+		for _, path := range []string{filepath.Join(memoryRoot, fields[2]), memoryRoot} {
+			if _, err := os.Stat(filepath.Join(path, "cgroup.procs")); err == nil {
+				return path, nil
 			}
 		}
 	}
-	return "", 0, fmt.Errorf("no memory cgroup is mounted")
+	return "", errors.New("no memory cgroup is mounted")
 }
 
-// enter is what a command is put behind to run in the group.
-func (g *memoryGroup) enter() []string {
-	return []string{"/bin/sh", "-c", `echo $$ > "$0" && exec "$@"`, filepath.Join(g.path, "cgroup.procs")}
-}
-
-// peak is the most that the group ever held, in bytes.
-func (g *memoryGroup) peak() int64 {
-	g.t.Helper()
-	peak, err := strconv.ParseInt(strings.TrimSpace(g.read(g.peakFile)), 10, 64)
-	if err != nil {
-		g.t.Fatal("reading the memory cgroup's peak:", err)
+func (c *memoryCgroup) setLimit(limitBytes int64) error {
+	if err := c.writeInt(c.files.memoryLimit, limitBytes); err != nil {
+		return err
 	}
-	return peak
+
+	var swapLimit int64
+	if c.files.swapLimitIncludesMemory {
+		swapLimit = limitBytes
+	}
+	// The file does not exist on a kernel without swap accounting.
+	_ = c.writeInt(c.files.swapLimit, swapLimit)
+	return nil
 }
 
-// kills is how often a process of the group was killed for want of memory.
-func (g *memoryGroup) kills() string {
-	g.t.Helper()
-	for line := range strings.Lines(g.read(g.eventsFile)) {
+// withCgroup runs the agent in the cgroup.
+func withCgroup(c *memoryCgroup) option {
+	return withCommandPrefix("/bin/sh", "-c", `echo $$ > "$0" && exec "$@"`, filepath.Join(c.path, "cgroup.procs"))
+}
+
+// peakBytes returns the highest memory usage of the cgroup so far.
+func (c *memoryCgroup) peakBytes() int64 {
+	c.t.Helper()
+	return c.parseInt(c.readFile(c.files.peakUsage))
+}
+
+// oomKills returns the number of processes in the cgroup that the OOM killer has killed.
+func (c *memoryCgroup) oomKills() int64 {
+	c.t.Helper()
+	for line := range strings.Lines(c.readFile(c.files.oomEvents)) {
 		if count, ok := strings.CutPrefix(line, "oom_kill "); ok {
-			return strings.TrimSpace(count)
+			return c.parseInt(count)
 		}
 	}
-	g.t.Fatal("the memory cgroup doesn't count kills")
-	return ""
+	c.t.Fatalf("%s has no oom_kill counter", c.files.oomEvents)
+	return 0
 }
 
-func (g *memoryGroup) read(name string) string {
-	g.t.Helper()
-	content, err := os.ReadFile(filepath.Join(g.path, name))
+func (c *memoryCgroup) writeInt(name string, value int64) error {
+	return os.WriteFile(filepath.Join(c.path, name), []byte(strconv.FormatInt(value, 10)), 0o600)
+}
+
+func (c *memoryCgroup) readFile(name string) string {
+	c.t.Helper()
+	content, err := os.ReadFile(filepath.Join(c.path, name))
 	if err != nil {
-		g.t.Fatal("reading the memory cgroup:", err)
+		c.t.Fatal("failed to read cgroup file:", err)
 	}
 	return string(content)
+}
+
+func (c *memoryCgroup) parseInt(s string) int64 {
+	c.t.Helper()
+	value, err := strconv.ParseInt(strings.TrimSpace(s), 10, 64)
+	if err != nil {
+		c.t.Fatal("failed to parse cgroup value:", err)
+	}
+	return value
 }

@@ -21,236 +21,303 @@ import (
 	"time"
 )
 
-// exchangeTimeout bounds one exchange: a client that waits for a sink is a
-// failure, not a hang.
-const exchangeTimeout = 2 * time.Minute
+const (
+	predictPath = "/v1/models/m:predict"
 
-// sent is an exchange as its client saw it.
-type sent struct {
-	// whole says that the client sent all and got all: a 200 and every byte.
-	whole  bool
-	err    string
-	status int
-	header http.Header
-	sum    string
-}
+	// exchangeTimeout makes a request that blocks on the sink fail the test instead of hanging it.
+	exchangeTimeout = 2 * time.Minute
 
-// book is what somebody saw of each exchange.
-type book[T any] struct {
-	mu      sync.Mutex
-	entries map[string]T
-}
+	// backgroundInterval is the delay between a background client's requests. It keeps the backlog of an outage within
+	// the agent's memory limit.
+	backgroundInterval = 10 * time.Millisecond
+)
 
-func (b *book[T]) set(id string, entry T) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.entries == nil {
-		b.entries = make(map[string]T)
-	}
-	b.entries[id] = entry
-}
-
-func (b *book[T]) copy() map[string]T {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return maps.Clone(b.entries)
-}
-
-// clients are the load generator, and keep a ledger.
-type clients struct {
-	book[sent]
-
-	url    string
-	run    string
-	number atomic.Uint64
-	http1  *http.Transport
-	http2  *http.Transport
-}
-
-func newClients(t *testing.T, url, run string) *clients {
-	c := &clients{url: url, run: run, http1: transport(false), http2: transport(true)}
-	t.Cleanup(c.hangUp)
-	return c
-}
-
-func transport(http2 bool) *http.Transport {
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(!http2)
-	protocols.SetUnencryptedHTTP2(http2)
-	return &http.Transport{Protocols: protocols, DisableCompression: true, MaxIdleConnsPerHost: 64,
-		// A client that reads nothing takes little.
-		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}}
-}
-
-// hangUp closes connections that are not in use.
-func (c *clients) hangUp() {
-	c.http1.CloseIdleConnections()
-	c.http2.CloseIdleConnections()
-}
-
-// sort is a sort of exchange, and how it is made.
-type sort struct {
-	plan
-	http2 bool
-	// until, where it is not nil, holds the end of the request's body back.
-	until <-chan struct{}
-	// unread, where it is not nil, holds the reading of the response's body back.
-	unread <-chan struct{}
-	// path is another one than usual.
+// exchangeSpec describes a request for the load generator to send.
+type exchangeSpec struct {
+	kind          exchangeKind
+	requestBytes  int
+	responseBytes int
+	http2         bool
+	// path defaults to predictPath.
 	path string
+	// finishRequest, if set, delays the second half of the request body until it is closed.
+	finishRequest <-chan struct{}
+	// readResponse, if set, delays reading the response body until it is closed. Until then the client buffers no more
+	// than its HTTP/2 flow-control window.
+	readResponse <-chan struct{}
 }
 
-func small() sort { return sort{plan: plan{kind: unary, requestBytes: 200, responseBytes: 300}} }
-
-func sized(requestBytes, responseBytes int) sort {
-	return sort{plan: plan{kind: unary, requestBytes: requestBytes, responseBytes: responseBytes}}
+func unary(requestBytes, responseBytes int) exchangeSpec {
+	return exchangeSpec{kind: kindUnary, requestBytes: requestBytes, responseBytes: responseBytes}
 }
 
-func overHTTP2(s sort) sort { s.http2 = true; return s }
-
-// idleStream is a stream that the model goes on with when it is told to.
-func idleStream() sort {
-	return sort{plan: plan{kind: idle, requestBytes: 100, responseBytes: 1000}}
+func smallUnary() exchangeSpec {
+	return unary(200, 300)
 }
 
-func serverSentEvents() sort {
-	return sort{plan: plan{kind: sse, requestBytes: 100, responseBytes: 1000}}
+func sseStream() exchangeSpec {
+	return exchangeSpec{kind: kindSSE, requestBytes: 100, responseBytes: 1000}
 }
 
-func streaming() sort {
-	return sort{plan: plan{kind: grpc, requestBytes: 300, responseBytes: 600}, http2: true}
+func idleSSEStream() exchangeSpec {
+	return exchangeSpec{kind: kindIdleSSE, requestBytes: 100, responseBytes: 1000}
 }
 
-func neverEnding() sort {
-	return sort{plan: plan{kind: endless, requestBytes: 300, responseBytes: 600}, http2: true}
+func grpcStream() exchangeSpec {
+	return exchangeSpec{kind: kindGRPC, requestBytes: 300, responseBytes: 600, http2: true}
 }
 
-// heldBack is an exchange whose client sends the second half of its body when
-// it is told to.
-func heldBack(until <-chan struct{}, s sort) sort { s.until = until; return s }
+func endlessGRPCStream() exchangeSpec {
+	return exchangeSpec{kind: kindEndlessGRPC, requestBytes: 300, responseBytes: 600, http2: true}
+}
 
-// unreadUntil is an exchange whose client reads the response's body when it is
-// told to. It takes no more before than HTTP/2 makes it take.
-func unreadUntil(told <-chan struct{}, s sort) sort {
-	s.unread = told
+func (s exchangeSpec) overHTTP2() exchangeSpec {
+	s.http2 = true
 	return s
 }
 
-// at is an exchange with another path than usual.
-func at(path string, s sort) sort { s.path = path; return s }
+func (s exchangeSpec) withPath(path string) exchangeSpec {
+	s.path = path
+	return s
+}
 
-// exchange makes one exchange, books it, and gives its id.
-func (c *clients) exchange(ctx context.Context, s sort) string {
-	planned := s.plan
-	planned.run, planned.number = c.run, c.number.Add(1)
-	id := planned.id()
-	c.set(id, sent{err: "it is under way"})
-	c.set(id, c.make(ctx, planned, s))
+func (s exchangeSpec) stallRequestUntil(release <-chan struct{}) exchangeSpec {
+	s.finishRequest = release
+	return s
+}
+
+func (s exchangeSpec) stallResponseUntil(release <-chan struct{}) exchangeSpec {
+	s.readResponse = release
+	return s
+}
+
+// clientResult is what a client observed of one exchange.
+type clientResult struct {
+	// succeeded is true if the client received status 200 and exactly the planned response body.
+	succeeded    bool
+	errorMessage string
+	statusCode   int
+	// header holds both the response headers and the trailers.
+	header       http.Header
+	bodyChecksum string
+}
+
+// resultMap stores one result per exchange ID. It is safe for concurrent use, and its zero value is empty.
+type resultMap[T any] struct {
+	mu      sync.Mutex
+	results map[string]T
+}
+
+func (m *resultMap[T]) set(exchangeID string, result T) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.results == nil {
+		m.results = make(map[string]T)
+	}
+	m.results[exchangeID] = result
+}
+
+func (m *resultMap[T]) snapshot() map[string]T {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return maps.Clone(m.results)
+}
+
+// loadGenerator sends requests through the agent and records their results.
+type loadGenerator struct {
+	baseURL string
+	http1   *http.Transport
+	http2   *http.Transport
+
+	// exchangeCount is the number of exchanges started so far.
+	exchangeCount atomic.Uint64
+	results       resultMap[clientResult]
+}
+
+func newLoadGenerator(t *testing.T, baseURL string) *loadGenerator {
+	g := &loadGenerator{baseURL: baseURL, http1: newTransport(), http2: newTransport()}
+	g.http1.Protocols.SetHTTP1(true)
+	g.http2.Protocols.SetUnencryptedHTTP2(true)
+	t.Cleanup(g.closeIdleConnections)
+	return g
+}
+
+// newTransport returns a transport with no protocol enabled.
+func newTransport() *http.Transport {
+	return &http.Transport{
+		Protocols:           new(http.Protocols),
+		DisableCompression:  true,
+		MaxIdleConnsPerHost: 64,
+		// A small flow-control window makes a client that does not read apply backpressure early.
+		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10},
+	}
+}
+
+func (g *loadGenerator) closeIdleConnections() {
+	g.http1.CloseIdleConnections()
+	g.http2.CloseIdleConnections()
+}
+
+// newPlan allocates the next exchange number. Two generators produce the same IDs for the same sequence of specs.
+func (g *loadGenerator) newPlan(spec exchangeSpec) exchangePlan {
+	return exchangePlan{
+		prefix:        "load",
+		number:        g.exchangeCount.Add(1),
+		kind:          spec.kind,
+		requestBytes:  spec.requestBytes,
+		responseBytes: spec.responseBytes,
+	}
+}
+
+// send performs one exchange, records its result, and returns its ID.
+func (g *loadGenerator) send(spec exchangeSpec) string {
+	plan := g.newPlan(spec)
+	id := plan.id()
+	g.results.set(id, clientResult{errorMessage: "still in flight"})
+	g.results.set(id, g.roundTrip(plan, spec))
 	return id
 }
 
-func (c *clients) make(ctx context.Context, planned plan, s sort) sent {
-	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+// sendBatch runs concurrent clients that each send requestsPerClient requests, cycling through specs.
+// It waits for all of them and returns the exchange IDs.
+func (g *loadGenerator) sendBatch(clients, requestsPerClient int, specs ...exchangeSpec) []string {
+	idsByClient := make([][]string, clients)
+	var wg sync.WaitGroup
+	for client := range clients {
+		wg.Go(func() {
+			for i := range requestsPerClient {
+				id := g.send(specs[(client+i)%len(specs)])
+				idsByClient[client] = append(idsByClient[client], id)
+			}
+		})
+	}
+	wg.Wait()
+	return slices.Concat(idsByClient...)
+}
+
+// startBackgroundLoad runs concurrent clients that cycle through specs until stop is called.
+// stop waits for the requests in flight.
+func (g *loadGenerator) startBackgroundLoad(clients int, specs ...exchangeSpec) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	for client := range clients {
+		wg.Go(func() {
+			for i := 0; sleep(ctx, backgroundInterval); i++ {
+				g.send(specs[(client+i)%len(specs)])
+			}
+		})
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func (g *loadGenerator) roundTrip(plan exchangePlan, spec exchangeSpec) clientResult {
+	ctx, cancel := context.WithTimeout(context.Background(), exchangeTimeout)
 	defer cancel()
-	var body io.Reader = bytes.NewReader(planned.body(request))
-	switch {
-	case planned.kind == endless:
-		unending := &endlessBody{message: planned.pieces(request)[0], closed: make(chan struct{})}
-		defer close(unending.closed)
-		body = unending
-	case s.until != nil:
-		whole := planned.body(request)
-		body = io.MultiReader(bytes.NewReader(whole[:len(whole)/2]), after{s.until, ctx}, bytes.NewReader(whole[len(whole)/2:]))
-	}
-	outgoing, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+cmp.Or(s.path, "/v1/models/m:predict"), body)
+
+	url := g.baseURL + cmp.Or(spec.path, predictPath)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, newRequestBody(ctx, plan, spec))
 	if err != nil {
-		return sent{err: err.Error()}
+		return clientResult{errorMessage: err.Error()}
 	}
-	outgoing.Header.Set(requestIDHeader, planned.id())
-	outgoing.Header.Set("Content-Type", contentTypes[unary])
-	if planned.kind == grpc || planned.kind == endless {
-		outgoing.Header.Set("Content-Type", contentTypes[grpc])
+	req.Header.Set(requestIDHeader, plan.id())
+	req.Header.Set("Content-Type", plan.contentType(requestDirection))
+
+	transport := g.http1
+	if spec.http2 {
+		transport = g.http2
 	}
-	through := c.http1
-	if s.http2 {
-		through = c.http2
-	}
-	responded, err := through.RoundTrip(outgoing)
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return sent{err: err.Error()}
+		return clientResult{errorMessage: err.Error()}
 	}
-	defer responded.Body.Close()
-	if s.unread != nil {
+	defer resp.Body.Close()
+
+	if spec.readResponse != nil {
 		select {
-		case <-s.unread:
+		case <-spec.readResponse:
 		case <-ctx.Done():
 		}
 	}
-	content, err := io.ReadAll(responded.Body)
-	seen := sent{status: responded.StatusCode, header: maps.Clone(responded.Header), sum: sum(content)}
-	maps.Copy(seen.header, responded.Trailer)
+	return verifyResponse(resp, plan)
+}
+
+// verifyResponse reads the response body and compares it with the plan.
+func verifyResponse(resp *http.Response, plan exchangePlan) clientResult {
+	body, err := io.ReadAll(resp.Body)
+	result := clientResult{statusCode: resp.StatusCode, header: maps.Clone(resp.Header), bodyChecksum: checksum(body)}
+	maps.Copy(result.header, resp.Trailer)
 	if err != nil {
-		seen.err = err.Error()
-		return seen
+		result.errorMessage = err.Error()
+		return result
 	}
-	seen.whole = seen.status == http.StatusOK && seen.sum == sum(planned.body(response))
-	return seen
+
+	result.succeeded = resp.StatusCode == http.StatusOK && bytes.Equal(body, plan.body(responseDirection))
+	return result
 }
 
-// after is an empty reader that ends when it is told to.
-type after struct {
-	told    <-chan struct{}
-	context context.Context
+// newRequestBody returns the planned request body. A blocked read returns when ctx is done.
+func newRequestBody(ctx context.Context, plan exchangePlan, spec exchangeSpec) io.Reader {
+	if plan.kind == kindEndlessGRPC {
+		message := plan.chunks(requestDirection)[0]
+		return &repeatingReader{ctx: ctx, message: message, unread: message}
+	}
+
+	body := plan.body(requestDirection)
+	if spec.finishRequest == nil {
+		return bytes.NewReader(body)
+	}
+	half := len(body) / 2
+	return io.MultiReader(
+		bytes.NewReader(body[:half]),
+		blockingReader{ctx: ctx, release: spec.finishRequest},
+		bytes.NewReader(body[half:]),
+	)
 }
 
-func (a after) Read([]byte) (int, error) {
+// blockingReader is an empty reader that blocks until release is closed.
+type blockingReader struct {
+	ctx     context.Context
+	release <-chan struct{}
+}
+
+func (r blockingReader) Read([]byte) (int, error) {
 	select {
-	case <-a.told:
+	case <-r.release:
 		return 0, io.EOF
-	case <-a.context.Done():
-		return 0, a.context.Err()
+	case <-r.ctx.Done():
+		return 0, r.ctx.Err()
 	}
 }
 
-// load has so many clients make so many exchanges each, of the sorts in turns,
-// and gives their ids.
-func (c *clients) load(clients, each int, sorts ...sort) []string {
-	ids := make([][]string, clients)
-	var group sync.WaitGroup
-	for i := range clients {
-		group.Go(func() {
-			for n := range each {
-				ids[i] = append(ids[i], c.exchange(context.Background(), sorts[(i+n)%len(sorts)]))
-			}
-		})
-	}
-	group.Wait()
-	return slices.Concat(ids...)
+// repeatingReader yields a message every streamInterval until ctx is done.
+type repeatingReader struct {
+	ctx     context.Context
+	message []byte
+	// unread is the rest of the current repetition.
+	unread []byte
 }
 
-// pause is between two exchanges of a client that goes on and on, so that an
-// outage's backlog stays within the budget.
-const pause = 10 * time.Millisecond
-
-// begin has clients make exchanges until stop is called, which waits for those
-// that are in flight.
-func (c *clients) begin(clients int, sorts ...sort) (stop func()) {
-	stopping := make(chan struct{})
-	var group sync.WaitGroup
-	for i := range clients {
-		group.Go(func() {
-			for n := 0; ; n++ {
-				select {
-				case <-stopping:
-					return
-				case <-time.After(pause):
-					c.exchange(context.Background(), sorts[(i+n)%len(sorts)])
-				}
-			}
-		})
+func (r *repeatingReader) Read(p []byte) (int, error) {
+	if len(r.unread) == 0 {
+		if !sleep(r.ctx, streamInterval) {
+			return 0, r.ctx.Err()
+		}
+		r.unread = r.message
 	}
-	return sync.OnceFunc(func() {
-		close(stopping)
-		group.Wait()
-	})
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
+// sleep waits for the given duration. It returns false if ctx is done first.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	select {
+	case <-time.After(duration):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

@@ -11,7 +11,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"reflect"
-	"slices"
 	"testing"
 	"time"
 
@@ -20,187 +19,188 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestBrokenNetwork: whatever the way to the sink does, clients are served, and what comes after the fault
-// arrives.
+// TestBrokenNetwork checks that no network fault between the agent and the sink affects clients, and that delivery
+// resumes afterwards.
 func TestBrokenNetwork(t *testing.T) {
 	t.Parallel()
-	for _, broken := range []fault{refusing, resetting, swallowing, halfOpen, trickling} {
-		t.Run(string(broken), func(t *testing.T) {
-			inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {
-				r := newRig(t, in, impatient())
-				r.load(4, 5, small(), overHTTP2(small()), serverSentEvents(), streaming())
-				stop := r.begin(2, sized(choose.IntN(4000), choose.IntN(4000)), overHTTP2(small()))
-				r.network.become(broken)
-				r.feels(2)
-				stop()
-				hold(t, r.soFar(), always...)
-				r.network.become(healthy)
-				r.arrives(r.one(small()))
-				hold(t, r.atRest(), atRest...)
+	for _, mode := range []networkMode{networkRefuse, networkReset, networkBlackhole, networkHalfOpen, networkTrickle} {
+		t.Run(string(mode), func(t *testing.T) {
+			runForEachBinary(t, func(t *testing.T, rng *rand.Rand, withBinary option) {
+				h := newHarness(t, withBinary, withShortDeliveryTimeout())
+				h.clients.sendBatch(4, 5, smallUnary(), smallUnary().overHTTP2(), sseStream(), grpcStream())
+
+				randomUnary := unary(rng.IntN(4000), rng.IntN(4000))
+				stopLoad := h.clients.startBackgroundLoad(2, randomUnary, smallUnary().overHTTP2())
+				h.network.setMode(mode)
+				h.waitForRetries(2)
+				stopLoad()
+				checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
+
+				h.network.setMode(networkHealthy)
+				h.verifyDeliveryWorks()
+				checkInvariants(t, h.observeWhenIdle(), idleInvariants...)
 			})
 		})
 	}
 }
 
-// TestSlowNetworkLosesNothing.
 func TestSlowNetworkLosesNothing(t *testing.T) {
-	inBoth(t, func(t *testing.T, _ *rand.Rand, in option) {
-		r := newRig(t, in)
-		r.network.become(slow)
-		r.load(4, 10, small())
-		e := r.atRest()
-		hold(t, e, append(atRest, nothingIsMissing)...)
-		if e.agent.Retried != 0 {
-			t.Errorf("%+v", e.agent)
+	runForEachBinary(t, func(t *testing.T, _ *rand.Rand, withBinary option) {
+		h := newHarness(t, withBinary)
+		h.network.setMode(networkSlow)
+		h.clients.sendBatch(4, 10, smallUnary())
+
+		obs := h.observeWhenIdle()
+		checkInvariants(t, obs, losslessInvariants...)
+		if obs.stats.Retried != 0 {
+			t.Errorf("got %d retries, want 0: %+v", obs.stats.Retried, obs.stats)
 		}
 	})
 }
 
-// TestOutage: the sink is away, another one takes its place, and the backlog arrives while clients go on.
-func TestOutage(t *testing.T) {
-	inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {
-		r := newRig(t, in)
-		r.load(2, 10, small())
-		r.network.become(refusing)
-		r.load(8, 100+choose.IntN(100), small(), sized(5000, 5000))
-		r.sink.Restart()
-		r.network.leadTo(r.sink.Address)
-		r.feels(1)
-		hold(t, r.soFar(), always...)
+// TestSinkOutage replaces the sink's server during an outage, and checks that the whole backlog is delivered while
+// clients continue to send requests.
+func TestSinkOutage(t *testing.T) {
+	runForEachBinary(t, func(t *testing.T, rng *rand.Rand, withBinary option) {
+		h := newHarness(t, withBinary)
+		h.clients.sendBatch(2, 10, smallUnary())
 
-		r.network.become(healthy)
-		r.arrives(r.one(small()))
-		r.load(4, 25, small(), sized(5000, 5000))
-		hold(t, r.atRest(), append(atRest, nothingIsMissing)...)
+		h.network.setMode(networkRefuse)
+		h.clients.sendBatch(8, 100+rng.IntN(100), smallUnary(), unary(5000, 5000))
+		h.sink.Restart()
+		h.network.setUpstream(h.sink.Address)
+		h.waitForRetries(1)
+		checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
+
+		h.network.setMode(networkHealthy)
+		h.verifyDeliveryWorks()
+		h.clients.sendBatch(4, 25, smallUnary(), unary(5000, 5000))
+		checkInvariants(t, h.observeWhenIdle(), losslessInvariants...)
 	})
 }
 
-// TestFullMemory: while the memory is full, events go without their bodies or are lost, and are counted.
-func TestFullMemory(t *testing.T) {
-	inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {
-		r := newRig(t, in, with("--buffer-bytes=300000"), set("maxPayloadBytes: 20000"))
-		r.network.become(refusing)
-		r.load(4, 50+choose.IntN(50), small(), sized(2000, 5000), sized(100, 50_000), serverSentEvents(), streaming())
-		full := r.state()
-		if full.Events.Lost["memory"] == 0 || full.Omitted["memory"]+full.Omitted["size"] == 0 {
-			t.Errorf("the memory isn't full: %+v", full)
+// TestFullEventBuffer checks that the agent omits bodies and drops events when its buffer is full, counts both, and
+// recovers.
+func TestFullEventBuffer(t *testing.T) {
+	runForEachBinary(t, func(t *testing.T, rng *rand.Rand, withBinary option) {
+		h := newHarness(t, withBinary, withArgs("--buffer-bytes=300000"), withSettings("maxPayloadBytes: 20000"))
+		h.network.setMode(networkRefuse)
+		h.clients.sendBatch(4, 50+rng.IntN(50),
+			smallUnary(), unary(2000, 5000), unary(100, 50_000), sseStream(), grpcStream())
+
+		status := h.fullStatus()
+		if status.Events.Lost["memory"] == 0 {
+			t.Errorf("got no events lost for lack of memory, want some: %+v", status)
 		}
-		r.network.become(healthy)
-		agenttest.Eventually(t, "there is room again", func() bool { return r.state().MemoryUsed < 100_000 })
-		r.arrives(r.one(small()))
-		hold(t, r.atRest(), atRest...)
+		if status.Omitted["memory"]+status.Omitted["size"] == 0 {
+			t.Errorf("got no omitted bodies, want some: %+v", status)
+		}
+
+		h.network.setMode(networkHealthy)
+		agenttest.Eventually(t, "the buffer has free space", func() bool { return h.fullStatus().MemoryUsed < 100_000 })
+		h.verifyDeliveryWorks()
+		checkInvariants(t, h.observeWhenIdle(), idleInvariants...)
 	})
 }
 
-// TestFlappingSink responds as it likes, and a dead letter sink takes what it doesn't.
+// TestFlappingSink makes the sink respond with random status codes, and checks that every event ends up in the sink or
+// in the dead letter sink.
 func TestFlappingSink(t *testing.T) {
-	inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {
-		letters := newSink(t)
-		r := newRig(t, in, deadLettersTo(letters), delivering("retry: 2", "backoffDelay: 5ms"))
-		moods := []int{202, 202, 202, 202, 200, 400, 404, 413, 429, 500, 503, 307}
-		r.sink.responds(func() int { return moods[choose.IntN(len(moods))] })
-		r.load(6, 30, small(), overHTTP2(sized(20_000, 20_000)), serverSentEvents(), streaming())
-		e := r.atRest()
-		hold(t, e, append(atRest, nothingIsMissing)...)
-		if e.agent.DeadLettered == 0 {
-			t.Errorf("%+v", e.agent)
+	runForEachBinary(t, func(t *testing.T, rng *rand.Rand, withBinary option) {
+		h := newHarness(t, withBinary,
+			withDeadLetterSink(newVerifyingSink(t)),
+			withDelivery("retry: 2", "backoffDelay: 5ms"),
+		)
+		h.sink.setStatusFunc(func() int {
+			return pickOne(rng, 202, 202, 202, 202, 200, 400, 404, 413, 429, 500, 503, 307)
+		})
+		h.clients.sendBatch(6, 30, smallUnary(), unary(20_000, 20_000).overHTTP2(), sseStream(), grpcStream())
+
+		obs := h.observeWhenIdle()
+		checkInvariants(t, obs, losslessInvariants...)
+		if obs.stats.DeadLettered == 0 {
+			t.Errorf("got no dead-lettered events, want some: %+v", obs.stats)
 		}
-		r.sink.responds(func() int { return http.StatusAccepted })
-		r.arrives(r.one(small()))
+
+		h.sink.setStatus(http.StatusAccepted)
+		h.verifyDeliveryWorks()
 	})
 }
 
-func deadLettersTo(letters *sink) option {
-	return func(o *options) {
-		o.letters = letters
-		delivering("deadLetterSink: {url: '" + letters.URL + "'}")(o)
-	}
-}
-
-// TestClientsDoNotNoticeTheSink: the same exchanges give the same responses, whatever becomes of the sink.
-func TestClientsDoNotNoticeTheSink(t *testing.T) {
-	inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {
-		sorts := []sort{
-			small(), overHTTP2(small()), sized(choose.IntN(100_000), choose.IntN(100_000)),
-			serverSentEvents(), overHTTP2(serverSentEvents()), streaming(), sized(0, 0), sized(0, 600_000),
+// TestResponsesAreIndependentOfSink sends the same requests under several network faults, and checks that the
+// responses are identical to those with a healthy sink.
+func TestResponsesAreIndependentOfSink(t *testing.T) {
+	runForEachBinary(t, func(t *testing.T, rng *rand.Rand, withBinary option) {
+		specs := []exchangeSpec{
+			smallUnary(),
+			smallUnary().overHTTP2(),
+			unary(rng.IntN(100_000), rng.IntN(100_000)),
+			sseStream(),
+			sseStream().overHTTP2(),
+			grpcStream(),
+			unary(0, 0),
+			unary(0, 600_000),
 		}
-		var up map[string]sent
-		for _, state := range []fault{healthy, refusing, swallowing, trickling, slow} {
-			r := newRig(t, in, called("same"), with("--buffer-bytes=65536"))
-			r.network.become(state)
-			// One client, so that the exchanges have the same ids each time.
-			r.load(1, 3*len(sorts), sorts...)
-			e := r.soFar()
-			hold(t, e, always...)
-			for _, seen := range e.clients {
-				delete(seen.header, "Date")
+
+		collectResults := func(mode networkMode) map[string]clientResult {
+			h := newHarness(t, withBinary, withArgs("--buffer-bytes=65536"))
+			defer h.Kill()
+			h.network.setMode(mode)
+			// A single client produces the same exchange IDs in every run.
+			h.clients.sendBatch(1, 3*len(specs), specs...)
+
+			obs := h.observeAfterRequests()
+			checkInvariants(t, obs, runningInvariants...)
+			for _, result := range obs.clientResults {
+				delete(result.header, "Date")
 			}
-			if state == healthy {
-				up = e.clients
-			} else if !reflect.DeepEqual(up, e.clients) {
-				t.Errorf("the responses depend on a sink that is %s", state)
+			return obs.clientResults
+		}
+
+		want := collectResults(networkHealthy)
+		for _, mode := range []networkMode{networkRefuse, networkBlackhole, networkTrickle, networkSlow} {
+			if got := collectResults(mode); !reflect.DeepEqual(got, want) {
+				t.Errorf("responses with network mode %s:\n got %+v\nwant %+v", mode, got, want)
 			}
-			r.Kill()
 		}
 	})
 }
 
-// TestFewDescriptors: neither a sink that hangs nor a crowd of clients takes the connections to the model.
-func TestFewDescriptors(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		r := newRig(t, func(o *options) { o.wrapper = []string{"/bin/sh", "-c", `ulimit -n "$0" && exec "$@"`, "100"} })
-		r.load(30, 100, small(), overHTTP2(small())) // By then the agent makes many attempts at the same time.
-		r.network.become(swallowing)
-		r.load(30, 50+choose.IntN(50), small(), overHTTP2(small()))
-		r.load(150, 10, small())
-		hold(t, r.soFar(), always...)
+// TestLowFileDescriptorLimit checks that neither a hanging sink nor many clients use up the file descriptors that the
+// agent needs to connect to the model.
+func TestLowFileDescriptorLimit(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		h := newHarness(t, withCommandPrefix("/bin/sh", "-c", `ulimit -n 100 && exec "$@"`, "sh"))
+		// Let the agent ramp up its delivery concurrency.
+		h.clients.sendBatch(30, 100, smallUnary(), smallUnary().overHTTP2())
+
+		h.network.setMode(networkBlackhole)
+		h.clients.sendBatch(30, 50+rng.IntN(50), smallUnary(), smallUnary().overHTTP2())
+		h.clients.sendBatch(150, 10, smallUnary())
+		checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
 	})
 }
 
-// TestNoDescriptor: a request waits until one is free for the model.
-func TestNoDescriptor(t *testing.T) {
+// TestRequestWaitsForFileDescriptor checks that a request waits, instead of failing, while the agent has no file
+// descriptor for a connection to the model.
+func TestRequestWaitsForFileDescriptor(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
-	limit := func(files uint64) {
-		if err := unix.Prlimit(r.PID, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: files, Max: 100}, nil); err != nil {
-			t.Error("limiting the files:", err)
+	const hardLimit = 100
+	h := newHarness(t)
+	setFileLimit := func(softLimit uint64) {
+		limit := unix.Rlimit{Cur: softLimit, Max: hardLimit}
+		if err := unix.Prlimit(h.PID, unix.RLIMIT_NOFILE, &limit, nil); err != nil {
+			t.Error("failed to set RLIMIT_NOFILE:", err)
 		}
 	}
-	r.one(serverSentEvents()) // The client keeps its connection. The model's ends with a stream.
-	r.atRest()
-	limit(3)
-	time.AfterFunc(time.Second, func() { limit(100) })
-	r.one(small())
-	hold(t, r.soFar(), always...)
-}
 
-// TestNewestEventsPassTheBacklog: an event that went to the disk behind an outage's backlog, just before the
-// sink came back, doesn't wait for that backlog.
-func TestNewestEventsPassTheBacklog(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		r := newRig(t, withSpool(t.TempDir()))
-		r.network.become(refusing)
-		r.load(4, 200+choose.IntN(25), sized(10_000, 10_000))
-		r.spooled()
-		newest := r.one(small())
-		r.spooled()
-		r.network.become(healthy)
-		r.arrives(newest)
-		e := r.atRest()
-		hold(t, e, append(atRest, nothingIsMissing)...)
-		at := slices.IndexFunc(e.sink, func(event taken) bool { return event.exchange == newest })
-		if at > len(e.sink)/2 {
-			t.Errorf("the newest event came as number %d of %d", at+1, len(e.sink))
-		}
-	})
-}
+	// After an SSE stream the client's connection stays open, but the agent closes its connection to the model.
+	// The next request therefore needs a new descriptor only for the model.
+	h.clients.send(sseStream())
+	h.WaitIdle()
 
-// spooled waits until the disk has every event that there is.
-func (r *rig) spooled() {
-	r.t.Helper()
-	r.soFar()
-	agenttest.Eventually(r.t, "everything is on the disk", func() bool {
-		now := r.state().Events
-		return now.Pending == now.Spooled && now.Numbered >= 2*(r.number.Load()-r.before)
-	})
+	setFileLimit(3) // stdin, stdout and stderr
+	time.AfterFunc(time.Second, func() { setFileLimit(hardLimit) })
+	h.clients.send(smallUnary())
+	checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
 }

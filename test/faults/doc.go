@@ -3,24 +3,25 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package faults is the battery: it runs the agent as a process between clients, a model and a sink that
-// break in every way, and compares what each of those three saw.
+// Package faults contains the fault-injection tests. They run the agent, or Sidenote's queue-proxy, as a process,
+// inject faults around it, and cross-check what the clients, the model and the sink observed.
 //
 //	clients -> agent -> model
 //	             ├─> faulty network -> sink
-//	             └─> failing disk
+//	             └─> faulty disk (spool)
 //
-// Everything is on the loopback. The body of every request and response follows from the exchange's id, so
-// whoever has a body can say whether it is whole. The properties are pure functions over what was seen,
-// and TestPropertiesDetectFalseEvidence sees each of them fail.
+// All traffic stays on loopback. Request and response bodies are derived from the exchange ID, so each party can verify
+// a body on its own. The invariants are pure functions of the observations, and TestInvariantsDetectViolations checks
+// that they can fail.
 //
-// Tests whose names begin with TestTable do the same to the inference table: they send it ordinary and
-// hostile events, break its files and its clock, and kill it. Then each ordinary exchange has to be found,
-// and nothing of what was erased.
+// The tests named TestTable* do the same for the table server. They send it valid and malicious events, corrupt its
+// files, skew its clock and kill it. Afterwards every valid exchange must be present, and no erased data may remain.
 //
-//	make faults                                             each scenario once
-//	go test -tags=faults ./test/faults -faults.rounds=50 -timeout 60m    fifty times, with other random choices
+// To run each scenario once, or 50 times with different random choices:
 //
-// Every run prints its seed, and -faults.seed=N makes the same choices again. The timing of processes and
-// networks stays their own, so no property is a time. It reads /proc, so it runs on Linux only.
+//	make faults
+//	go test -tags=faults ./test/faults -faults.rounds=50 -timeout=60m
+//
+// Every run prints its seed, and -faults.seed=N repeats the same random choices. Process scheduling and network timing
+// are not reproducible, so no invariant depends on timing. The tests read /proc and run only on Linux.
 package faults

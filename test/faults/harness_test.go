@@ -8,288 +8,315 @@ SPDX-License-Identifier: Apache-2.0
 package faults
 
 import (
-	"context"
 	"crypto/tls"
 	"encoding/json"
-	"flag"
 	"fmt"
-	"hash/fnv"
-	"math/rand/v2"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
-	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/resource"
-
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
-	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )
 
-var (
-	seed   = flag.Uint64("faults.seed", 0, "the seed of every random choice; 0 takes one of its own")
-	rounds = flag.Int("faults.rounds", 1, "how often each scenario is run, with other choices each time")
-)
+// shutdownLogMessage is the log entry in which the agent reports its final delivery statistics.
+const shutdownLogMessage = "agent ends"
 
-// agentBinary and queueProxyBinary are the programs that make events, built once for each run.
-var agentBinary, queueProxyBinary string
-
-func TestMain(m *testing.M) {
-	if len(os.Args) == 3 && os.Args[1] == asTable {
-		serveTable(os.Args[2])
-	}
-	flag.Parse()
-	if runtime.GOOS != "linux" {
-		fmt.Println("the battery reads /proc, which only Linux has: nothing is tested")
-		return
-	}
-	if *seed == 0 {
-		*seed = rand.Uint64()
-	}
-	fmt.Printf("choices are made by -faults.seed=%d\n", *seed)
-	directory, err := os.MkdirTemp("", "faults")
-	if err != nil {
-		panic(err)
-	}
-	agentBinary = filepath.Join(directory, "agent")
-	build := exec.Command("go", "build", "-o", agentBinary, "github.com/sidenote-dev/sidenote/cmd/agent")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // As it ships.
-	if output, err := build.CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("building the agent: %v\n%s", err, output))
-	}
-	queueProxyBinary = filepath.Join(directory, "queue-proxy")
-	if err := queueproxy.Build(context.Background(), "../..", queueProxyBinary); err != nil {
-		panic(err)
-	}
-	code := m.Run()
-	os.RemoveAll(directory)
-	os.Exit(code)
-}
-
-// inRounds runs a scenario beside the others, as often as was asked for.
-func inRounds(t *testing.T, scenario func(t *testing.T, choose *rand.Rand)) {
-	t.Parallel()
-	aloneInRounds(t, scenario)
-}
-
-// aloneInRounds runs it at once, which is before the others begin unless the test is parallel.
-func aloneInRounds(t *testing.T, scenario func(t *testing.T, choose *rand.Rand)) {
-	name := fnv.New64a()
-	_, _ = name.Write([]byte(t.Name()))
-	for round := range *rounds {
-		t.Run(strconv.Itoa(round+1), func(t *testing.T) {
-			scenario(t, rand.New(rand.NewPCG(*seed, name.Sum64()+uint64(round))))
-		})
-	}
-}
-
-// programs are those that make events.
-var programs = map[string]option{"agent": func(*options) {}, "queue-proxy": inQueueProxy}
-
-// inBoth runs a scenario with both programs.
-func inBoth(t *testing.T, scenario func(t *testing.T, choose *rand.Rand, in option)) {
-	t.Parallel()
-	for name, in := range programs {
-		t.Run(name, func(t *testing.T) {
-			inRounds(t, func(t *testing.T, choose *rand.Rand) { scenario(t, choose, in) })
-		})
-	}
-}
-
-// inQueueProxy has queue-proxy make the events.
-func inQueueProxy(o *options) { o.inQueueProxy = true }
-
-// rig is clients, an agent, a model, a network and a sink.
-type rig struct {
+// harness extends agenttest.Harness with a load generator, a faulty network in front of the sink, and a model and
+// sinks that verify what they receive.
+type harness struct {
 	*agenttest.Harness
-	*clients
 	t *testing.T
 
-	model   *model
-	network *network
-	sink    *sink
-	// letters is the dead letter sink, or nil.
-	letters *sink
-	// before is how many exchanges clients had made when the present agent began.
-	before uint64
+	clients *loadGenerator
+	model   *verifyingModel
+	network *faultyNetwork
+	sink    *verifyingSink
+	// deadLetterSink is nil unless withDeadLetterSink is used.
+	deadLetterSink *verifyingSink
+	// exchangesBeforeRestart is the number of exchanges that earlier agent processes handled.
+	exchangesBeforeRestart uint64
 }
 
-type options struct {
-	rig []agenttest.Option
-	// delivery are fields of the setting of this name.
-	delivery []string
-	// wrapper is a command that the agent is run by.
-	wrapper []string
-	// mounts says that the agent has mounts of its own, which end with it.
-	mounts       bool
-	certificate  *tls.Certificate
-	authority    string
-	letters      *sink
-	run          string
-	inQueueProxy bool
+type harnessConfig struct {
+	agentOptions []agenttest.Option
+	// deliveryFields are the YAML fields of the agent's delivery setting.
+	deliveryFields []string
+	// commandPrefix is a wrapper command that executes the agent.
+	commandPrefix []string
+	// newMountNamespace gives the agent a private mount namespace, whose mounts disappear when it exits.
+	newMountNamespace bool
+	useQueueProxy     bool
+
+	sinkCert       *tls.Certificate
+	sinkCAPEM      string
+	deadLetterSink *verifyingSink
 }
 
-type option func(*options)
+type option func(*harnessConfig)
 
-// with gives the agent arguments, set settings, and delivering fields of its setting delivery.
-func with(line ...string) option {
-	return func(o *options) { o.rig = append(o.rig, agenttest.WithArgs(line...)) }
+// withQueueProxy runs Sidenote's queue-proxy instead of the agent.
+func withQueueProxy(c *harnessConfig) {
+	c.useQueueProxy = true
 }
 
-func set(settings ...string) option {
-	return func(o *options) { o.rig = append(o.rig, agenttest.WithSettings(settings...)) }
+func withArgs(args ...string) option {
+	return func(c *harnessConfig) { c.agentOptions = append(c.agentOptions, agenttest.WithArgs(args...)) }
 }
 
-func delivering(fields ...string) option {
-	return func(o *options) { o.delivery = append(o.delivery, fields...) }
+func withSettings(lines ...string) option {
+	return func(c *harnessConfig) { c.agentOptions = append(c.agentOptions, agenttest.WithSettings(lines...)) }
 }
 
-// called names the run in the ids of its exchanges.
-func called(run string) option { return func(o *options) { o.run = run } }
-
-// impatient has the agent give an attempt up after a second.
-func impatient() option { return delivering("timeout: 1s") }
-
-// withSpool gives the agent a spool that outlives it.
-func withSpool(directory string) option {
-	return with("--spool-dir="+directory, "--spool-bytes=67108864")
+// withDelivery adds YAML fields to the agent's delivery setting.
+func withDelivery(fields ...string) option {
+	return func(c *harnessConfig) { c.deliveryFields = append(c.deliveryFields, fields...) }
 }
 
-// command runs the agent.
-func (o options) command(line []string) *exec.Cmd {
-	whole := slices.Concat(o.wrapper, []string{agentBinary}, line)
-	command := exec.Command(whole[0], whole[1:]...)
-	command.Env = []string{"K_REVISION=" + agenttest.Revision}
-	if o.mounts {
-		command.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+// withShortDeliveryTimeout makes delivery attempts time out after one second.
+func withShortDeliveryTimeout() option {
+	return withDelivery("timeout: 1s")
+}
+
+func withDeadLetterSink(sink *verifyingSink) option {
+	return func(c *harnessConfig) {
+		c.deadLetterSink = sink
+		c.deliveryFields = append(c.deliveryFields, "deadLetterSink: {url: '"+sink.URL+"'}")
 	}
-	return command
 }
 
-func newRig(t *testing.T, given ...option) *rig {
-	t.Helper()
-	o := options{run: "run"}
-	for _, set := range given {
-		set(&o)
+// withSinkTLS makes the sink serve TLS, and configures the agent with its CA and the OIDC audience sinkAudience.
+func withSinkTLS(cert *tls.Certificate, caPEM string) option {
+	return func(c *harnessConfig) {
+		c.sinkCert = cert
+		c.sinkCAPEM = caPEM
 	}
-	r := &rig{t: t, model: newModel(), sink: newSink(t, agenttest.WithTLS(o.certificate)), letters: o.letters}
-	r.network = newNetwork(t, r.sink.Address)
-	all := []agenttest.Option{agenttest.WithModel(r.model), agenttest.WithSink(r.sink.Sink)}
-	if o.certificate == nil {
-		all = append(all, agenttest.WithArgs("--sink=http://"+r.network.address))
-	} else {
-		all = append(all, agenttest.WithoutSink,
-			agenttest.WithSettings(fmt.Sprintf("sink: {url: 'https://%s', audience: the-sink, caCerts: %q}", r.network.address, o.authority)))
-	}
-	if len(o.delivery) > 0 {
-		all = append(all, agenttest.WithSettings("delivery: {"+strings.Join(o.delivery, ", ")+"}"))
-	}
-	launch := agenttest.Process(o.command)
-	if o.inQueueProxy {
-		launch = agenttest.QueueProxy(queueProxyBinary, "models/"+agenttest.Source)
-	}
-	r.Harness = agenttest.NewHarness(t, launch, append(all, o.rig...)...)
-	r.clients = newClients(t, r.URL, o.run)
-	return r
 }
 
-// followed starts an agent with the same arguments as one that is gone.
-func (r *rig) followed() {
-	r.t.Helper()
-	r.Restart()
-	r.url, r.before = r.URL, r.number.Load()
+const sinkAudience = "the-sink"
+
+// withSpool gives the agent a 64 MiB spool in dir.
+func withSpool(dir string) option {
+	return withArgs("--spool-dir="+dir, fmt.Sprintf("--spool-bytes=%d", 64*mebibyte))
 }
 
-// one makes one exchange.
-func (r *rig) one(s sort) string { return r.exchange(context.Background(), s) }
+// withCommandPrefix runs the agent through a wrapper command. The agent must keep the wrapper's PID.
+func withCommandPrefix(prefix ...string) option {
+	return func(c *harnessConfig) { c.commandPrefix = prefix }
+}
 
-func (r *rig) state() admin.Status {
-	r.t.Helper()
-	var state admin.Status
-	if err := json.Unmarshal([]byte(r.AdminBody("/status")), &state); err != nil {
-		r.t.Fatal("reading the agent's status:", err)
+func withMountNamespace(c *harnessConfig) {
+	c.newMountNamespace = true
+}
+
+func (c *harnessConfig) launcher() agenttest.Launcher {
+	if c.useQueueProxy {
+		return agenttest.QueueProxy(queueProxyBinary, "models/"+agenttest.Source)
 	}
-	return state
-}
-
-// evidence is what all have seen so far. The agent's word comes first: what it calls sent then, the sink
-// has.
-func (r *rig) evidence(state admin.Status) evidence {
-	e := evidence{agent: state.Events, clients: r.copy(), model: r.model.copy(), sink: r.sink.events()}
-	if r.letters != nil {
-		e.letters = r.letters.events()
-	}
-	return e
-}
-
-// soFar is the evidence when no exchange is in flight.
-func (r *rig) soFar() evidence {
-	r.t.Helper()
-	agenttest.Eventually(r.t, "no exchange is under way", func() bool { return r.state().OpenRequests == 0 })
-	return r.evidence(r.state())
-}
-
-// atRest is the evidence when every event has ended, and nothing is held for any.
-func (r *rig) atRest() evidence {
-	r.t.Helper()
-	agenttest.Eventually(r.t, "every event has ended", func() bool {
-		now := r.state()
-		return now.OpenRequests == 0 && now.Events.Pending == 0 && now.MemoryUsed == 0
+	return agenttest.Process(func(args []string) *exec.Cmd {
+		argv := slices.Concat(c.commandPrefix, []string{agentBinary}, args)
+		cmd := exec.Command(argv[0], argv[1:]...)
+		cmd.Env = []string{"K_REVISION=" + agenttest.Revision}
+		if c.newMountNamespace {
+			cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+		}
+		return cmd
 	})
-	return r.evidence(r.state())
 }
 
-// feels waits until so many more attempts were made again: the agent has felt the fault.
-func (r *rig) feels(retries uint64) {
-	r.t.Helper()
-	already := r.state().Events.Retried
-	agenttest.Eventually(r.t, "the agent feels the fault", func() bool { return r.state().Events.Retried >= already+retries })
+// deliveryOptions returns the options that make the agent deliver events to sinkAddress.
+func (c *harnessConfig) deliveryOptions(sinkAddress string) []agenttest.Option {
+	var opts []agenttest.Option
+	if c.sinkCert == nil {
+		opts = append(opts, agenttest.WithArgs("--sink=http://"+sinkAddress))
+	} else {
+		sink := fmt.Sprintf("sink: {url: 'https://%s', audience: %s, caCerts: %q}",
+			sinkAddress, sinkAudience, c.sinkCAPEM)
+		opts = append(opts, agenttest.WithoutSink, agenttest.WithSettings(sink))
+	}
+
+	if len(c.deliveryFields) > 0 {
+		opts = append(opts, agenttest.WithSettings("delivery: {"+strings.Join(c.deliveryFields, ", ")+"}"))
+	}
+	return opts
 }
 
-// arrives waits for the events of an exchange that was made after a fault's end.
-func (r *rig) arrives(id string) {
-	r.t.Helper()
-	agenttest.EventuallyWithin(r.t, 30*time.Second, "the events of "+id+" have arrived", func() bool { return r.sink.has(id) })
+// newHarness starts all components, which run until the test finishes. The network starts out healthy.
+func newHarness(t *testing.T, opts ...option) *harness {
+	t.Helper()
+	var config harnessConfig
+	for _, opt := range opts {
+		opt(&config)
+	}
+
+	h := &harness{
+		t:              t,
+		model:          newVerifyingModel(),
+		sink:           newVerifyingSink(t, agenttest.WithTLS(config.sinkCert)),
+		deadLetterSink: config.deadLetterSink,
+	}
+	h.network = newFaultyNetwork(t, h.sink.Address)
+
+	agentOptions := slices.Concat(
+		[]agenttest.Option{agenttest.WithModel(h.model), agenttest.WithSink(h.sink.Sink)},
+		config.deliveryOptions(h.network.address),
+		config.agentOptions,
+	)
+	h.Harness = agenttest.NewHarness(t, config.launcher(), agentOptions...)
+	h.clients = newLoadGenerator(t, h.URL)
+	return h
 }
 
-func (r *rig) descriptors() int {
-	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", r.PID))
+// restartAgent starts a new agent with the same arguments, and points the clients at it.
+// The previous agent must have exited.
+func (h *harness) restartAgent() {
+	h.t.Helper()
+	h.Restart()
+	h.clients.baseURL = h.URL
+	h.exchangesBeforeRestart = h.clients.exchangeCount.Load()
+}
+
+// fullStatus returns all fields of /status, unlike agenttest.Agent.Status.
+func (h *harness) fullStatus() admin.Status {
+	h.t.Helper()
+	var status admin.Status
+	if err := json.Unmarshal([]byte(h.AdminBody("/status")), &status); err != nil {
+		h.t.Fatal("failed to decode /status:", err)
+	}
+	return status
+}
+
+// observe combines the agent's statistics with the current records of the clients, the model and the sinks.
+// The statistics are read first, so every event that they count as sent is in the sink's records.
+func (h *harness) observe(stats delivery.Stats) observations {
+	obs := observations{
+		stats:         stats,
+		clientResults: h.clients.results.snapshot(),
+		modelResults:  h.model.results.snapshot(),
+		sinkEvents:    h.sink.receivedEvents(),
+	}
+	if h.deadLetterSink != nil {
+		obs.deadLetters = h.deadLetterSink.receivedEvents()
+	}
+	return obs
+}
+
+// observeAfterRequests waits until no request is in flight, and returns the observations. Events may still be pending.
+func (h *harness) observeAfterRequests() observations {
+	h.t.Helper()
+	h.waitForOpenRequests(0)
+	return h.observe(h.fullStatus().Events)
+}
+
+// observeWhenIdle waits until no request or event is pending and all event memory is released, and returns the
+// observations.
+func (h *harness) observeWhenIdle() observations {
+	h.t.Helper()
+	h.WaitIdle()
+	return h.observe(h.fullStatus().Events)
+}
+
+// observeAfterKill returns the observations without statistics, which a killed agent cannot report.
+func (h *harness) observeAfterKill() observations {
+	return h.observe(delivery.Stats{})
+}
+
+// observeAfterShutdown returns the observations with the statistics that the agent logged when it shut down.
+func (h *harness) observeAfterShutdown() observations {
+	h.t.Helper()
+	for line := range strings.Lines(h.Logs.String()) {
+		var entry struct {
+			Message string
+			Events  delivery.Stats
+		}
+		if json.Unmarshal([]byte(line), &entry) == nil && entry.Message == shutdownLogMessage {
+			return h.observe(entry.Events)
+		}
+	}
+	h.t.Fatalf("the agent's log has no %q entry", shutdownLogMessage)
+	return observations{}
+}
+
+// waitForOpenRequests waits until exactly n requests are in flight.
+func (h *harness) waitForOpenRequests(n int64) {
+	h.t.Helper()
+	agenttest.Eventually(h.t, fmt.Sprintf("%d requests are in flight", n), func() bool {
+		return h.fullStatus().OpenRequests == n
+	})
+}
+
+// waitForMoreExchanges waits until the background load has started n more exchanges.
+func (h *harness) waitForMoreExchanges(n int) {
+	h.t.Helper()
+	want := h.clients.exchangeCount.Load() + uint64(n)
+	agenttest.Eventually(h.t, fmt.Sprintf("clients have started %d more exchanges", n), func() bool {
+		return h.clients.exchangeCount.Load() >= want
+	})
+}
+
+// waitForRetries waits for n more delivery retries, which shows that a fault has reached the agent.
+func (h *harness) waitForRetries(n uint64) {
+	h.t.Helper()
+	want := h.fullStatus().Events.Retried + n
+	agenttest.Eventually(h.t, fmt.Sprintf("the agent has retried %d more times", n), func() bool {
+		return h.fullStatus().Events.Retried >= want
+	})
+}
+
+// waitForDelivery waits until the sink has both events of an exchange. The sink must be reachable.
+func (h *harness) waitForDelivery(exchangeID string) {
+	h.t.Helper()
+	agenttest.EventuallyWithin(h.t, 30*time.Second, "the sink has both events of "+exchangeID, func() bool {
+		return h.sink.hasBothEvents(exchangeID)
+	})
+}
+
+// verifyDeliveryWorks sends one more request and waits for its events.
+func (h *harness) verifyDeliveryWorks() {
+	h.t.Helper()
+	h.waitForDelivery(h.clients.send(smallUnary()))
+}
+
+// waitUntilSpooled waits until the current agent has emitted the events of all its exchanges, and every pending event
+// is on disk.
+func (h *harness) waitUntilSpooled() {
+	h.t.Helper()
+	h.waitForOpenRequests(0)
+	agenttest.Eventually(h.t, "all pending events are spooled", func() bool {
+		stats := h.fullStatus().Events
+		exchanges := h.clients.exchangeCount.Load() - h.exchangesBeforeRestart
+		return stats.Pending == stats.Spooled && stats.Numbered >= 2*exchanges
+	})
+}
+
+// waitForCleanExit waits for the process to exit, and checks that its exit code is 0.
+func (h *harness) waitForCleanExit() {
+	h.t.Helper()
+	if exitCode := h.Wait(); exitCode != 0 {
+		h.t.Errorf("got exit code %d, want 0", exitCode)
+	}
+}
+
+// openFileCount returns the number of file descriptors that the agent has open.
+func (h *harness) openFileCount() int {
+	h.t.Helper()
+	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", h.PID))
 	if err != nil {
-		r.t.Fatal("reading descriptors:", err)
+		h.t.Fatal("failed to list the agent's file descriptors:", err)
 	}
 	return len(entries)
 }
 
-// goroutines ends the agent by SIGQUIT, on which the Go runtime writes the stack of each, and counts them.
-func (r *rig) goroutines() int {
-	r.t.Helper()
-	r.Signal(syscall.SIGQUIT)
-	r.Wait()
-	return strings.Count(r.Logs.String(), "\ngoroutine ")
+// quitAndCountGoroutines sends SIGQUIT, on which the Go runtime dumps all goroutine stacks and exits.
+// It returns the number of stacks.
+func (h *harness) quitAndCountGoroutines() int {
+	h.t.Helper()
+	h.Signal(syscall.SIGQUIT)
+	h.Wait()
+	return strings.Count(h.Logs.String(), "\ngoroutine ")
 }
-
-// asShipped is the memory limit of an agent's container, where nobody set any.
-func asShipped(t *testing.T) int64 {
-	t.Helper()
-	content, err := os.ReadFile("../../config/400-config-agent.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := regexp.MustCompile(`(?m)^ +memory-limit: ([^"\s]+)$`).FindSubmatch(content)
-	if found == nil {
-		t.Fatal("config-agent has no memory-limit")
-	}
-	memory := resource.MustParse(string(found[1]))
-	return memory.Value()
-}
-
-// contained has the agent run in a memory cgroup, as in its container.
-func contained(group *memoryGroup) option { return func(o *options) { o.wrapper = group.enter() } }

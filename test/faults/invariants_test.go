@@ -10,184 +10,288 @@ package faults
 import (
 	"errors"
 	"fmt"
-	"maps"
+	"net/http"
 	"slices"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
-// evidence is what a scenario leaves.
-type evidence struct {
-	clients map[string]sent
-	model   map[string]served
-	// sink and letters are what the sink and the dead letter sink took.
-	sink, letters []taken
-	// agent is what the agent says of its events.
-	agent delivery.Stats
+// observations is a snapshot of what each component has recorded.
+type observations struct {
+	// clientResults and modelResults are keyed by exchange ID.
+	clientResults map[string]clientResult
+	modelResults  map[string]modelResult
+	// sinkEvents and deadLetters are the events that the sink and the dead letter sink accepted.
+	sinkEvents  []receivedEvent
+	deadLetters []receivedEvent
+	// stats are the agent's own delivery statistics.
+	stats delivery.Stats
 }
 
-func (e evidence) arrivals() []taken { return slices.Concat(e.sink, e.letters) }
-
-// property is a claim about the evidence; nil if it holds.
-type property func(evidence) error
-
-func lost(c delivery.Stats) uint64 {
-	total := uint64(0)
-	for _, count := range c.Lost {
-		total += count
-	}
-	return total
+func (o observations) allEvents() []receivedEvent {
+	return slices.Concat(o.sinkEvents, o.deadLetters)
 }
 
-// theCountsAddUp: no event is without a fate.
-func theCountsAddUp(e evidence) error {
-	if c := e.agent; c.Numbered+c.Recovered != c.Sent+c.DeadLettered+lost(c)+c.Pending {
-		return fmt.Errorf("the counts don't add up: %+v", c)
-	}
-	return nil
-}
+// invariant returns an error if the observations violate a delivery guarantee.
+type invariant func(observations) error
 
-// nothingIsInvented: every event is of an exchange that took place, and has its body or says why not.
-func nothingIsInvented(e evidence) error {
-	for _, event := range e.arrivals() {
-		_, known := e.clients[event.exchange]
-		if event.kind == "response" {
-			known = known && e.model[event.exchange].responded
-		}
-		if !event.sound || !known && event.kind != "report" {
-			return fmt.Errorf("an event is false: %+v", event)
-		}
-	}
-	return nil
-}
-
-// aDuplicateIsTheSame: whatever arrives twice is the same event, and no exchange has two of a side.
-func aDuplicateIsTheSame(e evidence) error {
-	byID, bySide := make(map[string]taken), make(map[string]taken)
-	for _, event := range e.arrivals() {
-		for seen, key := range map[*map[string]taken]string{&byID: event.source + event.id, &bySide: event.exchange + string(event.side())} {
-			if before, twice := (*seen)[key]; twice && before != event && event.kind != "report" {
-				return fmt.Errorf("two events are one: %+v and %+v", before, event)
-			}
-			(*seen)[key] = event
-		}
-	}
-	return nil
-}
-
-// everyClientWasServed: no client saw anything but the model's response, and the model what it sent.
-func everyClientWasServed(e evidence) error {
-	for id, client := range e.clients {
-		if planned, _ := planOf(id); planned.kind != endless && planned.kind != abandoned && !(client.whole && e.model[id].intact) {
-			return fmt.Errorf("the client of %s got %d %s", id, client.status, client.err)
-		}
-	}
-	return nil
-}
-
-// lossesAreGaps holds at rest: what is missing in agentsequence is exactly what the agent calls lost,
-// and what it calls sent is there.
-func lossesAreGaps(e evidence) error {
-	seen, instances := make(map[uint64]bool), make(map[string]bool)
-	highest := e.agent.Numbered // A queue-proxy doesn't say it: there it is the sum of the others.
-	for _, event := range e.arrivals() {
-		seen[event.sequence], instances[event.instance] = true, true
-		highest = max(highest, event.sequence)
-	}
-	gaps := highest - uint64(len(seen))
-	switch {
-	case len(instances) > 1 || seen[0]:
-		return errors.New("an event has no place, or one agent has two names")
-	case gaps != lost(e.agent):
-		return fmt.Errorf("%d gaps, and the agent says %+v", gaps, e.agent)
-	case e.agent.Sent > uint64(len(e.sink)), e.agent.DeadLettered > uint64(len(e.letters)):
-		return fmt.Errorf("the sinks have %d and %d events, and the agent says %+v", len(e.sink), len(e.letters), e.agent)
-	}
-	return nil
-}
-
-// nothingIsMissing: both events of every exchange have arrived.
-func nothingIsMissing(e evidence) error {
-	seen := make(map[string]bool)
-	for _, event := range e.arrivals() {
-		seen[event.exchange+string(event.side())] = true
-	}
-	for id := range e.clients {
-		if !seen[id+string(request)] || !seen[id+string(response)] {
-			return fmt.Errorf("the events of %s are missing: %+v", id, e.agent)
-		}
-	}
-	return nil
-}
-
-// always are the properties that hold while one agent lives, afterAKill those without a word of it, and
-// atRest those when every event has ended.
+// Each set of invariants includes the previous one.
 var (
-	afterAKill = []property{nothingIsInvented, aDuplicateIsTheSame}
-	always     = append([]property{theCountsAddUp, everyClientWasServed}, afterAKill...)
-	atRest     = append([]property{lossesAreGaps}, always...)
+	// eventInvariants do not need the agent's statistics, so they hold even after it was killed.
+	eventInvariants = []invariant{eventsAreGenuine, duplicatesAreIdentical}
+	// runningInvariants hold for a single agent process whenever no request is in flight.
+	runningInvariants = slices.Concat(eventInvariants, []invariant{statsAddUp, allRequestsSucceeded})
+	// idleInvariants hold when no event is pending either.
+	idleInvariants = slices.Concat(runningInvariants, []invariant{lossesMatchSequenceGaps})
+	// losslessInvariants hold for an idle agent in scenarios that must not lose any event.
+	losslessInvariants = slices.Concat(idleInvariants, []invariant{allEventsDelivered})
 )
 
-// hold fails the test where a property doesn't hold.
-func hold(t *testing.T, e evidence, properties ...property) {
+// checkInvariants reports each violated invariant as a test error.
+func checkInvariants(t *testing.T, obs observations, invariants ...invariant) {
 	t.Helper()
-	for _, property := range properties {
-		if err := property(e); err != nil {
+	for _, check := range invariants {
+		if err := check(obs); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// sound is evidence that every property of atRest holds for: five exchanges, one event that is lost and one
-// that came twice.
-func sound() evidence {
-	e := evidence{
-		clients: make(map[string]sent), model: make(map[string]served),
-		agent: delivery.Stats{Numbered: 10, Sent: 9, Lost: map[string]uint64{"memory": 1}},
+func totalLost(stats delivery.Stats) uint64 {
+	var total uint64
+	for _, count := range stats.Lost {
+		total += count
 	}
-	for n := range uint64(5) {
-		planned := small().plan
-		planned.run, planned.number = "sound", n
-		id := planned.id()
-		e.clients[id], e.model[id] = sent{whole: true, status: 200}, served{intact: true, responded: true}
-		for i, kind := range []string{"request", "response"} {
-			e.sink = append(e.sink, taken{source: "m", id: id + kind, kind: kind, exchange: id, instance: "one", sequence: 2*n + uint64(i) + 1, sound: true})
-		}
-	}
-	e.sink = append(e.sink[:9], e.sink[3])
-	return e
+	return total
 }
 
-// TestPropertiesDetectFalseEvidence: each falsification breaks a property.
-func TestPropertiesDetectFalseEvidence(t *testing.T) {
-	hold(t, sound(), atRest...)
-	first := sound().sink[0].exchange
-	for name, falsify := range map[string]func(*evidence){
-		"an event is dropped silently":         func(e *evidence) { e.sink = e.sink[1:] },
-		"a queue-proxy drops one silently":     func(e *evidence) { e.sink, e.agent = e.sink[1:], delivery.Stats{Numbered: 8, Sent: 8} },
-		"a lost event is called sent":          func(e *evidence) { e.agent.Sent, e.agent.Lost = 10, nil },
-		"a sent event isn't counted":           func(e *evidence) { e.agent.Sent-- },
-		"an event of nobody":                   func(e *evidence) { e.sink[0].exchange = "x.1.unary.1.1" },
-		"a response that the model never gave": func(e *evidence) { delete(e.model, first) },
-		"a body is another":                    func(e *evidence) { e.sink[4].sound = false },
-		"a duplicate has another id":           func(e *evidence) { e.sink[9].id = "other" },
-		"a duplicate has another place":        func(e *evidence) { e.sink[9].sequence = 10 },
-		"two events have one id":               func(e *evidence) { e.sink[1].id = e.sink[0].id },
-		"a dead letter isn't there":            func(e *evidence) { e.agent.Sent, e.agent.DeadLettered = 8, 1 },
-		"a client got an error":                func(e *evidence) { e.clients[first] = sent{status: 502} },
-		"the model got another body":           func(e *evidence) { e.model[first] = served{responded: true} },
-		"an event has no place":                func(e *evidence) { e.sink[0].sequence = 0 },
-		"an agent has two names":               func(e *evidence) { e.sink[0].instance = "two" },
-	} {
-		e := sound()
-		e.clients, e.model = maps.Clone(e.clients), maps.Clone(e.model)
-		falsify(&e)
-		if !slices.ContainsFunc(atRest, func(p property) bool { return p(e) != nil }) {
-			t.Errorf("no property sees it: %s", name)
+// statsAddUp checks that every event is counted as sent, dead-lettered, lost or pending.
+func statsAddUp(obs observations) error {
+	stats := obs.stats
+	got := stats.Sent + stats.DeadLettered + totalLost(stats) + stats.Pending
+	want := stats.Numbered + stats.Recovered
+	if got != want {
+		return fmt.Errorf("got outcomes for %d events, want %d: %+v", got, want, stats)
+	}
+	return nil
+}
+
+// eventsAreGenuine checks that every event has valid data and belongs to an exchange that really happened.
+func eventsAreGenuine(obs observations) error {
+	for _, event := range obs.allEvents() {
+		if !event.validData {
+			return fmt.Errorf("event data does not match the body: %+v", event)
+		}
+		if event.kind == "report" {
+			continue
+		}
+		if _, ok := obs.clientResults[event.exchangeID]; !ok {
+			return fmt.Errorf("event for a request that no client sent: %+v", event)
+		}
+		if event.kind == "response" && !obs.modelResults[event.exchangeID].responded {
+			return fmt.Errorf("event for a response that the model never sent: %+v", event)
 		}
 	}
-	if nothingIsMissing(sound()) == nil {
-		t.Error("a missing event isn't seen")
+	return nil
+}
+
+// exchangeHalf identifies the request or the response of an exchange.
+type exchangeHalf struct {
+	exchangeID string
+	direction  direction
+}
+
+// duplicatesAreIdentical checks that two events are identical if they have the same source and ID, or if they describe
+// the same half of an exchange.
+func duplicatesAreIdentical(obs observations) error {
+	byID := make(map[string]receivedEvent)
+	byHalf := make(map[exchangeHalf]receivedEvent)
+
+	for _, event := range obs.allEvents() {
+		id := event.source + event.id
+		half := exchangeHalf{event.exchangeID, event.direction()}
+
+		if event.kind != "report" {
+			if previous, ok := byID[id]; ok && previous != event {
+				return fmt.Errorf("different events have the same source and ID: %+v and %+v", previous, event)
+			}
+			if previous, ok := byHalf[half]; ok && previous != event {
+				return fmt.Errorf("different events describe the same %s: %+v and %+v", half.direction, previous, event)
+			}
+		}
+		byID[id] = event
+		byHalf[half] = event
+	}
+	return nil
+}
+
+// allRequestsSucceeded checks that every request and every response passed through the agent unchanged.
+// Exchanges that are not meant to complete are exempt.
+func allRequestsSucceeded(obs observations) error {
+	for id, result := range obs.clientResults {
+		plan, _ := parseExchangeID(id)
+		if plan.kind == kindEndlessGRPC || plan.kind == kindAbandoned {
+			continue
+		}
+		if !result.succeeded {
+			return fmt.Errorf("exchange %s: got status %d and error %q, want status 200 and the planned body",
+				id, result.statusCode, result.errorMessage)
+		}
+		if !obs.modelResults[id].requestIntact {
+			return fmt.Errorf("exchange %s: the model did not receive the planned request body", id)
+		}
+	}
+	return nil
+}
+
+// lossesMatchSequenceGaps checks that the number of missing sequence numbers equals the number of events counted as
+// lost, and that the sinks have all events counted as delivered. It requires that no event is pending.
+func lossesMatchSequenceGaps(obs observations) error {
+	stats := obs.stats
+	sequenceNumbers := make(map[uint64]bool)
+	instances := make(map[string]bool)
+	// For queue-proxy, Numbered is only the sum of the other counters, so it would miss an uncounted loss.
+	highest := stats.Numbered
+	for _, event := range obs.allEvents() {
+		sequenceNumbers[event.sequenceNumber] = true
+		instances[event.agentInstance] = true
+		highest = max(highest, event.sequenceNumber)
+	}
+	gaps := highest - uint64(len(sequenceNumbers))
+
+	switch {
+	case len(instances) > 1:
+		return fmt.Errorf("got %d agentinstance values, want 1", len(instances))
+	case sequenceNumbers[0]:
+		return errors.New("got sequence number 0, want numbers starting at 1")
+	case gaps != totalLost(stats):
+		return fmt.Errorf("got %d missing sequence numbers, want %d: %+v", gaps, totalLost(stats), stats)
+	case uint64(len(obs.sinkEvents)) < stats.Sent:
+		return fmt.Errorf("got %d events at the sink, want at least %d: %+v", len(obs.sinkEvents), stats.Sent, stats)
+	case uint64(len(obs.deadLetters)) < stats.DeadLettered:
+		return fmt.Errorf("got %d dead letters, want at least %d: %+v", len(obs.deadLetters), stats.DeadLettered, stats)
+	}
+	return nil
+}
+
+// allEventsDelivered checks that both events of every exchange reached the sink or the dead letter sink.
+func allEventsDelivered(obs observations) error {
+	isDelivered := make(map[exchangeHalf]bool)
+	for _, event := range obs.allEvents() {
+		isDelivered[exchangeHalf{event.exchangeID, event.direction()}] = true
+	}
+
+	for id := range obs.clientResults {
+		for _, dir := range []direction{requestDirection, responseDirection} {
+			if !isDelivered[exchangeHalf{id, dir}] {
+				return fmt.Errorf("exchange %s: no event for the %s was delivered: %+v", id, dir, obs.stats)
+			}
+		}
+	}
+	return nil
+}
+
+// validObservations satisfies idleInvariants. It has five exchanges. The tenth event was lost and counted, and a
+// duplicate of the fourth takes its place in sinkEvents.
+func validObservations() observations {
+	obs := observations{
+		clientResults: make(map[string]clientResult),
+		modelResults:  make(map[string]modelResult),
+		stats:         delivery.Stats{Numbered: 10, Sent: 9, Lost: map[string]uint64{"memory": 1}},
+	}
+	for number := range uint64(5) {
+		id := exchangePlan{prefix: "valid", number: number, kind: kindUnary}.id()
+		obs.clientResults[id] = clientResult{succeeded: true, statusCode: http.StatusOK}
+		obs.modelResults[id] = modelResult{requestIntact: true, responded: true}
+
+		for _, kind := range []string{"request", "response"} {
+			obs.sinkEvents = append(obs.sinkEvents, receivedEvent{
+				source:         "m",
+				id:             id + kind,
+				kind:           kind,
+				exchangeID:     id,
+				agentInstance:  "one",
+				sequenceNumber: uint64(len(obs.sinkEvents)) + 1,
+				validData:      true,
+			})
+		}
+	}
+	obs.sinkEvents[9] = obs.sinkEvents[3]
+	return obs
+}
+
+func TestInvariantsDetectViolations(t *testing.T) {
+	checkInvariants(t, validObservations(), idleInvariants...)
+	if allEventsDelivered(validObservations()) == nil {
+		t.Error("allEventsDelivered: got nil, want an error for the lost event")
+	}
+
+	firstID := validObservations().sinkEvents[0].exchangeID
+	tests := []struct {
+		name   string
+		mutate func(*observations)
+	}{{
+		name:   "uncounted loss",
+		mutate: func(o *observations) { o.sinkEvents = o.sinkEvents[1:] },
+	}, {
+		name: "uncounted loss in queue-proxy",
+		mutate: func(o *observations) {
+			o.sinkEvents = o.sinkEvents[1:]
+			o.stats = delivery.Stats{Numbered: 8, Sent: 8}
+		},
+	}, {
+		name:   "lost event counted as sent",
+		mutate: func(o *observations) { o.stats = delivery.Stats{Numbered: 10, Sent: 10} },
+	}, {
+		name:   "sent event not counted",
+		mutate: func(o *observations) { o.stats.Sent-- },
+	}, {
+		name:   "event for an unknown exchange",
+		mutate: func(o *observations) { o.sinkEvents[0].exchangeID = "x.1.unary.1.1" },
+	}, {
+		name:   "response event without a response",
+		mutate: func(o *observations) { delete(o.modelResults, firstID) },
+	}, {
+		name:   "wrong event data",
+		mutate: func(o *observations) { o.sinkEvents[4].validData = false },
+	}, {
+		name:   "duplicate with a different ID",
+		mutate: func(o *observations) { o.sinkEvents[9].id = "other" },
+	}, {
+		name:   "duplicate with a different sequence number",
+		mutate: func(o *observations) { o.sinkEvents[9].sequenceNumber = 10 },
+	}, {
+		name:   "different events with the same ID",
+		mutate: func(o *observations) { o.sinkEvents[1].id = o.sinkEvents[0].id },
+	}, {
+		name: "missing dead letter",
+		mutate: func(o *observations) {
+			o.stats.Sent = 8
+			o.stats.DeadLettered = 1
+		},
+	}, {
+		name:   "client received an error",
+		mutate: func(o *observations) { o.clientResults[firstID] = clientResult{statusCode: http.StatusBadGateway} },
+	}, {
+		name:   "model received a wrong body",
+		mutate: func(o *observations) { o.modelResults[firstID] = modelResult{responded: true} },
+	}, {
+		name:   "missing sequence number",
+		mutate: func(o *observations) { o.sinkEvents[0].sequenceNumber = 0 },
+	}, {
+		name:   "two agent instances",
+		mutate: func(o *observations) { o.sinkEvents[0].agentInstance = "two" },
+	}}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			obs := validObservations()
+			tt.mutate(&obs)
+
+			isViolated := func(check invariant) bool { return check(obs) != nil }
+			if !slices.ContainsFunc(idleInvariants, isViolated) {
+				t.Error("got no violated invariant, want at least one")
+			}
+		})
 	}
 }

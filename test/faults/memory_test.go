@@ -10,12 +10,13 @@ package faults
 import (
 	"bytes"
 	"compress/gzip"
-	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -23,236 +24,319 @@ import (
 
 	"github.com/andybalholm/brotli"
 	"github.com/klauspost/compress/zstd"
+	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-const megabyte = 1 << 20
+// leakTolerance is how many file descriptors or goroutines above the baseline do not count as a leak.
+const leakTolerance = 10
 
-// spare is how many descriptors or goroutines more than before count as none.
-const spare = 10
+// memoryScenario is a workload that tries to exhaust the agent's memory.
+type memoryScenario struct {
+	name string
+	// networkMode is the state of the network to the sink when the workload starts.
+	networkMode networkMode
+	workload    func(h *harness, rng *rand.Rand)
+}
 
-// TestMemory puts an agent with the shipped settings into a container of the shipped size, and has clients
-// take its memory. The kernel never kills it, every client is served, and when they are gone the agent holds
-// what it held before.
-//
-// Each fills the machine, so they take their turns. Afterwards they mostly wait, and do that together.
-func TestMemory(t *testing.T) { aloneInRounds(t, takeMemory) }
+var memoryScenarios = []memoryScenario{
+	{name: "large bodies", networkMode: networkHealthy, workload: sendLargeBodies},
+	{name: "large bodies, sink unreachable", networkMode: networkRefuse, workload: sendLargeBodies},
+	{name: "large bodies, sink hangs", networkMode: networkBlackhole, workload: sendLargeBodies},
+	{name: "large bodies, sink starts to hang", networkMode: networkHealthy, workload: hangSinkUnderLoad},
+	{name: "long URLs", networkMode: networkBlackhole, workload: sendLongURLs},
+	{name: "gzip bodies", networkMode: networkBlackhole, workload: sendGzipBodies},
+	{name: "decompression bombs", networkMode: networkHealthy, workload: sendDecompressionBombs},
+	{name: "unread responses", networkMode: networkHealthy, workload: leaveResponsesUnread},
+	{name: "idle streams", networkMode: networkHealthy, workload: openIdleStreams},
+	{name: "stalled requests", networkMode: networkHealthy, workload: openStalledRequests},
+	{name: "slowloris", networkMode: networkHealthy, workload: openSlowlorisConnections},
+	{name: "admin port flood", networkMode: networkHealthy, workload: floodAdminPort},
+}
 
-func takeMemory(t *testing.T, choose *rand.Rand) {
-	limit, goroutines := asShipped(t), newRig(t).goroutines()
-	for _, test := range []struct {
-		name  string
-		state fault
-		take  func(t *testing.T, r *rig, choose *rand.Rand)
-	}{
-		{"large bodies", healthy, largeBodies},
-		{"large bodies without a sink", refusing, largeBodies},
-		{"large bodies with a sink that hangs", swallowing, largeBodies},
-		{"large bodies when the sink begins to hang", healthy, func(t *testing.T, r *rig, choose *rand.Rand) {
-			// By then the agent makes many attempts at the same time.
-			r.load(8, 100, sized(10_000, 10_000))
-			stop := r.begin(50, sized(500_000, 500_000))
-			r.goesOn(100)
-			r.network.become(swallowing)
-			r.goesOn(100)
-			stop()
-		}},
-		{"long heads", swallowing, func(_ *testing.T, r *rig, _ *rand.Rand) {
-			r.load(8, 25, at("/"+strings.Repeat("a", 900_000), small()))
-			r.load(32, 70, at("/"+strings.Repeat("a", 50_000), small()))
-		}},
-		{"gzip bodies", swallowing, gzipBodies},
-		{"decompression bombs", healthy, bombs},
-		{"unread responses", healthy, unreadResponses},
-		{"idle streams", healthy, func(t *testing.T, r *rig, _ *rand.Rand) {
-			r.crowd(t, idleStream(), func() { close(r.model.goesOn) })
-		}},
-		{"unfinished requests", healthy, func(t *testing.T, r *rig, _ *rand.Rand) {
-			come := make(chan struct{})
-			r.crowd(t, heldBack(come, sized(120_000, 300)), func() { close(come) })
-		}},
-		{"slow clients", healthy, slowClients},
-		{"a crowd at the admin port", healthy, crowdAtAdminPort},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			group := newMemoryGroup(t, limit)
-			// A value that no header can carry has each event encoded as JSON, with its body in base64.
-			r := newRig(t, contained(group), with("--metadata=team=東京"))
-			r.arrives(r.one(small()))
-			descriptors := r.descriptors()
-			r.network.become(test.state)
+// TestMemoryLimit runs each memoryScenario against an agent with the default settings and the default container memory
+// limit. The agent must not be OOM-killed, every request must succeed, and no file descriptors or goroutines may leak.
+func TestMemoryLimit(t *testing.T) {
+	runRounds(t, func(t *testing.T, rng *rand.Rand) {
+		limitBytes := defaultMemoryLimit(t)
+		baseGoroutines := newHarness(t).quitAndCountGoroutines()
 
-			test.take(t, r, choose)
+		for _, scenario := range memoryScenarios {
+			t.Run(scenario.name, func(t *testing.T) {
+				testMemoryScenario(t, rng, scenario, limitBytes, baseGoroutines)
+			})
+		}
+	})
+}
 
-			t.Logf("%d of %d MiB at most; %+v", group.peak()>>20, limit>>20, r.state())
-			if kills := group.kills(); kills != "0" || r.Exited() {
-				t.Fatalf("the agent was killed %s times", kills)
-			}
-			hold(t, r.soFar(), always...)
-			r.network.become(healthy)
-			t.Parallel()
-			r.atRest()
-			r.arrives(r.one(small()))
-			hold(t, r.atRest(), atRest...)
-			r.hangUp()
-			r.network.become(refusing)
-			r.Model.Close()
-			agenttest.Eventually(t, "the agent holds no connection", func() bool { return r.descriptors() <= descriptors+spare })
-			time.Sleep(2 * time.Second) // Those that wait for the next event end after one.
-			if after := r.goroutines(); after > goroutines+spare {
-				t.Errorf("%d goroutines before, %d after", goroutines, after)
-			}
-		})
+func testMemoryScenario(t *testing.T, rng *rand.Rand, scenario memoryScenario, limitBytes int64, baseGoroutines int) {
+	cgroup := newMemoryCgroup(t, limitBytes)
+	// A non-ASCII attribute forces structured mode, which needs more memory: events are JSON with base64 bodies.
+	h := newHarness(t, withCgroup(cgroup), withArgs("--metadata=team=東京"))
+	h.verifyDeliveryWorks()
+	baseOpenFiles := h.openFileCount()
+
+	h.network.setMode(scenario.networkMode)
+	scenario.workload(h, rng)
+
+	t.Logf("peak memory %d of %d MiB; status %+v", cgroup.peakBytes()/mebibyte, limitBytes/mebibyte, h.fullStatus())
+	if kills := cgroup.oomKills(); kills != 0 || h.Exited() {
+		t.Fatalf("got %d OOM kills (agent exited: %t), want a running agent and no kills", kills, h.Exited())
+	}
+	checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
+	h.network.setMode(networkHealthy)
+
+	// Each workload saturates the machine, so the workloads run one at a time. The rest is mostly waiting.
+	t.Parallel()
+
+	h.WaitIdle()
+	h.verifyDeliveryWorks()
+	checkInvariants(t, h.observeWhenIdle(), idleInvariants...)
+	checkNoLeaks(h, baseOpenFiles, baseGoroutines)
+}
+
+// checkNoLeaks closes all connections to and from the agent, and compares its resources with the baseline.
+// It terminates the agent.
+func checkNoLeaks(h *harness, baseOpenFiles, baseGoroutines int) {
+	h.clients.closeIdleConnections()
+	h.network.setMode(networkRefuse)
+	h.Model.Close()
+	agenttest.Eventually(h.t, "the agent has closed its connections", func() bool {
+		return h.openFileCount() <= baseOpenFiles+leakTolerance
+	})
+
+	time.Sleep(2 * time.Second) // Idle delivery workers exit after one second.
+	if got, limit := h.quitAndCountGoroutines(), baseGoroutines+leakTolerance; got > limit {
+		h.t.Errorf("got %d goroutines, want at most %d", got, limit)
 	}
 }
 
-// largeBodies makes exchanges of a megabyte each way, fifty at a time: all together many times the memory.
-func largeBodies(_ *testing.T, r *rig, _ *rand.Rand) {
-	r.load(50, 4, sized(megabyte, megabyte), overHTTP2(sized(megabyte, megabyte)), sized(600_000, 600_000))
+// defaultMemoryLimit returns the default memory limit of the agent's container in bytes.
+func defaultMemoryLimit(t *testing.T) int64 {
+	t.Helper()
+	const path = "../../config/400-config-agent.yaml"
+	configMap, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	match := regexp.MustCompile(`(?m)^ +memory-limit: ([^"\s]+)$`).FindSubmatch(configMap)
+	if match == nil {
+		t.Fatalf("%s has no memory-limit", path)
+	}
+	limit := resource.MustParse(string(match[1]))
+	return limit.Value()
 }
 
-// gzipBodies are held as they were sent, and decoded one at a time. They leave room for events without a body.
-func gzipBodies(t *testing.T, r *rig, choose *rand.Rand) {
-	var compressed bytes.Buffer
-	writer := gzip.NewWriter(&compressed)
+// sendLargeBodies runs 50 concurrent exchanges of up to 1 MiB each way. In total they far exceed the memory limit.
+func sendLargeBodies(h *harness, _ *rand.Rand) {
+	large := unary(mebibyte, mebibyte)
+	h.clients.sendBatch(50, 4, large, large.overHTTP2(), unary(600_000, 600_000))
+}
+
+// hangSinkUnderLoad makes the sink hang while many deliveries of large events are in flight.
+func hangSinkUnderLoad(h *harness, _ *rand.Rand) {
+	// Let the agent ramp up its delivery concurrency.
+	h.clients.sendBatch(8, 100, unary(10_000, 10_000))
+
+	stopLoad := h.clients.startBackgroundLoad(50, unary(500_000, 500_000))
+	h.waitForMoreExchanges(100)
+	h.network.setMode(networkBlackhole)
+	h.waitForMoreExchanges(100)
+	stopLoad()
+}
+
+func sendLongURLs(h *harness, _ *rand.Rand) {
+	h.clients.sendBatch(8, 25, smallUnary().withPath("/"+strings.Repeat("a", 900_000)))
+	h.clients.sendBatch(32, 70, smallUnary().withPath("/"+strings.Repeat("a", 50_000)))
+}
+
+// sendGzipBodies fills the buffer with compressed bodies, which need additional memory to decompress. They must leave
+// enough space for events without a body, so that no event is lost.
+func sendGzipBodies(h *harness, rng *rand.Rand) {
+	var body bytes.Buffer
+	writer := gzip.NewWriter(&body)
 	for range 10_000 {
-		fmt.Fprintf(writer, "%x%x\n", choose.Uint64(), choose.Uint64())
+		fmt.Fprintf(writer, "%x%x\n", rng.Uint64(), rng.Uint64())
 	}
 	_ = writer.Close()
-	r.reflect(t, 8, 40, http.Header{"Content-Encoding": {"gzip"}}, compressed.Bytes())
-	if lost := r.state().Events.Lost; len(lost) > 0 {
-		t.Errorf("events are lost: %v", lost)
+
+	sendEchoBatch(h, 8, 40, "gzip", body.Bytes())
+	if lost := h.fullStatus().Events.Lost; len(lost) > 0 {
+		h.t.Errorf("got lost events %v, want none", lost)
 	}
 }
 
-// bombs are bodies that decode to a thousand times their size.
-func bombs(t *testing.T, r *rig, _ *rand.Rand) {
-	explode := func(to func(w io.Writer) io.WriteCloser) []byte {
-		var compressed bytes.Buffer
-		writer, zeros := to(&compressed), make([]byte, megabyte)
+// sendDecompressionBombs sends small bodies that decompress to 300 MiB, in each supported content coding.
+func sendDecompressionBombs(h *harness, _ *rand.Rand) {
+	compressors := map[string]func(io.Writer) io.WriteCloser{
+		"gzip": func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) },
+		"br":   func(w io.Writer) io.WriteCloser { return brotli.NewWriterLevel(w, brotli.BestSpeed) },
+		"zstd": func(w io.Writer) io.WriteCloser {
+			writer, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
+			if err != nil {
+				h.t.Fatal("failed to create zstd writer:", err)
+			}
+			return writer
+		},
+	}
+
+	zeros := make([]byte, mebibyte)
+	for encoding, newCompressor := range compressors {
+		var bomb bytes.Buffer
+		writer := newCompressor(&bomb)
 		for range 300 {
 			_, _ = writer.Write(zeros)
 		}
 		_ = writer.Close()
-		return compressed.Bytes()
-	}
-	for coding, bomb := range map[string][]byte{
-		"gzip": explode(func(w io.Writer) io.WriteCloser { return gzip.NewWriter(w) }),
-		"br":   explode(func(w io.Writer) io.WriteCloser { return brotli.NewWriterLevel(w, brotli.BestSpeed) }),
-		"zstd": explode(func(w io.Writer) io.WriteCloser {
-			writer, err := zstd.NewWriter(w, zstd.WithEncoderConcurrency(1))
-			if err != nil {
-				t.Fatal(err)
-			}
-			return writer
-		}),
-	} {
-		r.reflect(t, 4, 3, http.Header{"Content-Encoding": {coding}}, bomb)
+
+		sendEchoBatch(h, 4, 3, encoding, bomb.Bytes())
 	}
 }
 
-// reflect posts a body to a path where the model gives it back, by so many clients so often each.
-func (r *rig) reflect(t *testing.T, clients, each int, header http.Header, body []byte) {
-	var group sync.WaitGroup
+// sendEchoBatch runs concurrent clients that each call sendEcho requestsPerClient times.
+func sendEchoBatch(h *harness, clients, requestsPerClient int, contentEncoding string, body []byte) {
+	var wg sync.WaitGroup
 	for range clients {
-		group.Go(func() {
-			for range each {
-				planned := plan{run: "reflected", number: r.number.Add(1), kind: reflected}
-				outgoing, err := http.NewRequest(http.MethodPost, r.URL+"/v1/models/m:reflect", bytes.NewReader(body))
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				outgoing.Header = header.Clone()
-				outgoing.Header.Set(requestIDHeader, planned.id())
-				seen := sent{}
-				if responded, err := r.http1.RoundTrip(outgoing); err == nil {
-					got, err := io.ReadAll(responded.Body)
-					responded.Body.Close()
-					seen = sent{whole: err == nil && bytes.Equal(got, body), status: responded.StatusCode}
-				}
-				r.set(planned.id(), seen)
+		wg.Go(func() {
+			for range requestsPerClient {
+				id := h.clients.newPlan(exchangeSpec{kind: kindEcho}).id()
+				h.clients.results.set(id, sendEcho(h, id, contentEncoding, body))
 			}
 		})
 	}
-	group.Wait()
+	wg.Wait()
 }
 
-// unreadResponses: clients read nothing of a response over HTTP/2 until others were served on the same
-// connection.
-func unreadResponses(t *testing.T, r *rig, _ *rand.Rand) {
-	const clients = 48
-	read := make(chan struct{})
-	var group sync.WaitGroup
-	for range clients {
-		group.Go(func() { r.exchange(context.Background(), unreadUntil(read, overHTTP2(sized(100, 6<<20)))) })
+// sendEcho posts an encoded body. The exchange succeeds if the same bytes come back.
+func sendEcho(h *harness, exchangeID, contentEncoding string, body []byte) clientResult {
+	req, err := http.NewRequest(http.MethodPost, h.URL+"/v1/models/m:echo", bytes.NewReader(body))
+	if err != nil {
+		return clientResult{errorMessage: err.Error()}
 	}
-	agenttest.Eventually(t, "all responses have begun", func() bool { return len(r.model.copy()) >= clients })
-	r.load(4, 50, overHTTP2(small()), overHTTP2(sized(100_000, 100_000)))
-	close(read)
-	group.Wait()
+	req.Header.Set("Content-Encoding", contentEncoding)
+	req.Header.Set(requestIDHeader, exchangeID)
+
+	resp, err := h.clients.http1.RoundTrip(req)
+	if err != nil {
+		return clientResult{errorMessage: err.Error()}
+	}
+	defer resp.Body.Close()
+
+	respBody, err := io.ReadAll(resp.Body)
+	return clientResult{succeeded: err == nil && bytes.Equal(respBody, body), statusCode: resp.StatusCode}
 }
 
-// crowd makes more exchanges at the same time than an agent has room for. Those for which it has none wait.
-func (r *rig) crowd(t *testing.T, s sort, end func()) {
-	t.Helper()
-	clients, room := 2500, r.state().RequestLimit
-	var group sync.WaitGroup
-	for n := range clients {
-		group.Go(func() { r.one(s) })
-		if n%250 == 249 {
-			agenttest.Eventually(t, "there are as many as have room", func() bool { return r.state().OpenRequests >= min(int64(n+1), room) })
+// leaveResponsesUnread stalls many large HTTP/2 responses until other requests on the same connection have finished.
+func leaveResponsesUnread(h *harness, _ *rand.Rand) {
+	const stalledClients = 48
+	release := make(chan struct{})
+	var wg sync.WaitGroup
+	for range stalledClients {
+		wg.Go(func() { h.clients.send(unary(100, 6*mebibyte).overHTTP2().stallResponseUntil(release)) })
+	}
+	agenttest.Eventually(h.t, "the model has started all responses", func() bool {
+		return len(h.model.results.snapshot()) >= stalledClients
+	})
+
+	h.clients.sendBatch(4, 50, smallUnary().overHTTP2(), unary(100_000, 100_000).overHTTP2())
+	close(release)
+	wg.Wait()
+}
+
+func openIdleStreams(h *harness, _ *rand.Rand) {
+	exceedRequestLimit(h, idleSSEStream(), h.model.resumeIdleStreams)
+}
+
+func openStalledRequests(h *harness, _ *rand.Rand) {
+	release := make(chan struct{})
+	exceedRequestLimit(h, unary(120_000, 300).stallRequestUntil(release), func() { close(release) })
+}
+
+// exceedRequestLimit starts more concurrent exchanges than the agent admits, and checks that the excess has to wait.
+// The exchanges must block until unblock is called.
+func exceedRequestLimit(h *harness, spec exchangeSpec, unblock func()) {
+	h.t.Helper()
+	const (
+		clients   = 2500
+		batchSize = 250
+	)
+	limit := h.fullStatus().RequestLimit
+
+	var wg sync.WaitGroup
+	for clientCount := int64(1); clientCount <= clients; clientCount++ {
+		wg.Go(func() { h.clients.send(spec) })
+		if clientCount%batchSize == 0 {
+			agenttest.Eventually(h.t, "the agent has admitted as many requests as it can", func() bool {
+				return h.fullStatus().OpenRequests >= min(clientCount, limit)
+			})
 		}
 	}
-	if open := r.state().OpenRequests; open > room {
-		t.Errorf("%d requests are open, and %d may be", open, room)
+	if got := h.fullStatus().OpenRequests; got > limit {
+		h.t.Errorf("got %d open requests, want at most %d", got, limit)
 	}
-	end()
-	group.Wait()
-	t.Logf("%d of %d had room at once", room, clients)
+
+	unblock()
+	wg.Wait()
+	h.t.Logf("the agent admits %d of %d concurrent requests", limit, clients)
 }
 
-// slowClients never come to the end of their request, and go.
-func slowClients(t *testing.T, r *rig, _ *rand.Rand) {
-	var slow []net.Conn
-	for n := range 300 {
-		id := plan{run: "left", number: uint64(n), kind: abandoned}.id()
-		r.set(id, sent{})
-		head := "POST /v1/models/m:predict HTTP/1.1\r\nHost: m\r\nX-Request-Id: " + id + "\r\n"
-		announced := head + "Content-Length: 1000000\r\n\r\n"
-		beginnings := []string{"", "P", head, head + "X-A: " + strings.Repeat("a", 4000), announced, announced + "a"}
-		connection := r.Dial()
-		defer connection.Close()
-		fmt.Fprint(connection, beginnings[n%len(beginnings)])
-		slow = append(slow, connection)
+// openSlowlorisConnections sends incomplete requests on many connections while regular clients run, and then closes
+// those connections.
+func openSlowlorisConnections(h *harness, _ *rand.Rand) {
+	const connections = 300
+	var conns []net.Conn
+	for i := range connections {
+		id := exchangePlan{prefix: "slowloris", number: uint64(i), kind: kindAbandoned}.id()
+		h.clients.results.set(id, clientResult{})
+
+		partialHeader := "POST " + predictPath + " HTTP/1.1\r\nHost: m\r\nX-Request-Id: " + id + "\r\n"
+		completeHeader := partialHeader + "Content-Length: 1000000\r\n\r\n"
+		partialRequests := []string{
+			"",
+			"P",
+			partialHeader,
+			partialHeader + "X-A: " + strings.Repeat("a", 4000),
+			completeHeader,
+			completeHeader + "a",
+		}
+
+		conn := h.Dial()
+		defer conn.Close()
+		fmt.Fprint(conn, partialRequests[i%len(partialRequests)])
+		conns = append(conns, conn)
 	}
-	agenttest.Eventually(t, "the bodies that never come are waited for", func() bool { return r.state().OpenRequests >= 100 })
-	stop := r.begin(4, small(), overHTTP2(small()), serverSentEvents(), streaming())
-	for _, connection := range slow {
-		fmt.Fprint(connection, "a")
+
+	// A third of the connections have sent a complete header, and so count as open requests.
+	agenttest.Eventually(h.t, "the agent is waiting for the request bodies", func() bool {
+		return h.fullStatus().OpenRequests >= connections/3
+	})
+
+	stopLoad := h.clients.startBackgroundLoad(4, smallUnary(), smallUnary().overHTTP2(), sseStream(), grpcStream())
+	for _, conn := range conns {
+		fmt.Fprint(conn, "a")
 	}
-	r.goesOn(40)
-	stop()
+	h.waitForMoreExchanges(40)
+	stopLoad()
 }
 
-// crowdAtAdminPort holds connections of the admin port, and scrapes it all the time.
-func crowdAtAdminPort(t *testing.T, r *rig, _ *rand.Rand) {
-	address := strings.TrimPrefix(r.AdminURL, "http://")
-	var held []net.Conn
-	for n := range 2000 {
-		connection, err := net.DialTimeout("tcp", address, time.Second)
+// floodAdminPort keeps many connections to the admin port open: silent ones, incomplete requests and metrics scrapes.
+func floodAdminPort(h *harness, _ *rand.Rand) {
+	const maxOpenFiles = 500
+	address := strings.TrimPrefix(h.AdminURL, "http://")
+	payloads := []string{"", "G", "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"}
+
+	for i := range 2000 {
+		conn, err := net.DialTimeout("tcp", address, time.Second)
 		if err != nil {
-			break // As many as the kernel takes.
+			break // The kernel's accept queue is full.
 		}
-		held = append(held, connection)
-		_, _ = io.WriteString(connection, []string{"", "G", "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"}[n%3])
+		defer conn.Close()
+		_, _ = io.WriteString(conn, payloads[i%len(payloads)])
 	}
-	r.load(4, 50, small(), overHTTP2(small()))
-	if descriptors := r.descriptors(); descriptors > 500 {
-		t.Errorf("%d descriptors are open", descriptors)
-	}
-	for _, connection := range held {
-		connection.Close()
+
+	h.clients.sendBatch(4, 50, smallUnary(), smallUnary().overHTTP2())
+	if got := h.openFileCount(); got > maxOpenFiles {
+		h.t.Errorf("got %d open file descriptors, want at most %d", got, maxOpenFiles)
 	}
 }

@@ -9,7 +9,6 @@ package faults
 
 import (
 	"bytes"
-	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -19,141 +18,114 @@ import (
 
 const requestIDHeader = "X-Request-Id"
 
-// pace is how long the model takes over each piece of a stream.
-const pace = 20 * time.Millisecond
+// streamInterval is the delay between two chunks of a stream.
+const streamInterval = 20 * time.Millisecond
 
-// served is an exchange as the model saw it.
-type served struct {
-	// intact says that the request's body was the client's.
-	intact bool
-	// responded says that the model began its response.
+// modelResult is what the model observed of one exchange.
+type modelResult struct {
+	// requestIntact is true if the request body was exactly what the client sent.
+	requestIntact bool
+	// responded is true if the model started its response.
 	responded bool
 }
 
-// model responds to each exchange by what its id says, and keeps a ledger.
-type model struct {
-	book[served]
-	// goesOn is closed when idle streams go on.
-	goesOn chan struct{}
+// verifyingModel is a fake model server. It checks each request body against the plan in the exchange ID, records the
+// result, and sends the planned response.
+type verifyingModel struct {
+	results resultMap[modelResult]
+	resume  chan struct{}
 }
 
-func newModel() *model { return &model{goesOn: make(chan struct{})} }
-
-var contentTypes = map[kind]string{
-	unary: "application/octet-stream",
-	sse:   "text/event-stream",
-	idle:  "text/event-stream",
-	grpc:  "application/grpc",
+func newVerifyingModel() *verifyingModel {
+	return &verifyingModel{resume: make(chan struct{})}
 }
 
-func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	planned, ok := planOf(r.Header.Get(requestIDHeader))
-	switch {
-	case !ok: // It isn't counted.
+// resumeIdleStreams lets all current and future kindIdleSSE responses finish. It must be called at most once.
+func (m *verifyingModel) resumeIdleStreams() {
+	close(m.resume)
+}
+
+func (m *verifyingModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	plan, ok := parseExchangeID(r.Header.Get(requestIDHeader))
+	if !ok {
+		// A request without a plan, such as one from h2spec, gets an empty response and is not recorded.
 		_, _ = io.Copy(io.Discard, r.Body)
 		return
-	case planned.kind == websocket:
-		m.set(planned.id(), served{intact: true, responded: true})
-		agenttest.EchoTunnel(w, r)
-		return
-	case planned.kind == reflected:
-		m.set(planned.id(), served{intact: true, responded: true})
-		w.Header()["Content-Encoding"] = r.Header["Content-Encoding"]
-		body, _ := io.ReadAll(r.Body)
-		_, _ = w.Write(body)
-		return
 	}
-	if planned.kind == endless {
-		m.goOn(w, r, planned)
-		return
-	}
-	body, err := io.ReadAll(r.Body)
-	intact := err == nil && bytes.Equal(body, planned.body(request))
-	m.set(planned.id(), served{intact: intact, responded: true})
 
-	w.Header().Set("Content-Type", contentTypes[planned.kind])
-	if planned.kind == grpc {
+	switch plan.kind {
+	case kindWebSocket:
+		m.results.set(plan.id(), modelResult{requestIntact: true, responded: true})
+		agenttest.EchoTunnel(w, r)
+	case kindEcho:
+		m.results.set(plan.id(), modelResult{requestIntact: true, responded: true})
+		agenttest.Echo("Content-Encoding").ServeHTTP(w, r)
+	case kindEndlessGRPC:
+		m.results.set(plan.id(), modelResult{responded: true})
+		serveEndlessStream(w, r, plan)
+	default:
+		body, err := io.ReadAll(r.Body)
+		intact := err == nil && bytes.Equal(body, plan.body(requestDirection))
+		m.results.set(plan.id(), modelResult{requestIntact: intact, responded: true})
+		m.writeResponse(w, r, plan)
+	}
+}
+
+func (m *verifyingModel) writeResponse(w http.ResponseWriter, r *http.Request, plan exchangePlan) {
+	w.Header().Set("Content-Type", plan.contentType(responseDirection))
+	if plan.kind == kindUnary {
+		_, _ = w.Write(plan.body(responseDirection))
+		return
+	}
+
+	if plan.kind == kindGRPC {
 		w.Header().Set("Trailer", "Grpc-Status")
 	}
-	control := http.NewResponseController(w)
-	for _, piece := range planned.pieces(response) {
-		if _, err := w.Write(piece); err != nil {
+	for _, chunk := range plan.chunks(responseDirection) {
+		if err := writeAndFlush(w, chunk); err != nil {
 			return
 		}
-		if planned.kind == unary {
-			break
-		}
-		if err := control.Flush(); err != nil {
-			return
-		}
-		wait := time.After(pace)
-		if planned.kind == idle {
-			wait = nil
-		}
-		select {
-		case <-wait:
-		case <-m.mayGoOn(planned):
-		case <-r.Context().Done():
+		if !m.pauseStream(r, plan) {
 			return
 		}
 	}
-	if planned.kind == grpc {
+	if plan.kind == kindGRPC {
 		w.Header().Set("Grpc-Status", "0")
 	}
 }
 
-// mayGoOn is closed when an idle stream goes on, and nil for any other.
-func (m *model) mayGoOn(planned plan) <-chan struct{} {
-	if planned.kind == idle {
-		return m.goesOn
+// pauseStream waits until the next chunk is due. It returns false if the request was canceled.
+func (m *verifyingModel) pauseStream(r *http.Request, plan exchangePlan) bool {
+	if plan.kind != kindIdleSSE {
+		return sleep(r.Context(), streamInterval)
 	}
-	return nil
+	select {
+	case <-m.resume:
+		return true
+	case <-r.Context().Done():
+		return false
+	}
 }
 
-// goOn responds to every message of a stream that its client never ends.
-func (m *model) goOn(w http.ResponseWriter, r *http.Request, planned plan) {
-	m.set(planned.id(), served{responded: true})
-	w.Header().Set("Content-Type", contentTypes[grpc])
-	control := http.NewResponseController(w)
-	message := planned.pieces(response)[0]
-	received := make([]byte, len(planned.pieces(request)[0]))
+// serveEndlessStream sends one message for each message it receives, until the stream fails.
+func serveEndlessStream(w http.ResponseWriter, r *http.Request, plan exchangePlan) {
+	w.Header().Set("Content-Type", plan.contentType(responseDirection))
+	responseMessage := plan.chunks(responseDirection)[0]
+	requestBuf := make([]byte, len(plan.chunks(requestDirection)[0]))
+
 	for {
-		if _, err := io.ReadFull(r.Body, received); err != nil {
+		if _, err := io.ReadFull(r.Body, requestBuf); err != nil {
 			return
 		}
-		if _, err := w.Write(message); err != nil {
-			return
-		}
-		if err := control.Flush(); err != nil {
+		if err := writeAndFlush(w, responseMessage); err != nil {
 			return
 		}
 	}
 }
 
-var errCut = errors.New("the stream was cut")
-
-// endlessBody gives a message every now and then, until it is closed.
-type endlessBody struct {
-	message []byte
-	closed  chan struct{}
-	left    []byte
-	begun   bool
-}
-
-func (b *endlessBody) Read(p []byte) (int, error) {
-	if len(b.left) == 0 {
-		if b.begun {
-			select {
-			case <-time.After(pace):
-			case <-b.closed:
-				return 0, errCut
-			}
-		}
-		b.begun, b.left = true, b.message
+func writeAndFlush(w http.ResponseWriter, chunk []byte) error {
+	if _, err := w.Write(chunk); err != nil {
+		return err
 	}
-	n := copy(p, b.left)
-	b.left = b.left[n:]
-	return n, nil
+	return http.NewResponseController(w).Flush()
 }
-
-func (b *endlessBody) Close() error { return nil }

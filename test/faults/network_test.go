@@ -9,6 +9,7 @@ package faults
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"sync"
@@ -19,200 +20,228 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fault is what a network does to the connections through it.
-type fault string
+// networkMode is how a faultyNetwork treats connections.
+type networkMode string
 
 const (
-	healthy fault = "healthy"
-	// refusing has nobody listen.
-	refusing fault = "refusing"
-	// resetting resets a connection at its first byte.
-	resetting fault = "resetting"
-	// swallowing is a black hole: it takes everything and gives nothing.
-	swallowing fault = "swallowing"
-	// halfOpen brings every byte to the sink, and nothing back: not even its
-	// end.
-	halfOpen fault = "half-open"
-	// trickling brings responses back at a byte a second.
-	trickling fault = "trickling"
-	// slow holds each chunk of bytes up, both ways.
-	slow fault = "slow"
+	// networkHealthy forwards all traffic.
+	networkHealthy networkMode = "healthy"
+	// networkRefuse refuses connections.
+	networkRefuse networkMode = "refuse"
+	// networkReset resets each connection after its first byte.
+	networkReset networkMode = "reset"
+	// networkBlackhole accepts connections, discards their data, and never responds.
+	networkBlackhole networkMode = "blackhole"
+	// networkHalfOpen forwards requests to the sink, but drops everything that comes back, including the FIN.
+	networkHalfOpen networkMode = "half-open"
+	// networkTrickle forwards responses at one byte per second.
+	networkTrickle networkMode = "trickle"
+	// networkSlow delays each chunk by slowChunkDelay, in both directions.
+	networkSlow networkMode = "slow"
 )
 
-const slowness = 150 * time.Millisecond
+const (
+	slowChunkBytes = 32 << 10
+	slowChunkDelay = 150 * time.Millisecond
+)
 
-// network is a TCP proxy on an address that stays its own while it refuses.
-type network struct {
+// faultyNetwork is a fault-injecting TCP proxy between the agent and the sink. Its address never changes.
+type faultyNetwork struct {
 	t       *testing.T
 	address string
+	wg      sync.WaitGroup
 
+	// mu guards the fields below.
 	mu       sync.Mutex
-	fault    fault
-	target   string
+	mode     networkMode
+	upstream string
+	// listener is nil while the mode is networkRefuse.
 	listener net.Listener
-	// end ends the connections that there are.
-	end    context.CancelFunc
-	ending context.Context
-	group  sync.WaitGroup
+	// connCtx is the context of the connections accepted in the current mode. closeConns cancels it.
+	connCtx    context.Context
+	closeConns context.CancelFunc
 }
 
-// newNetwork is healthy at first.
-func newNetwork(t *testing.T, target string) *network {
+// newFaultyNetwork starts a healthy proxy to the upstream host:port. It runs until the test finishes.
+func newFaultyNetwork(t *testing.T, upstream string) *faultyNetwork {
 	t.Helper()
-	n := &network{t: t, target: target}
-	n.ending, n.end = context.WithCancel(context.Background())
-	n.address = reserve(t)
-	n.become(healthy)
+	n := &faultyNetwork{t: t, address: reserveAddress(t), upstream: upstream}
+	n.connCtx, n.closeConns = context.WithCancel(context.Background())
+	n.setMode(networkHealthy)
+
 	t.Cleanup(func() {
-		n.become(refusing)
-		n.end()
-		n.group.Wait()
+		n.setMode(networkRefuse)
+		n.closeConns()
+		n.wg.Wait()
 	})
 	return n
 }
 
-// reserve binds a port without listening, so that nobody else gets it while
-// connections to it are refused.
-func reserve(t *testing.T) string {
+// reserveAddress binds a loopback port without listening on it. Connections to the port are refused, but the kernel
+// does not assign it to any other socket. Only listenReusePort can listen on it.
+func reserveAddress(t *testing.T) string {
 	t.Helper()
-	holder, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		t.Fatal("socket:", err)
+		t.Fatal("failed to create socket:", err)
 	}
-	t.Cleanup(func() { unix.Close(holder) })
-	if err := unix.SetsockoptInt(holder, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1); err != nil {
-		t.Fatal("SO_REUSEPORT:", err)
+	t.Cleanup(func() { unix.Close(fd) })
+
+	if err := setReusePort(fd); err != nil {
+		t.Fatal("failed to set SO_REUSEPORT:", err)
 	}
-	if err := unix.Bind(holder, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal("bind:", err)
+	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		t.Fatal("failed to bind socket:", err)
 	}
-	bound, err := unix.Getsockname(holder)
+	sockaddr, err := unix.Getsockname(fd)
 	if err != nil {
-		t.Fatal("getsockname:", err)
+		t.Fatal("failed to get socket address:", err)
 	}
-	return (&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: bound.(*unix.SockaddrInet4).Port}).String()
+
+	address := net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: sockaddr.(*unix.SockaddrInet4).Port}
+	return address.String()
 }
 
-// become cuts the connections that there are, and treats new ones so.
-func (n *network) become(next fault) {
+func listenReusePort(address string) (net.Listener, error) {
+	config := net.ListenConfig{
+		Control: func(_, _ string, conn syscall.RawConn) error {
+			var sockoptErr error
+			controlErr := conn.Control(func(fd uintptr) { sockoptErr = setReusePort(int(fd)) })
+			return errors.Join(controlErr, sockoptErr)
+		},
+	}
+	return config.Listen(context.Background(), "tcp", address)
+}
+
+func setReusePort(fd int) error {
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
+}
+
+// setMode closes all open connections, and applies mode to new ones.
+func (n *faultyNetwork) setMode(mode networkMode) {
 	n.t.Helper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.fault = next
-	n.end()
-	n.ending, n.end = context.WithCancel(context.Background())
+
+	n.mode = mode
+	n.closeConns()
+	n.connCtx, n.closeConns = context.WithCancel(context.Background())
+
 	switch {
-	case next == refusing && n.listener != nil:
+	case mode == networkRefuse && n.listener != nil:
 		n.listener.Close()
 		n.listener = nil
-	case next != refusing && n.listener == nil:
-		config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
-			var failed error
-			err := raw.Control(func(fd uintptr) {
-				failed = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
-			})
-			if err != nil {
-				return err
-			}
-			return failed
-		}}
-		listener, err := config.Listen(context.Background(), "tcp", n.address)
+	case mode != networkRefuse && n.listener == nil:
+		listener, err := listenReusePort(n.address)
 		if err != nil {
-			n.t.Error("listen again:", err)
+			n.t.Error("failed to listen on the reserved address:", err)
 			return
 		}
 		n.listener = listener
-		n.group.Go(func() { n.accept(listener) })
+		n.wg.Go(func() { n.acceptLoop(listener) })
 	}
 }
 
-// leadTo sends new connections elsewhere.
-func (n *network) leadTo(target string) {
+// setUpstream changes the host:port that new connections are forwarded to.
+func (n *faultyNetwork) setUpstream(address string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.target = target
+	n.upstream = address
 }
 
-func (n *network) accept(listener net.Listener) {
+func (n *faultyNetwork) acceptLoop(listener net.Listener) {
 	for {
-		connection, err := listener.Accept()
+		conn, err := listener.Accept()
 		if err != nil {
 			return
 		}
+
 		n.mu.Lock()
-		now, target, ending := n.fault, n.target, n.ending
+		ctx := n.connCtx
+		mode := n.mode
+		upstream := n.upstream
 		n.mu.Unlock()
-		n.group.Go(func() { carry(ending, now, connection.(*net.TCPConn), target) })
+
+		n.wg.Go(func() { handleConn(ctx, mode, conn.(*net.TCPConn), upstream) })
 	}
 }
 
-// carry treats one connection until it ends or is cut.
-func carry(ending context.Context, now fault, near *net.TCPConn, target string) {
-	defer near.Close()
-	cutNear := context.AfterFunc(ending, func() { near.Close() })
-	defer cutNear()
-	switch now {
-	case resetting:
-		_, _ = io.ReadFull(near, make([]byte, 1))
-		_ = near.SetLinger(0)
-		return
-	case swallowing:
-		_, _ = io.Copy(io.Discard, near)
-		return
+// handleConn applies mode to one connection, until it closes or ctx is canceled.
+func handleConn(ctx context.Context, mode networkMode, agentConn *net.TCPConn, upstream string) {
+	defer agentConn.Close()
+	stop := context.AfterFunc(ctx, func() { agentConn.Close() })
+	defer stop()
+
+	switch mode {
+	case networkReset:
+		_, _ = io.ReadFull(agentConn, make([]byte, 1))
+		_ = agentConn.SetLinger(0) // Close now sends RST instead of FIN.
+	case networkBlackhole:
+		_, _ = io.Copy(io.Discard, agentConn)
+	default:
+		forwardConn(ctx, mode, agentConn, upstream)
 	}
-	dialed, err := net.Dial("tcp", target)
+}
+
+// forwardConn connects to the sink and copies data in both directions.
+func forwardConn(ctx context.Context, mode networkMode, agentConn *net.TCPConn, upstream string) {
+	conn, err := net.Dial("tcp", upstream)
 	if err != nil {
 		return
 	}
-	far := dialed.(*net.TCPConn)
-	defer far.Close()
-	cutFar := context.AfterFunc(ending, func() { far.Close() })
-	defer cutFar()
+	sinkConn := conn.(*net.TCPConn)
+	defer sinkConn.Close()
+	stop := context.AfterFunc(ctx, func() { sinkConn.Close() })
+	defer stop()
 
-	var back sync.WaitGroup
-	back.Go(func() {
-		switch now {
-		case halfOpen:
-			_, _ = io.Copy(io.Discard, far)
-			<-ending.Done()
-		case trickling:
-			pass(ending, near, far, 1, time.Second)
-		case slow:
-			pass(ending, near, far, 32<<10, slowness)
-		default:
-			_, _ = io.Copy(near, far)
-		}
-		_ = near.CloseWrite()
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		forwardResponses(ctx, mode, agentConn, sinkConn)
+		_ = agentConn.CloseWrite()
 	})
-	if now == slow {
-		pass(ending, far, near, 32<<10, slowness)
+
+	if mode == networkSlow {
+		copyWithDelay(ctx, sinkConn, agentConn, slowChunkBytes, slowChunkDelay)
 	} else {
-		_, _ = io.Copy(far, near)
+		_, _ = io.Copy(sinkConn, agentConn)
 	}
-	_ = far.CloseWrite()
-	if now != healthy && now != slow {
-		// Who waited for a response is gone.
-		far.Close()
+	_ = sinkConn.CloseWrite()
+
+	if mode == networkHalfOpen || mode == networkTrickle {
+		// The agent has stopped waiting for the response, so stop reading it.
+		sinkConn.Close()
 	}
-	back.Wait()
+	wg.Wait()
 }
 
-// pass copies chunks of at most so many bytes, and waits before each.
-func pass(ending context.Context, to io.Writer, from io.Reader, most int, wait time.Duration) {
-	chunk := make([]byte, most)
+func forwardResponses(ctx context.Context, mode networkMode, dst io.Writer, src io.Reader) {
+	switch mode {
+	case networkHalfOpen:
+		_, _ = io.Copy(io.Discard, src)
+		<-ctx.Done()
+	case networkTrickle:
+		copyWithDelay(ctx, dst, src, 1, time.Second)
+	case networkSlow:
+		copyWithDelay(ctx, dst, src, slowChunkBytes, slowChunkDelay)
+	default:
+		_, _ = io.Copy(dst, src)
+	}
+}
+
+// copyWithDelay copies src to dst in chunks of up to chunkBytes, and waits for delay before it writes each one.
+func copyWithDelay(ctx context.Context, dst io.Writer, src io.Reader, chunkBytes int, delay time.Duration) {
+	buf := make([]byte, chunkBytes)
 	for {
-		read, err := from.Read(chunk)
-		if read > 0 {
-			select {
-			case <-time.After(wait):
-			case <-ending.Done():
+		n, readErr := src.Read(buf)
+		if n > 0 {
+			if !sleep(ctx, delay) {
 				return
 			}
-			if _, err := to.Write(chunk[:read]); err != nil {
+			if _, err := dst.Write(buf[:n]); err != nil {
 				return
 			}
 		}
-		if err != nil {
+		if readErr != nil {
 			return
 		}
 	}

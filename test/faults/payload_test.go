@@ -15,141 +15,179 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// kind is what sort of exchange it is.
-type kind string
+const mebibyte = 1 << 20
+
+// exchangeKind selects the protocol of an exchange and how both sides behave.
+type exchangeKind string
 
 const (
-	// unary has one body each way.
-	unary kind = "unary"
-	// sse responds with server-sent events, each flushed.
-	sse kind = "sse"
-	// idle is as sse, but goes on after the first event only when it is told to.
-	idle kind = "idle"
-	// grpc streams messages both ways, over HTTP/2.
-	grpc kind = "grpc"
-	// endless is as grpc, but neither side ever ends it.
-	endless kind = "endless"
-	// websocket and reflected have bodies of their own.
-	websocket kind = "websocket"
-	reflected kind = "reflected"
-	// abandoned requests never end.
-	abandoned kind = "abandoned"
+	// kindUnary has one request body and one response body.
+	kindUnary exchangeKind = "unary"
+	// kindSSE responds with server-sent events, and flushes each one.
+	kindSSE exchangeKind = "sse"
+	// kindIdleSSE is like kindSSE, but pauses after the first event until the test calls resumeIdleStreams.
+	kindIdleSSE exchangeKind = "idle-sse"
+	// kindGRPC has several gRPC messages in each direction, over HTTP/2.
+	kindGRPC exchangeKind = "grpc"
+	// kindEndlessGRPC is a bidirectional gRPC stream that neither side closes.
+	kindEndlessGRPC exchangeKind = "endless-grpc"
+	// kindWebSocket is a connection upgrade. Its traffic is not derived from the ID.
+	kindWebSocket exchangeKind = "websocket"
+	// kindEcho has a request body that the test chooses and the model sends back. It is not derived from the ID.
+	kindEcho exchangeKind = "echo"
+	// kindAbandoned is a request that the client never completes.
+	kindAbandoned exchangeKind = "abandoned"
 )
 
-// plan is all that an exchange is: both its bodies derive from it.
-type plan struct {
-	run                         string
-	number                      uint64
-	kind                        kind
-	requestBytes, responseBytes int
+// direction is one half of an exchange.
+type direction string
+
+const (
+	requestDirection  direction = "request"
+	responseDirection direction = "response"
+)
+
+const (
+	eventsPerSSEStream    = 5
+	messagesPerGRPCStream = 3
+	// maxEndlessMessages is more messages than an endless stream sends, at one per streamInterval, in any test.
+	maxEndlessMessages = 1000
+)
+
+// exchangePlan determines the request and response bodies of an exchange. It is encoded in the exchange ID, which
+// travels in the X-Request-Id header, so the client, the model and the sink can each compute the expected bodies.
+type exchangePlan struct {
+	// prefix groups exchanges. It must not contain a dot.
+	prefix string
+	number uint64
+	kind   exchangeKind
+	// requestBytes and responseBytes are the amounts of pseudorandom data, before any encoding or framing.
+	requestBytes  int
+	responseBytes int
 }
 
-// id names the exchange to everybody, in X-Request-Id.
-func (p plan) id() string {
-	return fmt.Sprintf("%s.%d.%s.%d.%d", p.run, p.number, p.kind, p.requestBytes, p.responseBytes)
+// id returns the exchange ID.
+func (p exchangePlan) id() string {
+	return fmt.Sprintf("%s.%d.%s.%d.%d", p.prefix, p.number, p.kind, p.requestBytes, p.responseBytes)
 }
 
-// planOf reads an id.
-func planOf(id string) (plan, bool) {
+// parseExchangeID is the inverse of exchangePlan.id. It reports whether id is well-formed.
+func parseExchangeID(id string) (exchangePlan, bool) {
 	parts := strings.Split(id, ".")
 	if len(parts) != 5 {
-		return plan{}, false
+		return exchangePlan{}, false
 	}
 	number, err := strconv.ParseUint(parts[1], 10, 64)
 	if err != nil {
-		return plan{}, false
+		return exchangePlan{}, false
 	}
 	requestBytes, err := strconv.Atoi(parts[3])
 	if err != nil {
-		return plan{}, false
+		return exchangePlan{}, false
 	}
 	responseBytes, err := strconv.Atoi(parts[4])
 	if err != nil {
-		return plan{}, false
+		return exchangePlan{}, false
 	}
-	return plan{parts[0], number, kind(parts[2]), requestBytes, responseBytes}, true
+	return exchangePlan{
+		prefix:        parts[0],
+		number:        number,
+		kind:          exchangeKind(parts[2]),
+		requestBytes:  requestBytes,
+		responseBytes: responseBytes,
+	}, true
 }
 
-// side is a direction of an exchange.
-type side string
+func (p exchangePlan) isSSE() bool {
+	return p.kind == kindSSE || p.kind == kindIdleSSE
+}
 
-const (
-	request  side = "request"
-	response side = "answer"
-)
+func (p exchangePlan) isGRPC() bool {
+	return p.kind == kindGRPC || p.kind == kindEndlessGRPC
+}
 
-// pieces are what a side sends one after the other.
-func (p plan) pieces(s side) [][]byte {
+// contentType returns the Content-Type of the body in one direction.
+func (p exchangePlan) contentType(dir direction) string {
+	switch {
+	case p.isSSE() && dir == responseDirection:
+		return "text/event-stream"
+	case p.isGRPC():
+		return "application/grpc"
+	default:
+		return "application/octet-stream"
+	}
+}
+
+// chunks returns the body in one direction, split into server-sent events or gRPC messages if it is a stream.
+func (p exchangePlan) chunks(dir direction) [][]byte {
 	size := p.responseBytes
-	if s == request {
+	if dir == requestDirection {
 		size = p.requestBytes
 	}
-	stream := p.keystream(s)
+	nextBytes := p.byteGenerator(dir)
+
+	var chunks [][]byte
 	switch {
-	case (p.kind == sse || p.kind == idle) && s == response:
-		const events = 5
-		pieces := make([][]byte, events)
-		for i := range pieces {
-			pieces[i] = fmt.Appendf(nil, "data: %x\n\n", stream(size/events))
+	case p.isSSE() && dir == responseDirection:
+		for range eventsPerSSEStream {
+			chunks = append(chunks, fmt.Appendf(nil, "data: %x\n\n", nextBytes(size/eventsPerSSEStream)))
 		}
-		return pieces
-	case p.kind == grpc, p.kind == endless:
-		const messages = 3
-		pieces := make([][]byte, messages)
-		for i := range pieces {
-			pieces[i] = frame(stream(size / messages))
+	case p.isGRPC():
+		for range messagesPerGRPCStream {
+			chunks = append(chunks, grpcFrame(nextBytes(size/messagesPerGRPCStream)))
 		}
-		return pieces
 	default:
-		return [][]byte{append([]byte(p.id()+" "+string(s)+"\n"), stream(size)...)}
+		firstLine := []byte(p.id() + " " + string(dir) + "\n")
+		chunks = append(chunks, append(firstLine, nextBytes(size)...))
 	}
+	return chunks
 }
 
-// body is all that a side sends.
-func (p plan) body(s side) []byte {
-	pieces := p.pieces(s)
-	if p.kind == endless {
-		return bytes.Repeat(pieces[0], 1000) // It goes on and on, for less than that many paces.
+// body returns the complete body in one direction. An endless stream repeats its first message, so whatever it has sent
+// is a prefix of the result.
+func (p exchangePlan) body(dir direction) []byte {
+	chunks := p.chunks(dir)
+	if p.kind == kindEndlessGRPC {
+		return bytes.Repeat(chunks[0], maxEndlessMessages)
 	}
-	if len(pieces) == 1 {
-		return pieces[0]
+	if len(chunks) == 1 {
+		return chunks[0] // Avoid copying large bodies.
 	}
-	var all []byte
-	for _, piece := range pieces {
-		all = append(all, piece...)
-	}
-	return all
+	return slices.Concat(chunks...)
 }
 
-// keystream returns bytes that no other exchange and no other side has.
-func (p plan) keystream(s side) func(int) []byte {
-	key := sha256.Sum256([]byte(p.id() + " " + string(s)))
+// byteGenerator returns a function that yields the next n bytes of a pseudorandom sequence (an AES-CTR keystream).
+// The sequence is unique to the exchange and the direction.
+func (p exchangePlan) byteGenerator(dir direction) func(n int) []byte {
+	key := sha256.Sum256([]byte(p.id() + " " + string(dir)))
 	block, err := aes.NewCipher(key[:])
 	if err != nil {
 		panic(err)
 	}
-	stream := cipher.NewCTR(block, make([]byte, aes.BlockSize))
+	keystream := cipher.NewCTR(block, make([]byte, aes.BlockSize))
+
 	return func(n int) []byte {
-		next := make([]byte, n)
-		stream.XORKeyStream(next, next)
-		return next
+		buf := make([]byte, n)
+		keystream.XORKeyStream(buf, buf)
+		return buf
 	}
 }
 
-// frame is a gRPC message on the wire (gRPC over HTTP/2,
-// Length-Prefixed-Message).
-func frame(message []byte) []byte {
-	framed := make([]byte, 5, 5+len(message))
-	binary.BigEndian.PutUint32(framed[1:], uint32(len(message)))
-	return append(framed, message...)
+// grpcFrame encodes an uncompressed Length-Prefixed-Message, as defined by "gRPC over HTTP2".
+func grpcFrame(message []byte) []byte {
+	const headerBytes = 5 // One byte for the compression flag, and four for the length.
+	frame := make([]byte, headerBytes, headerBytes+len(message))
+	binary.BigEndian.PutUint32(frame[1:], uint32(len(message)))
+	return append(frame, message...)
 }
 
-// sum stands for a body in a ledger.
-func sum(body []byte) string {
+// checksum lets results identify a body without retaining it.
+func checksum(body []byte) string {
 	hash := sha256.Sum256(body)
 	return hex.EncodeToString(hash[:])
 }

@@ -21,168 +21,214 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
-// conformance builds the suites of third_party/wire, once, and gives their
-// folder. They are modules of their own, for nothing else needs them.
-var conformance = sync.OnceValues(func() (string, error) {
-	directory := filepath.Dir(agentBinary)
-	build := exec.Command("go", "build", "-o", directory+string(filepath.Separator),
+// buildProtocolTools builds h2spec and the gRPC interoperability tool into binDir, once. They are pinned in a separate
+// module, third_party/wire, because nothing else needs their dependencies.
+var buildProtocolTools = sync.OnceValue(func() error {
+	cmd := exec.Command("go", "build", "-o", binDir+string(filepath.Separator),
 		"./grpc-interop", "github.com/summerwind/h2spec/cmd/h2spec")
-	build.Dir = filepath.Join("..", "..", "third_party", "wire")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if output, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building the conformance suites: %w\n%s", err, output)
+	cmd.Dir = filepath.Join("..", "..", "third_party", "wire")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build protocol test tools: %w\n%s", err, output)
 	}
-	return directory, nil
+	return nil
 })
 
-func conformanceTool(t *testing.T, name string) string {
+// protocolTool returns the path of a binary built by buildProtocolTools.
+func protocolTool(t *testing.T, name string) string {
 	t.Helper()
-	directory, err := conformance()
-	if err != nil {
+	if err := buildProtocolTools(); err != nil {
 		t.Fatal(err)
 	}
-	return filepath.Join(directory, name)
+	return filepath.Join(binDir, name)
 }
 
-// TestHTTP2Conformance (P5): the agent passes every case of h2spec that the
-// model's own server passes.
+const (
+	h2specTimeout      = 2 * time.Second
+	h2specRetryTimeout = 30 * time.Second
+	// minH2specCases guards against a full run that silently skips most cases.
+	minH2specCases = 100
+
+	// racyH2specCase depends on how quickly the server responds, with or without the agent. It opens streams one by one
+	// to exceed the concurrency limit, while the earlier streams are already completing.
+	racyH2specCase = "http2/5.1.2 Sends HEADERS frames that causes their advertised " +
+		"concurrent stream limit to be exceeded"
+)
+
+// TestHTTP2Conformance checks that the agent passes every h2spec case that the model's own server passes.
 func TestHTTP2Conformance(t *testing.T) {
 	t.Parallel()
-	h2spec := conformanceTool(t, "h2spec")
-	r := newRig(t)
-	agent := r.Address()
-	var direct, through map[string]string
-	var both sync.WaitGroup
-	both.Go(func() { direct = h2specFailures(t, h2spec, r.Model.Address, 2) })
-	both.Go(func() { through = h2specFailures(t, h2spec, agent, 2) })
-	both.Wait()
-	t.Logf("the model's server fails %d cases, with the agent %d: %q", len(direct), len(through), slices.Sorted(maps.Keys(through)))
-	for name := range direct {
-		delete(through, name)
-	}
-	for _, name := range raced {
-		delete(through, name)
-	}
-	for name := range through {
-		// A busy machine may just have been late.
+	h2spec := protocolTool(t, "h2spec")
+	h := newHarness(t)
+
+	var modelFailures, agentFailures map[string]string
+	var wg sync.WaitGroup
+	wg.Go(func() { modelFailures = runH2spec(t, h2spec, h.Model.Address, h2specTimeout) })
+	wg.Go(func() { agentFailures = runH2spec(t, h2spec, h.Address(), h2specTimeout) })
+	wg.Wait()
+	t.Logf("%d cases fail against the model, and %d through the agent: %q",
+		len(modelFailures), len(agentFailures), slices.Sorted(maps.Keys(agentFailures)))
+
+	for name := range agentFailures {
+		if _, modelFails := modelFailures[name]; modelFails || name == racyH2specCase {
+			continue
+		}
+		// The case may only have timed out on a busy machine, so retry its section with a longer timeout.
 		section, _, _ := strings.Cut(name, " ")
-		if why, ok := h2specFailures(t, h2spec, agent, 30, section)[name]; ok {
-			t.Errorf("%s: %s", name, why)
+		retryFailures := runH2spec(t, h2spec, h.Address(), h2specRetryTimeout, section)
+		if message, ok := retryFailures[name]; ok {
+			t.Errorf("%s: %s", name, message)
 		}
 	}
-	if r.Exited() {
-		t.Error("the agent ended")
+
+	if h.Exited() {
+		t.Error("the agent exited unexpectedly")
 	}
-	hold(t, r.soFar(), theCountsAddUp)
+	checkInvariants(t, h.observeAfterRequests(), statsAddUp)
 }
 
-// raced are cases that pass or fail by how soon a server responds, without the
-// agent too: this one wants more streams open than are allowed, and opens them
-// one after the other while the first get responses already.
-var raced = []string{"http2/5.1.2 Sends HEADERS frames that causes their advertised concurrent stream limit to be exceeded"}
+// junitReport is the part of h2spec's JUnit XML report that the test uses.
+type junitReport struct {
+	Suites []struct {
+		Package string `xml:"package,attr"`
+		Cases   []struct {
+			ClassName string  `xml:"classname,attr"`
+			Failure   *string `xml:"failure"`
+			Error     *string `xml:"error"`
+		} `xml:"testcase"`
+	} `xml:"testsuite"`
+}
 
-// h2specFailures runs these sections of h2spec, or all, and gives what failed
-// and why. A case that is still waited for after so many seconds fails.
-func h2specFailures(t *testing.T, h2spec, address string, seconds int, sections ...string) map[string]string {
+// failures maps "<section> <description>" of each failed case to its message. It also returns the number of all cases.
+func (r junitReport) failures() (failures map[string]string, caseCount int) {
+	failures = make(map[string]string)
+	for _, suite := range r.Suites {
+		caseCount += len(suite.Cases)
+		for _, testCase := range suite.Cases {
+			for _, message := range []*string{testCase.Failure, testCase.Error} {
+				if message != nil {
+					failures[suite.Package+" "+testCase.ClassName] = *message
+				}
+			}
+		}
+	}
+	return failures, caseCount
+}
+
+// runH2spec runs the given sections, or all of them, against address and returns the failures. timeout applies to each
+// case. It may be called from any goroutine.
+func runH2spec(t *testing.T, h2spec, address string, timeout time.Duration, sections ...string) map[string]string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		t.Error(err)
 		return nil
 	}
-	report := filepath.Join(t.TempDir(), "report.xml")
-	// Its exit code says that a case failed.
-	output, err := exec.Command(h2spec, append([]string{
-		"--strict", "--host=" + host, "--port=" + port, fmt.Sprintf("--timeout=%d", seconds),
-		"--path=/v1/models/m:predict", "--junit-report=" + report,
-	}, sections...)...).CombinedOutput()
-	written, readErr := os.ReadFile(report)
-	if readErr != nil {
-		t.Errorf("h2spec gave no report: %v, %v\n%s", readErr, err, output)
+	reportPath := filepath.Join(t.TempDir(), "report.xml")
+	args := []string{
+		"--strict",
+		"--host=" + host,
+		"--port=" + port,
+		fmt.Sprintf("--timeout=%.0f", timeout.Seconds()),
+		"--path=" + predictPath,
+		"--junit-report=" + reportPath,
+	}
+
+	// h2spec exits with an error whenever a case fails, so runErr matters only if there is no report.
+	output, runErr := exec.Command(h2spec, append(args, sections...)...).CombinedOutput()
+	reportXML, err := os.ReadFile(reportPath)
+	if err != nil {
+		t.Errorf("failed to read the h2spec report: %v (h2spec: %v)\n%s", err, runErr, output)
 		return nil
 	}
-	var parsed struct {
-		Suites []struct {
-			Package string `xml:"package,attr"`
-			Cases   []struct {
-				Class   string  `xml:"classname,attr"`
-				Failure *string `xml:"failure"`
-				Error   *string `xml:"error"`
-			} `xml:"testcase"`
-		} `xml:"testsuite"`
-	}
-	if err := xml.Unmarshal(written, &parsed); err != nil {
-		t.Error("reading h2spec's report:", err)
+	var report junitReport
+	if err := xml.Unmarshal(reportXML, &report); err != nil {
+		t.Error("failed to parse the h2spec report:", err)
 		return nil
 	}
-	failures, count := make(map[string]string), 0
-	for _, suite := range parsed.Suites {
-		for _, c := range suite.Cases {
-			count++
-			for _, failure := range []*string{c.Failure, c.Error} {
-				if failure != nil {
-					failures[suite.Package+" "+c.Class] = *failure
-				}
-			}
-		}
+
+	failures, caseCount := report.failures()
+	minCases := 1
+	if len(sections) == 0 {
+		minCases = minH2specCases
 	}
-	if count == 0 || (len(sections) == 0 && count < 100) {
-		t.Errorf("h2spec ran %d cases only:\n%s", count, output)
+	if caseCount < minCases {
+		t.Errorf("got %d h2spec cases, want at least %d:\n%s", caseCount, minCases, output)
 	}
 	return failures
 }
 
-// interoperability are the cases of grpc/doc/interop-test-descriptions.md that
-// need no credentials.
-var interoperability = []string{
-	"empty_unary", "large_unary", "client_streaming", "server_streaming", "ping_pong", "empty_stream",
-	raceOfDeadlines, "cancel_after_begin", "cancel_after_first_response", "custom_metadata",
-	"status_code_and_message", "special_status_message", "unimplemented_method", "unimplemented_service",
+// grpcInteropCases are the cases in grpc/doc/interop-test-descriptions.md that need no credentials.
+var grpcInteropCases = []string{
+	"empty_unary",
+	"large_unary",
+	"client_streaming",
+	"server_streaming",
+	"ping_pong",
+	"empty_stream",
+	grpcDeadlineCase,
+	"cancel_after_begin",
+	"cancel_after_first_response",
+	"custom_metadata",
+	"status_code_and_message",
+	"special_status_message",
+	"unimplemented_method",
+	"unimplemented_service",
 }
 
-// raceOfDeadlines is a case where client and server give up at the same moment.
-// Where the server is first it resets the stream by CANCEL. Neither the agent
-// nor queue-proxy before it can pass that code on: net/http resets by
-// INTERNAL_ERROR only.
-const raceOfDeadlines = "timeout_on_sleeping_server"
+// In grpcDeadlineCase the deadlines of the client and the server expire at the same time. If the server is first, it
+// resets the stream with CANCEL. Neither the agent nor queue-proxy can forward that code, because net/http resets
+// streams only with INTERNAL_ERROR. The test therefore tolerates grpcInternalReset in this case.
+const (
+	grpcDeadlineCase  = "timeout_on_sleeping_server"
+	grpcInternalReset = "RST_STREAM with error code: INTERNAL_ERROR"
+)
 
-// TestGRPCInteroperability (P5): every case of gRPC's interoperability tests
-// passes through both programs.
+// TestGRPCInteroperability runs gRPC's interoperability tests through the agent and through queue-proxy.
 func TestGRPCInteroperability(t *testing.T) {
-	inBoth(t, func(t *testing.T, _ *rand.Rand, in option) {
-		interop := conformanceTool(t, "grpc-interop")
-		server := exec.Command(interop, "serve")
-		said, err := server.StdoutPipe()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := server.Start(); err != nil {
-			t.Fatal("starting the interoperability server:", err)
-		}
-		t.Cleanup(func() {
-			_ = server.Process.Kill()
-			_ = server.Wait()
-		})
-		line, err := bufio.NewReader(said).ReadString('\n')
-		if err != nil {
-			t.Fatal("the interoperability server says no address:", err)
-		}
-		r := newRig(t, in, with("--target=http://"+strings.TrimSpace(line)))
-		for _, name := range interoperability {
-			output, err := exec.Command(interop, r.Address(), name).CombinedOutput()
-			said := string(output)
-			if name == raceOfDeadlines && strings.Contains(said, "RST_STREAM with error code: INTERNAL_ERROR") {
+	runForEachBinary(t, func(t *testing.T, _ *rand.Rand, withBinary option) {
+		interop := protocolTool(t, "grpc-interop")
+		h := newHarness(t, withBinary, withArgs("--target=http://"+startInteropServer(t, interop)))
+
+		for _, name := range grpcInteropCases {
+			output, err := exec.Command(interop, h.Address(), name).CombinedOutput()
+			if name == grpcDeadlineCase && strings.Contains(string(output), grpcInternalReset) {
 				continue
 			}
-			if err != nil || !strings.Contains(said, name+" passed") {
-				t.Errorf("%s: %v\n%s", name, err, said)
+			if err != nil || !strings.Contains(string(output), name+" passed") {
+				t.Errorf("%s failed: %v\n%s", name, err, output)
 			}
 		}
-		e := r.atRest()
-		hold(t, e, theCountsAddUp)
-		if lost(e.agent) != 0 || e.agent.Sent == 0 {
-			t.Errorf("%+v", e.agent)
+
+		obs := h.observeWhenIdle()
+		checkInvariants(t, obs, statsAddUp)
+		if totalLost(obs.stats) != 0 || obs.stats.Sent == 0 {
+			t.Errorf("got statistics %+v, want some events sent and none lost", obs.stats)
 		}
 	})
+}
+
+// startInteropServer runs the gRPC interoperability server until the test finishes, and returns its host:port.
+func startInteropServer(t *testing.T, binary string) string {
+	t.Helper()
+	cmd := exec.Command(binary, "serve")
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal("failed to start the interoperability server:", err)
+	}
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
+
+	firstLine, err := bufio.NewReader(stdout).ReadString('\n')
+	if err != nil {
+		t.Fatal("failed to read the interoperability server's address:", err)
+	}
+	return strings.TrimSpace(firstLine)
 }

@@ -16,101 +16,146 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )
 
-// TestQueueProxyServes the model, whatever its annotation says and whoever hangs. Without one there is nothing of ours.
-func TestQueueProxyServes(t *testing.T) {
+// TestQueueProxyToleratesBadConfig checks that queue-proxy serves the model even if the agent annotation is invalid, or
+// if the sink and the settings server hang. Without the annotation, Sidenote must stay disabled.
+func TestQueueProxyToleratesBadConfig(t *testing.T) {
 	t.Parallel()
 	model := agenttest.Serve(t, agenttest.Predictor())
-	port, err := strconv.Atoi(model.Port())
+	modelPort, err := strconv.Atoi(model.Port())
 	if err != nil {
 		t.Fatal(err)
 	}
-	hangs := agenttest.Serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
-	saying := func(text string) map[string]string { return map[string]string{bindings.AgentAnnotationKey: text} }
-	for name, test := range map[string]struct {
-		annotations map[string]string
-		// problems are those of the settings that are counted.
-		problems uint64
-	}{
-		"no annotation":               {},
-		"annotations of others":       {annotations: map[string]string{bindings.RecordAnnotationKey: "{}", "a": "b\n" + bindings.AgentAnnotationKey + `="[]"`}},
-		"nothing":                     {annotations: saying(""), problems: 1},
-		"no list":                     {annotations: saying(`{"sink": "x"}`), problems: 1},
-		"null":                        {annotations: saying("null"), problems: 1},
-		"a list of numbers":           {annotations: saying("[1, 2]"), problems: 1},
-		"no arguments":                {annotations: saying("[]")},
-		"arguments that nobody knows": {annotations: saying(`["--what=1", "--buffer-bytes=none", "--help"]`), problems: 1},
-		"settings without a meaning":  {annotations: saying(`["--settings=mode: ["]`), problems: 1},
-		"settings of a server that hangs": {annotations: queueproxy.CaptureAnnotations([]string{
-			"--sink=" + hangs.URL, "--settings-url=" + hangs.URL + "/models/" + agenttest.Source,
-		})},
-	} {
-		t.Run(name, func(t *testing.T) {
+	hangingServer := agenttest.Serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		<-r.Context().Done()
+	}))
+	agentAnnotation := func(value string) map[string]string {
+		return map[string]string{bindings.AgentAnnotationKey: value}
+	}
+
+	tests := []struct {
+		name               string
+		annotations        map[string]string
+		wantSettingsErrors uint64
+	}{{
+		name: "no annotations",
+	}, {
+		name: "unrelated annotations",
+		annotations: map[string]string{
+			bindings.RecordAnnotationKey: "{}",
+			// This value imitates a line of the downward API file.
+			"a": "b\n" + bindings.AgentAnnotationKey + `="[]"`,
+		},
+	}, {
+		name:               "empty value",
+		annotations:        agentAnnotation(""),
+		wantSettingsErrors: 1,
+	}, {
+		name:               "JSON object",
+		annotations:        agentAnnotation(`{"sink": "x"}`),
+		wantSettingsErrors: 1,
+	}, {
+		name:               "JSON null",
+		annotations:        agentAnnotation("null"),
+		wantSettingsErrors: 1,
+	}, {
+		name:               "array of numbers",
+		annotations:        agentAnnotation("[1, 2]"),
+		wantSettingsErrors: 1,
+	}, {
+		name:        "no arguments",
+		annotations: agentAnnotation("[]"),
+	}, {
+		name:               "unknown and invalid flags",
+		annotations:        agentAnnotation(`["--what=1", "--buffer-bytes=none", "--help"]`),
+		wantSettingsErrors: 1,
+	}, {
+		name:               "malformed settings",
+		annotations:        agentAnnotation(`["--settings=mode: ["]`),
+		wantSettingsErrors: 1,
+	}, {
+		name: "sink and settings server hang",
+		annotations: queueproxy.CaptureAnnotations([]string{
+			"--sink=" + hangingServer.URL,
+			"--settings-url=" + hangingServer.URL + "/models/" + agenttest.Source,
+		}),
+	}}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			q := agenttest.RunQueueProxy(t, queueProxyBinary, queueproxy.Pod{
-				Directory: t.TempDir(), Service: "models/" + agenttest.Source, Revision: agenttest.Revision, Port: port, Annotations: test.annotations,
+			proxy := agenttest.RunQueueProxy(t, queueProxyBinary, queueproxy.Pod{
+				Directory:   t.TempDir(),
+				Service:     "models/" + agenttest.Source,
+				Revision:    agenttest.Revision,
+				Port:        modelPort,
+				Annotations: tt.annotations,
 			})
+
 			for range 3 {
-				if status, body := q.Post("/v1/models/m:predict", `{"instances":[]}`); status != http.StatusOK || !strings.Contains(body, "predictions") {
-					t.Errorf("the client got %d %s", status, body)
+				status, body := proxy.Post(predictPath, `{"instances":[]}`)
+				if status != http.StatusOK || !strings.Contains(body, "predictions") {
+					t.Errorf("got status %d and body %q, want status 200 and a prediction", status, body)
 				}
 			}
-			_, asks := test.annotations[bindings.AgentAnnotationKey]
-			metrics := q.AdminBody("/metrics")
-			if has := strings.Contains(metrics, "sidenote_"); has != asks {
-				t.Errorf("the metrics have events: %v, want %v", has, asks)
+
+			_, wantMetrics := tt.annotations[bindings.AgentAnnotationKey]
+			metrics := proxy.AdminBody("/metrics")
+			if got := strings.Contains(metrics, "sidenote_"); got != wantMetrics {
+				t.Errorf("Sidenote's metrics are exported: got %t, want %t", got, wantMetrics)
 			}
-			if strings.Contains(metrics, "sidenote_requests_limit") { // It would be 0, and always reached.
-				t.Error("the metrics have a limit that there isn't")
+			// queue-proxy has no request limit. The gauge would be 0, so the limit would always appear to be reached.
+			if strings.Contains(metrics, "sidenote_requests_limit") {
+				t.Error("got the metric sidenote_requests_limit, want it to be absent")
 			}
-			if problems := q.Status().SettingsErrors; problems != test.problems {
-				t.Errorf("%d problems are counted, want %d", problems, test.problems)
+			if got := proxy.Status().SettingsErrors; got != tt.wantSettingsErrors {
+				t.Errorf("got %d settings errors, want %d", got, tt.wantSettingsErrors)
 			}
 		})
 	}
 }
 
-// TestQueueProxyLetsAStreamEnd over HTTP/1.1, however long it takes.
-func TestQueueProxyLetsAStreamEnd(t *testing.T) {
+// TestQueueProxyWaitsForHTTP1Stream checks that shutdown waits for an HTTP/1.1 stream without a timeout.
+func TestQueueProxyWaitsForHTTP1Stream(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, inQueueProxy)
+	h := newHarness(t, withQueueProxy)
 	var stream sync.WaitGroup
-	stream.Go(func() { r.one(idleStream()) })
-	agenttest.Eventually(t, "the stream is under way", func() bool { return r.state().OpenRequests == 1 })
-	r.Terminate()
-	agenttest.Eventually(t, "the port is closed", func() bool { return !r.IsListening() })
-	time.Sleep(12 * time.Second) // Longer than it waits for one over HTTP/2 here.
-	close(r.model.goesOn)
+	stream.Go(func() { h.clients.send(idleSSEStream()) })
+	h.waitForOpenRequests(1)
+
+	h.Terminate()
+	agenttest.Eventually(t, "the listener is closed", func() bool { return !h.IsListening() })
+	// Outlast the drain timeout for HTTP/2 streams, which queueproxy.Build sets to 10 s.
+	time.Sleep(12 * time.Second)
+
+	h.model.resumeIdleStreams()
 	stream.Wait()
-	if code := r.Wait(); code != 0 {
-		t.Errorf("queue-proxy ended with %d", code)
-	}
-	hold(t, r.evidence(admin.Status{Events: r.lastCounts()}), append(atRest, nothingIsMissing)...)
+	h.waitForCleanExit()
+	checkInvariants(t, h.observeAfterShutdown(), losslessInvariants...)
 }
 
-// TestQueueProxyCutsAStream over HTTP/2 that nobody ends, and its events say so.
-func TestQueueProxyCutsAStream(t *testing.T) {
+// TestQueueProxyAbortsEndlessHTTP2Stream checks that shutdown eventually aborts an HTTP/2 stream, and reports it with a
+// failure event.
+func TestQueueProxyAbortsEndlessHTTP2Stream(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, inQueueProxy)
+	h := newHarness(t, withQueueProxy)
 	var stream sync.WaitGroup
-	stream.Go(func() { r.one(neverEnding()) })
-	agenttest.Eventually(t, "the stream is under way", func() bool { return r.state().OpenRequests == 1 })
-	r.Terminate()
-	if code := r.Wait(); code != 0 {
-		t.Errorf("queue-proxy ended with %d", code)
-	}
+	stream.Go(func() { h.clients.send(endlessGRPCStream()) })
+	h.waitForOpenRequests(1)
+
+	h.Terminate()
+	h.waitForCleanExit()
 	stream.Wait()
-	e := r.evidence(admin.Status{Events: r.lastCounts()})
-	hold(t, e, theCountsAddUp, lossesAreGaps, nothingIsInvented, nothingIsMissing)
-	if e.agent.Sent != 3 { // With the report.
-		t.Errorf("queue-proxy says %+v", e.agent)
+
+	obs := h.observeAfterShutdown()
+	checkInvariants(t, obs, statsAddUp, lossesMatchSequenceGaps, eventsAreGenuine, allEventsDelivered)
+	if obs.stats.Sent != 3 {
+		t.Errorf("got %d sent events, want 3 (request, failure and report): %+v", obs.stats.Sent, obs.stats)
 	}
-	if !slices.ContainsFunc(e.sink, func(event taken) bool { return event.kind == "failure" }) {
-		t.Errorf("no event says that the stream was cut: %+v", e.sink)
+	if !slices.ContainsFunc(obs.sinkEvents, func(event receivedEvent) bool { return event.kind == "failure" }) {
+		t.Errorf("got events %+v, want a failure event", obs.sinkEvents)
 	}
 }

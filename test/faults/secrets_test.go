@@ -8,13 +8,10 @@ SPDX-License-Identifier: Apache-2.0
 package faults
 
 import (
-	"context"
-	"crypto/tls"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
 	"io"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -29,146 +26,234 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestSecretsStaySecret: what a client, an owner and a cluster gave in confidence is nowhere in what the agent
-// says or writes, not even when things go wrong. Bodies, paths and metadata are in events only, and the sink's
-// token is in no more than the header that it belongs in.
-func TestSecretsStaySecret(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		canary := func(where string) string { return fmt.Sprintf("canary%s%x", where, choose.Uint64()) }
-		secrets := make(map[string]string)
-		for _, where := range []string{"Authorization", "Cookie", "Proxy-Authorization", "X-Api-Key", "query", "token", "header"} {
-			secrets[where] = canary(strings.ToLower(strings.ReplaceAll(where, "-", "")))
-		}
-		path, body, owner := canary("path"), canary("body"), canary("metadata")
+// canaries are unique strings that stand in for confidential data.
+type canaries struct {
+	// Credentials must never appear in any output. The only exception is the token in requests to the sink.
+	authorization      string
+	proxyAuthorization string
+	cookie             string
+	apiKey             string
+	query              string
+	sinkToken          string
 
-		certificate, authority := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
-		tokens, spooled := t.TempDir(), t.TempDir()
-		token := "e30." + base64.RawURLEncoding.EncodeToString([]byte(`{"aud":["the-sink"]}`)) + "." + secrets["token"]
-		if err := os.WriteFile(filepath.Join(tokens, agentconfig.TokenFile), []byte(token), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		letters := newSink(t)
-		r := newRig(t, overTLS(certificate, authority), deadLettersTo(letters), withSpool(spooled), with("--token-dir="+tokens, "--metadata=team="+owner))
-		r.sink.heed()
-		letters.heed()
-		ask := func(contentType string) {
-			outgoing, err := http.NewRequestWithContext(context.Background(), http.MethodPost,
-				r.URL+"/v1/"+path+"?key="+secrets["query"], strings.NewReader(body))
-			if err != nil {
-				t.Fatal(err)
-			}
-			outgoing.Header = http.Header{
-				"Authorization": {"Bearer " + secrets["Authorization"]}, "Proxy-Authorization": {"Basic " + secrets["Proxy-Authorization"]},
-				"Cookie": {"session=" + secrets["Cookie"]}, "X-Api-Key": {secrets["X-Api-Key"]},
-				"Content-Type": {contentType}, "Traceparent": {secrets["header"]}, requestIDHeader: {"no id: " + secrets["header"]},
-			}
-			if responded, err := r.http1.RoundTrip(outgoing); err == nil {
-				_, _ = io.Copy(io.Discard, responded.Body)
-				responded.Body.Close()
-			}
-		}
-		// The sink takes events, wants another token, refuses them, and is gone.
-		ask("text/plain")
-		agenttest.Eventually(t, "an event of a request with secrets arrives", func() bool { return strings.Contains(r.sink.all(), body) })
-		statuses := []int{202, 401, 400, 503}
-		r.sink.responds(func() int { return statuses[choose.IntN(len(statuses))] })
-		for range 10 {
-			ask("text/plain")
-		}
-		r.sink.responds(func() int { return 400 })
-		ask("text/plain")
-		agenttest.Eventually(t, "a dead letter arrives", func() bool { return strings.Contains(letters.all(), body) })
-		if !strings.Contains(r.sink.all(), "Authorization:[Bearer "+token+"]") {
-			t.Error("the sink got no token, so none could leak")
-		}
-		r.network.become(resetting)
-		ask("text/plain")
-		r.spooled()
-		files := filesIn(t, spooled)
-		// The model goes on after its response.
-		r.Model.Close()
-		r.Model = agenttest.ServeAt(t, r.Model.Address, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			connection, _, err := w.(http.Hijacker).Hijack()
-			if err == nil {
-				_, _ = io.WriteString(connection, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"+body)
-				connection.Close()
-			}
-		}))
-		ask("text/plain")
-		// A request that is none, and one that the model doesn't respond to.
-		raw := r.Dial()
-		fmt.Fprintf(raw, "POST /%s HTTP/9.9\r\n%s\x00: %s\r\n\r\n", path, secrets["header"], secrets["Cookie"])
-		_, _ = io.Copy(io.Discard, raw)
-		raw.Close()
-		r.Model.Close()
-		ask("text/" + secrets["header"] + `; "` + secrets["header"])
-		pages := map[string]string{"status": r.AdminBody("/status"), "metrics": r.AdminBody("/metrics")}
-		r.network.become(healthy)
-		r.sink.responds(func() int { return 202 })
-		r.Signal(syscall.SIGTERM)
-		r.Wait()
-		pages["log"] = r.Logs.String()
+	// Payload data belongs in events, but not in logs, metrics or /status.
+	path     string
+	body     string
+	metadata string
+	// headerValue is sent in the headers that become event attributes, such as Content-Type.
+	headerValue string
+}
 
-		keepsSecrets(t, append(slices.Collect(maps.Values(secrets)), path, body, owner, sinkSays), pages)
-		// A media type is the client's to choose, and an attribute of the event.
-		delete(secrets, "header")
-		keepsSecrets(t, slices.Collect(maps.Values(secrets)), map[string]string{
-			"spool":        files,
-			"events":       strings.ReplaceAll(r.sink.all(), "Authorization:[Bearer "+token+"]", ""),
-			"dead letters": letters.all(),
-		})
-		if !strings.Contains(pages["log"], "agent ends") || !strings.Contains(pages["metrics"], "sent") || !strings.Contains(files, body) {
-			t.Error("the log, the metrics or the spool are empty, so nothing could leak")
-		}
-		if strings.Contains(pages["log"], "a panic") {
-			t.Error("the agent panicked")
+func newCanaries(rng *rand.Rand) canaries {
+	newCanary := func(label string) string { return fmt.Sprintf("canary%s%x", label, rng.Uint64()) }
+	return canaries{
+		authorization:      newCanary("authorization"),
+		proxyAuthorization: newCanary("proxyauthorization"),
+		cookie:             newCanary("cookie"),
+		apiKey:             newCanary("xapikey"),
+		query:              newCanary("query"),
+		sinkToken:          newCanary("token"),
+		path:               newCanary("path"),
+		body:               newCanary("body"),
+		metadata:           newCanary("metadata"),
+		headerValue:        newCanary("header"),
+	}
+}
+
+func (c canaries) credentials() []string {
+	return []string{c.authorization, c.proxyAuthorization, c.cookie, c.apiKey, c.query, c.sinkToken}
+}
+
+func (c canaries) all() []string {
+	return slices.Concat(c.credentials(), []string{c.path, c.body, c.metadata, c.headerValue, sinkResponseCanary})
+}
+
+// TestSecretsDoNotLeak drives the agent through its error paths with canaries in place of confidential data, and then
+// searches everything that the agent wrote.
+func TestSecretsDoNotLeak(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		secrets := newCanaries(rng)
+		tokenDir, token := writeSinkToken(t, secrets.sinkToken)
+		tokenHeader := "Authorization:[Bearer " + token + "]" // The format of the sink's request dump.
+		spoolDir := t.TempDir()
+
+		h := newHarness(t,
+			withSinkTLS(agenttest.NewCertificate(t, time.Now().Add(time.Hour))),
+			withDeadLetterSink(newVerifyingSink(t)),
+			withSpool(spoolDir),
+			withArgs("--token-dir="+tokenDir, "--metadata=team="+secrets.metadata),
+		)
+		h.sink.enableRequestDump()
+		h.deadLetterSink.enableRequestDump()
+
+		triggerSinkErrors(h, rng, secrets)
+		spoolContent := readAllFiles(t, spoolDir)
+		triggerProxyErrors(h, secrets)
+		status := h.AdminBody("/status")
+		metrics := h.AdminBody("/metrics")
+
+		h.network.setMode(networkHealthy)
+		h.sink.setStatus(http.StatusAccepted)
+		h.Signal(syscall.SIGTERM)
+		h.Wait()
+		logs := h.Logs.String()
+		sinkRequests := h.sink.dumpedRequests()
+
+		checkNoCanaries(t, "/status", status, secrets.all())
+		checkNoCanaries(t, "/metrics", metrics, secrets.all())
+		checkNoCanaries(t, "log", logs, secrets.all())
+		checkNoCanaries(t, "spool", spoolContent, secrets.credentials())
+		checkNoCanaries(t, "sink requests", strings.ReplaceAll(sinkRequests, tokenHeader, ""), secrets.credentials())
+		checkNoCanaries(t, "dead letters", h.deadLetterSink.dumpedRequests(), secrets.credentials())
+
+		// The checks above would pass trivially on empty output.
+		checkContains(t, "sink requests", sinkRequests, tokenHeader)
+		checkContains(t, "log", logs, shutdownLogMessage)
+		checkContains(t, "/metrics", metrics, "sent")
+		checkContains(t, "spool", spoolContent, secrets.body)
+
+		if strings.Contains(logs, "panic") {
+			t.Error("the agent logged a panic")
 		}
 	})
 }
 
-// overTLS has the sink behind a certificate.
-func overTLS(certificate *tls.Certificate, authority string) option {
-	return func(o *options) { o.certificate, o.authority = certificate, authority }
+// writeSinkToken writes a JWT for sinkAudience with the given signature. It returns the directory and the token.
+func writeSinkToken(t *testing.T, signature string) (dir, token string) {
+	t.Helper()
+	header := base64.RawURLEncoding.EncodeToString([]byte(`{}`))
+	claims := base64.RawURLEncoding.EncodeToString([]byte(`{"aud":["` + sinkAudience + `"]}`))
+	token = header + "." + claims + "." + signature
+
+	dir = t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, agentconfig.TokenFile), []byte(token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir, token
 }
 
-// keepsSecrets looks for canaries in any of the forms that a header, a URL or a document may have them in.
-func keepsSecrets(t *testing.T, canaries []string, texts map[string]string) {
+// triggerSinkErrors sends requests while the sink accepts events, fails at random, rejects them, and is unreachable.
+// It leaves events in the spool.
+func triggerSinkErrors(h *harness, rng *rand.Rand, secrets canaries) {
+	sendCanaryRequest(h, secrets, "text/plain")
+	agenttest.Eventually(h.t, "the sink has received the request body", func() bool {
+		return strings.Contains(h.sink.dumpedRequests(), secrets.body)
+	})
+
+	h.sink.setStatusFunc(func() int {
+		return pickOne(rng,
+			http.StatusAccepted, http.StatusUnauthorized, http.StatusBadRequest, http.StatusServiceUnavailable)
+	})
+	for range 10 {
+		sendCanaryRequest(h, secrets, "text/plain")
+	}
+
+	h.sink.setStatus(http.StatusBadRequest)
+	sendCanaryRequest(h, secrets, "text/plain")
+	agenttest.Eventually(h.t, "the dead letter sink has received the request body", func() bool {
+		return strings.Contains(h.deadLetterSink.dumpedRequests(), secrets.body)
+	})
+
+	h.network.setMode(networkReset)
+	sendCanaryRequest(h, secrets, "text/plain")
+	h.waitUntilSpooled()
+}
+
+// triggerProxyErrors causes errors whose messages could quote the traffic of a client or the model.
+func triggerProxyErrors(h *harness, secrets canaries) {
+	// The model sends extra bytes after its response.
+	h.Model.Close()
+	h.Model = agenttest.ServeAt(h.t, h.Model.Address, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"+secrets.body)
+	}))
+	sendCanaryRequest(h, secrets, "text/plain")
+
+	// A client sends a malformed request.
+	conn := h.Dial()
+	fmt.Fprintf(conn, "POST /%s HTTP/9.9\r\n%s\x00: %s\r\n\r\n", secrets.path, secrets.headerValue, secrets.cookie)
+	_, _ = io.Copy(io.Discard, conn)
+	conn.Close()
+
+	// The model is down, and the request has a malformed Content-Type.
+	h.Model.Close()
+	sendCanaryRequest(h, secrets, "text/"+secrets.headerValue+`; "`+secrets.headerValue)
+}
+
+// sendCanaryRequest sends a request with canaries in its URL, headers and body. It ignores the outcome.
+func sendCanaryRequest(h *harness, secrets canaries, contentType string) {
+	url := h.URL + "/v1/" + secrets.path + "?key=" + secrets.query
+	req, err := http.NewRequest(http.MethodPost, url, strings.NewReader(secrets.body))
+	if err != nil {
+		h.t.Fatal("failed to create request:", err)
+	}
+	req.Header = http.Header{
+		"Authorization":       {"Bearer " + secrets.authorization},
+		"Proxy-Authorization": {"Basic " + secrets.proxyAuthorization},
+		"Cookie":              {"session=" + secrets.cookie},
+		"X-Api-Key":           {secrets.apiKey},
+		"Content-Type":        {contentType},
+		"Traceparent":         {secrets.headerValue},
+		requestIDHeader:       {"invalid ID: " + secrets.headerValue},
+	}
+
+	if resp, err := h.clients.http1.RoundTrip(req); err == nil {
+		_, _ = io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+	}
+}
+
+// checkNoCanaries reports an error for each secret that appears in output, in any of its encodedForms.
+func checkNoCanaries(t *testing.T, outputName, output string, secrets []string) {
 	t.Helper()
-	for where, text := range texts {
-		for _, canary := range canaries {
-			for _, form := range formsOf(canary) {
-				if at := strings.Index(text, form); at >= 0 {
-					t.Errorf("a canary is in the %s: %q", where, text[max(0, at-80):at+len(form)])
-				}
+	const contextBytes = 80
+	for _, secret := range secrets {
+		for _, form := range encodedForms(secret) {
+			if i := strings.Index(output, form); i >= 0 {
+				t.Errorf("%s: leaked a secret: %q", outputName, output[max(0, i-contextBytes):i+len(form)])
 			}
 		}
 	}
 }
 
-// formsOf returns a secret as it is, in hexadecimal digits, and in base64, where up to two bytes may precede
-// it: then its first and last bytes share characters with others.
-func formsOf(secret string) []string {
+func checkContains(t *testing.T, outputName, output, want string) {
+	t.Helper()
+	if !strings.Contains(output, want) {
+		t.Errorf("%s: got %.300q, want it to contain %q", outputName, output, want)
+	}
+}
+
+// encodedForms returns a secret in plain text, in hexadecimal, and in base64 at each of the three byte alignments.
+func encodedForms(secret string) []string {
 	forms := []string{secret, hex.EncodeToString([]byte(secret))}
-	for before := range 3 {
-		encoded := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), secret...))
-		forms = append(forms, encoded[[]int{0, 2, 3}[before]:len(encoded)-1])
+
+	// The first and last base64 characters also depend on the neighboring bytes, so they are trimmed.
+	for offset, leadingChars := range []int{0, 2, 3} {
+		encoded := base64.RawStdEncoding.EncodeToString(append(make([]byte, offset), secret...))
+		forms = append(forms, encoded[leadingChars:len(encoded)-1])
 	}
 	return forms
 }
 
-func filesIn(t *testing.T, directory string) string {
+// readAllFiles concatenates the names and contents of the files in dir.
+func readAllFiles(t *testing.T, dir string) string {
 	t.Helper()
-	entries, err := os.ReadDir(directory)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
-		t.Fatal("reading the spool:", err)
+		t.Fatal(err)
 	}
-	var all strings.Builder
+
+	var result strings.Builder
 	for _, entry := range entries {
-		content, err := os.ReadFile(filepath.Join(directory, entry.Name()))
+		content, err := os.ReadFile(filepath.Join(dir, entry.Name()))
 		if err != nil {
-			t.Fatal("reading the spool:", err)
+			t.Fatal(err)
 		}
-		fmt.Fprintf(&all, "%s\n%s\n", entry.Name(), content)
+		fmt.Fprintf(&result, "%s\n%s\n", entry.Name(), content)
 	}
-	return all.String()
+	return result.String()
 }

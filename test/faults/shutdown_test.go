@@ -13,105 +13,103 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestTermination: a SIGTERM at any moment under exchanges of every kind. Clients that begin before
-// queue-proxy stops sending are all served, a stream and a WebSocket last until somebody ends them, and then
-// the agent ends by itself.
-func TestTermination(t *testing.T) {
+// TestGracefulShutdown sends SIGTERM at a random moment under mixed load. Requests that arrive while the agent drains
+// must succeed, an open gRPC stream and a WebSocket must survive until their clients close them, and the process must
+// then exit on its own.
+func TestGracefulShutdown(t *testing.T) {
 	t.Parallel()
-	// Most wait half a minute for their sink. As parallel tests they would be the last in line, and wait alone.
-	var all sync.WaitGroup
-	for _, state := range []fault{healthy, refusing, swallowing} {
-		for name, in := range programs {
-			all.Go(func() {
-				t.Run(name+" with a sink that is "+string(state), func(t *testing.T) {
-					aloneInRounds(t, func(t *testing.T, choose *rand.Rand) { terminate(t, choose, in, state) })
+
+	// Most cases wait 30 s for an unreachable sink. They run in goroutines rather than with t.Parallel, which would
+	// queue them behind all other tests and add that wait to the end of the run.
+	var wg sync.WaitGroup
+	for _, mode := range []networkMode{networkHealthy, networkRefuse, networkBlackhole} {
+		for binary, withBinary := range binaryOptions {
+			wg.Go(func() {
+				t.Run(binary+"/"+string(mode), func(t *testing.T) {
+					runRounds(t, func(t *testing.T, rng *rand.Rand) { testGracefulShutdown(t, rng, withBinary, mode) })
 				})
 			})
 		}
 	}
-	all.Wait()
+	wg.Wait()
 }
 
-func terminate(t *testing.T, choose *rand.Rand, in option, state fault) {
-	r := newRig(t, in)
-	r.network.become(state)
-	finish := make(chan struct{})
-	var held sync.WaitGroup
-	held.Go(func() { r.one(heldBack(finish, streaming())) })
-	agenttest.Eventually(t, "the stream is under way", func() bool { return r.state().OpenRequests == 1 })
-	through := r.openTunnel()
+func testGracefulShutdown(t *testing.T, rng *rand.Rand, withBinary option, mode networkMode) {
+	h := newHarness(t, withBinary)
+	h.network.setMode(mode)
 
-	stop := r.begin(5, small(), overHTTP2(small()), serverSentEvents(), overHTTP2(serverSentEvents()), streaming())
-	r.goesOn(choose.IntN(100))
-	r.Signal(syscall.SIGTERM)
-	r.goesOn(choose.IntN(20))
-	stop()
-	// Longer than an idle agent takes to believe it, and to end.
+	finishStream := make(chan struct{})
+	var stream sync.WaitGroup
+	stream.Go(func() { h.clients.send(grpcStream().stallRequestUntil(finishStream)) })
+	h.waitForOpenRequests(1)
+	webSocket := h.dialWebSocket()
+
+	// Knative keeps routing requests to a pod for a while after SIGTERM.
+	stopLoad := h.clients.startBackgroundLoad(5,
+		smallUnary(), smallUnary().overHTTP2(), sseStream(), sseStream().overHTTP2(), grpcStream())
+	h.waitForMoreExchanges(rng.IntN(100))
+	h.Signal(syscall.SIGTERM)
+	h.waitForMoreExchanges(rng.IntN(20))
+	stopLoad()
+
+	// Outlast the quiet period after which an agent without open requests would exit.
 	time.Sleep(2 * time.Second)
-	through.speak()
-	close(finish)
-	held.Wait()
-	through.speak()
-	through.close()
-	if code := r.Wait(); code != 0 {
-		t.Errorf("the agent ended with %d", code)
-	}
-	e := r.evidence(admin.Status{Events: r.lastCounts()})
-	if state == healthy {
-		hold(t, e, append(atRest, nothingIsMissing)...)
+	webSocket.verifyEcho()
+	close(finishStream)
+	stream.Wait()
+	webSocket.verifyEcho()
+	webSocket.close()
+	h.waitForCleanExit()
+
+	obs := h.observeAfterShutdown()
+	if mode == networkHealthy {
+		checkInvariants(t, obs, losslessInvariants...)
 	} else {
-		hold(t, e, always...)
+		checkInvariants(t, obs, runningInvariants...)
 	}
-	if e.agent.Pending != 0 {
-		t.Errorf("the agent ended with %+v", e.agent)
+	if obs.stats.Pending != 0 {
+		t.Errorf("got %d pending events after shutdown, want 0: %+v", obs.stats.Pending, obs.stats)
 	}
 }
 
-// goesOn waits until so many more exchanges have begun.
-func (r *rig) goesOn(more int) {
-	r.t.Helper()
-	until := r.number.Load() + uint64(more)
-	agenttest.Eventually(r.t, "clients go on", func() bool { return r.number.Load() >= until })
-}
+// TestSecondSignalForcesShutdown checks that a second SIGTERM closes open streams and WebSockets, and stops delivery.
+func TestSecondSignalForcesShutdown(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		h := newHarness(t)
+		h.network.setMode(pickOne(rng, networkHealthy, networkRefuse, networkBlackhole))
 
-// TestSecondSignal cuts streams and WebSockets that nobody ends, and the delivery.
-func TestSecondSignal(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		r := newRig(t)
-		r.network.become([]fault{healthy, refusing, swallowing}[choose.IntN(3)])
-		through := r.openTunnel()
+		webSocket := h.dialWebSocket()
 		var stream sync.WaitGroup
-		stream.Go(func() { r.one(neverEnding()) })
-		agenttest.Eventually(t, "the stream is under way", func() bool { return r.state().OpenRequests == 2 })
-		r.load(2, 1+choose.IntN(20), small(), overHTTP2(small()), streaming())
-		r.Terminate()
-		through.speak()
-		r.Signal(syscall.SIGTERM)
-		if code := r.Wait(); code != 0 {
-			t.Errorf("the agent ended with %d", code)
-		}
+		stream.Go(func() { h.clients.send(endlessGRPCStream()) })
+		h.waitForOpenRequests(2)
+		h.clients.sendBatch(2, 1+rng.IntN(20), smallUnary(), smallUnary().overHTTP2(), grpcStream())
+
+		h.Terminate()
+		webSocket.verifyEcho()
+
+		h.Signal(syscall.SIGTERM)
+		h.waitForCleanExit()
 		stream.Wait()
-		through.isCut()
-		e := r.evidence(admin.Status{Events: r.lastCounts()})
-		hold(t, e, append(afterAKill, theCountsAddUp, everyClientWasServed)...)
+		webSocket.waitForRemoteClose()
+		checkInvariants(t, h.observeAfterShutdown(), runningInvariants...)
 	})
 }
 
-// TestKilledAgent leaves no false event: SIGKILL, at any moment.
-func TestKilledAgent(t *testing.T) {
-	inBoth(t, func(t *testing.T, choose *rand.Rand, in option) {
-		r := newRig(t, in)
-		r.network.become([]fault{healthy, slow, halfOpen}[choose.IntN(3)])
-		stop := r.begin(5, small(), overHTTP2(sized(50_000, 50_000)), serverSentEvents(), streaming())
-		r.goesOn(20 + choose.IntN(500))
-		r.Kill()
-		stop()
-		r.network.become(healthy)
-		hold(t, r.evidence(admin.Status{}), afterAKill...)
+// TestKillLeavesNoInvalidEvents sends SIGKILL at a random moment under load.
+func TestKillLeavesNoInvalidEvents(t *testing.T) {
+	runForEachBinary(t, func(t *testing.T, rng *rand.Rand, withBinary option) {
+		h := newHarness(t, withBinary)
+		h.network.setMode(pickOne(rng, networkHealthy, networkSlow, networkHalfOpen))
+
+		stopLoad := h.clients.startBackgroundLoad(5,
+			smallUnary(), unary(50_000, 50_000).overHTTP2(), sseStream(), grpcStream())
+		h.waitForMoreExchanges(20 + rng.IntN(500))
+		h.Kill()
+		stopLoad()
+
+		h.network.setMode(networkHealthy)
+		checkInvariants(t, h.observeAfterKill(), eventInvariants...)
 	})
 }

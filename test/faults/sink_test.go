@@ -21,114 +21,145 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// taken is an event to which a sink responded with 2xx.
-type taken struct {
-	source, id, kind string
-	exchange         string
-	instance         string
-	sequence         uint64
-	// sound says that the event has the body that flowed, all of it or none, and a failure a part.
-	sound bool
+// sinkResponseCanary is the body of every response from a sink. It must never appear in the agent's output.
+const sinkResponseCanary = "canary-of-the-sink"
+
+// receivedEvent summarizes an event that a sink accepted with a 2xx status.
+type receivedEvent struct {
+	source string
+	id     string
+	// kind is "request", "response", "failure" or "report".
+	kind           string
+	exchangeID     string
+	agentInstance  string
+	sequenceNumber uint64
+	// validData is the result of hasValidData.
+	validData bool
 }
 
-// side says which direction an event tells of.
-func (e taken) side() side {
+// direction returns the half of the exchange that the event describes.
+func (e receivedEvent) direction() direction {
 	if e.kind == "request" {
-		return request
+		return requestDirection
 	}
-	return response
+	return responseDirection
 }
 
-// sink keeps the events that it took.
-type sink struct {
+// verifyingSink checks the data of each accepted event against the plan in its exchange ID, and records a summary.
+type verifyingSink struct {
 	*agenttest.Sink
 	t *testing.T
 
-	mu    sync.Mutex
-	taken []taken
-	// heeds has it keep every request as it came, too.
-	heeds bool
-	heard strings.Builder
+	mu           sync.Mutex
+	events       []receivedEvent
+	dumpRequests bool
+	requestDump  strings.Builder
 }
 
-func newSink(t *testing.T, options ...agenttest.SinkOption) *sink {
-	s := &sink{t: t}
-	s.Sink = agenttest.NewSink(t, append(options, agenttest.WithEventHandler(s.take))...)
-	s.responds(func() int { return http.StatusAccepted })
+func newVerifyingSink(t *testing.T, opts ...agenttest.SinkOption) *verifyingSink {
+	s := &verifyingSink{t: t}
+	s.Sink = agenttest.NewSink(t, append(opts, agenttest.WithEventHandler(s.recordEvent))...)
+	s.setStatus(http.StatusAccepted)
 	return s
 }
 
-// responds sets the status of each response. It is never called twice at once.
-func (s *sink) responds(status func() int) {
+// setStatus makes the sink respond to every request with the given status code.
+func (s *verifyingSink) setStatus(statusCode int) {
+	s.setStatusFunc(func() int { return statusCode })
+}
+
+// setStatusFunc makes the sink call nextStatus for the status code of each response. The calls are serialized.
+func (s *verifyingSink) setStatusFunc(nextStatus func() int) {
 	s.SetResponder(func(_ agenttest.Attempt, w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
-		if s.heeds {
+		if s.dumpRequests {
 			body, _ := io.ReadAll(r.Body)
-			fmt.Fprintf(&s.heard, "%s %s %v\n%s\n", r.Method, r.RequestURI, r.Header, body)
+			fmt.Fprintf(&s.requestDump, "%s %s %v\n%s\n", r.Method, r.RequestURI, r.Header, body)
 		}
-		given := status()
+		statusCode := nextStatus()
 		s.mu.Unlock()
-		w.WriteHeader(given)
-		fmt.Fprint(w, sinkSays)
+
+		w.WriteHeader(statusCode)
+		fmt.Fprint(w, sinkResponseCanary)
 	})
 }
 
-// sinkSays is in the body of each response.
-const sinkSays = "canary-of-the-sink"
-
-func (s *sink) take(e agenttest.Event) {
-	sequence, err := strconv.ParseUint(e.Attribute("agentsequence"), 10, 64)
+func (s *verifyingSink) recordEvent(event agenttest.Event) {
+	sequenceNumber, err := strconv.ParseUint(event.Attribute("agentsequence"), 10, 64)
 	if err != nil {
-		s.t.Errorf("an event's agentsequence: %v", err)
+		s.t.Errorf("invalid agentsequence: %v", err)
 	}
-	event := taken{
-		source: e.Source(), id: e.ID(), kind: e.Kind(), sequence: sequence,
-		exchange: e.Attribute("clientrequestid"), instance: e.Attribute("agentinstance"),
+	summary := receivedEvent{
+		source:         event.Source(),
+		id:             event.ID(),
+		kind:           event.Kind(),
+		exchangeID:     event.Attribute("clientrequestid"),
+		agentInstance:  event.Attribute("agentinstance"),
+		sequenceNumber: sequenceNumber,
 	}
-	planned, _ := planOf(event.exchange)
-	switch whole, data := planned.body(event.side()), e.Data(); {
-	case planned.kind == reflected:
-		event.sound = true
-	case e.Attribute("omitted") != "":
-		event.sound = len(data) == 0
-	case planned.kind == endless: // Between two messages it may be whole.
-		event.sound = bytes.HasPrefix(whole, data)
-	case e.Attribute("partial") != "":
-		event.sound = event.kind == "failure" && e.DataContentType() == "application/octet-stream" && bytes.HasPrefix(whole, data)
+	plan, _ := parseExchangeID(summary.exchangeID)
+	summary.validData = hasValidData(event, plan, summary.direction())
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.events = append(s.events, summary)
+}
+
+// hasValidData reports whether the event's data follows the event contract: it is the complete body, or it is absent
+// with a reason, or it is a prefix of the body in a failure event that is marked as partial.
+func hasValidData(event agenttest.Event, plan exchangePlan, dir direction) bool {
+	data := event.Data()
+	body := plan.body(dir)
+	isFailure := event.Kind() == "failure"
+
+	switch {
+	case plan.kind == kindEcho:
+		// The body cannot be derived from the ID.
+		return true
+	case event.Attribute("omitted") != "":
+		return len(data) == 0
+	case plan.kind == kindEndlessGRPC:
+		// A stream that is closed between two messages may not be marked as partial.
+		return bytes.HasPrefix(body, data)
+	case event.Attribute("partial") != "":
+		return isFailure && event.DataContentType() == "application/octet-stream" && bytes.HasPrefix(body, data)
+	case event.Kind() == "report":
+		return true
+	case len(data) == 0 && (isFailure || plan.kind == kindWebSocket):
+		return true
 	default:
-		event.sound = event.kind == "report" || len(data) == 0 && (event.kind == "failure" || planned.kind == websocket) || bytes.Equal(data, whole)
+		return bytes.Equal(data, body)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.taken = append(s.taken, event)
 }
 
-func (s *sink) events() []taken {
+// receivedEvents returns the accepted events in arrival order, including duplicates.
+func (s *verifyingSink) receivedEvents() []receivedEvent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.taken)
+	return slices.Clone(s.events)
 }
 
-// has reports whether the sink took both events of an exchange.
-func (s *sink) has(exchange string) bool {
-	sides := make(map[side]bool)
-	for _, e := range s.events() {
-		if e.exchange == exchange {
-			sides[e.side()] = true
+// hasBothEvents reports whether the sink has accepted an event for each direction of an exchange.
+func (s *verifyingSink) hasBothEvents(exchangeID string) bool {
+	directions := make(map[direction]bool)
+	for _, event := range s.receivedEvents() {
+		if event.exchangeID == exchangeID {
+			directions[event.direction()] = true
 		}
 	}
-	return len(sides) == 2
+	return len(directions) == 2
 }
 
-// heed has the sink keep every request from now on. all is what it kept.
-func (s *sink) heed() {
+// enableRequestDump makes the sink record the method, URI, headers and body of every later request, accepted or not.
+func (s *verifyingSink) enableRequestDump() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.heeds = true
+	s.dumpRequests = true
 }
 
-func (s *sink) all() string {
+// dumpedRequests returns everything recorded since enableRequestDump.
+func (s *verifyingSink) dumpedRequests() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.heard.String()
+	return s.requestDump.String()
 }

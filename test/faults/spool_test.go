@@ -16,134 +16,214 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestSpooledEventsSurviveKills: agents are killed at any moment, one after the other, with a sink that is now
-// there and now isn't. What each had called spooled arrives, nothing else does, and live events don't wait for
-// it.
-func TestSpooledEventsSurviveKills(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		directory := t.TempDir()
-		r := newRig(t, impatient(), withSpool(directory))
-		var promised []string
-		for life := range 3 {
-			if life > 0 {
-				r.followed()
+// hack/soak.sh selects the tests in this file by their TestSpool prefix.
+
+// TestSpoolSurvivesKills repeatedly kills the agent at a random moment while the sink is intermittently unreachable.
+// Every event that was reported as spooled must be delivered, no invalid event may appear, and the last agent must
+// deliver new events promptly.
+func TestSpoolSurvivesKills(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		spoolDir := t.TempDir()
+		h := newHarness(t, withShortDeliveryTimeout(), withSpool(spoolDir))
+
+		var spooledIDs []string
+		for i := range 3 {
+			if i > 0 {
+				h.restartAgent()
 			}
-			r.network.become([]fault{refusing, swallowing, resetting}[choose.IntN(3)])
-			promised = append(promised, r.load(3, 10+choose.IntN(50), small(), overHTTP2(sized(20_000, 20_000)), serverSentEvents(), streaming())...)
-			r.spooled()
-			stop := r.begin(3, small(), overHTTP2(sized(20_000, 20_000)), serverSentEvents())
-			r.network.become([]fault{refusing, swallowing, healthy}[choose.IntN(3)])
-			time.Sleep(time.Duration(choose.IntN(3000)) * time.Millisecond)
-			r.Kill()
-			stop()
-			hold(t, r.evidence(admin.Status{}), afterAKill...)
+			spooledIDs = append(spooledIDs, spoolEventsAndKill(h, rng)...)
+			checkInvariants(t, h.observeAfterKill(), eventInvariants...)
 		}
-		// The last one may have delivered everything before it was killed.
-		left, _ := filepath.Glob(filepath.Join(directory, "*.events"))
-		r.network.become(healthy)
-		r.followed()
-		r.arrives(r.one(small()))
-		agenttest.Eventually(t, "the disk has been read", func() bool { return r.state().Events.Recovered > 0 || len(left) == 0 })
-		e := r.atRest()
-		hold(t, e, append(afterAKill, theCountsAddUp)...)
-		missing := slices.DeleteFunc(promised, r.sink.has)
-		if len(missing) > 0 {
-			t.Errorf("events of %d exchanges were on the disk, and are missing, such as %s: %+v", len(missing), missing[0], e.agent)
+
+		// The last agent may have emptied the spool before it was killed.
+		spoolIsEmpty := len(listSpoolFiles(t, spoolDir)) == 0
+		h.network.setMode(networkHealthy)
+		h.restartAgent()
+		h.verifyDeliveryWorks()
+		agenttest.Eventually(t, "the agent has recovered the spool", func() bool {
+			return h.fullStatus().Events.Recovered > 0 || spoolIsEmpty
+		})
+
+		obs := h.observeWhenIdle()
+		checkInvariants(t, obs, eventInvariants...)
+		checkInvariants(t, obs, statsAddUp)
+		if missingIDs := slices.DeleteFunc(spooledIDs, h.sink.hasBothEvents); len(missingIDs) > 0 {
+			t.Errorf("got %d spooled exchanges with missing events (such as %s), want 0: %+v",
+				len(missingIDs), missingIDs[0], obs.stats)
 		}
-		if e.agent.Lost["spool"] > 0 {
-			t.Errorf("nothing has damaged the spool, and the agent counts losses: %+v", e.agent)
+		if got := obs.stats.Lost["spool"]; got != 0 {
+			t.Errorf("got %d events lost from an intact spool, want 0: %+v", got, obs.stats)
 		}
 	})
 }
 
-// TestDisksThatFail: whatever becomes of the spool's disk, no client notices, and no event is lost that the
-// memory has room for.
-func TestDisksThatFail(t *testing.T) {
-	for name, disk := range map[string]func(*testing.T) option{
-		"full":           func(t *testing.T) option { return onTmpfs(t, "size=256k") },
-		"without inodes": func(t *testing.T) option { return onTmpfs(t, "size=64m,nr_inodes=1") },
-		"read-only":      func(t *testing.T) option { return onTmpfs(t, "ro") },
-		"not there":      func(t *testing.T) option { return withSpool("/proc/no/such/folder") },
-		"failing now and then": func(t *testing.T) option {
-			trace := []string{"strace", "-D", "-f", "-qqq", "-o", "/dev/null", "-e", "trace=pwrite64", "-e", "inject=pwrite64:error=EIO:when=10+7"}
-			if output, err := exec.Command(trace[0], append(trace[1:], "true")...).CombinedOutput(); err != nil {
-				t.Skipf("strace can't inject faults here: %v\n%s", err, output)
-			}
-			return func(o *options) { withSpool(t.TempDir())(o); o.wrapper = trace }
-		},
-	} {
+// spoolEventsAndKill spools a batch of events, and then kills the agent at a random moment under load.
+// It returns the exchange IDs of that batch.
+func spoolEventsAndKill(h *harness, rng *rand.Rand) []string {
+	mediumUnary := unary(20_000, 20_000).overHTTP2()
+
+	h.network.setMode(pickOne(rng, networkRefuse, networkBlackhole, networkReset))
+	spooledIDs := h.clients.sendBatch(3, 10+rng.IntN(50), smallUnary(), mediumUnary, sseStream(), grpcStream())
+	h.waitUntilSpooled()
+
+	stopLoad := h.clients.startBackgroundLoad(3, smallUnary(), mediumUnary, sseStream())
+	h.network.setMode(pickOne(rng, networkRefuse, networkBlackhole, networkHealthy))
+	time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
+	h.Kill()
+	stopLoad()
+	return spooledIDs
+}
+
+// TestSpoolDeliversNewestFirst checks that an event spooled at the end of an outage does not wait for the backlog.
+func TestSpoolDeliversNewestFirst(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		h := newHarness(t, withSpool(t.TempDir()))
+		h.network.setMode(networkRefuse)
+		h.clients.sendBatch(4, 200+rng.IntN(25), unary(10_000, 10_000))
+		h.waitUntilSpooled()
+		newestID := h.clients.send(smallUnary())
+		h.waitUntilSpooled()
+
+		h.network.setMode(networkHealthy)
+		h.waitForDelivery(newestID)
+		obs := h.observeWhenIdle()
+		checkInvariants(t, obs, losslessInvariants...)
+
+		index := slices.IndexFunc(obs.sinkEvents, func(event receivedEvent) bool {
+			return event.exchangeID == newestID
+		})
+		if total := len(obs.sinkEvents); index > total/2 {
+			t.Errorf("got the newest event at position %d of %d, want it in the first half", index+1, total)
+		}
+	})
+}
+
+// TestSpoolDiskFailures checks that a failing disk does not affect clients, and loses no event that fits in memory.
+func TestSpoolDiskFailures(t *testing.T) {
+	disks := map[string]func(*testing.T) []option{
+		"disk full":         func(t *testing.T) []option { return spoolOnTmpfs(t, "size=256k") },
+		"no free inodes":    func(t *testing.T) []option { return spoolOnTmpfs(t, "size=64m,nr_inodes=1") },
+		"read-only":         func(t *testing.T) []option { return spoolOnTmpfs(t, "ro") },
+		"missing directory": func(*testing.T) []option { return []option{withSpool("/proc/no/such/directory")} },
+		"intermittent EIO":  spoolWithWriteErrors,
+	}
+	for name, diskOptions := range disks {
 		t.Run(name, func(t *testing.T) {
-			inRounds(t, func(t *testing.T, choose *rand.Rand) {
-				r := newRig(t, disk(t))
-				r.network.become(refusing)
-				r.load(4, 50+choose.IntN(50), sized(5000, 10_000), overHTTP2(sized(10_000, 5000)), serverSentEvents(), streaming())
-				hold(t, r.soFar(), always...)
-				agenttest.Eventually(t, "the disk fails", func() bool { return r.state().Events.SpoolErrors > 0 })
-				r.network.become(healthy)
-				r.arrives(r.one(small()))
-				hold(t, r.atRest(), append(atRest, nothingIsMissing)...)
+			runParallel(t, func(t *testing.T, rng *rand.Rand) {
+				h := newHarness(t, diskOptions(t)...)
+				h.network.setMode(networkRefuse)
+				h.clients.sendBatch(4, 50+rng.IntN(50),
+					unary(5000, 10_000), unary(10_000, 5000).overHTTP2(), sseStream(), grpcStream())
+				checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
+				agenttest.Eventually(t, "the agent has counted a spool error", func() bool {
+					return h.fullStatus().Events.SpoolErrors > 0
+				})
+
+				h.network.setMode(networkHealthy)
+				h.verifyDeliveryWorks()
+				checkInvariants(t, h.observeWhenIdle(), losslessInvariants...)
 			})
 		})
 	}
 }
 
-// onTmpfs gives the agent a spool on a filesystem of its own, mounted with these options.
-func onTmpfs(t *testing.T, mountOptions string) option {
+// spoolOnTmpfs puts the spool on a private tmpfs with the given mount options. It skips the test if it cannot mount.
+func spoolOnTmpfs(t *testing.T, mountOptions string) []option {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("a filesystem of the agent's own needs root")
+		t.Skip("mounting a tmpfs requires root")
 	}
-	directory := t.TempDir()
-	mount := []string{"/bin/sh", "-c", `mount -t tmpfs -o "$0" tmpfs "$1" && shift && exec "$@"`, mountOptions, directory}
-	attempt := exec.Command("unshare", append([]string{"--mount", "--"}, append(mount, "true")...)...)
-	if output, err := attempt.CombinedOutput(); err != nil {
-		t.Skipf("no tmpfs can be mounted here: %v\n%s", err, output)
+
+	const script = `mount -t tmpfs -o "$0" tmpfs "$1" && shift && exec "$@"`
+	dir := t.TempDir()
+	mountAndExec := []string{"/bin/sh", "-c", script, mountOptions, dir}
+
+	probe := exec.Command("unshare", slices.Concat([]string{"--mount", "--"}, mountAndExec, []string{"true"})...)
+	if output, err := probe.CombinedOutput(); err != nil {
+		t.Skipf("cannot mount a tmpfs: %v\n%s", err, output)
 	}
-	return func(o *options) {
-		withSpool(directory)(o)
-		o.wrapper, o.mounts = mount, true
-	}
+	return []option{withSpool(dir), withMountNamespace, withCommandPrefix(mountAndExec...)}
 }
 
-// TestDamagedSpool: bits that flipped while no agent ran cost events, which are counted, and never give one
-// that wasn't.
-func TestDamagedSpool(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		directory := t.TempDir()
-		r := newRig(t, withSpool(directory))
-		r.network.become(refusing)
-		r.load(3, 60+choose.IntN(60), sized(20_000, 20_000), small())
-		r.spooled()
-		spooled := r.state().Events.Spooled
-		r.Kill()
-		files, err := filepath.Glob(filepath.Join(directory, "*.events"))
-		if err != nil || len(files) == 0 {
-			t.Fatal("there are no files:", err)
+// spoolWithWriteErrors uses strace to fail every seventh pwrite64 call with EIO, starting with the tenth.
+// It skips the test if strace cannot inject faults.
+func spoolWithWriteErrors(t *testing.T) []option {
+	t.Helper()
+	strace := []string{
+		"strace", "-D", "-f", "-qqq", "-o", "/dev/null",
+		"-e", "trace=pwrite64",
+		"-e", "inject=pwrite64:error=EIO:when=10+7",
+	}
+
+	probe := exec.Command(strace[0], slices.Concat(strace[1:], []string{"true"})...)
+	if output, err := probe.CombinedOutput(); err != nil {
+		t.Skipf("cannot inject faults with strace: %v\n%s", err, output)
+	}
+	return []option{withSpool(t.TempDir()), withCommandPrefix(strace...)}
+}
+
+// TestSpoolCorruption flips bits in the spool while no agent is running. Corrupt events may be lost, but they must be
+// counted and never delivered.
+func TestSpoolCorruption(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		spoolDir := t.TempDir()
+		h := newHarness(t, withSpool(spoolDir))
+		h.network.setMode(networkRefuse)
+		h.clients.sendBatch(3, 60+rng.IntN(60), unary(20_000, 20_000), smallUnary())
+		h.waitUntilSpooled()
+		spooledEvents := h.fullStatus().Events.Spooled
+		h.Kill()
+
+		files := listSpoolFiles(t, spoolDir)
+		if len(files) == 0 {
+			t.Fatal("got no spool files, want at least one")
 		}
 		for range 3 {
-			name := files[choose.IntN(len(files))]
-			content, err := os.ReadFile(name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			content[choose.IntN(len(content))] ^= 1 << choose.IntN(8)
-			if err := os.WriteFile(name, content, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			flipRandomBit(t, rng, pickOne(rng, files...))
 		}
-		r.network.become(healthy)
-		r.followed()
-		r.arrives(r.one(small()))
-		agenttest.Eventually(t, "the disk has been read", func() bool { return r.state().Events.Recovered > 0 })
-		e := r.atRest()
-		hold(t, e, append(afterAKill, theCountsAddUp)...)
-		t.Logf("%d events were on the disk: %+v", spooled, e.agent)
-		if missing := int(spooled) + 2 - len(e.sink); uint64(missing) > e.agent.Lost["spool"] {
-			t.Errorf("%d events are missing", missing)
+
+		h.network.setMode(networkHealthy)
+		h.restartAgent()
+		h.verifyDeliveryWorks()
+		agenttest.Eventually(t, "the agent has recovered the spool", func() bool {
+			return h.fullStatus().Events.Recovered > 0
+		})
+
+		obs := h.observeWhenIdle()
+		checkInvariants(t, obs, eventInvariants...)
+		checkInvariants(t, obs, statsAddUp)
+		t.Logf("the spool had %d events; statistics after recovery: %+v", spooledEvents, obs.stats)
+
+		totalEvents := spooledEvents + 2 // verifyDeliveryWorks adds two events.
+		sinkEvents := uint64(len(obs.sinkEvents))
+		lostEvents := obs.stats.Lost["spool"]
+		if sinkEvents > totalEvents || totalEvents-sinkEvents > lostEvents {
+			t.Errorf("got %d events at the sink, want %d, less at most the %d counted as lost",
+				sinkEvents, totalEvents, lostEvents)
 		}
 	})
+}
+
+func listSpoolFiles(t *testing.T, dir string) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "*.events"))
+	if err != nil {
+		t.Fatal("failed to list spool files:", err)
+	}
+	return files
+}
+
+func flipRandomBit(t *testing.T, rng *rand.Rand, path string) {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	content[rng.IntN(len(content))] ^= 1 << rng.IntN(8)
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
 }

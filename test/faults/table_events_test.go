@@ -17,137 +17,220 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// message is an event on its way to the table. An ordinary one has to be taken.
-type message struct {
-	attributes           map[string]any
-	data                 []byte
-	structured, ordinary bool
+// eventAttributes maps the names of CloudEvents attributes to values, which need not be valid.
+type eventAttributes map[string]any
+
+// tableEvent is a CloudEvent to send to the table server.
+type tableEvent struct {
+	attributes eventAttributes
+	data       []byte
+	// structured selects structured content mode instead of binary content mode.
+	structured bool
+	// valid is true if the table server must accept the event.
+	valid bool
 }
 
-// encode returns the event as a Broker sends it: in structured mode also where a header can't have a value.
-func (m message) encode() (header http.Header, body []byte) {
-	header, structured := http.Header{"Ce-Specversion": {"1.0"}}, m.structured
-	members := map[string]any{"specversion": "1.0", "data_base64": m.data}
-	for name, value := range m.attributes {
-		text := fmt.Sprint(value)
-		structured = structured || strings.ContainsFunc(text, unicode.IsControl)
-		members[name] = value
+// encode returns the HTTP headers and body of the event. Like a Broker, it falls back to structured mode if an
+// attribute cannot be sent in a header.
+func (e tableEvent) encode() (http.Header, []byte) {
+	if e.structured {
+		return e.encodeStructured()
+	}
+
+	header := http.Header{"Ce-Specversion": {"1.0"}}
+	for name, value := range e.attributes {
+		headerValue := fmt.Sprint(value)
+		if strings.ContainsFunc(headerValue, unicode.IsControl) {
+			return e.encodeStructured()
+		}
 		if name == "datacontenttype" {
-			header.Set("Content-Type", text)
+			header.Set("Content-Type", headerValue)
 		} else {
-			header.Set("Ce-"+name, text)
+			header.Set("Ce-"+name, headerValue)
 		}
 	}
-	if !structured {
-		return header, m.data
+	return header, e.data
+}
+
+func (e tableEvent) encodeStructured() (http.Header, []byte) {
+	fields := map[string]any{"specversion": "1.0", "data_base64": e.data}
+	for name, value := range e.attributes {
+		fields[name] = value
 	}
-	body, err := json.Marshal(members)
+	body, err := json.Marshal(fields)
 	if err != nil {
 		panic(err)
 	}
-	// json.Marshal mends bytes that are no UTF-8, and hostile senders don't.
-	return http.Header{"Content-Type": {"application/cloudevents+json"}}, bytes.ReplaceAll(body, []byte(`\ufffd`), []byte{0xff})
+
+	// json.Marshal replaces invalid UTF-8 with U+FFFD. A malicious sender would not, so make it invalid again.
+	body = bytes.ReplaceAll(body, []byte(`\ufffd`), []byte{0xff})
+	return http.Header{"Content-Type": {"application/cloudevents+json"}}, body
 }
 
-// told is an ordinary exchange of which the table was told.
-type told struct {
-	plan
-	events []message
+// expectedExchange is a valid exchange that the inference table must contain until it is erased.
+type expectedExchange struct {
+	plan   exchangePlan
+	events []tableEvent
 	erased bool
 }
 
-// sender makes the attributes of both events of an exchange. The run of the plan is the person who asked.
-type sender func(p plan, at time.Time) (asked, answered map[string]any)
-
-// sidenotesAgent numbers its events.
-func sidenotesAgent(p plan, at time.Time) (asked, answered map[string]any) {
-	event := func(kind string, at time.Time, sequence uint64) map[string]any {
-		return map[string]any{
-			"id": p.id() + "-" + kind, "source": "fraud-predictor", "type": "io.kubeflow.serving.inference." + kind, "subject": "/v1/models/fraud:predict",
-			"time": at.UTC().Format(time.RFC3339Nano), "datacontenttype": "application/octet-stream", "correlationid": p.id(),
-			"namespace": "models", "inferenceservicename": "fraud", "agentinstance": "agent-" + p.run, "agentsequence": fmt.Sprintf("%012d", sequence),
-			"userid": p.run, "team": "Prüfung",
-		}
-	}
-	asked, answered = event("request", at, 2*p.number-1), event("response", at.Add(100*time.Millisecond), 2*p.number)
-	answered["statuscode"], answered["durationms"] = "200", "100"
-	return asked, answered
+// userID returns the exchange's userid attribute. The table tests use it as the prefix of the exchange ID.
+func (e *expectedExchange) userID() string {
+	return e.plan.prefix
 }
 
-// kservesLogger gives both events one id, and has the owner's annotations as JSON.
-func kservesLogger(p plan, at time.Time) (asked, answered map[string]any) {
-	event := func(kind string) map[string]any {
-		return map[string]any{
-			"id": p.id(), "source": "http://localhost:9081/", "type": "org.kubeflow.serving.inference." + kind, "time": at.UTC().Format(time.RFC3339Nano),
-			"datacontenttype": "application/json", "namespace": "models", "inferenceservicename": "iris", "component": "predictor",
-			"annotations": `{"userid":"` + p.run + `"}`,
+// eventFormat returns the attributes of the two events of an exchange, as one kind of producer would set them.
+type eventFormat func(plan exchangePlan, start time.Time) (request, response eventAttributes)
+
+// sidenoteFormat imitates Sidenote's agent, whose events have sequence numbers. Each user has a separate agent.
+func sidenoteFormat(plan exchangePlan, start time.Time) (request, response eventAttributes) {
+	newAttributes := func(kind string, timestamp time.Time, sequenceNumber uint64) eventAttributes {
+		return eventAttributes{
+			"id":                   plan.id() + "-" + kind,
+			"source":               "fraud-predictor",
+			"type":                 agenttest.TypePrefix + kind,
+			"subject":              "/v1/models/fraud:predict",
+			"time":                 timestamp.UTC().Format(time.RFC3339Nano),
+			"datacontenttype":      "application/octet-stream",
+			"correlationid":        plan.id(),
+			"namespace":            "models",
+			"inferenceservicename": "fraud",
+			"agentinstance":        "agent-" + plan.prefix,
+			"agentsequence":        fmt.Sprintf("%012d", sequenceNumber),
+			"userid":               plan.prefix,
+			"team":                 "Prüfung",
 		}
 	}
-	return event("request"), event("response")
+
+	request = newAttributes("request", start, 2*plan.number-1)
+	response = newAttributes("response", start.Add(100*time.Millisecond), 2*plan.number)
+	response["statuscode"] = "200"
+	response["durationms"] = "100"
+	return request, response
 }
 
-// ordinary returns the events of a person's exchanges in any order, and some of them twice.
-func (r *tableRig) ordinary(person string, exchanges int, senders ...sender) (events []message) {
-	for range exchanges {
-		r.number++
-		// A request without more bytes than its id is a text.
-		p := plan{person, r.number, []kind{unary, sse}[r.choose.IntN(2)], r.choose.IntN(2) * r.choose.IntN(1000), r.choose.IntN(2000)}
-		asked, answered := senders[r.choose.IntN(len(senders))](p, time.Now())
-		both := []message{
-			{asked, p.body(request), r.choose.IntN(4) == 0, true},
-			{answered, p.body(response), r.choose.IntN(4) == 0, true},
+// kserveFormat imitates KServe's logger, which uses one ID for both events and puts annotations in a JSON attribute.
+func kserveFormat(plan exchangePlan, start time.Time) (request, response eventAttributes) {
+	newAttributes := func(kind string) eventAttributes {
+		return eventAttributes{
+			"id":                   plan.id(),
+			"source":               "http://localhost:9081/",
+			"type":                 "org.kubeflow.serving.inference." + kind,
+			"time":                 start.UTC().Format(time.RFC3339Nano),
+			"datacontenttype":      "application/json",
+			"namespace":            "models",
+			"inferenceservicename": "iris",
+			"component":            "predictor",
+			"annotations":          `{"userid":"` + plan.prefix + `"}`,
 		}
-		r.exchanges[p.id()] = &told{plan: p, events: both}
-		events = append(append(events, both...), both[:r.choose.IntN(2)]...)
 	}
-	return r.shuffled(events)
+	return newAttributes("request"), newAttributes("response")
 }
 
-func (r *tableRig) shuffled(events []message) []message {
-	r.choose.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
+// validEvents generates exchanges of one user, each in one of the given formats, and expects the table to contain them
+// from now on. It returns their events in random order, with about half of the request events duplicated.
+func (h *tableHarness) validEvents(userID string, exchangeCount int, formats ...eventFormat) []tableEvent {
+	var events []tableEvent
+	for range exchangeCount {
+		h.exchangeCount++
+		plan := exchangePlan{
+			prefix:        userID,
+			number:        h.exchangeCount,
+			kind:          pickOne(h.rng, kindUnary, kindSSE),
+			responseBytes: h.rng.IntN(2000),
+		}
+		// Without random bytes, the request body is plain text rather than binary.
+		if h.rng.IntN(2) == 0 {
+			plan.requestBytes = h.rng.IntN(1000)
+		}
+
+		requestAttributes, responseAttributes := pickOne(h.rng, formats...)(plan, time.Now())
+		request := h.newValidEvent(requestAttributes, plan.body(requestDirection))
+		response := h.newValidEvent(responseAttributes, plan.body(responseDirection))
+		h.exchanges[plan.id()] = &expectedExchange{plan: plan, events: []tableEvent{request, response}}
+
+		events = append(events, request, response)
+		if h.rng.IntN(2) == 0 {
+			events = append(events, request)
+		}
+	}
+
+	shuffle(h.rng, events)
 	return events
 }
 
-// attributes are those that the table reads, and one of an owner.
-var attributes = []string{
-	"id", "source", "type", "subject", "time", "datacontenttype", "correlationid", "clientrequestid", "namespace", "inferenceservicename", "component",
-	"revision", "agentinstance", "agentsequence", "statuscode", "durationms", "grpcstatus", "sampledrate", "traceparent", "omitted", "annotations",
-	"genairequestmodel", "genairesponsemodel", "genaiinputtokens", "genaifirstchunkms", "genaifinishreasons", "userid", "team",
+// newValidEvent uses structured mode for a quarter of the events.
+func (h *tableHarness) newValidEvent(attributes eventAttributes, data []byte) tableEvent {
+	return tableEvent{attributes: attributes, data: data, structured: h.rng.IntN(4) == 0, valid: true}
 }
 
-// odd are values that no honest sender gives them.
-var odd = []any{
-	"", " ", "caf\xe9", "a\x00b", "a\r\nb", "\u202ea", "'\"<b>&amp;", "..", "../../a", "a.b/../c", "/", "%2e%2e%2f", "a?b#c", strings.Repeat("é", 40_000),
+// tableAttributeNames are the attributes that the table server interprets, followed by two custom attributes.
+var tableAttributeNames = []string{
+	"id", "source", "type", "subject", "time", "datacontenttype",
+	"correlationid", "clientrequestid", "namespace", "inferenceservicename", "component", "revision",
+	"agentinstance", "agentsequence", "statuscode", "durationms", "grpcstatus", "sampledrate",
+	"traceparent", "omitted", "annotations",
+	"genairequestmodel", "genairesponsemodel", "genaiinputtokens", "genaifirstchunkms", "genaifinishreasons",
+	"userid", "team",
+}
+
+// maliciousValues are attribute values that are designed to break parsing, storage or rendering.
+var maliciousValues = []any{
+	// Blank strings, invalid UTF-8, control characters and HTML.
+	"", " ", "caf\xe9", "a\x00b", "a\r\nb", "\u202ea", "'\"<b>&amp;",
+	// Path traversal and URL syntax.
+	"..", "../../a", "a.b/../c", "/", "%2e%2e%2f", "a?b#c",
+	// An oversized string.
+	strings.Repeat("é", 40_000),
+	// Numeric boundaries.
 	"0", "-1", "000000000001", "9223372036854775807", "9223372036854775808", "18446744073709551615", "1e400", "NaN",
-	"0001-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "2100-01-01T00:00:00Z", "9999-12-31T23:59:59Z", "9999-12-31T23:59:59-23:59", "2026-02-30T00:00:00Z",
+	// Extreme and invalid timestamps.
+	"0001-01-01T00:00:00Z", "1969-12-31T23:59:59.999999Z", "2100-01-01T00:00:00Z",
+	"9999-12-31T23:59:59Z", "9999-12-31T23:59:59-23:59", "2026-02-30T00:00:00Z",
+	// Media types and embedded JSON.
 	"text/plain; charset=\"\xff\"", "application/cloudevents+json", `{"a":{"b":1}}`, `{"a":"b\u0000"}`,
+	// Values that are not strings.
 	-1, math.MaxInt32, 1.5, true, nil,
 }
 
-// hostile returns events in which one or two of the named attributes are odd.
-func (r *tableRig) hostile(events int, names ...string) (some []message) {
-	for n := range events {
-		r.number++
-		p := plan{"hostile", r.number, unary, 0, r.choose.IntN(100)}
-		asked, answered := sidenotesAgent(p, time.Now())
-		m := message{asked, p.body(request), n/len(odd)%2 == 0, false}
-		if r.choose.IntN(2) == 0 {
-			m.attributes, m.data = answered, p.body(response)
+// maliciousEvents generates events in which one or two of the named attributes have a malicious value.
+// It cycles through maliciousValues, and alternates between structured and binary mode with each cycle.
+func (h *tableHarness) maliciousEvents(count int, attributeNames ...string) []tableEvent {
+	events := make([]tableEvent, 0, count)
+	for i := range count {
+		h.exchangeCount++
+		plan := exchangePlan{
+			prefix:        "malicious",
+			number:        h.exchangeCount,
+			kind:          kindUnary,
+			responseBytes: h.rng.IntN(100),
 		}
-		m.attributes[names[r.choose.IntN(len(names))]] = odd[r.choose.IntN(len(odd))]
-		m.attributes[names[r.choose.IntN(len(names))]] = odd[n%len(odd)]
-		some = append(some, m)
+
+		requestAttributes, responseAttributes := sidenoteFormat(plan, time.Now())
+		event := pickOne(h.rng,
+			tableEvent{attributes: requestAttributes, data: plan.body(requestDirection)},
+			tableEvent{attributes: responseAttributes, data: plan.body(responseDirection)},
+		)
+		cycle := i / len(maliciousValues)
+		event.structured = cycle%2 == 0
+		event.attributes[pickOne(h.rng, attributeNames...)] = pickOne(h.rng, maliciousValues...)
+		event.attributes[pickOne(h.rng, attributeNames...)] = maliciousValues[i%len(maliciousValues)]
+
+		events = append(events, event)
 	}
-	return some
+	return events
 }
 
-// crowded returns an event with more attributes than a map of CBOR may have by default.
-func (r *tableRig) crowded() []message {
-	some := r.hostile(1, "team")
-	for n := range 131_073 {
-		some[0].attributes["a"+strconv.Itoa(n)] = ""
+// eventWithTooManyAttributes generates an event that exceeds the CBOR decoder's default limit on the size of a map.
+func (h *tableHarness) eventWithTooManyAttributes() tableEvent {
+	const cborMaxMapPairs = 131_072
+	event := h.maliciousEvents(1, "team")[0]
+	for i := range cborMaxMapPairs + 1 {
+		event.attributes["a"+strconv.Itoa(i)] = ""
 	}
-	return some
+	return event
 }

@@ -30,223 +30,318 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// asTable is the first argument of a process that is a table, before its folder.
-const asTable = "table"
+const (
+	// tableServerCommand, followed by a directory, makes the test binary run a table server instead of the tests.
+	tableServerCommand = "table"
+	// listenerFD is the descriptor of the first entry in exec.Cmd.ExtraFiles.
+	listenerFD = 3
 
-// serveTable is that process. Unlike `sidenote table` it has one port, finishes files soon, and looks at the clock and writes
-// files only at POST /look, which says how far the clock is ahead.
-func serveTable(dir string) {
-	// The test made the listener. So the address stays the same, and who calls between two lives waits.
-	listener, err := net.FileListener(os.NewFile(3, "listener"))
+	// deliveryConcurrency is the number of events that are sent to the table server in parallel.
+	deliveryConcurrency = 16
+	// eventsPerFlush is how many events are delivered between two flushes.
+	eventsPerFlush = 100
+)
+
+// runTableServer serves the inference table in dir, and never returns. Unlike `sidenote table`, it uses a single port,
+// keeps its files small, and has no flush timer: it flushes only on POST /flush?skew=DURATION, which also sets the
+// offset of its clock.
+func runTableServer(dir string) {
+	// The parent owns the listener, so the address survives restarts and new connections queue up in between.
+	listener, err := net.FileListener(os.NewFile(listenerFD, "listener"))
 	if err != nil {
 		panic(err)
 	}
-	var ahead atomic.Int64
+
+	var clockSkew atomic.Int64
 	logger := zap.Must(zap.NewProduction())
-	to, err := table.Open(table.Options{
-		Dir: dir, Files: table.Folder(dir), JoinWithin: table.DefaultJoinWithin, FileBytes: 20_000, RetentionDays: 30, Logger: logger,
-		Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) },
+	inferenceTable, err := table.Open(table.Options{
+		Dir:           dir,
+		Files:         table.Folder(dir),
+		JoinWithin:    table.DefaultJoinWithin,
+		FileBytes:     20_000,
+		RetentionDays: 30,
+		Logger:        logger,
+		Now:           func() time.Time { return time.Now().Add(time.Duration(clockSkew.Load())) },
 	})
 	if err != nil {
 		panic(err)
 	}
+
 	mux := http.NewServeMux()
-	mux.Handle("/events", to.Receiver())
-	mux.HandleFunc("GET /metrics", to.Metrics)
-	mux.Handle("/", page.New(page.Options{Table: to, Logger: logger}))
-	mux.HandleFunc("POST /look", func(w http.ResponseWriter, r *http.Request) {
-		by, err := time.ParseDuration(r.URL.Query().Get("ahead"))
-		ahead.Store(int64(by))
-		if err = errors.Join(err, to.Write(context.Background(), false)); err != nil {
+	mux.Handle("/events", inferenceTable.Receiver())
+	mux.HandleFunc("GET /metrics", inferenceTable.Metrics)
+	mux.Handle("/", page.New(page.Options{Table: inferenceTable, Logger: logger}))
+	mux.HandleFunc("POST /flush", func(w http.ResponseWriter, r *http.Request) {
+		skew, parseErr := time.ParseDuration(r.URL.Query().Get("skew"))
+		clockSkew.Store(int64(skew))
+		flushErr := inferenceTable.Write(context.Background(), false)
+		if err := errors.Join(parseErr, flushErr); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 		}
 	})
 	panic(http.Serve(listener, mux))
 }
 
-// tableRig is an inference table in a process of its own, and what it was told.
-type tableRig struct {
-	t      *testing.T
-	choose *rand.Rand
-	dir    string
-	// wrong is how far the table's clock is ahead.
-	wrong time.Duration
-	// exchanges are the ordinary ones by their ids, and number is that of the last one of any kind.
-	exchanges map[string]*told
-	number    uint64
-	// unreadable are the names of files that the table can't read.
-	unreadable []string
+// tableHarness runs a table server as a child process, and tracks what the inference table should contain.
+type tableHarness struct {
+	t   *testing.T
+	rng *rand.Rand
+	dir string
+
+	// exchanges holds the valid exchanges by ID.
+	exchanges map[string]*expectedExchange
+	// exchangeCount is the number of generated exchanges, valid or malicious.
+	exchangeCount uint64
+	// corruptFiles holds the base names of the files that the server must report as unreadable.
+	corruptFiles []string
+	// clockSkew is the offset that the next flush applies to the server's clock.
+	clockSkew time.Duration
 
 	client   *http.Client
-	url      string
+	baseURL  string
 	listener *os.File
-	process  *exec.Cmd
 	logs     agenttest.SyncBuffer
-	// lives changes when a life begins and when it is ended, and is odd between two lives. ended is closed at the end of one.
-	lives atomic.Int64
-	ended chan struct{}
-	// running is done when the table ended by itself.
-	running context.Context
-	fall    context.CancelFunc
-	// refused says that this life answered an event with 5xx.
-	refused atomic.Bool
+
+	cmd *exec.Cmd
+	// processDone is closed when the current process has exited.
+	processDone chan struct{}
+	// generation is incremented by both start and kill, so it is odd while a server process is meant to be running.
+	generation atomic.Int64
+	// ctx is canceled if the server crashes, which aborts all requests.
+	ctx    context.Context
+	cancel context.CancelFunc
+	// sawServerError is true if the current process has responded to an event with a 5xx status.
+	sawServerError atomic.Bool
 }
 
-func newTableRig(t *testing.T, choose *rand.Rand) *tableRig {
+func newTableHarness(t *testing.T, rng *rand.Rand) *tableHarness {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	r := &tableRig{t: t, choose: choose, dir: t.TempDir(), exchanges: make(map[string]*told), client: agenttest.HTTP1Client(t)}
-	r.url = "http://" + listener.Addr().String()
-	r.client.Timeout = 5 * time.Minute // It ends a test that hangs.
-	r.client.Transport.(*http.Transport).MaxIdleConnsPerHost = atOnce
-	if r.listener, err = listener.(*net.TCPListener).File(); err != nil {
+	listenerFile, err := listener.(*net.TCPListener).File()
+	if err != nil {
 		t.Fatal(err)
 	}
-	r.running, r.fall = context.WithCancel(context.Background())
-	r.lives.Store(1)
-	r.start()
+
+	client := agenttest.HTTP1Client(t)
+	client.Timeout = 5 * time.Minute // Only to stop a hung test.
+	client.Transport.(*http.Transport).MaxIdleConnsPerHost = deliveryConcurrency
+
+	h := &tableHarness{
+		t:         t,
+		rng:       rng,
+		dir:       t.TempDir(),
+		exchanges: make(map[string]*expectedExchange),
+		client:    client,
+		baseURL:   "http://" + listener.Addr().String(),
+		listener:  listenerFile,
+	}
+	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h.start()
+
 	t.Cleanup(func() {
-		r.kill()
-		r.fall()
-		r.listener.Close()
+		h.kill()
+		h.cancel()
+		h.listener.Close()
 		if t.Failed() {
-			t.Logf("the end of the table's log:\n%s", r.logs.Tail(2<<10))
+			t.Logf("tail of the table server's log:\n%s", h.logs.Tail(2<<10))
 		}
 	})
-	return r
+	return h
 }
 
-func (r *tableRig) start() {
-	r.process = exec.Command(os.Args[0], asTable, r.dir)
-	r.process.ExtraFiles = []*os.File{r.listener}
-	r.process.Stdout, r.process.Stderr = &r.logs, &r.logs
-	if err := r.process.Start(); err != nil {
+// start starts a server process. The test fails if that process exits without being killed.
+func (h *tableHarness) start() {
+	cmd := exec.Command(os.Args[0], tableServerCommand, h.dir)
+	cmd.ExtraFiles = []*os.File{h.listener}
+	cmd.Stdout = &h.logs
+	cmd.Stderr = &h.logs
+	if err := cmd.Start(); err != nil {
 		panic(err)
 	}
-	r.refused.Store(false)
-	process, ended, life := r.process, make(chan struct{}), r.lives.Add(1)
-	r.ended = ended
+
+	done := make(chan struct{})
+	h.cmd = cmd
+	h.processDone = done
+	h.sawServerError.Store(false)
+	generation := h.generation.Add(1)
+
 	go func() {
-		defer close(ended)
-		_ = process.Wait()
-		if r.lives.Load() == life {
-			r.t.Error("the table ended by itself")
-			r.fall()
+		defer close(done)
+		_ = cmd.Wait()
+		if h.ranWithoutKillSince(generation) {
+			h.t.Error("the table server exited unexpectedly")
+			h.cancel()
 		}
 	}()
 }
 
-func (r *tableRig) kill() {
-	r.lives.Add(1)
-	_ = r.process.Process.Kill()
-	<-r.ended
+// kill sends SIGKILL to the server and waits for it to exit.
+func (h *tableHarness) kill() {
+	h.generation.Add(1)
+	_ = h.cmd.Process.Kill()
+	<-h.processDone
 }
 
-// whileKilled does something while the table is killed at any moment, some times.
-func (r *tableRig) whileKilled(do func()) {
+func (h *tableHarness) killAndRestart() {
+	h.kill()
+	h.start()
+}
+
+// ranWithoutKillSince reports whether a server was running at the given generation, and has not been killed since.
+func (h *tableHarness) ranWithoutKillSince(generation int64) bool {
+	wasRunning := generation%2 == 1
+	return wasRunning && h.generation.Load() == generation
+}
+
+func (h *tableHarness) hasCrashed() bool {
+	return h.ctx.Err() != nil
+}
+
+// withRandomKills calls fn. Meanwhile it kills and restarts the server at random moments, up to ten times.
+func (h *tableHarness) withRandomKills(fn func()) {
+	// fn uses h.rng, which is not safe for concurrent use.
+	delayRNG := rand.New(rand.NewPCG(h.rng.Uint64(), 0))
+
 	var done atomic.Bool
-	var killer sync.WaitGroup
-	moments := rand.New(rand.NewPCG(r.choose.Uint64(), 0))
-	killer.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for range 10 {
-			time.Sleep(time.Duration(moments.IntN(300)) * time.Millisecond)
-			if done.Load() || r.running.Err() != nil {
+			time.Sleep(time.Duration(delayRNG.IntN(300)) * time.Millisecond)
+			if done.Load() || h.hasCrashed() {
 				return
 			}
-			r.kill()
-			r.start()
+			h.killAndRestart()
 		}
 	})
-	defer killer.Wait()
+	defer wg.Wait()
 	defer done.Store(true)
-	do()
+
+	fn()
 }
 
-// ask asks the table until it answers, whatever lives that takes. One that lives and doesn't answer gives the status 0.
-func (r *tableRig) ask(method, path string, header http.Header, body []byte) (status int, answer []byte, trailer http.Header) {
+// tableResponse is a complete response from the table server.
+type tableResponse struct {
+	statusCode int
+	body       string
+	trailer    http.Header
+}
+
+// do sends a request, and retries it whenever a kill interrupts it. If the server crashes or fails to send a complete
+// response, the test is marked as failed and do returns false.
+func (h *tableHarness) do(method, path string, header http.Header, body []byte) (tableResponse, bool) {
 	for {
-		life := r.lives.Load()
-		request, err := http.NewRequestWithContext(r.running, method, r.url+path, bytes.NewReader(body))
-		if err != nil {
-			panic(err)
-		}
-		for name, values := range header {
-			request.Header[name] = values
-		}
-		// It isn't sent. With it, net/http tries again if a connection ended with an earlier life.
-		request.Header["Idempotency-Key"] = []string{}
-		response, err := r.client.Do(request)
-		if err == nil {
-			answer, err = io.ReadAll(response.Body)
-			response.Body.Close()
-		}
+		generation := h.generation.Load()
+		resp, err := h.doOnce(method, path, header, body)
 		switch {
 		case err == nil:
-			return response.StatusCode, answer, response.Trailer
-		case r.running.Err() != nil:
-			return 0, nil, nil
-		case life%2 == 0 && life == r.lives.Load():
-			r.t.Errorf("%s %.100s has no whole answer: %v", method, path, err)
-			return 0, answer, nil
+			return resp, true
+		case h.hasCrashed():
+			return tableResponse{}, false
+		case h.ranWithoutKillSince(generation):
+			h.t.Errorf("%s %.100s: incomplete response: %v", method, path, err)
+			return tableResponse{}, false
 		}
 	}
 }
 
-// get is ask for what has to be answered with 200.
-func (r *tableRig) get(method, path string) (answer string, trailer http.Header) {
-	r.t.Helper()
-	status, body, trailer := r.ask(method, path, nil, nil)
-	if r.running.Err() != nil {
-		r.t.FailNow()
+func (h *tableHarness) doOnce(method, path string, header http.Header, body []byte) (tableResponse, error) {
+	req, err := http.NewRequestWithContext(h.ctx, method, h.baseURL+path, bytes.NewReader(body))
+	if err != nil {
+		panic(err)
 	}
-	if status != 0 && status != http.StatusOK {
-		r.t.Errorf("%s %.100s: status %d: %.300s", method, path, status, body)
+	for name, values := range header {
+		req.Header[name] = values
 	}
-	return string(body), trailer
+	// An Idempotency-Key without values is not sent, but it lets net/http retry when a pooled connection belonged to a
+	// killed process.
+	req.Header["Idempotency-Key"] = []string{}
+
+	resp, err := h.client.Do(req)
+	if err != nil {
+		return tableResponse{}, err
+	}
+	defer resp.Body.Close()
+
+	respBody, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return tableResponse{}, err
+	}
+	return tableResponse{statusCode: resp.StatusCode, body: string(respBody), trailer: resp.Trailer}, nil
 }
 
-// look has the table look at its clock and write files.
-func (r *tableRig) look(times int) {
-	for range times {
-		path := "/look?ahead=" + url.QueryEscape(r.wrong.String())
-		if status, why, _ := r.ask(http.MethodPost, path, nil, nil); status != 0 && status != http.StatusOK {
-			r.t.Errorf("the table can't write its files: %.300s", why)
+// doExpectingOK sends a request without a body, and checks that the status is 200. It stops the test after a crash.
+func (h *tableHarness) doExpectingOK(method, path string) tableResponse {
+	h.t.Helper()
+	resp, ok := h.do(method, path, nil, nil)
+	if h.hasCrashed() {
+		h.t.FailNow()
+	}
+	if ok && resp.statusCode != http.StatusOK {
+		h.t.Errorf("%s %.100s: got status %d, want 200: %.300s", method, path, resp.statusCode, resp.body)
+	}
+	return resp
+}
+
+func (h *tableHarness) get(path string) tableResponse {
+	h.t.Helper()
+	return h.doExpectingOK(http.MethodGet, path)
+}
+
+// flush applies clockSkew, and runs the given number of the server's flush cycles.
+func (h *tableHarness) flush(cycles int) {
+	path := "/flush?skew=" + url.QueryEscape(h.clockSkew.String())
+	for range cycles {
+		resp, ok := h.do(http.MethodPost, path, nil, nil)
+		if ok && resp.statusCode != http.StatusOK {
+			h.t.Errorf("flush: got status %d, want 200: %.300s", resp.statusCode, resp.body)
 		}
 	}
 }
 
-// atOnce is how many events are on their way at a time.
-const atOnce = 16
+// deliver sends events concurrently, as a Broker does. It also flushes periodically, unless the clock is skewed.
+func (h *tableHarness) deliver(events []tableEvent) {
+	h.t.Helper()
+	indexes := make(chan int, len(events))
+	for i := range events {
+		indexes <- i
+	}
+	close(indexes)
 
-// deliver sends events as a Broker does. Meanwhile the table writes files, unless its clock is wrong.
-func (r *tableRig) deliver(events []message) {
-	r.t.Helper()
-	var next atomic.Int64
-	var senders sync.WaitGroup
-	for range atOnce {
-		senders.Go(func() {
-			for n := next.Add(1); n <= int64(len(events)) && r.running.Err() == nil; n = next.Add(1) {
-				m := events[n-1]
-				header, body := m.encode()
-				status, why, _ := r.ask(http.MethodPost, "/events", header, body)
-				if status >= 500 {
-					r.refused.Store(true)
+	var wg sync.WaitGroup
+	for range deliveryConcurrency {
+		wg.Go(func() {
+			for i := range indexes {
+				if h.hasCrashed() {
+					return
 				}
-				if m.ordinary && status != 0 && status != http.StatusOK {
-					r.t.Errorf("an ordinary event is refused: status %d: %.300s", status, why)
-				}
-				if n%100 == 0 && r.wrong == 0 {
-					r.look(1)
+				h.deliverOne(events[i])
+				if (i+1)%eventsPerFlush == 0 && h.clockSkew == 0 {
+					h.flush(1)
 				}
 			}
 		})
 	}
-	senders.Wait()
-	if r.running.Err() != nil {
-		r.t.FailNow()
+	wg.Wait()
+
+	if h.hasCrashed() {
+		h.t.FailNow()
+	}
+}
+
+func (h *tableHarness) deliverOne(event tableEvent) {
+	header, body := event.encode()
+	resp, ok := h.do(http.MethodPost, "/events", header, body)
+	if !ok {
+		return
+	}
+	if resp.statusCode >= http.StatusInternalServerError {
+		h.sawServerError.Store(true)
+	}
+	if event.valid && resp.statusCode != http.StatusOK {
+		h.t.Errorf("valid event: got status %d, want 200: %.300s", resp.statusCode, resp.body)
 	}
 }

@@ -8,12 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package faults
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"html"
-	"io/fs"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -25,22 +20,36 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/parquet-go/parquet-go"
 )
 
-// TestTable: kills, a wrong clock and a broken file happen to one table in any order, between hostile events.
-func TestTable(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		r := newTableRig(t, choose)
-		stories := []func(){r.isKilled, r.hasABrokenFile, func() { r.hasAWrongClock([]time.Duration{year, -year}[choose.IntN(2)], choose.IntN(2) == 0) }}
-		choose.Shuffle(len(stories), func(i, j int) { stories[i], stories[j] = stories[j], stories[i] })
-		for n, story := range stories {
-			person := fmt.Sprint("person-", n)
-			r.deliver(r.shuffled(append(r.ordinary(person, 50, sidenotesAgent, kservesLogger), r.hostile(300, attributes...)...)))
-			r.holds()
-			story()
-			r.erase(person)
-			r.holds()
+const oneYear = 365 * 24 * time.Hour
+
+// TestTableCombinedFaults subjects one table server to kills, a corrupt file and clock skew in random order, with
+// malicious events in between.
+func TestTableCombinedFaults(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		h := newTableHarness(t, rng)
+		scenarios := []func(){
+			func() { runKillScenario(h) },
+			func() { runCorruptFileScenario(h) },
+			func() { runClockSkewScenario(h, pickOne(rng, oneYear, -oneYear), pickOne(rng, true, false)) },
+		}
+		shuffle(rng, scenarios)
+
+		for i, runScenario := range scenarios {
+			userID := fmt.Sprint("user-", i)
+			events := slices.Concat(
+				h.validEvents(userID, 50, sidenoteFormat, kserveFormat),
+				h.maliciousEvents(300, tableAttributeNames...),
+			)
+			shuffle(rng, events)
+			h.deliver(events)
+			h.verify()
+
+			runScenario()
+
+			eraseUser(h, userID)
+			h.verify()
 			if t.Failed() {
 				return
 			}
@@ -48,241 +57,163 @@ func TestTable(t *testing.T) {
 	})
 }
 
-// TestTableTakesHostileEvents: whatever an attribute says, the ordinary exchanges are found.
-func TestTableTakesHostileEvents(t *testing.T) {
-	for _, attribute := range attributes {
-		t.Run(attribute, func(t *testing.T) {
-			inRounds(t, func(t *testing.T, choose *rand.Rand) {
-				r := newTableRig(t, choose)
-				r.deliver(r.shuffled(append(r.ordinary("anna", 20, sidenotesAgent, kservesLogger), r.hostile(2*len(odd), attribute)...)))
-				r.holds()
+// TestTableSurvivesMaliciousEvents checks that no value of any attribute affects the valid exchanges.
+func TestTableSurvivesMaliciousEvents(t *testing.T) {
+	const userID = "regular-user"
+
+	for _, attributeName := range tableAttributeNames {
+		t.Run(attributeName, func(t *testing.T) {
+			runParallel(t, func(t *testing.T, rng *rand.Rand) {
+				h := newTableHarness(t, rng)
+				events := slices.Concat(
+					h.validEvents(userID, 20, sidenoteFormat, kserveFormat),
+					h.maliciousEvents(2*len(maliciousValues), attributeName), // Each value in both content modes.
+				)
+				shuffle(rng, events)
+				h.deliver(events)
+				h.verify()
 			})
 		})
 	}
-	t.Run("too many", func(t *testing.T) {
-		inRounds(t, func(t *testing.T, choose *rand.Rand) {
-			r := newTableRig(t, choose)
-			r.deliver(append(r.ordinary("anna", 20, sidenotesAgent), r.crowded()...))
-			r.holds()
-			r.erase("anna")
-			r.holds()
+
+	t.Run("too many attributes", func(t *testing.T) {
+		runParallel(t, func(t *testing.T, rng *rand.Rand) {
+			h := newTableHarness(t, rng)
+			events := h.validEvents(userID, 20, sidenoteFormat)
+			h.deliver(append(events, h.eventWithTooManyAttributes()))
+			h.verify()
+
+			eraseUser(h, userID)
+			h.verify()
 		})
 	})
 }
 
-// isKilled at any moment, also while it erases: what it took is there once, and what it erased is nowhere.
-func (r *tableRig) isKilled() {
-	r.whileKilled(func() { r.deliver(r.ordinary("bert", 500, sidenotesAgent, kservesLogger)) })
-	r.holds()
-	r.whileKilled(func() { r.erase("bert") })
-	r.holds()
-}
-
-const year = 365 * 24 * time.Hour
-
-// TestTableHasAWrongClock for one moment, while exchanges wait for their other half. It may also start in that moment, as on a
-// machine that doesn't know the time yet.
-func TestTableHasAWrongClock(t *testing.T) {
-	for name, wrong := range map[string]time.Duration{"ahead": year, "behind": -year} {
-		for when, atStart := range map[string]bool{"": false, " at the start": true} {
-			t.Run(name+when, func(t *testing.T) {
-				inRounds(t, func(t *testing.T, choose *rand.Rand) { newTableRig(t, choose).hasAWrongClock(wrong, atStart) })
+// TestTableSurvivesClockSkew briefly sets the clock off by a year while exchanges are waiting for their second event.
+// The server may also start with that clock, as on a machine that has not synchronized its time yet.
+func TestTableSurvivesClockSkew(t *testing.T) {
+	tests := []struct {
+		name    string
+		skew    time.Duration
+		restart bool
+	}{
+		{name: "ahead", skew: oneYear},
+		{name: "behind", skew: -oneYear},
+		{name: "ahead at startup", skew: oneYear, restart: true},
+		{name: "behind at startup", skew: -oneYear, restart: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			runParallel(t, func(t *testing.T, rng *rand.Rand) {
+				runClockSkewScenario(newTableHarness(t, rng), tt.skew, tt.restart)
 			})
-		}
+		})
 	}
 }
 
-func (r *tableRig) hasAWrongClock(wrong time.Duration, atStart bool) {
-	events := r.ordinary("clara", 100, sidenotesAgent, kservesLogger)
-	r.deliver(events[:len(events)/2])
-	r.wrong = wrong
-	if atStart {
-		r.kill()
-		r.start()
-	}
-	r.look(1)
-	r.deliver(r.ordinary("clara", 10, sidenotesAgent, kservesLogger))
-	r.wrong = 0
-	r.look(100) // A table looks each minute.
-	r.deliver(events[len(events)/2:])
-	r.holds()
-}
+// TestTableDetectsForgedSequenceNumbers sends events that reuse an agent's past and future sequence numbers.
+// They must not displace the agent's own events, and the completeness page must reflect them.
+func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
+	runParallel(t, func(t *testing.T, rng *rand.Rand) {
+		const userID = "regular-user"
+		h := newTableHarness(t, rng)
+		pastEvents := h.validEvents(userID, 50, sidenoteFormat)
+		h.deliver(pastEvents)
+		pageBefore := h.get("/complete").body
 
-// TestTableSeesFalseNumbers: somebody sends events with numbers that an agent gave, or will give. They make none of the agent's
-// vanish, and /complete tells of them.
-func TestTableSeesFalseNumbers(t *testing.T) {
-	inRounds(t, func(t *testing.T, choose *rand.Rand) {
-		r := newTableRig(t, choose)
-		earlier := r.ordinary("emil", 50, sidenotesAgent)
-		r.deliver(earlier)
-		before, _ := r.get(http.MethodGet, "/complete")
-		next, others := r.ordinary("emil", 50, sidenotesAgent), r.ordinary("emil", 100, sidenotesAgent)
-		given := slices.Concat(earlier, next)
-		for i, event := range others {
-			event.attributes["agentsequence"] = given[i%len(given)].attributes["agentsequence"]
+		futureEvents := h.validEvents(userID, 50, sidenoteFormat)
+		genuineEvents := slices.Concat(pastEvents, futureEvents)
+		forgedEvents := h.validEvents(userID, 100, sidenoteFormat)
+		for i, event := range forgedEvents {
+			event.attributes["agentsequence"] = genuineEvents[i%len(genuineEvents)].attributes["agentsequence"]
 		}
-		r.deliver(others)
-		r.deliver(next)
-		r.holds()
-		if after, _ := r.get(http.MethodGet, "/complete"); before == after {
-			t.Errorf("/complete still says %s", regexp.MustCompile(`(?s)<tbody>.*</tbody>`).FindString(after))
+		h.deliver(forgedEvents)
+		h.deliver(futureEvents)
+		h.verify()
+
+		if pageAfter := h.get("/complete").body; pageAfter == pageBefore {
+			tableBody := regexp.MustCompile(`(?s)<tbody>.*</tbody>`).FindString(pageAfter)
+			t.Errorf("/complete is unchanged after forged events: %s", tableBody)
 		}
 	})
 }
 
-// hasABrokenFile that it can't read: it leaves it out, and names it. TestFilesOfOthers in pkg/table has more kinds of them.
-func (r *tableRig) hasABrokenFile() {
-	r.t.Helper()
-	person := fmt.Sprint("frida-", r.number)
-	r.deliver(r.ordinary(person, 50, sidenotesAgent, kservesLogger))
+// runKillScenario kills the server at random moments, first during ingestion and then during erasure.
+func runKillScenario(h *tableHarness) {
+	const userID = "kill-test-user"
+	h.withRandomKills(func() { h.deliver(h.validEvents(userID, 500, sidenoteFormat, kserveFormat)) })
+	h.verify()
+
+	h.withRandomKills(func() { eraseUser(h, userID) })
+	h.verify()
+}
+
+// runClockSkewScenario skews the server's clock for one flush cycle, halfway through a batch of events.
+// If restart is true, that is the first flush cycle of a new process.
+func runClockSkewScenario(h *tableHarness, skew time.Duration, restart bool) {
+	const userID = "clock-test-user"
+	events := h.validEvents(userID, 100, sidenoteFormat, kserveFormat)
+	half := len(events) / 2
+	h.deliver(events[:half])
+
+	h.clockSkew = skew
+	if restart {
+		h.killAndRestart()
+	}
+	h.flush(1)
+	h.deliver(h.validEvents(userID, 10, sidenoteFormat, kserveFormat))
+
+	h.clockSkew = 0
+	h.flush(100) // A real server flushes once a minute, so this stands for 100 minutes with a correct clock.
+	h.deliver(events[half:])
+	h.verify()
+}
+
+// runCorruptFileScenario adds a file that is not valid Parquet. Queries and erasure must skip it and report its name.
+// The unit tests in pkg/table cover more kinds of unreadable files.
+func runCorruptFileScenario(h *tableHarness) {
+	h.t.Helper()
+	const userID = "corruption-test-user"
+	h.deliver(h.validEvents(userID, 50, sidenoteFormat, kserveFormat))
+
+	partitionDir := filepath.Join(h.dir, time.Now().UTC().Format("day=2006-01-02"))
+	if err := os.MkdirAll(partitionDir, 0o700); err != nil {
+		h.t.Fatal(err)
+	}
 	name := "models.fraud." + uuid.Must(uuid.NewV7()).String() + ".parquet"
-	day := filepath.Join(r.dir, time.Now().UTC().Format("day=2006-01-02"))
-	if err := errors.Join(os.MkdirAll(day, 0o700), os.WriteFile(filepath.Join(day, name), []byte("no Parquet"), 0o600)); err != nil {
-		r.t.Fatal(err)
+	if err := os.WriteFile(filepath.Join(partitionDir, name), []byte("not Parquet"), 0o600); err != nil {
+		h.t.Fatal(err)
 	}
-	r.unreadable = append(r.unreadable, name)
-	r.holds()
-	r.erase(person)
-	r.holds()
+	h.corruptFiles = append(h.corruptFiles, name)
+	h.verify()
+
+	eraseUser(h, userID)
+	h.verify()
 }
 
-// tableRow is what a reader needs of an exchange.
-type tableRow struct {
-	Time           time.Time `json:"time" parquet:"time,timestamp(microsecond)"`
-	CorrelationID  string    `json:"correlation_id" parquet:"correlation_id,optional"`
-	Request        string    `json:"request" parquet:"request,optional"`
-	RequestBinary  []byte    `json:"request_binary" parquet:"request_binary,optional"`
-	Response       string    `json:"response" parquet:"response,optional"`
-	ResponseBinary []byte    `json:"response_binary" parquet:"response_binary,optional"`
-}
+// eraseUser deletes all exchanges of a user. It then redelivers their events, as a Broker might, which must not bring
+// them back.
+func eraseUser(h *tableHarness, userID string) {
+	h.t.Helper()
+	generation := h.generation.Load()
+	body := h.doExpectingOK(http.MethodDelete, "/exchanges?userid="+userID).body
+	h.checkReportsCorruptFiles("DELETE /exchanges", body)
 
-// holds expects what the table promises: each ordinary exchange is found once and whole, and what was erased is nowhere.
-func (r *tableRig) holds() {
-	r.t.Helper()
-	r.look(2)
-	lines, trailer := r.get(http.MethodGet, "/exchanges.jsonl")
-	var found []tableRow
-	for line := range strings.Lines(lines) {
-		var row tableRow
-		if err := json.Unmarshal([]byte(line), &row); err != nil {
-			r.t.Errorf("%.100s isn't JSON: %v", line, err)
+	var erasedCount int
+	var erasedEvents []tableEvent
+	for _, exchange := range h.exchanges {
+		if exchange.userID() == userID && !exchange.erased {
+			exchange.erased = true
+			erasedCount++
+			erasedEvents = append(erasedEvents, exchange.events...)
 		}
-		found = append(found, row)
 	}
-	r.has("the answer", found)
-	r.has("the files", r.inFiles())
 
-	count, _ := r.get(http.MethodGet, "/count")
-	if !strings.Contains(count, fmt.Sprintf(`"exchanges":%d`, len(found))) {
-		r.t.Errorf("the answer has %d exchanges, and the count is %.300s", len(found), count)
+	// After a kill, the count covers only what the interrupted attempt had not yet erased.
+	interrupted := h.generation.Load() != generation
+	if !interrupted && !strings.Contains(body, fmt.Sprintf(`"exchanges":%d,`, erasedCount)) {
+		h.t.Errorf("DELETE /exchanges: got %.300s, want %d erased exchanges", body, erasedCount)
 	}
-	list, _ := r.get(http.MethodGet, "/")
-	for _, link := range regexp.MustCompile(`href="(/exchange/[^"]+)"`).FindAllStringSubmatch(list, -1) {
-		r.get(http.MethodGet, html.UnescapeString(link[1]))
-	}
-	r.get(http.MethodGet, "/complete")
-	if metrics, _ := r.get(http.MethodGet, "/metrics"); r.refused.Load() && strings.Contains(metrics, "\nsidenote_table_events_rejected_total 0\n") {
-		r.t.Error("events were refused, and the metrics don't tell")
-	}
-	left := trailer.Get("Sidenote-Unreadable")
-	r.names("the answer", left)
-	r.names("the count", count)
-	r.names("the page", list)
-	if len(r.unreadable) == 0 && len(left) > len("[]") {
-		r.t.Errorf("the table can't read what it stored: %.300s", left)
-	}
-}
 
-// names expects that a text names each file that the table can't read.
-func (r *tableRig) names(where, text string) {
-	r.t.Helper()
-	for _, name := range r.unreadable {
-		if !strings.Contains(text, name) {
-			r.t.Errorf("%s doesn't name a file that can't be read: %.300s", where, text)
-		}
-	}
-}
-
-// has expects each exchange in rows, with what was asked and answered.
-func (r *tableRig) has(where string, rows []tableRow) {
-	r.t.Helper()
-	bodies, count := make(map[string][]string), make(map[string]int)
-	for _, row := range rows {
-		count[row.CorrelationID]++
-		for _, body := range []string{row.Request + string(row.RequestBinary), row.Response + string(row.ResponseBinary)} {
-			if body != "" {
-				bodies[row.CorrelationID] = append(bodies[row.CorrelationID], body)
-			}
-		}
-		if row.Time.After(time.Now().Add(time.Hour)) {
-			r.t.Errorf("%s: an exchange is of %s: %.100q", where, row.Time, row.CorrelationID)
-		}
-	}
-	wrong, example := 0, ""
-	for id, x := range r.exchanges {
-		most, want := 1, []string{string(x.body(request)), string(x.body(response))}
-		if x.erased {
-			most, want = 0, nil
-		}
-		slices.Sort(want)
-		slices.Sort(bodies[id])
-		if count[id] > most || !slices.Equal(bodies[id], want) {
-			wrong++
-			example = fmt.Sprintf("%s has %d rows with %d bodies, erased: %t", id, count[id], len(bodies[id]), x.erased)
-		}
-	}
-	if wrong > 0 {
-		r.t.Errorf("%s: %d of %d exchanges are wrong: %s", where, wrong, len(r.exchanges), example)
-	}
-}
-
-// inFiles returns what others read in the table's files. None has anything of a person who was erased.
-func (r *tableRig) inFiles() (rows []tableRow) {
-	r.t.Helper()
-	erased := make(map[string]bool)
-	for _, x := range r.exchanges {
-		if x.erased {
-			erased[x.run] = true
-		}
-	}
-	err := filepath.WalkDir(r.dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || slices.Contains(r.unreadable, entry.Name()) {
-			return err
-		}
-		content, err := os.ReadFile(path)
-		for person := range erased {
-			if bytes.Contains(content, []byte(person+".")) {
-				r.t.Errorf("%s still has something of %s", entry.Name(), person)
-			}
-		}
-		if err != nil || filepath.Ext(path) != ".parquet" {
-			return err
-		}
-		some, err := parquet.Read[tableRow](bytes.NewReader(content), int64(len(content)))
-		rows = append(rows, some...)
-		return err
-	})
-	if err != nil {
-		r.t.Error(err)
-	}
-	return rows
-}
-
-// erase deletes what a person asked. Then a Broker sends the same events again, which changes nothing.
-func (r *tableRig) erase(person string) {
-	r.t.Helper()
-	life := r.lives.Load()
-	answer, _ := r.get(http.MethodDelete, "/exchanges?userid="+person)
-	r.names("the answer to DELETE", answer)
-	var again []message
-	for _, x := range r.exchanges {
-		if x.run == person && !x.erased {
-			x.erased = true
-			again = append(again, x.events...)
-		}
-	}
-	if life == r.lives.Load() && !strings.Contains(answer, fmt.Sprintf(`"exchanges":%d,`, len(again)/2)) {
-		r.t.Errorf("of %d exchanges this was erased: %.300s", len(again)/2, answer)
-	}
-	r.deliver(again)
+	h.deliver(erasedEvents)
 }

@@ -9,72 +9,65 @@ package faults
 
 import (
 	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"testing"
-
-	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
-// tunnel is the client's end of a WebSocket.
-type tunnel struct {
-	t      *testing.T
-	stream io.ReadWriteCloser
-	lines  *bufio.Reader
-	said   int
+// webSocketClient is the client side of an upgraded connection to agenttest.EchoTunnel. It sends lines, not frames.
+type webSocketClient struct {
+	t         *testing.T
+	conn      io.ReadWriteCloser
+	reader    *bufio.Reader
+	linesSent int
 }
 
-func (r *rig) openTunnel() *tunnel {
-	r.t.Helper()
-	asking, err := http.NewRequest(http.MethodGet, r.URL+"/v1/models/m:chat", nil)
+// dialWebSocket opens a WebSocket connection through the agent, and records it as a successful exchange.
+func (h *harness) dialWebSocket() *webSocketClient {
+	h.t.Helper()
+	id := h.clients.newPlan(exchangeSpec{kind: kindWebSocket}).id()
+	h.clients.results.set(id, clientResult{succeeded: true})
+
+	req, err := http.NewRequest(http.MethodGet, h.URL+"/v1/models/m:chat", nil)
 	if err != nil {
-		r.t.Fatal(err)
+		h.t.Fatal("failed to create request:", err)
 	}
-	id := plan{run: "tunnel", number: r.number.Add(1), kind: websocket}.id()
-	r.set(id, sent{whole: true})
-	asking.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, requestIDHeader: {id}}
-	opened, err := r.http1.RoundTrip(asking)
-	if err != nil || opened.StatusCode != http.StatusSwitchingProtocols {
-		r.t.Fatalf("opening a tunnel: %v %v", opened, err)
+	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, requestIDHeader: {id}}
+
+	resp, err := h.clients.http1.RoundTrip(req)
+	if err != nil {
+		h.t.Fatal("WebSocket upgrade failed:", err)
 	}
-	stream := opened.Body.(io.ReadWriteCloser)
-	r.t.Cleanup(func() { stream.Close() })
-	return &tunnel{t: r.t, stream: stream, lines: bufio.NewReader(stream)}
+	if resp.StatusCode != http.StatusSwitchingProtocols {
+		h.t.Fatalf("WebSocket upgrade: got status %d, want %d", resp.StatusCode, http.StatusSwitchingProtocols)
+	}
+
+	conn := resp.Body.(io.ReadWriteCloser)
+	h.t.Cleanup(func() { conn.Close() })
+	return &webSocketClient{t: h.t, conn: conn, reader: bufio.NewReader(conn)}
 }
 
-// speak sends a line and waits for its echo.
-func (c *tunnel) speak() {
+// verifyEcho sends a line and checks that the model echoes it.
+func (c *webSocketClient) verifyEcho() {
 	c.t.Helper()
-	c.said++
-	line := fmt.Sprintf("line %d\n", c.said)
-	if _, err := io.WriteString(c.stream, line); err != nil {
-		c.t.Fatal("speaking through the tunnel:", err)
+	c.linesSent++
+	line := fmt.Sprintf("line %d\n", c.linesSent)
+	if _, err := io.WriteString(c.conn, line); err != nil {
+		c.t.Fatal("failed to write to the WebSocket:", err)
 	}
-	if heard, err := c.lines.ReadString('\n'); heard != "echo "+line {
-		c.t.Fatalf("heard %q, %v through the tunnel, said %q", heard, err, line)
+
+	want := "echo " + line
+	if got, err := c.reader.ReadString('\n'); got != want {
+		c.t.Fatalf("WebSocket echo: got %q (error: %v), want %q", got, err, want)
 	}
 }
 
-func (c *tunnel) close() { c.stream.Close() }
+func (c *webSocketClient) close() {
+	c.conn.Close()
+}
 
-// isCut waits for the end that somebody else makes.
-func (c *tunnel) isCut() { _, _ = io.Copy(io.Discard, c.lines) }
-
-// lastCounts are those that the agent logs when it ends.
-func (r *rig) lastCounts() delivery.Stats {
-	r.t.Helper()
-	for line := range strings.Lines(r.Logs.String()) {
-		var entry struct {
-			Message string
-			Events  delivery.Stats
-		}
-		if json.Unmarshal([]byte(line), &entry) == nil && entry.Message == "agent ends" {
-			return entry.Events
-		}
-	}
-	r.t.Fatal("the agent logged no counts at its end")
-	return delivery.Stats{}
+// waitForRemoteClose blocks until the other side closes the connection.
+func (c *webSocketClient) waitForRemoteClose() {
+	_, _ = io.Copy(io.Discard, c.reader)
 }

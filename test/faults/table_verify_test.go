@@ -1,0 +1,203 @@
+//go:build faults
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package faults
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"html"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+)
+
+// exchangeLinkPattern matches a link from the web UI's list to the page of one exchange.
+var exchangeLinkPattern = regexp.MustCompile(`href="(/exchange/[^"]+)"`)
+
+// tableRow holds the columns of the inference table that the tests check. A body is in either the string column or the
+// binary column.
+type tableRow struct {
+	Time           time.Time `json:"time" parquet:"time,timestamp(microsecond)"`
+	CorrelationID  string    `json:"correlation_id" parquet:"correlation_id,optional"`
+	Request        string    `json:"request" parquet:"request,optional"`
+	RequestBinary  []byte    `json:"request_binary" parquet:"request_binary,optional"`
+	Response       string    `json:"response" parquet:"response,optional"`
+	ResponseBinary []byte    `json:"response_binary" parquet:"response_binary,optional"`
+}
+
+// bodies returns the row's non-empty bodies.
+func (r tableRow) bodies() []string {
+	bodies := []string{r.Request + string(r.RequestBinary), r.Response + string(r.ResponseBinary)}
+	return slices.DeleteFunc(bodies, func(body string) bool { return body == "" })
+}
+
+// verify checks the guarantees of the inference table, through the HTTP API, the web UI and the files on disk:
+// every valid exchange is stored exactly once with both bodies, and nothing remains of an erased exchange.
+func (h *tableHarness) verify() {
+	h.t.Helper()
+	h.flush(2)
+
+	rowCount := h.verifyExport()
+	h.checkRows("Parquet files", h.scanFiles())
+	h.verifyCount(rowCount)
+	h.verifyWebUI()
+	h.verifyMetrics()
+}
+
+// verifyExport checks the JSON Lines export, and returns its number of rows.
+func (h *tableHarness) verifyExport() int {
+	h.t.Helper()
+	const path = "/exchanges.jsonl"
+	resp := h.get(path)
+
+	var rows []tableRow
+	for line := range strings.Lines(resp.body) {
+		var row tableRow
+		if err := json.Unmarshal([]byte(line), &row); err != nil {
+			h.t.Errorf("%s: failed to decode line %.100s: %v", path, line, err)
+		}
+		rows = append(rows, row)
+	}
+	h.checkRows(path, rows)
+
+	// The trailer is a JSON array.
+	unreadableFiles := resp.trailer.Get("Sidenote-Unreadable")
+	h.checkReportsCorruptFiles(path, unreadableFiles)
+	if len(h.corruptFiles) == 0 && len(unreadableFiles) > len("[]") {
+		h.t.Errorf("%s: got unreadable files %.300s, want none", path, unreadableFiles)
+	}
+	return len(rows)
+}
+
+func (h *tableHarness) verifyCount(want int) {
+	h.t.Helper()
+	body := h.get("/count").body
+	if !strings.Contains(body, fmt.Sprintf(`"exchanges":%d`, want)) {
+		h.t.Errorf("/count: got %.300s, want %d exchanges", body, want)
+	}
+	h.checkReportsCorruptFiles("/count", body)
+}
+
+// verifyWebUI checks that the list of exchanges, the exchanges that it links to, and the completeness page all load.
+func (h *tableHarness) verifyWebUI() {
+	h.t.Helper()
+	listPage := h.get("/").body
+	h.checkReportsCorruptFiles("web UI", listPage)
+
+	for _, match := range exchangeLinkPattern.FindAllStringSubmatch(listPage, -1) {
+		h.get(html.UnescapeString(match[1]))
+	}
+	h.get("/complete")
+}
+
+func (h *tableHarness) verifyMetrics() {
+	h.t.Helper()
+	const metric = "sidenote_table_events_rejected_total"
+	metrics := h.get("/metrics").body
+	if h.sawServerError.Load() && strings.Contains(metrics, "\n"+metric+" 0\n") {
+		h.t.Errorf("%s: got 0 after a 5xx response, want more", metric)
+	}
+}
+
+// checkReportsCorruptFiles checks that output mentions every corrupt file.
+func (h *tableHarness) checkReportsCorruptFiles(outputName, output string) {
+	h.t.Helper()
+	for _, name := range h.corruptFiles {
+		checkContains(h.t, outputName, output, name)
+	}
+}
+
+// checkRows compares rows with the expected exchanges. Rows from malicious events are allowed, but no row may be dated
+// in the future.
+func (h *tableHarness) checkRows(sourceName string, rows []tableRow) {
+	h.t.Helper()
+	rowCounts := make(map[string]int)
+	bodies := make(map[string][]string)
+	for _, row := range rows {
+		rowCounts[row.CorrelationID]++
+		bodies[row.CorrelationID] = append(bodies[row.CorrelationID], row.bodies()...)
+		if row.Time.After(time.Now().Add(time.Hour)) {
+			h.t.Errorf("%s: exchange %.100q is dated in the future: %s", sourceName, row.CorrelationID, row.Time)
+		}
+	}
+
+	var mismatches []string
+	for id, exchange := range h.exchanges {
+		var wantRows int
+		var wantBodies []string
+		if !exchange.erased {
+			wantRows = 1
+			wantBodies = []string{
+				string(exchange.plan.body(requestDirection)),
+				string(exchange.plan.body(responseDirection)),
+			}
+		}
+
+		slices.Sort(wantBodies)
+		slices.Sort(bodies[id])
+		if rowCounts[id] != wantRows || !slices.Equal(bodies[id], wantBodies) {
+			mismatches = append(mismatches, fmt.Sprintf("%s: got %d rows with %d bodies, want %d with %d intact bodies",
+				id, rowCounts[id], len(bodies[id]), wantRows, len(wantBodies)))
+		}
+	}
+	if len(mismatches) > 0 {
+		h.t.Errorf("%s: %d of %d exchanges do not match, such as %s",
+			sourceName, len(mismatches), len(h.exchanges), mismatches[0])
+	}
+}
+
+// scanFiles returns the rows of all Parquet files, as an external reader would see them. It also checks that no file in
+// the table's directory, of any type, still contains data of an erased user.
+func (h *tableHarness) scanFiles() []tableRow {
+	h.t.Helper()
+	erasedUsers := make(map[string]bool)
+	for _, exchange := range h.exchanges {
+		if exchange.erased {
+			erasedUsers[exchange.userID()] = true
+		}
+	}
+
+	var rows []tableRow
+	err := filepath.WalkDir(h.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() || slices.Contains(h.corruptFiles, entry.Name()) {
+			return nil
+		}
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+
+		for userID := range erasedUsers {
+			// Exchange IDs, and the bodies that contain them, start with the user ID and a dot.
+			if bytes.Contains(content, []byte(userID+".")) {
+				h.t.Errorf("%s still contains data of the erased user %s", entry.Name(), userID)
+			}
+		}
+
+		if filepath.Ext(path) != ".parquet" {
+			return nil
+		}
+		fileRows, err := parquet.Read[tableRow](bytes.NewReader(content), int64(len(content)))
+		rows = append(rows, fileRows...)
+		return err
+	})
+	if err != nil {
+		h.t.Error("failed to read the table's files:", err)
+	}
+	return rows
+}
