@@ -8,6 +8,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -25,228 +26,353 @@ import (
 	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )
 
-// load is a number of exchanges a second, each with a request and a response of so many bytes.
-type load struct{ rate, size int }
-
-var loads = []load{{1000, 1 << 10}, {500, 64 << 10}}
-
-// A machine's speed changes by a quarter within a minute. So the places take turns of a second, and each meets it in the
-// same moods.
+// A machine's speed can drift by 25% within a minute. The variants are therefore measured in short, interleaved
+// samples, so that the drift affects all of them equally.
 const (
-	turns  = 20
-	warmUp = 200 * time.Millisecond
-	starts = 5
+	loadSamples    = 20
+	sampleDuration = time.Second
+	warmupDuration = 200 * time.Millisecond
+
+	startupSamples = 5
 )
 
-// place is where events are made, beside a queue-proxy.
-type place struct {
-	name string
-	// agent is the program behind the queue-proxy, or empty.
-	agent string
-	// inside says that the queue-proxy makes them itself.
-	inside bool
+// After each burst of requests, the sink is polled for their events for about five seconds.
+const (
+	sinkPollInterval = 5 * time.Millisecond
+	maxSinkPolls     = 1000
+)
 
-	// processes are the queue-proxy, which serves at the address, and the agent.
-	processes []process
-	address   string
-	// starts are the times from the start of the first process to the first answer, and p99s has one for each turn. cpu is what so many
-	// exchanges took together.
-	starts, p99s []time.Duration
-	cpu          time.Duration
-	exchanges    int64
+// workload is a constant rate of requests. Requests and responses have the same size.
+type workload struct {
+	requestsPerSecond int
+	bodyBytes         int
 }
 
-// costs measures all places under all loads, and prints a table.
-func costs(ctx context.Context, queueProxy, kserve, sidenote string) error {
-	model, err := serve("127.0.0.1:0", http.HandlerFunc(echo))
+var workloads = []workload{
+	{requestsPerSecond: 1000, bodyBytes: 1 << 10},
+	{requestsPerSecond: 500, bodyBytes: 64 << 10},
+}
+
+func (w workload) String() string {
+	return fmt.Sprintf("%d req/s, %d KiB", w.requestsPerSecond, w.bodyBytes>>10)
+}
+
+// variant is one way to log the traffic of a queue-proxy, with its processes and measurements.
+type variant struct {
+	name string
+	// agentBinary is the sidecar to run between queue-proxy and the model, if any.
+	agentBinary string
+	// logInQueueProxy enables logging inside queue-proxy.
+	logInQueueProxy bool
+
+	queueProxy *process
+	// agent is nil if the variant has no sidecar.
+	agent *process
+
+	// startupTimes has one entry per start: the time from starting the first process to the first response.
+	startupTimes []time.Duration
+	// p99Latencies has one entry per load sample.
+	p99Latencies []time.Duration
+	// totalCPU and totalRequests are summed over all load samples.
+	totalCPU      time.Duration
+	totalRequests int64
+}
+
+// costBenchmark holds what all variants share.
+type costBenchmark struct {
+	bins      binaries
+	modelPort int
+	sink      *process
+}
+
+// compareCost measures every variant under every workload, and prints a Markdown table.
+func compareCost(ctx context.Context, bins binaries) error {
+	model, err := startServer(anyLoopbackPort, http.HandlerFunc(echoModel))
 	if err != nil {
-		return err
+		return fmt.Errorf("start model: %w", err)
 	}
 	defer model.Close()
-	events, err := startSink(ctx)
-	if err != nil {
-		return err
-	}
-	defer events.end()
 
+	sink, err := startSinkProcess(ctx)
+	if err != nil {
+		return fmt.Errorf("start sink: %w", err)
+	}
+	defer sink.kill()
+
+	columns := []string{
+		"Load", "Logger", "CPU per request", "CPU overhead", "p99 latency", "Startup time",
+		"queue-proxy memory", "Agent memory",
+	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 1, ' ', 0)
-	fmt.Fprintln(table, "| load\t| logging\t| CPU time for one exchange\t| of it for logging\t| p99\t| first answer\t| memory of queue-proxy\t| of the agent\t|")
-	fmt.Fprintln(table, strings.Repeat("|---\t", 8)+"|")
-	for _, l := range loads {
-		log.Printf("%d a second of %d KB: two minutes", l.rate, l.size>>10)
-		places := []*place{
-			{name: "none"}, {name: "Sidenote, in queue-proxy", inside: true},
-			{name: "Sidenote's agent", agent: sidenote}, {name: "KServe's agent", agent: kserve},
-		}
-		if err := l.compare(ctx, table, places, queueProxy, port(model.address), events); err != nil {
+	printMarkdownRow(table, columns...)
+	fmt.Fprintln(table, strings.Repeat("|---\t", len(columns))+"|")
+
+	benchmark := &costBenchmark{bins: bins, modelPort: parsePort(model.address), sink: sink}
+	for _, load := range workloads {
+		log.Printf("measuring %s; this takes about two minutes", load)
+		if err := benchmark.runWorkload(ctx, load, table); err != nil {
 			return err
 		}
 	}
 	return table.Flush()
 }
 
-// compare writes a row for each place. The first one doesn't log.
-func (l load) compare(ctx context.Context, table io.Writer, places []*place, queueProxy string, model int, events distantSink) error {
-	for _, p := range places {
-		defer p.end()
+// runWorkload measures all variants under one workload, and writes a table row for each.
+func (b *costBenchmark) runWorkload(ctx context.Context, load workload, table io.Writer) error {
+	baseline := &variant{name: "none"}
+	variants := []*variant{
+		baseline,
+		{name: "Sidenote in queue-proxy", logInQueueProxy: true},
+		{name: "Sidenote agent", agentBinary: b.bins.sidenoteAgent},
+		{name: "KServe agent", agentBinary: b.bins.kserveAgent},
 	}
-	for range starts {
-		for _, p := range places {
-			p.end()
-			if err := p.start(ctx, queueProxy, model, events.address); err != nil {
-				return fmt.Errorf("%s: %w", p.name, err)
+	for _, v := range variants {
+		defer v.stop()
+	}
+
+	// The processes of the last startup sample keep running for the load samples.
+	for range startupSamples {
+		for _, v := range variants {
+			v.stop()
+			if err := b.startVariant(ctx, v); err != nil {
+				return fmt.Errorf("start variant %q: %w", v.name, err)
 			}
 		}
 	}
-	for range turns {
-		for _, p := range places {
-			if err := p.turn(ctx, events, l); err != nil {
-				return fmt.Errorf("%s: %w", p.name, err)
+	for range loadSamples {
+		for _, v := range variants {
+			if err := b.sampleLoad(ctx, v, load); err != nil {
+				return fmt.Errorf("measure variant %q: %w", v.name, err)
 			}
 		}
 	}
-	each := func(p *place) int64 { return p.cpu.Microseconds() / p.exchanges }
-	for _, p := range places {
-		var memory [2]string
-		for i, process := range p.processes {
-			memory[i] = fmt.Sprintf("%.1f MiB", float64(process.memory())/(1<<20))
-		}
-		fmt.Fprintf(table, "| %d a second, %d KB\t| %s\t| %d µs\t| %d µs\t| %.2f ms\t| %.0f ms\t| %s\t| %s\t|\n",
-			l.rate, l.size>>10, p.name, each(p), each(p)-each(places[0]), percentile(p.p99s, 50).Seconds()*1000, percentile(p.starts, 50).Seconds()*1000, memory[0], memory[1])
+
+	for _, v := range variants {
+		printMarkdownRow(table,
+			load.String(),
+			v.name,
+			fmt.Sprintf("%d µs", v.cpuMicrosPerRequest()),
+			fmt.Sprintf("%d µs", v.cpuMicrosPerRequest()-baseline.cpuMicrosPerRequest()),
+			fmt.Sprintf("%.2f ms", median(v.p99Latencies).Seconds()*1000),
+			fmt.Sprintf("%.0f ms", median(v.startupTimes).Seconds()*1000),
+			formatPeakMemory(v.queueProxy),
+			formatPeakMemory(v.agent),
+		)
 	}
 	return nil
 }
 
-// start starts a queue-proxy and what is behind it, and waits for the model's first answer.
-func (p *place) start(ctx context.Context, queueProxy string, model int, sink string) error {
-	pod := queueproxy.Pod{Directory: filepath.Dir(queueProxy), Service: "default/iris", Revision: "iris-00001", Port: model}
-	if p.inside {
-		pod.Annotations = queueproxy.CaptureAnnotations(arguments(0, model, sink))
+// startVariant starts the variant's processes, waits for the first response from the model, and records how long that
+// took.
+func (b *costBenchmark) startVariant(ctx context.Context, v *variant) error {
+	pod := queueproxy.Pod{
+		Directory: filepath.Dir(b.bins.queueProxy),
+		Service:   "default/iris",
+		Revision:  "iris-00001",
+		Port:      b.modelPort,
 	}
-	begun := time.Now()
-	if p.agent != "" {
-		agent, address, err := start(p.agent, model, sink)
+	if v.logInQueueProxy {
+		pod.Annotations = queueproxy.CaptureAnnotations(agentArgs(0, b.modelPort, b.sink.address))
+	}
+
+	start := time.Now()
+	if v.agentBinary != "" {
+		agent, err := startAgent(v.agentBinary, b.modelPort, b.sink.address)
 		if err != nil {
 			return err
 		}
-		p.processes = []process{agent}
-		if err := agent.await(ctx, address+"/"); err != nil {
+		v.agent = agent
+		if err := agent.waitUntilServing(ctx, "/"); err != nil {
 			return err
 		}
-		pod.Port = port(strings.TrimPrefix(address, "http://"))
+		pod.Port = parsePort(agent.address)
 	}
-	command, address, _, err := pod.Command(queueProxy)
-	if err == nil {
-		err = command.Start()
-	}
+
+	cmd, address, _, err := pod.Command(b.bins.queueProxy)
 	if err != nil {
 		return err
 	}
-	p.processes, p.address = slices.Insert(p.processes, 0, process{command}), "http://"+address
-	err = p.processes[0].await(ctx, p.address+"/")
-	p.starts = append(p.starts, time.Since(begun))
-	return err
-}
-
-func (p *place) end() {
-	for _, process := range p.processes {
-		process.end()
+	v.queueProxy, err = startProcess(cmd, address)
+	if err != nil {
+		return err
 	}
-	p.processes = nil
-}
-
-// turn measures a second of a load, until its last event has arrived.
-func (p *place) turn(ctx context.Context, events distantSink, l load) error {
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}, Timeout: time.Minute}
-	defer client.CloseIdleConnections()
-	for _, length := range []time.Duration{warmUp, time.Second} {
-		cpu, logged := -p.cpuSoFar(), events.count()
-		times := send(ctx, client, p.address, l, length)
-		if ctx.Err() != nil || len(times) == 0 {
-			return fmt.Errorf("%d exchanges: %w", len(times), ctx.Err())
-		}
-		for waits := 0; (p.inside || p.agent != "") && events.count()-logged < 2*len(times); waits++ {
-			if !sleep(ctx, 5*time.Millisecond) || waits == 1000 {
-				log.Printf("%s: only %d events of %d exchanges have arrived", p.name, events.count()-logged, len(times))
-				break
-			}
-		}
-		if length != warmUp {
-			p.cpu, p.exchanges, p.p99s = p.cpu+cpu+p.cpuSoFar(), p.exchanges+int64(len(times)), append(p.p99s, percentile(times, 99))
-		}
+	if err := v.queueProxy.waitUntilServing(ctx, "/"); err != nil {
+		return err
 	}
+
+	v.startupTimes = append(v.startupTimes, time.Since(start))
 	return nil
 }
 
-func (p *place) cpuSoFar() (all time.Duration) {
-	for _, process := range p.processes {
-		all += process.cpu()
+// sampleLoad warms the variant up, and then records one sample. The CPU time includes the delivery of all events.
+func (b *costBenchmark) sampleLoad(ctx context.Context, v *variant, load workload) error {
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}, Timeout: time.Minute}
+	defer client.CloseIdleConnections()
+
+	if _, err := b.runBurst(ctx, client, v, load, warmupDuration); err != nil {
+		return err
 	}
-	return all
+
+	cpuBefore := v.cpuTime()
+	latencies, err := b.runBurst(ctx, client, v, load, sampleDuration)
+	if err != nil {
+		return err
+	}
+
+	v.totalCPU += v.cpuTime() - cpuBefore
+	v.totalRequests += int64(len(latencies))
+	v.p99Latencies = append(v.p99Latencies, percentile(latencies, 99))
+	return nil
 }
 
-// send begins exchanges at a rate, whether or not earlier ones have ended, and returns their times.
-func send(ctx context.Context, client *http.Client, address string, l load, length time.Duration) (times []time.Duration) {
-	body := bytes.Repeat([]byte("x"), l.size)
-	var mu sync.Mutex
-	var exchanges sync.WaitGroup
-	begun := time.Now()
-	for at := time.Duration(0); at < length; at += time.Second / time.Duration(l.rate) {
-		if !sleep(ctx, time.Until(begun.Add(at))) {
+// runBurst applies the workload for the given duration, waits for the resulting events, and returns the latencies.
+func (b *costBenchmark) runBurst(
+	ctx context.Context, client *http.Client, v *variant, load workload, duration time.Duration,
+) ([]time.Duration, error) {
+	eventsBefore := b.sinkEventCount()
+	latencies := generateLoad(ctx, client, v.queueProxy.url(predictPath), load, duration)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if len(latencies) == 0 {
+		return nil, errors.New("all requests failed")
+	}
+	if !v.emitsEvents() {
+		return latencies, nil
+	}
+
+	wantEvents := 2 * len(latencies)
+	for polls := 0; b.sinkEventCount()-eventsBefore < wantEvents; polls++ {
+		if sleep(ctx, sinkPollInterval) != nil || polls == maxSinkPolls {
+			gotEvents := b.sinkEventCount() - eventsBefore
+			log.Printf("%s: the sink received only %d of %d events", v.name, gotEvents, wantEvents)
 			break
 		}
-		exchanges.Go(func() {
-			begun := time.Now()
-			response, err := client.Post(address+"/v1/models/iris:predict", "application/octet-stream", bytes.NewReader(body))
-			if err != nil {
-				return
-			}
-			_, _ = io.Copy(io.Discard, response.Body)
-			response.Body.Close()
-			mu.Lock()
-			defer mu.Unlock()
-			times = append(times, time.Since(begun))
-		})
 	}
-	exchanges.Wait()
-	return times
+	return latencies, nil
 }
 
-// percentile returns the time that so many of a hundred times are below.
-func percentile(times []time.Duration, of int) time.Duration {
-	slices.Sort(times)
-	return times[len(times)*of/100]
-}
-
-// distantSink is a sink that takes as little from the others as a Broker on another node does: it is a process that gets
-// only the time that nobody else wants.
-type distantSink struct {
-	process
-	address string
-}
-
-func startSink(ctx context.Context) (s distantSink, err error) {
-	if s.address, err = freeAddress(); err != nil {
-		return s, err
+// sinkEventCount returns the number of events that the sink process has received, or 0 if it cannot be reached.
+func (b *costBenchmark) sinkEventCount() int {
+	resp, err := http.Get(b.sink.url("/"))
+	if err != nil {
+		return 0
 	}
-	s.Cmd = exec.Command("chrt", "--idle", "0", os.Args[0], "-sink="+s.address)
-	if err := s.Start(); err != nil {
-		return s, err
-	}
-	return s, s.await(ctx, "http://"+s.address)
+	defer resp.Body.Close()
+
+	var count int
+	_, _ = fmt.Fscanln(resp.Body, &count)
+	return count
 }
 
-func (s distantSink) count() (events int) {
-	if response, err := http.Get("http://" + s.address); err == nil {
-		_, _ = fmt.Fscanln(response.Body, &events)
-		response.Body.Close()
-	}
-	return events
+func (v *variant) emitsEvents() bool {
+	return v.logInQueueProxy || v.agentBinary != ""
 }
 
-// echo is a model that responds with what it gets.
-func echo(w http.ResponseWriter, r *http.Request) {
+// processes returns the variant's running processes.
+func (v *variant) processes() []*process {
+	return slices.DeleteFunc([]*process{v.queueProxy, v.agent}, func(p *process) bool { return p == nil })
+}
+
+func (v *variant) stop() {
+	for _, p := range v.processes() {
+		p.kill()
+	}
+	v.queueProxy = nil
+	v.agent = nil
+}
+
+// cpuTime returns the CPU time that the running processes have used.
+func (v *variant) cpuTime() time.Duration {
+	var total time.Duration
+	for _, p := range v.processes() {
+		total += p.cpuTime()
+	}
+	return total
+}
+
+func (v *variant) cpuMicrosPerRequest() int64 {
+	return v.totalCPU.Microseconds() / v.totalRequests
+}
+
+// generateLoad is an open-loop load generator: it starts requests at a fixed rate, whether or not earlier ones have
+// finished. It returns the latencies of the requests that got a response.
+func generateLoad(
+	ctx context.Context, client *http.Client, url string, load workload, duration time.Duration,
+) []time.Duration {
+	body := bytes.Repeat([]byte("x"), load.bodyBytes)
+	interval := time.Second / time.Duration(load.requestsPerSecond)
+
+	var (
+		wg        sync.WaitGroup
+		mu        sync.Mutex
+		latencies []time.Duration
+	)
+	sendRequest := func() {
+		start := time.Now()
+		resp, err := client.Post(url, "application/octet-stream", bytes.NewReader(body))
+		if err != nil {
+			return
+		}
+		_, _ = io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+
+		mu.Lock()
+		defer mu.Unlock()
+		latencies = append(latencies, time.Since(start))
+	}
+
+	loadStart := time.Now()
+	for offset := time.Duration(0); offset < duration; offset += interval {
+		if sleep(ctx, time.Until(loadStart.Add(offset))) != nil {
+			break
+		}
+		wg.Go(sendRequest)
+	}
+	wg.Wait()
+	return latencies
+}
+
+// startSinkProcess runs this program again as the sink. It uses the SCHED_IDLE policy so that, like a Broker on another
+// node, it does not compete with the measured processes for CPU.
+func startSinkProcess(ctx context.Context) (*process, error) {
+	address, err := freeAddress()
+	if err != nil {
+		return nil, err
+	}
+	sink, err := startProcess(exec.Command("chrt", "--idle", "0", os.Args[0], "-sink="+address), address)
+	if err != nil {
+		return nil, err
+	}
+	return sink, sink.waitUntilServing(ctx, "/")
+}
+
+// echoModel responds with the request body.
+func echoModel(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	_, _ = w.Write(body)
+}
+
+// percentile returns the p-th percentile of samples, for p from 0 to 99. It sorts samples in place.
+func percentile(samples []time.Duration, p int) time.Duration {
+	slices.Sort(samples)
+	return samples[len(samples)*p/100]
+}
+
+func median(samples []time.Duration) time.Duration {
+	return percentile(samples, 50)
+}
+
+// formatPeakMemory returns an empty cell for a nil process.
+func formatPeakMemory(p *process) string {
+	if p == nil {
+		return ""
+	}
+	return fmt.Sprintf("%.1f MiB", float64(p.peakMemoryBytes())/(1<<20))
+}
+
+// printMarkdownRow writes one table row. The tabs are column separators for a tabwriter.
+func printMarkdownRow(table io.Writer, cells ...string) {
+	fmt.Fprintf(table, "| %s\t|\n", strings.Join(cells, "\t| "))
 }

@@ -3,14 +3,18 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Compare runs KServe's own agent and Sidenote's one in front of the same model, with the same arguments.
-// It stops the sink for ten seconds on the way, and prints what became of the events. With -cost it prints
-// what each takes beside Knative's queue-proxy alone.
+// Compare benchmarks Sidenote's agent against KServe's, with the same model and the same command-line arguments.
+//
+// By default it stops the sink for ten seconds under load, and reports how many events each agent delivered or lost.
+// With -cost it reports CPU time, latency and memory relative to a queue-proxy without logging.
+//
+// Run it from the repository root. It reads /proc, so it requires Linux.
 package main
 
 import (
 	"context"
 	"flag"
+	"fmt"
 	"log"
 	"net/http"
 	"os"
@@ -22,52 +26,71 @@ import (
 	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )
 
+const kserveAgentPackage = "github.com/kserve/kserve/cmd/agent"
+
+// binaries holds the paths of the programs under test.
+type binaries struct {
+	sidenoteAgent string
+	kserveAgent   string
+	// queueProxy is built only for -cost.
+	queueProxy string
+}
+
 func main() {
 	log.SetFlags(0)
-	kserve := flag.String("kserve-agent", "", "KServe's agent, if it is built already")
-	cost := flag.Bool("cost", false, "print CPU time, latency and memory. It needs a quiet machine")
-	address := flag.String("sink", "", "be the sink of -cost at this address")
+	kserveAgent := flag.String("kserve-agent", "", "path of KServe's agent binary (default: build it from source)")
+	measureCost := flag.Bool("cost", false, "measure CPU time, latency and memory; requires an idle machine")
+	sinkAddress := flag.String("sink", "", "internal: run as the sink process of -cost, on this host:port")
 	flag.Parse()
-	if *address != "" {
-		log.Fatal(http.ListenAndServe(*address, newSink()))
+
+	if *sinkAddress != "" {
+		log.Fatal(http.ListenAndServe(*sinkAddress, newEventCounter()))
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *kserve, *cost); err != nil {
+	if err := run(ctx, *kserveAgent, *measureCost); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, kserve string, cost bool) error {
-	directory, err := os.MkdirTemp("", "sidenote-compare-")
+func run(ctx context.Context, kserveAgent string, measureCost bool) error {
+	binDir, err := os.MkdirTemp("", "sidenote-compare-")
 	if err != nil {
+		return fmt.Errorf("create directory for binaries: %w", err)
+	}
+	defer os.RemoveAll(binDir)
+
+	bins := binaries{sidenoteAgent: filepath.Join(binDir, "sidenote"), kserveAgent: kserveAgent}
+	if err := goBuild(ctx, ".", "./cmd/agent", bins.sidenoteAgent); err != nil {
 		return err
 	}
-	defer os.RemoveAll(directory)
-	sidenote := filepath.Join(directory, "sidenote")
-	if err := build(ctx, ".", "./cmd/agent", sidenote); err != nil {
-		return err
-	}
-	if kserve == "" {
-		kserve = filepath.Join(directory, "kserve")
-		log.Print("building KServe's agent from its module: some minutes the first time")
-		if err := build(ctx, "third_party/kserve", "github.com/kserve/kserve/cmd/agent", kserve); err != nil {
+	if bins.kserveAgent == "" {
+		bins.kserveAgent = filepath.Join(binDir, "kserve")
+		log.Print("building KServe's agent from source; the first build takes several minutes")
+		if err := goBuild(ctx, "third_party/kserve", kserveAgentPackage, bins.kserveAgent); err != nil {
 			return err
 		}
 	}
-	if cost {
-		queueProxy := filepath.Join(directory, "queue-proxy")
-		if err := queueproxy.Build(ctx, ".", queueProxy); err != nil {
-			return err
-		}
-		return costs(ctx, queueProxy, kserve, sidenote)
+
+	if !measureCost {
+		return compareOutage(ctx, bins)
 	}
-	return outages(ctx, kserve, sidenote)
+
+	bins.queueProxy = filepath.Join(binDir, "queue-proxy")
+	if err := queueproxy.Build(ctx, ".", bins.queueProxy); err != nil {
+		return fmt.Errorf("build queue-proxy: %w", err)
+	}
+	return compareCost(ctx, bins)
 }
 
-func build(ctx context.Context, folder, of, to string) error {
-	command := exec.CommandContext(ctx, "go", "-C", folder, "build", "-trimpath", "-ldflags=-s -w", "-o", to, of)
-	command.Env = append(os.Environ(), "CGO_ENABLED=0")
-	command.Stderr = os.Stderr
-	return command.Run()
+// goBuild builds a package of the Go module in moduleDir as a static, stripped binary.
+func goBuild(ctx context.Context, moduleDir, pkg, output string) error {
+	cmd := exec.CommandContext(ctx, "go", "-C", moduleDir, "build", "-trimpath", "-ldflags=-s -w", "-o", output, pkg)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Stderr = os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("build %s: %w", pkg, err)
+	}
+	return nil
 }

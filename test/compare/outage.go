@@ -8,7 +8,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -16,7 +15,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -24,190 +22,234 @@ import (
 )
 
 const (
-	predictions = 1000
-	interval    = 20 * time.Millisecond
-	// The sink is away from the 250th prediction on.
-	outageAfter = 250
-	outage      = 10 * time.Second
-	// patience bounds the wait for the last events.
-	patience = 30 * time.Second
+	modelPath   = "/v1/models/iris"
+	predictPath = modelPath + ":predict"
 
-	// photoBytes is the size of a request to the sink that never answers.
-	photoBytes = 500_000
+	requestCount    = 1000
+	requestInterval = 20 * time.Millisecond
+	// eventCount is the expected number of events: one for each request and one for each response.
+	eventCount = 2 * requestCount
+
+	requestsBeforeOutage = 250
+	outageDuration       = 10 * time.Second
+	// drainTimeout limits the wait for outstanding events after the last request.
+	drainTimeout = 30 * time.Second
+
+	// largeRequestBytes is the payload size in the scenario with a hanging sink, roughly that of a photo.
+	largeRequestBytes = 500_000
 )
 
-// result is what became of one agent's events.
-type result struct {
-	delivered, counted int
-	slowest, cpu       time.Duration
-	// memory is the most that the agent took, and stuck the same with a sink that never answers.
-	memory, stuck int64
+// outageResult holds the measurements for one agent.
+type outageResult struct {
+	deliveredEvents int
+	// reportedLosses is the number of events that the agent itself counts as lost.
+	reportedLosses  int
+	maxLatency      time.Duration
+	cpuTime         time.Duration
+	peakMemoryBytes int64
+	// hangingSinkMemoryBytes is the peak memory in the scenario with a hanging sink.
+	hangingSinkMemoryBytes int64
 }
 
-// outages shows both agents with a sink that is away for a while.
-func outages(ctx context.Context, kserve, sidenote string) error {
-	model, err := serve("127.0.0.1:0", samplemodel.New())
+// compareOutage runs both agents against a sink with an outage and a sink that hangs, and prints a table.
+func compareOutage(ctx context.Context, bins binaries) error {
+	model, err := startServer(anyLoopbackPort, samplemodel.New())
 	if err != nil {
-		return err
+		return fmt.Errorf("start model: %w", err)
 	}
 	defer model.Close()
-	var results [2]result
-	for i, path := range []string{kserve, sidenote} {
-		log.Printf("%s: %d predictions in %s, the sink is away for %s", path[strings.LastIndex(path, "/")+1:], predictions, predictions*interval, outage)
-		if results[i], err = withOutage(ctx, path, port(model.address)); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-		log.Printf("%s: %d predictions with a photo, the sink never answers", path[strings.LastIndex(path, "/")+1:], predictions)
-		if results[i].stuck, err = withStuckSink(ctx, path, port(model.address)); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
+	modelPort := parsePort(model.address)
+
+	kserve, err := measureAgent(ctx, "KServe", bins.kserveAgent, modelPort)
+	if err != nil {
+		return fmt.Errorf("measure KServe's agent: %w", err)
 	}
+	sidenote, err := measureAgent(ctx, "Sidenote", bins.sidenoteAgent, modelPort)
+	if err != nil {
+		return fmt.Errorf("measure Sidenote's agent: %w", err)
+	}
+	return printOutageTable(kserve, sidenote)
+}
+
+func printOutageTable(kserve, sidenote outageResult) error {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', tabwriter.AlignRight)
-	row := func(name string, of func(result) string) {
-		fmt.Fprintf(table, "%s\t%s\t%s\t\n", name, of(results[0]), of(results[1]))
+	printRow := func(label string, format func(outageResult) string) {
+		fmt.Fprintf(table, "%s\t%s\t%s\t\n", label, format(kserve), format(sidenote))
 	}
-	fmt.Fprintf(table, "\tKServe's agent\tSidenote's\t\n")
-	row(fmt.Sprintf("events delivered, of %d", 2*predictions), func(r result) string { return strconv.Itoa(r.delivered) })
-	row("lost without a trace", func(r result) string { return strconv.Itoa(2*predictions - r.delivered - r.counted) })
-	row("lost and counted", func(r result) string { return strconv.Itoa(r.counted) })
-	row("CPU time", func(r result) string { return r.cpu.String() })
-	row("memory at most", func(r result) string { return fmt.Sprintf("%d MiB", r.memory>>20) })
-	row("with a sink that never answers", func(r result) string { return fmt.Sprintf("%d MiB", r.stuck>>20) })
-	row("slowest prediction", func(r result) string { return r.slowest.Round(100 * time.Microsecond).String() })
+
+	fmt.Fprint(table, "\tKServe\tSidenote\t\n")
+	printRow(fmt.Sprintf("events delivered (of %d)", eventCount), func(r outageResult) string {
+		return strconv.Itoa(r.deliveredEvents)
+	})
+	printRow("events lost silently", func(r outageResult) string {
+		return strconv.Itoa(eventCount - r.deliveredEvents - r.reportedLosses)
+	})
+	printRow("events lost and reported", func(r outageResult) string {
+		return strconv.Itoa(r.reportedLosses)
+	})
+	printRow("CPU time", func(r outageResult) string {
+		return r.cpuTime.String()
+	})
+	printRow("peak memory", func(r outageResult) string {
+		return fmt.Sprintf("%d MiB", r.peakMemoryBytes>>20)
+	})
+	printRow("peak memory, hanging sink", func(r outageResult) string {
+		return fmt.Sprintf("%d MiB", r.hangingSinkMemoryBytes>>20)
+	})
+	printRow("max request latency", func(r outageResult) string {
+		return r.maxLatency.Round(100 * time.Microsecond).String()
+	})
 	return table.Flush()
 }
 
-func withOutage(ctx context.Context, path string, model int) (r result, err error) {
-	events := newSink()
-	if err := events.open(); err != nil {
-		return r, err
-	}
-	defer events.close()
-	agent, address, err := start(path, model, events.address)
+// measureAgent runs both scenarios, each with a new agent process.
+func measureAgent(ctx context.Context, name, binary string, modelPort int) (outageResult, error) {
+	log.Printf("%s: %d requests in %s, with a sink outage of %s",
+		name, requestCount, requestCount*requestInterval, outageDuration)
+	result, err := measureOutage(ctx, binary, modelPort)
 	if err != nil {
-		return r, err
+		return outageResult{}, fmt.Errorf("sink outage: %w", err)
 	}
-	defer agent.end()
-	if err := agent.await(ctx, address+"/v1/models/iris"); err != nil {
-		return r, err
+
+	log.Printf("%s: %d requests of %d kB, with a hanging sink", name, requestCount, largeRequestBytes/1000)
+	result.hangingSinkMemoryBytes, err = measureHangingSink(ctx, binary, modelPort)
+	if err != nil {
+		return outageResult{}, fmt.Errorf("hanging sink: %w", err)
 	}
-	for i := range predictions {
-		if i == outageAfter {
-			events.close()
-			time.AfterFunc(outage, func() { _ = events.open() })
-		}
-		took, err := predict(address, samplemodel.Request)
-		if err != nil {
-			return r, err
-		}
-		r.slowest = max(r.slowest, took)
-		if !sleep(ctx, interval-took) {
-			return r, ctx.Err()
-		}
-	}
-	for begun := time.Now(); events.count() < 2*predictions && time.Since(begun) < patience; {
-		if !sleep(ctx, 50*time.Millisecond) {
-			return r, ctx.Err()
-		}
-	}
-	r.delivered, r.counted, r.cpu, r.memory = events.count(), countedLosses(), agent.cpu(), agent.memory()
-	return r, nil
+	return result, nil
 }
 
-// withStuckSink returns the most memory that an agent takes if its sink accepts events and never answers. Where a container has a
-// limit, the agent ends there, and the model's traffic with it: https://github.com/kserve/kserve/issues/6167.
-func withStuckSink(ctx context.Context, path string, model int) (memory int64, err error) {
-	events, err := serve("127.0.0.1:0", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+// measureOutage sends requests at a fixed interval, and stops the sink for outageDuration along the way.
+func measureOutage(ctx context.Context, binary string, modelPort int) (outageResult, error) {
+	counter := newEventCounter()
+	sink, err := startServer(anyLoopbackPort, counter)
+	if err != nil {
+		return outageResult{}, fmt.Errorf("start sink: %w", err)
+	}
+	defer sink.Close()
+
+	agent, err := startAgent(binary, modelPort, sink.address)
+	if err != nil {
+		return outageResult{}, err
+	}
+	defer agent.kill()
+	if err := agent.waitUntilServing(ctx, modelPath); err != nil {
+		return outageResult{}, err
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	var maxLatency time.Duration
+	for i := range requestCount {
+		if i == requestsBeforeOutage {
+			sink.Close()
+			go restartSinkAfterOutage(ctx, sink.address, counter)
+		}
+		latency, err := predict(agent, samplemodel.Request)
+		if err != nil {
+			return outageResult{}, err
+		}
+		maxLatency = max(maxLatency, latency)
+		if err := sleep(ctx, requestInterval-latency); err != nil {
+			return outageResult{}, err
+		}
+	}
+
+	deadline := time.Now().Add(drainTimeout)
+	for counter.count() < eventCount && time.Now().Before(deadline) {
+		if err := sleep(ctx, 50*time.Millisecond); err != nil {
+			return outageResult{}, err
+		}
+	}
+
+	return outageResult{
+		deliveredEvents: counter.count(),
+		reportedLosses:  fetchReportedLosses(),
+		maxLatency:      maxLatency,
+		cpuTime:         agent.cpuTime(),
+		peakMemoryBytes: agent.peakMemoryBytes(),
+	}, nil
+}
+
+// restartSinkAfterOutage waits for outageDuration, and then serves handler on address until ctx is done.
+func restartSinkAfterOutage(ctx context.Context, address string, handler http.Handler) {
+	if sleep(ctx, outageDuration) != nil {
+		return
+	}
+	sink, err := startServer(address, handler)
+	if err != nil {
+		log.Printf("failed to restart the sink: %v", err)
+		return
+	}
+	<-ctx.Done()
+	sink.Close()
+}
+
+// measureHangingSink returns the agent's peak memory in bytes when the sink reads events but never responds.
+// An agent that exceeds its container's limit is OOM-killed, which also interrupts the model's traffic.
+// See https://github.com/kserve/kserve/issues/6167.
+func measureHangingSink(ctx context.Context, binary string, modelPort int) (int64, error) {
+	sink, err := startServer(anyLoopbackPort, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		<-r.Context().Done()
 	}))
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("start sink: %w", err)
 	}
-	defer events.Close()
-	agent, address, err := start(path, model, events.address)
+	defer sink.Close()
+
+	agent, err := startAgent(binary, modelPort, sink.address)
 	if err != nil {
 		return 0, err
 	}
-	defer agent.end()
-	if err := agent.await(ctx, address+"/v1/models/iris"); err != nil {
+	defer agent.kill()
+	if err := agent.waitUntilServing(ctx, modelPath); err != nil {
 		return 0, err
 	}
-	photo := `{"instances": [[1.0]], "photo": "` + strings.Repeat("A", photoBytes) + `"}`
-	for range predictions {
-		if _, err := predict(address, photo); err != nil {
+
+	body := `{"instances": [[1.0]], "photo": "` + strings.Repeat("A", largeRequestBytes) + `"}`
+	for range requestCount {
+		if _, err := predict(agent, body); err != nil {
 			return 0, err
 		}
 	}
-	return agent.memory(), ctx.Err()
+	return agent.peakMemoryBytes(), ctx.Err()
 }
 
-// predict returns how long a prediction takes.
-func predict(address, request string) (time.Duration, error) {
-	begun := time.Now()
-	response, err := http.Post(address+"/v1/models/iris:predict", "application/json", strings.NewReader(request))
+// predict sends one prediction request through the agent, and returns its latency.
+func predict(agent *process, body string) (time.Duration, error) {
+	start := time.Now()
+	resp, err := http.Post(agent.url(predictPath), "application/json", strings.NewReader(body))
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("send prediction request: %w", err)
 	}
-	defer response.Body.Close()
-	_, _ = io.Copy(io.Discard, response.Body)
-	if response.StatusCode != http.StatusOK {
-		return 0, errors.New("a prediction failed: " + response.Status)
+	defer resp.Body.Close()
+
+	_, _ = io.Copy(io.Discard, resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		return 0, fmt.Errorf("prediction request failed with status %s", resp.Status)
 	}
-	return time.Since(begun), nil
+	return time.Since(start), nil
 }
 
-// countedLosses asks the agent how many events it lost. KServe's doesn't count.
-func countedLosses() (lost int) {
-	response, err := http.Get("http://127.0.0.1:9082/status")
+// fetchReportedLosses returns the number of lost events in the running agent's /status. It returns 0 for KServe's
+// agent, which does not count losses.
+func fetchReportedLosses() int {
+	resp, err := http.Get("http://127.0.0.1:" + agentAdminPort + "/status")
 	if err != nil {
 		return 0
 	}
-	defer response.Body.Close()
-	var status struct{ Events struct{ Lost map[string]int } }
-	_ = json.NewDecoder(response.Body).Decode(&status)
+	defer resp.Body.Close()
+
+	var status struct {
+		Events struct{ Lost map[string]int }
+	}
+	_ = json.NewDecoder(resp.Body).Decode(&status)
+
+	total := 0
 	for _, count := range status.Events.Lost {
-		lost += count
+		total += count
 	}
-	return lost
-}
-
-// sink counts events of requests and responses, each once.
-type sink struct {
-	*server
-	address string
-
-	mu   sync.Mutex
-	seen map[string]bool
-}
-
-func newSink() *sink { return &sink{address: "127.0.0.1:0", seen: make(map[string]bool)} }
-
-// open opens the sink at the address that it had before.
-func (s *sink) open() (err error) {
-	if s.server, err = serve(s.address, s); err == nil {
-		s.address = s.server.address
-	}
-	return err
-}
-
-func (s *sink) close() { _ = s.server.Close() }
-
-func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.Method == http.MethodGet {
-		fmt.Fprintln(w, s.count())
-	}
-	_, _ = io.Copy(io.Discard, r.Body)
-	kind := r.Header.Get("Ce-Type")
-	if strings.HasSuffix(kind, ".request") || strings.HasSuffix(kind, ".response") {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.seen[r.Header.Get("Ce-Id")+kind] = true
-	}
-}
-
-func (s *sink) count() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.seen)
+	return total
 }

@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,102 +17,120 @@ import (
 	"time"
 )
 
-// process is an agent between a client and a model.
-type process struct{ *exec.Cmd }
+const (
+	// agentAdminPort is the default admin port of Sidenote's agent.
+	agentAdminPort = "9082"
 
-// start starts an agent in front of a model, and returns its URL.
-func start(path string, model int, sink string) (process, string, error) {
-	address, err := freeAddress()
-	if err != nil {
-		return process{}, "", err
-	}
-	agent := exec.Command(path, arguments(port(address), model, sink)...)
-	agent.Env = append(os.Environ(), fmt.Sprintf(`SERVING_READINESS_PROBE={"tcpSocket":{"host":"127.0.0.1","port":%d}}`, model))
-	return process{agent}, "http://" + address, agent.Start()
-}
+	// clockTick is the unit of the CPU times in /proc/PID/stat (USER_HZ).
+	clockTick = 10 * time.Millisecond
+)
 
-func freeAddress() (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return listener.Addr().String(), listener.Close()
-}
-
-// arguments are those that KServe's webhook gives to an agent.
-func arguments(port, model int, sink string) []string {
-	return []string{
-		"--port", strconv.Itoa(port), "--log-url", "http://" + sink, "--source-uri", "", "--log-mode", "all",
-		"--inference-service", "iris", "--namespace", "default", "--endpoint", "", "--component", "predictor",
-		"--metadata-annotations", "team=risk,owner=ml-ops", "--logger-tls-skip-verify", "false", "--component-port", strconv.Itoa(model),
-	}
-}
-
-// await waits until something answers at a URL.
-func (p process) await(ctx context.Context, url string) error {
-	for {
-		if response, err := http.Get(url); err == nil {
-			response.Body.Close()
-			return nil
-		}
-		if p.memory() == 0 {
-			return fmt.Errorf("%s has ended at its start: is one of its ports taken, such as 9082?", p.Path)
-		}
-		if !sleep(ctx, time.Millisecond) {
-			return ctx.Err()
-		}
-	}
-}
-
-func (p process) end() {
-	_ = p.Process.Kill()
-	_ = p.Wait()
-}
-
-// cpu is the time that the process took of the processors. Linux tells it in hundredths of a second.
-func (p process) cpu() time.Duration {
-	content, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Process.Pid))
-	fields := strings.Fields(string(content[bytes.LastIndexByte(content, ')')+1:]))
-	user, _ := strconv.Atoi(fields[11])
-	system, _ := strconv.Atoi(fields[12])
-	return time.Duration(user+system) * 10 * time.Millisecond
-}
-
-// memory is the most that the process had, in bytes.
-func (p process) memory() (most int64) {
-	content, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
-	_, peak, _ := strings.Cut(string(content), "VmHWM:")
-	_, _ = fmt.Sscan(peak, &most)
-	return most << 10
-}
-
-// server is an HTTP server on the loopback.
-type server struct {
-	*http.Server
+// process is a running HTTP server in a child process.
+type process struct {
+	cmd *exec.Cmd
+	// address is the host:port that it serves on.
 	address string
 }
 
-func serve(address string, handler http.Handler) (*server, error) {
-	listener, err := net.Listen("tcp", address)
+func startProcess(cmd *exec.Cmd, address string) (*process, error) {
+	if err := cmd.Start(); err != nil {
+		return nil, fmt.Errorf("start %s: %w", cmd.Path, err)
+	}
+	return &process{cmd: cmd, address: address}, nil
+}
+
+// startAgent starts Sidenote's or KServe's agent in front of a model.
+func startAgent(binary string, modelPort int, sinkAddress string) (*process, error) {
+	address, err := freeAddress()
 	if err != nil {
 		return nil, err
 	}
-	s := &server{&http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}, listener.Addr().String()}
-	go func() { _ = s.Serve(listener) }()
-	return s, nil
+	readinessProbe := fmt.Sprintf(`{"tcpSocket":{"host":"127.0.0.1","port":%d}}`, modelPort)
+
+	cmd := exec.Command(binary, agentArgs(parsePort(address), modelPort, sinkAddress)...)
+	cmd.Env = append(os.Environ(), "SERVING_READINESS_PROBE="+readinessProbe)
+	return startProcess(cmd, address)
 }
 
-func port(address string) int {
-	_, text, _ := net.SplitHostPort(address)
-	number, _ := strconv.Atoi(text)
-	return number
+// agentArgs returns the arguments that KServe's webhook passes to the agent container.
+func agentArgs(agentPort, modelPort int, sinkAddress string) []string {
+	return []string{
+		"--port", strconv.Itoa(agentPort),
+		"--log-url", "http://" + sinkAddress,
+		"--source-uri", "",
+		"--log-mode", "all",
+		"--inference-service", "iris",
+		"--namespace", "default",
+		"--endpoint", "",
+		"--component", "predictor",
+		"--metadata-annotations", "team=risk,owner=ml-ops",
+		"--logger-tls-skip-verify", "false",
+		"--component-port", strconv.Itoa(modelPort),
+	}
 }
 
-func sleep(ctx context.Context, d time.Duration) bool {
+func (p *process) url(path string) string {
+	return "http://" + p.address + path
+}
+
+// waitUntilServing polls path until it gets a response with any status.
+func (p *process) waitUntilServing(ctx context.Context, path string) error {
+	for {
+		if resp, err := http.Get(p.url(path)); err == nil {
+			resp.Body.Close()
+			return nil
+		}
+		if p.hasExited() {
+			return fmt.Errorf("%s exited during startup: check that its ports, such as %s, are free",
+				p.cmd.Path, agentAdminPort)
+		}
+		if err := sleep(ctx, time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// hasExited relies on /proc reporting no memory statistics for a zombie process.
+func (p *process) hasExited() bool {
+	return p.peakMemoryBytes() == 0
+}
+
+func (p *process) kill() {
+	_ = p.cmd.Process.Kill()
+	_ = p.cmd.Wait()
+}
+
+// cpuTime returns the user and system CPU time that the process has used, with a resolution of clockTick.
+func (p *process) cpuTime() time.Duration {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+
+	// The command name may contain spaces, so count the fields after its closing parenthesis. See proc_pid_stat(5).
+	const (
+		utimeIndex = 11
+		stimeIndex = 12
+	)
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	userTicks, _ := strconv.Atoi(fields[utimeIndex])
+	systemTicks, _ := strconv.Atoi(fields[stimeIndex])
+	return time.Duration(userTicks+systemTicks) * clockTick
+}
+
+// peakMemoryBytes returns the peak resident set size of the process.
+func (p *process) peakMemoryBytes() int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	_, value, _ := strings.Cut(string(status), "VmHWM:")
+
+	var kibibytes int64
+	_, _ = fmt.Sscan(value, &kibibytes)
+	return kibibytes << 10
+}
+
+// sleep waits for the given duration, or returns ctx.Err() if ctx is done first.
+func sleep(ctx context.Context, duration time.Duration) error {
 	select {
-	case <-time.After(d):
-		return true
+	case <-time.After(duration):
+		return nil
 	case <-ctx.Done():
-		return false
+		return ctx.Err()
 	}
 }

@@ -1,0 +1,89 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// anyLoopbackPort lets the kernel pick a free port.
+const anyLoopbackPort = "127.0.0.1:0"
+
+// server is an HTTP server in this process.
+type server struct {
+	*http.Server
+	// address is the host:port that it listens on.
+	address string
+}
+
+func startServer(address string, handler http.Handler) (*server, error) {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	s := &server{
+		Server:  &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute},
+		address: listener.Addr().String(),
+	}
+	go func() { _ = s.Serve(listener) }()
+	return s, nil
+}
+
+// freeAddress returns a loopback host:port that is currently unused.
+func freeAddress() (string, error) {
+	listener, err := net.Listen("tcp", anyLoopbackPort)
+	if err != nil {
+		return "", fmt.Errorf("find a free port: %w", err)
+	}
+	return listener.Addr().String(), listener.Close()
+}
+
+// parsePort returns the port of a host:port address.
+func parsePort(address string) int {
+	_, portString, _ := net.SplitHostPort(address)
+	port, _ := strconv.Atoi(portString)
+	return port
+}
+
+// eventCounter is a sink that counts distinct request and response events in binary content mode.
+// It responds to GET with that count.
+type eventCounter struct {
+	mu sync.Mutex
+	// eventKeys is the set of ID and type pairs. KServe uses the same ID for both events of an exchange.
+	eventKeys map[string]bool
+}
+
+func newEventCounter() *eventCounter {
+	return &eventCounter{eventKeys: make(map[string]bool)}
+}
+
+func (c *eventCounter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodGet {
+		fmt.Fprintln(w, c.count())
+		return
+	}
+
+	_, _ = io.Copy(io.Discard, r.Body)
+	eventType := r.Header.Get("Ce-Type")
+	if strings.HasSuffix(eventType, ".request") || strings.HasSuffix(eventType, ".response") {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.eventKeys[r.Header.Get("Ce-Id")+eventType] = true
+	}
+}
+
+func (c *eventCounter) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.eventKeys)
+}
