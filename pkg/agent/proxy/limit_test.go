@@ -23,8 +23,9 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// serve runs a proxy with a bound in front of a model, until the test ends.
-func serve(t *testing.T, model http.Handler, most int, log *zap.Logger) (*proxy.Proxy, string) {
+// startProxy runs a proxy in front of model until the test finishes, and returns the proxy and its URL. The connection
+// limit is twice maxRequests.
+func startProxy(t *testing.T, model http.Handler, maxRequests int, logger *zap.Logger) (*proxy.Proxy, string) {
 	t.Helper()
 	target, err := url.Parse(agenttest.Serve(t, model).URL)
 	if err != nil {
@@ -34,110 +35,129 @@ func serve(t *testing.T, model http.Handler, most int, log *zap.Logger) (*proxy.
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := proxy.New(target, func(model http.RoundTripper) http.RoundTripper { return model }, most, 2*most, log)
-	ended := make(chan struct{})
+
+	noCapture := func(transport http.RoundTripper) http.RoundTripper { return transport }
+	p := proxy.New(target, noCapture, maxRequests, 2*maxRequests, logger)
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(done)
 		_ = p.Serve(listener)
 	}()
 	t.Cleanup(func() {
 		p.Shutdown(context.Background())
-		<-ended
+		<-done
 	})
 	return p, "http://" + listener.Addr().String()
 }
 
-// TestRequestsAboveTheBoundWait, and get the model's response: never a 503 of the agent.
-func TestRequestsAboveTheBoundWait(t *testing.T) {
-	for protocol, clientOf := range agenttest.Clients {
+// Requests over the limit wait and get the model server's response, never a 503 from the agent.
+func TestRequestsOverLimitWait(t *testing.T) {
+	const (
+		maxRequests   = 2
+		totalRequests = 6
+	)
+	for protocol, newClient := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			const most, all = 2, 6
-			goOn := make(chan struct{})
 			var mu sync.Mutex
-			open, peak := 0, 0
-			count := func(n int) {
+			var inFlight, peakInFlight int
+			addInFlight := func(delta int) {
 				mu.Lock()
 				defer mu.Unlock()
-				open += n
-				peak = max(peak, open)
+				inFlight += delta
+				peakInFlight = max(peakInFlight, inFlight)
 			}
-			p, at := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				count(1)
-				defer count(-1)
-				<-goOn
+			unblock := make(chan struct{})
+			model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				addInFlight(1)
+				defer addInFlight(-1)
+				<-unblock
 				agenttest.Predictor().ServeHTTP(w, r)
-			}), most, zap.NewNop())
-			client := clientOf(t)
-			var calls sync.WaitGroup
-			for range all {
-				calls.Go(func() {
-					response, err := client.Post(at, "application/json", strings.NewReader("{}"))
+			})
+			p, proxyURL := startProxy(t, model, maxRequests, zap.NewNop())
+
+			client := newClient(t)
+			var wg sync.WaitGroup
+			for range totalRequests {
+				wg.Go(func() {
+					response, err := client.Post(proxyURL, "application/json", strings.NewReader("{}"))
 					if err != nil {
 						t.Error(err)
 						return
 					}
 					defer response.Body.Close()
-					if _, err := io.Copy(io.Discard, response.Body); err != nil || response.StatusCode != http.StatusOK {
-						t.Errorf("the client got %s, %v", response.Status, err)
+					_, err = io.Copy(io.Discard, response.Body)
+					if err != nil || response.StatusCode != http.StatusOK {
+						t.Errorf("got status %d and error %v, want 200 and no error", response.StatusCode, err)
 					}
 				})
 			}
-			agenttest.Eventually(t, "the model has as many as may be", func() bool {
+			agenttest.Eventually(t, "the request limit is reached", func() bool {
 				mu.Lock()
 				defer mu.Unlock()
-				return open >= most && p.InFlight() >= p.MaxInFlight()
+				return inFlight >= maxRequests && p.InFlight() >= p.MaxInFlight()
 			})
-			close(goOn)
-			calls.Wait()
-			if peak != most {
-				t.Errorf("the model had %d requests at a time, want %d", peak, most)
+			close(unblock)
+			wg.Wait()
+
+			if peakInFlight != maxRequests {
+				t.Errorf("got %d concurrent requests at the model server, want %d", peakInFlight, maxRequests)
 			}
 		})
 	}
 }
 
-// TestIdleClientsLeaveRoom: each client keeps its connection if it may, and there are more than the bound.
-func TestIdleClientsLeaveRoom(t *testing.T) {
-	for protocol, clientOf := range agenttest.Clients {
+// There are more keep-alive clients than the connection limit allows, and all of them must be served.
+func TestIdleConnectionsAreClosedAtLimit(t *testing.T) {
+	for protocol, newClient := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			warnings, logged := observer.New(zap.WarnLevel)
-			_, at := serve(t, agenttest.Predictor(), 2, zap.New(warnings))
-			told := false
+			core, warnings := observer.New(zap.WarnLevel)
+			_, proxyURL := startProxy(t, agenttest.Predictor(), 2, zap.New(core))
+
+			sawClose := false
 			for range 10 {
-				response, err := clientOf(t).Post(at, "application/json", strings.NewReader("{}"))
+				response, err := newClient(t).Post(proxyURL, "application/json", strings.NewReader("{}"))
 				if err != nil {
 					t.Fatal(err)
 				}
 				agenttest.ReadAll(t, response)
-				told = told || response.Close || response.ProtoMajor == 2 && logged.Len() > 0
+
+				evictedHTTP2 := response.ProtoMajor == 2 && warnings.Len() > 0
+				if response.Close || evictedHTTP2 {
+					sawClose = true
+				}
 			}
-			if !told {
-				t.Error("neither a client nor the log was told that a connection ends")
+			if !sawClose {
+				t.Error(`got neither a "Connection: close" response nor a warning about an evicted connection`)
 			}
 		})
 	}
 }
 
-// TestShutdownCutsAFullProxy: it has no room for a connection, and its model never responds.
-func TestShutdownCutsAFullProxy(t *testing.T) {
-	p, at := serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }), 1, zap.NewNop())
-	var calls sync.WaitGroup
-	defer calls.Wait()
-	call := func() {
-		if response, err := http.Get(at); err == nil {
+// Shutdown must return even if the listener is waiting for a slot and the model server never responds.
+func TestShutdownAbortsRequestsAtLimit(t *testing.T) {
+	hangingModel := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	p, proxyURL := startProxy(t, hangingModel, 1, zap.NewNop())
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		if response, err := http.Get(proxyURL); err == nil {
 			response.Body.Close()
-			t.Error("the client got", response.Status)
+			t.Errorf("got status %d, want an aborted request", response.StatusCode)
 		}
-	}
-	calls.Go(call)
-	agenttest.Eventually(t, "the proxy is full", func() bool { return p.InFlight() == 1 })
-	// After one more connection at the latest, the proxy waits for room. A probe needs none.
-	probe, _ := http.NewRequest(http.MethodGet, at, nil)
+	})
+	agenttest.Eventually(t, "the request limit is reached", func() bool { return p.InFlight() == 1 })
+
+	// The listener may already be inside Accept, so one more connection ensures that it waits for a slot. A probe is used
+	// because it needs no request slot itself.
+	probe, _ := http.NewRequest(http.MethodGet, proxyURL, nil)
 	probe.Header.Set("K-Network-Probe", "queue")
-	if response, err := (&http.Client{Timeout: time.Second}).Do(probe); err == nil {
+	client := &http.Client{Timeout: time.Second}
+	if response, err := client.Do(probe); err == nil {
 		response.Body.Close()
 	}
-	ended, end := context.WithCancel(t.Context())
-	end()
-	p.Shutdown(ended)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	p.Shutdown(ctx)
 }

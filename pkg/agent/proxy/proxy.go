@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package proxy passes requests through to the model, and its responses to the client, unchanged.
+// Package proxy is the agent's reverse proxy. It forwards requests to the model server and responses to the client
+// without changing them.
 package proxy
 
 import (
@@ -22,186 +23,159 @@ import (
 	"go.uber.org/zap"
 )
 
-// Proxy is the server in front of the model. It serves HTTP/1.1 and HTTP/2. Its listener may add TLS.
+const (
+	// A request with this header and value probes the proxy in front of the model server, not the model server itself.
+	// See knative.dev/networking/pkg/http/header.
+	probeHeaderName  = "K-Network-Probe"
+	probeHeaderValue = "queue"
+
+	// readHeaderTimeout matches that of queue-proxy.
+	readHeaderTimeout = time.Minute
+
+	// http2StreamWindow is how many bytes the peer of an HTTP/2 stream may send ahead of what was forwarded. Both peers
+	// are in the same pod, where a small window does not reduce throughput.
+	http2StreamWindow = 64 << 10
+	http2MaxStreams   = 250
+)
+
+// Proxy is the HTTP server in front of the model server. It serves HTTP/1.1 and HTTP/2, over TLS if its listener
+// provides it.
 type Proxy struct {
 	server http.Server
 	target *url.URL
-	model  *model
-	// transport goes to the model, too. It is what the caller made of it.
+	logger *zap.Logger
+
+	// upstream connects to the model server. transport is upstream as wrapped by the caller of New.
+	upstream  *upstreamTransport
 	transport http.RoundTripper
-	// open has a place for each open request, and connections for each connection of a client.
-	open, connections chan struct{}
-	begun             atomic.Uint64
-	// idle maps each connection without a request to the time when its last one ended.
-	idle sync.Map
-	// cut ends WebSockets, of which the server doesn't know.
-	cut context.CancelFunc
+
+	// requestSlots and connSlots are semaphores for in-flight requests and client connections.
+	requestSlots chan struct{}
+	connSlots    chan struct{}
+	// idleSince maps each idle net.Conn to the time.Time at which it became idle.
+	idleSince     sync.Map
+	totalRequests atomic.Uint64
+
+	// cancelRequests cancels the context of every request. This also closes WebSockets, which http.Server stops
+	// tracking once they are hijacked.
+	cancelRequests context.CancelFunc
 }
 
-// New returns a proxy for a model at target, whose host is used. Every exchange goes through what capture
-// makes of the transport to the model. At most so many requests and connections of clients are open at a
-// time: others wait.
-func New(target *url.URL, capture func(http.RoundTripper) http.RoundTripper, requests, connections int, logger *zap.Logger) *Proxy {
+// New returns a proxy for the model server at the scheme and host of target. It calls wrapTransport once with the
+// transport to the model server, and sends every request through the result. Requests beyond maxRequests and client
+// connections beyond maxConns wait; they are never rejected.
+func New(
+	target *url.URL,
+	wrapTransport func(http.RoundTripper) http.RoundTripper,
+	maxRequests, maxConns int,
+	logger *zap.Logger,
+) *Proxy {
+	baseCtx, cancelRequests := context.WithCancel(context.Background())
+	upstream := newUpstreamTransport(target.Scheme, logger)
 	p := &Proxy{
-		target: target, model: newModel(target.Scheme, logger),
-		open: make(chan struct{}, requests), connections: make(chan struct{}, connections),
+		target:         target,
+		logger:         logger,
+		upstream:       upstream,
+		transport:      wrapTransport(upstream),
+		requestSlots:   make(chan struct{}, maxRequests),
+		connSlots:      make(chan struct{}, maxConns),
+		cancelRequests: cancelRequests,
 	}
-	p.transport = capture(p.model)
-	ctx, cut := context.WithCancel(context.Background())
-	p.cut = cut
+
+	// IdleTimeout is deliberately unset. The client must be the one to close an idle connection, or it could lose a
+	// request that it sends just as the proxy closes it.
 	p.server = http.Server{
-		Handler:     p,
-		BaseContext: func(net.Listener) context.Context { return ctx },
-		ConnState:   p.count,
-		Protocols:   new(http.Protocols),
-		ErrorLog:    log.New(panics{logger}, "", 0),
-		HTTP2:       windows(),
-		// As queue-proxy's own.
-		ReadHeaderTimeout: time.Minute,
-		// "OPTIONS *" is for the model, too.
+		Handler:           p,
+		BaseContext:       func(net.Listener) context.Context { return baseCtx },
+		ConnState:         p.trackConn,
+		Protocols:         new(http.Protocols),
+		HTTP2:             newHTTP2Config(),
+		ErrorLog:          log.New(panicLogWriter{logger: logger}, "", 0),
+		ReadHeaderTimeout: readHeaderTimeout,
+		// Forward "OPTIONS *" to the model server too.
 		DisableGeneralOptionsHandler: true,
-		// No IdleTimeout: the caller closes first, or a request that it sends on a connection that we just
-		// closed is lost.
 	}
 	p.server.Protocols.SetHTTP1(true)
 	p.server.Protocols.SetHTTP2(true)
 	p.server.Protocols.SetUnencryptedHTTP2(true)
-	// Go 1.27 refuses a request with more than 500 values, which the model may take. MaxHeaderBytes bounds
-	// them anyway.
-	if most := reflect.ValueOf(&p.server).Elem().FieldByName("MaxHeaderValueCount"); most.IsValid() {
-		most.SetInt(http.DefaultMaxHeaderBytes)
-	}
+	disableHeaderCountLimit(&p.server)
 	return p
 }
 
-const (
-	// A request with this value is for the proxy in front of a model, and not for the model (Knative's
-	// networking package, pkg/http/header).
-	probeHeader  = "K-Network-Probe"
-	probeOfProxy = "queue"
+// disableHeaderCountLimit lifts the limit of 500 header values per request that Go 1.27 adds, because the model server
+// may accept more. MaxHeaderBytes still bounds them. It uses reflection because older Go versions lack the field.
+func disableHeaderCountLimit(server *http.Server) {
+	if field := reflect.ValueOf(server).Elem().FieldByName("MaxHeaderValueCount"); field.IsValid() {
+		field.SetInt(http.DefaultMaxHeaderBytes)
+	}
+}
 
-	dialTimeout = 10 * time.Second
-	// idleTimeout closes our connections to the model before the servers that models commonly use do (2 s
-	// and more), so that no request goes out on a connection that is being closed.
-	idleTimeout = time.Second
-	// streamWindow is what the other end of an HTTP/2 stream may send before it was passed on. Both other
-	// ends are in the same pod, where a small window costs no throughput.
-	streamWindow = 64 << 10
-	maxStreams   = 250
-)
-
-func windows() *http.HTTP2Config {
+func newHTTP2Config() *http.HTTP2Config {
 	return &http.HTTP2Config{
-		MaxConcurrentStreams:          maxStreams,
-		MaxReadFrameSize:              streamWindow,
-		MaxReceiveBufferPerStream:     streamWindow,
-		MaxReceiveBufferPerConnection: maxStreams * streamWindow,
+		MaxConcurrentStreams:          http2MaxStreams,
+		MaxReadFrameSize:              http2StreamWindow,
+		MaxReceiveBufferPerStream:     http2StreamWindow,
+		MaxReceiveBufferPerConnection: http2MaxStreams * http2StreamWindow,
 	}
 }
 
-// Serve serves a listener until Shutdown.
+// Serve accepts connections on listener. After Shutdown, it returns http.ErrServerClosed.
 func (p *Proxy) Serve(listener net.Listener) error {
-	closing, closed := context.WithCancel(context.Background())
-	defer closed()
-	p.server.RegisterOnShutdown(closed)
-	return p.server.Serve(roomy{listener, p, closing.Done()})
+	shutdownCtx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	p.server.RegisterOnShutdown(cancel)
+	return p.server.Serve(limitListener{Listener: listener, proxy: p, shuttingDown: shutdownCtx.Done()})
 }
 
-// roomy accepts a connection only while there is room for it, and for its request.
-type roomy struct {
-	net.Listener
-	proxy   *Proxy
-	closing <-chan struct{}
-}
-
-func (l roomy) Accept() (net.Conn, error) {
-	for !l.hasRoom(l.proxy.connections) {
-		l.proxy.closeIdle()
-	}
-	for !l.hasRoom(l.proxy.open) {
-	}
-	return l.Listener.Accept()
-}
-
-// hasRoom waits for a free place, but not for longer than idleTimeout.
-func (l roomy) hasRoom(places chan struct{}) bool {
-	select {
-	case places <- struct{}{}:
-		<-places
-	case <-l.closing: // The server can't shut down before Accept returns.
-	case <-time.After(idleTimeout):
-		return false
-	}
-	return true
-}
-
-// count tracks the open and the idle connections. A WebSocket counts only as a request.
-func (p *Proxy) count(connection net.Conn, state http.ConnState) {
-	switch p.idle.Delete(connection); state {
-	case http.StateNew:
-		p.connections <- struct{}{}
-	case http.StateIdle:
-		p.idle.Store(connection, time.Now())
-	case http.StateClosed, http.StateHijacked:
-		<-p.connections
-	default:
-	}
-}
-
-// crowded reports whether few connections are left. HTTP/1 connections then close after their response, which loses no request.
-func (p *Proxy) crowded() bool { return len(p.connections) > cap(p.connections)/4*3 }
-
-// closeIdle closes the connections that clients don't use. It is the last resort: a request may be on its way.
-func (p *Proxy) closeIdle() {
-	for connection, since := range p.idle.Range {
-		if time.Since(since.(time.Time)) >= idleTimeout {
-			p.model.logger.Warn("the agent closes a client's idle connection to make room: raise the container's limit of open files")
-			connection.(net.Conn).Close()
-		}
-	}
-}
-
-// InFlight is how many requests are open, WebSockets included, and Limit how many may be.
-func (p *Proxy) InFlight() int { return len(p.open) }
-
-// MaxInFlight is how many requests may be open at a time.
-func (p *Proxy) MaxInFlight() int { return cap(p.open) }
-
-// TotalRequests counts the requests so far.
-func (p *Proxy) TotalRequests() uint64 { return p.begun.Load() }
-
+// ServeHTTP responds to network probes itself and forwards all other requests to the model server.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.Header.Get(probeHeader) == probeOfProxy {
-		// KServe has the kubelet ask this of its agent. The port is open, so the model answers.
-		_, _ = io.WriteString(w, probeOfProxy)
+	if r.Header.Get(probeHeaderName) == probeHeaderValue {
+		// KServe configures this request as the kubelet's probe of its agent. The proxy port opens only after the model
+		// server is up, so there is nothing else to check.
+		_, _ = io.WriteString(w, probeHeaderValue)
 		return
 	}
+
 	select {
-	case p.open <- struct{}{}:
-		defer func() { <-p.open }()
+	case p.requestSlots <- struct{}{}:
+		defer func() { <-p.requestSlots }()
 	case <-r.Context().Done():
 		return
 	}
-	p.begun.Add(1)
-	(&passage{proxy: p, client: &client{ResponseWriter: w}, request: r}).run()
+	p.totalRequests.Add(1)
+
+	request := &proxiedRequest{proxy: p, writer: &responseWriter{ResponseWriter: w}, inbound: r}
+	request.forward()
 }
 
-// Shutdown closes the port and waits for the open requests until ctx is done. Then it cuts them off.
+// Shutdown closes the listener and waits for in-flight requests to finish. If ctx is done first, it aborts them.
 func (p *Proxy) Shutdown(ctx context.Context) {
-	if p.server.Shutdown(ctx) != nil {
+	if err := p.server.Shutdown(ctx); err != nil {
 		p.server.Close()
-		p.cut()
+		p.cancelRequests()
 	}
-	p.model.closeIdle()
+	p.upstream.closeIdleConns()
 }
 
-// panics takes the lines of the server. They may quote what a client sent, so only the stack of a panic
-// goes on.
-type panics struct{ logger *zap.Logger }
+// InFlight returns the number of in-flight requests, including open WebSockets.
+func (p *Proxy) InFlight() int { return len(p.requestSlots) }
 
-func (w panics) Write(line []byte) (int, error) {
-	if stack := bytes.LastIndex(line, []byte("\ngoroutine ")); stack >= 0 && bytes.Contains(line[:stack], []byte("panic serving ")) {
-		w.logger.Error("a panic ended an exchange", zap.ByteString("stack", line[stack+1:]))
+// MaxInFlight returns the upper bound of InFlight.
+func (p *Proxy) MaxInFlight() int { return cap(p.requestSlots) }
+
+// TotalRequests returns the number of requests that the proxy has started to forward.
+func (p *Proxy) TotalRequests() uint64 { return p.totalRequests.Load() }
+
+// panicLogWriter receives the error log of http.Server. Those messages can contain client data, so it discards
+// everything except the stack trace of a handler panic.
+type panicLogWriter struct {
+	logger *zap.Logger
+}
+
+func (w panicLogWriter) Write(message []byte) (int, error) {
+	stackStart := bytes.LastIndex(message, []byte("\ngoroutine "))
+	if stackStart >= 0 && bytes.Contains(message[:stackStart], []byte("panic serving ")) {
+		w.logger.Error("recovered from a panic while proxying a request", zap.ByteString("stack", message[stackStart+1:]))
 	}
-	return len(line), nil
+	return len(message), nil
 }

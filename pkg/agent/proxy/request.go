@@ -6,167 +6,246 @@ SPDX-License-Identifier: Apache-2.0
 package proxy
 
 import (
+	"errors"
 	"io"
 	"log"
 	"net/http"
 	"net/http/httputil"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// flushInterval bounds how long bytes of a known length wait for more. Others don't wait.
-const flushInterval = time.Millisecond
+const (
+	// flushInterval is the longest that a response with a Content-Length stays buffered. ReverseProxy flushes other
+	// responses after every write.
+	flushInterval = time.Millisecond
 
-// silent takes the lines of ReverseProxy, which quote what the model or the client sent.
-var silent = log.New(io.Discard, "", 0)
+	copyBufferBytes = 32 << 10
+)
 
-// passage is one request on its way to the model, and the response on its way back. ReverseProxy calls
-// rewrite and relay, or fail if there is no response.
-type passage struct {
+var (
+	// discardLog silences ReverseProxy, whose messages can contain data from the client or the model server.
+	discardLog = log.New(io.Discard, "", 0)
+
+	// forwardedHeaders are set by the ingress for the model server. ReverseProxy strips them, so they are restored.
+	forwardedHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
+
+	// copyBuffers provides the buffers for copying request and response bodies.
+	copyBuffers bufferPool
+)
+
+// proxiedRequest is the state of one request while it is forwarded. Its methods are the hooks of an
+// httputil.ReverseProxy.
+type proxiedRequest struct {
 	proxy   *Proxy
-	client  *client
-	request *http.Request
-	// body is nil if the request has none.
+	writer  *responseWriter
+	inbound *http.Request
+	// body is the body of the outbound request, or nil if there is none.
 	body *requestBody
-	// broken says that the model's response ended too early.
-	broken bool
+	// upstreamAborted is true if reading the model server's response failed before the end of the body.
+	upstreamAborted bool
 }
 
-// run passes a request to the model, and its response to the client.
-func (p *passage) run() {
-	if p.request.ProtoMajor == 1 {
-		// A model may respond while it still reads. Unsupported only by test recorders.
-		_ = http.NewResponseController(p.client).EnableFullDuplex()
+// forward sends the request to the model server and copies the response to the client.
+func (p *proxiedRequest) forward() {
+	if p.inbound.ProtoMajor == 1 {
+		// A model server may respond while it is still reading the request. Only test recorders do not support this.
+		_ = http.NewResponseController(p.writer).EnableFullDuplex()
 	}
-	if !strings.EqualFold(p.request.Header.Get("Upgrade"), "websocket") {
-		// Through another protocol, such as h2c, predictions would pass unseen.
-		p.request.Header.Del("Upgrade")
+	if !strings.EqualFold(p.inbound.Header.Get("Upgrade"), "websocket") {
+		// After an upgrade to another protocol, such as h2c, requests would bypass logging.
+		p.inbound.Header.Del("Upgrade")
 	}
-	// Also when ReverseProxy panics with ErrAbortHandler, which goes on.
-	defer p.end()
-	reverse := httputil.ReverseProxy{
-		Rewrite: p.rewrite, Transport: p.proxy.transport, ModifyResponse: p.relay, ErrorHandler: p.fail,
-		FlushInterval: flushInterval, BufferPool: &buffers, ErrorLog: silent,
+
+	// Deferred because ReverseProxy aborts a response by panicking with http.ErrAbortHandler.
+	defer p.flushIfAborted()
+
+	reverseProxy := httputil.ReverseProxy{
+		Rewrite:        p.rewriteRequest,
+		Transport:      p.proxy.transport,
+		ModifyResponse: p.prepareResponse,
+		ErrorHandler:   abortResponse,
+		FlushInterval:  flushInterval,
+		BufferPool:     &copyBuffers,
+		ErrorLog:       discardLog,
 	}
-	reverse.ServeHTTP(p.client, p.request)
+	reverseProxy.ServeHTTP(p.writer, p.inbound)
 }
 
-// forwarding headers are removed by ReverseProxy. They are the ingress's word, and the model's to read.
-var forwarding = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
-
-// rewrite makes the request to the model of the client's.
-func (p *passage) rewrite(r *httputil.ProxyRequest) {
-	r.Out.URL.Scheme, r.Out.URL.Host = p.proxy.target.Scheme, p.proxy.target.Host
+// rewriteRequest points the outbound request at the model server and undoes the normalization by ReverseProxy. It is up
+// to the model server to validate what the client sent.
+func (p *proxiedRequest) rewriteRequest(r *httputil.ProxyRequest) {
+	r.Out.URL.Scheme = p.proxy.target.Scheme
+	r.Out.URL.Host = p.proxy.target.Host
 	r.Out.Host = r.In.Host
-	// Not cleaned: what the client wrote is the model's to judge.
+
 	r.Out.URL.RawQuery = r.In.URL.RawQuery
-	if path, _, _ := strings.Cut(r.In.RequestURI, "?"); strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "//") && path != r.In.URL.EscapedPath() {
-		r.Out.URL.Opaque = path
+	rawPath, _, _ := strings.Cut(r.In.RequestURI, "?")
+	// net/url sends Opaque verbatim, unless it starts with "//" and therefore looks like a host.
+	fitsOpaque := strings.HasPrefix(rawPath, "/") && !strings.HasPrefix(rawPath, "//")
+	if fitsOpaque && rawPath != r.In.URL.EscapedPath() {
+		r.Out.URL.Opaque = rawPath
 	}
-	for _, name := range forwarding {
-		if values, given := r.In.Header[name]; given {
+
+	for _, name := range forwardedHeaders {
+		if values, ok := r.In.Header[name]; ok {
 			r.Out.Header[name] = values
 		}
 	}
-	// The same map: its values arrive after the body.
+	// Share the map rather than copy it, because trailer values arrive only after the body.
 	r.Out.Trailer = r.In.Trailer
+
 	if r.Out.Body != nil {
 		p.body = &requestBody{ReadCloser: r.Out.Body}
 		if r.In.ProtoMajor == 2 {
-			p.body.inbound = r.In.Body
+			p.body.inboundBody = r.In.Body
 		}
 		r.Out.Body = p.body
 	}
 }
 
-// relay prepares the model's response for the client.
-func (p *passage) relay(response *http.Response) error {
+// prepareResponse runs when the model server's response headers have arrived, before they are written to the client.
+func (p *proxiedRequest) prepareResponse(response *http.Response) error {
 	if response.StatusCode == http.StatusSwitchingProtocols {
 		return nil
 	}
-	if _, given := response.Header["Content-Type"]; !given {
-		// Or the server would guess one.
-		p.client.Header()["Content-Type"] = nil
+
+	if _, ok := response.Header["Content-Type"]; !ok {
+		// A nil value stops net/http from sniffing a content type.
+		p.writer.Header()["Content-Type"] = nil
 	}
-	if p.request.ProtoMajor == 1 && p.proxy.crowded() { // Under HTTP/2 this would refuse requests that are under way.
-		p.client.Header().Set("Connection", "close")
+	if p.inbound.ProtoMajor == 1 {
+		// Closing an HTTP/2 connection would reject the requests that the client is already sending on it.
+		if p.proxy.nearConnLimit() {
+			p.writer.Header().Set("Connection", "close")
+		}
+		if p.body != nil && !p.body.sawEOF.Load() {
+			p.closeAfterEarlyResponse()
+		}
 	}
-	p.endConnection()
-	p.client.bodiless = response.ContentLength == 0
+
+	p.writer.emptyBody = response.ContentLength == 0
 	response.Body = &responseBody{
-		ReadCloser: response.Body, passage: p,
-		stream: strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream"),
+		ReadCloser:    response.Body,
+		request:       p,
+		isEventStream: strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream"),
 	}
 	return nil
 }
 
-// endConnection closes a connection of HTTP/1 with a response that comes before the end of the request.
-// With full duplex the server would take the rest for the next request.
-func (p *passage) endConnection() {
-	if p.request.ProtoMajor == 1 && p.body != nil && !p.body.whole.Load() {
-		p.client.Header().Set("Connection", "close")
-		if p.request.Header.Get("Expect") != "" && !p.client.continued {
-			// The client sends nothing before it has this response, and the server writes none while the transport reads.
-			_ = http.NewResponseController(p.client).SetReadDeadline(time.Now())
-		}
+// closeAfterEarlyResponse handles an HTTP/1 response that arrives before the request body has been read completely. The
+// connection must be closed, because in full-duplex mode the server would parse the rest of the body as a new request.
+func (p *proxiedRequest) closeAfterEarlyResponse() {
+	p.writer.Header().Set("Connection", "close")
+
+	if p.inbound.Header.Get("Expect") != "" && !p.writer.sawContinue {
+		// Break a deadlock: the client sends no body until it gets a response, and the server writes no response while
+		// the transport is blocked reading the body.
+		_ = http.NewResponseController(p.writer).SetReadDeadline(time.Now())
 	}
 }
 
-// fail is called if the model gave no response. The client sees what it would see without the agent: a
-// connection that breaks off.
-func (p *passage) fail(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
-
-func (p *passage) end() {
-	if p.broken {
-		// The server is about to abort the client's response, which would discard what it has buffered.
-		// Not earlier: ReverseProxy flushes on a timer, and two flushes at once send the same bytes twice.
-		_ = p.client.FlushError()
+// flushIfAborted sends the buffered part of an aborted response, which the server would otherwise discard. It must run
+// after ReverseProxy has returned: ReverseProxy flushes on a timer, and concurrent flushes send the same bytes twice.
+func (p *proxiedRequest) flushIfAborted() {
+	if p.upstreamAborted {
+		_ = p.writer.FlushError()
 	}
 }
 
-// client is where the response goes.
-type client struct {
+// abortResponse is called if the model server sent no response. It aborts the client's request, which is what the
+// client would see without the agent.
+func abortResponse(http.ResponseWriter, *http.Request, error) {
+	panic(http.ErrAbortHandler)
+}
+
+// requestBody wraps the body of the outbound request.
+type requestBody struct {
+	io.ReadCloser
+	sawEOF atomic.Bool
+	// inboundBody is the body of the client's request under HTTP/2, and nil under HTTP/1. See Close.
+	inboundBody io.Closer
+}
+
+func (b *requestBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err == io.EOF {
+		b.sawEOF.Store(true)
+	}
+	return n, err
+}
+
+// Close is called when the transport needs no more of the body. ReverseProxy does not propagate it to the inbound body,
+// because that can block under HTTP/1. Under HTTP/2 it does not block, and it is required: otherwise the exchange would
+// keep waiting for the client after an early response from the model server.
+func (b *requestBody) Close() error {
+	if b.inboundBody != nil {
+		return errors.Join(b.ReadCloser.Close(), b.inboundBody.Close())
+	}
+	return b.ReadCloser.Close()
+}
+
+// responseBody wraps the body of the model server's response.
+type responseBody struct {
+	io.ReadCloser
+	request       *proxiedRequest
+	isEventStream bool
+}
+
+func (b *responseBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.request.upstreamAborted = err != nil && err != io.EOF
+	if err == io.EOF && b.isEventStream {
+		// llama.cpp closes the connection after an event stream without sending "Connection: close". A request that
+		// reused the connection would be lost.
+		b.request.proxy.upstream.closeIdleConns()
+	}
+	return n, err
+}
+
+// responseWriter wraps the client's http.ResponseWriter.
+type responseWriter struct {
 	http.ResponseWriter
-	// bodiless says that the response has no body. A flush would make a head and an empty body of it, which
-	// a client of gRPC takes for a response that broke off.
-	bodiless bool
-	// continued says that the model asked for the body of a request with "Expect: 100-continue".
-	continued bool
+	// emptyBody is true if the response has a content length of 0.
+	emptyBody bool
+	// sawContinue is true if the model server responded to "Expect: 100-continue" with "100 Continue".
+	sawContinue bool
 }
 
-// FlushError is for http.ResponseController, as Unwrap is.
-func (c *client) FlushError() error {
-	if c.bodiless {
+// FlushError is called by http.ResponseController. It does not flush an empty response, because that would split it
+// into headers and an empty body, which a gRPC client treats as an aborted response.
+func (w *responseWriter) FlushError() error {
+	if w.emptyBody {
 		return nil
 	}
-	return http.NewResponseController(c.ResponseWriter).Flush()
+	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
-// WriteHeader leaves out the model's "100 Continue". The server writes one itself when the body is first read,
-// which the transport does as soon as the model asks for it, so the client could get two.
-func (c *client) WriteHeader(status int) {
-	if status == http.StatusContinue {
-		c.continued = true
+// WriteHeader drops the model server's "100 Continue", or the client could receive two. net/http writes its own when
+// the request body is first read, which happens as soon as the transport sees the one from the model server.
+func (w *responseWriter) WriteHeader(statusCode int) {
+	if statusCode == http.StatusContinue {
+		w.sawContinue = true
 		return
 	}
-	c.ResponseWriter.WriteHeader(status)
+	w.ResponseWriter.WriteHeader(statusCode)
 }
 
-func (c *client) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+// Unwrap is called by http.ResponseController.
+func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// buffers are those that bodies are copied through.
-var buffers bufferPool
-
-type bufferPool struct{ pool sync.Pool }
-
-const bufferBytes = 32 << 10
+// bufferPool implements httputil.BufferPool.
+type bufferPool struct {
+	pool sync.Pool
+}
 
 func (b *bufferPool) Get() []byte {
 	if buffer, ok := b.pool.Get().(*[]byte); ok {
 		return *buffer
 	}
-	return make([]byte, bufferBytes)
+	return make([]byte, copyBufferBytes)
 }
 
 func (b *bufferPool) Put(buffer []byte) { b.pool.Put(&buffer) }
