@@ -7,233 +7,213 @@ package exchange
 
 import (
 	"context"
-	"errors"
-	"io"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
-// exchange is one request and what came of it. Its transport tells it what flows; it copies the bytes and
-// leaves everything else to the Recorder. The methods of the request may be called at the same time as those
-// of the response. A panic in one costs events, and never the exchange.
+// usageGracePeriod is how long the agent keeps reading an LLM's response after the client has disconnected with the
+// complete output. Many clients disconnect before the final frame, which reports the token usage.
+const usageGracePeriod = time.Second
+
+// exchange is the state of one in-flight request and its response. recordingTransport reports the data that passes
+// through. The exchange copies it and hands each finished body to the Recorder, which builds the event.
+//
+// Its methods are safe for concurrent use, because the request and the response can stream at the same time. A panic
+// in one of them loses events, but never fails the request.
 type exchange struct {
 	recorder *Recorder
-	rules    *rules
-	about    *event.Exchange
-	// probe says that the request asks for the model's health if it turns out to be empty.
-	probe bool
-	// cancel ends the exchange with the model.
-	cancel context.CancelFunc
+	config   *configSnapshot
+	// info is what the request event and the response event have in common.
+	info *event.Exchange
+	// skipIfEmpty is true if the request is a health check unless it has a body. See logRequestIfNotEmpty.
+	skipIfEmpty bool
+	// cancelUpstream cancels the request to the model server.
+	cancelUpstream context.CancelFunc
 
-	mu          sync.Mutex
-	request     body
-	response    body
-	outcome     event.Response
-	requestOver bool
-	over        bool
+	// mu guards the fields below.
+	mu           sync.Mutex
+	requestBody  bodyBuffer
+	responseBody bodyBuffer
+	// response holds the status and timing of the response. Its Body field is unused.
+	response event.Response
+	// requestDone and responseDone are true once the corresponding event has been queued, filtered or lost.
+	requestDone  bool
+	responseDone bool
 }
 
-// leave is called when the client has left.
-func (x *exchange) leave() {
-	wait := time.Duration(0)
-	if x.answered() {
-		wait = lastSecond
+// onClientDisconnect cancels the request to the model server, after usageGracePeriod if that applies.
+func (x *exchange) onClientDisconnect() {
+	var delay time.Duration
+	if x.hasCompleteLLMOutput() {
+		delay = usageGracePeriod
 	}
-	time.AfterFunc(wait, func() {
-		x.cancel()
-		x.end(nil) // Nobody closes the body of a response that can't be passed on.
-	})
+	time.AfterFunc(delay, x.abort)
 }
 
-// answered reports whether a language model has given its answer. It may still have to say how many tokens that took.
-func (x *exchange) answered() bool {
+// abort cancels the request to the model server and finishes the exchange. It cannot leave that to the Close of the
+// response body, which is never called if the response cannot be forwarded.
+func (x *exchange) abort() {
+	x.cancelUpstream()
+	x.finish(nil)
+}
+
+// hasCompleteLLMOutput reports whether the response so far contains an LLM's complete output. The token usage may still
+// follow.
+func (x *exchange) hasCompleteLLMOutput() bool {
 	x.mu.Lock()
-	defer x.unlock()
-	last := x.response.Tail
-	if len(last) == 0 {
-		last = x.response.Data[max(0, len(x.response.Data)-tailBytes):]
+	defer x.recoverAndUnlock()
+
+	tail := x.responseBody.Tail
+	if len(tail) == 0 {
+		tail = lastBytes(x.responseBody.Data, tailBytes)
 	}
-	return llm.Read(x.about.Path, last).Complete
+	return llm.Read(x.info.Path, tail).Complete
 }
 
-// requestRead takes the next bytes of the request's body, and the error after them.
-func (x *exchange) requestRead(p []byte, err error) {
+// onRequestRead records the result of a Read of the request body.
+func (x *exchange) onRequestRead(chunk []byte, readErr error) {
 	x.mu.Lock()
-	defer x.unlock()
-	if x.requestOver {
+	defer x.recoverAndUnlock()
+	if x.requestDone {
 		return
 	}
-	x.request.write(p)
-	if x.request.ends(err) {
-		x.endRequest()
+
+	x.requestBody.write(chunk)
+	x.requestBody.updateComplete(readErr)
+	if x.requestBody.Complete {
+		x.finishRequestLocked()
 	}
 }
 
-// responds takes the head of the model's response.
-func (x *exchange) responds(response *http.Response) {
+// onResponseHeaders records the status and headers of the response.
+func (x *exchange) onResponseHeaders(response *http.Response) {
 	x.mu.Lock()
-	defer x.unlock()
-	if x.over {
+	defer x.recoverAndUnlock()
+	if x.responseDone {
 		return
 	}
-	x.outcome.Status, x.outcome.GRPCStatus = response.StatusCode, response.Header.Get("Grpc-Status")
-	x.response.Body, x.response.expected = event.NewBody(response.Header), response.ContentLength
+
+	x.response.Status = response.StatusCode
+	x.response.GRPCStatus = response.Header.Get("Grpc-Status")
+	x.responseBody.Body = event.NewBody(response.Header)
+	x.responseBody.contentLength = response.ContentLength
 	if response.StatusCode == http.StatusSwitchingProtocols {
-		x.response.Omitted, x.response.Complete = event.OmittedUpgrade, true
+		x.responseBody.Omitted = event.OmittedUpgrade
+		x.responseBody.Complete = true
 	}
 }
 
-// responseRead takes the next bytes of the response's body, and the error after them.
-func (x *exchange) responseRead(p []byte, err error) {
+// onResponseRead records the result of a Read of the response body.
+func (x *exchange) onResponseRead(chunk []byte, readErr error) {
 	x.mu.Lock()
-	defer x.unlock()
-	if x.over {
+	defer x.recoverAndUnlock()
+	if x.responseDone {
 		return
 	}
-	if len(p) > 0 && x.response.Size == 0 {
-		x.outcome.FirstByteAt = x.recorder.now()
+
+	if len(chunk) > 0 && x.responseBody.Size == 0 {
+		x.response.FirstByteAt = x.recorder.now()
 	}
-	x.response.write(p)
-	x.response.ends(err)
+	x.responseBody.write(chunk)
+	x.responseBody.updateComplete(readErr)
 }
 
-// end says that the exchange is over, with the response's trailer. A side that hasn't ended by now broke
-// off.
-func (x *exchange) end(trailer http.Header) {
+// finish queues the events that are still outstanding. A body that is not complete by now counts as aborted. trailer is
+// the trailer of the response, or nil. Further calls have no effect.
+func (x *exchange) finish(trailer http.Header) {
 	x.mu.Lock()
-	defer x.unlock()
-	defer x.recorder.forget(x) // Its events are under way then.
-	if !x.requestOver {
-		x.endRequest()
+	defer x.recoverAndUnlock()
+	// Deferred so that the exchange counts as in flight until its events are queued.
+	defer x.recorder.untrack(x)
+
+	if !x.requestDone {
+		x.finishRequestLocked()
 	}
-	if x.over {
-		return
+	if !x.responseDone {
+		x.finishResponseLocked(trailer)
 	}
-	x.outcome.EndedAt = x.recorder.now()
+}
+
+// finishRequestLocked queues or filters the request event. It does not wait for the response.
+func (x *exchange) finishRequestLocked() {
+	switch {
+	case x.skipIfEmpty && x.requestBody.Size == 0:
+		x.responseDone = true
+		x.responseBody.discard()
+		x.recorder.recordExchangeFiltered(event.FilteredPath)
+	case x.config.Mode == agentconfig.ModeResponse:
+		x.filterEvent(&x.requestBody, event.FilteredMode)
+	case !x.info.Sampled:
+		x.filterEvent(&x.requestBody, event.FilteredSampling)
+	default:
+		body := x.requestBody.Body
+		// Drop the reference, because the exchange can outlive the event by a long time.
+		x.requestBody.Data = nil
+		x.recorder.enqueue(&eventJob{
+			info:        x.info,
+			builder:     x.config.builder,
+			body:        &body,
+			reservation: x.requestBody.reservation,
+		})
+	}
+	x.requestDone = true
+}
+
+// finishResponseLocked queues or filters the response or failure event.
+func (x *exchange) finishResponseLocked(trailer http.Header) {
+	x.response.EndedAt = x.recorder.now()
 	if status := trailer.Get("Grpc-Status"); status != "" {
-		x.outcome.GRPCStatus = status
+		x.response.GRPCStatus = status
 	}
-	outcome := x.outcome
-	outcome.Body = x.response.Body
+	response := x.response
+	response.Body = x.responseBody.Body
+
 	switch {
-	case x.rules.Mode == agentconfig.ModeRequest:
-		x.response.leaveOut(x.recorder.sender, event.FilteredMode)
-	case !x.about.Sampled && outcome.HasSuccessStatus(x.about.Path):
-		x.response.leaveOut(x.recorder.sender, event.FilteredSampling)
+	case x.config.Mode == agentconfig.ModeRequest:
+		x.filterEvent(&x.responseBody, event.FilteredMode)
+	case !x.info.Sampled && response.HasSuccessStatus(x.info.Path): // Sampling does not apply to failures.
+		x.filterEvent(&x.responseBody, event.FilteredSampling)
 	default:
-		x.response.Data = nil // The timer of leave may hold the exchange for longer than the event.
-		x.recorder.add(&ended{exchange: x.about, rules: x.rules, body: &outcome.Body, held: x.response.held, response: &outcome})
+		// Drop the reference, because the timer in onClientDisconnect can keep the exchange alive longer than the event.
+		x.responseBody.Data = nil
+		x.recorder.enqueue(&eventJob{
+			info:        x.info,
+			builder:     x.config.builder,
+			body:        &response.Body,
+			reservation: x.responseBody.reservation,
+			response:    &response,
+		})
 	}
-	x.over = true
+	x.responseDone = true
 }
 
-// endRequest gives the request's event, whatever becomes of the response.
-func (x *exchange) endRequest() {
-	switch {
-	case x.probe && x.request.Size == 0:
-		x.over = true
-		x.response.drop()
-		x.recorder.without(event.FilteredPath)
-	case x.rules.Mode == agentconfig.ModeResponse:
-		x.request.leaveOut(x.recorder.sender, event.FilteredMode)
-	case !x.about.Sampled:
-		x.request.leaveOut(x.recorder.sender, event.FilteredSampling)
-	default:
-		body := x.request.Body
-		x.request.Data = nil // The exchange may go on for long after the event.
-		x.recorder.add(&ended{exchange: x.about, rules: x.rules, body: &body, held: x.request.held})
-	}
-	x.requestOver = true
+// filterEvent discards a body and counts its event as filtered.
+func (x *exchange) filterEvent(body *bodyBuffer, reason string) {
+	body.discard()
+	x.recorder.sender.RecordFiltered(reason)
 }
 
-// unlock ends a method, and loses the events that are still to come if it has panicked.
-func (x *exchange) unlock() {
+// recoverAndUnlock releases x.mu. If the caller is panicking, it recovers and counts the outstanding events as lost. It
+// must be deferred directly, or recover has no effect.
+func (x *exchange) recoverAndUnlock() {
 	defer x.mu.Unlock()
 	if recover() == nil {
 		return
 	}
-	for side, over := range map[*body]*bool{&x.request: &x.requestOver, &x.response: &x.over} {
-		if !*over {
-			*over = true
-			side.drop()
-			x.recorder.sender.RecordLost(event.LostPanic)
-		}
+
+	if !x.requestDone {
+		x.requestDone = true
+		x.requestBody.discard()
+		x.recorder.sender.RecordLost(event.LostPanic)
 	}
-}
-
-// ends notes the end of a body, and reports whether it is there.
-func (b *body) ends(err error) bool {
-	b.Complete = b.Complete || errors.Is(err, io.EOF) || b.expected >= 0 && b.Size == b.expected
-	return b.Complete
-}
-
-const (
-	firstBytes    = 4 << 10
-	maxFirstBytes = 64 << 10 // of a length that was only announced
-	tailBytes     = 2 << 10  // enough for the last frame of a stream, which has the tokens
-)
-
-// body is a body as it flows, and what is kept of it, as far as the memory and the settings allow.
-type body struct {
-	event.Body
-	// held is for Data.
-	held *memory.Reservation
-	// most is how many bytes it keeps.
-	most int64
-	// expected is the announced length of the body, or -1.
-	expected int64
-}
-
-func (b *body) write(p []byte) {
-	b.Size += int64(len(p))
-	kept := int64(len(b.Data))
-	if fits := p[:min(int64(len(p)), b.most-kept)]; len(fits) > 0 && b.grow(kept+int64(len(fits))) {
-		b.Data = append(b.Data, fits...)
-		if len(fits) == len(p) {
-			return
-		}
+	if !x.responseDone {
+		x.responseDone = true
+		x.responseBody.discard()
+		x.recorder.sender.RecordLost(event.LostPanic)
 	}
-	tail := append(b.Tail, p[max(0, len(p)-tailBytes):]...)
-	b.Tail = append(b.Tail[:0], tail[max(0, len(tail)-tailBytes):]...)
-}
-
-// grow makes room for need bytes in all. Without it the body is not kept.
-func (b *body) grow(need int64) bool {
-	before := int64(cap(b.Data))
-	if need <= before {
-		return true
-	}
-	size := max(need, 2*before, firstBytes)
-	if b.expected >= need {
-		size = min(max(size, maxFirstBytes), b.expected)
-	}
-	size = memory.BufferCapacity(min(size, b.most))
-	if !b.held.ResizeForBody(before + size) {
-		b.drop()
-		b.Omitted = event.OmittedMemory
-		return false
-	}
-	smaller := b.Data
-	b.Data = append(memory.GetBuffer(size), smaller...)
-	memory.PutBuffer(smaller)
-	b.held.Resize(size)
-	return true
-}
-
-// drop keeps nothing from now on.
-func (b *body) drop() {
-	b.held.Release()
-	b.Data, b.most = nil, 0
-}
-
-// leaveOut drops the body of an event that there is not to be.
-func (b *body) leaveOut(sender Sender, reason string) {
-	b.drop()
-	sender.RecordFiltered(reason)
 }

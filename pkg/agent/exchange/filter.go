@@ -16,71 +16,123 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// maxHops is how many events in a row may cause exchanges that give events. A Trigger can send the events
-// of a model back to it, or those of two models to each other: this ends it.
+// maxHops breaks event loops. A Trigger can route a model's events back to the same model, or route the events of two
+// models to each other. A request is not logged if it was caused by a chain of more than maxHops events.
 const maxHops = 2
 
-// hopsOf counts the events that caused a request, one after the other: 0 for one that is no event.
-func hopsOf(header http.Header) int {
-	if header.Get("Ce-Id") == "" && !strings.HasPrefix(header.Get("Content-Type"), "application/cloudevents") {
+// countHops returns the length of the chain of events that caused a request, up to maxHops+1. It is 0 if the request is
+// not a CloudEvent.
+func countHops(header http.Header) int {
+	isBinaryEvent := header.Get("Ce-Id") != ""
+	isStructuredEvent := strings.HasPrefix(header.Get("Content-Type"), "application/cloudevents")
+	if !isBinaryEvent && !isStructuredEvent {
 		return 0
 	}
-	before, _ := strconv.Atoi(header.Get(event.HopsHeader))
-	return min(max(before, 0), maxHops) + 1
+	previousHops, _ := strconv.Atoi(header.Get(event.HopsHeader)) // A missing or invalid header counts as 0.
+	return min(max(previousHops, 0), maxHops) + 1
 }
 
-// sample decides by chance whether an exchange gives events, and how many exchanges it stands for. The sum
-// of the rates is the number of all exchanges, on average and without a bias: of a rate that isn't a whole
-// number, such as 33.3 for 3 percent, chance chooses one of the two beside it.
+// sample decides at random whether to log an exchange. rate is the number of exchanges that a sampled one represents,
+// so the sum of the rates is an unbiased estimate of the total. A percent of 0 disables sampling and returns rate 0.
+//
+// The rate must be an integer. If 100/percent is not, such as 33.3 for 3 percent, one of the two nearest integers is
+// chosen at random, weighted so that the overall probability of being sampled is still percent.
 func sample(percent float64) (sampled bool, rate int) {
 	if percent == 0 {
 		return true, 0
 	}
-	exact := 100 / percent
-	low := math.Floor(exact)
-	high := low + 1
-	if rate = int(high); rand.Float64() < (1/exact-1/high)/(1/low-1/high) {
-		rate = int(low)
+
+	exactRate := 100 / percent
+	lowerRate := math.Floor(exactRate)
+	upperRate := lowerRate + 1
+	lowerWeight := (1/exactRate - 1/upperRate) / (1/lowerRate - 1/upperRate)
+
+	rate = int(upperRate)
+	if rand.Float64() < lowerWeight {
+		rate = int(lowerRate)
 	}
 	return rand.IntN(rate) == 0, rate
 }
 
-// healthPaths are what a GET asks for the health, state or metrics of a server or its models by. In the V1
-// and the Open Inference Protocol a prediction is always a POST.
-var healthPaths = agentconfig.PathFilter{
+// healthCheckPaths are the paths on which a GET returns the health, metadata or metrics of a model server. In KServe's
+// V1 protocol and in the Open Inference Protocol, an inference request is always a POST.
+var healthCheckPaths = agentconfig.PathFilter{
 	"/", "/health*", "/readyz", "/livez", "/metrics", "/ping", "/-/healthz", "/-/ready", "/version", "/v1/health/*",
 	"/v1/models", "/v1/models/*", "/v2", "/v2/*",
 }
 
-// healthMethods are the like in gRPC.
-var healthMethods = agentconfig.PathFilter{
-	"/grpc.health.v1.Health/*", "/grpc.reflection.*",
-	"/inference.GRPCInferenceService/Server*", "/inference.GRPCInferenceService/ModelReady", "/inference.GRPCInferenceService/ModelMetadata",
+// grpcHealthCheckMethods are the gRPC equivalent of healthCheckPaths.
+var grpcHealthCheckMethods = agentconfig.PathFilter{
+	"/grpc.health.v1.Health/*",
+	"/grpc.reflection.*",
+	"/inference.GRPCInferenceService/Server*",
+	"/inference.GRPCInferenceService/ModelReady",
+	"/inference.GRPCInferenceService/ModelMetadata",
 }
 
-// isPrediction reports whether a request is one that the settings choose. Maybe says that it is none if its
-// body turns out to be empty, of which a chunked request doesn't tell.
-func isPrediction(r *http.Request, paths agentconfig.PathFilter) (is, maybe bool) {
-	selected, named := paths.Match(r.URL.Path)
-	if !selected || r.Method == http.MethodOptions { // A browser asks whether it may ask.
-		return false, false
+// filterDecision is the result of filterRequest.
+type filterDecision int
+
+const (
+	skipRequest filterDecision = iota
+	logRequest
+	// logRequestIfNotEmpty is for a request that looks like a health check but has a body of unknown length. It is a
+	// health check only if the body turns out to be empty.
+	logRequestIfNotEmpty
+)
+
+// filterRequest decides whether to log a request, based on the user's path filter and the built-in rules for requests
+// that are not inference requests.
+func filterRequest(r *http.Request, paths agentconfig.PathFilter) filterDecision {
+	selected, explicit := paths.Match(r.URL.Path)
+	isCORSPreflight := r.Method == http.MethodOptions
+	if !selected || isCORSPreflight {
+		return skipRequest
 	}
+
 	if r.Method != http.MethodPost && event.IsMCPPath(r.URL.Path) {
-		// A client waits for notices by GET, and ends its session by DELETE. Servers may refuse both.
-		return named, false
+		// An MCP client uses GET to listen for notifications and DELETE to close its session. Servers may reject both.
+		return logIf(explicit)
 	}
 	if r.Method == http.MethodPost && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
-		asks, _ := healthMethods.Match(r.URL.Path)
-		return named || !asks, false
+		isHealthCheck, _ := grpcHealthCheckMethods.Match(r.URL.Path)
+		return logIf(explicit || !isHealthCheck)
 	}
-	if r.Method != http.MethodGet && r.Method != http.MethodHead || r.ContentLength > 0 || strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return true, false
+
+	if !looksLikeHealthCheck(r, explicit) {
+		return logRequest
 	}
-	asks, _ := healthPaths.Match(r.URL.Path)
-	probes := strings.HasPrefix(r.UserAgent(), "kube-probe/") || r.Header.Get("K-Network-Probe") != "" || r.Header.Get("K-Kubelet-Probe") != ""
-	if !probes && (named || !asks) {
-		return true, false
+	if r.ContentLength < 0 {
+		return logRequestIfNotEmpty
 	}
-	chunked := r.ContentLength < 0
-	return chunked, chunked
+	return skipRequest
+}
+
+func logIf(condition bool) filterDecision {
+	if condition {
+		return logRequest
+	}
+	return skipRequest
+}
+
+// looksLikeHealthCheck reports whether the method, path and headers of a request are those of a health check. A path
+// that the user selected explicitly overrides healthCheckPaths, but not the headers of a probe.
+func looksLikeHealthCheck(r *http.Request, explicitPath bool) bool {
+	isGetOrHead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	isWebSocket := strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
+	if !isGetOrHead || r.ContentLength > 0 || isWebSocket {
+		return false
+	}
+	if isProbe(r) {
+		return true
+	}
+	isHealthCheckPath, _ := healthCheckPaths.Match(r.URL.Path)
+	return isHealthCheckPath && !explicitPath
+}
+
+// isProbe reports whether a request identifies itself as a probe from the kubelet or from Knative.
+func isProbe(r *http.Request) bool {
+	return strings.HasPrefix(r.UserAgent(), "kube-probe/") ||
+		r.Header.Get("K-Network-Probe") != "" ||
+		r.Header.Get("K-Kubelet-Probe") != ""
 }

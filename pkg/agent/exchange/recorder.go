@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package exchange decides which events an exchange gives, and has them made behind it.
+// Package exchange records exchanges (an HTTP request with its response) as they pass through a transport. It applies
+// the filters and sampling, copies the bodies, and builds the events off the request path.
 package exchange
 
 import (
@@ -21,211 +22,257 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-const maxWaiting = 1 << 16 // bodies that wait to become events, whatever the budget is
+// maxQueuedJobs caps the queue of events to build, however large the memory limit is.
+const maxQueuedJobs = 1 << 16
 
-// Sender takes the events, and counts those that there are not.
+// Sender receives the events of a Recorder. For each exchange there are two calls, one for the request event and one for
+// the response event. Implementations must be safe for concurrent use.
 type Sender interface {
-	// Enqueue takes an event over with the memory that it holds.
-	Enqueue(e *event.Event, held *memory.Reservation)
+	// Enqueue takes ownership of an event and its memory reservation.
+	Enqueue(e *event.Event, reservation *memory.Reservation)
+	// RecordLost counts an event that should have been sent but could not be built.
 	RecordLost(reason string)
+	// RecordFiltered counts an event that was intentionally not built.
 	RecordFiltered(reason string)
 }
 
-// Recorder copies exchanges on their way through its Transport, and gives their events to a Sender. One
-// goroutine makes these, in the order in which the bodies ended, so no exchange waits for that.
+// Recorder copies the exchanges that pass through its Transport and hands their events to a Sender. A single goroutine
+// (see Run) builds the events in the order in which the bodies finished, so requests never wait for that work.
 type Recorder struct {
-	sender Sender
-	budget *memory.Limiter
-	now    func() time.Time
-	rules  atomic.Pointer[rules]
-	ended  chan *ended
+	sender  Sender
+	limiter *memory.Limiter
+	now     func() time.Time
+	config  atomic.Pointer[configSnapshot]
+	jobs    chan *eventJob
 
-	mu      sync.Mutex
-	open    map[*exchange]bool
-	omitted map[string]uint64
+	// mu guards the fields below.
+	mu            sync.Mutex
+	inFlight      map[*exchange]struct{}
+	omittedCounts map[string]uint64
 }
 
-// rules are the settings that hold for an exchange from its start to its end.
-type rules struct {
+// configSnapshot is the configuration that an exchange uses from start to finish, even if the settings change.
+type configSnapshot struct {
 	agentconfig.Settings
-	maker *event.Builder
+	builder *event.Builder
 }
 
-// ended is a request or a response that is over.
-type ended struct {
-	exchange *event.Exchange
-	rules    *rules
-	body     *event.Body
-	held     *memory.Reservation
-	// response is nil for a request.
+// eventJob is a finished request or response that is waiting to be turned into an event.
+type eventJob struct {
+	info        *event.Exchange
+	builder     *event.Builder
+	body        *event.Body
+	reservation *memory.Reservation
+	// response is set only for a response or failure event.
 	response *event.Response
 }
 
-// NewRecorder returns a Recorder that has no rules yet: Configure gives them.
-func NewRecorder(sender Sender, budget *memory.Limiter, now func() time.Time) *Recorder {
+// NewRecorder returns a Recorder that reserves memory from limiter and takes timestamps from now. Configure must be
+// called before the first request.
+func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *Recorder {
+	// Every job reserves at least event.MinOverhead bytes, so a longer queue could never fill up.
+	queueSize := min(limiter.Limit()/event.MinOverhead+1, maxQueuedJobs)
 	return &Recorder{
-		sender: sender, budget: budget, now: now,
-		ended:   make(chan *ended, min(budget.Limit()/event.MinOverhead+1, maxWaiting)),
-		open:    make(map[*exchange]bool),
-		omitted: make(map[string]uint64),
+		sender:        sender,
+		limiter:       limiter,
+		now:           now,
+		jobs:          make(chan *eventJob, queueSize),
+		inFlight:      make(map[*exchange]struct{}),
+		omittedCounts: make(map[string]uint64),
 	}
 }
 
-// Configure has new exchanges follow settings, which are valid.
-func (r *Recorder) Configure(settings agentconfig.Settings, maker *event.Builder) {
-	r.rules.Store(&rules{settings, maker})
+// Configure sets the settings, which must be valid, and the event builder for new exchanges. In-flight exchanges are
+// not affected.
+func (r *Recorder) Configure(settings agentconfig.Settings, builder *event.Builder) {
+	r.config.Store(&configSnapshot{Settings: settings, builder: builder})
 }
 
-// begin begins an exchange. It returns nil for one that gives no events.
-func (r *Recorder) begin(request *http.Request) (x *exchange) {
-	defer func() {
-		if recover() != nil {
-			x = nil
-			r.sender.RecordLost(event.LostPanic)
-			r.sender.RecordLost(event.LostPanic)
-		}
-	}()
-	rules := r.rules.Load()
-	hops := hopsOf(request.Header)
-	is, maybe := isPrediction(request, rules.Paths)
-	switch {
-	case !is:
-		return r.without(event.FilteredPath)
-	case rules.Off:
-		return r.without(event.FilteredOff)
-	case hops > maxHops:
-		return r.without(event.FilteredLoop)
-	}
-	x = &exchange{recorder: r, rules: rules, about: rules.maker.NewExchange(request, uuid.NewString(), r.now()), probe: maybe}
-	x.about.Hops = hops
-	x.about.Sampled, x.about.SampledRate = sample(rules.Sampling.Percent)
-	x.request = body{held: r.budget.Reserve(0), expected: request.ContentLength, Body: event.NewBody(request.Header)}
-	x.response = body{held: r.budget.Reserve(0), expected: -1}
-	// Without payloads only those bodies are read that events say something of.
-	if rules.Payload == agentconfig.PayloadAll || event.DecodesBodies(x.about.Path) {
-		if rules.Mode != agentconfig.ModeResponse && x.about.Sampled {
-			x.request.most = rules.MaxPayloadBytes
-		}
-		if rules.Mode != agentconfig.ModeRequest {
-			x.response.most = rules.MaxPayloadBytes
-		}
-	}
-	if request.ContentLength == 0 {
-		x.requestRead(nil, nil)
-	}
-	return x
-}
-
-// without counts both events of an exchange that gives none.
-func (r *Recorder) without(reason string) *exchange {
-	r.sender.RecordFiltered(reason)
-	r.sender.RecordFiltered(reason)
-	return nil
-}
-
-// add has an event made.
-func (r *Recorder) add(e *ended) {
-	if e.held.Resize(e.bytes(e.body.Data)) {
-		select {
-		case r.ended <- e:
-			return
-		default:
-		}
-	}
-	e.held.Release()
-	r.sender.RecordLost(event.LostMemory)
-}
-
-// bytes is what its event takes with such data.
-func (e *ended) bytes(data []byte) int64 {
-	return e.exchange.EventOverhead() + int64(cap(data))
-}
-
-// Run makes events until ctx is done, and then those that are left.
+// Run builds events until ctx is done. It then processes the jobs that are still queued and returns.
 func (r *Recorder) Run(ctx context.Context) {
 	for {
 		select {
-		case e := <-r.ended:
-			r.give(e)
+		case job := <-r.jobs:
+			r.process(job)
 		case <-ctx.Done():
-			for len(r.ended) > 0 {
-				r.give(<-r.ended)
+			for len(r.jobs) > 0 {
+				r.process(<-r.jobs)
 			}
 			return
 		}
 	}
 }
 
-// give makes the event of a side and gives it to the Sender. A panic costs this event and nothing else.
-func (r *Recorder) give(e *ended) {
-	defer func() {
-		if recover() != nil {
-			e.held.Release()
-			r.sender.RecordLost(event.LostPanic)
-		}
-	}()
-	held := e.held.Bytes()
-	e.body.TryReserve = func(more int64) bool { return e.held.ResizeForBody(held + more) }
-	made, why := e.make()
-	if made == nil {
-		e.held.Release()
-		r.sender.RecordFiltered(why)
-		return
-	}
-	if why != "" {
-		r.count(why)
-	}
-	e.held.Resize(e.bytes(made.Data()))
-	r.sender.Enqueue(made, e.held)
-}
-
-// make makes the event, or says why there is none.
-func (e *ended) make() (made *event.Event, why string) {
-	if e.response != nil {
-		return e.rules.maker.Response(e.exchange, e.response)
-	}
-	return e.rules.maker.Request(e.exchange, e.body)
-}
-
-func (r *Recorder) count(omitted string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.omitted[omitted]++
-}
-
-// InFlight is how many exchanges are under way that may give events.
+// InFlight returns the number of exchanges that are being recorded.
 func (r *Recorder) InFlight() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.open)
+	return len(r.inFlight)
 }
 
-func (r *Recorder) remember(x *exchange) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.open[x] = true
-}
-
-func (r *Recorder) forget(x *exchange) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.open, x)
-}
-
-// AbortAll breaks off the exchanges that are under way. They give their events.
+// AbortAll cancels the exchanges that are being recorded and queues their events.
 func (r *Recorder) AbortAll() {
 	r.mu.Lock()
-	open := maps.Clone(r.open)
+	inFlight := maps.Clone(r.inFlight)
 	r.mu.Unlock()
-	for x := range open {
-		x.cancel()
-		x.end(nil)
+
+	for x := range inFlight {
+		x.abort()
 	}
 }
 
-// OmittedCounts counts the events without their body, by the attribute omitted.
+// OmittedCounts returns the number of events whose body was omitted, keyed by the value of their "omitted" attribute.
 func (r *Recorder) OmittedCounts() map[string]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return maps.Clone(r.omitted)
+	return maps.Clone(r.omittedCounts)
+}
+
+// startExchange starts recording a request. It returns nil if the request is filtered, or after a panic.
+func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
+	defer func() {
+		if recover() != nil {
+			x = nil
+			r.sender.RecordLost(event.LostPanic) // The request event.
+			r.sender.RecordLost(event.LostPanic) // The response event.
+		}
+	}()
+
+	config := r.config.Load()
+	hops := countHops(request.Header)
+	decision := filterRequest(request, config.Paths)
+	switch {
+	case decision == skipRequest:
+		r.recordExchangeFiltered(event.FilteredPath)
+		return nil
+	case config.Off:
+		r.recordExchangeFiltered(event.FilteredOff)
+		return nil
+	case hops > maxHops:
+		r.recordExchangeFiltered(event.FilteredLoop)
+		return nil
+	}
+
+	info := config.builder.NewExchange(request, uuid.NewString(), r.now())
+	info.Hops = hops
+	info.Sampled, info.SampledRate = sample(config.Sampling.Percent)
+	maxRequestBytes, maxResponseBytes := config.captureLimits(info)
+
+	x = &exchange{
+		recorder:    r,
+		config:      config,
+		info:        info,
+		skipIfEmpty: decision == logRequestIfNotEmpty,
+		requestBody: bodyBuffer{
+			Body:          event.NewBody(request.Header),
+			reservation:   r.limiter.Reserve(0),
+			maxBytes:      maxRequestBytes,
+			contentLength: request.ContentLength,
+		},
+		responseBody: bodyBuffer{
+			reservation:   r.limiter.Reserve(0),
+			maxBytes:      maxResponseBytes,
+			contentLength: -1,
+		},
+	}
+	if request.ContentLength == 0 {
+		// There is no body to read, so the request is already complete.
+		x.onRequestRead(nil, nil)
+	}
+	return x
+}
+
+// captureLimits returns how many bytes of each body to capture for an exchange.
+func (c *configSnapshot) captureLimits(info *event.Exchange) (maxRequestBytes, maxResponseBytes int64) {
+	// With payloads turned off, a body is captured only if attributes are derived from it.
+	if c.Payload != agentconfig.PayloadAll && !event.DecodesBodies(info.Path) {
+		return 0, 0
+	}
+	if c.Mode != agentconfig.ModeResponse && info.Sampled {
+		maxRequestBytes = c.MaxPayloadBytes
+	}
+	// The response is captured even if the exchange is not sampled, because it may turn out to be a failure.
+	if c.Mode != agentconfig.ModeRequest {
+		maxResponseBytes = c.MaxPayloadBytes
+	}
+	return maxRequestBytes, maxResponseBytes
+}
+
+// recordExchangeFiltered counts both events of an exchange as filtered.
+func (r *Recorder) recordExchangeFiltered(reason string) {
+	r.sender.RecordFiltered(reason)
+	r.sender.RecordFiltered(reason)
+}
+
+// enqueue queues a job without blocking. If the memory limit is reached or the queue is full, the event is lost.
+func (r *Recorder) enqueue(job *eventJob) {
+	if job.reservation.Resize(job.eventSize(job.body.Data)) {
+		select {
+		case r.jobs <- job:
+			return
+		default:
+		}
+	}
+	job.reservation.Release()
+	r.sender.RecordLost(event.LostMemory)
+}
+
+// process builds the event of a job and hands it to the Sender. A panic loses only this event.
+func (r *Recorder) process(job *eventJob) {
+	defer func() {
+		if recover() != nil {
+			job.reservation.Release()
+			r.sender.RecordLost(event.LostPanic)
+		}
+	}()
+
+	// Decompressing or merging a body needs additional memory.
+	reservedBytes := job.reservation.Bytes()
+	job.body.TryReserve = func(extraBytes int64) bool {
+		return job.reservation.ResizeForBody(reservedBytes + extraBytes)
+	}
+
+	e, reason := job.buildEvent()
+	if e == nil {
+		job.reservation.Release()
+		r.sender.RecordFiltered(reason)
+		return
+	}
+	if reason != "" {
+		r.recordOmitted(reason)
+	}
+	job.reservation.Resize(job.eventSize(e.Data()))
+	r.sender.Enqueue(e, job.reservation)
+}
+
+func (r *Recorder) recordOmitted(reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.omittedCounts[reason]++
+}
+
+func (r *Recorder) track(x *exchange) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.inFlight[x] = struct{}{}
+}
+
+func (r *Recorder) untrack(x *exchange) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.inFlight, x)
+}
+
+// buildEvent builds the job's event. If the event is nil, reason says why it was filtered. Otherwise a non-empty reason
+// says why its body was omitted.
+func (j *eventJob) buildEvent() (e *event.Event, reason string) {
+	if j.response != nil {
+		return j.builder.Response(j.info, j.response)
+	}
+	return j.builder.Request(j.info, j.body)
+}
+
+// eventSize returns the number of bytes to reserve for the job's event if it carries data.
+func (j *eventJob) eventSize(data []byte) int64 {
+	return j.info.EventOverhead() + int64(cap(data))
 }

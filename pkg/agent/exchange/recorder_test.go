@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange_test
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net/http"
@@ -22,171 +23,194 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// counting is a Sender that counts, and gives back what the events hold.
-type counting struct {
-	sent, lost int
-	// withoutRoom counts those that are lost for want of memory.
-	withoutRoom int
-	// status is the attribute statuscode of an event.
-	status string
-	// panics has it fail once.
-	panics bool
-	// data is that of the last event, which it doesn't keep.
-	data weak.Pointer[byte]
+const predictPath = "/v1/models/m:predict"
+
+// fakeSender counts events and releases their memory immediately.
+type fakeSender struct {
+	// panicOnce makes the next call to Enqueue panic.
+	panicOnce bool
+
+	sent         int
+	lostToPanic  int
+	lostToMemory int
+	// lastStatusCode is the most recent value of the statuscode attribute.
+	lastStatusCode string
+	// lastData points to the data of the last event without keeping it alive.
+	lastData weak.Pointer[byte]
 }
 
-func (c *counting) Enqueue(e *event.Event, held *memory.Reservation) {
-	if c.panics {
-		c.panics = false
-		panic("a fault of ours")
+func (s *fakeSender) Enqueue(e *event.Event, reservation *memory.Reservation) {
+	if s.panicOnce {
+		s.panicOnce = false
+		panic("injected panic")
 	}
-	held.Release()
-	c.sent++
-	c.data = weak.Make(unsafe.SliceData(e.Data()))
-	if status, ok := e.Extensions()["statuscode"].(string); ok {
-		c.status = status
+	reservation.Release()
+	s.sent++
+	s.lastData = weak.Make(unsafe.SliceData(e.Data()))
+	if statusCode, ok := e.Extensions()["statuscode"].(string); ok {
+		s.lastStatusCode = statusCode
+	}
+}
+
+func (s *fakeSender) RecordLost(reason string) {
+	switch reason {
+	case event.LostPanic:
+		s.lostToPanic++
+	case event.LostMemory:
+		s.lostToMemory++
 	}
 }
 
-func (c *counting) RecordLost(reason string) {
-	if reason == event.LostPanic {
-		c.lost++
-	}
-	if reason == event.LostMemory {
-		c.withoutRoom++
-	}
-}
-func (c *counting) RecordFiltered(string) {}
+func (s *fakeSender) RecordFiltered(string) {}
 
-// model is a transport whose responses are their requests.
-type model struct{}
+type roundTripperFunc func(*http.Request) (*http.Response, error)
 
-func (model) RoundTrip(r *http.Request) (*http.Response, error) {
+func (f roundTripperFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// echo responds with the body of the request.
+func echo(r *http.Request) (*http.Response, error) {
 	body, err := io.ReadAll(r.Body)
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(string(body))), ContentLength: -1}, err
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: -1}, err
 }
 
-// TestAPanicCostsEvents, and neither an exchange nor memory. The clock panics at each of its calls in turn, and
-// then the Sender does.
-func TestAPanicCostsEvents(t *testing.T) {
+// newRecorder returns a Recorder with the default settings and logging enabled.
+func newRecorder(sender exchange.Sender, limiter *memory.Limiter, now func() time.Time) *exchange.Recorder {
 	settings := agentconfig.Default().SettingsFor("", nil)
 	settings.Off = false
-	for _, test := range []struct{ call, lost int }{{1, 2}, {2, 1}, {3, 1}, {0, 1}} {
-		calls := 0
-		clock := func() time.Time {
-			if calls++; calls == test.call {
-				panic("a fault of ours")
+	recorder := exchange.NewRecorder(sender, limiter, now)
+	recorder.Configure(settings, event.NewBuilder(settings, "", "test-instance"))
+	return recorder
+}
+
+// post sends a request through the recorder to model.
+func post(t *testing.T, recorder *exchange.Recorder, model roundTripperFunc, path string, body io.Reader) *http.Response {
+	t.Helper()
+	request, err := http.NewRequest(http.MethodPost, "http://model"+path, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response, err := recorder.Transport(model).RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return response
+}
+
+// buildQueuedEvents runs the recorder until its queue is empty.
+func buildQueuedEvents(recorder *exchange.Recorder) {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	recorder.Run(ctx)
+}
+
+// A panic loses events, but neither fails the request nor leaks memory.
+func TestPanicLosesOnlyEvents(t *testing.T) {
+	tests := []struct {
+		name string
+		// panicOnClockCall is the 1-based number of the call to the clock that panics.
+		panicOnClockCall int
+		panicInSender    bool
+		wantLost         int
+	}{
+		{name: "at the start of the exchange", panicOnClockCall: 1, wantLost: 2},
+		{name: "at the first response byte", panicOnClockCall: 2, wantLost: 1},
+		{name: "at the end of the response", panicOnClockCall: 3, wantLost: 1},
+		{name: "in the sender", panicInSender: true, wantLost: 1},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			clockCalls := 0
+			clock := func() time.Time {
+				clockCalls++
+				if clockCalls == test.panicOnClockCall {
+					panic("injected panic")
+				}
+				return time.Now()
 			}
-			return time.Now()
-		}
-		budget, sender := memory.NewLimiter(1<<20), &counting{panics: test.call == 0}
-		recorder := exchange.NewRecorder(sender, budget, clock)
-		recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
-		request, err := http.NewRequest(http.MethodPost, "http://model/v1/models/m:predict", io.NopCloser(strings.NewReader("{}")))
-		if err != nil {
-			t.Fatal(err)
-		}
-		response, err := recorder.Transport(model{}).RoundTrip(request)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if body, err := io.ReadAll(response.Body); string(body) != "{}" || err != nil {
-			t.Errorf("panic %d: the client got %q, %v", test.call, body, err)
-		}
-		response.Body.Close()
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		recorder.Run(ctx)
-		if sender.lost != test.lost || sender.sent != 2-test.lost || budget.Used() != 0 {
-			t.Errorf("panic %d: %d are sent, %d lost, %d bytes are held", test.call, sender.sent, sender.lost, budget.Used())
-		}
+			sender := &fakeSender{panicOnce: test.panicInSender}
+			limiter := memory.NewLimiter(1 << 20)
+			recorder := newRecorder(sender, limiter, clock)
+
+			response := post(t, recorder, echo, predictPath, io.NopCloser(strings.NewReader("{}")))
+			if body, err := io.ReadAll(response.Body); string(body) != "{}" || err != nil {
+				t.Errorf("got response body %q and error %v, want {} and no error", body, err)
+			}
+			response.Body.Close()
+			buildQueuedEvents(recorder)
+
+			wantSent := 2 - test.wantLost
+			if sender.sent != wantSent || sender.lostToPanic != test.wantLost {
+				t.Errorf("got %d sent and %d lost events, want %d and %d",
+					sender.sent, sender.lostToPanic, wantSent, test.wantLost)
+			}
+			if got := limiter.Used(); got != 0 {
+				t.Errorf("got %d reserved bytes, want 0", got)
+			}
+		})
 	}
 }
 
-// TestBodiesLeaveRoomForEvents while none is made, as on a busy machine: later events go without their bodies, and
-// none is lost.
-func TestBodiesLeaveRoomForEvents(t *testing.T) {
-	settings := agentconfig.Default().SettingsFor("", nil)
-	settings.Off = false
-	sender := new(counting)
-	recorder := exchange.NewRecorder(sender, memory.NewLimiter(16<<20), time.Now)
-	recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
-	// Ever smaller bodies fill what the larger ones leave.
+// If the recorder falls behind, as on a busy machine, bodies must not use up all the memory. Later events omit their
+// bodies instead of being lost.
+func TestBodiesLeaveMemoryForEvents(t *testing.T) {
+	sender := new(fakeSender)
+	recorder := newRecorder(sender, memory.NewLimiter(16<<20), time.Now)
+
+	// The recorder is never run. Ever smaller bodies fill the memory that the larger ones leave.
 	for size := 512 << 10; size >= 4<<10; size /= 2 {
 		for range 24 {
-			request, err := http.NewRequest(http.MethodPost, "http://model/v1/models/m:predict", strings.NewReader(strings.Repeat("x", size)))
-			if err != nil {
-				t.Fatal(err)
-			}
-			response, err := recorder.Transport(model{}).RoundTrip(request)
-			if err != nil {
-				t.Fatal(err)
-			}
+			response := post(t, recorder, echo, predictPath, strings.NewReader(strings.Repeat("x", size)))
 			_, _ = io.Copy(io.Discard, response.Body)
 			response.Body.Close()
 		}
 	}
-	if sender.withoutRoom > 0 {
-		t.Errorf("%d events are lost", sender.withoutRoom)
+
+	if sender.lostToMemory != 0 {
+		t.Errorf("got %d lost events, want 0", sender.lostToMemory)
 	}
 }
 
-// late is a model that responds when the agent has cut the exchange off.
-type late struct{ recorder *exchange.Recorder }
+// A response that arrives after the abort must not modify the failure event, which is already queued.
+func TestResponseAfterAbortIsIgnored(t *testing.T) {
+	sender := new(fakeSender)
+	recorder := newRecorder(sender, memory.NewLimiter(1<<20), time.Now)
+	respondAfterAbort := func(r *http.Request) (*http.Response, error) {
+		recorder.AbortAll()
+		return echo(r)
+	}
 
-func (l late) RoundTrip(r *http.Request) (*http.Response, error) {
-	l.recorder.AbortAll()
-	return model{}.RoundTrip(r)
+	response := post(t, recorder, respondAfterAbort, predictPath, strings.NewReader("{}"))
+	response.Body.Close()
+	buildQueuedEvents(recorder)
+
+	if sender.sent != 2 || sender.lastStatusCode != "" {
+		t.Errorf("got %d events and statuscode %q, want 2 and no statuscode", sender.sent, sender.lastStatusCode)
+	}
 }
 
-// TestAResponseAfterTheEndChangesNothing: the event may be under way by then.
-func TestAResponseAfterTheEndChangesNothing(t *testing.T) {
-	sender := new(counting)
-	recorder := exchange.NewRecorder(sender, memory.NewLimiter(1<<20), time.Now)
-	settings := agentconfig.Default().SettingsFor("", nil)
-	settings.Off = false
-	recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
-	request, err := http.NewRequest(http.MethodPost, "http://model/v1/models/m:predict", strings.NewReader("{}"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	response, err := recorder.Transport(late{recorder}).RoundTrip(request)
-	if err != nil {
+// The client disconnects after the complete LLM output, which starts the timer of the grace period. That timer must not
+// keep the body alive after its event.
+func TestBodyIsCollectedAfterEvent(t *testing.T) {
+	const completion = `{"choices":[{"finish_reason":"stop","message":{"content":"yes"}}]}`
+	sender := new(fakeSender)
+	limiter := memory.NewLimiter(1 << 20)
+	recorder := newRecorder(sender, limiter, time.Now)
+
+	response := post(t, recorder, echo, "/v1/chat/completions", strings.NewReader(completion))
+	if _, err := io.ReadFull(response.Body, make([]byte, len(completion))); err != nil {
 		t.Fatal(err)
 	}
 	response.Body.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	recorder.Run(ctx)
-	if sender.sent != 2 || sender.status != "" {
-		t.Errorf("%d events are sent, with the status %q", sender.sent, sender.status)
-	}
-}
+	buildQueuedEvents(recorder)
+	runtime.GC()
 
-// TestNothingHoldsABodyAfterItsEvent, also when a client leaves with a complete answer, for whose end there is a timer.
-func TestNothingHoldsABodyAfterItsEvent(t *testing.T) {
-	const answer = `{"choices":[{"finish_reason":"stop","message":{"content":"yes"}}]}`
-	sender, budget := new(counting), memory.NewLimiter(1<<20)
-	recorder := exchange.NewRecorder(sender, budget, time.Now)
-	settings := agentconfig.Default().SettingsFor("", nil)
-	settings.Off = false
-	recorder.Configure(settings, event.NewBuilder(settings, "", "x"))
-	request, err := http.NewRequest(http.MethodPost, "http://model/v1/chat/completions", strings.NewReader(answer))
-	if err != nil {
-		t.Fatal(err)
+	if sender.sent != 2 {
+		t.Errorf("got %d events, want 2", sender.sent)
 	}
-	response, err := recorder.Transport(model{}).RoundTrip(request)
-	if err != nil {
-		t.Fatal(err)
+	if got := limiter.Used(); got != 0 {
+		t.Errorf("got %d reserved bytes, want 0", got)
 	}
-	if _, err := io.ReadFull(response.Body, make([]byte, len(answer))); err != nil {
-		t.Fatal(err)
-	}
-	response.Body.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	recorder.Run(ctx)
-	if runtime.GC(); sender.sent != 2 || budget.Used() != 0 || sender.data.Value() != nil {
-		t.Errorf("%d events are sent, and the budget has %d bytes; the last body is held: %t", sender.sent, budget.Used(), sender.data.Value() != nil)
+	if sender.lastData.Value() != nil {
+		t.Error("the response body is still reachable, want it garbage collected")
 	}
 }

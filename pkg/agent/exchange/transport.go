@@ -9,91 +9,105 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"time"
 )
 
-// lastSecond is how long a language model may go on with a response when its client has left with the answer. Many do
-// so before the model has ended the response and said how many tokens it took.
-const lastSecond = time.Second
+// drainBufferBytes is the buffer size for reading the rest of a response that the client no longer receives.
+const drainBufferBytes = 4 << 10
 
-// transport records what goes through next.
-type transport struct {
+// Transport returns a transport that sends requests through next and records them and their responses as they stream.
+// It does not modify, read ahead or delay anything, with one exception: if a client disconnects after an LLM's complete
+// output but before the end of the response, closing the response body blocks for up to a second to record the token
+// usage.
+func (r *Recorder) Transport(next http.RoundTripper) http.RoundTripper {
+	return recordingTransport{next: next, recorder: r}
+}
+
+type recordingTransport struct {
 	next     http.RoundTripper
 	recorder *Recorder
 }
 
-// Transport returns a transport that sends requests through next, and records them and their responses as
-// they flow. Nothing is changed, read ahead or held up. Only a client that leaves with the answer of a language model,
-// but before the end, keeps its exchange for up to a second, and Close of the response's body waits for that.
-func (r *Recorder) Transport(next http.RoundTripper) http.RoundTripper { return transport{next, r} }
-
-func (t transport) RoundTrip(request *http.Request) (*http.Response, error) {
-	x := t.recorder.begin(request)
+func (t recordingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	x := t.recorder.startExchange(request)
 	if x == nil {
 		return t.next.RoundTrip(request)
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(request.Context()))
-	x.cancel = cancel
-	t.recorder.remember(x)
-	stay := context.AfterFunc(request.Context(), x.leave)
-	end := func(trailer http.Header) {
-		x.end(trailer)
-		stay()
-		cancel()
+
+	// Detach from the client's context, so that the exchange decides when a disconnect reaches the model server.
+	upstreamCtx, cancelUpstream := context.WithCancel(context.WithoutCancel(request.Context()))
+	x.cancelUpstream = cancelUpstream
+	t.recorder.track(x)
+	stopWatchingClient := context.AfterFunc(request.Context(), x.onClientDisconnect)
+	finish := func(trailer http.Header) {
+		x.finish(trailer)
+		stopWatchingClient()
+		cancelUpstream()
 	}
-	request = request.WithContext(ctx)
+
+	request = request.WithContext(upstreamCtx)
 	if request.Body != nil && request.Body != http.NoBody {
-		request.Body = &requestBody{request.Body, x}
+		request.Body = &requestBodyReader{ReadCloser: request.Body, exchange: x}
 	}
 	response, err := t.next.RoundTrip(request)
 	if err != nil {
-		end(nil)
+		finish(nil)
 		return nil, err
 	}
-	x.responds(response)
+
+	x.onResponseHeaders(response)
 	if response.StatusCode == http.StatusSwitchingProtocols {
-		end(nil) // What flows now is no exchange.
+		finish(nil) // The traffic after an upgrade is not recorded.
 		return response, nil
 	}
-	response.Body = &responseBody{ReadCloser: response.Body, exchange: x, end: func() { end(response.Trailer) }}
+	response.Body = &responseBodyReader{
+		ReadCloser: response.Body,
+		exchange:   x,
+		onClose:    func() { finish(response.Trailer) },
+	}
 	return response, nil
 }
 
-// requestBody shows a request's body to its exchange as it is read.
-type requestBody struct {
+// requestBodyReader reports every Read of a request body to its exchange.
+type requestBodyReader struct {
 	io.ReadCloser
 	exchange *exchange
 }
 
-func (b *requestBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	b.exchange.requestRead(p[:n], err)
+func (r *requestBodyReader) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	r.exchange.onRequestRead(p[:n], err)
 	return n, err
 }
 
-// responseBody shows a response's body to its exchange as it is read, and ends the exchange.
-type responseBody struct {
+// responseBodyReader reports every Read of a response body to its exchange, and finishes the exchange on Close.
+type responseBodyReader struct {
 	io.ReadCloser
 	exchange *exchange
-	end      func()
-	over     bool
+	onClose  func()
+	// exhausted is true once Read has returned an error, including io.EOF.
+	exhausted bool
 }
 
-func (b *responseBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	b.exchange.responseRead(p[:n], err)
-	b.over = b.over || err != nil
+func (r *responseBodyReader) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	r.exchange.onResponseRead(p[:n], err)
+	if err != nil {
+		r.exhausted = true
+	}
 	return n, err
 }
 
-// Close reads on if the client can't be written to any more: see lastSecond.
-func (b *responseBody) Close() error {
-	if !b.over {
-		b.exchange.leave()
-		for rest := make([]byte, 4<<10); !b.over; {
-			_, _ = b.Read(rest)
+// Close finishes the exchange. A Close before the end of the body means that writing to the client failed. It then
+// keeps reading until the body ends or the upstream request is canceled; see usageGracePeriod.
+func (r *responseBodyReader) Close() error {
+	if !r.exhausted {
+		r.exchange.onClientDisconnect()
+		buffer := make([]byte, drainBufferBytes)
+		for !r.exhausted {
+			_, _ = r.Read(buffer)
 		}
 	}
-	defer b.end() // After Close the trailer is there.
-	return b.ReadCloser.Close()
+
+	defer r.onClose() // Deferred because the trailer is available only after the body is closed.
+	return r.ReadCloser.Close()
 }

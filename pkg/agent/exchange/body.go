@@ -1,0 +1,99 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"errors"
+	"io"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+)
+
+const (
+	// minBufferBytes is the initial buffer size for a body of unknown length.
+	minBufferBytes = 4 << 10
+	// maxPreallocBytes limits how much is allocated up front because of a Content-Length, which may be false.
+	maxPreallocBytes = 64 << 10
+	// tailBytes is enough for the last frame of an LLM stream, which contains the token usage.
+	tailBytes = 2 << 10
+)
+
+// bodyBuffer accumulates a copy of a request or response body, as far as the settings and the memory limit allow. Once
+// the body no longer fits, it keeps the last tailBytes of the overflow in Tail.
+type bodyBuffer struct {
+	event.Body
+	// reservation accounts for the capacity of Data.
+	reservation *memory.Reservation
+	// maxBytes is the maximum length of Data. If it is 0, the body is not captured.
+	maxBytes int64
+	// contentLength is the declared length of the body, or -1 if it is unknown.
+	contentLength int64
+}
+
+// write records the next chunk of the body.
+func (b *bodyBuffer) write(chunk []byte) {
+	b.Size += int64(len(chunk))
+
+	buffered := int64(len(b.Data))
+	n := min(int64(len(chunk)), b.maxBytes-buffered)
+	if n > 0 && b.grow(buffered+n) {
+		b.Data = append(b.Data, chunk[:n]...)
+		if n == int64(len(chunk)) {
+			return
+		}
+	}
+
+	b.Tail = append(b.Tail, lastBytes(chunk, tailBytes)...)
+	b.Tail = append(b.Tail[:0], lastBytes(b.Tail, tailBytes)...)
+}
+
+// grow ensures that Data has a capacity of at least minCapacity. If the memory limit does not allow that, it discards
+// the body, marks it as omitted and returns false.
+func (b *bodyBuffer) grow(minCapacity int64) bool {
+	oldCapacity := int64(cap(b.Data))
+	if minCapacity <= oldCapacity {
+		return true
+	}
+
+	newCapacity := max(minCapacity, 2*oldCapacity, minBufferBytes)
+	if b.contentLength >= minCapacity {
+		newCapacity = min(max(newCapacity, maxPreallocBytes), b.contentLength)
+	}
+	newCapacity = memory.BufferCapacity(min(newCapacity, b.maxBytes))
+
+	// Both buffers exist during the copy.
+	if !b.reservation.ResizeForBody(oldCapacity + newCapacity) {
+		b.discard()
+		b.Omitted = event.OmittedMemory
+		return false
+	}
+	oldData := b.Data
+	b.Data = append(memory.GetBuffer(newCapacity), oldData...)
+	memory.PutBuffer(oldData)
+	b.reservation.Resize(newCapacity)
+	return true
+}
+
+// updateComplete sets Complete if the last read returned io.EOF or reached the declared length.
+func (b *bodyBuffer) updateComplete(readErr error) {
+	reachedContentLength := b.contentLength >= 0 && b.Size == b.contentLength
+	if errors.Is(readErr, io.EOF) || reachedContentLength {
+		b.Complete = true
+	}
+}
+
+// discard releases the captured data and stops capturing.
+func (b *bodyBuffer) discard() {
+	b.reservation.Release()
+	b.Data = nil
+	b.maxBytes = 0
+}
+
+// lastBytes returns the last n bytes of data, or all of it if it is shorter.
+func lastBytes(data []byte, n int) []byte {
+	return data[max(0, len(data)-n):]
+}
