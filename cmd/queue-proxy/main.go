@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Command queue-proxy is Knative Serving's queue-proxy, which also sends the requests and responses of models as
-// CloudEvents.
+// Command queue-proxy is a drop-in replacement for Knative Serving's queue-proxy that also logs the requests and
+// responses of the model server as CloudEvents.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 
 	"knative.dev/serving/pkg/queue/sharedmain"
 
-	_ "github.com/sidenote-dev/sidenote/pkg/knativeconfig/schema" // Or Knative ends the process.
+	_ "github.com/sidenote-dev/sidenote/pkg/knativeconfig/schema" // Without this import, Knative exits at startup.
 	"github.com/sidenote-dev/sidenote/pkg/queueproxy"
 )
 

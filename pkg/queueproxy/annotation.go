@@ -8,6 +8,7 @@ package queueproxy
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -15,25 +16,39 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 )
 
-// readArguments returns the agent's arguments from a file with a pod's annotations, which the kubelet writes as one
-// key="value" a line. Without the annotation they are nil.
-func readArguments(path string) ([]string, error) {
+// errInvalidAnnotation replaces the errors of the decoders, which may quote a secret from the annotation.
+var errInvalidAnnotation = fmt.Errorf("invalid annotation %s: must be a JSON array of agent arguments",
+	bindings.AgentAnnotationKey)
+
+// readAgentArgs returns the agent arguments from the pod's annotations. path is a Downward API file, which has one
+// key="value" pair per line. found is false if the file or the annotation does not exist.
+func readAgentArgs(path string) (args []string, found bool, err error) {
 	content, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+		return nil, false, nil
 	}
+	if err != nil {
+		return nil, false, fmt.Errorf("read pod annotations: %w", err)
+	}
+
 	for line := range strings.Lines(string(content)) {
-		quoted, found := strings.CutPrefix(line, bindings.AgentAnnotationKey+"=")
-		if !found {
-			continue
+		if quotedValue, ok := strings.CutPrefix(line, bindings.AgentAnnotationKey+"="); ok {
+			args, err := parseAgentArgs(quotedValue)
+			return args, true, err
 		}
-		arguments := []string{}
-		value, err := strconv.Unquote(strings.TrimSpace(quoted))
-		if err != nil || json.Unmarshal([]byte(value), &arguments) != nil || arguments == nil {
-			// Their own words may quote what is a secret.
-			return nil, errors.New("the annotation " + bindings.AgentAnnotationKey + ": write the agent's arguments as a list in JSON")
-		}
-		return arguments, nil
 	}
-	return nil, err
+	return nil, false, nil
+}
+
+func parseAgentArgs(quotedValue string) ([]string, error) {
+	value, err := strconv.Unquote(strings.TrimSpace(quotedValue))
+	if err != nil {
+		return nil, errInvalidAnnotation
+	}
+	var args []string
+	// JSON null decodes without an error, but leaves args nil.
+	if err := json.Unmarshal([]byte(value), &args); err != nil || args == nil {
+		return nil, errInvalidAnnotation
+	}
+	return args, nil
 }

@@ -15,20 +15,26 @@ import (
 	"testing"
 )
 
-// read is the sum of Knative's sharedmain as it was when we last read it.
-const read = "07c655032ec60ed74e18e237578f9236b15a86931c860f9587bbdba2c34c9230"
+const (
+	sharedMainPackage = "knative.dev/serving/pkg/queue/sharedmain"
 
-// TestKnativesMainIsAsWeReadIt fails when an upgrade of Knative Serving changes the program that we extend.
-func TestKnativesMainIsAsWeReadIt(t *testing.T) {
-	directory, err := exec.Command("go", "list", "-f", "{{.Dir}}", "knative.dev/serving/pkg/queue/sharedmain").Output()
+	// reviewedChecksum is the SHA-256 of the non-test sources of sharedMainPackage when they were last reviewed.
+	reviewedChecksum = "07c655032ec60ed74e18e237578f9236b15a86931c860f9587bbdba2c34c9230"
+)
+
+// Extension depends on implementation details of Knative's queue-proxy. This test forces a review when an upgrade of
+// Knative Serving changes them.
+func TestSharedMainUnchanged(t *testing.T) {
+	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", sharedMainPackage).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := filepath.Glob(filepath.Join(strings.TrimSpace(string(directory)), "*.go"))
+	files, err := filepath.Glob(filepath.Join(strings.TrimSpace(string(dir)), "*.go"))
 	if err != nil || len(files) == 0 {
-		t.Fatalf("there are no files: %v", err)
+		t.Fatalf("found no Go files in %s (error: %v)", sharedMainPackage, err)
 	}
-	all := sha256.New()
+
+	hash := sha256.New()
 	for _, file := range files {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
@@ -37,9 +43,12 @@ func TestKnativesMainIsAsWeReadIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all.Write(content)
+		hash.Write(content)
 	}
-	if sum := hex.EncodeToString(all.Sum(nil)); sum != read {
-		t.Errorf("it has changed: see docs/install/queue-proxy.md, and then write %s here", sum)
+
+	if got := hex.EncodeToString(hash.Sum(nil)); got != reviewedChecksum {
+		t.Errorf("%s has changed: got checksum %s, want %s.\n"+
+			"Review the changes as described in docs/install/queue-proxy.md, then update reviewedChecksum.",
+			sharedMainPackage, got, reviewedChecksum)
 	}
 }

@@ -7,7 +7,7 @@ package queueproxy
 
 import (
 	"context"
-	"slices"
+	"fmt"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -15,36 +15,52 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
-// observe gives the metrics of an agent to a meter. In queue-proxy they go where Knative's metrics of requests go.
-func observe(meter metric.Meter, state func() admin.Status) error {
-	// How many requests may be open is for Knative to say.
-	metrics := slices.DeleteFunc(slices.Clone(admin.Metrics), func(m admin.Metric) bool { return m.Name == "sidenote_requests_limit" })
-	instruments := make([]metric.Float64Observable, len(metrics))
-	all := make([]metric.Observable, len(metrics))
-	for i, m := range metrics {
-		var err error
-		if m.Type == "counter" {
-			instruments[i], err = meter.Float64ObservableCounter(m.Name, metric.WithDescription(m.Help))
-		} else {
-			instruments[i], err = meter.Float64ObservableGauge(m.Name, metric.WithDescription(m.Help))
-		}
-		if err != nil {
-			return err
-		}
-		all[i] = instruments[i]
+// requestLimitMetric is not exported from queue-proxy, where Knative limits concurrency.
+const requestLimitMetric = "sidenote_requests_limit"
+
+// registerMetrics registers the agent's metrics with an OpenTelemetry meter, so that queue-proxy exports them together
+// with Knative's request metrics.
+func registerMetrics(meter metric.Meter, getStatus func() admin.Status) error {
+	type registeredMetric struct {
+		admin.Metric
+		instrument metric.Float64Observable
 	}
-	_, err := meter.RegisterCallback(func(_ context.Context, observer metric.Observer) error {
-		now := state()
-		for i, m := range metrics {
-			for value, number := range m.Read(now) {
-				var labels []metric.ObserveOption
+	var metrics []registeredMetric
+	var observables []metric.Observable
+	for _, m := range admin.Metrics {
+		if m.Name == requestLimitMetric {
+			continue
+		}
+		instrument, err := newInstrument(meter, m)
+		if err != nil {
+			return fmt.Errorf("create instrument %s: %w", m.Name, err)
+		}
+		metrics = append(metrics, registeredMetric{Metric: m, instrument: instrument})
+		observables = append(observables, instrument)
+	}
+
+	collect := func(_ context.Context, observer metric.Observer) error {
+		status := getStatus()
+		for _, m := range metrics {
+			for labelValue, value := range m.Read(status) {
+				var options []metric.ObserveOption
 				if m.Label != "" {
-					labels = append(labels, metric.WithAttributes(attribute.String(m.Label, value)))
+					options = append(options, metric.WithAttributes(attribute.String(m.Label, labelValue)))
 				}
-				observer.ObserveFloat64(instruments[i], number, labels...)
+				observer.ObserveFloat64(m.instrument, value, options...)
 			}
 		}
 		return nil
-	}, all...)
-	return err
+	}
+	if _, err := meter.RegisterCallback(collect, observables...); err != nil {
+		return fmt.Errorf("register callback: %w", err)
+	}
+	return nil
+}
+
+func newInstrument(meter metric.Meter, m admin.Metric) (metric.Float64Observable, error) {
+	if m.Type == admin.TypeCounter {
+		return meter.Float64ObservableCounter(m.Name, metric.WithDescription(m.Help))
+	}
+	return meter.Float64ObservableGauge(m.Name, metric.WithDescription(m.Help))
 }

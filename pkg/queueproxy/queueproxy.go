@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package queueproxy has Knative's queue-proxy send every request and response of a model as a CloudEvent, as the agent
-// does from a container of its own.
+// Package queueproxy adds payload logging to Knative's queue-proxy. It sends the same CloudEvents as the agent, without
+// an additional container.
 package queueproxy
 
 import (
@@ -23,71 +23,106 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// Extension is what our queue-proxy has beside Knative's own. It does nothing in a pod without the annotation
-// bindings.AgentAnnotationKey.
+const (
+	// maxBallastBytes is the size of the GC ballast, unless that is more than an eighth of the memory for events.
+	maxBallastBytes = 4 << 20
+
+	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.
+	fallbackMaxOpenFiles = 1024
+)
+
+// Extension plugs payload logging into queue-proxy. It does nothing in a pod without the annotation
+// bindings.AgentAnnotationKey. The zero value is ready to use:
 //
 //	extension := new(queueproxy.Extension)
 //	err := sharedmain.Main(extension.Extend)
 //	extension.Drain()
 type Extension struct {
 	capture *capture.Capture
-	// ballast is never touched, so it takes no memory itself. The collector counts it, and so runs less
-	// often in this small heap. A higher GOGC would also multiply what events hold.
+	// ballast makes the garbage collector run less often on queue-proxy's small heap. It is never accessed, so it uses no
+	// physical memory. Raising GOGC instead would also multiply the memory used by events.
 	ballast []byte
 }
 
-// mostBallast is the size of the ballast, unless the memory is short.
-const mostBallast = 4 << 20
-
-// Extend is an option of Knative's sharedmain.Main.
-func (e *Extension) Extend(d *sharedmain.Defaults) {
-	arguments, err := readArguments(sharedmain.PodInfoAnnotationsPath)
-	if arguments == nil && err == nil {
+// Extend is a sharedmain.Option. It starts capturing and wraps queue-proxy's transport to the user container.
+func (e *Extension) Extend(defaults *sharedmain.Defaults) {
+	args, found, annotationErr := readAgentArgs(sharedmain.PodInfoAnnotationsPath)
+	if !found && annotationErr == nil {
 		return
 	}
-	log := d.Logger.Desugar().Named("sidenote")
+
+	logger := defaults.Logger.Desugar().Named("sidenote")
 	defer func() {
 		if recover() != nil {
-			log.Error("a panic, and the model is served without events", zap.Stack("stack"))
+			logger.Error("recovered from a panic during setup; serving without payload logging", zap.Stack("stack"))
 		}
 	}()
-	config, problems := loggerspec.ParseArguments(arguments)
-	if err != nil {
-		problems = append(problems, err)
+
+	config, configErrs := loggerspec.ParseArguments(args)
+	if annotationErr != nil {
+		configErrs = append(configErrs, annotationErr)
 	}
-	if limit, err := memlimit.FromCgroup(); err == nil && config.BufferBytes == 0 {
-		// Knative's program needs the rest, and sets no limit of the runtime, from which capture could tell.
-		config.BufferBytes = min(agentconfig.EventMemoryLimit(math.MaxInt64), agentconfig.EventMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(limit, math.MaxInt64)))))
+	if config.BufferBytes == 0 {
+		config.BufferBytes = defaultBufferBytes()
 	}
-	files := syscall.Rlimit{Cur: 1024}
-	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) // It is there on Linux.
-	events := capture.New(config, problems, capture.Environment{
-		Logger: log, Revision: d.Env.ServingRevision, Service: d.Env.ServingNamespace + "/" + d.Env.ServingService,
-		MaxConnsPerSink: int(min(files.Cur, math.MaxInt32) / 16),
+
+	eventCapture := capture.New(config, configErrs, capture.Environment{
+		Logger:          logger,
+		Revision:        defaults.Env.ServingRevision,
+		Service:         defaults.Env.ServingNamespace + "/" + defaults.Env.ServingService,
+		MaxConnsPerSink: maxConnsPerSink(),
 	})
-	if err := observe(otel.Meter("sidenote"), events.Status); err != nil {
-		log.Error("there are no metrics", zap.Error(err))
+	if err := registerMetrics(otel.Meter("sidenote"), eventCapture.Status); err != nil {
+		logger.Error("failed to register metrics", zap.Error(err))
 	}
-	go events.Run(context.Background())
-	e.capture, e.ballast = events, make([]byte, min(mostBallast, events.Status().MemoryLimit/8))
-	d.Transport = asked{events.Transport(d.Transport), events.SettingsSynced()}
+	go eventCapture.Run(context.Background())
+
+	e.capture = eventCapture
+	e.ballast = make([]byte, min(maxBallastBytes, eventCapture.Status().MemoryLimit/8))
+	defaults.Transport = waitForSettingsTransport{
+		next:           eventCapture.Transport(defaults.Transport),
+		settingsSynced: eventCapture.SettingsSynced(),
+	}
 }
 
-// asked holds requests back until the first question for the settings has ended, or for a second: those of the
-// annotation may be older than a wish to send no bodies.
-type asked struct {
-	http.RoundTripper
-	since <-chan struct{}
-}
-
-func (a asked) RoundTrip(r *http.Request) (*http.Response, error) {
-	<-a.since
-	return a.RoundTripper.RoundTrip(r)
-}
-
-// Drain delivers the last events, for half a minute at most. Queue-proxy has no open request any more.
+// Drain delivers the remaining events, for at most 30 seconds. Call it after sharedmain.Main has returned, when no
+// request is in flight.
 func (e *Extension) Drain() {
 	if e.capture != nil {
 		e.capture.Drain()
 	}
+}
+
+// defaultBufferBytes returns the memory limit for events, or 0 to let package capture choose it.
+//
+// queue-proxy does not set GOMEMLIMIT, from which capture would derive the limit, so the cgroup is read here. The
+// result never exceeds the default for an unlimited runtime, because queue-proxy needs the rest of the memory.
+func defaultBufferBytes() int64 {
+	containerLimit, err := memlimit.FromCgroup()
+	if err != nil {
+		return 0
+	}
+	runtimeLimit := agentconfig.RuntimeMemoryLimit(int64(min(containerLimit, math.MaxInt64)))
+	return min(agentconfig.EventMemoryLimit(runtimeLimit), agentconfig.EventMemoryLimit(math.MaxInt64))
+}
+
+// maxConnsPerSink allows each sink a sixteenth of the file descriptors, as the agent does.
+func maxConnsPerSink() int {
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		limit.Cur = fallbackMaxOpenFiles
+	}
+	return int(min(limit.Cur, math.MaxInt32) / 16)
+}
+
+// waitForSettingsTransport delays requests until the first poll for dynamic settings has finished, for at most a
+// second. The dynamic settings may have turned off payloads since the annotation was written.
+type waitForSettingsTransport struct {
+	next           http.RoundTripper
+	settingsSynced <-chan struct{}
+}
+
+func (t waitForSettingsTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-t.settingsSynced
+	return t.next.RoundTrip(r)
 }
