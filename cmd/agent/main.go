@@ -3,7 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// The agent is a proxy in front of a model that sends every request and response as a CloudEvent.
+// Command agent is the Sidenote sidecar: a reverse proxy in front of a model server that logs every request and
+// response as a CloudEvent.
 package main
 
 import (
@@ -30,76 +31,109 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// limitedProcs is the GOMAXPROCS that the runtime takes for a limit of up to two CPUs. With 1 the agent does
-// the same in four fifths of the CPU time (make bench).
-const limitedProcs = 2
+const (
+	// smallContainerProcs is the GOMAXPROCS that the runtime chooses for a CPU limit of two or less. With GOMAXPROCS=1
+	// instead, the agent does the same work in 20% less CPU time (see "make bench").
+	smallContainerProcs = 2
 
-// garbagePercent is the agent's GOGC. Beside bodies, which have no pointers, its heap is small. So a collection
-// takes little time. With 100, the runtime lets 4 MiB of garbage wait.
-const garbagePercent = 40
+	// defaultGCPercent is the agent's GOGC. Apart from bodies, which contain no pointers, the heap is small, so frequent
+	// collections are cheap. With Go's default of 100, the runtime would let 4 MiB of garbage accumulate.
+	defaultGCPercent = 40
+
+	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.
+	fallbackMaxOpenFiles = 1024
+)
 
 func main() {
-	// First of all, or a signal would be lost while it starts.
+	// Register for signals first, so that none is missed during startup.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
 
-	// Without a cgroup there is no limit.
-	if limit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(limit, math.MaxInt64))))
-	}
-	if _, given := os.LookupEnv("GOMAXPROCS"); !given && runtime.GOMAXPROCS(0) == limitedProcs {
-		runtime.GOMAXPROCS(1)
-	}
-	if _, given := os.LookupEnv("GOGC"); !given {
-		debug.SetGCPercent(garbagePercent)
-	}
-	config, problems := loggerspec.ParseArguments(os.Args[1:])
-	if errors.Is(errors.Join(problems...), agentconfig.ErrHelp) {
+	tuneRuntime()
+
+	config, configErrs := loggerspec.ParseArguments(os.Args[1:])
+	if errors.Is(errors.Join(configErrs...), agentconfig.ErrHelp) {
 		agentconfig.Usage(os.Stdout)
 		return
 	}
-	logging := zap.NewProductionConfig()
-	logging.Level = zap.NewAtomicLevelAt(config.LogLevel)
-	logging.DisableCaller, logging.DisableStacktrace = true, true
-	// As Knative's containers beside it.
-	logging.EncoderConfig.TimeKey, logging.EncoderConfig.EncodeTime = "timestamp", zapcore.ISO8601TimeEncoder
-	logging.EncoderConfig.LevelKey, logging.EncoderConfig.MessageKey = "severity", "message"
-	logger := zap.Must(logging.Build())
 
-	// net/http quotes there what a model sends without a request.
+	// net/http writes unsolicited responses from the model server to the standard logger, which could leak payloads.
 	log.SetOutput(io.Discard)
 
-	// The first signal lets everything end that has begun, the second one ends it.
-	ctx, end := context.WithCancel(context.Background())
-	files := syscall.Rlimit{Cur: 1024}
-	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) // It is there on Linux.
-	// Knative names the Revision in the model's containers, and KServe copies the environment of queue-proxy.
-	resolvConf, _ := os.ReadFile("/etc/resolv.conf")
-	runner := agent.New(config, problems, agent.Environment{
-		Logger: logger, MaxOpenFiles: int(min(files.Cur, math.MaxInt32)), Revision: cmp.Or(os.Getenv("K_REVISION"), os.Getenv("SERVING_REVISION")),
-		Service: serviceIn(string(resolvConf), os.Getenv("K_SERVICE")),
+	resolvConf, _ := os.ReadFile("/etc/resolv.conf") // Without the file, the namespace is unknown.
+	sidecar := agent.New(config, configErrs, agent.Environment{
+		Logger:       newLogger(config.LogLevel),
+		MaxOpenFiles: maxOpenFiles(),
+		// Knative sets K_REVISION in user containers. KServe copies SERVING_REVISION from queue-proxy's environment.
+		Revision: cmp.Or(os.Getenv("K_REVISION"), os.Getenv("SERVING_REVISION")),
+		Service:  qualifyServiceName(os.Getenv("K_SERVICE"), string(resolvConf)),
 	})
+
+	// The first signal starts a graceful shutdown. The second one aborts it.
+	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		<-signals
-		runner.Drain()
+		sidecar.Drain()
 		<-signals
-		end()
+		cancel()
 	}()
-	if err := runner.Run(ctx); err != nil {
+
+	if err := sidecar.Run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// serviceIn returns the Knative Service of a pod as namespace/name, or as name if the pod's dnsPolicy hides the namespace.
-// Kubernetes mounts no file with it if the pod has no token, but the first domain in which the pod searches names is
-// NAMESPACE.svc.cluster.local.
-func serviceIn(resolvConf, name string) string {
+// tuneRuntime sets GOMEMLIMIT, GOMAXPROCS and GOGC for a small sidecar container. The environment variables take
+// precedence.
+func tuneRuntime() {
+	// FromCgroup fails if there is no cgroup, in which case there is no limit to apply.
+	if containerLimit, err := memlimit.FromCgroup(); err == nil && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(agentconfig.RuntimeMemoryLimit(int64(min(containerLimit, math.MaxInt64))))
+	}
+	if _, isSet := os.LookupEnv("GOMAXPROCS"); !isSet && runtime.GOMAXPROCS(0) == smallContainerProcs {
+		runtime.GOMAXPROCS(1)
+	}
+	if _, isSet := os.LookupEnv("GOGC"); !isSet {
+		debug.SetGCPercent(defaultGCPercent)
+	}
+}
+
+// newLogger returns a JSON logger with the same field names as Knative's containers in the pod.
+func newLogger(level zapcore.Level) *zap.Logger {
+	config := zap.NewProductionConfig()
+	config.Level = zap.NewAtomicLevelAt(level)
+	config.DisableCaller = true
+	config.DisableStacktrace = true
+	config.EncoderConfig.TimeKey = "timestamp"
+	config.EncoderConfig.EncodeTime = zapcore.ISO8601TimeEncoder
+	config.EncoderConfig.LevelKey = "severity"
+	config.EncoderConfig.MessageKey = "message"
+	return zap.Must(config.Build())
+}
+
+// maxOpenFiles returns the file descriptor limit of the process.
+func maxOpenFiles() int {
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		return fallbackMaxOpenFiles
+	}
+	return int(min(limit.Cur, math.MaxInt32))
+}
+
+// qualifyServiceName returns "<namespace>/<name>", or just name if the pod's dnsPolicy hides the namespace.
+//
+// The namespace file of the service account is not mounted in a pod without a token. The namespace is therefore taken
+// from the first search domain in resolv.conf, which is "<namespace>.svc.<cluster domain>".
+func qualifyServiceName(name, resolvConf string) string {
 	for line := range strings.Lines(resolvConf) {
-		if words := strings.Fields(line); len(words) > 1 && words[0] == "search" {
-			if namespace, domain, _ := strings.Cut(words[1], "."); strings.HasPrefix(domain, "svc.") {
-				return namespace + "/" + name
-			}
+		fields := strings.Fields(line)
+		if len(fields) < 2 || fields[0] != "search" {
+			continue
+		}
+		namespace, domain, _ := strings.Cut(fields[1], ".")
+		if strings.HasPrefix(domain, "svc.") {
+			return namespace + "/" + name
 		}
 	}
 	return name

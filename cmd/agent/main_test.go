@@ -7,16 +7,23 @@ package main
 
 import "testing"
 
-func TestANamespaceIsKnownByItsDomain(t *testing.T) {
-	for resolvConf, want := range map[string]string{
-		"nameserver 10.96.0.10\nsearch team-a.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n": "team-a/iris",
-		"search team-a.svc.corp.example": "team-a/iris",
-		"search corp.example":            "iris",
-		"search":                         "iris",
-		"":                               "iris",
-	} {
-		if got := serviceIn(resolvConf, "iris"); got != want {
-			t.Errorf("%q: the Knative Service is %q, want %q", resolvConf, got, want)
-		}
+func TestQualifyServiceName(t *testing.T) {
+	const clusterFirst = `nameserver 10.96.0.10
+search team-a.svc.cluster.local svc.cluster.local cluster.local
+options ndots:5
+`
+	tests := []struct{ name, resolvConf, want string }{
+		{name: "default cluster domain", resolvConf: clusterFirst, want: "team-a/iris"},
+		{name: "custom cluster domain", resolvConf: "search team-a.svc.corp.example", want: "team-a/iris"},
+		{name: "no cluster domain", resolvConf: "search corp.example", want: "iris"},
+		{name: "empty search list", resolvConf: "search", want: "iris"},
+		{name: "empty file", resolvConf: "", want: "iris"},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			if got := qualifyServiceName("iris", test.resolvConf); got != test.want {
+				t.Errorf("got %q, want %q", got, test.want)
+			}
+		})
 	}
 }

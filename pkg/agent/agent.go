@@ -3,8 +3,11 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package agent is a proxy in front of a model that sends every request and response as a CloudEvent. A
-// prediction goes through its packages once: proxy, exchange, event, delivery. The last three are in capture.
+// Package agent implements the Sidenote sidecar: a reverse proxy in front of a model server that logs every request and
+// response as a CloudEvent.
+//
+// Data flows through four subpackages in order: proxy forwards the request, exchange copies the bodies, event builds
+// the CloudEvents, and delivery sends them to the sink. Package capture wires the last three together.
 package agent
 
 import (
@@ -30,62 +33,94 @@ import (
 )
 
 const (
-	// quiet is how long a draining agent waits for another request: queue-proxy may still send one. Without
-	// queue-proxy, clients go on until they have heard that the pod ends.
-	quiet            = 500 * time.Millisecond
-	quietWithClients = 5 * time.Second
-	// sayAfter is how long an agent waits for the model before it says so.
-	sayAfter = 3 * time.Second
+	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy may
+	// still forward one.
+	quietPeriod = 500 * time.Millisecond
+	// directQuietPeriod replaces quietPeriod if there is no queue-proxy. Clients then keep sending requests until they
+	// learn that the pod is terminating.
+	directQuietPeriod = 5 * time.Second
+
+	// modelWaitLogDelay is how long the agent waits for the model server before it logs that it is waiting.
+	modelWaitLogDelay = 3 * time.Second
+	modelDialTimeout  = time.Second
 )
 
-// Environment is what an agent gets from its process.
+const (
+	// bytesPerRequest is the memory that an in-flight request uses, not counting its events.
+	bytesPerRequest = 80 << 10
+	// baselineBytes is the memory that an idle agent uses.
+	baselineBytes = 16 << 20
+
+	// The request limit that is derived from the memory limit is clamped to this range.
+	minRequestLimit = 64
+	maxRequestLimit = 10_000
+)
+
+// Environment holds the dependencies of an agent and what it knows about its process and pod.
 type Environment struct {
+	// Logger is required.
 	Logger *zap.Logger
 	// Revision is the Knative Revision of the pod, or empty.
 	Revision string
-	// MaxOpenFiles is how many files and connections the process may have open. 0 is no bound.
+	// MaxOpenFiles is the file descriptor limit of the process. 0 means unlimited.
 	MaxOpenFiles int
-	// Service is the Knative Service of the pod, as namespace/name, or as name if the namespace is unknown. Only an agent with
-	// a SettingsURL needs it.
+	// Service is the Knative Service of the pod, as "<namespace>/<name>", or "<name>" if the namespace is unknown. It is
+	// needed only if Config.SettingsURL is set.
 	Service string
-	// PollInterval replaces the time between two questions for the settings.
+	// PollInterval overrides the default interval between polls for dynamic settings.
 	PollInterval time.Duration
 	// DrainTimeout overrides how long a draining agent keeps delivering its remaining events.
 	DrainTimeout time.Duration
-	// Listener and AdminListener replace the ports of the configuration.
-	Listener, AdminListener net.Listener
+	// Listener and AdminListener, if set, are used instead of opening Config.Port and Config.AdminPort.
+	Listener      net.Listener
+	AdminListener net.Listener
 }
 
-// Agent is one agent. It runs once.
+// Agent is the sidecar. It can be run only once.
 type Agent struct {
-	config      agentconfig.Config
-	environment Environment
-	logger      *zap.Logger
-	capture     *capture.Capture
-	proxy       *proxy.Proxy
+	config  agentconfig.Config
+	env     Environment
+	logger  *zap.Logger
+	capture *capture.Capture
+	proxy   *proxy.Proxy
 
-	// ready says that the model's port answers.
-	ready    atomic.Bool
-	draining chan struct{}
-	drain    sync.Once
+	// ready is true once the model server has accepted a connection and the proxy port is open.
+	ready atomic.Bool
+	// draining is closed by Drain.
+	draining  chan struct{}
+	drainOnce sync.Once
 	// servingStopped is canceled by StopServing.
 	servingStopped context.Context
 	stopServing    context.CancelFunc
 }
 
-// New returns an agent that does nothing yet. Problems are those of its arguments: the agent runs
-// nevertheless.
-func New(config agentconfig.Config, problems []error, environment Environment) *Agent {
-	files := cmp.Or(environment.MaxOpenFiles, math.MaxInt)
-	events := capture.New(config, problems, capture.Environment{
-		Logger: environment.Logger, Revision: environment.Revision, Service: environment.Service,
-		MaxConnsPerSink: max(files/16, 1), PollInterval: environment.PollInterval,
-		DrainTimeout: environment.DrainTimeout,
+// New returns an agent that is ready to Run. configErrs are the errors from parsing config. They are logged and
+// counted, but do not stop the agent.
+func New(config agentconfig.Config, configErrs []error, env Environment) *Agent {
+	// Each kind of connection gets its own share of the file descriptors, so that clients and sinks can never use up
+	// those needed to reach the model server.
+	maxFiles := cmp.Or(env.MaxOpenFiles, math.MaxInt)
+	maxClientConns := maxFiles / 2
+	maxModelConns := maxFiles / 4
+	maxConnsPerSink := max(maxFiles/16, 1)
+
+	eventCapture := capture.New(config, configErrs, capture.Environment{
+		Logger:          env.Logger,
+		Revision:        env.Revision,
+		Service:         env.Service,
+		MaxConnsPerSink: maxConnsPerSink,
+		PollInterval:    env.PollInterval,
+		DrainTimeout:    env.DrainTimeout,
 	})
+	maxRequests := min(requestLimitForMemory(eventCapture.Status().MemoryLimit), maxModelConns)
+
 	servingStopped, stopServing := context.WithCancel(context.Background())
 	return &Agent{
-		config: config, environment: environment, logger: environment.Logger, capture: events,
-		proxy:    proxy.New(config.Target, events.Transport, maxOpen(events.Status().MemoryLimit, files), files/2, environment.Logger),
+		config:   config,
+		env:      env,
+		logger:   env.Logger,
+		capture:  eventCapture,
+		proxy:    proxy.New(config.Target, eventCapture.Transport, maxRequests, maxClientConns, env.Logger),
 		draining: make(chan struct{}),
 
 		servingStopped: servingStopped,
@@ -93,86 +128,95 @@ func New(config agentconfig.Config, problems []error, environment Environment) *
 	}
 }
 
-const (
-	// openBytes is what an open request takes beside the memory for events, and restBytes what the agent
-	// takes without any.
-	openBytes = 80 << 10
-	restBytes = 16 << 20
-	leastOpen = 64
-	mostOpen  = 10_000
-)
-
-// maxOpen returns how many requests may be open at a time: as many as the process has memory for by
-// GOMEMLIMIT. A quarter of the files is for connections to the model. Clients and sinks have their own parts
-// (New), so that the model's are always there.
-func maxOpen(bufferBytes int64, files int) int {
-	most := int64(mostOpen)
-	if limit := debug.SetMemoryLimit(-1); limit != math.MaxInt64 { // It only asks.
-		most = min(max((limit-bufferBytes-restBytes)/openBytes, leastOpen), most)
+// requestLimitForMemory returns how many in-flight requests fit within GOMEMLIMIT next to the memory for events.
+func requestLimitForMemory(eventMemoryBytes int64) int {
+	runtimeLimit := debug.SetMemoryLimit(-1) // A negative value reads the limit without changing it.
+	if runtimeLimit == math.MaxInt64 {
+		return maxRequestLimit
 	}
-	return int(min(most, int64(files/4)))
+	requests := (runtimeLimit - eventMemoryBytes - baselineBytes) / bytesPerRequest
+	return int(min(max(requests, minRequestLimit), maxRequestLimit))
 }
 
-// Run serves the model until ctx is done, which ends everything at once, or until Drain has let it end. An
-// error means that a port can't be opened.
+// Run runs the agent until it has shut down. Drain starts a graceful shutdown. Canceling ctx aborts in-flight requests
+// and deliveries immediately. Run returns an error only if it cannot listen or accept connections on a port.
 func (a *Agent) Run(ctx context.Context) error {
-	adminListener, err := listen(a.environment.AdminListener, "", a.config.AdminPort)
+	adminListener, err := listenUnlessProvided(a.env.AdminListener, "", a.config.AdminPort)
 	if err != nil {
 		return err
 	}
-	// Both outlive ctx: they take what the proxy leaves.
-	var behind sync.WaitGroup
-	defer behind.Wait()
-	pages, endPages := context.WithCancel(context.WithoutCancel(ctx))
-	defer endPages()
-	behind.Go(func() { admin.Serve(pages, adminListener, a.Status, a.logger) })
-	events, endEvents := context.WithCancel(context.WithoutCancel(ctx))
-	defer endEvents()
-	behind.Go(func() { a.capture.Run(events) })
 
-	if !a.awaitModel(ctx) {
+	// The admin server and the capture outlive ctx, because they must still account for the requests that the proxy
+	// aborts. The deferred calls stop them and then wait for them.
+	var background sync.WaitGroup
+	defer background.Wait()
+
+	adminCtx, stopAdmin := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopAdmin()
+	background.Go(func() { admin.Serve(adminCtx, adminListener, a.Status, a.logger) })
+
+	captureCtx, stopCapture := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopCapture()
+	background.Go(func() { a.capture.Run(captureCtx) })
+
+	if !a.waitForModel(ctx) {
 		return nil
 	}
-	// The arguments may be older than a wish to send no bodies.
+	// The dynamic settings may have turned off payloads since the arguments were written.
 	<-a.capture.SettingsSynced()
-	listener, err := listen(a.environment.Listener, a.config.Listen, a.config.Port)
+
+	listener, err := a.listenForRequests()
 	if err != nil {
 		return err
 	}
-	if a.config.TLSDir != "" {
-		protocols := []string{"http/1.1"}
-		if a.config.Target.Scheme == "https" { // Without TLS, the model can't say whether it speaks HTTP/2.
-			protocols = []string{"h2", "http/1.1"}
-		}
-		listener = tls.NewListener(listener, &tls.Config{GetCertificate: a.certificate, NextProtos: protocols})
-	}
 	a.ready.Store(true)
-	served := make(chan error, 1)
-	go func() { served <- a.proxy.Serve(listener) }()
-	a.logger.Info("agent serves", zap.Stringer("address", listener.Addr()), zap.Stringer("admin", adminListener.Addr()), zap.String("agentinstance", a.capture.InstanceID()))
+	serveErr := make(chan error, 1)
+	go func() { serveErr <- a.proxy.Serve(listener) }()
+	a.logger.Info("agent started",
+		zap.Stringer("address", listener.Addr()),
+		zap.Stringer("admin", adminListener.Addr()),
+		zap.String("agentinstance", a.capture.InstanceID()))
 
-	// serveCtx bounds the wait for requests. Event delivery is bounded by ctx only.
-	serveCtx, cancelServe := context.WithCancel(ctx)
-	defer cancelServe()
-	defer context.AfterFunc(a.servingStopped, cancelServe)()
-
-	select {
-	case err := <-served:
-		return fmt.Errorf("serving the model: %w", err)
-	case <-ctx.Done():
-	case <-a.draining:
-		a.logger.Info("agent drains")
-		a.awaitQuiet(serveCtx)
+	if err := a.waitAndStopProxy(ctx, serveErr); err != nil {
+		return err
 	}
-	a.proxy.Shutdown(serveCtx)
-	capture.PollUntil(serveCtx, func() bool { return a.proxy.InFlight() == 0 })
-	defer context.AfterFunc(ctx, endEvents)()
+
+	// Deliver the remaining events, unless ctx is canceled.
+	unregister := context.AfterFunc(ctx, stopCapture)
+	defer unregister()
 	a.capture.Drain()
 	return nil
 }
 
-// Drain has the agent end when no request is open and the events are delivered. Until then it serves.
-func (a *Agent) Drain() { a.drain.Do(func() { close(a.draining) }) }
+// waitAndStopProxy blocks until a shutdown is requested, and then until the in-flight requests have finished or were
+// aborted. It returns an error if the proxy fails before that.
+func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) error {
+	// StopServing cancels only the wait for requests, not the event delivery.
+	serveCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	unregister := context.AfterFunc(a.servingStopped, cancel)
+	defer unregister()
+
+	select {
+	case err := <-serveErr:
+		return fmt.Errorf("serve proxy port: %w", err)
+	case <-ctx.Done():
+	case <-a.draining:
+		a.logger.Info("draining requests")
+		a.waitForQuietPeriod(serveCtx)
+	}
+
+	// Shutdown does not wait for WebSockets, but InFlight includes them.
+	a.proxy.Shutdown(serveCtx)
+	capture.PollUntil(serveCtx, func() bool { return a.proxy.InFlight() == 0 })
+	return nil
+}
+
+// Drain starts a graceful shutdown and returns immediately. The agent keeps serving until requests stop arriving, then
+// delivers the remaining events, and then Run returns.
+func (a *Agent) Drain() {
+	a.drainOnce.Do(func() { close(a.draining) })
+}
 
 // StopServing is like Drain, but closes the port and aborts in-flight requests immediately. Unlike canceling the
 // context of Run, it still lets the agent deliver the remaining events, including those of the aborted requests.
@@ -181,73 +225,111 @@ func (a *Agent) StopServing() {
 	a.stopServing()
 }
 
-func listen(given net.Listener, address string, port int) (net.Listener, error) {
-	if given != nil {
-		return given, nil
-	}
-	listener, err := net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(port)))
+// Status returns a snapshot of the agent's request and event statistics.
+func (a *Agent) Status() admin.Status {
+	status := a.capture.Status()
+	status.Ready = a.ready.Load()
+	status.Model = a.config.Target.Host
+	status.OpenRequests = int64(a.proxy.InFlight())
+	status.RequestLimit = int64(a.proxy.MaxInFlight())
+	return status
+}
+
+// listenForRequests opens the proxy port, with TLS if it is configured.
+func (a *Agent) listenForRequests() (net.Listener, error) {
+	listener, err := listenUnlessProvided(a.env.Listener, a.config.Listen, a.config.Port)
 	if err != nil {
-		return nil, fmt.Errorf("opening port %d: %w", port, err)
+		return nil, err
+	}
+	if a.config.TLSDir == "" {
+		return listener, nil
+	}
+
+	// Offer HTTP/2 only if the model server uses TLS too. Without ALPN there is no way to know whether it supports it.
+	protocols := []string{"http/1.1"}
+	if a.config.Target.Scheme == "https" {
+		protocols = []string{"h2", "http/1.1"}
+	}
+	return tls.NewListener(listener, &tls.Config{GetCertificate: a.loadCertificate, NextProtos: protocols}), nil
+}
+
+func listenUnlessProvided(listener net.Listener, host string, port int) (net.Listener, error) {
+	if listener != nil {
+		return listener, nil
+	}
+	listener, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+	if err != nil {
+		return nil, fmt.Errorf("open port %d: %w", port, err)
 	}
 	return listener, nil
 }
 
-// certificate reads the files for each connection, because they may have changed. This takes less time than the
-// handshake.
-func (a *Agent) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(filepath.Join(a.config.TLSDir, "tls.crt"), filepath.Join(a.config.TLSDir, "tls.key"))
+// loadCertificate reads the key pair on every handshake to pick up rotated certificates. That costs less than the
+// handshake itself.
+func (a *Agent) loadCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	certFile := filepath.Join(a.config.TLSDir, "tls.crt")
+	keyFile := filepath.Join(a.config.TLSDir, "tls.key")
+	certificate, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {
-		a.logger.Error("no client can connect: the certificate can't be read", zap.Error(err))
+		a.logger.Error("failed to load the TLS certificate; clients cannot connect", zap.Error(err))
 	}
-	return &pair, err
+	return &certificate, err
 }
 
-// awaitModel waits until the model's port answers, or until the agent is to end. A probe of the agent's port fails
-// until then.
-func (a *Agent) awaitModel(ctx context.Context) bool {
-	address := a.config.Target.Host
-	if a.config.Target.Port() == "" {
-		address = net.JoinHostPort(a.config.Target.Hostname(), map[string]string{"http": "80", "https": "443"}[a.config.Target.Scheme])
-	}
-	log := time.AfterFunc(sayAfter, func() {
-		a.logger.Info("the agent waits for the model, and opens its own port when the model's answers", zap.String("model", address))
+// waitForModel blocks until the model server accepts a connection or Drain is called. It returns false if ctx is done
+// first. The proxy port stays closed in the meantime, so a probe of that port fails until the model server is up.
+func (a *Agent) waitForModel(ctx context.Context) bool {
+	address := a.modelAddress()
+	logTimer := time.AfterFunc(modelWaitLogDelay, func() {
+		a.logger.Info("waiting for the model server before opening the proxy port", zap.String("model", address))
 	})
-	defer log.Stop()
-	dialer := net.Dialer{Timeout: time.Second}
+	defer logTimer.Stop()
+
+	dialer := net.Dialer{Timeout: modelDialTimeout}
 	return capture.PollUntil(ctx, func() bool {
 		select {
 		case <-a.draining:
 			return true
 		default:
 		}
-		connection, err := dialer.DialContext(ctx, "tcp", address)
+
+		conn, err := dialer.DialContext(ctx, "tcp", address)
 		if err != nil {
 			return false
 		}
-		connection.Close()
+		conn.Close()
 		return true
 	})
 }
 
-// awaitQuiet waits until no request has been open for a moment.
-func (a *Agent) awaitQuiet(ctx context.Context) {
-	quiet := quiet
-	if a.config.Listen == "" {
-		quiet = quietWithClients
+// modelAddress returns the host:port of the model server.
+func (a *Agent) modelAddress() string {
+	target := a.config.Target
+	switch {
+	case target.Port() != "":
+		return target.Host
+	case target.Scheme == "https":
+		return net.JoinHostPort(target.Hostname(), "443")
+	default:
+		return net.JoinHostPort(target.Hostname(), "80")
 	}
-	since, begun := time.Now(), a.proxy.TotalRequests()
-	capture.PollUntil(ctx, func() bool {
-		if now := a.proxy.TotalRequests(); a.proxy.InFlight() > 0 || now != begun {
-			since, begun = time.Now(), now
-		}
-		return time.Since(since) >= quiet
-	})
 }
 
-// Status returns what became of the requests and events.
-func (a *Agent) Status() admin.Status {
-	state := a.capture.Status()
-	state.Ready, state.Model = a.ready.Load(), a.config.Target.Host
-	state.OpenRequests, state.RequestLimit = int64(a.proxy.InFlight()), int64(a.proxy.MaxInFlight())
-	return state
+// waitForQuietPeriod blocks until no request has been in flight for a whole quiet period, or ctx is done.
+func (a *Agent) waitForQuietPeriod(ctx context.Context) {
+	period := quietPeriod
+	if a.config.Listen == "" { // The agent listens on all interfaces, so clients connect directly.
+		period = directQuietPeriod
+	}
+
+	lastActivity := time.Now()
+	lastTotal := a.proxy.TotalRequests()
+	capture.PollUntil(ctx, func() bool {
+		total := a.proxy.TotalRequests()
+		if a.proxy.InFlight() > 0 || total != lastTotal {
+			lastActivity = time.Now()
+			lastTotal = total
+		}
+		return time.Since(lastActivity) >= period
+	})
 }

@@ -16,9 +16,9 @@ import (
 )
 
 // The launchers follow the agent's lifecycle through its log.
-var startupLogPattern = regexp.MustCompile(`"agent serves","address":"([^"]*)","admin":"[^"]*:([0-9]+)"`)
+var startupLogPattern = regexp.MustCompile(`"agent started","address":"([^"]*)","admin":"[^"]*:([0-9]+)"`)
 
-const agentDrainLogMessage = "agent drains"
+const agentDrainLogMessage = "draining requests"
 
 // Launcher starts an agent with the given command-line arguments. The agent is killed when the test finishes.
 type Launcher func(t testing.TB, args []string) *Agent

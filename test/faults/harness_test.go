@@ -25,7 +25,7 @@ import (
 )
 
 // shutdownLogMessage is the log entry in which the agent reports its final delivery statistics.
-const shutdownLogMessage = "agent ends"
+const shutdownLogMessage = "agent stopped"
 
 // harness extends agenttest.Harness with a load generator, a faulty network in front of the sink, and a model and
 // sinks that verify what they receive.

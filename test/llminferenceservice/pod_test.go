@@ -166,7 +166,7 @@ func runPodTest(t *testing.T, tc podTestCase, kserveVersion, agentBinary string)
 		want = nil
 		waitFor(t, "the agent to log that it is waiting for the model", func() bool {
 			agentLog := readFile(t, containerLogPath(dir, agentContainerName))
-			return strings.Contains(string(agentLog), "the agent waits for the model")
+			return strings.Contains(string(agentLog), "waiting for the model server")
 		})
 	}
 	waitFor(t, "events", func() bool { return len(sink.summaries()) >= len(want) })

@@ -3,8 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package capture sends what passes an HTTP transport as CloudEvents. It knows neither a proxy nor a port:
-// the agent uses it, and so can any other proxy in front of a model.
+// Package capture logs the traffic of an http.RoundTripper as CloudEvents. It combines recording, event delivery and
+// dynamic settings, but has no server of its own, so it can be embedded in any proxy. The agent and the queue-proxy
+// extension both use it.
 package capture
 
 import (
@@ -31,279 +32,356 @@ import (
 )
 
 const (
-	// askEvery is the time between two questions for the settings, on average.
-	askEvery = 10 * time.Second
-	// firstAnswerWithin is how long the first request waits for settings.
-	firstAnswerWithin = time.Second
-	// reportEvery is the time between two report events.
-	reportEvery = time.Minute
-	// lastEventsWithin is how long a sink may take for what is left at the end.
-	lastEventsWithin = 30 * time.Second
-	// reportBytes is what a report holds until the sink takes it.
+	// defaultPollInterval is the average interval between polls for dynamic settings.
+	defaultPollInterval = 10 * time.Second
+	// initialSyncTimeout is how long the first request waits for the dynamic settings.
+	initialSyncTimeout = time.Second
+	// defaultDrainTimeout is how long the remaining events are delivered during shutdown.
+	defaultDrainTimeout = 30 * time.Second
+
+	// reportInterval is the interval between report events.
+	reportInterval = time.Minute
+	// reportBytes is the memory reserved for a report event until it is delivered.
 	reportBytes = 2 << 10
-	// look is the time between two looks at a condition.
-	look = 20 * time.Millisecond
+
+	// conditionCheckInterval is the interval at which PollUntil checks its condition.
+	conditionCheckInterval = 20 * time.Millisecond
 )
 
-// Environment is what a Capture gets from its process.
+// Environment holds the dependencies of a Capture and what it knows about its pod.
 type Environment struct {
+	// Logger is required.
 	Logger *zap.Logger
 	// Revision is the Knative Revision of the pod, or empty.
 	Revision string
-	// Service is the Knative Service of the pod, as namespace/name, or as name if the namespace is unknown.
-	// It is needed with a SettingsURL alone.
+	// Service is the Knative Service of the pod, as "<namespace>/<name>", or "<name>" if the namespace is unknown. It is
+	// needed only if Config.SettingsURL is set.
 	Service string
-	// MaxConnsPerSink is how many each sink may have. 0 is no bound.
+	// MaxConnsPerSink limits the connections to each sink. 0 means unlimited.
 	MaxConnsPerSink int
-	// PollInterval replaces the time between two questions for the settings.
+	// PollInterval overrides the interval between polls for dynamic settings. The default is 10s.
 	PollInterval time.Duration
-	// DrainTimeout overrides how long Drain keeps delivering the remaining events. The default is 30 s.
+	// DrainTimeout overrides how long Drain keeps delivering the remaining events. The default is 30s.
 	DrainTimeout time.Duration
 }
 
-// Capture sends the exchanges of one model as events, by settings that it follows while it runs.
+// Capture logs the exchanges of one model server as CloudEvents, and applies dynamic settings while it runs.
 //
-//	c := capture.New(config, problems, environment)
+//	c := capture.New(config, configErrs, env)
 //	proxy.Transport = c.Transport(proxy.Transport)
 //	go c.Run(ctx)
-//	// Serve until no request is open any more.
+//	// Serve until no request is in flight.
 //	c.Drain()
 //
-// It costs events and no requests if a sink hangs, the memory is short or a setting is invalid.
+// An unresponsive sink, low memory or invalid settings can lose events, but never fail a request.
 type Capture struct {
-	config      agentconfig.Config
-	environment Environment
-	logger      *zap.Logger
-	instance    string
+	config     agentconfig.Config
+	env        Environment
+	logger     *zap.Logger
+	instanceID string
 
-	budget    *memory.Limiter
-	exchanges *exchange.Recorder
-	sender    *delivery.Sender
+	limiter  *memory.Limiter
+	recorder *exchange.Recorder
+	sender   *delivery.Sender
 
-	// follower decides which settings hold, and question asks for the document. It is nil without one.
-	follower *agentconfig.SettingsTracker
-	question *question
-	asked    chan struct{}
-	answered bool
-	// maker makes the reports.
-	maker    *event.Builder
-	problems atomic.Uint64
+	// The following fields belong to the goroutine of pollAndReport while it runs.
+	tracker *agentconfig.SettingsTracker
+	// poller is nil if there is no settings URL to poll.
+	poller *settingsPoller
+	// lastPollOK is true if the previous poll succeeded.
+	lastPollOK bool
+	// reportBuilder builds the report events. It is nil while no reports are sent.
+	reportBuilder *event.Builder
 
-	drain           sync.Once
-	draining, ended chan struct{}
+	settingsSynced chan struct{}
+	settingsErrors atomic.Uint64
+
+	// draining is closed by Drain, and done when Run returns.
+	draining  chan struct{}
+	drainOnce sync.Once
+	done      chan struct{}
 }
 
-// New returns a Capture by what config says of events. Problems are those of its arguments: it works
-// nevertheless.
-func New(config agentconfig.Config, problems []error, environment Environment) *Capture {
-	events := cmp.Or(config.BufferBytes, agentconfig.EventMemoryLimit(debug.SetMemoryLimit(-1))) // It only asks.
-	c := &Capture{
-		config: config, environment: environment, logger: environment.Logger, instance: uuid.NewString(),
-		budget: memory.NewLimiter(events), asked: make(chan struct{}),
-		draining: make(chan struct{}), ended: make(chan struct{}),
-	}
-	follower, err := agentconfig.NewSettingsTracker(config, environment.Revision, environment.Service)
+// New returns a Capture that is ready to Run. It ignores the fields of config that concern the proxy and its ports.
+// configErrs are the errors from parsing config. They are logged and counted, but are not fatal.
+func New(config agentconfig.Config, configErrs []error, env Environment) *Capture {
+	runtimeLimit := debug.SetMemoryLimit(-1) // A negative value reads the limit without changing it.
+	bufferBytes := cmp.Or(config.BufferBytes, agentconfig.EventMemoryLimit(runtimeLimit))
+
+	tracker, err := agentconfig.NewSettingsTracker(config, env.Revision, env.Service)
 	if err != nil {
-		problems = append(problems, err)
+		configErrs = append(configErrs, err)
 	}
-	if follower.URL() != "" {
-		c.question = newQuestion(follower.URL())
+
+	c := &Capture{
+		config:         config,
+		env:            env,
+		logger:         env.Logger,
+		instanceID:     uuid.NewString(),
+		limiter:        memory.NewLimiter(bufferBytes),
+		tracker:        tracker,
+		settingsSynced: make(chan struct{}),
+		draining:       make(chan struct{}),
+		done:           make(chan struct{}),
 	}
-	for _, problem := range problems {
-		c.complain(problem)
+	if settingsURL := tracker.URL(); settingsURL != "" {
+		c.poller = newSettingsPoller(settingsURL)
 	}
-	c.follower = follower
-	c.sender = delivery.New(c.deliverySettings(), c.budget, c.logger)
-	c.exchanges = exchange.NewRecorder(c.sender, c.budget, time.Now)
-	c.apply()
+	for _, err := range configErrs {
+		c.recordSettingsError(err)
+	}
+
+	c.sender = delivery.New(c.deliveryConfig(), c.limiter, c.logger)
+	c.recorder = exchange.NewRecorder(c.sender, c.limiter, time.Now)
+	c.applySettings()
 	return c
 }
 
-// Transport returns a transport that sends requests through next, and captures them and their responses.
-// Nothing is changed, read ahead or held up. Only a client that leaves with the answer of a language model, but before
-// the end, keeps its exchange for up to a second, and Close of the response's body waits for that.
+// Transport returns a transport that sends requests through next and captures them and their responses. See
+// exchange.Recorder.Transport for its guarantees.
 func (c *Capture) Transport(next http.RoundTripper) http.RoundTripper {
-	return c.exchanges.Transport(next)
+	return c.recorder.Transport(next)
 }
 
-// InstanceID is the attribute agentinstance of the events: a new one for each Capture.
-func (c *Capture) InstanceID() string { return c.instance }
+// InstanceID returns the value of the agentinstance attribute, which is unique to this Capture.
+func (c *Capture) InstanceID() string { return c.instanceID }
 
-// SettingsSynced is closed when the first question for the settings has ended, or after a second. Until then those of the
-// arguments hold, which may be older than a wish to send no bodies.
-func (c *Capture) SettingsSynced() <-chan struct{} { return c.asked }
+// SettingsSynced returns a channel that is closed when the first poll for dynamic settings has finished, or one second
+// after Run has started. Callers should delay requests until then: the settings from the arguments apply in the
+// meantime, and the dynamic settings may have turned off payloads since those were written.
+func (c *Capture) SettingsSynced() <-chan struct{} { return c.settingsSynced }
 
-// Run makes and delivers events until Drain lets it end. When ctx is done it ends at once: what isn't
-// delivered then waits in the spool, or is lost and counted.
+// Run builds and delivers events until Drain is called and has finished. If ctx is done, it returns without waiting for
+// the sink. Undelivered events then remain in the spool or are counted as lost.
 func (c *Capture) Run(ctx context.Context) {
-	defer close(c.ended)
-	// Each ends before the next one, which takes what it leaves.
-	stopSink := start(c.sender.Run)
-	stopExchanges := start(c.exchanges.Run)
-	stopFollowing := start(c.follow)
+	defer close(c.done)
+
+	stopSender := runInBackground(c.sender.Run)
+	stopRecorder := runInBackground(c.recorder.Run)
+	stopPolling := runInBackground(c.pollAndReport)
+
 	select {
 	case <-ctx.Done():
 	case <-c.draining:
 	}
-	stopFollowing()
-	c.exchanges.AbortAll()
-	stopExchanges()
-	c.guard(func() { c.report(true) })
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.environment.DrainTimeout, lastEventsWithin))
+
+	// Stop the stages in pipeline order, so that each one can still hand its remaining work to the next.
+	stopPolling()
+	c.recorder.AbortAll()
+	stopRecorder()
+	c.withRecovery(c.sendFinalReport)
+
+	drainCtx, cancel := context.WithTimeout(ctx, cmp.Or(c.env.DrainTimeout, defaultDrainTimeout))
 	defer cancel()
-	PollUntil(ctx, func() bool { return c.sender.Stats().Pending == 0 })
-	stopSink()
-	c.logger.Info("agent ends", zap.Any("events", c.sender.Stats()))
+	PollUntil(drainCtx, func() bool { return c.sender.Stats().Pending == 0 })
+	stopSender()
+
+	c.logger.Info("agent stopped", zap.Any("events", c.sender.Stats()))
 }
 
-// Drain has Run end when every event is delivered, or after half a minute, and waits for that. It breaks off what is
-// still open.
+// Drain aborts the exchanges that are still in flight and blocks until Run has returned, which happens when no event is
+// pending or after the drain timeout.
 func (c *Capture) Drain() {
-	c.drain.Do(func() { close(c.draining) })
-	<-c.ended
+	c.drainOnce.Do(func() { close(c.draining) })
+	<-c.done
 }
 
-// Status returns what became of the events, and what they hold.
+// Status returns a snapshot of the event statistics and the memory usage. The fields that describe the proxy (Ready,
+// Model and RequestLimit) are left unset.
 func (c *Capture) Status() admin.Status {
 	return admin.Status{
-		Revision: c.environment.Revision, Events: c.sender.Stats(), Omitted: c.exchanges.OmittedCounts(),
-		MemoryUsed: c.budget.Used(), MemoryLimit: c.budget.Limit(), OpenRequests: int64(c.exchanges.InFlight()), SettingsErrors: c.problems.Load(),
+		Revision:       c.env.Revision,
+		Events:         c.sender.Stats(),
+		Omitted:        c.recorder.OmittedCounts(),
+		MemoryUsed:     c.limiter.Used(),
+		MemoryLimit:    c.limiter.Limit(),
+		OpenRequests:   int64(c.recorder.InFlight()),
+		SettingsErrors: c.settingsErrors.Load(),
 	}
 }
 
-// start runs a part until stop is called, which waits for its end.
-func start(run func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		run(ctx)
-	}()
-	return func() {
-		cancel()
-		<-ended
-	}
-}
+// pollAndReport polls the dynamic settings and sends the periodic reports until ctx is done.
+func (c *Capture) pollAndReport(ctx context.Context) {
+	markSynced := sync.OnceFunc(func() { close(c.settingsSynced) })
+	syncTimer := time.AfterFunc(initialSyncTimeout, markSynced)
+	defer syncTimer.Stop()
+	c.withRecovery(func() { c.pollSettings(ctx) })
+	markSynced()
 
-// follow asks for the settings, applies each change and sends the reports.
-func (c *Capture) follow(ctx context.Context) {
-	asked := sync.OnceFunc(func() { close(c.asked) })
-	defer time.AfterFunc(firstAnswerWithin, asked).Stop()
-	c.guard(func() { c.ask(ctx) })
-	asked()
-	// Those that started together drift apart.
-	every := cmp.Or(c.environment.PollInterval, askEvery)
-	ask, report := time.NewTicker(every*9/10+rand.N(every/5)), time.NewTicker(reportEvery)
-	defer ask.Stop()
-	defer report.Stop()
+	pollTicker := time.NewTicker(addJitter(cmp.Or(c.env.PollInterval, defaultPollInterval)))
+	defer pollTicker.Stop()
+	reportTicker := time.NewTicker(reportInterval)
+	defer reportTicker.Stop()
+
 	for {
 		select {
-		case <-ask.C:
-			// Exchanges that were open at the switch-off still give events, which hold memory from their end on.
-			if c.follower.Current().Off && c.exchanges.InFlight() == 0 && c.budget.Used() == 0 {
-				c.guard(func() { c.report(true) }) // Without it, the silence looks like a loss.
-				c.maker = nil
+		case <-pollTicker.C:
+			if c.isOffAndIdle() {
+				// Without a final report, a subscriber could not distinguish disabled logging from lost events.
+				c.withRecovery(c.sendFinalReport)
+				c.reportBuilder = nil
 			}
-			c.guard(func() { c.ask(ctx) })
-		case <-report.C:
-			c.guard(func() { c.report(false) })
+			c.withRecovery(func() { c.pollSettings(ctx) })
+		case <-reportTicker.C:
+			c.withRecovery(c.sendPeriodicReport)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// guard does what must not end the process, which may be queue-proxy. The log has the place of a panic, and not its value,
-// which may quote a setting.
-func (c *Capture) guard(do func()) {
+// addJitter returns a random duration within 10% of interval, so that agents that started together drift apart.
+func addJitter(interval time.Duration) time.Duration {
+	return interval*9/10 + rand.N(interval/5)
+}
+
+// isOffAndIdle reports whether logging is turned off and no more events will follow. Exchanges that were in flight when
+// it was turned off still produce events, and those hold memory from the moment that the exchange finishes.
+func (c *Capture) isOffAndIdle() bool {
+	return c.tracker.Current().Off && c.recorder.InFlight() == 0 && c.limiter.Used() == 0
+}
+
+// withRecovery calls fn and recovers from a panic, which must not crash a host process such as queue-proxy. It logs the
+// stack but not the panic value, which may contain settings.
+func (c *Capture) withRecovery(fn func()) {
 	defer func() {
 		if recover() != nil {
-			c.problems.Add(1)
-			c.logger.Error("a panic, and the last settings hold", zap.Stack("stack"))
+			c.settingsErrors.Add(1)
+			c.logger.Error("recovered from a panic; keeping the current settings", zap.Stack("stack"))
 		}
 	}()
-	do()
+	fn()
 }
 
-// ask asks for the document. While nobody answers, the last one holds.
-func (c *Capture) ask(ctx context.Context) {
-	if c.question == nil {
+// pollSettings fetches the dynamic settings and applies them if they have changed. On any error, the current settings
+// stay in effect.
+func (c *Capture) pollSettings(ctx context.Context) {
+	if c.poller == nil {
 		return
 	}
-	document, err := c.question.ask(ctx)
-	if answered := err == nil; answered != c.answered {
-		c.answered = answered
-		c.logger.Info("the agent asks for its settings, and the last ones hold without an answer", zap.Bool("answered", answered), zap.Error(err))
-	}
-	if document == nil {
+
+	settingsYAML, modified, err := c.poller.poll(ctx)
+	c.logPollResult(err)
+	if !modified {
 		return
 	}
-	changed, err := c.follower.Update(document)
+
+	changed, err := c.tracker.Update(settingsYAML)
 	if err != nil {
-		c.complain(err)
+		c.recordSettingsError(err)
 	}
 	if changed {
-		c.apply()
+		c.applySettings()
 	}
 }
 
-// complain counts and logs a setting that can't be used.
-func (c *Capture) complain(problem error) {
-	c.problems.Add(1)
-	c.logger.Error("a setting can't be used, the agent serves without it", zap.Error(problem))
+// logPollResult logs only when polling starts or stops working, not on every poll.
+func (c *Capture) logPollResult(err error) {
+	ok := err == nil
+	if ok == c.lastPollOK {
+		return
+	}
+	c.lastPollOK = ok
+
+	if ok {
+		c.logger.Info("polled dynamic settings")
+	} else {
+		c.logger.Info("failed to poll dynamic settings; keeping the current settings", zap.Error(err))
+	}
 }
 
-// apply has exchanges and the delivery follow the settings.
-func (c *Capture) apply() {
-	settings := c.follower.Current()
-	maker := event.NewBuilder(settings, c.environment.Revision, c.instance)
-	c.exchanges.Configure(settings, maker)
-	// Whoever switches the logger off names no sink. What waits then is still for the one that it had, and so is the
-	// final report.
+func (c *Capture) recordSettingsError(err error) {
+	c.settingsErrors.Add(1)
+	c.logger.Error("ignoring invalid configuration", zap.Error(err))
+}
+
+// applySettings reconfigures the recorder and the sender with the current settings.
+func (c *Capture) applySettings() {
+	settings := c.tracker.Current()
+	builder := event.NewBuilder(settings, c.env.Revision, c.instanceID)
+	c.recorder.Configure(settings, builder)
+
+	// Settings that turn logging off do not name a sink. The sender keeps its configuration, so that the pending events
+	// and the final report still go to the previous sink.
 	if !settings.Off {
-		c.sender.Configure(c.deliverySettings())
-		c.maker = nil
-		if settings.Profile != agentconfig.ProfileKServe {
-			c.maker = maker
+		c.sender.Configure(c.deliveryConfig())
+		c.reportBuilder = builder
+		if settings.Profile == agentconfig.ProfileKServe {
+			c.reportBuilder = nil // KServe's logger has no report events.
 		}
 	}
 	c.logger.Info("settings applied", zap.Bool("off", settings.Off), zap.String("payload", string(settings.Payload)))
 }
 
-func (c *Capture) deliverySettings() delivery.Config {
-	settings := c.follower.Current()
+func (c *Capture) deliveryConfig() delivery.Config {
+	settings := c.tracker.Current()
 	if c.config.CACertsFile != "" {
-		more, _ := os.ReadFile(c.config.CACertsFile) // KServe mounts it if it exists.
-		settings.Sink.CACerts += string(more)
+		extraCerts, _ := os.ReadFile(c.config.CACertsFile) // The file is optional: KServe mounts it only if it exists.
+		settings.Sink.CACerts += string(extraCerts)
 	}
 	return delivery.Config{
-		Sink: settings.Sink, Delivery: settings.Delivery, MaxConnsPerSink: c.environment.MaxConnsPerSink,
-		TokenDir: c.config.TokenDir, SpoolDir: c.config.SpoolDir, SpoolBytes: c.config.SpoolBytes,
+		Sink:            settings.Sink,
+		Delivery:        settings.Delivery,
+		MaxConnsPerSink: c.env.MaxConnsPerSink,
+		TokenDir:        c.config.TokenDir,
+		SpoolDir:        c.config.SpoolDir,
+		SpoolBytes:      c.config.SpoolBytes,
 	}
 }
 
-// report sends the counts of the events so far, unless the settings want no reports. After the final one no
-// more events are numbered, unless the logger is switched on again: without one nobody can tell how many were
-// lost at the end.
-func (c *Capture) report(final bool) {
-	if c.maker == nil {
+// reportData is the JSON data of a report event.
+type reportData struct {
+	delivery.Stats
+	Final bool `json:"final"`
+}
+
+// sendPeriodicReport sends the delivery statistics so far. Like any event, the report is lost if memory is exhausted.
+func (c *Capture) sendPeriodicReport() {
+	if c.reportBuilder == nil {
 		return
 	}
-	counts, _ := json.Marshal(struct { // They are numbers.
-		delivery.Stats
-		Final bool `json:"final"`
-	}{c.sender.Stats(), final})
-	held := c.budget.Reserve(reportBytes)
-	if held == nil && !final { // There is one final report, and the sink may be back for it.
+	reservation := c.limiter.Reserve(reportBytes)
+	if reservation == nil {
 		c.sender.RecordLost(event.LostMemory)
 		return
 	}
-	c.sender.Enqueue(c.maker.Report(counts, uuid.NewString(), time.Now()), held)
+	c.enqueueReport(reportData{Stats: c.sender.Stats()}, reservation)
 }
 
-// PollUntil looks at a condition until it holds, and reports whether it did before ctx was done.
+// sendFinalReport tells subscribers that no further sequence numbers follow, unless logging is turned on again. Without
+// it, they could not tell how many events were lost at the end.
+//
+// It is queued even if memory is exhausted, because there is only one, and the sink may recover in time to receive it.
+func (c *Capture) sendFinalReport() {
+	if c.reportBuilder == nil {
+		return
+	}
+	c.enqueueReport(reportData{Stats: c.sender.Stats(), Final: true}, c.limiter.Reserve(reportBytes))
+}
+
+func (c *Capture) enqueueReport(report reportData, reservation *memory.Reservation) {
+	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and a boolean.
+	c.sender.Enqueue(c.reportBuilder.Report(data, uuid.NewString(), time.Now()), reservation)
+}
+
+// runInBackground calls run in a new goroutine. stop cancels its context and waits for it to return.
+func runInBackground(run func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		run(ctx)
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// PollUntil checks condition immediately and then every 20ms. It returns true as soon as condition does, or false if
+// ctx is done first.
 func PollUntil(ctx context.Context, condition func() bool) bool {
-	ticker := time.NewTicker(look)
+	ticker := time.NewTicker(conditionCheckInterval)
 	defer ticker.Stop()
 	for !condition() {
 		select {

@@ -24,50 +24,62 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestAProxyOfSomebodyElse needs nothing of the agent but this.
-func TestAProxyOfSomebodyElse(t *testing.T) {
+// A third-party proxy needs only this package, not the rest of the agent.
+func TestEmbedInReverseProxy(t *testing.T) {
+	const requestBody = `{"instances":[1]}`
 	sink := agenttest.NewSink(t)
 	config := agentconfig.Default()
 	config.Settings.Sink.URL = sink.URL
 	c := capture.New(config, nil, capture.Environment{Logger: zaptest.NewLogger(t)})
 	go c.Run(t.Context())
 
-	model, err := url.Parse(agenttest.Serve(t, agenttest.Predictor()).URL)
+	modelURL, err := url.Parse(agenttest.Serve(t, agenttest.Predictor()).URL)
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy := httputil.NewSingleHostReverseProxy(model)
+	proxy := httputil.NewSingleHostReverseProxy(modelURL)
 	proxy.Transport = c.Transport(http.DefaultTransport)
-	response, err := http.Post(agenttest.Serve(t, proxy).URL+"/v1/models/m:predict", "application/json", strings.NewReader(`{"instances":[1]}`))
+	predictURL := agenttest.Serve(t, proxy).URL + "/v1/models/m:predict"
+
+	response, err := http.Post(predictURL, "application/json", strings.NewReader(requestBody))
 	if err != nil {
 		t.Fatal(err)
 	}
-	body := agenttest.ReadAll(t, response)
+	responseBody := agenttest.ReadAll(t, response)
 	c.Drain()
-	request, answer, report := sink.WaitForKind("request"), sink.WaitForKind("response"), sink.WaitForKind("report")
-	if string(request.Data()) != `{"instances":[1]}` || string(answer.Data()) != body || !strings.Contains(string(report.Data()), `"final":true`) {
-		t.Errorf("the client got %s, and the subscriber %v", body, sink.Events())
+
+	if got := string(sink.WaitForKind("request").Data()); got != requestBody {
+		t.Errorf("got request event data %s, want %s", got, requestBody)
+	}
+	if got := string(sink.WaitForKind("response").Data()); got != responseBody {
+		t.Errorf("got response event data %s, want %s", got, responseBody)
+	}
+	if got := string(sink.WaitForKind("report").Data()); !strings.Contains(got, `"final":true`) {
+		t.Errorf("got report %s, want a final report", got)
 	}
 }
 
-// TestReportsHaveNoMemoryOfTheirOwn: while a sink is down for long, they would pile up.
-func TestReportsHaveNoMemoryOfTheirOwn(t *testing.T) {
+// Reports must not accumulate without bound during a long outage of the sink.
+func TestReportsCountTowardMemoryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := agentconfig.Default()
-		config.Settings.Sink.URL, config.BufferBytes = "http://127.0.0.1:1", 10<<10
+		config.Settings.Sink.URL = "http://127.0.0.1:1"
+		config.BufferBytes = 10 << 10 // Enough for five reports.
 		c := capture.New(config, nil, capture.Environment{Logger: zap.NewNop()})
 		go c.Run(t.Context())
+
 		time.Sleep(10*time.Minute + time.Second)
-		if state := c.Status(); state.Events.Pending != 5 || state.Events.Lost["memory"] != 5 {
-			t.Errorf("after ten reports: %+v", state)
+		if stats := c.Status().Events; stats.Pending != 5 || stats.Lost["memory"] != 5 {
+			t.Errorf("after ten reports: got %+v, want 5 pending and 5 lost", stats)
 		}
+
 		c.Drain()
-		time.Sleep(time.Minute) // The HTTP client's goroutines end some time after the connections.
+		time.Sleep(time.Minute) // The HTTP client's goroutines exit some time after its connections close.
 	})
 }
 
-// TestAFileThatHangs, as on a mount whose server is gone, doesn't hold up the end.
-func TestAFileThatHangs(t *testing.T) {
+// A FIFO without a writer blocks reads, like a file on a hung network mount.
+func TestHungSettingsFileDoesNotBlockDrain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "settings")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
@@ -75,6 +87,7 @@ func TestAFileThatHangs(t *testing.T) {
 	config := agentconfig.Default()
 	config.SettingsURL = "file://" + path
 	c := capture.New(config, nil, capture.Environment{Logger: zaptest.NewLogger(t)})
+
 	go c.Run(t.Context())
 	c.Drain()
 }

@@ -8,6 +8,7 @@ package capture
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -16,85 +17,109 @@ import (
 )
 
 const (
-	answerWithin = 5 * time.Second
-	// fileWithin is longer, so that it ends no question that ends by itself.
-	fileWithin = 2 * answerWithin
-	// maxAnswerBytes leaves room for the certificate authorities of two sinks.
-	maxAnswerBytes = 1 << 20
+	requestTimeout = 5 * time.Second
+	// pollTimeout is for file reads, which requestTimeout cannot interrupt. It is longer so that it never fires for an
+	// HTTP request.
+	pollTimeout = 2 * requestTimeout
+
+	// maxSettingsBytes is large enough for the CA bundles of the sink and the dead letter sink.
+	maxSettingsBytes = 1 << 20
 )
 
-// question asks a URL for a document, again and again.
-type question struct {
-	client   http.Client
-	url, tag string
-	// open has the answer to the question that is under way, or is nil.
-	open chan answer
+// settingsPoller fetches the dynamic settings from an http, https or file URL, using conditional requests. It is not
+// safe for concurrent use.
+type settingsPoller struct {
+	client *http.Client
+	url    string
+	// etag is the ETag of the last successful response.
+	etag string
+	// pending receives the result of the fetch in progress. It is nil if there is none.
+	pending chan fetchResult
 }
 
-type answer struct {
-	document []byte
-	err      error
+type fetchResult struct {
+	settingsYAML []byte
+	modified     bool
+	err          error
 }
 
-func newQuestion(url string) *question {
-	// An open connection of each agent would take more of the controller's memory than anything else.
-	transport := &http.Transport{DialContext: egress.Dial, DisableKeepAlives: true, DisableCompression: true}
+func newSettingsPoller(url string) *settingsPoller {
+	transport := &http.Transport{
+		DialContext: egress.Dial,
+		// An idle connection for every agent in the cluster would dominate the memory usage of the settings server.
+		DisableKeepAlives:  true,
+		DisableCompression: true,
+	}
 	transport.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
-	return &question{url: url, client: http.Client{
-		Timeout:       answerWithin,
-		Transport:     transport,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}}
+
+	return &settingsPoller{
+		url: url,
+		client: &http.Client{
+			Timeout:       requestTimeout,
+			Transport:     transport,
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+	}
 }
 
-// ask returns the document, or nil if the server says that it is the last one. Nothing ends the reading of a file while its
-// mount hangs, so the next call waits for the same answer.
-func (q *question) ask(ctx context.Context) ([]byte, error) {
-	if q.open == nil {
-		open := make(chan answer, 1)
-		go func() {
-			a := answer{err: errors.New("reading it panicked")}
-			defer func() {
-				_ = recover()
-				open <- a
-			}()
-			a.document, a.err = q.get(ctx)
-		}()
-		q.open = open
+// poll returns the dynamic settings. modified is false if there is an error or the server responds with 304 Not
+// Modified.
+//
+// The fetch runs in its own goroutine, because reading a file from a hung mount cannot be canceled. After a timeout,
+// the next call waits for the same fetch instead of starting another one.
+func (p *settingsPoller) poll(ctx context.Context) (settingsYAML []byte, modified bool, err error) {
+	if p.pending == nil {
+		p.pending = p.startFetch(ctx)
 	}
+
 	select {
-	case a := <-q.open:
-		q.open = nil
-		return a.document, a.err
-	case <-time.After(fileWithin):
-		return nil, context.DeadlineExceeded
+	case result := <-p.pending:
+		p.pending = nil
+		return result.settingsYAML, result.modified, result.err
+	case <-time.After(pollTimeout):
+		return nil, false, context.DeadlineExceeded
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, false, ctx.Err()
 	}
 }
 
-func (q *question) get(ctx context.Context) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, q.url, nil)
+func (p *settingsPoller) startFetch(ctx context.Context) chan fetchResult {
+	results := make(chan fetchResult, 1)
+	go func() {
+		defer func() {
+			if recover() != nil {
+				results <- fetchResult{err: errors.New("recovered from a panic while fetching the settings")}
+			}
+		}()
+		results <- p.fetch(ctx)
+	}()
+	return results
+}
+
+func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url, nil)
 	if err != nil {
-		return nil, err
+		return fetchResult{err: fmt.Errorf("create request: %w", err)}
 	}
-	request.Header.Set("If-None-Match", q.tag)
-	response, err := q.client.Do(request)
+	request.Header.Set("If-None-Match", p.etag)
+
+	response, err := p.client.Do(request)
 	if err != nil {
-		return nil, err
+		return fetchResult{err: err}
 	}
 	defer response.Body.Close()
-	switch response.StatusCode {
-	case http.StatusNotModified:
-		return nil, nil
-	case http.StatusOK:
-	default:
-		return nil, errors.New(response.Status)
+
+	if response.StatusCode == http.StatusNotModified {
+		return fetchResult{modified: false}
 	}
-	document, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, maxAnswerBytes))
+	if response.StatusCode != http.StatusOK {
+		return fetchResult{err: fmt.Errorf("unexpected status %s", response.Status)}
+	}
+
+	settingsYAML, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, maxSettingsBytes))
 	if err != nil {
-		return nil, err
+		return fetchResult{err: fmt.Errorf("read response: %w", err)}
 	}
-	q.tag = response.Header.Get("ETag")
-	return document, nil
+	p.etag = response.Header.Get("ETag")
+	return fetchResult{settingsYAML: settingsYAML, modified: true}
 }
