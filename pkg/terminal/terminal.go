@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package terminal shows texts of others on a terminal, which obeys some of their characters.
+// Package terminal makes untrusted strings, such as prompts and model output, safe to print on a terminal.
 package terminal
 
 import (
@@ -15,42 +15,58 @@ import (
 	"unicode/utf8"
 )
 
-// NewWriter returns a writer for a terminal. It writes control characters, and those that turn the direction of a text, as JSON
-// escapes them: \u001b. So they can be seen, and JSON still means the same. Line ends and tabs stay.
-func NewWriter(to io.Writer) io.Writer { return &writer{to: to} }
+// maxPreviewRunes is the length at which Preview truncates.
+const maxPreviewRunes = 100
 
-type writer struct {
-	mu sync.Mutex
-	to io.Writer
-	// begun are the first bytes of a character whose last ones haven't come.
-	begun []byte
+// NewWriter returns a writer that prevents terminal escape injection. It replaces control characters other than newline
+// and tab, and Unicode bidi control characters, with JSON escapes such as \u001b. This makes them visible, and does not
+// change the meaning of JSON output. Invalid UTF-8 becomes U+FFFD. The writer is safe for concurrent use.
+func NewWriter(out io.Writer) io.Writer {
+	return &escapingWriter{out: out}
 }
 
-func (w *writer) Write(p []byte) (int, error) {
+type escapingWriter struct {
+	mu  sync.Mutex
+	out io.Writer
+	// partialRune holds the start of a UTF-8 sequence that continues in the next Write.
+	partialRune []byte
+}
+
+func (w *escapingWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	text, clean := append(w.begun, p...), make([]byte, 0, len(p))
-	for utf8.FullRune(text) {
-		r, size := utf8.DecodeRune(text)
-		if text = text[size:]; r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
-			clean = fmt.Appendf(clean, `\u%04x`, r)
+
+	input := append(w.partialRune, p...)
+	escaped := make([]byte, 0, len(p))
+	for utf8.FullRune(input) {
+		r, size := utf8.DecodeRune(input)
+		input = input[size:]
+		if needsEscaping(r) {
+			escaped = fmt.Appendf(escaped, `\u%04x`, r)
 		} else {
-			clean = utf8.AppendRune(clean, r)
+			escaped = utf8.AppendRune(escaped, r)
 		}
 	}
-	w.begun = text
-	if _, err := w.to.Write(clean); err != nil {
+	w.partialRune = input
+
+	if _, err := w.out.Write(escaped); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// Preview returns the beginning of a text on one line.
-func Preview(text string) string {
-	const most = 100
-	text = strings.Join(strings.Fields(text), " ")
-	if utf8.RuneCountInString(text) <= most {
-		return text
+func needsEscaping(r rune) bool {
+	if r == '\n' || r == '\t' {
+		return false
 	}
-	return string([]rune(text)[:most]) + "…"
+	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
+}
+
+// Preview returns a string on one line. It collapses whitespace, and truncates with an ellipsis after 100 characters.
+func Preview(s string) string {
+	line := strings.Join(strings.Fields(s), " ")
+	if utf8.RuneCountInString(line) <= maxPreviewRunes {
+		return line
+	}
+	return string([]rune(line)[:maxPreviewRunes]) + "…"
 }

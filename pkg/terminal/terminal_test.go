@@ -13,26 +13,32 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
-// TestWriter writes each text at once, and byte by byte.
-func TestWriter(t *testing.T) {
-	for text, want := range map[string]string{
-		"a\tb\nü 世界 🙂":                "a\tb\nü 世界 🙂",
-		"\x1b[31m\a\r\x00\x7f":        `\u001b[31m\u0007\u000d\u0000\u007f`,
-		"\u009b31m\u0085":             `\u009b31m\u0085`,
-		"\u202eabc\u2066\u2069\u200f": `\u202eabc\u2066\u2069\u200f`,
-		"\x9b31m\xff.":                "\uFFFD31m\uFFFD.",
-	} {
-		for _, atOnce := range []int{1, len(text)} {
-			var got bytes.Buffer
-			to := terminal.NewWriter(&got)
-			for part := range slices.Chunk([]byte(text), atOnce) {
-				if n, err := to.Write(part); n != len(part) || err != nil {
-					t.Errorf("%d, %v", n, err)
+func TestWriterEscapesControlCharacters(t *testing.T) {
+	tests := map[string]struct {
+		input string
+		want  string
+	}{
+		"printable characters": {input: "a\tb\nü 世界 🙂", want: "a\tb\nü 世界 🙂"},
+		"C0 controls and DEL":  {input: "\x1b[31m\a\r\x00\x7f", want: `\u001b[31m\u0007\u000d\u0000\u007f`},
+		"C1 controls":          {input: "\u009b31m\u0085", want: `\u009b31m\u0085`},
+		"bidi controls":        {input: "\u202eabc\u2066\u2069\u200f", want: `\u202eabc\u2066\u2069\u200f`},
+		"invalid UTF-8":        {input: "\x9b31m\xff.", want: "\uFFFD31m\uFFFD."},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			// Single-byte writes split the multi-byte characters.
+			for _, chunkSize := range []int{1, len(test.input)} {
+				var output bytes.Buffer
+				writer := terminal.NewWriter(&output)
+				for chunk := range slices.Chunk([]byte(test.input), chunkSize) {
+					if n, err := writer.Write(chunk); n != len(chunk) || err != nil {
+						t.Errorf("Write: got (%d, %v), want (%d, nil)", n, err, len(chunk))
+					}
+				}
+				if got := output.String(); got != test.want {
+					t.Errorf("chunk size %d: got %q, want %q", chunkSize, got, test.want)
 				}
 			}
-			if got.String() != want {
-				t.Errorf("%q becomes %q, want %q", text, got.String(), want)
-			}
-		}
+		})
 	}
 }
