@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Sidenote-table has the commands of sidenote for an inference table, which can also be in a bucket or a catalog. It is a module
-// of its own, for the SDKs of the clouds.
+// Sidenote-table is the table server and the commands find, replay and erase, with added support for object storage
+// and Apache Iceberg catalogs. It is a separate Go module to keep the cloud SDKs out of the main module.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	_ "github.com/apache/iceberg-go/io/gocloud" // the buckets of catalogs
+	_ "github.com/apache/iceberg-go/io/gocloud" // object storage for Iceberg tables
 	"github.com/spf13/cobra"
 	_ "gocloud.dev/blob/azureblob" // azblob://
 	_ "gocloud.dev/blob/gcsblob"   // gs://
@@ -29,18 +29,31 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	// A second signal ends it at once.
+	// The first signal starts a graceful shutdown. Restore the default handler so that a second one exits immediately.
 	context.AfterFunc(ctx, stop)
-	// Parts of objects have no checksum, and the SDK of S3 logs each of them.
-	if os.Getenv("AWS_RESPONSE_CHECKSUM_VALIDATION") == "" {
-		_ = os.Setenv("AWS_RESPONSE_CHECKSUM_VALIDATION", "when_required")
+
+	// Range reads have no checksum, and by default the S3 SDK logs a line for each of them.
+	const checksumValidationEnv = "AWS_RESPONSE_CHECKSUM_VALIDATION"
+	if os.Getenv(checksumValidationEnv) == "" {
+		_ = os.Setenv(checksumValidationEnv, "when_required")
 	}
-	root := &cobra.Command{Use: "sidenote-table", Short: "Keep what models were asked and answered, also in a bucket or a catalog", SilenceUsage: true}
-	root.SetOut(terminal.NewWriter(os.Stdout))
-	root.SetErr(terminal.NewWriter(os.Stderr))
-	root.AddCommand(server.Command(bucket.Open, catalog.Open))
-	root.AddCommand(command.All(bucket.Open)...)
-	if root.ExecuteContext(ctx) != nil {
+
+	if err := newRootCommand().ExecuteContext(ctx); err != nil {
 		os.Exit(1)
 	}
+}
+
+func newRootCommand() *cobra.Command {
+	root := &cobra.Command{
+		Use:          "sidenote-table",
+		Short:        "Store and query an inference table in a directory, an object storage bucket or an Iceberg catalog",
+		SilenceUsage: true,
+	}
+	// The commands print untrusted data, so terminal control characters are escaped.
+	root.SetOut(terminal.NewWriter(os.Stdout))
+	root.SetErr(terminal.NewWriter(os.Stderr))
+
+	root.AddCommand(server.Command(bucket.Open, catalog.Open))
+	root.AddCommand(command.All(bucket.Open)...)
+	return root
 }

@@ -21,42 +21,81 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
-// TestATerminalObeysNothing that a client, a model, an owner or a server wrote.
-func TestATerminalObeysNothing(t *testing.T) {
-	const odd = "odd \x1b[1m \u009b1m \x7f \u202e \a"
-	failed, size := false, int64(len(odd))
-	x := page.Line{Exchange: &table.Exchange{
-		Service: odd, Path: "/", Input: odd, Output: odd, Request: odd, Response: odd, RequestBytes: &size, ResponseBytes: &size, Failed: &failed,
-		Metadata: map[string]string{"team": odd},
+// hostileString contains ESC, CSI, DEL, a bidi override and BEL.
+const hostileString = "hostile \x1b[1m \u009b1m \x7f \u202e \a"
+
+// startHostileServer starts a server that acts as both a table server and the model for a replay. As a table server it
+// returns hostileString in an exchange, or in an error if the query filters by team.
+func startHostileServer(t *testing.T) (url string) {
+	size := int64(len(hostileString))
+	row := page.Line{Exchange: &table.Exchange{
+		Service:       hostileString,
+		Path:          "/",
+		Input:         hostileString,
+		Output:        hostileString,
+		Request:       hostileString,
+		Response:      hostileString,
+		RequestBytes:  &size,
+		ResponseBytes: &size,
+		Failed:        new(false),
+		Metadata:      map[string]string{"team": hostileString},
 	}}
+
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Accept"))
 		switch {
-		case r.URL.Path == "/": // It is the new model.
-			fmt.Fprint(w, "another answer")
+		case r.URL.Path == "/": // The replayed request.
+			fmt.Fprint(w, "a different output")
 		case r.URL.Query().Has("team"):
-			http.Error(w, odd, http.StatusInternalServerError)
+			http.Error(w, hostileString, http.StatusInternalServerError)
 		case r.Header.Get("Accept") == page.CBOR:
-			_ = cbor.NewEncoder(w).Encode(x)
+			_ = cbor.NewEncoder(w).Encode(row)
 		default:
-			_ = json.NewEncoder(w).Encode(x)
+			_ = json.NewEncoder(w).Encode(row)
 		}
 	}))
-	defer server.Close()
-	for _, arguments := range []string{"find", "find -o json", "find --where team=risk", "replay --to " + server.URL, "erase --yes --where team=risk"} {
-		var said, notes bytes.Buffer
-		command := NewCommand("test", &said, &notes)
-		command.SetArgs(append(strings.Fields(arguments), "--from", server.URL))
-		_ = command.Execute()
-		obeyed := func(r rune) bool { return r != '\n' && unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
-		if text := said.String() + notes.String(); !strings.Contains(text, "odd") || strings.ContainsFunc(text, obeyed) {
-			t.Errorf("%s: %q", arguments, text)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// execute runs the CLI against a table server. Errors are part of stderr.
+func execute(args, tableURL string) (stdout, stderr string) {
+	var stdoutBuffer, stderrBuffer bytes.Buffer
+	cmd := NewCommand("test", &stdoutBuffer, &stderrBuffer)
+	cmd.SetArgs(append(strings.Fields(args), "--from", tableURL))
+	_ = cmd.Execute()
+	return stdoutBuffer.String(), stderrBuffer.String()
+}
+
+func isTerminalControl(r rune) bool {
+	return (r != '\n' && unicode.IsControl(r)) || unicode.Is(unicode.Bidi_Control, r)
+}
+
+func TestOutputEscapesControlCharacters(t *testing.T) {
+	serverURL := startHostileServer(t)
+	for _, args := range []string{
+		"find",
+		"find -o json",
+		"find --where team=risk",
+		"replay --to " + serverURL,
+		"erase --yes --where team=risk",
+	} {
+		stdout, stderr := execute(args, serverURL)
+		output := stdout + stderr
+		if !strings.Contains(output, "hostile") || strings.ContainsFunc(output, isTerminalControl) {
+			t.Errorf("%s: got %q, want the hostile string with its control characters escaped", args, output)
 		}
-		if arguments == "find -o json" {
-			var found table.Exchange
-			if err := json.Unmarshal(said.Bytes(), &found); err != nil || found.Request != odd {
-				t.Errorf("%v: the request is %q now", err, found.Request)
-			}
-		}
+	}
+}
+
+func TestEscapingPreservesJSONOutput(t *testing.T) {
+	stdout, _ := execute("find -o json", startHostileServer(t))
+
+	var exchange table.Exchange
+	if err := json.Unmarshal([]byte(stdout), &exchange); err != nil {
+		t.Fatal(err)
+	}
+	if exchange.Request != hostileString {
+		t.Errorf("got request %q, want %q", exchange.Request, hostileString)
 	}
 }

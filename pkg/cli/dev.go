@@ -18,59 +18,85 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
-func newDevCommand() *cobra.Command {
-	var options dev.Options
-	var output string
-	var printYAML bool
-	command := &cobra.Command{
-		Use:   "dev",
-		Short: "Run the agent and a Broker on this machine, without a cluster",
-		Long: `Run the agent in front of a model, and a Broker with Triggers, in one process.
+// defaultAgentPort is the port that "sidenote dev" tries first for its agents.
+const defaultAgentPort = 9081
 
-Call the model through the address that is printed. Each exchange appears on the
-screen, and on a page that can be searched. Ctrl-C ends everything.`,
-		Example: `  # In front of a model server that runs already:
+const devLong = `Run the agent in front of a model server, together with an in-memory Broker, your
+Triggers and an inference table, all in one process.
+
+Send requests to the URL that is printed at startup. Each exchange is printed to
+the terminal and can be searched in the web UI.
+
+Ctrl-C shuts down after all pending events have been delivered. An HTTP
+subscriber or OTLP endpoint that makes no progress for 30 seconds is skipped, and
+a second Ctrl-C discards the pending events. If any event was lost, the command
+prints how many and exits with status 1.`
+
+const devExample = `  # Log the traffic of a running model server:
   sidenote dev --target http://localhost:11434 --metadata team=ai-platform
 
-  # With the YAML that goes to the cluster. Subscribers that are URLs get events:
+  # Use your cluster manifests. Triggers with a subscriber URL receive events:
   sidenote dev -f config/ --target my-model=http://localhost:8000
 
-  # Only the events, for jq:
-  sidenote dev --target http://localhost:8000 -o json | jq .data`,
-		Args: cobra.NoArgs,
-		RunE: func(command *cobra.Command, _ []string) error {
-			options.Stdout, options.Stderr = command.OutOrStdout(), command.ErrOrStderr()
-			switch output {
-			case "":
-			case "json":
-				options.JSON = true
-			default:
-				return fmt.Errorf("--output %s: write json, or leave it out", output)
+  # Print the events as JSON lines:
+  sidenote dev --target http://localhost:8000 -o json | jq .data`
+
+func newDevCommand() *cobra.Command {
+	var (
+		options      dev.Options
+		outputFormat string
+		printYAML    bool
+	)
+	cmd := &cobra.Command{
+		Use:     "dev",
+		Short:   "Run the agent and a Broker locally, without a cluster",
+		Long:    devLong,
+		Example: devExample,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if outputFormat != "" && outputFormat != "json" {
+				return fmt.Errorf("invalid --output %q: the only supported format is json", outputFormat)
 			}
+			options.JSON = outputFormat == "json"
+			options.Stdout = cmd.OutOrStdout()
+			options.Stderr = cmd.ErrOrStderr()
 			if printYAML {
 				return dev.PrintYAML(options)
 			}
+
 			abort, stop := notifyOnSecondSignal()
 			defer stop()
 			options.Abort = abort
-			return dev.Run(command.Context(), options)
+			return dev.Run(cmd.Context(), options)
 		},
 	}
-	flags := command.Flags()
-	flags.StringArrayVar(&options.Targets, "target", nil, "address of a model server, as `URL`, or NAME=URL for a model of -f. Without one, a sample model answers")
-	flags.StringArrayVar(&options.Metadata, "metadata", nil, "attribute of every event, as `NAME=VALUE`. May be given several times")
-	flags.StringArrayVarP(&options.Files, "filename", "f", nil, "`file` or folder with InferenceServices, LoggerBindings and Triggers. May be given several times")
-	flags.IntVar(&options.Port, "port", 9081, "`port` to listen on. If it is taken, the next free one")
-	flags.IntVar(&options.UIPort, "ui-port", page.DefaultPort, "`port` of the page. If it is taken, the next free one")
-	flags.StringVar(&options.Save, "save", "", "`folder` that keeps the exchanges, in Parquet files by day and service")
-	flags.StringVar(&options.OTLP, "otlp", "", "`URL` of an OpenTelemetry backend that gets each exchange as a span. OTEL_EXPORTER_OTLP_HEADERS has its keys")
-	flags.BoolVar(&options.OTLPContent, "otlp-content", false, "send the questions and answers with the spans")
+
+	flags := cmd.Flags()
+	flags.StringArrayVar(&options.Targets, "target", nil,
+		"`URL` of the model server, or NAME=URL for a model in the manifests. Can be repeated. "+
+			"A model without a target is served by a built-in sample model")
+	flags.StringArrayVar(&options.Metadata, "metadata", nil,
+		"attribute to add to every event, as `NAME=VALUE`. Can be repeated")
+	flags.StringArrayVarP(&options.Files, "filename", "f", nil,
+		"`file` or directory with InferenceService, LoggerBinding and Trigger manifests. Can be repeated")
+	flags.IntVar(&options.Port, "port", defaultAgentPort,
+		"`port` that the agent listens on. If it is in use, the next free port is used")
+	flags.IntVar(&options.UIPort, "ui-port", page.DefaultPort,
+		"`port` of the web UI. If it is in use, the next free port is used")
+	flags.StringVar(&options.SaveDir, "save", "",
+		"`directory` in which to save the exchanges as Parquet files. By default they are deleted on exit")
+	flags.StringVar(&options.OTLP, "otlp", "", table.OTLPHelp)
+	flags.BoolVar(&options.OTLPContent, "otlp-content", false, table.OTLPContentHelp)
 	flags.StringSliceVar(&options.Redact, "redact", nil, table.RedactHelp)
-	flags.BoolVar(&options.Full, "full", false, "show questions and answers whole")
-	flags.StringVarP(&output, "output", "o", "", "`json`: print each event on a line, and everything else to the standard error")
-	flags.BoolVar(&options.Once, "once", false, "send one prediction to the sample model, show who gets its events, and end")
-	flags.BoolVar(&printYAML, "print-yaml", false, "print what does the same on a cluster, and end")
-	return command
+	flags.BoolVar(&options.Full, "full", false,
+		"print complete request and response bodies instead of one-line previews")
+	flags.StringVarP(&outputFormat, "output", "o", "",
+		"output `format`. With json, each event is printed as one line, and all other output goes to stderr")
+	flags.BoolVar(&options.Once, "once", false,
+		"send one prediction to the sample model, print the events that each Trigger receives, and exit")
+	flags.BoolVar(&printYAML, "print-yaml", false,
+		"print the equivalent LoggerBinding and Trigger for a cluster, and exit")
+	return cmd
 }
 
 // notifyOnSecondSignal returns a channel that is closed at the second SIGINT or SIGTERM. The first one cancels the

@@ -9,10 +9,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,10 +31,11 @@ const (
 	noTimeout = 365 * 24 * time.Hour
 )
 
-// No Kafka bounds events here, and there is more memory than in a pod. So a prompt keeps its photos.
+// These limits are higher than on a cluster, so that prompts with images are logged in full. There is no Kafka message
+// size to respect here, and more memory than in a pod.
 const (
-	maxPayloadBytes = 32 << 20
-	bufferBytes     = 8 * maxPayloadBytes
+	defaultMaxPayloadBytes = 32 << 20
+	bufferBytes            = 8 * defaultMaxPayloadBytes
 )
 
 // localAgent is an agent that runs in this process, in front of one model server.
@@ -53,16 +53,16 @@ type localAgent struct {
 func startAgent(ctx context.Context, m *model, brokerURL string, options Options) (*localAgent, error) {
 	config := agentconfig.Default()
 	config.BufferBytes = bufferBytes
-	config.Settings = settingsOf(m, brokerURL)
-	if err := config.SetTarget(m.target); err != nil {
-		return nil, err
+	config.Settings = agentSettings(m, brokerURL)
+	if err := config.SetTarget(m.targetURL); err != nil {
+		return nil, fmt.Errorf("invalid --target: %w", err)
 	}
 
-	listener, err := listen(options.Port)
+	listener, err := listenLoopback(options.Port)
 	if err != nil {
 		return nil, err
 	}
-	adminListener, err := listen(0)
+	adminListener, err := listenLoopback(anyPort)
 	if err != nil {
 		listener.Close()
 		return nil, err
@@ -70,7 +70,7 @@ func startAgent(ctx context.Context, m *model, brokerURL string, options Options
 
 	a := &localAgent{
 		Agent: agent.New(config, nil, agent.Environment{
-			Logger:        loggerOf(options),
+			Logger:        newErrorLogger(options.Stderr),
 			Listener:      listener,
 			AdminListener: adminListener,
 			DrainTimeout:  noTimeout,
@@ -123,32 +123,24 @@ func (a *localAgent) lossError() error {
 	return errors.Join(errs...)
 }
 
-// loggerOf returns one that writes what is wrong, each on a line.
-func loggerOf(o Options) *zap.Logger {
-	encoder := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{MessageKey: "message", LineEnding: "\n"})
-	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(o.Stderr)), zap.ErrorLevel))
-}
-
-// listen listens on the first free port of the loopback from a port on, or on any
-// free one.
-func listen(port int) (net.Listener, error) {
-	for candidate := port; port > 0 && candidate < min(port+100, 1<<16); candidate++ {
-		if listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(candidate))); err == nil {
-			return listener, nil
-		}
-	}
-	return net.Listen("tcp", "127.0.0.1:0")
-}
-
-// settingsOf returns the document that the controller would write for the model.
-func settingsOf(m *model, brokers string) agentconfig.Settings {
-	s := m.Settings
-	s.Service, s.InferenceService, s.Namespace, s.Component = m.Service, m.InferenceService, m.Namespace, m.Component
-	s.Sink.URL = brokers + m.broker
+// agentSettings returns the settings that the controller would compute for a model, adjusted for local use.
+func agentSettings(m *model, brokerURL string) agentconfig.Settings {
+	settings := m.Settings
+	settings.Service = m.Service
+	settings.InferenceService = m.InferenceService
+	settings.Namespace = m.Namespace
+	settings.Component = m.Component
+	settings.Sink.URL = brokerURL + m.brokerPath
 	// The Broker applies backpressure by responding late. A timeout would turn that into retries and lost events.
-	s.Delivery.Timeout = noTimeout
+	settings.Delivery.Timeout = noTimeout
 	if m.Logger.MaxPayloadBytes == nil {
-		s.MaxPayloadBytes = maxPayloadBytes
+		settings.MaxPayloadBytes = defaultMaxPayloadBytes
 	}
-	return s
+	return settings
+}
+
+// newErrorLogger returns a logger that writes one plain line per error, and discards the lower levels.
+func newErrorLogger(stderr io.Writer) *zap.Logger {
+	encoder := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{MessageKey: "message", LineEnding: "\n"})
+	return zap.New(zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(stderr)), zap.ErrorLevel))
 }

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,118 +21,117 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
 
-// patience is the time between two looks for a model server.
-const patience = 500 * time.Millisecond
+// modelPollInterval is the delay between attempts to connect to a model server that is not up yet.
+const modelPollInterval = 500 * time.Millisecond
 
-// notes is where everything goes that isn't an event.
-func (s *screen) notes() io.Writer {
-	if s.JSON {
-		return s.Stderr
+// printBanner prints the URL of the web UI, and how the manifests were interpreted.
+func printBanner(w io.Writer, topology *topology, uiURL string) {
+	var banner strings.Builder
+	fmt.Fprintf(&banner, "Web UI: %s\n", uiURL)
+	if parsed, err := url.Parse(uiURL); err == nil && parsed.Port() != strconv.Itoa(page.DefaultPort) {
+		fmt.Fprintf(&banner, "To use sidenote find, replay or erase, add --from http://%s\n", parsed.Host)
 	}
-	return s.Stdout
+
+	for _, trigger := range topology.triggers {
+		if subscriber, err := url.Parse(reachableURL(trigger.Subscriber)); err == nil && subscriber.Host != "" {
+			fmt.Fprintf(&banner, "Trigger %s delivers to %s\n", trigger.Name, subscriber.Redacted())
+		} else {
+			fmt.Fprintf(&banner, "Trigger %s has an in-cluster subscriber, so its matches are only printed\n", trigger.Name)
+		}
+		if !slices.Contains(topology.brokerPaths(), triggerBrokerPath(trigger)) {
+			fmt.Fprintf(&banner, "  Warning: no model sends events to its Broker %s/%s\n", trigger.Namespace, trigger.Broker)
+		}
+	}
+	for _, m := range topology.models {
+		for _, warning := range m.Warnings {
+			fmt.Fprintf(&banner, "Warning for the logger of %s: %s\n", m.Name, warning)
+		}
+	}
+	if len(topology.ignoredObjects) > 0 {
+		fmt.Fprintf(&banner, "Ignored without a cluster: %s\n", strings.Join(topology.ignoredObjects, ", "))
+	}
+	_, _ = io.WriteString(w, banner.String())
 }
 
-// greet says where the page is, and what the files mean.
-func (s *screen) greet(address string) {
-	var text strings.Builder
-	fmt.Fprintf(&text, "Questions and answers appear on this page: %s\n", address)
-	if at, err := url.Parse(address); err == nil && at.Port() != strconv.Itoa(page.DefaultPort) {
-		fmt.Fprintf(&text, "To find, replay or erase them, add --from http://%s\n", at.Host)
-	}
-	for _, t := range s.plan.triggers {
-		to := "shows on the screen what it gets"
-		if address, err := url.Parse(postable(t.Subscriber)); err == nil && address.Host != "" {
-			to = "posts to " + address.Redacted()
-		}
-		fmt.Fprintf(&text, "Trigger %s %s\n", t.Name, to)
-		if !s.plan.feeds(t.Namespace, t.Broker) {
-			fmt.Fprintf(&text, "  but no model here sends to its Broker %s in the namespace %s\n", t.Broker, t.Namespace)
-		}
-	}
-	for _, m := range s.plan.models {
-		for _, note := range m.Notes {
-			fmt.Fprintf(&text, "Events of %s go without an attribute: %s\n", m.Name, note)
-		}
-	}
-	if len(s.plan.unused) > 0 {
-		fmt.Fprintf(&text, "Not used without a cluster: %s\n", strings.Join(s.plan.unused, ", "))
-	}
-	_, _ = io.WriteString(s.notes(), text.String())
-}
-
-// introduce waits for the model server and says how to call the agent in front of it.
-func (s *screen) introduce(ctx context.Context, m model) {
-	about := server{name: "the sample model", path: "/v1/models/" + m.Name + ":predict", body: samplemodel.Request}
-	if !m.sample {
-		if !s.await(ctx, m) {
+// printModelUsage waits for a model server, detects its API, and prints how to call it through the agent. It prints
+// no usage if ctx is done first.
+func printModelUsage(ctx context.Context, w io.Writer, m *model) {
+	server := serverInfo{name: "sample model", examplePath: v1PredictPath(m.Name), exampleBody: samplemodel.Request}
+	if !m.isSample {
+		if !waitForModelServer(ctx, w, m.targetURL) {
 			return
 		}
-		about = recognize(ctx, m.target)
+		server = detectServer(ctx, m.targetURL)
 	}
-	var text strings.Builder
-	fmt.Fprintf(&text, "\n%s: %s", m.Name, about.name)
-	if !m.sample {
-		fmt.Fprintf(&text, " at %s", m.target)
+	if ctx.Err() != nil {
+		return
 	}
-	fmt.Fprintf(&text, "\n  Call this address instead: %s\n", m.address)
+
+	var usage strings.Builder
+	fmt.Fprintf(&usage, "\n%s: %s", m.Name, server.name)
+	if !m.isSample {
+		fmt.Fprintf(&usage, " at %s", m.targetURL)
+	}
+	fmt.Fprintf(&usage, "\n  Send requests to this URL instead: %s\n", m.agentURL)
 	switch {
-	case about.path != "":
-		// The server chose the path, and a shell will read it.
-		path := odd.ReplaceAllStringFunc(about.path, func(r string) string { return strings.ReplaceAll(fmt.Sprintf(" % X", r), " ", "%") })
-		fmt.Fprintf(&text, "  %s\n", curl(m.address+path, about.body))
-	case about.grpc:
-		fmt.Fprintf(&text, "  grpcurl -plaintext %s list\n", strings.TrimPrefix(m.address, "http://"))
+	case server.examplePath != "":
+		fmt.Fprintf(&usage, "  %s\n", curlCommand(m.agentURL+escapePath(server.examplePath), server.exampleBody))
+	case server.isGRPC:
+		fmt.Fprintf(&usage, "  grpcurl -plaintext %s list\n", strings.TrimPrefix(m.agentURL, "http://"))
 	}
-	for _, variable := range about.environment {
-		fmt.Fprintf(&text, "  %s%s=%s\n", export(), variable[0], m.address+variable[1])
+	for _, variable := range server.clientEnv {
+		fmt.Fprintf(&usage, "  %s\n", exportCommand(variable.name, m.agentURL+variable.path))
 	}
-	if ctx.Err() == nil {
-		_, _ = io.WriteString(s.notes(), text.String())
-	}
+	_, _ = io.WriteString(w, usage.String())
 }
 
-// await waits until a model server answers, and says so if that takes a while. It
-// reports whether ctx is still not done.
-func (s *screen) await(ctx context.Context, m model) bool {
-	for tries := 0; !answers(ctx, m.target); tries++ {
-		if tries == 1 {
-			fmt.Fprintf(s.notes(), "\nNothing answers at %s yet. Does the model server run, and is this its port? Waiting for it.\n", m.target)
+// waitForModelServer blocks until a model server accepts connections, and prints a hint after the second failed
+// attempt. It returns false if ctx is done first.
+func waitForModelServer(ctx context.Context, w io.Writer, targetURL string) bool {
+	for attempt := 1; !isListening(ctx, targetURL); attempt++ {
+		if attempt == 2 {
+			fmt.Fprintf(w, "\nWaiting for the model server at %s. Check that it is running on that port.\n", targetURL)
 		}
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(patience):
+		case <-time.After(modelPollInterval):
 		}
 	}
 	return true
 }
 
-func (p *plan) feeds(namespace, name string) bool {
-	for _, m := range p.models {
-		if m.broker == "/"+namespace+"/"+name {
-			return true
+// unsafePathChar matches the characters that may have a special meaning in a URL or in a shell.
+var unsafePathChar = regexp.MustCompile(`[^A-Za-z0-9/:._~-]`)
+
+// escapePath percent-encodes a URL path so that it is safe to paste into a shell. The path contains names that the
+// model server chose, and url.PathEscape keeps characters such as "$" and "&".
+func escapePath(path string) string {
+	return unsafePathChar.ReplaceAllStringFunc(path, func(char string) string {
+		var escaped strings.Builder
+		for _, b := range []byte(char) {
+			fmt.Fprintf(&escaped, "%%%02X", b)
 		}
-	}
-	return false
+		return escaped.String()
+	})
 }
 
-// odd matches what a path has only in percent-encoding.
-var odd = regexp.MustCompile(`[^A-Za-z0-9/:._~-]`)
-
-// curl returns a command that posts a body, for the shell of this system.
-func curl(address, body string) string {
-	quote := "'"
-	if runtime.GOOS == "windows" {
-		quote, body = `"`, strings.ReplaceAll(body, `"`, `\"`)
-	} else {
-		body = strings.ReplaceAll(body, "'", `'\''`)
-	}
-	return "curl " + address + " -H " + quote + "Content-Type: application/json" + quote + " -d " + quote + body + quote
+// curlCommand returns a command that posts a JSON body, quoted for the shell of this operating system.
+func curlCommand(requestURL, body string) string {
+	return fmt.Sprintf("curl %s -H %s -d %s", requestURL, shellQuote("Content-Type: application/json"), shellQuote(body))
 }
 
-func export() string {
+func shellQuote(s string) string {
 	if runtime.GOOS == "windows" {
-		return "set "
+		return `"` + strings.ReplaceAll(s, `"`, `\"`) + `"`
 	}
-	return "export "
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// exportCommand returns a command that sets an environment variable in the shell of this operating system.
+func exportCommand(name, value string) string {
+	if runtime.GOOS == "windows" {
+		return "set " + name + "=" + value
+	}
+	return "export " + name + "=" + value
 }

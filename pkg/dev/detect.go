@@ -7,10 +7,12 @@ package dev
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -19,144 +21,217 @@ import (
 	"time"
 )
 
-// server is a model server as its own API describes it.
-type server struct {
-	// name is what people call it.
+const (
+	dialTimeout           = time.Second
+	probeTimeout          = 3 * time.Second
+	maxProbeResponseBytes = 4 << 20
+	// maxExampleElements is the size of the largest tensor that is printed in an example request.
+	maxExampleElements = 1000
+	// maxSchemaDepth ends the expansion of recursive OpenAPI schemas.
+	maxSchemaDepth = 8
+)
+
+// serverInfo describes the API of a model server, so that an example request can be printed.
+type serverInfo struct {
+	// name is the product or protocol, for display.
 	name string
-	// path and body are those of a request that it answers. An empty path says that
-	// nothing is known of its API.
-	path, body string
-	// grpc says that it answers no HTTP/1.1.
-	grpc bool
-	// environment has variables that point clients to it: names, and paths behind its
-	// address.
-	environment [][2]string
+	// examplePath and exampleBody form a POST request for the server. They are empty if its API is unknown.
+	examplePath string
+	exampleBody string
+	// isGRPC is true if the server does not respond to HTTP/1.1.
+	isGRPC bool
+	// clientEnv lists the environment variables that point the server's client libraries at it.
+	clientEnv []baseURLVariable
 }
 
-// answers reports whether something listens at the address of a model server.
-func answers(ctx context.Context, target string) bool {
-	address, _ := url.Parse(target)
-	host := address.Host
-	if address.Port() == "" {
-		host = net.JoinHostPort(address.Hostname(), "80")
-	}
-	connection, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", host)
+// baseURLVariable is an environment variable whose value is a server's URL followed by path.
+type baseURLVariable struct {
+	name string
+	path string
+}
+
+// isListening reports whether a model server accepts TCP connections. targetURL comes from normalizeTargetURL.
+func isListening(ctx context.Context, targetURL string) bool {
+	target, err := url.Parse(targetURL)
 	if err != nil {
 		return false
 	}
-	connection.Close()
+	dialer := net.Dialer{Timeout: dialTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), "80")))
+	if err != nil {
+		return false
+	}
+	conn.Close()
 	return true
 }
 
-// recognize asks a model server what it is, by the questions that the common ones
-// answer.
-func recognize(ctx context.Context, target string) server {
-	ask := asking(ctx, target)
-	var models struct {
-		Data   []struct{ ID string } `json:"data"`
-		Models []json.RawMessage     `json:"models"`
+// detectServer identifies a model server by probing the discovery endpoints of common servers.
+func detectServer(ctx context.Context, targetURL string) serverInfo {
+	p := &serverProber{client: &http.Client{Timeout: probeTimeout}, baseURL: targetURL}
+	detectors := []func(context.Context) (serverInfo, bool){
+		p.detectByModelList,
+		p.detectV2,
+		p.detectTorchServe,
+		p.detectOpenAPI,
 	}
-	openAI := [][2]string{{"OPENAI_BASE_URL", "/v1"}}
-	var version struct{ Version string }
-	isOllama := ask("GET", "/api/version", &version) && version.Version != ""
-	if ask("GET", "/v1/models", &models) {
-		switch {
-		case len(models.Data) > 0:
-			s := server{name: "OpenAI's API", path: "/v1/chat/completions", environment: openAI}
-			if isOllama {
-				s.name, s.environment = "Ollama", append(openAI, [2]string{"OLLAMA_HOST", ""})
-			}
-			s.body = fmt.Sprintf(`{"model": %s, "messages": [{"role": "user", "content": "Say hello."}]}`, mustMarshal(models.Data[0].ID))
-			return s
-		case len(models.Models) > 0:
-			var name string
-			_ = json.Unmarshal(models.Models[0], &name)
-			return server{name: "the V1 protocol", path: "/v1/models/" + name + ":predict", body: `{"instances": []}`}
+	for _, detect := range detectors {
+		if server, ok := detect(ctx); ok {
+			return server
 		}
 	}
-	if isOllama {
-		return server{name: "Ollama without a model: ollama pull one"}
+
+	response, err := p.send(ctx, http.MethodGet, "/")
+	if err != nil {
+		return serverInfo{name: "gRPC", isGRPC: true}
 	}
-	if s, is := recognizeV2(ask); is {
-		return s
-	}
-	var health struct{ Status string }
-	if ask("GET", "/ping", &health) && health.Status == "Healthy" {
-		return server{name: "TorchServe", path: "/predictions/MODEL", body: "{}"}
-	}
-	var api openAPI
-	if ask("GET", "/openapi.json", &api) {
-		return api.server()
-	}
-	if ask("GET", "/", nil) {
-		return server{name: "HTTP"}
-	}
-	return server{name: "gRPC", grpc: true}
+	response.Body.Close()
+	return serverInfo{name: "HTTP"}
 }
 
-// asking returns what sends one request to a model server, and reports whether it
-// answered: with JSON that fits into, unless that is nil.
-func asking(ctx context.Context, target string) func(method, path string, into any) bool {
-	client := &http.Client{Timeout: 3 * time.Second}
-	return func(method, path string, into any) bool {
-		request, err := http.NewRequestWithContext(ctx, method, target+path, nil)
-		if err != nil {
-			return false
+// serverProber sends discovery requests to one model server.
+type serverProber struct {
+	client  *http.Client
+	baseURL string
+}
+
+func (p *serverProber) send(ctx context.Context, method, path string) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, method, p.baseURL+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	return p.client.Do(request)
+}
+
+// fetchJSON sends a request without a body, and reports whether the response has status 200 and decodes into result.
+func (p *serverProber) fetchJSON(ctx context.Context, method, path string, result any) bool {
+	response, err := p.send(ctx, method, path)
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return false
+	}
+	return json.NewDecoder(io.LimitReader(response.Body, maxProbeResponseBytes)).Decode(result) == nil
+}
+
+// detectByModelList detects the servers that have GET /v1/models: Ollama, other OpenAI-compatible servers, and servers
+// of KServe's V1 protocol.
+func (p *serverProber) detectByModelList(ctx context.Context) (serverInfo, bool) {
+	var ollama struct{ Version string }
+	isOllama := p.fetchJSON(ctx, http.MethodGet, "/api/version", &ollama) && ollama.Version != ""
+
+	var list struct {
+		OpenAIModels []struct{ ID string } `json:"data"`
+		V1Models     []json.RawMessage     `json:"models"`
+	}
+	hasList := p.fetchJSON(ctx, http.MethodGet, "/v1/models", &list)
+
+	switch {
+	case hasList && len(list.OpenAIModels) > 0:
+		const bodyFormat = `{"model": %s, "messages": [{"role": "user", "content": "Say hello."}]}`
+		server := serverInfo{
+			name:        "OpenAI-compatible API",
+			examplePath: "/v1/chat/completions",
+			exampleBody: fmt.Sprintf(bodyFormat, mustMarshal(list.OpenAIModels[0].ID)),
+			clientEnv:   []baseURLVariable{{name: "OPENAI_BASE_URL", path: "/v1"}},
 		}
-		response, err := client.Do(request)
-		if err != nil {
-			return false
+		if isOllama {
+			server.name = "Ollama"
+			server.clientEnv = append(server.clientEnv, baseURLVariable{name: "OLLAMA_HOST"})
 		}
-		defer response.Body.Close()
-		if into == nil {
-			return true
-		}
-		return response.StatusCode == http.StatusOK && json.NewDecoder(io.LimitReader(response.Body, 4<<20)).Decode(into) == nil
+		return server, true
+	case hasList && len(list.V1Models) > 0:
+		var modelName string
+		_ = json.Unmarshal(list.V1Models[0], &modelName)
+		return serverInfo{
+			name:        "KServe V1 protocol",
+			examplePath: v1PredictPath(modelName),
+			exampleBody: `{"instances": []}`,
+		}, true
+	case isOllama:
+		return serverInfo{name: "Ollama (no models yet: run ollama pull)"}, true
+	default:
+		return serverInfo{}, false
 	}
 }
 
-// recognizeV2 recognizes servers of the V2 protocol: Triton, MLServer, KServe's own.
-func recognizeV2(ask func(method, path string, into any) bool) (server, bool) {
-	var about struct{ Name string }
-	if !ask("GET", "/v2", &about) {
-		return server{}, false
+func v1PredictPath(modelName string) string {
+	return "/v1/models/" + modelName + ":predict"
+}
+
+// tensorMetadata describes an input of a model in the Open Inference Protocol.
+type tensorMetadata struct {
+	Name     string
+	Datatype string
+	// Shape has -1 for a dimension of variable size.
+	Shape []int
+}
+
+// detectV2 detects servers of the Open Inference Protocol (V2), such as Triton, MLServer and KServe's Python server.
+func (p *serverProber) detectV2(ctx context.Context) (serverInfo, bool) {
+	var serverMetadata struct{ Name string }
+	if !p.fetchJSON(ctx, http.MethodGet, "/v2", &serverMetadata) {
+		return serverInfo{}, false
 	}
-	s := server{name: about.Name + ", the V2 protocol"}
+	server := serverInfo{name: serverMetadata.Name + " (V2 protocol)"}
+
 	var models []struct{ Name string }
-	if !ask("POST", "/v2/repository/index", &models) || len(models) == 0 {
-		return s, true
+	if !p.fetchJSON(ctx, http.MethodPost, "/v2/repository/index", &models) || len(models) == 0 {
+		return server, true
 	}
-	var model struct {
-		Inputs []struct {
-			Name, Datatype string
-			Shape          []int
-		}
+	modelPath := "/v2/models/" + models[0].Name
+	var modelMetadata struct{ Inputs []tensorMetadata }
+	if !p.fetchJSON(ctx, http.MethodGet, modelPath, &modelMetadata) {
+		return server, true
 	}
-	if !ask("GET", "/v2/models/"+models[0].Name, &model) {
-		return s, true
-	}
+
 	inputs := []any{}
-	for _, input := range model.Inputs {
-		size := 1
-		for i, length := range input.Shape {
-			input.Shape[i] = max(length, 1)
-			size *= input.Shape[i]
+	for _, input := range modelMetadata.Inputs {
+		tensor, ok := exampleTensor(input)
+		if !ok {
+			return server, true
 		}
-		if size > 1000 {
-			return s, true
-		}
-		zero := any(0)
-		if input.Datatype == "BYTES" {
-			zero = "hello"
-		}
-		inputs = append(inputs, map[string]any{"name": input.Name, "datatype": input.Datatype, "shape": input.Shape, "data": slices.Repeat([]any{zero}, size)})
+		inputs = append(inputs, tensor)
 	}
-	s.path, s.body = "/v2/models/"+models[0].Name+"/infer", mustMarshal(map[string]any{"inputs": inputs})
-	return s, true
+	server.examplePath = modelPath + "/infer"
+	server.exampleBody = mustMarshal(map[string]any{"inputs": inputs})
+	return server, true
 }
 
-// openAPI is the description that FastAPI and its like serve.
-type openAPI struct {
+// exampleTensor returns the smallest valid tensor for an input, or false if even that is too large to print.
+func exampleTensor(input tensorMetadata) (map[string]any, bool) {
+	elementCount := 1
+	for i, size := range input.Shape {
+		input.Shape[i] = max(size, 1)
+		elementCount *= input.Shape[i]
+	}
+	if elementCount > maxExampleElements {
+		return nil, false
+	}
+
+	var element any = 0
+	if input.Datatype == "BYTES" {
+		element = "hello"
+	}
+	return map[string]any{
+		"name":     input.Name,
+		"datatype": input.Datatype,
+		"shape":    input.Shape,
+		"data":     slices.Repeat([]any{element}, elementCount),
+	}, true
+}
+
+func (p *serverProber) detectTorchServe(ctx context.Context) (serverInfo, bool) {
+	var health struct{ Status string }
+	if !p.fetchJSON(ctx, http.MethodGet, "/ping", &health) || health.Status != "Healthy" {
+		return serverInfo{}, false
+	}
+	return serverInfo{name: "TorchServe", examplePath: "/predictions/MODEL", exampleBody: "{}"}, true
+}
+
+// openAPIDocument is the subset of an OpenAPI 3 document that is needed to build an example request.
+type openAPIDocument struct {
 	Info  struct{ Title string }
 	Paths map[string]struct {
 		Post *struct {
@@ -178,22 +253,30 @@ type jsonSchema struct {
 	Required   []string
 }
 
-// server returns the server with its first path for POST.
-func (api openAPI) server() server {
-	s := server{name: api.Info.Title}
-	for path, item := range api.Paths {
-		if item.Post != nil && (s.path == "" || path < s.path) {
-			s.path = path
-			s.body = mustMarshal(api.example(item.Post.RequestBody.Content["application/json"].Schema, 0))
+// detectOpenAPI detects servers that publish an OpenAPI document, such as FastAPI applications. The example request
+// is for the alphabetically first path that supports POST.
+func (p *serverProber) detectOpenAPI(ctx context.Context) (serverInfo, bool) {
+	var document openAPIDocument
+	if !p.fetchJSON(ctx, http.MethodGet, "/openapi.json", &document) {
+		return serverInfo{}, false
+	}
+
+	server := serverInfo{name: document.Info.Title}
+	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
+		if operation := document.Paths[path].Post; operation != nil {
+			schema := operation.RequestBody.Content["application/json"].Schema
+			server.examplePath = path
+			server.exampleBody = mustMarshal(document.exampleValue(schema, 0))
+			break
 		}
 	}
-	return s
+	return server, true
 }
 
-// example returns a value that a schema allows.
-func (api openAPI) example(schema jsonSchema, depth int) any {
-	if name, is := strings.CutPrefix(schema.Ref, "#/components/schemas/"); is && depth < 8 {
-		return api.example(api.Components.Schemas[name], depth+1)
+// exampleValue returns a value that matches a schema. Objects only get their required properties.
+func (d *openAPIDocument) exampleValue(schema jsonSchema, depth int) any {
+	if name, isRef := strings.CutPrefix(schema.Ref, "#/components/schemas/"); isRef && depth < maxSchemaDepth {
+		return d.exampleValue(d.Components.Schemas[name], depth+1)
 	}
 	switch {
 	case schema.Example != nil:
@@ -207,21 +290,23 @@ func (api openAPI) example(schema jsonSchema, depth int) any {
 	case schema.Type == "boolean":
 		return false
 	case schema.Type == "array" && schema.Items != nil:
-		return []any{api.example(*schema.Items, depth+1)}
+		return []any{d.exampleValue(*schema.Items, depth+1)}
 	}
+
 	object := make(map[string]any)
 	for _, name := range schema.Required {
-		object[name] = api.example(schema.Properties[name], depth+1)
+		object[name] = d.exampleValue(schema.Properties[name], depth+1)
 	}
 	return object
 }
 
+// mustMarshal returns a value as JSON, without the HTML escaping that would make an example hard to read.
 func mustMarshal(value any) string {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
+	var encoded bytes.Buffer
+	encoder := json.NewEncoder(&encoded)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(value); err != nil {
 		panic(err)
 	}
-	return strings.TrimSpace(text.String())
+	return strings.TrimSpace(encoded.String())
 }

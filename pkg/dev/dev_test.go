@@ -32,115 +32,153 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// output is what a command prints.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-	t    *testing.T
-}
+const (
+	quickstartDir   = "../../samples/quickstart"
+	eventTypePrefix = "io.kubeflow.serving.inference."
 
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
-}
+	// Patterns for the output of dev.Run.
+	agentURLPattern = `instead: (\S+)`
+	uiURLPattern    = `Web UI: (\S+)`
+	exchangePattern = ` in \d+ ms`
+)
 
-// await waits until the output matches, and returns the last group.
-func (o *output) await(pattern string) string {
-	o.t.Helper()
-	for {
-		o.mu.Lock()
-		text := o.text.String()
-		o.mu.Unlock()
-		if found := regexp.MustCompile(pattern).FindStringSubmatch(text); found != nil {
-			return found[len(found)-1]
-		}
-		select {
-		case <-o.t.Context().Done():
-			o.t.Fatalf("no %s in:\n%s", pattern, text)
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
-}
-
-// run runs the command until the test ends.
-func run(t *testing.T, o dev.Options) (stdout *output) {
+// startDev calls dev.Run in the background and returns its combined output. stop shuts it down, and fails the test if
+// it returns an error. stop is also called when the test ends.
+func startDev(t *testing.T, options dev.Options) (output *agenttest.SyncBuffer, stop func()) {
 	t.Helper()
-	stdout = &output{t: t}
-	o.Stdout, o.Stderr = stdout, stdout
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- dev.Run(ctx, o) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
+	output = new(agenttest.SyncBuffer)
+	options.Stdout = output
+	options.Stderr = output
+
+	ctx, cancel := context.WithCancel(context.Background())
+	result := make(chan error)
+	go func() { result <- dev.Run(ctx, options) }()
+
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-result; err != nil {
+			t.Errorf("got error %v from Run, want none", err)
+		}
+		if t.Failed() {
+			t.Logf("output:\n%s", output.Tail(4<<10))
 		}
 	})
-	return stdout
+	t.Cleanup(stop)
+	return output, stop
 }
 
-func post(t *testing.T, url, body string) {
+// waitForMatch waits until the output matches a regular expression, and returns the last submatch.
+func waitForMatch(t *testing.T, output *agenttest.SyncBuffer, pattern string) string {
+	t.Helper()
+	expression := regexp.MustCompile(pattern)
+	var match []string
+	agenttest.Eventually(t, "the output matches "+pattern, func() bool {
+		match = expression.FindStringSubmatch(output.String())
+		return match != nil
+	})
+	return match[len(match)-1]
+}
+
+// postJSON posts a body and discards the response.
+func postJSON(t *testing.T, url, body string) {
 	t.Helper()
 	response, err := http.Post(url, "application/json", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer response.Body.Close()
 	_, _ = io.Copy(io.Discard, response.Body)
-	response.Body.Close()
 }
 
-// TestOnceShowsTheSample is make quickstart.
-func TestOnceShowsTheSample(t *testing.T) {
-	var events, notes bytes.Buffer
-	if err := dev.Run(t.Context(), dev.Options{Files: []string{"../../samples/quickstart"}, Once: true, JSON: true, Stdout: &events, Stderr: &notes}); err != nil {
+// writeManifest writes YAML to a temporary file and returns its path.
+func writeManifest(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "manifest.yaml")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var types []string
-	for decoder := json.NewDecoder(&events); decoder.More(); {
-		var event struct{ Type, Team, Owner, Version, Source string }
-		if err := decoder.Decode(&event); err != nil {
-			t.Fatal(err)
-		}
-		if strings.HasSuffix(event.Type, ".report") {
-			continue // The agent's last word, without the owner's metadata.
-		}
-		if event.Team != "ai-platform" || event.Owner != "ml-ops" || event.Version != "" || event.Source != "my-model-predictor-default" {
-			t.Errorf("event %+v", event)
-		}
-		types = append(types, strings.TrimPrefix(event.Type, "io.kubeflow.serving.inference."))
-	}
-	if slices.Sort(types); strings.Join(types, " ") != "request response" {
-		t.Errorf("events %v", types)
-	}
-	_, shown, _ := strings.Cut(notes.String(), "ai-platform got 2 events:")
-	decoder := json.NewDecoder(strings.NewReader(shown))
-	for _, side := range []string{"request", "response"} {
-		var event struct{ Data, Team, Type any }
-		if err := decoder.Decode(&event); err != nil || event.Data == nil || event.Team != "ai-platform" || event.Type != "io.kubeflow.serving.inference."+side {
-			t.Errorf("event %+v, %v in:\n%s", event, err, &notes)
-		}
-	}
-	if !strings.Contains(shown, "fraud-detection got no event") {
-		t.Errorf("the other team is missing in:\n%s", &notes)
-	}
+	return path
 }
 
-// TestASubscriberOnThisMachine gets the events of its Trigger posted, and its reply
-// goes back to the Broker.
-func TestASubscriberOnThisMachine(t *testing.T) {
-	got := make(chan http.Header, 10)
-	subscriber := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		got <- r.Header
-		if r.Header.Get("Ce-Type") != "reply" {
-			for name, value := range map[string]string{"Specversion": "1.0", "Id": "r", "Type": "reply", "Source": "s"} {
-				w.Header().Set("Ce-"+name, value)
+// openSavedTable opens the inference table that a finished run has left in Options.SaveDir.
+func openSavedTable(t *testing.T, dir string) *table.Table {
+	t.Helper()
+	savedTable, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), Now: time.Now})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { savedTable.Close() })
+	return savedTable
+}
+
+// TestOnceWithQuickstartSample covers "make quickstart".
+func TestOnceWithQuickstartSample(t *testing.T) {
+	var stdout, stderr agenttest.SyncBuffer
+	options := dev.Options{Files: []string{quickstartDir}, Once: true, JSON: true, Stdout: &stdout, Stderr: &stderr}
+	if err := dev.Run(t.Context(), options); err != nil {
+		t.Fatal(err)
+	}
+
+	t.Run("events", func(t *testing.T) {
+		type attributes struct{ Team, Owner, Version, Source string }
+		want := attributes{Team: "ai-platform", Owner: "ml-ops", Version: "", Source: "my-model-predictor-default"}
+
+		var kinds []string
+		for decoder := json.NewDecoder(strings.NewReader(stdout.String())); decoder.More(); {
+			var event struct {
+				Type string
+				attributes
+			}
+			if err := decoder.Decode(&event); err != nil {
+				t.Fatal(err)
+			}
+			kind := strings.TrimPrefix(event.Type, eventTypePrefix)
+			if kind == "report" {
+				continue // Reports carry no user-defined metadata.
+			}
+			if event.attributes != want {
+				t.Errorf("%s event: got %+v, want %+v", kind, event.attributes, want)
+			}
+			kinds = append(kinds, kind)
+		}
+
+		slices.Sort(kinds)
+		if wantKinds := []string{"request", "response"}; !slices.Equal(kinds, wantKinds) {
+			t.Errorf("got events %v, want %v", kinds, wantKinds)
+		}
+	})
+
+	t.Run("deliveries", func(t *testing.T) {
+		_, deliveries, _ := strings.Cut(stderr.String(), "Trigger ai-platform received 2 events:")
+		decoder := json.NewDecoder(strings.NewReader(deliveries))
+		for _, kind := range []string{"request", "response"} {
+			var event struct{ Data, Team, Type any }
+			if err := decoder.Decode(&event); err != nil {
+				t.Fatalf("got error %v, want a %s event in:\n%s", err, kind, stderr.String())
+			}
+			if event.Data == nil || event.Team != "ai-platform" || event.Type != eventTypePrefix+kind {
+				t.Errorf("got %+v, want a %s event with data and team ai-platform", event, kind)
 			}
 		}
+		if want := "Trigger fraud-detection received no events"; !strings.Contains(deliveries, want) {
+			t.Errorf("got output %q, want it to contain %q", deliveries, want)
+		}
+	})
+}
+
+func TestHTTPSubscriberReceivesEventsAndReplies(t *testing.T) {
+	headers := make(chan http.Header, 10)
+	subscriber := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		headers <- r.Header
+		if r.Header.Get("Ce-Type") != "reply" {
+			w.Header().Set("Ce-Specversion", "1.0")
+			w.Header().Set("Ce-Id", "1")
+			w.Header().Set("Ce-Type", "reply")
+			w.Header().Set("Ce-Source", "subscriber")
+		}
 	}))
-	defer subscriber.Close()
-	file := filepath.Join(t.TempDir(), "a.yaml")
-	text := `
+	t.Cleanup(subscriber.Close)
+	manifestPath := writeManifest(t, fmt.Sprintf(`
 apiVersion: serving.kubeflow.org/v1beta1
 kind: InferenceService
 metadata: {name: m, annotations: {team: risk}}
@@ -149,31 +187,27 @@ spec: {predictor: {logger: {metadataAnnotations: [team]}, containers: [{image: x
 apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata: {name: responses}
-spec: {broker: default, filters: [{suffix: {type: .response}}, {exact: {team: risk}}], subscriber: {uri: "` + subscriber.URL + `"}}
+spec: {broker: default, filters: [{suffix: {type: .response}}, {exact: {team: risk}}], subscriber: {uri: %[1]q}}
 ---
 apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata: {name: replies}
-spec: {broker: default, filters: [{exact: {type: reply}}], subscriber: {uri: "` + subscriber.URL + `"}}
-`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	address := run(t, dev.Options{Files: []string{file}}).await(`instead: (\S+)`)
-	post(t, address+"/v1/models/m:predict", `{"instances": [[1, 1]]}`)
-	for _, want := range []string{"io.kubeflow.serving.inference.response", "reply"} {
-		if header := <-got; header.Get("Ce-Type") != want || header.Get("Ce-Knativearrivaltime") == "" {
-			t.Errorf("got %v, want an event of the type %s", header, want)
+spec: {broker: default, filters: [{exact: {type: reply}}], subscriber: {uri: %[1]q}}
+`, subscriber.URL))
+
+	output, _ := startDev(t, dev.Options{Files: []string{manifestPath}})
+	postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/m:predict", `{"instances": [[1, 1]]}`)
+
+	for _, wantType := range []string{eventTypePrefix + "response", "reply"} {
+		header := <-headers
+		if header.Get("Ce-Type") != wantType || header.Get("Ce-Knativearrivaltime") == "" {
+			t.Errorf("got headers %v, want an event of type %s with an arrival time", header, wantType)
 		}
 	}
 }
 
-// TestTwoModelsOfOneName in two namespaces are two models, each with its own subscribers.
-func TestTwoModelsOfOneName(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "a.yaml")
-	text := ""
-	for _, team := range []string{"blue", "red"} {
-		text += fmt.Sprintf(`---
+func TestSameModelNameInTwoNamespaces(t *testing.T) {
+	const manifestFormat = `---
 apiVersion: serving.kubeflow.org/v1beta1
 kind: InferenceService
 metadata: {name: m, namespace: %[1]s, annotations: {team: %[1]s}}
@@ -183,270 +217,357 @@ apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata: {name: for-%[1]s, namespace: %[1]s}
 spec: {broker: default, subscriber: {ref: {apiVersion: v1, kind: Service, name: s}}}
-`, team)
+`
+	manifestPath := writeManifest(t, fmt.Sprintf(manifestFormat, "blue")+fmt.Sprintf(manifestFormat, "red"))
+	output, _ := startDev(t, dev.Options{Files: []string{manifestPath}})
+
+	firstURL := waitForMatch(t, output, agentURLPattern)
+	secondURL := waitForMatch(t, output, `(?s)instead: .*`+agentURLPattern)
+	for _, agentURL := range []string{firstURL, secondURL} {
+		postJSON(t, agentURL+"/v1/models/m:predict", `{"instances": [[1, 1]]}`)
 	}
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	screen := run(t, dev.Options{Files: []string{file}})
-	for _, address := range []string{`instead: (\S+)`, `(?s)instead: .*instead: (\S+)`} {
-		post(t, screen.await(address)+"/v1/models/m:predict", `{"instances": [[1, 1]]}`)
-	}
+
 	for _, team := range []string{"blue", "red"} {
-		screen.await("metadata  team=" + team + "\n  to        for-" + team)
+		waitForMatch(t, output, "metadata  team="+team+"\n  triggers  for-"+team)
 	}
 }
 
-// TestTheExchangeOnTheScreen has a chat in front of which the command stands, and a
-// model server that starts late.
-func TestTheExchangeOnTheScreen(t *testing.T) {
+func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
 	model := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if r.Method == http.MethodGet && r.URL.Path == "/v1/models" {
 			_, _ = io.WriteString(w, `{"object":"list","data":[{"id":"tiny"}]}`)
 			return
 		}
-		_, _ = io.WriteString(w, `{"model":"tiny-1","choices":[{"message":{"content":"Paris."},"finish_reason":"stop"}],"usage":{"prompt_tokens":5,"completion_tokens":2}}`)
+		_, _ = io.WriteString(w, `{"model":"tiny-1",`+
+			`"choices":[{"message":{"content":"Paris."},"finish_reason":"stop"}],`+
+			`"usage":{"prompt_tokens":5,"completion_tokens":2}}`)
 	}))
 	defer model.Close()
-	target := "http://" + model.Listener.Addr().String()
-	model.Listener.Close()
 
-	screen := run(t, dev.Options{Targets: []string{target}, Metadata: []string{"team=risk, and=others"}})
-	screen.await(regexp.QuoteMeta(target))
-	restart(t, model, strings.TrimPrefix(target, "http://"))
-	address := screen.await(`OPENAI_BASE_URL=(\S+)/v1`)
-	post(t, address+"/v1/chat/completions", `{"messages":[{"role":"system","content":"Be short."},{"role":"user","content":"Capital of France?"}]}`)
-	for _, want := range []string{"Capital of France", "Paris", "200 in", "tiny-1, 5 tokens in, 2 out", "team=risk, and=others"} {
-		screen.await(want)
+	// Release the port, so that the model server is down at startup.
+	modelAddress := model.Listener.Addr().String()
+	model.Listener.Close()
+	targetURL := "http://" + modelAddress
+	output, _ := startDev(t, dev.Options{Targets: []string{targetURL}, Metadata: []string{"team=risk, and=others"}})
+	waitForMatch(t, output, "Waiting for the model server at "+regexp.QuoteMeta(targetURL))
+
+	listener, err := net.Listen("tcp", modelAddress)
+	if err != nil {
+		t.Fatal(err)
+	}
+	model.Listener = listener
+	model.Start()
+
+	baseURL := waitForMatch(t, output, `OPENAI_BASE_URL=(\S+/v1)`)
+	postJSON(t, baseURL+"/chat/completions",
+		`{"messages":[{"role":"system","content":"Be short."},{"role":"user","content":"Capital of France?"}]}`)
+	for _, want := range []string{
+		"200 in",
+		"input     Capital of France",
+		"output    Paris",
+		"model     tiny-1, 5 tokens in, 2 out",
+		"metadata  team=risk, and=others",
+	} {
+		waitForMatch(t, output, want)
 	}
 }
 
-// TestTheCommandForEachServer takes the printed command's path and body. The servers
-// answer as their documentation says.
-func TestTheCommandForEachServer(t *testing.T) {
-	for name, test := range map[string]struct {
-		// answers has the JSON of each path.
-		answers map[string]string
-		want    string
+// TestExampleRequestForDetectedServer checks the printed curl command. The responses follow each server's
+// documentation.
+func TestExampleRequestForDetectedServer(t *testing.T) {
+	tests := map[string]struct {
+		// responses maps "METHOD PATH" to a JSON body.
+		responses map[string]string
+		wantPath  string
+		wantBody  string
 	}{
-		"Ollama": {map[string]string{
-			"GET /api/version": `{"version":"0.12.6"}`, "GET /v1/models": `{"object":"list","data":[{"id":"llama3.2:latest"}]}`,
-		}, `/v1/chat/completions {"model": "llama3.2:latest", "messages": [{"role": "user", "content": "Say hello."}]}`},
-		"vLLM": {map[string]string{"GET /v1/models": `{"object":"list","data":[{"id":"Qwen/Qwen3-0.6B","owned_by":"vllm"}]}`},
-			`/v1/chat/completions {"model": "Qwen/Qwen3-0.6B", "messages": [{"role": "user", "content": "Say hello."}]}`},
-		"Triton": {map[string]string{
-			"GET /v2": `{"name":"triton","version":"2.50.0"}`, "POST /v2/repository/index": `[{"name":"simple","state":"READY"}]`,
-			"GET /v2/models/simple": `{"name":"simple","inputs":[{"name":"INPUT0","datatype":"INT32","shape":[-1,3]},{"name":"TEXT","datatype":"BYTES","shape":[1]}]}`,
-		}, `/v2/models/simple/infer {"inputs":[{"data":[0,0,0],"datatype":"INT32","name":"INPUT0","shape":[1,3]},{"data":["hello"],"datatype":"BYTES","name":"TEXT","shape":[1]}]}`},
-		"a hostile name": {map[string]string{"GET /v1/models": `{"models":["a b;$(id)'ü"]}`}, `/v1/models/a%20b%3B%24%28id%29%27%C3%BC:predict {"instances": []}`},
-		"KServe's V1":    {map[string]string{"GET /v1/models": `{"models":["iris"]}`}, `/v1/models/iris:predict {"instances": []}`},
-		"TorchServe":     {map[string]string{"GET /ping": `{"status":"Healthy"}`}, `/predictions/MODEL {}`},
-		"FastAPI": {map[string]string{"GET /openapi.json": `{"info":{"title":"Churn"},"paths":{"/health":{"get":{}},"/predict":{"post":{"requestBody":{"content":{
-			"application/json":{"schema":{"$ref":"#/components/schemas/Customer"}}}}}}},"components":{"schemas":{"Customer":{
-			"type":"object","required":["age","tags"],"properties":{"age":{"type":"integer"},"tags":{"type":"array","items":{"type":"string"}},"note":{"type":"string"}}}}}}`},
-			`/predict {"age":1,"tags":["hello"]}`},
-	} {
+		"Ollama": {
+			responses: map[string]string{
+				"GET /api/version": `{"version":"0.12.6"}`,
+				"GET /v1/models":   `{"object":"list","data":[{"id":"llama3.2:latest"}]}`,
+			},
+			wantPath: "/v1/chat/completions",
+			wantBody: `{"model": "llama3.2:latest", "messages": [{"role": "user", "content": "Say hello."}]}`,
+		},
+		"vLLM": {
+			responses: map[string]string{
+				"GET /v1/models": `{"object":"list","data":[{"id":"Qwen/Qwen3-0.6B","owned_by":"vllm"}]}`,
+			},
+			wantPath: "/v1/chat/completions",
+			wantBody: `{"model": "Qwen/Qwen3-0.6B", "messages": [{"role": "user", "content": "Say hello."}]}`,
+		},
+		"Triton": {
+			responses: map[string]string{
+				"GET /v2":                   `{"name":"triton","version":"2.50.0"}`,
+				"POST /v2/repository/index": `[{"name":"simple","state":"READY"}]`,
+				"GET /v2/models/simple": `{"name":"simple","inputs":[
+					{"name":"INPUT0","datatype":"INT32","shape":[-1,3]},
+					{"name":"TEXT","datatype":"BYTES","shape":[1]}]}`,
+			},
+			wantPath: "/v2/models/simple/infer",
+			wantBody: `{"inputs":[{"data":[0,0,0],"datatype":"INT32","name":"INPUT0","shape":[1,3]},` +
+				`{"data":["hello"],"datatype":"BYTES","name":"TEXT","shape":[1]}]}`,
+		},
+		"KServe V1": {
+			responses: map[string]string{"GET /v1/models": `{"models":["iris"]}`},
+			wantPath:  "/v1/models/iris:predict",
+			wantBody:  `{"instances": []}`,
+		},
+		"shell metacharacters in the model name": {
+			responses: map[string]string{"GET /v1/models": `{"models":["a b;$(id)'ü"]}`},
+			wantPath:  "/v1/models/a%20b%3B%24%28id%29%27%C3%BC:predict",
+			wantBody:  `{"instances": []}`,
+		},
+		"TorchServe": {
+			responses: map[string]string{"GET /ping": `{"status":"Healthy"}`},
+			wantPath:  "/predictions/MODEL",
+			wantBody:  `{}`,
+		},
+		"FastAPI": {
+			responses: map[string]string{"GET /openapi.json": `{
+				"info":{"title":"Churn"},
+				"paths":{
+					"/health":{"get":{}},
+					"/predict":{"post":{"requestBody":{"content":{
+						"application/json":{"schema":{"$ref":"#/components/schemas/Customer"}}}}}}},
+				"components":{"schemas":{"Customer":{
+					"type":"object",
+					"required":["age","tags"],
+					"properties":{
+						"age":{"type":"integer"},
+						"tags":{"type":"array","items":{"type":"string"}},
+						"note":{"type":"string"}}}}}}`},
+			wantPath: "/predict",
+			wantBody: `{"age":1,"tags":["hello"]}`,
+		},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				answer, found := test.answers[r.Method+" "+r.URL.Path]
+				response, found := test.responses[r.Method+" "+r.URL.Path]
 				if !found {
 					http.NotFound(w, r)
+					return
 				}
-				_, _ = io.WriteString(w, answer)
+				_, _ = io.WriteString(w, response)
 			}))
 			defer model.Close()
-			screen := run(t, dev.Options{Targets: []string{model.URL}})
-			path := screen.await(`curl http://[0-9.:]+(\S+)`)
-			if got := path + " " + screen.await(`-d ['"](.*)['"]`); got != test.want {
-				t.Errorf("%s\nwant %s", got, test.want)
+
+			output, _ := startDev(t, dev.Options{Targets: []string{model.URL}})
+			if got := waitForMatch(t, output, `curl http://[0-9.:]+(\S+)`); got != test.wantPath {
+				t.Errorf("got path %s, want %s", got, test.wantPath)
+			}
+			if got := waitForMatch(t, output, `-d ['"](.*)['"]`); got != test.wantBody {
+				t.Errorf("got body %s, want %s", got, test.wantBody)
 			}
 		})
 	}
 }
 
-// TestWrongFlagsAreTold gives each a value that can't be.
-func TestWrongFlagsAreTold(t *testing.T) {
-	for want, o := range map[string]dev.Options{
-		"--target":   {Targets: []string{"https://user:hidden@example.com"}},
-		"http://h:1": {Targets: []string{"http://h:1/v1"}},
-		"--metadata": {Metadata: []string{"type=x"}},
-		"my-model":   {Files: []string{"../../samples/quickstart"}, Targets: []string{"other=http://h:1"}},
-		"not-there":  {Files: []string{"not-there"}},
-	} {
-		o.Stdout, o.Stderr = io.Discard, io.Discard
-		if err := dev.Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
-			t.Errorf("%+v: %v, want %s", o, err, want)
-		}
+func TestInvalidOptions(t *testing.T) {
+	const password = "hidden"
+	tests := map[string]struct {
+		options dev.Options
+		wantErr string
+	}{
+		"target with credentials": {
+			options: dev.Options{Targets: []string{"https://user:" + password + "@example.com"}},
+			wantErr: "--target",
+		},
+		"target with a path": {
+			options: dev.Options{Targets: []string{"http://h:1/v1"}},
+			wantErr: "http://h:1",
+		},
+		"target for an unknown model": {
+			options: dev.Options{Files: []string{quickstartDir}, Targets: []string{"other=http://h:1"}},
+			wantErr: "my-model",
+		},
+		"reserved attribute": {
+			options: dev.Options{Metadata: []string{"type=x"}},
+			wantErr: "--metadata",
+		},
+		"missing file": {
+			options: dev.Options{Files: []string{"missing.yaml"}},
+			wantErr: "missing.yaml",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			test.options.Stdout = io.Discard
+			test.options.Stderr = io.Discard
+
+			err := dev.Run(t.Context(), test.options)
+			if err == nil || !strings.Contains(err.Error(), test.wantErr) {
+				t.Fatalf("got error %v, want it to contain %q", err, test.wantErr)
+			}
+			if strings.Contains(err.Error(), password) {
+				t.Errorf("got error %v, want it without the password", err)
+			}
+		})
 	}
 }
 
-// TestPrintedYAMLDoesTheSame reads what --print-yaml prints, beside a Knative Service.
-func TestPrintedYAMLDoesTheSame(t *testing.T) {
-	var printed bytes.Buffer
-	if err := dev.PrintYAML(dev.Options{Metadata: []string{"team=risk: 1"}, Stdout: &printed}); err != nil {
+func TestPrintYAMLRoundTrip(t *testing.T) {
+	var manifests bytes.Buffer
+	if err := dev.PrintYAML(dev.Options{Metadata: []string{"team=risk: 1"}, Stdout: &manifests}); err != nil {
 		t.Fatal(err)
 	}
-	printed.WriteString("---\napiVersion: serving.knative.dev/v1\nkind: Service\nmetadata: {name: model}\n")
-	file := filepath.Join(t.TempDir(), "a.yaml")
-	if err := os.WriteFile(file, printed.Bytes(), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	// Add the subject of the LoggerBinding.
+	manifests.WriteString("---\napiVersion: serving.knative.dev/v1\nkind: Service\nmetadata: {name: model}\n")
+
 	var events bytes.Buffer
-	if err := dev.Run(t.Context(), dev.Options{Files: []string{file}, Once: true, JSON: true, Stdout: &events, Stderr: io.Discard}); err != nil {
+	err := dev.Run(t.Context(), dev.Options{
+		Files:  []string{writeManifest(t, manifests.String())},
+		Once:   true,
+		JSON:   true,
+		Stdout: &events,
+		Stderr: io.Discard,
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
-	if strings.Count(events.String(), `"team":"risk: 1"`) != 2 {
-		t.Errorf("events:\n%s", &events)
+	if got := strings.Count(events.String(), `"team":"risk: 1"`); got != 2 {
+		t.Errorf("got %d events with the attribute, want 2:\n%s", got, &events)
 	}
 }
 
-// TestAPromptKeepsItsPhoto: nothing is left out on a developer's machine.
-func TestAPromptKeepsItsPhoto(t *testing.T) {
+func TestLargePromptIsSavedInFull(t *testing.T) {
+	image := strings.Repeat("QUJD", 3<<20) // 12 MiB
 	prompt := `{"messages":[{"role":"user","content":[{"type":"text","text":"What is this?"},` +
-		`{"type":"image_url","image_url":{"url":"data:image/jpeg;base64,` + strings.Repeat("QUJD", 3<<20) + `"}}]}]}`
-	model := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
+		`{"type":"image_url","image_url":{"url":"data:image/jpeg;base64,` + image + `"}}]}]}`
+	model := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+	}))
 	defer model.Close()
-	dir := t.TempDir()
-	t.Run("", func(t *testing.T) {
-		output := run(t, dev.Options{Save: dir, Targets: []string{model.URL}})
-		post(t, output.await(`instead: (\S+)`)+"/v1/chat/completions", prompt)
-		output.await(` in \d+ ms`)
-	})
-	saved, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), Now: time.Now})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer saved.Close()
-	for x, err := range saved.Find(t.Context(), table.Filter{Text: "what is this?"}) {
-		if err != nil || x.Request != prompt {
-			t.Errorf("%v: the request has %d bytes of %d, left out: %s", err, len(x.Request), len(prompt), x.RequestOmitted)
-		}
-		return
-	}
-	t.Error("it isn't there")
-}
 
-// TestCommandsFindTheTable while it runs, at the address that is printed, and afterwards in its folder. From there, too, a replay
-// spares the model that was asked.
-func TestCommandsFindTheTable(t *testing.T) {
-	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"predictions":[7]}`) }))
-	defer model.Close()
-	say := func(arguments ...string) string {
-		var said bytes.Buffer
-		for _, c := range command.All(nil) {
-			if c.Name() == arguments[0] {
-				c.SetArgs(arguments[1:])
-				c.SetOut(&said)
-				c.SetErr(&said)
-				_ = c.Execute()
-			}
-		}
-		return said.String()
-	}
 	dir := t.TempDir()
-	t.Run("", func(t *testing.T) {
-		output := run(t, dev.Options{Save: dir, Targets: []string{model.URL}})
-		post(t, output.await(`instead: (\S+)`)+"/v1/models/m:predict", `{"instances":["blue"]}`)
-		output.await(` in \d+ ms`)
-		from := output.await(`--from (http://\S+)`)
-		// The table may have it a moment later than the screen.
-		agenttest.Eventually(t, "find names the table", func() bool {
-			return strings.Contains(say("find", "--from", from, "blue"), "1 of 1 exchanges in "+strings.TrimPrefix(from, "http://"))
-		})
-	})
-	if said := say("find", "--from", dir, "blue"); !strings.Contains(said, "1 of 1 exchanges in "+dir) {
-		t.Error(said)
-	}
-	if said := say("replay", "--from", dir, "--to", model.URL); !strings.Contains(said, "--to-same-model") {
-		t.Error(said)
-	}
-}
+	output, stop := startDev(t, dev.Options{SaveDir: dir, Targets: []string{model.URL}})
+	postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/chat/completions", prompt)
+	waitForMatch(t, output, exchangePattern)
+	stop()
 
-// TestTheEndLosesNothing asks a model as fast as it answers, and ends with the last answer.
-func TestTheEndLosesNothing(t *testing.T) {
-	const clients, requests = 8, 500
-	dir := t.TempDir()
-	t.Run("", func(t *testing.T) {
-		output := run(t, dev.Options{Save: dir})
-		address := output.await(`instead: (\S+)`) + "/v1/models/model:predict"
-		var asking sync.WaitGroup
-		for range clients {
-			asking.Go(func() {
-				for range requests {
-					post(t, address, `{"instances": [[1, 2]]}`)
-				}
-			})
-		}
-		asking.Wait()
-	})
-	saved, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), Now: time.Now})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer saved.Close()
-	if count, _, err := saved.Count(t.Context(), table.Filter{}); err != nil || count != clients*requests {
-		t.Errorf("%v: the table has %d of %d exchanges", err, count, clients*requests)
-	}
-}
-
-// restart serves at an address that was free a moment ago.
-func restart(t *testing.T, server *httptest.Server, address string) {
-	t.Helper()
-	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server.Listener = listener
-	server.Start()
-}
-
-// TestThePageKeepsWhatIsSaved: the second run shows what the first one was asked, and each exchange is in the
-// files once.
-func TestThePageKeepsWhatIsSaved(t *testing.T) {
-	dir := t.TempDir()
-	jar, _ := cookiejar.New(nil)
-	browser := http.Client{Jar: jar}
-	for n := range 2 {
-		t.Run("", func(t *testing.T) {
-			output := run(t, dev.Options{Save: dir})
-			page := output.await(`page: (\S+)`)
-			post(t, output.await(`instead: (\S+)`)+"/v1/models/model:predict", fmt.Sprintf(`{"instances": [[%d, 1]]}`, n))
-			for asked := range n + 1 {
-				for shown := false; !shown; time.Sleep(10 * time.Millisecond) {
-					response, err := browser.Get(page)
-					if err != nil {
-						t.Fatal(err)
-					}
-					text, _ := io.ReadAll(response.Body)
-					response.Body.Close()
-					shown = strings.Contains(string(text), fmt.Sprintf(`[[%d, 1]]`, asked))
-				}
-			}
-		})
-	}
-	type row struct {
-		Request string `parquet:"request"`
-	}
-	var rows []row
-	files, _ := filepath.Glob(filepath.Join(dir, "day=*", "*.parquet"))
-	for _, file := range files {
-		some, err := parquet.ReadFile[row](file)
+	var exchanges []*table.Exchange
+	for exchange, err := range openSavedTable(t, dir).Find(t.Context(), table.Filter{Text: "what is this?"}) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rows = append(rows, some...)
+		exchanges = append(exchanges, exchange)
 	}
-	if len(rows) != 2 {
-		t.Errorf("%d rows in %v: %v", len(rows), files, rows)
+	if len(exchanges) != 1 {
+		t.Fatalf("got %d exchanges, want 1", len(exchanges))
 	}
-	saved, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), Now: time.Now})
+	if got := exchanges[0]; got.Request != prompt {
+		t.Errorf("got a request of %d bytes (omitted: %q), want %d bytes", len(got.Request), got.RequestOmitted, len(prompt))
+	}
+}
+
+// runTableCommand runs find, replay or erase, and returns its combined output, which includes any error.
+func runTableCommand(name string, args ...string) string {
+	var output bytes.Buffer
+	for _, cmd := range command.All(nil) {
+		if cmd.Name() == name {
+			cmd.SetArgs(args)
+			cmd.SetOut(&output)
+			cmd.SetErr(&output)
+			_ = cmd.Execute()
+		}
+	}
+	return output.String()
+}
+
+func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
+	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"predictions":[7]}`)
+	}))
+	defer model.Close()
+	dir := t.TempDir()
+	output, stop := startDev(t, dev.Options{SaveDir: dir, Targets: []string{model.URL}})
+	postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/m:predict", `{"instances":["blue"]}`)
+	waitForMatch(t, output, exchangePattern)
+
+	// While it runs, the table is available at the printed URL. It may get the exchange later than the terminal.
+	uiHost := waitForMatch(t, output, `--from http://(\S+)`)
+	agenttest.Eventually(t, "find returns the exchange", func() bool {
+		got := runTableCommand("find", "--from", "http://"+uiHost, "blue")
+		return strings.Contains(got, "1 of 1 exchanges in "+uiHost)
+	})
+	stop()
+
+	got := runTableCommand("find", "--from", dir, "blue")
+	if want := "1 of 1 exchanges in " + dir; !strings.Contains(got, want) {
+		t.Errorf("find: got %q, want it to contain %q", got, want)
+	}
+
+	// The saved table knows the model's URL, so replay does not send the requests back to it.
+	got = runTableCommand("replay", "--from", dir, "--to", model.URL)
+	if want := "--to-same-model"; !strings.Contains(got, want) {
+		t.Errorf("replay: got %q, want it to contain %q", got, want)
+	}
+}
+
+func TestSavedExchangesSurviveRestart(t *testing.T) {
+	dir := t.TempDir()
+	cookies, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer saved.Close()
-	verdicts, err := saved.Completeness(time.Time{})
-	if err != nil || len(verdicts) != 1 || verdicts[0].String() != "complete" {
-		t.Errorf("the table is %v, %v", verdicts, err)
+	browser := &http.Client{Jar: cookies}
+
+	// Each run logs one exchange. Its web UI must also show the exchange of the previous run.
+	instances := []string{"[[0, 1]]", "[[1, 1]]"}
+	for i, instance := range instances {
+		output, stop := startDev(t, dev.Options{SaveDir: dir})
+		uiURL := waitForMatch(t, output, uiURLPattern)
+		postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/model:predict", `{"instances": `+instance+`}`)
+		for _, want := range instances[:i+1] {
+			agenttest.Eventually(t, "the web UI shows "+want, func() bool {
+				return strings.Contains(getBody(t, browser, uiURL), want)
+			})
+		}
+		stop()
 	}
+
+	if got := countParquetRows(t, dir); got != len(instances) {
+		t.Errorf("got %d rows in the Parquet files, want %d", got, len(instances))
+	}
+	completeness, err := openSavedTable(t, dir).Completeness(time.Time{})
+	if err != nil || len(completeness) != 1 || completeness[0].String() != "complete" {
+		t.Errorf("got completeness %v and error %v, want [complete]", completeness, err)
+	}
+}
+
+func getBody(t *testing.T, client *http.Client, url string) string {
+	t.Helper()
+	response, err := client.Get(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(body)
+}
+
+func countParquetRows(t *testing.T, dir string) int {
+	t.Helper()
+	type row struct {
+		Request string `parquet:"request"`
+	}
+	paths, err := filepath.Glob(filepath.Join(dir, "day=*", "*.parquet"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	count := 0
+	for _, path := range paths {
+		rows, err := parquet.ReadFile[row](path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		count += len(rows)
+	}
+	return count
 }

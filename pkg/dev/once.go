@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
@@ -22,38 +23,36 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
 )
 
-// delivery is an event that a subscriber got.
-type delivery struct {
-	trigger string
-	event   *cloudevents.Event
-}
+// eventLineWidth is the column at which formatEvent wraps the attributes.
+const eventLineWidth = 100
 
-// once sends a prediction to each sample model.
-func (s *screen) once(ctx context.Context) error {
-	sent := 0
-	for _, m := range s.plan.models {
-		if !m.sample {
+// sendSamplePredictions implements --once. It sends one prediction to each sample model, through its agent.
+func (p *pipeline) sendSamplePredictions(ctx context.Context) error {
+	hasSampleModel := false
+	for _, m := range p.topology.models {
+		if !m.isSample {
 			continue
 		}
-		if err := s.predict(ctx, m); err != nil {
-			return err
+		hasSampleModel = true
+		if err := sendPrediction(ctx, p.options.infoWriter(), m); err != nil {
+			return fmt.Errorf("send a prediction to %s: %w", m.Name, err)
 		}
-		sent++
 	}
-	if sent == 0 {
-		return errors.New("--once sends a prediction to the sample model: leave out --target")
+	if !hasSampleModel {
+		return errors.New("--once requires the sample model: remove --target")
 	}
 	return nil
 }
 
-// predict makes one exchange with a model through its agent.
-func (s *screen) predict(ctx context.Context, m model) error {
-	address := m.address + "/v1/models/" + m.Name + ":predict"
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(samplemodel.Request))
+// sendPrediction calls a sample model, and prints the equivalent curl command and the response.
+func sendPrediction(ctx context.Context, w io.Writer, m *model) error {
+	predictURL := m.agentURL + v1PredictPath(m.Name)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, predictURL, strings.NewReader(samplemodel.Request))
 	if err != nil {
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
@@ -63,56 +62,96 @@ func (s *screen) predict(ctx context.Context, m model) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.notes(), "%s\n%s\n", curl(address, samplemodel.Request), bytes.TrimSpace(body))
+
+	fmt.Fprintf(w, "%s\n%s\n", curlCommand(predictURL, samplemodel.Request), bytes.TrimSpace(body))
 	return nil
 }
 
-// showDeliveries shows what the subscriber of a Trigger got.
-func (s *screen) showDeliveries(t manifest.Trigger) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var got []*cloudevents.Event
-	for _, d := range s.deliveries {
-		if d.trigger == t.Name {
-			got = append(got, d.event)
-		}
-	}
-	if len(got) == 0 {
-		fmt.Fprintf(s.notes(), "\nThe subscriber of the Trigger %s got no event. Its filters: %s\n", t.Name, t.FiltersText)
+// deliveryLog records the events that were delivered for each Trigger. The zero value is ready to use, and it is safe
+// for concurrent use.
+type deliveryLog struct {
+	mu              sync.Mutex
+	eventsByTrigger map[string][]*cloudevents.Event
+}
+
+func (l *deliveryLog) record(triggerName string, event *cloudevents.Event) {
+	// The agent's final report arrives during the shutdown, and is not part of the prediction.
+	if eventKind(event) == kindReport {
 		return
 	}
-	// A Broker keeps no order. A reader expects the request first.
-	slices.SortStableFunc(got, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
-	fmt.Fprintf(s.notes(), "\nThe subscriber of the Trigger %s got %d events:\n", t.Name, len(got))
-	for _, e := range got {
-		fmt.Fprintln(s.notes(), pretty(e))
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.eventsByTrigger == nil {
+		l.eventsByTrigger = make(map[string][]*cloudevents.Event)
+	}
+	l.eventsByTrigger[triggerName] = append(l.eventsByTrigger[triggerName], event)
+}
+
+// print writes the events of each Trigger, or its filters if it received none.
+func (l *deliveryLog) print(w io.Writer, triggers []manifest.Trigger) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, trigger := range triggers {
+		events := l.eventsByTrigger[trigger.Name]
+		if len(events) == 0 {
+			fmt.Fprintf(w, "\nTrigger %s received no events. Its filters: %s\n", trigger.Name, trigger.FiltersJSON)
+			continue
+		}
+
+		// Delivery is unordered, but readers expect the request before the response.
+		slices.SortStableFunc(events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
+		fmt.Fprintf(w, "\nTrigger %s received %d events:\n", trigger.Name, len(events))
+		for _, event := range events {
+			fmt.Fprintln(w, formatEvent(event))
+		}
 	}
 }
 
-// pretty returns an event in JSON, on lines of a width that people read, with the data
-// last.
-func pretty(e *cloudevents.Event) string {
-	const width = 100
-	whole, _ := json.Marshal(e)
-	members := json.NewDecoder(bytes.NewReader(whole))
-	_, _ = members.Token()
-	text, line, data := "", "{", ""
-	for members.More() {
-		name, _ := members.Token()
-		var value json.RawMessage
-		_ = members.Decode(&value)
-		member := fmt.Sprintf("%q: %s", name, value)
-		if strings.HasPrefix(name.(string), "data") && name != "datacontenttype" {
-			data = member
-			continue
+// formatEvent returns an event as JSON, with the attributes wrapped at eventLineWidth and the data on the last line.
+func formatEvent(event *cloudevents.Event) string {
+	attributes, data := splitEventJSON(event)
+
+	var lines []string
+	line := "{"
+	for _, attribute := range attributes {
+		if len(line)+len(attribute) > eventLineWidth {
+			lines = append(lines, strings.TrimSuffix(line, " "))
+			line = " "
 		}
-		if len(line)+len(member) > width {
-			text, line = text+strings.TrimSuffix(line, " ")+"\n", " "
-		}
-		line += member + ", "
+		line += attribute + ", "
 	}
+
 	if data == "" {
-		return text + strings.TrimSuffix(line, ", ") + "}"
+		lines = append(lines, strings.TrimSuffix(line, ", ")+"}")
+	} else {
+		lines = append(lines, strings.TrimSuffix(line, " "), " "+data+"}")
 	}
-	return text + strings.TrimSuffix(line, " ") + "\n " + data + "}"
+	return strings.Join(lines, "\n")
+}
+
+// splitEventJSON returns the fields of an event's JSON form as `"name": value` strings. The attributes keep the order
+// in which the SDK writes them. data is empty for an event without data.
+func splitEventJSON(event *cloudevents.Event) (attributes []string, data string) {
+	encoded, _ := json.Marshal(event)
+	decoder := json.NewDecoder(bytes.NewReader(encoded))
+	_, _ = decoder.Token() // The opening brace.
+	for decoder.More() {
+		name, err := decoder.Token()
+		if err != nil {
+			break
+		}
+		var value json.RawMessage
+		if err := decoder.Decode(&value); err != nil {
+			break
+		}
+
+		field := fmt.Sprintf("%q: %s", name, value)
+		if name == "data" || name == "data_base64" {
+			data = field
+		} else {
+			attributes = append(attributes, field)
+		}
+	}
+	return attributes, data
 }

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"time"
 
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
 )
@@ -32,20 +34,22 @@ const (
 // pipeline holds the running components. Events flow from left to right, and shutdown drains them in that order:
 //
 //	client -> agent -> Broker -+-> subscribers of Triggers
-//	            |              +-> screen
+//	            |              +-> event printer
 //	            v              +-> inference table -> Parquet files, OTLP endpoint
 //	       model server
 //
 // Agents respond to clients without waiting for the Broker. After a burst of requests, their backlog can therefore
 // take much longer to process than the requests took.
 type pipeline struct {
-	options Options
-	plan    *plan
+	options  Options
+	topology *topology
 
-	agents []*localAgent
-	broker *broker.Broker
-	screen *screen
-	table  *localTable
+	agents  []*localAgent
+	broker  *broker.Broker
+	printer *eventPrinter
+	table   *localTable
+	// deliveries is only filled with Options.Once.
+	deliveries deliveryLog
 
 	// shuttingDown is closed when the shutdown begins.
 	shuttingDown chan struct{}
@@ -59,15 +63,15 @@ type pipeline struct {
 }
 
 // newPipeline opens the inference table and starts the Broker. The caller must call shutdown.
-func newPipeline(ctx context.Context, plan *plan, options Options) (*pipeline, error) {
+func newPipeline(ctx context.Context, topology *topology, options Options) (*pipeline, error) {
 	table, err := openTable(options)
 	if err != nil {
 		return nil, err
 	}
 	p := &pipeline{
 		options:      options,
-		plan:         plan,
-		screen:       newScreen(options, plan),
+		topology:     topology,
+		printer:      newEventPrinter(topology, options),
 		table:        table,
 		shuttingDown: make(chan struct{}),
 	}
@@ -81,9 +85,32 @@ func newPipeline(ctx context.Context, plan *plan, options Options) (*pipeline, e
 		}
 	}()
 
-	p.broker = broker.New(slices.Concat(p.subscriberTriggers(), p.screen.subscriptions(), plan.keep(table.Table)))
+	p.broker = broker.New(slices.Concat(p.subscriberTriggers(), p.builtinTriggers()))
 	p.background.Go(func() { p.broker.Run(p.backgroundCtx) })
 	return p, nil
+}
+
+// builtinTriggers subscribes the event printer and the inference table to every Broker.
+func (p *pipeline) builtinTriggers() []broker.Trigger {
+	printEvent := func(_ context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+		return nil, p.printer.add(event)
+	}
+	storeEvent := func(_ context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+		err := p.table.Add(event)
+		if err != nil {
+			fmt.Fprintf(p.options.Stderr, "Failed to store an event in the inference table: %v\n", err)
+		}
+		return nil, err
+	}
+
+	var triggers []broker.Trigger
+	for _, path := range p.topology.brokerPaths() {
+		triggers = append(triggers,
+			broker.Trigger{Name: "the terminal", BrokerPath: path, Deliver: printEvent},
+			broker.Trigger{Name: "the inference table", BrokerPath: path, Deliver: storeEvent},
+		)
+	}
+	return triggers
 }
 
 // run starts the agents, and then either sends the prediction of Options.Once or serves until ctx is done.
@@ -94,19 +121,22 @@ func (p *pipeline) run(ctx context.Context) error {
 	if p.options.Once {
 		// The shutdown starts without a signal here, so the first one already interrupts it.
 		context.AfterFunc(ctx, p.abort)
-		return p.screen.once(ctx)
+		return p.sendSamplePredictions(ctx)
 	}
 
-	uiURL, err := p.plan.servePage(p.backgroundCtx, &p.background, p.table.Table, p.options)
+	uiURL, err := p.startUI()
 	if err != nil {
 		return err
 	}
-	p.screen.greet(uiURL)
+	if !p.table.temporary {
+		p.background.Go(func() { p.table.Run(p.backgroundCtx) })
+	}
+	printBanner(p.options.infoWriter(), p.topology, uiURL)
 
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	for _, m := range p.plan.models {
-		probes.Go(func() { p.screen.introduce(ctx, m) })
+	for _, m := range p.topology.models {
+		probes.Go(func() { printModelUsage(ctx, p.options.infoWriter(), m) })
 	}
 	<-ctx.Done()
 	return nil
@@ -114,14 +144,14 @@ func (p *pipeline) run(ctx context.Context) error {
 
 // startAgents starts an agent for every model, and a sample model server for every model without a target.
 func (p *pipeline) startAgents() error {
-	brokerURL, err := serve(p.backgroundCtx, &p.background, p.broker)
+	brokerURL, err := p.startServer(p.broker)
 	if err != nil {
 		return err
 	}
-	for i := range p.plan.models {
-		m := &p.plan.models[i]
-		if m.sample {
-			if m.target, err = serve(p.backgroundCtx, &p.background, samplemodel.New()); err != nil {
+	for _, m := range p.topology.models {
+		if m.isSample {
+			m.targetURL, err = p.startServer(samplemodel.New())
+			if err != nil {
 				return err
 			}
 		}
@@ -129,7 +159,7 @@ func (p *pipeline) startAgents() error {
 		if err != nil {
 			return err
 		}
-		m.address = agent.url
+		m.agentURL = agent.url
 		p.agents = append(p.agents, agent)
 	}
 	return nil
@@ -155,7 +185,7 @@ func (p *pipeline) shutdown() error {
 	p.background.Wait()
 
 	// No more events can arrive. Flush the exchanges that are still waiting for their second event.
-	p.screen.flush()
+	p.printer.flush()
 	tableErr := p.table.close(p.abortCtx)
 
 	return errors.Join(p.lossError(), tableErr)
@@ -210,18 +240,19 @@ func (p *pipeline) describeProgress() string {
 	return "closing the inference table."
 }
 
-// serve serves on a free port of the loopback until ctx is done, and returns the URL.
-func serve(ctx context.Context, parts *sync.WaitGroup, handler http.Handler) (string, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+// startServer serves a handler on a free port until backgroundCtx is done, and returns its URL.
+func (p *pipeline) startServer(handler http.Handler) (string, error) {
+	listener, err := listenLoopback(anyPort)
 	if err != nil {
 		return "", err
 	}
-	serveOn(ctx, parts, listener, handler)
+	p.serveInBackground(listener, handler)
 	return "http://" + listener.Addr().String(), nil
 }
 
-func serveOn(ctx context.Context, parts *sync.WaitGroup, listener net.Listener, handler http.Handler) {
+// serveInBackground serves a handler until backgroundCtx is done.
+func (p *pipeline) serveInBackground(listener net.Listener, handler http.Handler) {
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
-	parts.Go(func() { _ = server.Serve(listener) })
-	context.AfterFunc(ctx, func() { server.Close() })
+	p.background.Go(func() { _ = server.Serve(listener) })
+	context.AfterFunc(p.backgroundCtx, func() { server.Close() })
 }

@@ -6,8 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package dev
 
 import (
+	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -22,7 +22,6 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
@@ -37,23 +36,31 @@ const (
 	sampledFailureDelay = time.Second
 )
 
-// screen shows exchanges as their events arrive at the Brokers. It is safe for
-// concurrent use.
-type screen struct {
-	Options
-	plan *plan
+// The last segment of the agent's event types. See eventKind.
+const (
+	kindRequest  = "request"
+	kindResponse = "response"
+	kindFailure  = "failure"
+	kindReport   = "report"
+)
 
+// eventPrinter prints the events that arrive at the Brokers: either each event as a line of JSON, or a summary of each
+// exchange once both of its events have arrived, in either order. It is safe for concurrent use.
+type eventPrinter struct {
+	topology *topology
+	options  Options
+
+	// mu guards incomplete, and keeps the output of different exchanges from interleaving.
 	mu sync.Mutex
-	// halves has exchanges of which one event has come, by their correlationid.
-	halves map[string]exchange
-	// deliveries records what each subscriber received. It is only used with Options.Once.
-	deliveries []delivery
+	// incomplete holds the exchanges that wait for their second event, by correlation ID.
+	incomplete map[string]exchange
 }
 
-// exchange has the events of a request and its response. Each may be nil.
+// exchange is the pair of events for a request and its response or failure. One of them may be nil.
 type exchange struct {
-	model             *model
-	request, response *cloudevents.Event
+	model    *model
+	request  *cloudevents.Event
+	response *cloudevents.Event
 }
 
 // lastEvent returns the response event, or the request event if there is none.
@@ -61,166 +68,201 @@ func (x exchange) lastEvent() *cloudevents.Event {
 	return cmp.Or(x.response, x.request)
 }
 
+// isComplete reports whether the exchange has all the events that the logger's mode selects.
+func (x exchange) isComplete() bool {
+	mode := x.model.Settings.Mode
+	awaitsRequest := x.request == nil && mode != agentconfig.ModeResponse
+	awaitsResponse := x.response == nil && mode != agentconfig.ModeRequest
+	return !awaitsRequest && !awaitsResponse
+}
+
 func compareByTime(a, b exchange) int {
 	return a.lastEvent().Time().Compare(b.lastEvent().Time())
 }
 
-func newScreen(o Options, p *plan) *screen {
-	return &screen{Options: o, plan: p, halves: make(map[string]exchange)}
+func newEventPrinter(topology *topology, options Options) *eventPrinter {
+	return &eventPrinter{topology: topology, options: options, incomplete: make(map[string]exchange)}
 }
 
-// subscriptions subscribe the screen to every Broker.
-func (s *screen) subscriptions() (triggers []broker.Trigger) {
-	for _, m := range s.plan.models {
-		if !slices.ContainsFunc(triggers, func(t broker.Trigger) bool { return t.BrokerPath == m.broker }) {
-			triggers = append(triggers, broker.Trigger{Name: "the terminal", BrokerPath: m.broker, Deliver: func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) {
-				return nil, s.show(e)
-			}})
+// add handles an event from a Broker. It returns an error if the event cannot be written as JSON.
+func (p *eventPrinter) add(event *cloudevents.Event) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if p.options.JSON {
+		line, err := json.Marshal(event)
+		if err != nil {
+			return fmt.Errorf("encode event: %w", err)
 		}
-	}
-	return triggers
-}
-
-// show shows an event as a line of JSON, or an exchange when both events have come.
-func (s *screen) show(e *cloudevents.Event) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.JSON {
-		line, _ := json.Marshal(e)
-		_, err := fmt.Fprintf(s.Stdout, "%s\n", line)
+		_, err = fmt.Fprintf(p.options.Stdout, "%s\n", line)
 		return err
 	}
-	if s.Once {
-		return nil
-	}
-	id := attribute(e, "correlationid")
-	x := s.halves[id]
-	m := s.modelOf(e)
-	switch _, kind, _ := strings.Cut(e.Type(), ".kubeflow.serving.inference."); kind {
-	case "request":
-		x.request = e
-	case "response", "failure":
-		x.response = e
-	default: // A subscriber's reply, or a report.
-		return nil
-	}
-	if id == "" || m == nil {
-		return nil
-	}
-	x.model = m
-	s.halves[id] = x
-
-	mode := m.Settings.Mode
-	expectsRequest := x.request == nil && mode != agentconfig.ModeResponse
-	expectsResponse := x.response == nil && mode != agentconfig.ModeRequest
-	isSampledFailure := m.Settings.Sampling.Percent > 0 && strings.HasSuffix(e.Type(), ".failure")
-	switch {
-	case !expectsRequest && !expectsResponse:
-		s.printAndRemove(id)
-	case len(s.halves) > maxIncompleteExchanges:
-		oldest := slices.MinFunc(slices.Collect(maps.Values(s.halves)), compareByTime)
-		s.printAndRemove(attribute(oldest.lastEvent(), "correlationid"))
-	case isSampledFailure:
-		time.AfterFunc(sampledFailureDelay, func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.printAndRemove(id)
-		})
+	if !p.options.Once {
+		p.joinLocked(event)
 	}
 	return nil
 }
 
-// printAndRemove prints an exchange unless it has been printed already. The caller must hold mu.
-func (s *screen) printAndRemove(correlationID string) {
-	if x, found := s.halves[correlationID]; found {
-		delete(s.halves, correlationID)
-		s.print(x)
+// joinLocked adds an event to its exchange, and prints the exchange if that completes it.
+func (p *eventPrinter) joinLocked(event *cloudevents.Event) {
+	correlationID := extension(event, "correlationid")
+	x := p.incomplete[correlationID]
+	x.model = p.topology.findModel(extension(event, "namespace"), event.Source())
+	if correlationID == "" || x.model == nil {
+		return
+	}
+	switch eventKind(event) {
+	case kindRequest:
+		x.request = event
+	case kindResponse, kindFailure:
+		x.response = event
+	default:
+		return // A report, or a subscriber's reply.
+	}
+	p.incomplete[correlationID] = x
+
+	isSampledFailure := x.model.Settings.Sampling.Percent > 0 && eventKind(event) == kindFailure
+	switch {
+	case x.isComplete():
+		p.printAndRemoveLocked(correlationID)
+	case len(p.incomplete) > maxIncompleteExchanges:
+		oldest := slices.MinFunc(slices.Collect(maps.Values(p.incomplete)), compareByTime)
+		p.printAndRemoveLocked(extension(oldest.lastEvent(), "correlationid"))
+	case isSampledFailure:
+		time.AfterFunc(sampledFailureDelay, func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.printAndRemoveLocked(correlationID)
+		})
+	}
+}
+
+// printAndRemoveLocked prints an exchange unless it has been printed already.
+func (p *eventPrinter) printAndRemoveLocked(correlationID string) {
+	if x, found := p.incomplete[correlationID]; found {
+		delete(p.incomplete, correlationID)
+		p.printExchange(x)
 	}
 }
 
 // flush prints the exchanges that are still waiting for their second event.
-func (s *screen) flush() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, x := range slices.SortedFunc(maps.Values(s.halves), compareByTime) {
-		s.print(x)
+func (p *eventPrinter) flush() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, x := range slices.SortedFunc(maps.Values(p.incomplete), compareByTime) {
+		p.printExchange(x)
 	}
-	clear(s.halves)
+	clear(p.incomplete)
 }
 
-func (s *screen) modelOf(e *cloudevents.Event) *model {
-	for i := range s.plan.models {
-		if m := &s.plan.models[i]; m.Service == e.Source() && m.Namespace == attribute(e, "namespace") {
-			return m
+// printExchange prints a summary such as:
+//
+//	14:03:07  /v1/chat/completions  200 in 412 ms
+//	  input     Capital of France?
+//	  output    Paris.
+//	  model     tiny-1, 5 tokens in, 2 out
+//	  metadata  team=risk
+//	  triggers  audit
+func (p *eventPrinter) printExchange(x exchange) {
+	var summary strings.Builder
+	addRow := func(label, value string) {
+		if value != "" {
+			fmt.Fprintf(&summary, "  %-9s %s\n", label, value)
 		}
 	}
-	return nil
-}
 
-// print prints an exchange: what was asked and answered, then the facts.
-func (s *screen) print(x exchange) {
-	m, last := x.model, x.lastEvent()
-	var text strings.Builder
-	fmt.Fprintf(&text, "\n%s  %s", last.Time().Local().Format(time.TimeOnly), last.Subject())
-	if status := attribute(last, "statuscode"); status != "" {
-		if strings.HasPrefix(status, "2") && strings.HasSuffix(last.Type(), "failure") {
-			status += ", but broken off,"
-		}
-		fmt.Fprintf(&text, "  %s in %s ms", status, attribute(last, "durationms"))
-	}
-	if len(s.plan.models) > 1 {
-		fmt.Fprintf(&text, "  (%s)", m.Name)
-	}
-	text.WriteString("\n")
+	fmt.Fprintf(&summary, "\n%s\n", p.formatHeading(x))
 	if x.request != nil {
-		s.line(&text, "question", llm.Question, x.request)
+		addRow("input", p.formatBody(x.request, llm.Question))
 	}
 	if x.response != nil {
-		s.line(&text, "answer", llm.Answer, x.response)
-		if name := attribute(x.response, "genairesponsemodel"); name != "" {
-			fmt.Fprintf(&text, "  model     %s, %s tokens in, %s out\n", name,
-				cmp.Or(attribute(x.response, "genaiinputtokens"), "?"), cmp.Or(attribute(x.response, "genaioutputtokens"), "?"))
+		addRow("output", p.formatBody(x.response, llm.Answer))
+		addRow("model", formatTokenUsage(x.response))
+	}
+	addRow("metadata", formatMetadata(x.lastEvent()))
+	addRow("triggers", strings.Join(p.topology.matchingTriggers(x.model, x.lastEvent()), ", "))
+
+	_, _ = io.WriteString(p.options.Stdout, summary.String())
+}
+
+// formatHeading returns the time, path, status and duration of an exchange, and its model if there are several.
+func (p *eventPrinter) formatHeading(x exchange) string {
+	event := x.lastEvent()
+	heading := event.Time().Local().Format(time.TimeOnly) + "  " + event.Subject()
+	if status := extension(event, "statuscode"); status != "" {
+		// A stream can be interrupted, or can contain an error, after a successful status.
+		if strings.HasPrefix(status, "2") && eventKind(event) == kindFailure {
+			status += " (failed)"
 		}
+		heading += fmt.Sprintf("  %s in %s ms", status, extension(event, "durationms"))
 	}
-	if pairs := metadataOf(last); len(pairs) > 0 {
-		fmt.Fprintf(&text, "  metadata  %s\n", strings.Join(pairs, ", "))
+	if len(p.topology.models) > 1 {
+		heading += "  (" + x.model.Name + ")"
 	}
-	if names := s.plan.subscribersOf(m, last); len(names) > 0 {
-		fmt.Fprintf(&text, "  to        %s\n", strings.Join(names, ", "))
-	}
-	_, _ = io.WriteString(s.Stdout, text.String())
+	return heading
 }
 
-// line prints the body of an event, whole or its beginning, or how large it is where
-// it is no text.
-func (s *screen) line(to *strings.Builder, name string, read func(path string, body []byte) string, e *cloudevents.Event) {
-	text := string(e.Data())
-	if !s.Full {
-		text = terminal.Preview(cmp.Or(read(e.Subject(), e.Data()), compact(e.Data())))
+// formatBody returns a preview of an event's body, or the whole body with Options.Full. Of a binary body it returns
+// the size and content type. extractMessage finds the message in the body of an LLM API, and otherwise returns "".
+func (p *eventPrinter) formatBody(event *cloudevents.Event, extractMessage func(string, []byte) string) string {
+	if reason := extension(event, "omitted"); reason != "" {
+		return "(omitted: " + reason + ")"
 	}
-	if !utf8.ValidString(text) || text == "" {
-		text = fmt.Sprintf("(%d bytes, %s)", len(e.Data()), e.DataContentType())
+	body := event.Data()
+	if len(body) == 0 {
+		return ""
 	}
-	if reason := attribute(e, "omitted"); reason != "" {
-		text = "(left out: " + reason + ")"
-	} else if len(e.Data()) == 0 {
-		return
+
+	formatted := string(body)
+	if !p.options.Full {
+		formatted = terminal.Preview(cmp.Or(extractMessage(event.Subject(), body), compactJSON(body)))
 	}
-	fmt.Fprintf(to, "  %-9s %s\n", name, text)
+	if formatted == "" || !utf8.ValidString(formatted) {
+		return fmt.Sprintf("(%d bytes, %s)", len(body), event.DataContentType())
+	}
+	return formatted
 }
 
-// metadataOf returns the attributes that the owner of a model chose.
-func metadataOf(e *cloudevents.Event) (pairs []string) {
-	for _, name := range slices.Sorted(maps.Keys(e.Extensions())) {
+// formatTokenUsage returns the model name and token counts of an LLM response, and "" for any other response.
+func formatTokenUsage(response *cloudevents.Event) string {
+	modelName := extension(response, "genairesponsemodel")
+	if modelName == "" {
+		return ""
+	}
+	inputTokens := cmp.Or(extension(response, "genaiinputtokens"), "?")
+	outputTokens := cmp.Or(extension(response, "genaioutputtokens"), "?")
+	return fmt.Sprintf("%s, %s tokens in, %s out", modelName, inputTokens, outputTokens)
+}
+
+// formatMetadata returns the user-defined attributes of an event as NAME=VALUE pairs, sorted by name.
+func formatMetadata(event *cloudevents.Event) string {
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(event.Extensions())) {
 		if !metadata.IsReserved(name) {
-			pairs = append(pairs, name+"="+attribute(e, name))
+			pairs = append(pairs, name+"="+extension(event, name))
 		}
 	}
-	return pairs
+	return strings.Join(pairs, ", ")
 }
 
-// attribute returns an extension as text, or nothing.
-func attribute(e *cloudevents.Event, name string) string {
-	text, _ := types.Format(e.Extensions()[name])
-	return text
+// compactJSON removes insignificant whitespace from a JSON body. It returns any other body unchanged.
+func compactJSON(body []byte) string {
+	var compacted bytes.Buffer
+	if err := json.Compact(&compacted, body); err != nil {
+		return string(body)
+	}
+	return compacted.String()
+}
+
+// eventKind returns the last segment of one of the agent's event types, which start with "io." or, in the KServe
+// profile, with "org.". It returns "" for any other type.
+func eventKind(event *cloudevents.Event) string {
+	_, kind, _ := strings.Cut(event.Type(), ".kubeflow.serving.inference.")
+	return kind
+}
+
+// extension returns an extension attribute as a string, or "" if the event does not have it.
+func extension(event *cloudevents.Event, name string) string {
+	value, _ := types.Format(event.Extensions()[name])
+	return value
 }

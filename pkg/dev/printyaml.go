@@ -7,55 +7,74 @@ package dev
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"sigs.k8s.io/yaml"
 )
 
-// object is one of Kubernetes, in the order in which people write its members.
-type object struct {
-	APIVersion string         `json:"apiVersion"`
-	Kind       string         `json:"kind"`
-	Metadata   map[string]any `json:"metadata"`
-	Spec       map[string]any `json:"spec"`
-}
+const yamlHeader = `# Set spec.subject.name to your Knative Service, and spec.subscriber to your subscriber.
+# The Knative Service of a KServe InferenceService is named NAME-predictor.
+`
 
-// PrintYAML prints the LoggerBinding and the Trigger that do on a cluster what the
-// options do here.
-func PrintYAML(o Options) error {
-	if len(o.Files) > 0 {
-		return errors.New("--print-yaml: the files of -f do the same on a cluster: kubectl apply -f")
+// PrintYAML writes a LoggerBinding and a Trigger to options.Stdout that are the cluster equivalent of the options. It
+// returns an error if options.Files is set, because those manifests can be applied as they are.
+func PrintYAML(options Options) error {
+	if len(options.Files) > 0 {
+		return errors.New("--print-yaml cannot be combined with -f: apply those files with kubectl apply -f")
 	}
-	p, err := planOf(o)
+	topology, err := newTopology(options)
 	if err != nil {
 		return err
 	}
-	m := p.models[0]
-	values, filters := []any{}, []any{}
-	for _, name := range slices.Sorted(maps.Keys(m.Settings.Metadata)) {
-		value := m.Settings.Metadata[name]
-		values = append(values, map[string]string{"attribute": name, "value": value})
-		filters = append(filters, map[string]any{"exact": map[string]string{name: value}})
+
+	m := topology.models[0]
+	binding, err := yaml.Marshal(newLoggerBindingObject(m))
+	if err != nil {
+		return fmt.Errorf("encode LoggerBinding: %w", err)
 	}
-	binding := object{"bindings.sidenote.dev/v1alpha1", "LoggerBinding", map[string]any{"name": m.Name}, map[string]any{
-		"subject": map[string]string{"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": m.Service},
-		"logger":  map[string]any{"metadata": values},
-	}}
-	trigger := object{"eventing.knative.dev/v1", "Trigger", map[string]any{"name": m.Name}, map[string]any{
-		"broker":     "default",
-		"filters":    filters,
-		"subscriber": map[string]any{"ref": map[string]string{"apiVersion": "v1", "kind": "Service", "name": "my-subscriber"}},
-	}}
-	texts := []string{"# Write the name of your Knative Service in spec.subject, and that of your\n# subscriber in spec.subscriber. KServe makes a Knative Service NAME-predictor.\n"}
-	for _, o := range []object{binding, trigger} {
-		text, err := yaml.Marshal(o)
-		if err != nil {
-			return err
-		}
-		texts = append(texts, string(text))
+	trigger, err := yaml.Marshal(newTriggerObject(m))
+	if err != nil {
+		return fmt.Errorf("encode Trigger: %w", err)
 	}
-	_, err = o.Stdout.Write([]byte(texts[0] + strings.Join(texts[1:], "---\n")))
+	_, err = fmt.Fprintf(options.Stdout, "%s%s---\n%s", yamlHeader, binding, trigger)
 	return err
+}
+
+// newLoggerBindingObject returns a LoggerBinding that adds the model's metadata to its events.
+func newLoggerBindingObject(m *model) map[string]any {
+	attributes := []any{}
+	for _, name := range slices.Sorted(maps.Keys(m.Settings.Metadata)) {
+		attributes = append(attributes, map[string]string{"attribute": name, "value": m.Settings.Metadata[name]})
+	}
+	return map[string]any{
+		"apiVersion": "bindings.sidenote.dev/v1alpha1",
+		"kind":       "LoggerBinding",
+		"metadata":   map[string]any{"name": m.Name},
+		"spec": map[string]any{
+			"subject": map[string]string{"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": m.Service},
+			"logger":  map[string]any{"metadata": attributes},
+		},
+	}
+}
+
+// newTriggerObject returns a Trigger that filters on the model's metadata.
+func newTriggerObject(m *model) map[string]any {
+	filters := []any{}
+	for _, name := range slices.Sorted(maps.Keys(m.Settings.Metadata)) {
+		filters = append(filters, map[string]any{"exact": map[string]string{name: m.Settings.Metadata[name]}})
+	}
+	return map[string]any{
+		"apiVersion": "eventing.knative.dev/v1",
+		"kind":       "Trigger",
+		"metadata":   map[string]any{"name": m.Name},
+		"spec": map[string]any{
+			"broker":  "default",
+			"filters": filters,
+			"subscriber": map[string]any{
+				"ref": map[string]string{"apiVersion": "v1", "kind": "Service", "name": "my-subscriber"},
+			},
+		},
+	}
 }

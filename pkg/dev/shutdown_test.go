@@ -11,15 +11,15 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
@@ -55,7 +55,7 @@ func shutDownWithBacklog(t *testing.T, options dev.Options) *backloggedRun {
 
 	predictURL := waitForMatch(t, &run.stderr, `curl (\S+)`)
 	for range backlogExchanges {
-		post(t, predictURL, `{"instances": [[1, 2]]}`)
+		postJSON(t, predictURL, `{"instances": [[1, 2]]}`)
 	}
 	cancel()
 
@@ -64,28 +64,6 @@ func shutDownWithBacklog(t *testing.T, options dev.Options) *backloggedRun {
 		t.Errorf("got %q, want a progress report", progress)
 	}
 	return run
-}
-
-// waitForMatch waits until the output matches a regular expression, and returns the last submatch.
-func waitForMatch(t *testing.T, output *agenttest.SyncBuffer, pattern string) string {
-	t.Helper()
-	expression := regexp.MustCompile(pattern)
-	var match []string
-	agenttest.Eventually(t, "the output matches "+pattern, func() bool {
-		match = expression.FindStringSubmatch(output.String())
-		return match != nil
-	})
-	return match[len(match)-1]
-}
-
-// writeManifest writes YAML to a temporary file and returns its path.
-func writeManifest(t *testing.T, content string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "manifest.yaml")
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // startSubscriber serves handler, and returns manifests with a model and a Trigger "audit" that delivers to it.
@@ -106,9 +84,28 @@ spec: {broker: default, subscriber: {uri: %q}}
 `, subscriber.URL))}
 }
 
-// wantEvents is a request and a response event for each exchange, plus the agent's final report. On a very slow
-// machine, periodic reports add to it.
-const wantEvents = 2*backlogExchanges + 1
+func TestShutdownAfterBurstSavesEveryExchange(t *testing.T) {
+	const clientCount, requestsPerClient = 8, 500
+	dir := t.TempDir()
+	output, stop := startDev(t, dev.Options{SaveDir: dir})
+	predictURL := waitForMatch(t, output, agentURLPattern) + "/v1/models/model:predict"
+
+	var clients sync.WaitGroup
+	for range clientCount {
+		clients.Go(func() {
+			for range requestsPerClient {
+				postJSON(t, predictURL, `{"instances": [[1, 2]]}`)
+			}
+		})
+	}
+	clients.Wait()
+	stop()
+
+	got, _, err := openSavedTable(t, dir).Count(t.Context(), table.Filter{})
+	if want := clientCount * requestsPerClient; err != nil || got != want {
+		t.Errorf("got %d exchanges and error %v, want %d exchanges", got, err, want)
+	}
+}
 
 func TestShutdownWaitsForSlowOutput(t *testing.T) {
 	stdout := &blockedWriter{unblock: make(chan struct{})}
@@ -166,6 +163,8 @@ func TestAbortedShutdownReportsLostEvents(t *testing.T) {
 		count, _ := strconv.Atoi(match[1] + match[2])
 		lost += count
 	}
+	// Each exchange has two events. The agent adds its final report and, on a very slow machine, periodic ones.
+	const wantEvents = 2*backlogExchanges + 1
 	if lost < wantEvents {
 		t.Errorf("got %d lost events in %q, want at least %d", lost, err, wantEvents)
 	}

@@ -21,97 +21,68 @@ import (
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
-	"github.com/sidenote-dev/sidenote/pkg/dev/manifest"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
-// subscriberTimeout leaves time to look around in a debugger.
-const subscriberTimeout = 10 * time.Minute
+const (
+	// subscriberTimeout is long enough to stop a subscriber at a breakpoint.
+	subscriberTimeout = 10 * time.Minute
+	// maxReplyBytes limits the response body of a subscriber.
+	maxReplyBytes = 64 << 20
+)
 
 // errSubscriberStalled is returned for every event of a subscriber that has stopped responding during the shutdown.
 var errSubscriberStalled = fmt.Errorf("no response within %s during shutdown", stallTimeout)
 
 // subscriberTriggers returns the Broker subscriptions for the user's Triggers, and for sinks that are not Brokers.
-// Events are posted to subscribers with a reachable URL. Other subscribers only appear on the screen.
+// Events are posted to subscribers with a reachable URL. Deliveries to other subscribers are simulated.
 func (p *pipeline) subscriberTriggers() []broker.Trigger {
 	var triggers []broker.Trigger
-	for _, trigger := range p.plan.triggers {
+	for _, trigger := range p.topology.triggers {
 		name := "Trigger " + trigger.Name
 		subscriber := p.newHTTPSubscriber(name, trigger.Subscriber)
 		deliver := func(ctx context.Context, event *cloudevents.Event) (reply *cloudevents.Event, err error) {
 			if subscriber != nil {
 				reply, err = subscriber.deliver(ctx, event)
 			}
-			if err == nil {
-				p.screen.delivered(trigger.Name, event)
+			if err == nil && p.options.Once {
+				p.deliveries.record(trigger.Name, event)
 			}
 			return reply, err
 		}
 		triggers = append(triggers, broker.Trigger{
 			Name:       name,
-			BrokerPath: brokerOf(trigger),
-			Filter:     passes(trigger),
+			BrokerPath: triggerBrokerPath(trigger),
+			Filter:     trigger.Matches,
 			Deliver:    deliver,
 		})
 	}
 
-	for _, m := range p.plan.models {
-		if m.direct == nil {
+	for _, m := range p.topology.models {
+		if m.directSink == nil {
 			continue
 		}
 		name := "the sink of " + m.Name
-		if subscriber := p.newHTTPSubscriber(name, *m.direct); subscriber != nil {
-			triggers = append(triggers, broker.Trigger{Name: name, BrokerPath: m.broker, Deliver: subscriber.deliver})
+		subscriber := p.newHTTPSubscriber(name, *m.directSink)
+		if subscriber == nil {
+			continue
 		}
+		triggers = append(triggers, broker.Trigger{Name: name, BrokerPath: m.brokerPath, Deliver: subscriber.deliver})
 	}
 	return triggers
 }
 
-// delivered keeps what a subscriber got.
-func (s *screen) delivered(trigger string, e *cloudevents.Event) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	// The agent's final report arrives during the shutdown, and is not part of the prediction.
-	if s.Once && !strings.HasSuffix(e.Type(), ".inference.report") {
-		s.deliveries = append(s.deliveries, delivery{trigger, e})
-	}
-}
-
-// subscribersOf names the Triggers that an event passes.
-func (p *plan) subscribersOf(m *model, e *cloudevents.Event) (names []string) {
-	for _, t := range p.triggers {
-		if brokerOf(t) == m.broker && passes(t)(e) {
-			names = append(names, t.Name)
-		}
-	}
-	return names
-}
-
-func brokerOf(t manifest.Trigger) string { return broker.Path(t.Namespace, t.Broker) }
-
-// passes returns whether events pass all filters of a Trigger.
-func passes(t manifest.Trigger) func(*cloudevents.Event) bool {
-	return func(e *cloudevents.Event) bool {
-		for _, filter := range t.Filters {
-			if !filter.Matches(e) {
-				return false
-			}
-		}
-		return true
-	}
-}
-
-// postable returns the URL of a subscriber that this machine can reach, or nothing.
-func postable(to loggerspec.Destination) string {
-	address, err := url.Parse(to.URI)
-	if err != nil || to.Ref != nil || address.Host == "" {
+// reachableURL returns the URL of a destination, or "" if it can only be reached from inside a cluster.
+func reachableURL(destination loggerspec.Destination) string {
+	parsed, err := url.Parse(destination.URI)
+	if err != nil || destination.Ref != nil || parsed.Host == "" {
 		return ""
 	}
-	if host := address.Hostname(); strings.HasSuffix(host, ".svc") || strings.HasSuffix(host, ".svc.cluster.local") {
+	if host := parsed.Hostname(); strings.HasSuffix(host, ".svc") || strings.HasSuffix(host, ".svc.cluster.local") {
 		return ""
 	}
-	return to.URI
+	return destination.URI
 }
 
 // httpSubscriber posts events to a subscriber outside this process. It is not safe for concurrent use.
@@ -129,7 +100,7 @@ type httpSubscriber struct {
 
 // newHTTPSubscriber returns nil if the destination is only reachable inside a cluster.
 func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destination) *httpSubscriber {
-	subscriberURL := postable(destination)
+	subscriberURL := reachableURL(destination)
 	if subscriberURL == "" {
 		return nil
 	}
@@ -151,7 +122,7 @@ func (s *httpSubscriber) deliver(ctx context.Context, event *cloudevents.Event) 
 	defer cancel(nil)
 	go s.cancelIfStalled(ctx, cancel)
 
-	reply, err := post(ctx, s.client, s.url, event)
+	reply, err := s.post(ctx, event)
 	if err == nil {
 		return reply, nil
 	}
@@ -178,31 +149,36 @@ func (s *httpSubscriber) cancelIfStalled(ctx context.Context, cancel context.Can
 	}
 }
 
-func post(ctx context.Context, client *http.Client, address string, e *cloudevents.Event) (reply *cloudevents.Event, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, nil)
+// post sends an event in binary mode and returns the reply event, if the response contains one.
+func (s *httpSubscriber) post(ctx context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := cehttp.WriteRequest(ctx, binding.ToMessage(e), request); err != nil {
-		return nil, err
+	if err := cehttp.WriteRequest(ctx, binding.ToMessage(event), request); err != nil {
+		return nil, fmt.Errorf("encode event: %w", err)
 	}
-	response, err := client.Do(request)
+
+	response, err := s.client.Do(request)
 	if err != nil {
 		return nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, 64<<20))
-	switch {
-	case err != nil:
-		return nil, err
-	case response.StatusCode/100 != 2:
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
+	if err != nil {
+		return nil, fmt.Errorf("read response: %w", err)
+	}
+	if response.StatusCode/100 != 2 {
 		return nil, fmt.Errorf("%s: %s", response.Status, terminal.Preview(string(body)))
-	case len(body) == 0 && response.Header.Get("Ce-Specversion") == "":
+	}
+
+	hasReply := len(body) > 0 || response.Header.Get("Ce-Specversion") != ""
+	if !hasReply {
 		return nil, nil
 	}
-	reply, err = binding.ToEvent(ctx, cehttp.NewMessage(response.Header, io.NopCloser(bytes.NewReader(body))))
+	reply, err := binding.ToEvent(ctx, cehttp.NewMessage(response.Header, io.NopCloser(bytes.NewReader(body))))
 	if err != nil {
-		return nil, fmt.Errorf("the response must be empty or a CloudEvent: %w", err)
+		return nil, fmt.Errorf("invalid response: must be empty or a CloudEvent: %w", err)
 	}
 	return reply, nil
 }

@@ -11,14 +11,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"sync"
 	"time"
 
-	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
-	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/page"
 )
@@ -32,12 +27,13 @@ type localTable struct {
 
 // openTable opens the table in the directory of --save, or in a temporary directory.
 func openTable(options Options) (*localTable, error) {
-	t := &localTable{temporary: options.Save == ""}
-	dir := options.Save
+	t := &localTable{temporary: options.SaveDir == ""}
+	dir := options.SaveDir
 	var err error
 	if t.temporary {
-		if dir, err = os.MkdirTemp("", "sidenote-"); err != nil {
-			return nil, err
+		dir, err = os.MkdirTemp("", "sidenote-")
+		if err != nil {
+			return nil, fmt.Errorf("create a directory for the inference table: %w", err)
 		}
 	}
 
@@ -52,7 +48,7 @@ func openTable(options Options) (*localTable, error) {
 		OTLPContent:   options.OTLPContent,
 		NoSync:        true,
 		Now:           time.Now,
-		Logger:        loggerOf(options),
+		Logger:        newErrorLogger(options.Stderr),
 	})
 	if err != nil {
 		if t.temporary {
@@ -95,51 +91,43 @@ func waitWhileProgressing(ctx context.Context, pending func() uint64) {
 	})
 }
 
-// servePage serves the page until ctx is done, and returns its URL.
-func (p *plan) servePage(ctx context.Context, parts *sync.WaitGroup, t *table.Table, o Options) (string, error) {
-	listener, err := listen(o.UIPort)
+// startUI serves the table's web UI until backgroundCtx is done, and returns its URL, which includes the access token.
+func (p *pipeline) startUI() (string, error) {
+	// Record the model servers' URLs, so that "sidenote replay" can tell when it would send requests back to them.
+	for _, m := range p.topology.models {
+		if m.isSample {
+			continue
+		}
+		if err := p.table.AddModel(m.Namespace, m.Service, m.targetURL); err != nil {
+			return "", fmt.Errorf("record the URL of model %s: %w", m.Name, err)
+		}
+	}
+
+	listener, err := listenLoopback(p.options.UIPort)
 	if err != nil {
 		return "", err
 	}
 	token := rand.Text()
-	address, withdraw := page.Publish(listener, token)
-	parts.Go(func() {
-		<-ctx.Done()
-		withdraw()
+	uiURL, removeTokenFile := page.Publish(listener, token)
+	p.background.Go(func() {
+		<-p.backgroundCtx.Done()
+		removeTokenFile()
 	})
-	for _, m := range p.models {
-		if !m.sample {
-			if err := t.AddModel(m.Namespace, m.Service, m.target); err != nil {
-				return "", err
-			}
-		}
-	}
-	serveOn(ctx, parts, listener, page.New(page.Options{Table: t, Token: token, Logger: t.Logger, Address: func(x *table.Exchange) string {
-		for _, m := range p.models {
-			if m.Service == x.Source && m.Namespace == x.Namespace {
-				return m.address
-			}
-		}
-		return "http://my-model"
-	}}))
-	if o.Save != "" {
-		parts.Go(func() { t.Run(ctx) })
-	}
-	return address, nil
+
+	p.serveInBackground(listener, page.New(page.Options{
+		Table:   p.table.Table,
+		Token:   token,
+		Logger:  p.table.Logger,
+		Address: p.modelURL,
+	}))
+	return uiURL, nil
 }
 
-// keep subscribes a table to every Broker.
-func (p *plan) keep(t *table.Table) (triggers []broker.Trigger) {
-	for _, m := range p.models {
-		if !slices.ContainsFunc(triggers, func(t broker.Trigger) bool { return t.BrokerPath == m.broker }) {
-			triggers = append(triggers, broker.Trigger{Name: "the inference table", BrokerPath: m.broker, Deliver: func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) {
-				err := t.Add(e)
-				if err != nil {
-					t.Logger.Error("an event can't be kept: " + err.Error())
-				}
-				return nil, err
-			}})
-		}
+// modelURL returns the URL at which the web UI suggests repeating an exchange. It returns a placeholder for an
+// exchange that an earlier run saved for a different model.
+func (p *pipeline) modelURL(exchange *table.Exchange) string {
+	if m := p.topology.findModel(exchange.Namespace, exchange.Source); m != nil {
+		return m.agentURL
 	}
-	return triggers
+	return "http://my-model"
 }

@@ -96,25 +96,25 @@ func TestWaitWhileProgressing(t *testing.T) {
 	})
 }
 
-func TestScreenPrintsEveryExchange(t *testing.T) {
+func TestEventPrinterPrintsEveryExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stdout strings.Builder
 		options := Options{Stdout: &stdout}
-		plan, err := planOf(options)
+		topology, err := newTopology(options)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := newScreen(options, plan)
-		show := func(kind string, correlationID int) {
-			if err := s.show(newTestEvent(kind, correlationID)); err != nil {
+		printer := newEventPrinter(topology, options)
+		addEvent := func(kind string, correlationID int) {
+			if err := printer.add(newTestEvent(kind, correlationID)); err != nil {
 				t.Fatal(err)
 			}
 		}
 
 		// A response that overtakes its request waits for it, however long that takes.
-		show("response", 0)
+		addEvent("response", 0)
 		time.Sleep(time.Hour)
-		show("request", 0)
+		addEvent("request", 0)
 		if got := stdout.String(); strings.Count(got, "/predict") != 1 || !strings.Contains(got, "request body") {
 			t.Errorf("got %q, want one exchange with its request", got)
 		}
@@ -123,9 +123,9 @@ func TestScreenPrintsEveryExchange(t *testing.T) {
 		stdout.Reset()
 		const requestCount = maxIncompleteExchanges + 10
 		for i := range requestCount {
-			show("request", i+1)
+			addEvent("request", i+1)
 		}
-		s.flush()
+		printer.flush()
 		if got := strings.Count(stdout.String(), "/predict"); got != requestCount {
 			t.Errorf("got %d exchanges, want %d", got, requestCount)
 		}

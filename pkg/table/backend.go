@@ -36,6 +36,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
+// Help texts of the flags that set Options.OTLP and Options.OTLPContent.
+const (
+	OTLPHelp = "`URL` of an OTLP/HTTP endpoint to which each exchange is exported as a span. " +
+		"Set OTEL_EXPORTER_OTLP_HEADERS to authenticate"
+	OTLPContentHelp = "include inputs and outputs in the spans, where every user of the tracing backend can read them"
+)
+
 const (
 	// maxQueuedBytes bounds the exchanges that wait for the backend.
 	maxQueuedBytes = 64 << 20

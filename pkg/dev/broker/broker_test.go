@@ -17,28 +17,28 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 )
 
-// serve runs a Broker until the test ends.
-func serve(t *testing.T, triggers ...broker.Trigger) *httptest.Server {
-	b := broker.New(triggers)
+// serveBroker runs a Broker behind an HTTP server until the test ends, and returns the server's URL.
+func serveBroker(t *testing.T, triggers ...broker.Trigger) string {
+	b, _ := runBroker(t, triggers...)
 	server := httptest.NewServer(b)
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() { b.Run(ctx); close(ended) }()
-	t.Cleanup(func() { stop(); <-ended; server.Close() })
-	return server
+	t.Cleanup(server.Close)
+	return server.URL
 }
 
-// post posts an event in binary mode with other headers, and returns the status.
-func post(t *testing.T, url string, headers ...string) int {
+// postEvent posts an event of the type "original" in binary mode and returns the status. The headers override those of
+// the event.
+func postEvent(t *testing.T, url string, headers map[string]string) int {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, header := range append([]string{"Ce-Specversion: 1.0", "Ce-Id: 1", "Ce-Type: t", "Ce-Source: s", "Content-Type: application/json"}, headers...) {
-		name, value, _ := strings.Cut(header, ": ")
+	setEventHeaders(request.Header)
+	request.Header.Set("Content-Type", "application/json")
+	for name, value := range headers {
 		request.Header.Set(name, value)
 	}
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		t.Fatal(err)
@@ -47,69 +47,106 @@ func post(t *testing.T, url string, headers ...string) int {
 	return response.StatusCode
 }
 
-// TestStatuses has the statuses of Eventing 0.50, pkg/broker/ingress/ingress_handler.go.
-func TestStatuses(t *testing.T) {
-	server := serve(t, broker.Trigger{BrokerPath: broker.Path("team", "default"), Deliver: func(context.Context, *cloudevents.Event) (*cloudevents.Event, error) { return nil, nil }})
-	for name, test := range map[string]struct {
-		path, header string
-		want         int
+// TestIngressStatusCodes expects the status codes of pkg/broker/ingress/ingress_handler.go in Knative Eventing 1.23.
+func TestIngressStatusCodes(t *testing.T) {
+	discard := func(context.Context, *cloudevents.Event) (*cloudevents.Event, error) { return nil, nil }
+	serverURL := serveBroker(t, broker.Trigger{BrokerPath: broker.Path("team", "default"), Deliver: discard})
+
+	tests := map[string]struct {
+		path    string
+		headers map[string]string
+		want    int
 	}{
-		"an event":                {"/team/default", "Ce-Team: risk", http.StatusAccepted},
-		"a slash at the end":      {"/team/default/", "Ce-Team: risk", http.StatusAccepted},
-		"no Broker in the path":   {"/", "Ce-Team: risk", http.StatusNotFound},
-		"half of a path":          {"/team", "Ce-Team: risk", http.StatusBadRequest},
-		"a Broker that isn't":     {"/team/other", "Ce-Team: risk", http.StatusNotFound},
-		"no event":                {"/team/default", "Ce-Specversion: ", http.StatusBadRequest},
-		"an event without a type": {"/team/default", "Ce-Type: ", http.StatusBadRequest},
-		"the last reply":          {"/team/default", "Ce-Knativebrokerttl: 1", http.StatusBadRequest},
-	} {
+		"valid event":    {path: "/team/default", want: http.StatusAccepted},
+		"trailing slash": {path: "/team/default/", want: http.StatusAccepted},
+		"empty path":     {path: "/", want: http.StatusNotFound},
+		"namespace only": {path: "/team", want: http.StatusBadRequest},
+		"unknown Broker": {path: "/team/other", want: http.StatusNotFound},
+		"extension attribute": {
+			path:    "/team/default",
+			headers: map[string]string{"Ce-Team": "risk"},
+			want:    http.StatusAccepted,
+		},
+		"not a CloudEvent": {
+			path:    "/team/default",
+			headers: map[string]string{"Ce-Specversion": ""},
+			want:    http.StatusBadRequest,
+		},
+		"missing type": {
+			path:    "/team/default",
+			headers: map[string]string{"Ce-Type": ""},
+			want:    http.StatusBadRequest,
+		},
+		"TTL exhausted": {
+			path:    "/team/default",
+			headers: map[string]string{"Ce-Knativebrokerttl": "1"},
+			want:    http.StatusBadRequest,
+		},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := post(t, server.URL+test.path, test.header); got != test.want {
-				t.Errorf("status %d, want %d", got, test.want)
+			if got := postEvent(t, serverURL+test.path, test.headers); got != test.want {
+				t.Errorf("got status %d, want %d", got, test.want)
 			}
 		})
 	}
-	if response, err := http.Get(server.URL + "/team/default"); err != nil || response.StatusCode != http.StatusMethodNotAllowed {
-		t.Errorf("GET: %v %v", response, err)
-	}
+
+	t.Run("GET", func(t *testing.T) {
+		response, err := http.Get(serverURL + "/team/default")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusMethodNotAllowed {
+			t.Errorf("got status %d, want 405", response.StatusCode)
+		}
+	})
 }
 
-// TestRepliesPassTheBrokerAgain has a subscriber that replies to each event, its own
-// replies too: the Broker ends that.
-func TestRepliesPassTheBrokerAgain(t *testing.T) {
-	const path = "/team/default"
-	got := make(chan *cloudevents.Event, 1000)
-	other := make(chan *cloudevents.Event, 1000)
-	server := serve(t,
-		broker.Trigger{BrokerPath: path, Deliver: func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) {
-			got <- e
-			reply := e.Clone()
-			reply.SetType("reply")
-			return &reply, nil
-		}},
+func TestTTLEndsReplyLoop(t *testing.T) {
+	const defaultTTL = 255
+	allEvents := make(chan *cloudevents.Event, 1000)
+	originalEvents := make(chan *cloudevents.Event, 1000)
+	brokerURL := serveBroker(t,
+		// This subscriber replies to every event, including its own replies.
 		broker.Trigger{
-			BrokerPath: path,
-			Filter:     func(e *cloudevents.Event) bool { return e.Type() == "t" },
-			Deliver:    func(_ context.Context, e *cloudevents.Event) (*cloudevents.Event, error) { other <- e; return nil, nil },
-		})
-	if status := post(t, server.URL+path); status != http.StatusAccepted {
-		t.Fatal("status", status)
+			BrokerPath: brokerPath,
+			Deliver: func(ctx context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+				allEvents <- event
+				return replyToEvent(ctx, event)
+			},
+		},
+		broker.Trigger{
+			BrokerPath: brokerPath,
+			Filter:     hasType("original"),
+			Deliver: func(_ context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+				originalEvents <- event
+				return nil, nil
+			},
+		},
+	) + brokerPath
+
+	if got := postEvent(t, brokerURL, nil); got != http.StatusAccepted {
+		t.Fatalf("got status %d, want 202", got)
 	}
-	const rounds = 255
-	for i := range rounds {
-		e := <-got
-		if _, found := e.Extensions()["knativebrokerttl"]; found || e.Extensions()["knativearrivaltime"] == nil {
-			t.Fatalf("event %d has the extensions %v", i, e.Extensions())
+	for i := range defaultTTL {
+		extensions := (<-allEvents).Extensions()
+		_, hasTTL := extensions["knativebrokerttl"]
+		if hasTTL || extensions["knativearrivaltime"] == nil {
+			t.Fatalf("event %d: got extensions %v, want an arrival time and no TTL", i, extensions)
 		}
 	}
-	<-other
-	if status := post(t, server.URL+path, "Ce-Type: end", "Ce-Knativebrokerttl: 2"); status != http.StatusAccepted {
-		t.Fatal("status", status)
+	<-originalEvents
+
+	// If the loop has ended, the next event that the subscriber receives is this marker.
+	marker := map[string]string{"Ce-Type": "marker", "Ce-Knativebrokerttl": "2"}
+	if got := postEvent(t, brokerURL, marker); got != http.StatusAccepted {
+		t.Fatalf("got status %d, want 202", got)
 	}
-	if e := <-got; e.Type() != "end" {
-		t.Errorf("after %d rounds another reply came", rounds)
+	if got := (<-allEvents).Type(); got != "marker" {
+		t.Errorf("got an event of type %s after %d deliveries, want the marker", got, defaultTTL)
 	}
-	if len(other) > 0 {
-		t.Error("a filtered event came")
+	if got := len(originalEvents); got != 0 {
+		t.Errorf("got %d events that do not match the filter, want 0", got)
 	}
 }

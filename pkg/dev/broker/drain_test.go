@@ -43,13 +43,17 @@ func runBroker(t *testing.T, triggers ...broker.Trigger) (b *broker.Broker, stop
 	return b, stop
 }
 
+func setEventHeaders(header http.Header) {
+	header.Set("Ce-Specversion", "1.0")
+	header.Set("Ce-Id", "1")
+	header.Set("Ce-Type", "original")
+	header.Set("Ce-Source", "test")
+}
+
 // sendEvent passes an event of the type "original" to the Broker's handler and returns the status.
 func sendEvent(b *broker.Broker) int {
 	request := httptest.NewRequest(http.MethodPost, brokerPath, nil)
-	request.Header.Set("Ce-Specversion", "1.0")
-	request.Header.Set("Ce-Id", "1")
-	request.Header.Set("Ce-Type", "original")
-	request.Header.Set("Ce-Source", "test")
+	setEventHeaders(request.Header)
 	response := httptest.NewRecorder()
 	b.ServeHTTP(response, request)
 	return response.Code

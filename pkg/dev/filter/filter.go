@@ -3,9 +3,10 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package filter selects events as the filters of a Knative Trigger do. Eventing's
-// own code (knative.dev/eventing/pkg/eventfilter) needs a client of Kubernetes,
-// which doubles the size of the command sidenote. The tests compare with it.
+// Package filter evaluates the filters of a Knative Trigger (spec.filters).
+//
+// Eventing's own implementation, knative.dev/eventing/pkg/eventfilter, depends on client-go, which would double the
+// size of the sidenote binary. The tests check that both implementations agree.
 package filter
 
 import (
@@ -13,91 +14,104 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	cesql "github.com/cloudevents/sdk-go/sql/v2/parser"
-	"github.com/cloudevents/sdk-go/v2/event"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
 )
 
+var (
+	attributeNamePattern = regexp.MustCompile(`^[a-z][a-z0-9]*$`)
+
+	errInvalidDialect = errors.New("a filter must have exactly one of exact, prefix, suffix, all, any, not and cesql")
+)
+
 // Filter is a compiled filter. It is safe for concurrent use.
-type Filter struct{ passes matcher }
+type Filter struct {
+	matches matcher
+}
 
-// matcher reports whether an event passes.
-type matcher func(event.Event) bool
+// matcher reports whether an event matches a filter expression.
+type matcher func(cloudevents.Event) bool
 
-// Compile returns the filter of a JSON object.
-func Compile(text string) (*Filter, error) {
-	passes, err := compile([]byte(text))
+// Compile parses one element of a Trigger's spec.filters from JSON, such as {"exact": {"team": "risk"}}.
+func Compile(filterJSON string) (*Filter, error) {
+	matches, err := compileFilter([]byte(filterJSON))
 	if err != nil {
 		return nil, err
 	}
-	return &Filter{passes}, nil
+	return &Filter{matches: matches}, nil
 }
 
-// Matches reports whether an event passes the filter.
-func (f *Filter) Matches(e *event.Event) (passes bool) {
-	// Some expressions panic, such as SUBSTRING with a negative length. A Trigger
-	// passes nothing then.
+// Matches reports whether an event matches the filter.
+func (f *Filter) Matches(event *cloudevents.Event) (matches bool) {
+	// Some CESQL expressions panic, such as SUBSTRING with a negative length. Eventing does not deliver the event in
+	// that case, not even under "not".
 	defer func() {
 		if recover() != nil {
-			passes = false
+			matches = false
 		}
 	}()
-	// Attributes are headers on the way from a Broker to a Trigger, so a number
-	// arrives as a text.
-	received := event.Event{Context: e.Context.Clone()}
-	for name := range e.Extensions() {
-		received.SetExtension(name, valueOf(*e, name))
+
+	// On a cluster, attributes reach the filter as HTTP headers, so all extensions are strings.
+	normalized := cloudevents.Event{Context: event.Context.Clone()}
+	for name := range event.Extensions() {
+		normalized.SetExtension(name, attributeValue(*event, name))
 	}
-	return f.passes(received)
+	return f.matches(normalized)
 }
 
-func compile(text []byte) (matcher, error) {
+// compileFilter compiles a JSON object whose only key is the filter dialect.
+func compileFilter(raw json.RawMessage) (matcher, error) {
 	var dialects map[string]json.RawMessage
-	if err := json.Unmarshal(text, &dialects); err != nil {
-		return nil, fmt.Errorf("reading a filter: %w", err)
+	if err := json.Unmarshal(raw, &dialects); err != nil {
+		return nil, fmt.Errorf("parse filter: %w", err)
 	}
-	if len(dialects) == 1 {
-		for dialect, value := range dialects {
-			switch dialect {
-			case "exact":
-				return compare(value, func(value, wanted string) bool { return value == wanted })
-			case "prefix":
-				return compare(value, strings.HasPrefix)
-			case "suffix":
-				return compare(value, strings.HasSuffix)
-			case "all":
-				return list(value, false)
-			case "any":
-				return list(value, true)
-			case "not":
-				passes, err := compile(value)
-				return func(e event.Event) bool { return !passes(e) }, err
-			case "cesql":
-				return expression(value)
-			}
+	if len(dialects) != 1 {
+		return nil, errInvalidDialect
+	}
+
+	for dialect, operand := range dialects {
+		switch dialect {
+		case "exact":
+			return compileComparison(operand, func(actual, expected string) bool { return actual == expected })
+		case "prefix":
+			return compileComparison(operand, strings.HasPrefix)
+		case "suffix":
+			return compileComparison(operand, strings.HasSuffix)
+		case "all":
+			return compileAll(operand)
+		case "any":
+			return compileAny(operand)
+		case "not":
+			return compileNot(operand)
+		case "cesql":
+			return compileCESQL(operand)
 		}
 	}
-	return nil, errors.New("a filter must have one of exact, prefix, suffix, all, any, not and cesql")
+	return nil, errInvalidDialect
 }
 
-var attributeName = regexp.MustCompile(`^[a-z][a-z0-9]*$`)
-
-// compare compiles a comparison of attributes, which must all pass.
-func compare(text []byte, passes func(value, wanted string) bool) (matcher, error) {
+// compileComparison compiles a map from attribute names to values. Every entry must match.
+func compileComparison(raw json.RawMessage, compare func(actual, expected string) bool) (matcher, error) {
 	var attributes map[string]string
-	if err := json.Unmarshal(text, &attributes); err != nil {
-		return nil, fmt.Errorf("reading the attributes of a filter: %w", err)
+	if err := json.Unmarshal(raw, &attributes); err != nil {
+		return nil, fmt.Errorf("parse filter attributes: %w", err)
 	}
-	for name, wanted := range attributes {
-		if !attributeName.MatchString(name) || wanted == "" {
-			return nil, fmt.Errorf("invalid attribute %q of the value %q: write a name in lower case, and a value", name, wanted)
+	for name, expected := range attributes {
+		if !attributeNamePattern.MatchString(name) {
+			return nil, fmt.Errorf("invalid attribute name %q: must be lowercase letters and digits", name)
+		}
+		if expected == "" {
+			return nil, fmt.Errorf("invalid value for attribute %q: must not be empty", name)
 		}
 	}
-	return func(e event.Event) bool {
-		for name, wanted := range attributes {
-			if !passes(valueOf(e, name), wanted) {
+
+	return func(event cloudevents.Event) bool {
+		for name, expected := range attributes {
+			if !compare(attributeValue(event, name), expected) {
 				return false
 			}
 		}
@@ -105,76 +119,101 @@ func compare(text []byte, passes func(value, wanted string) bool) (matcher, erro
 	}, nil
 }
 
-// list compiles filters. The first whose result is decisive decides.
-func list(text []byte, decisive bool) (matcher, error) {
-	var filters []json.RawMessage
-	if err := json.Unmarshal(text, &filters); err != nil || len(filters) == 0 {
-		return nil, errors.New("all and any must have a list of filters")
+func compileAll(raw json.RawMessage) (matcher, error) {
+	operands, err := compileList(raw)
+	if err != nil {
+		return nil, err
 	}
-	var all []matcher
+	return func(event cloudevents.Event) bool {
+		return !slices.ContainsFunc(operands, func(matches matcher) bool { return !matches(event) })
+	}, nil
+}
+
+func compileAny(raw json.RawMessage) (matcher, error) {
+	operands, err := compileList(raw)
+	if err != nil {
+		return nil, err
+	}
+	return func(event cloudevents.Event) bool {
+		return slices.ContainsFunc(operands, func(matches matcher) bool { return matches(event) })
+	}, nil
+}
+
+func compileNot(raw json.RawMessage) (matcher, error) {
+	matches, err := compileFilter(raw)
+	if err != nil {
+		return nil, err
+	}
+	return func(event cloudevents.Event) bool { return !matches(event) }, nil
+}
+
+// compileList compiles the operands of "all" or "any".
+func compileList(raw json.RawMessage) ([]matcher, error) {
+	var filters []json.RawMessage
+	if err := json.Unmarshal(raw, &filters); err != nil || len(filters) == 0 {
+		return nil, errors.New("all and any must have a non-empty list of filters")
+	}
+
+	var matchers []matcher
 	for _, filter := range filters {
-		passes, err := compile(filter)
+		matches, err := compileFilter(filter)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, passes)
+		matchers = append(matchers, matches)
 	}
-	return func(e event.Event) bool {
-		for _, passes := range all {
-			if passes(e) == decisive {
-				return decisive
-			}
-		}
-		return !decisive
-	}, nil
+	return matchers, nil
 }
 
-// expression compiles one in CloudEvents SQL.
-func expression(text []byte) (passes matcher, err error) {
-	invalid := fmt.Errorf("%s is no expression in CloudEvents SQL, such as team = 'risk' AND EXISTS owner", text)
+// compileCESQL compiles a JSON string that contains a CloudEvents SQL expression.
+func compileCESQL(raw json.RawMessage) (_ matcher, err error) {
+	errInvalid := fmt.Errorf("invalid CloudEvents SQL expression %s: for example, use team = 'risk' AND EXISTS owner", raw)
+	// The parser panics on some invalid input.
 	defer func() {
-		if recover() != nil { // The parser panics at some texts.
-			err = invalid
+		if recover() != nil {
+			err = errInvalid
 		}
 	}()
-	var written string
-	if err := json.Unmarshal(text, &written); err != nil {
-		return nil, invalid
+
+	var source string
+	if err := json.Unmarshal(raw, &source); err != nil {
+		return nil, errInvalid
 	}
-	parsed, err := cesql.Parse(written)
+	expression, err := cesql.Parse(source)
 	if err != nil {
-		return nil, invalid
+		return nil, errInvalid
 	}
-	return func(e event.Event) bool {
-		value, err := parsed.Evaluate(e)
-		return err == nil && value.(bool)
+	return func(event cloudevents.Event) bool {
+		result, err := expression.Evaluate(event)
+		// A non-boolean result panics, as it does in Eventing. Matches recovers from that.
+		return err == nil && result.(bool)
 	}, nil
 }
 
-// valueOf returns the value of an attribute as text, and nothing without one. The
-// names are those that Eventing's filters know.
-func valueOf(e event.Event, name string) string {
+// attributeValue returns an attribute as a string, or "" if the event does not have it. It supports the same names as
+// Eventing's filters.
+func attributeValue(event cloudevents.Event, name string) string {
 	switch name {
 	case "specversion":
-		return e.SpecVersion()
+		return event.SpecVersion()
 	case "type":
-		return e.Type()
+		return event.Type()
 	case "source":
-		return e.Source()
+		return event.Source()
 	case "subject":
-		return e.Subject()
+		return event.Subject()
 	case "id":
-		return e.ID()
+		return event.ID()
 	case "time":
-		return types.FormatTime(e.Time())
+		return types.FormatTime(event.Time())
 	case "dataschema", "schemaurl":
-		return e.DataSchema()
+		return event.DataSchema()
 	case "datacontenttype":
-		return e.DataContentType()
+		return event.DataContentType()
 	case "datamediatype":
-		return e.DataMediaType()
+		return event.DataMediaType()
 	default:
-		text, _ := types.Format(e.Extensions()[name])
-		return text
+		value, _ := types.Format(event.Extensions()[name])
+		return value
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/cloudevents/sdk-go/v2/binding"
-	"github.com/cloudevents/sdk-go/v2/event"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 	"go.uber.org/zap"
 	eventingv1 "knative.dev/eventing/pkg/apis/eventing/v1"
@@ -23,62 +23,66 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/dev/filter"
 )
 
-// prediction is an event as the agent makes it.
-func prediction() *event.Event {
-	e := event.New()
-	e.SetType("io.kubeflow.serving.inference.response")
-	e.SetSource("m-predictor-default")
-	e.SetID("c-response")
-	e.SetSubject("/v1/models/m:predict")
-	e.SetTime(time.Date(2026, 11, 25, 10, 0, 0, 120_000_000, time.UTC))
-	e.SetDataContentType("application/json; charset=utf-8")
-	for name, value := range map[string]any{"team": "risk", "owner": `Zoë "Z"`, "statuscode": 200, "durationms": 12} {
-		e.SetExtension(name, value)
-	}
-	return &e
+// newResponseEvent returns an event like those of the agent.
+func newResponseEvent() *cloudevents.Event {
+	event := cloudevents.New()
+	event.SetType("io.kubeflow.serving.inference.response")
+	event.SetSource("m-predictor-default")
+	event.SetID("c-response")
+	event.SetSubject("/v1/models/m:predict")
+	event.SetTime(time.Date(2026, 11, 25, 10, 0, 0, 120_000_000, time.UTC))
+	event.SetDataContentType("application/json; charset=utf-8")
+	event.SetExtension("team", "risk")
+	event.SetExtension("owner", `Zoë "Z"`)
+	event.SetExtension("statuscode", 200)
+	event.SetExtension("durationms", 12)
+	return &event
 }
 
-// triggerPasses is what a Trigger behind a Broker does with an event. A panic of
-// Eventing's filter passes nothing on.
-func triggerPasses(t *testing.T, text string, e *event.Event) (passes bool) {
+// matchesInEventing evaluates a filter with Eventing's implementation. A panic counts as no match, because the event is
+// not delivered then.
+func matchesInEventing(t *testing.T, filterJSON string, event *cloudevents.Event) (matches bool) {
 	t.Helper()
+
+	// Encode and decode the event, as on its way from the Broker's ingress to its filter.
 	request, err := http.NewRequest(http.MethodPost, "http://broker", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := cehttp.WriteRequest(binding.WithForceBinary(t.Context()), binding.ToMessage(e), request); err != nil {
+	if err := cehttp.WriteRequest(binding.WithForceBinary(t.Context()), binding.ToMessage(event), request); err != nil {
 		t.Fatal(err)
 	}
-	received, err := cehttp.NewEventFromHTTPRequest(request)
+	decodedEvent, err := cehttp.NewEventFromHTTPRequest(request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var written eventingv1.SubscriptionsAPIFilter
-	if err := json.Unmarshal([]byte(text), &written); err != nil {
+
+	var spec eventingv1.SubscriptionsAPIFilter
+	if err := json.Unmarshal([]byte(filterJSON), &spec); err != nil {
 		t.Fatal(err)
 	}
-	// Cleanup must not come while Eventing's all and any change the order of their
-	// filters, which they do in goroutines.
+
+	// Eventing's "all" and "any" reorder their operands in background goroutines, which Cleanup must not race with.
+	// synctest.Wait waits for those goroutines.
 	synctest.Test(t, func(t *testing.T) {
-		compiled := subscriptionsapi.CreateSubscriptionsAPIFilters(zap.NewNop(), []eventingv1.SubscriptionsAPIFilter{written})
+		specs := []eventingv1.SubscriptionsAPIFilter{spec}
+		eventingFilter := subscriptionsapi.CreateSubscriptionsAPIFilters(zap.NewNop(), specs)
 		defer func() {
 			synctest.Wait()
-			compiled.Cleanup()
+			eventingFilter.Cleanup()
 		}()
 		defer func() {
 			if recover() != nil {
-				passes = false
+				matches = false
 			}
 		}()
-		passes = compiled.Filter(t.Context(), *received) != eventfilter.FailFilter
+		matches = eventingFilter.Filter(t.Context(), *decodedEvent) != eventfilter.FailFilter
 	})
-	return passes
+	return matches
 }
 
-// TestAFilterIsATriggers compares the results with Eventing's own filters, and with
-// what is written here.
-func TestAFilterIsATriggers(t *testing.T) {
-	for text, want := range map[string]bool{
+func TestMatchesAgreesWithEventing(t *testing.T) {
+	tests := map[string]bool{
 		`{"exact":{"team":"risk"}}`:                                           true,
 		`{"exact":{"team":"Risk"}}`:                                           false,
 		`{"exact":{"team":"risk","statuscode":"200"}}`:                        true,
@@ -110,33 +114,46 @@ func TestAFilterIsATriggers(t *testing.T) {
 		`{"not":{"cesql":"missing = 'x'"}}`:                                   true,
 		`{"cesql":"subject LIKE '/v_/%:predict'"}`:                            true,
 		`{"cesql":"LEFT(time, 10) = '2026-11-25'"}`:                           true,
-		// A result that is no Boolean, and a panic: they pass nothing, also under not.
+		// Neither a non-boolean result nor a panic matches, even under "not".
 		`{"cesql":"team"}`: false,
 		`{"not":{"cesql":"SUBSTRING(team, 1, -9) = 'x'"}}`: false,
-	} {
-		compiled, err := filter.Compile(text)
-		if err != nil {
-			t.Errorf("%s: %v", text, err)
-			continue
-		}
-		if got := compiled.Matches(prediction()); got != want {
-			t.Errorf("%s passes: %v", text, got)
-		}
-		if got := triggerPasses(t, text, prediction()); got != want {
-			t.Errorf("%s passes for a Trigger: %v", text, got)
-		}
+	}
+	for filterJSON, want := range tests {
+		t.Run(filterJSON, func(t *testing.T) {
+			compiled, err := filter.Compile(filterJSON)
+			if err != nil {
+				t.Fatalf("got error %v, want none", err)
+			}
+			if got := compiled.Matches(newResponseEvent()); got != want {
+				t.Errorf("got %v, want %v", got, want)
+			}
+			if got := matchesInEventing(t, filterJSON, newResponseEvent()); got != want {
+				t.Errorf("got %v from Eventing's filter, want %v", got, want)
+			}
+		})
 	}
 }
 
-// TestWhatIsNoFilter is mostly what Eventing's webhook refuses. It takes an empty
-// filter, and ignores it.
-func TestWhatIsNoFilter(t *testing.T) {
-	for _, text := range []string{
-		`null`, `[]`, `{}`, `{"exakt":{"a":"b"}}`, `{"exact":{"a":1}}`, `{"exact":{"a":"b"},"cesql":"TRUE"}`, `{"exact":{"Team":"b"}}`,
-		`{"prefix":{"team":""}}`, `{"any":[]}`, `{"all":[{"exact":{"a":"b"}},{}]}`, `{"not":{}}`, `{"cesql":"team ="}`, `{"cesql":"team = 'risk"}`,
+// TestCompileRejectsInvalidFilters mostly lists filters that Eventing's webhook rejects too. One difference is the
+// empty filter, which Eventing accepts and ignores.
+func TestCompileRejectsInvalidFilters(t *testing.T) {
+	for _, filterJSON := range []string{
+		`null`,
+		`[]`,
+		`{}`,
+		`{"exakt":{"a":"b"}}`,
+		`{"exact":{"a":1}}`,
+		`{"exact":{"a":"b"},"cesql":"TRUE"}`,
+		`{"exact":{"Team":"b"}}`,
+		`{"prefix":{"team":""}}`,
+		`{"any":[]}`,
+		`{"all":[{"exact":{"a":"b"}},{}]}`,
+		`{"not":{}}`,
+		`{"cesql":"team ="}`,
+		`{"cesql":"team = 'risk"}`,
 	} {
-		if _, err := filter.Compile(text); err == nil {
-			t.Errorf("%s is a filter", text)
+		if _, err := filter.Compile(filterJSON); err == nil {
+			t.Errorf("Compile(%s): got no error, want one", filterJSON)
 		}
 	}
 }

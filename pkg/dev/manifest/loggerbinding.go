@@ -8,123 +8,152 @@ package manifest
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// The labels that KServe gives the Knative Services of its InferenceServices.
+// KServe sets these labels on the Knative Services of an InferenceService.
 const (
 	inferenceServiceLabel = "serving.kserve.io/inferenceservice"
 	componentLabel        = "component"
 )
 
-// binding is a LoggerBinding.
-type binding struct {
-	*object
+// loggerBinding is a LoggerBinding with the fields of its spec.
+type loggerBinding struct {
+	source  *object
 	Subject struct {
-		Name     string    `json:"name"`
-		Selector *selector `json:"selector"`
+		Name     string         `json:"name"`
+		Selector *labelSelector `json:"selector"`
 	} `json:"subject"`
 	Logger loggerspec.Spec `json:"logger"`
 }
 
-// selector is a LabelSelector of Kubernetes.
-type selector struct {
-	MatchLabels      map[string]string `json:"matchLabels"`
-	MatchExpressions []struct {
-		Key      string   `json:"key"`
-		Operator string   `json:"operator"`
-		Values   []string `json:"values"`
-	} `json:"matchExpressions"`
+// labelSelector mirrors metav1.LabelSelector, because the CLI does not depend on the Kubernetes libraries.
+type labelSelector struct {
+	MatchLabels      map[string]string  `json:"matchLabels"`
+	MatchExpressions []labelRequirement `json:"matchExpressions"`
 }
 
-func readBinding(o *object) (*binding, error) {
-	if err := checkLoggerBinding()(o); err != nil {
+type labelRequirement struct {
+	Key      string   `json:"key"`
+	Operator string   `json:"operator"`
+	Values   []string `json:"values"`
+}
+
+// knativeService is a Knative Service that a LoggerBinding can select.
+type knativeService struct {
+	// model has no logger yet.
+	model  Model
+	labels map[string]string
+	// source is the Knative Service itself, or the KServe InferenceService that it would be created for.
+	source *object
+}
+
+func parseLoggerBinding(obj *object) (*loggerBinding, error) {
+	if err := loggerBindingSchema().validate(obj); err != nil {
 		return nil, err
 	}
-	b := &binding{object: o}
-	if err := json.Unmarshal(o.Spec, b); err != nil {
-		return nil, o.errorAt([]string{"spec"}, err)
+	binding := &loggerBinding{source: obj}
+	if err := json.Unmarshal(obj.Spec, binding); err != nil {
+		return nil, obj.fieldError([]string{"spec"}, err)
 	}
-	if b.Subject.Name == "" && b.Subject.Selector == nil {
-		return nil, o.errorAt([]string{"spec", "subject"}, errors.New("write the name of a Knative Service, or a selector"))
+	if binding.Subject.Name == "" && binding.Subject.Selector == nil {
+		return nil, obj.fieldError([]string{"spec", "subject"}, errors.New("must have a name or a selector"))
 	}
-	return b, nil
+	return binding, nil
 }
 
-// bind adds the models that a binding selects.
-func (m *Manifests) bind(b *binding, services []*object) error {
-	found := false
-	for _, o := range services {
-		for _, model := range knativeServices(o) {
-			if o.Metadata.Namespace != b.Metadata.Namespace || !b.selects(model.Service, model.labels) {
-				continue
-			}
-			found = true
-			model.Logger = b.Logger
-			if err := model.resolve(b.object, "spec.logger", o); err != nil {
-				return err
-			}
-			m.Models = append(m.Models, model.Model)
+// addBoundModels adds a model for each Knative Service that a binding selects. It is an error if there is none.
+func (m *Manifests) addBoundModels(binding *loggerBinding, services []knativeService) error {
+	hasSubject := false
+	for _, service := range services {
+		if !binding.selects(service) {
+			continue
 		}
+		hasSubject = true
+
+		model := service.model
+		model.Logger = binding.Logger
+		if err := model.resolveLogger(binding.source, "spec.logger", service.source); err != nil {
+			return err
+		}
+		m.Models = append(m.Models, model)
 	}
-	if !found {
-		return b.errorAt([]string{"spec", "subject"}, fmt.Errorf("selects nothing in these files: add the Knative Service or KServe's InferenceService"))
+	if !hasSubject {
+		err := errors.New("matches nothing in the manifests: add the Knative Service or the KServe InferenceService")
+		return binding.source.fieldError([]string{"spec", "subject"}, err)
 	}
 	return nil
 }
 
-func (b *binding) selects(service string, labels map[string]string) bool {
-	if b.Subject.Name != "" {
-		return b.Subject.Name == service
+func (b *loggerBinding) selects(service knativeService) bool {
+	if service.model.Namespace != b.source.Metadata.Namespace {
+		return false
 	}
-	for key, value := range b.Subject.Selector.MatchLabels {
+	if b.Subject.Name != "" {
+		return b.Subject.Name == service.model.Service
+	}
+	return b.Subject.Selector.matches(service.labels)
+}
+
+func (s *labelSelector) matches(labels map[string]string) bool {
+	for key, value := range s.MatchLabels {
 		if labels[key] != value {
 			return false
 		}
 	}
-	for _, e := range b.Subject.Selector.MatchExpressions {
-		value, found := labels[e.Key]
-		matches := map[string]bool{
-			"In": found && slices.Contains(e.Values, value), "NotIn": !found || !slices.Contains(e.Values, value),
-			"Exists": found, "DoesNotExist": !found,
-		}
-		if !matches[e.Operator] {
+	for _, requirement := range s.MatchExpressions {
+		if !requirement.matches(labels) {
 			return false
 		}
 	}
 	return true
 }
 
-// bindable is a Knative Service that a binding may select.
-type bindable struct {
-	Model
-	labels map[string]string
+func (r labelRequirement) matches(labels map[string]string) bool {
+	value, exists := labels[r.Key]
+	switch r.Operator {
+	case "In":
+		return exists && slices.Contains(r.Values, value)
+	case "NotIn":
+		return !exists || !slices.Contains(r.Values, value)
+	case "Exists":
+		return exists
+	case "DoesNotExist":
+		return !exists
+	default:
+		return false
+	}
 }
 
-// knativeServices returns a Knative Service as it is, and those that KServe makes for
-// the components of an InferenceService.
-func knativeServices(o *object) (services []bindable) {
-	name := o.Metadata.Name
-	if o.Kind == "Service" {
-		return []bindable{{Model{Name: name, Namespace: o.Metadata.Namespace, Service: name, InferenceService: name, Component: "predictor"}, o.Metadata.Labels}}
+// newKnativeService converts the manifest of a Knative Service, which is treated as a predictor.
+func newKnativeService(obj *object) knativeService {
+	model := Model{
+		Name:             obj.Metadata.Name,
+		Namespace:        obj.Metadata.Namespace,
+		Service:          obj.Metadata.Name,
+		InferenceService: obj.Metadata.Name,
+		Component:        predictorComponent,
 	}
+	return knativeService{model: model, labels: obj.Metadata.Labels, source: obj}
+}
+
+// kserveComponentServices returns the Knative Services that KServe would create for an InferenceService.
+func kserveComponentServices(obj *object) []knativeService {
+	// KServe's schema is not available here. An invalid spec has no components.
 	var spec map[string]json.RawMessage
-	_ = json.Unmarshal(o.Spec, &spec)
-	for _, component := range []string{"predictor", "transformer", "explainer"} {
+	_ = json.Unmarshal(obj.Spec, &spec)
+
+	var services []knativeService
+	for _, component := range components {
 		if _, found := spec[component]; !found {
 			continue
 		}
-		labels := map[string]string{inferenceServiceLabel: name, componentLabel: component}
-		maps.Copy(labels, o.Metadata.Labels)
-		model := Model{Name: name, Namespace: o.Metadata.Namespace, Service: name + "-" + component, InferenceService: name, Component: component}
-		if component != "predictor" {
-			model.Name = model.Service
-		}
-		services = append(services, bindable{model, labels})
+		labels := map[string]string{inferenceServiceLabel: obj.Metadata.Name, componentLabel: component}
+		maps.Copy(labels, obj.Metadata.Labels)
+		services = append(services, knativeService{model: newComponentModel(obj, component), labels: labels, source: obj})
 	}
 	return services
 }

@@ -3,9 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package manifest reads the YAML that goes to a cluster, and tells a process
-// without a cluster what it means: which models have a logger, and which Triggers
-// subscribe to their events.
+// Package manifest reads Kubernetes manifests without a cluster. It validates them against the CRD schemas, and
+// extracts the models that have a logger and the Triggers that subscribe to their events.
 package manifest
 
 import (
@@ -18,116 +17,154 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// Manifests is what files say about models and their events.
+const predictorComponent = "predictor"
+
+// components are the parts of an InferenceService that each get a Knative Service.
+var components = []string{predictorComponent, "transformer", "explainer"}
+
+// Manifests is the result of Read.
 type Manifests struct {
 	Models   []Model
 	Triggers []Trigger
-	// Unused names the objects that need a cluster.
-	Unused []string
+	// Ignored lists the objects that have no effect without a cluster, each as "KIND NAME".
+	Ignored []string
 }
 
-// Model is a component of an InferenceService, or a Knative Service, with a logger.
+// Model is a Knative Service, or a component of an InferenceService, that has a logger.
 type Model struct {
-	// Name is what its owner calls it. Service is the name of its Knative Service,
-	// which is the source of its events.
-	Name, Namespace, Service    string
-	InferenceService, Component string
+	// Name identifies the model to the user: the object's name, with a suffix for a transformer or an explainer.
+	Name      string
+	Namespace string
+	// Service is the name of the Knative Service, which is the source of the events.
+	Service string
+	// InferenceService and Component are the values of the event attributes inferenceservicename and component.
+	InferenceService string
+	Component        string
 
+	// Logger is the logger as written in the manifest.
 	Logger loggerspec.Spec
-	// Settings are what its agent follows, apart from the sink.
+	// Settings are the agent settings that Logger resolves to. They do not include the sink.
 	Settings agentconfig.Settings
-	// Notes say which attributes events go without.
-	Notes []string
+	// Warnings describe problems that a cluster would not reject, such as an attribute that cannot be added to events.
+	Warnings []string
 }
 
-// Read reads files, and the files in folders. An error names the file, the line and
-// the field of each problem.
+// Read reads manifests from files and directories. Like "kubectl apply -f", it does not descend into subdirectories.
+// The error lists all problems, one per line, as "FILE:LINE: FIELD: MESSAGE".
 func Read(paths []string) (*Manifests, error) {
 	objects, err := readObjects(paths)
 	errs := []error{err}
-	var m Manifests
-	var services []*object
-	var bindings []*binding
-	for _, o := range objects {
-		if o.Metadata.Namespace == "" {
-			o.Metadata.Namespace = "default"
+
+	var manifests Manifests
+	var bindings []*loggerBinding
+	var bindableServices []knativeService
+	for _, obj := range objects {
+		if obj.Metadata.Namespace == "" {
+			obj.Metadata.Namespace = "default"
 		}
-		var err error
-		switch o.APIVersion + " " + o.Kind {
+		switch obj.APIVersion + " " + obj.Kind {
 		case "serving.kubeflow.org/v1beta1 InferenceService":
-			err = m.addInferenceService(o)
-		case "serving.kserve.io/v1beta1 InferenceService", "serving.knative.dev/v1 Service":
-			services = append(services, o)
+			errs = append(errs, manifests.addInferenceService(obj))
+		case "serving.kserve.io/v1beta1 InferenceService":
+			bindableServices = append(bindableServices, kserveComponentServices(obj)...)
+		case "serving.knative.dev/v1 Service":
+			bindableServices = append(bindableServices, newKnativeService(obj))
 		case "bindings.sidenote.dev/v1alpha1 LoggerBinding":
-			var b *binding
-			if b, err = readBinding(o); err == nil {
-				bindings = append(bindings, b)
+			binding, err := parseLoggerBinding(obj)
+			if err != nil {
+				errs = append(errs, err)
+				continue
 			}
+			bindings = append(bindings, binding)
 		case "eventing.knative.dev/v1 Trigger":
-			err = m.addTrigger(o)
+			errs = append(errs, manifests.addTrigger(obj))
 		default:
-			m.Unused = append(m.Unused, o.String())
+			manifests.Ignored = append(manifests.Ignored, obj.String())
 		}
-		errs = append(errs, err)
 	}
-	for _, b := range bindings {
-		errs = append(errs, m.bind(b, services))
+
+	// A binding may come before its subject, so bindings are applied last.
+	for _, binding := range bindings {
+		errs = append(errs, manifests.addBoundModels(binding, bindableServices))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	return &m, nil
+	return &manifests, nil
 }
 
-// addInferenceService adds each component that has a logger.
-func (m *Manifests) addInferenceService(o *object) error {
-	if err := checkInferenceService()(o); err != nil {
+// addInferenceService adds a model for each component of a Sidenote InferenceService that has a logger.
+func (m *Manifests) addInferenceService(obj *object) error {
+	if err := inferenceServiceSchema().validate(obj); err != nil {
 		return err
 	}
 	var spec map[string]struct {
 		Logger *loggerspec.Spec `json:"logger"`
 	}
-	if err := json.Unmarshal(o.Spec, &spec); err != nil {
-		return o.errorAt([]string{"spec"}, err)
+	if err := json.Unmarshal(obj.Spec, &spec); err != nil {
+		return obj.fieldError([]string{"spec"}, err)
 	}
+
 	var errs []error
-	for _, component := range []string{"predictor", "transformer", "explainer"} {
-		written := spec[component].Logger
-		if written == nil {
+	hasLogger := false
+	for _, component := range components {
+		logger := spec[component].Logger
+		if logger == nil {
 			continue
 		}
-		model := Model{
-			Name: o.Metadata.Name, Namespace: o.Metadata.Namespace, Service: o.Metadata.Name + "-" + component + "-default",
-			InferenceService: o.Metadata.Name, Component: component, Logger: *written,
-		}
-		if component != "predictor" {
-			model.Name += "-" + component
-		}
-		errs = append(errs, model.resolve(o, "spec."+component+".logger", o))
+		hasLogger = true
+
+		model := newComponentModel(obj, component)
+		model.Service += "-default"
+		model.Logger = *logger
+		errs = append(errs, model.resolveLogger(obj, "spec."+component+".logger", obj))
 		m.Models = append(m.Models, model)
 	}
-	if len(errs) == 0 {
-		m.Unused = append(m.Unused, o.String()+" (it has no logger)")
+	if !hasLogger {
+		m.Ignored = append(m.Ignored, obj.String()+" (no logger)")
 	}
 	return errors.Join(errs...)
 }
 
-// resolve says what the logger means for an object that has the annotations and labels. An error has each line for which a
-// cluster refuses the object in which the logger is.
-func (m *Model) resolve(in *object, path string, of *object) error {
-	m.Logger.FieldPath = path
-	settings, problems := loggerspec.Resolve(m.Logger, metadata.Object{Annotations: of.Metadata.Annotations, Labels: of.Metadata.Labels}, loggerspec.DefaultPolicy())
-	var errs []error
-	for _, problem := range problems {
-		if !problem.Blocking {
-			m.Notes = append(m.Notes, problem.String())
-			continue
-		}
-		field := strings.FieldsFunc(problem.Fields[len(problem.Fields)-1], func(r rune) bool { return strings.ContainsRune(".[]", r) })
-		errs = append(errs, in.errorAt(field, errors.New(problem.String())))
+// newComponentModel returns the model for a component of an InferenceService, without a logger.
+func newComponentModel(inferenceService *object, component string) Model {
+	name := inferenceService.Metadata.Name
+	model := Model{
+		Name:             name,
+		Namespace:        inferenceService.Metadata.Namespace,
+		Service:          name + "-" + component,
+		InferenceService: name,
+		Component:        component,
 	}
+	if component != predictorComponent {
+		model.Name += "-" + component
+	}
+	return model
+}
+
+// resolveLogger sets Settings and Warnings from Logger, which is defined at fieldPath in loggerSource. Annotations and
+// labels are read from metadataSource. The error lists the problems for which admission would reject loggerSource.
+func (m *Model) resolveLogger(loggerSource *object, fieldPath string, metadataSource *object) error {
+	m.Logger.FieldPath = fieldPath
+	objectMeta := metadata.Object{Annotations: metadataSource.Metadata.Annotations, Labels: metadataSource.Metadata.Labels}
+	settings, problems := loggerspec.Resolve(m.Logger, objectMeta, loggerspec.DefaultPolicy())
 	if settings != nil {
 		m.Settings = *settings
 	}
+
+	var errs []error
+	for _, problem := range problems {
+		if !problem.Blocking {
+			m.Warnings = append(m.Warnings, problem.String())
+			continue
+		}
+		lastField := problem.Fields[len(problem.Fields)-1]
+		errs = append(errs, loggerSource.fieldError(splitFieldPath(lastField), errors.New(problem.String())))
+	}
 	return errors.Join(errs...)
+}
+
+// splitFieldPath splits a path such as "spec.filters[0]" into "spec", "filters" and "0".
+func splitFieldPath(fieldPath string) []string {
+	return strings.FieldsFunc(fieldPath, func(r rune) bool { return r == '.' || r == '[' || r == ']' })
 }

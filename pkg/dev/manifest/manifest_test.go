@@ -9,13 +9,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/manifest"
 )
 
-const inferenceService = `apiVersion: serving.kubeflow.org/v1beta1
+const inferenceServiceYAML = `apiVersion: serving.kubeflow.org/v1beta1
 kind: InferenceService
 metadata:
   name: m
@@ -28,7 +29,7 @@ spec:
     containers: [{image: x}]
 `
 
-const trigger = `apiVersion: eventing.knative.dev/v1
+const triggerYAML = `apiVersion: eventing.knative.dev/v1
 kind: Trigger
 metadata: {name: t}
 spec:
@@ -38,58 +39,186 @@ spec:
   subscriber: {uri: "http://localhost:3000"}
 `
 
-// TestProblemsHaveTheirLine breaks a good file in one place. Another document stands
-// before it.
-func TestProblemsHaveTheirLine(t *testing.T) {
-	const first = "apiVersion: v1\nkind: Namespace\nmetadata: {name: first}\n---\n"
-	for name, test := range map[string]struct {
-		text, from, to string
-		line           int
-		field          string
+// writeManifest writes YAML to a file in a new temporary directory and returns its path.
+func writeManifest(t *testing.T, content string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "manifest.yaml")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// TestReadReportsErrorPosition introduces one error into a valid manifest. Another document precedes it in the file,
+// to check that line numbers are relative to the file.
+func TestReadReportsErrorPosition(t *testing.T) {
+	const firstDocument = "apiVersion: v1\nkind: Namespace\nmetadata: {name: first}\n---\n"
+	tests := map[string]struct {
+		manifest string
+		replace  string
+		with     string
+		// wantLine is relative to manifest.
+		wantLine  int
+		wantField string
 	}{
-		"an unknown field":               {inferenceService, "metadataAnnotations:", "metadataAnnotation:", 10, "spec.predictor.logger.metadataAnnotation"},
-		"an unknown field of the pod":    {inferenceService, "image: x", "imagge: x", 11, "spec.predictor.containers[0].imagge"},
-		"a value of another type":        {inferenceService, "[team]", "team", 10, "spec.predictor.logger.metadataAnnotations"},
-		"an annotation that is a number": {inferenceService, "risk", "1.0", 6, "metadata.annotations.team"},
-		"an annotation that is yes":      {inferenceService, "risk", "yes", 6, "metadata.annotations.team"},
-		"a reserved name":                {inferenceService, "[team]", "[example.com/type]", 10, "spec.predictor.logger.metadataAnnotations[0]"},
-		"a secret":                       {inferenceService, "[team]", "[api-key]", 10, "spec.predictor.logger.metadataAnnotations[0]"},
-		"a bad pattern":                  {inferenceService, "[team]", "[team*]", 10, "spec.predictor.logger.metadataAnnotations[0]"},
-		"a value that must not be sent":  {inferenceService, "risk", "Bearer 0123456789abcdefghij", 10, "spec.predictor.logger.metadataAnnotations[0]"},
-		"credentials in a URL":           {inferenceService, "metadataAnnotations: [team]", "url: http://me:x@h", 10, "spec.predictor.logger.url"},
-		"a member twice":                 {inferenceService, "  name: m", "  name: m\n  name: o", 5, ""},
-		"broken YAML":                    {inferenceService, "[team]", "[team", 9, ""},
-		"no kind":                        {inferenceService, "kind: InferenceService\n", "", 1, ""},
-		"an unknown field of a Trigger":  {trigger, "filters:", "filterz:", 6, "spec.filterz"},
-		"no Broker":                      {trigger, "broker: default", "delivery: {retry: 1}", 4, "spec.broker"},
-		"an unknown dialect":             {trigger, "exact:", "exactly:", 7, "spec.filters[0].exactly"},
-		"an empty value in a filter":     {trigger, "team: risk", "team: ''", 7, "spec.filters[0]"},
-		"no subscriber":                  {trigger, `{uri: "http://localhost:3000"}`, "{}", 8, "spec.subscriber"},
-	} {
+		"unknown logger field": {
+			manifest:  inferenceServiceYAML,
+			replace:   "metadataAnnotations:",
+			with:      "metadataAnnotation:",
+			wantLine:  10,
+			wantField: "spec.predictor.logger.metadataAnnotation",
+		},
+		"unknown container field": {
+			manifest:  inferenceServiceYAML,
+			replace:   "image: x",
+			with:      "imagge: x",
+			wantLine:  11,
+			wantField: "spec.predictor.containers[0].imagge",
+		},
+		"wrong type": {
+			manifest:  inferenceServiceYAML,
+			replace:   "[team]",
+			with:      "team",
+			wantLine:  10,
+			wantField: "spec.predictor.logger.metadataAnnotations",
+		},
+		"numeric annotation": {
+			manifest:  inferenceServiceYAML,
+			replace:   "risk",
+			with:      "1.0",
+			wantLine:  6,
+			wantField: "metadata.annotations.team",
+		},
+		"boolean annotation": {
+			manifest:  inferenceServiceYAML,
+			replace:   "risk",
+			with:      "yes",
+			wantLine:  6,
+			wantField: "metadata.annotations.team",
+		},
+		"reserved attribute name": {
+			manifest:  inferenceServiceYAML,
+			replace:   "[team]",
+			with:      "[example.com/type]",
+			wantLine:  10,
+			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+		},
+		"attribute name that suggests a secret": {
+			manifest:  inferenceServiceYAML,
+			replace:   "[team]",
+			with:      "[api-key]",
+			wantLine:  10,
+			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+		},
+		"invalid annotation pattern": {
+			manifest:  inferenceServiceYAML,
+			replace:   "[team]",
+			with:      "[team*]",
+			wantLine:  10,
+			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+		},
+		"denied attribute value": {
+			manifest:  inferenceServiceYAML,
+			replace:   "risk",
+			with:      "Bearer 0123456789abcdefghij",
+			wantLine:  10,
+			wantField: "spec.predictor.logger.metadataAnnotations[0]",
+		},
+		"credentials in URL": {
+			manifest:  inferenceServiceYAML,
+			replace:   "metadataAnnotations: [team]",
+			with:      "url: http://me:x@h",
+			wantLine:  10,
+			wantField: "spec.predictor.logger.url",
+		},
+		"duplicate key": {
+			manifest: inferenceServiceYAML,
+			replace:  "  name: m",
+			with:     "  name: m\n  name: o",
+			wantLine: 5,
+		},
+		"YAML syntax error": {
+			manifest: inferenceServiceYAML,
+			replace:  "[team]",
+			with:     "[team",
+			wantLine: 9,
+		},
+		"missing kind": {
+			manifest: inferenceServiceYAML,
+			replace:  "kind: InferenceService\n",
+			with:     "",
+			wantLine: 1,
+		},
+		"unknown Trigger field": {
+			manifest:  triggerYAML,
+			replace:   "filters:",
+			with:      "filterz:",
+			wantLine:  6,
+			wantField: "spec.filterz",
+		},
+		"missing Broker": {
+			manifest:  triggerYAML,
+			replace:   "broker: default",
+			with:      "delivery: {retry: 1}",
+			wantLine:  4,
+			wantField: "spec.broker",
+		},
+		"unknown filter dialect": {
+			manifest:  triggerYAML,
+			replace:   "exact:",
+			with:      "exactly:",
+			wantLine:  7,
+			wantField: "spec.filters[0].exactly",
+		},
+		"empty filter value": {
+			manifest:  triggerYAML,
+			replace:   "team: risk",
+			with:      "team: ''",
+			wantLine:  7,
+			wantField: "spec.filters[0]",
+		},
+		"missing subscriber": {
+			manifest:  triggerYAML,
+			replace:   `{uri: "http://localhost:3000"}`,
+			with:      "{}",
+			wantLine:  8,
+			wantField: "spec.subscriber",
+		},
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			file := write(t, first+strings.Replace(test.text, test.from, test.to, 1))
-			_, err := manifest.Read([]string{filepath.Dir(file)})
-			want := fmt.Sprintf("%s:%d: %s", file, test.line+strings.Count(first, "\n"), test.field)
-			if err == nil || !strings.HasPrefix(err.Error(), want) {
-				t.Errorf("%v\nwant %s", err, want)
+			path := writeManifest(t, firstDocument+strings.Replace(test.manifest, test.replace, test.with, 1))
+
+			_, err := manifest.Read([]string{filepath.Dir(path)})
+
+			wantLine := strings.Count(firstDocument, "\n") + test.wantLine
+			wantPrefix := fmt.Sprintf("%s:%d: %s", path, wantLine, test.wantField)
+			if err == nil || !strings.HasPrefix(err.Error(), wantPrefix) {
+				t.Errorf("got error %v, want prefix %q", err, wantPrefix)
 			}
 		})
 	}
 }
 
-// TestEveryProblemIsTold has several in several files.
-func TestEveryProblemIsTold(t *testing.T) {
-	one := write(t, strings.ReplaceAll(inferenceService, "image", "imagge")+"---\n{broken\n---\n"+strings.Replace(trigger, "exact", "exactly", 1))
-	two := write(t, strings.Replace(trigger, "broker: default", "", 1))
-	_, err := manifest.Read([]string{one, two, "not-there.yaml"})
-	if err == nil || len(strings.Split(err.Error(), "\n")) != 5 {
-		t.Errorf("want 5 problems, each on a line:\n%v", err)
+func TestReadReportsAllErrors(t *testing.T) {
+	threeErrors := writeManifest(t, strings.Join([]string{
+		strings.ReplaceAll(inferenceServiceYAML, "image", "imagge"),
+		"{broken\n",
+		strings.Replace(triggerYAML, "exact", "exactly", 1),
+	}, "---\n"))
+	oneError := writeManifest(t, strings.Replace(triggerYAML, "broker: default", "", 1))
+
+	_, err := manifest.Read([]string{threeErrors, oneError, "missing.yaml"})
+	if err == nil {
+		t.Fatal("got no error, want 5")
+	}
+	if got := len(strings.Split(err.Error(), "\n")); got != 5 {
+		t.Errorf("got %d errors, want 5, each on one line:\n%v", got, err)
 	}
 }
 
-// TestBindings binds the Knative Services that KServe makes, and others.
-func TestBindings(t *testing.T) {
-	const services = `apiVersion: serving.kserve.io/v1beta1
+func TestLoggerBindingSubjects(t *testing.T) {
+	const manifestFormat = `apiVersion: serving.kserve.io/v1beta1
 kind: InferenceService
 metadata: {name: iris, annotations: {team: risk}, labels: {stage: prod}}
 spec: {predictor: {model: {modelFormat: {name: sklearn}}}, transformer: {}}
@@ -105,49 +234,82 @@ spec:
   subject: {apiVersion: serving.knative.dev/v1, kind: Service, %s}
   logger: {metadataAnnotations: [team]}
 `
-	for subject, want := range map[string]string{
-		"name: plain":          "plain team=fraud",
-		"name: iris-predictor": "iris-predictor team=risk",
-		"selector: {matchLabels: {serving.kserve.io/inferenceservice: iris}}":                                        "iris-predictor team=risk, iris-transformer team=risk",
-		"selector: {matchLabels: {component: transformer}}":                                                          "iris-transformer team=risk",
-		"selector: {matchExpressions: [{key: stage, operator: In, values: [test]}]}":                                 "plain team=fraud",
-		"selector: {matchExpressions: [{key: serving.kserve.io/inferenceservice, operator: NotIn, values: [iris]}]}": "plain team=fraud",
-		"selector: {matchExpressions: [{key: component, operator: DoesNotExist}]}":                                   "plain team=fraud",
-		"selector: {}": "iris-predictor team=risk, iris-transformer team=risk, plain team=fraud",
-	} {
-		m, err := manifest.Read([]string{write(t, fmt.Sprintf(services, subject))})
-		if err != nil {
-			t.Errorf("%s: %v", subject, err)
-			continue
-		}
-		var got []string
-		for _, model := range m.Models {
-			got = append(got, model.Service+" team="+model.Settings.Metadata["team"])
-		}
-		if text := strings.Join(got, ", "); text != want {
-			t.Errorf("%s binds %s, want %s", subject, text, want)
-		}
+	const (
+		plain       = "plain team=fraud"
+		predictor   = "iris-predictor team=risk"
+		transformer = "iris-transformer team=risk"
+	)
+	tests := map[string]struct {
+		subject string
+		want    []string
+	}{
+		"Knative Service by name": {
+			subject: "name: plain",
+			want:    []string{plain},
+		},
+		"KServe component by name": {
+			subject: "name: iris-predictor",
+			want:    []string{predictor},
+		},
+		"InferenceService label": {
+			subject: "selector: {matchLabels: {serving.kserve.io/inferenceservice: iris}}",
+			want:    []string{predictor, transformer},
+		},
+		"component label": {
+			subject: "selector: {matchLabels: {component: transformer}}",
+			want:    []string{transformer},
+		},
+		"In": {
+			subject: "selector: {matchExpressions: [{key: stage, operator: In, values: [test]}]}",
+			want:    []string{plain},
+		},
+		"NotIn": {
+			subject: "selector: {matchExpressions: [{key: serving.kserve.io/inferenceservice, operator: NotIn, values: [iris]}]}",
+			want:    []string{plain},
+		},
+		"DoesNotExist": {
+			subject: "selector: {matchExpressions: [{key: component, operator: DoesNotExist}]}",
+			want:    []string{plain},
+		},
+		"empty selector": {
+			subject: "selector: {}",
+			want:    []string{predictor, transformer, plain},
+		},
 	}
-	if _, err := manifest.Read([]string{write(t, fmt.Sprintf(services, "name: other"))}); err == nil {
-		t.Error("no error for a binding that selects nothing")
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			manifests, err := manifest.Read([]string{writeManifest(t, fmt.Sprintf(manifestFormat, test.subject))})
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			var got []string
+			for _, model := range manifests.Models {
+				got = append(got, model.Service+" team="+model.Settings.Metadata["team"])
+			}
+			if !slices.Equal(got, test.want) {
+				t.Errorf("got models %q, want %q", got, test.want)
+			}
+		})
 	}
+
+	t.Run("no match", func(t *testing.T) {
+		if _, err := manifest.Read([]string{writeManifest(t, fmt.Sprintf(manifestFormat, "name: other"))}); err == nil {
+			t.Error("got no error, want one")
+		}
+	})
 }
 
-// TestSamplesAreRead reads every manifest that the project ships for users.
-func TestSamplesAreRead(t *testing.T) {
-	for _, folder := range []string{"quickstart", "kserve"} {
-		m, err := manifest.Read([]string{"../../../samples/" + folder})
-		if err != nil || len(m.Models) == 0 || len(m.Triggers) == 0 {
-			t.Errorf("%s: %+v, %v", folder, m, err)
-		}
+func TestReadSamples(t *testing.T) {
+	for _, sample := range []string{"quickstart", "kserve"} {
+		t.Run(sample, func(t *testing.T) {
+			manifests, err := manifest.Read([]string{"../../../samples/" + sample})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(manifests.Models) == 0 || len(manifests.Triggers) == 0 {
+				t.Errorf("got %+v, want at least one model and one Trigger", manifests)
+			}
+		})
 	}
-}
-
-func write(t *testing.T, text string) string {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "a.yaml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
 }

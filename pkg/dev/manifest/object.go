@@ -20,7 +20,14 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// object is one object of a file.
+var (
+	// manifestExtensions are the files that kubectl reads from a directory.
+	manifestExtensions = []string{".yaml", ".yml", ".json"}
+	// yamlErrorPattern extracts the line number and the message from an error of the YAML parsers.
+	yamlErrorPattern = regexp.MustCompile(`line (\d+): (.*)`)
+)
+
+// object is a Kubernetes object together with its position in a file.
 type object struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -32,167 +39,195 @@ type object struct {
 	} `json:"metadata"`
 	Spec json.RawMessage `json:"spec"`
 
-	// content is the whole object, as a decoder of JSON has it.
-	content any
-	// The object stands after so many lines of the file, and tree knows the lines in it.
-	file  string
-	lines int
-	tree  *yamlv3.Node
+	// unstructured is the whole object as decoded by encoding/json, for schema validation.
+	unstructured any
+	document     yamlDocument
+	// syntaxTree has the line number of each field, relative to the document.
+	syntaxTree *yamlv3.Node
 }
 
-// String names the object as kubectl does.
-func (o *object) String() string { return o.Kind + " " + o.Metadata.Name }
+// yamlDocument is one document of a YAML file.
+type yamlDocument struct {
+	filename string
+	// lineOffset is the number of lines in the file before the document.
+	lineOffset int
+	content    []byte
+}
 
-// errorAt returns an error about a field, with the file and the line of the field.
-// A part of the path is a member's name or an element's index.
-func (o *object) errorAt(path []string, err error) error {
-	field := ""
-	for _, part := range path {
-		if _, notAnIndex := strconv.Atoi(part); notAnIndex == nil {
-			field += "[" + part + "]"
+// String returns the kind and the name.
+func (o *object) String() string {
+	return o.Kind + " " + o.Metadata.Name
+}
+
+// fieldError prefixes an error with the file, line and path of a field. Each element of path is a field name or a list
+// index. An empty path refers to the whole object.
+func (o *object) fieldError(path []string, err error) error {
+	line := o.document.lineOffset + findLine(o.syntaxTree, path)
+	if len(path) == 0 {
+		return fmt.Errorf("%s:%d: %w", o.document.filename, line, err)
+	}
+	return fmt.Errorf("%s:%d: %s: %w", o.document.filename, line, joinFieldPath(path), err)
+}
+
+// joinFieldPath is the inverse of splitFieldPath.
+func joinFieldPath(path []string) string {
+	var joined strings.Builder
+	for _, element := range path {
+		if _, err := strconv.Atoi(element); err == nil {
+			joined.WriteString("[" + element + "]")
 		} else {
-			field += "." + part
+			joined.WriteString("." + element)
 		}
 	}
-	if field = strings.TrimPrefix(field, "."); field != "" {
-		field += ": "
-	}
-	return fmt.Errorf("%s:%d: %s%w", o.file, o.lines+lineOf(o.tree, path), field, err)
+	return strings.TrimPrefix(joined.String(), ".")
 }
 
-// lineOf returns the line of a field, or of the nearest field around it.
-func lineOf(node *yamlv3.Node, path []string) int {
+// findLine returns the line of a field. If the field does not exist, it returns the line of its closest ancestor.
+func findLine(node *yamlv3.Node, path []string) int {
 	line := node.Line
-	for _, part := range path {
-		var next *yamlv3.Node
-		switch node.Kind {
-		case yamlv3.MappingNode:
-			for i := 0; i+1 < len(node.Content); i += 2 {
-				if node.Content[i].Value == part {
-					line, next = node.Content[i].Line, node.Content[i+1]
-				}
-			}
-		case yamlv3.SequenceNode:
-			if i, err := strconv.Atoi(part); err == nil && i < len(node.Content) {
-				next = node.Content[i]
-				line = next.Line
-			}
-		}
-		if next == nil {
+	for _, element := range path {
+		child, childLine := findChild(node, element)
+		if child == nil {
 			break
 		}
-		node = next
+		node, line = child, childLine
 	}
 	return line
 }
 
-// readObjects reads the objects of files, and of the files in folders as kubectl does:
-// those that end in .yaml, .yml or .json, but not those of folders within.
-func readObjects(paths []string) (objects []*object, err error) {
+// findChild returns a value of a mapping with the line of its key, or an item of a sequence with its line. It returns
+// nil if there is no such child.
+func findChild(node *yamlv3.Node, keyOrIndex string) (child *yamlv3.Node, line int) {
+	switch node.Kind {
+	case yamlv3.MappingNode:
+		// Content alternates between keys and values.
+		for i := 0; i+1 < len(node.Content); i += 2 {
+			if key := node.Content[i]; key.Value == keyOrIndex {
+				return node.Content[i+1], key.Line
+			}
+		}
+	case yamlv3.SequenceNode:
+		if i, err := strconv.Atoi(keyOrIndex); err == nil && i < len(node.Content) {
+			return node.Content[i], node.Content[i].Line
+		}
+	}
+	return nil, 0
+}
+
+// readObjects reads the objects from files and directories. It continues after an error, so that all problems can be
+// reported at once, and returns the valid objects together with the error.
+func readObjects(paths []string) ([]*object, error) {
+	var objects []*object
 	var errs []error
 	for _, path := range paths {
-		files, err := filesOf(path)
-		if err != nil {
+		filenames, err := listManifestFiles(path)
+		errs = append(errs, err)
+		for _, filename := range filenames {
+			fileObjects, err := readFile(filename)
+			objects = append(objects, fileObjects...)
 			errs = append(errs, err)
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err != nil {
-				errs = append(errs, err)
-				continue
-			}
-			inFile, err := parse(file, string(text))
-			objects, errs = append(objects, inFile...), append(errs, err)
 		}
 	}
 	return objects, errors.Join(errs...)
 }
 
-func filesOf(path string) (files []string, err error) {
+// listManifestFiles returns the manifests in a directory. It returns any other path as it is, even one that does not
+// exist, because reading it then reports the error.
+func listManifestFiles(path string) ([]string, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		return []string{path}, nil // To read it says what is wrong.
+		return []string{path}, nil
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return nil, err
 	}
+
+	var filenames []string
 	for _, entry := range entries {
-		if !entry.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(entry.Name())) {
-			files = append(files, filepath.Join(path, entry.Name()))
+		if !entry.IsDir() && slices.Contains(manifestExtensions, filepath.Ext(entry.Name())) {
+			filenames = append(filenames, filepath.Join(path, entry.Name()))
 		}
 	}
-	if len(files) == 0 {
-		return nil, fmt.Errorf("%s: has no YAML files: name the folder that has them", path)
+	if len(filenames) == 0 {
+		return nil, fmt.Errorf("%s: directory has no .yaml, .yml or .json files (subdirectories are not read)", path)
 	}
-	return files, nil
+	return filenames, nil
 }
 
-// parse reads the documents of a file. Those after a broken one are read, too.
-func parse(file, text string) (objects []*object, err error) {
+// readFile returns the valid objects in a file, and the errors of the invalid ones.
+func readFile(filename string) ([]*object, error) {
+	content, err := os.ReadFile(filename)
+	if err != nil {
+		return nil, err
+	}
+
+	var objects []*object
 	var errs []error
-	begin, document := 0, strings.Builder{}
-	end := func() {
-		if o, err := parseOne(file, begin, document.String()); err != nil {
-			errs = append(errs, err)
-		} else if o != nil {
-			objects = append(objects, o)
+	for _, document := range splitDocuments(filename, string(content)) {
+		obj, err := document.parse()
+		errs = append(errs, err)
+		if obj != nil {
+			objects = append(objects, obj)
 		}
-		document.Reset()
 	}
-	line := 0
-	for text := range strings.Lines(text) {
-		line++
-		if strings.HasPrefix(text, "---") {
-			end()
-			begin = line
-			continue
-		}
-		document.WriteString(text)
-	}
-	end()
 	return objects, errors.Join(errs...)
 }
 
-var syntaxErrorLine = regexp.MustCompile(`line (\d+): (.*)`)
-
-// syntaxError moves the line of a parser's error to the place where it is looked for.
-func syntaxError(file string, lines int, err error) error {
-	found := syntaxErrorLine.FindStringSubmatch(err.Error())
-	if found == nil {
-		return fmt.Errorf("%s:%d: %w", file, lines+1, err)
+// splitDocuments splits a file at its "---" separators. Unlike a YAML decoder, this can continue after a syntax error.
+func splitDocuments(filename, content string) []yamlDocument {
+	var documents []yamlDocument
+	current := yamlDocument{filename: filename}
+	lineNumber := 0
+	for line := range strings.Lines(content) {
+		lineNumber++
+		if strings.HasPrefix(line, "---") {
+			documents = append(documents, current)
+			current = yamlDocument{filename: filename, lineOffset: lineNumber}
+			continue
+		}
+		current.content = append(current.content, line...)
 	}
-	line, _ := strconv.Atoi(found[1])
-	return fmt.Errorf("%s:%d: %s", file, lines+line, found[2])
+	return append(documents, current)
 }
 
-// parseOne reads a document that stands after so many lines of its file. It returns
-// nil for one without content.
-func parseOne(file string, lines int, text string) (*object, error) {
-	// This parser knows lines, and the other one is kubectl's, for which yes is a
-	// Boolean.
-	var tree yamlv3.Node
-	if err := yamlv3.Unmarshal([]byte(text), &tree); err != nil {
-		return nil, syntaxError(file, lines, err)
+// parse returns the object in the document, or nil if the document is empty.
+func (d yamlDocument) parse() (*object, error) {
+	// The document is parsed twice. yaml.v3 provides line numbers. sigs.k8s.io/yaml provides the values as kubectl
+	// reads them, where an unquoted "yes" is a boolean.
+	var root yamlv3.Node
+	if err := yamlv3.Unmarshal(d.content, &root); err != nil {
+		return nil, d.syntaxError(err)
 	}
-	if len(tree.Content) == 0 {
+	if len(root.Content) == 0 {
 		return nil, nil
 	}
-	o := &object{file: file, lines: lines, tree: tree.Content[0]}
-	content, err := yaml.YAMLToJSONStrict([]byte(text))
+	objectJSON, err := yaml.YAMLToJSONStrict(d.content)
 	if err != nil {
-		return nil, syntaxError(file, lines, err)
+		return nil, d.syntaxError(err)
 	}
-	if err := json.Unmarshal(content, &o.content); err != nil {
-		return nil, o.errorAt(nil, err)
+
+	obj := &object{document: d, syntaxTree: root.Content[0]}
+	if err := json.Unmarshal(objectJSON, &obj.unstructured); err != nil {
+		return nil, obj.fieldError(nil, err)
 	}
-	if o.content == nil {
+	if obj.unstructured == nil {
 		return nil, nil
 	}
-	if err := checkMetadata(o); err != nil {
+	if err := baseObjectSchema.validate(obj); err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(content, o); err != nil {
-		return nil, o.errorAt(nil, err)
+	if err := json.Unmarshal(objectJSON, obj); err != nil {
+		return nil, obj.fieldError(nil, err)
 	}
-	return o, nil
+	return obj, nil
+}
+
+// syntaxError converts a parser error, whose line number is relative to the document, to "FILE:LINE: MESSAGE".
+func (d yamlDocument) syntaxError(err error) error {
+	match := yamlErrorPattern.FindStringSubmatch(err.Error())
+	if match == nil {
+		return fmt.Errorf("%s:%d: %w", d.filename, d.lineOffset+1, err)
+	}
+	line, _ := strconv.Atoi(match[1])
+	return fmt.Errorf("%s:%d: %s", d.filename, d.lineOffset+line, match[2])
 }

@@ -23,42 +23,51 @@ import (
 	"github.com/sidenote-dev/sidenote/config"
 )
 
-// trigger is the CustomResourceDefinition of Eventing 0.50. hack/update-codegen.sh
-// copies it from Eventing's module.
+// triggerCRD is the Trigger CRD of Knative Eventing 1.23. hack/update-codegen.sh copies it from Eventing's module.
 //
 //go:embed trigger.yaml
-var trigger []byte
+var triggerCRD []byte
 
-// The checks of a kind against its CustomResourceDefinition.
+// The CRD schemas are compiled on first use, because most runs of the CLI do not need them.
 var (
-	checkInferenceService = sync.OnceValue(func() check { return definition(config.InferenceService) })
-	checkLoggerBinding    = sync.OnceValue(func() check { return definition(config.LoggerBinding) })
-	checkTrigger          = sync.OnceValue(func() check { return definition(trigger) })
-	// checkMetadata is the check of every object.
-	checkMetadata = compile(map[string]any{
-		"type": "object",
-		"properties": map[string]any{
-			"apiVersion": map[string]any{"type": "string"},
-			"kind":       map[string]any{"type": "string"},
-			"metadata": map[string]any{
-				"type": "object",
-				"properties": map[string]any{
-					"name":        map[string]any{"type": "string"},
-					"namespace":   map[string]any{"type": "string"},
-					"annotations": map[string]any{"type": "object", "additionalProperties": map[string]any{"type": "string"}},
-					"labels":      map[string]any{"type": "object", "additionalProperties": map[string]any{"type": "string"}},
-				},
-			},
-		},
-		"required": []any{"apiVersion", "kind"},
-	})
+	inferenceServiceSchema = sync.OnceValue(func() *schema { return mustCompileCRD(config.InferenceService) })
+	loggerBindingSchema    = sync.OnceValue(func() *schema { return mustCompileCRD(config.LoggerBinding) })
+	triggerSchema          = sync.OnceValue(func() *schema { return mustCompileCRD(triggerCRD) })
 )
 
-// check returns an error for each field that the API server would refuse.
-type check func(*object) error
+// baseObjectSchema covers the fields that objects of all kinds have.
+var baseObjectSchema = mustCompileSchema(map[string]any{
+	"type":     "object",
+	"required": []any{"apiVersion", "kind"},
+	"properties": map[string]any{
+		"apiVersion": stringSchema,
+		"kind":       stringSchema,
+		"metadata": map[string]any{
+			"type": "object",
+			"properties": map[string]any{
+				"name":        stringSchema,
+				"namespace":   stringSchema,
+				"annotations": stringMapSchema,
+				"labels":      stringMapSchema,
+			},
+		},
+	},
+})
 
-// definition returns the check of the newest version of a CustomResourceDefinition.
-func definition(text []byte) check {
+var (
+	stringSchema    = map[string]any{"type": "string"}
+	stringMapSchema = map[string]any{"type": "object", "additionalProperties": stringSchema}
+)
+
+// schema validates objects as the API server would.
+type schema struct {
+	// definition is the JSON Schema, which is kept to list the valid fields in errors.
+	definition map[string]any
+	validator  *jsonschema.Schema
+}
+
+// mustCompileCRD compiles the schema of the last version in an embedded CRD.
+func mustCompileCRD(crdYAML []byte) *schema {
 	var crd struct {
 		Spec struct {
 			Versions []struct {
@@ -68,98 +77,115 @@ func definition(text []byte) check {
 			} `json:"versions"`
 		} `json:"spec"`
 	}
-	if err := yaml.Unmarshal(text, &crd); err != nil {
+	if err := yaml.Unmarshal(crdYAML, &crd); err != nil {
 		panic(err)
 	}
-	schema := crd.Spec.Versions[len(crd.Spec.Versions)-1].Schema.OpenAPIV3Schema
-	properties := schema["properties"].(map[string]any)
+	versions := crd.Spec.Versions
+	definition := versions[len(versions)-1].Schema.OpenAPIV3Schema
+
+	// baseObjectSchema has validated these fields already.
+	properties := definition["properties"].(map[string]any)
 	for _, name := range []string{"apiVersion", "kind", "metadata"} {
 		properties[name] = map[string]any{}
 	}
-	refuseUnknownFields(schema)
-	return compile(schema)
+	disallowUnknownFields(definition)
+	return mustCompileSchema(definition)
 }
 
-// refuseUnknownFields closes each object whose fields the schema lists. The API
-// server would keep or drop other fields, and the webhooks and kubectl refuse them.
-func refuseUnknownFields(schema map[string]any) {
-	if properties, found := schema["properties"].(map[string]any); found {
-		schema["additionalProperties"] = false
-		for name, property := range properties {
-			property := property.(map[string]any)
-			if name == "delivery" {
-				// Eventing's schema lacks two fields that its type has.
-				maps.Copy(property["properties"].(map[string]any), map[string]any{"timeout": map[string]any{}, "retryAfterMax": map[string]any{}})
-			}
-			refuseUnknownFields(property)
+// disallowUnknownFields sets additionalProperties to false on every object that lists its properties. The API server
+// would preserve or prune unknown fields, but the admission webhooks and kubectl reject them.
+func disallowUnknownFields(definition map[string]any) {
+	if items, isList := definition["items"].(map[string]any); isList {
+		disallowUnknownFields(items)
+	}
+	properties, hasProperties := definition["properties"].(map[string]any)
+	if !hasProperties {
+		return
+	}
+
+	definition["additionalProperties"] = false
+	for name, value := range properties {
+		property := value.(map[string]any)
+		if name == "delivery" {
+			// Eventing's Go type has these two fields, but its CRD does not list them.
+			deliveryFields := property["properties"].(map[string]any)
+			deliveryFields["timeout"] = map[string]any{}
+			deliveryFields["retryAfterMax"] = map[string]any{}
 		}
-	}
-	if items, found := schema["items"].(map[string]any); found {
-		refuseUnknownFields(items)
+		disallowUnknownFields(property)
 	}
 }
 
-func compile(schema map[string]any) check {
+func mustCompileSchema(definition map[string]any) *schema {
+	const resourceName = "schema.json"
 	compiler := jsonschema.NewCompiler()
-	if err := compiler.AddResource("schema.json", schema); err != nil {
+	if err := compiler.AddResource(resourceName, definition); err != nil {
 		panic(err)
 	}
-	compiled := compiler.MustCompile("schema.json")
-	return func(o *object) error {
-		var invalid *jsonschema.ValidationError
-		if !errors.As(compiled.Validate(withoutNulls(o.content)), &invalid) {
-			return nil
-		}
-		return errors.Join(problems(o, schema, invalid)...)
-	}
+	return &schema{definition: definition, validator: compiler.MustCompile(resourceName)}
 }
 
-// problems returns an error for each field that is wrong.
-func problems(o *object, schema map[string]any, invalid *jsonschema.ValidationError) (errs []error) {
-	if len(invalid.Causes) > 0 {
-		for _, cause := range invalid.Causes {
-			errs = append(errs, problems(o, schema, cause)...)
+// validate returns an error with one line for each invalid field, or nil.
+func (s *schema) validate(obj *object) error {
+	pruneNulls(obj.unstructured)
+
+	var validationErr *jsonschema.ValidationError
+	if !errors.As(s.validator.Validate(obj.unstructured), &validationErr) {
+		return nil
+	}
+	return errors.Join(s.fieldErrors(obj, validationErr)...)
+}
+
+// fieldErrors flattens a tree of validation errors into one error per field.
+func (s *schema) fieldErrors(obj *object, validationErr *jsonschema.ValidationError) []error {
+	var errs []error
+	if len(validationErr.Causes) > 0 {
+		for _, cause := range validationErr.Causes {
+			errs = append(errs, s.fieldErrors(obj, cause)...)
 		}
 		return errs
 	}
-	at := invalid.InstanceLocation
-	if unknown, is := invalid.ErrorKind.(*kind.AdditionalProperties); is {
-		for _, name := range unknown.Properties {
-			errs = append(errs, o.errorAt(append(slices.Clone(at), name), fmt.Errorf("unknown field: write one of %s", known(schema, at))))
+
+	path := validationErr.InstanceLocation
+	if unknownFields, ok := validationErr.ErrorKind.(*kind.AdditionalProperties); ok {
+		err := fmt.Errorf("unknown field: must be one of %s", strings.Join(s.fieldNames(path), ", "))
+		for _, name := range unknownFields.Properties {
+			errs = append(errs, obj.fieldError(append(slices.Clone(path), name), err))
 		}
 		return errs
 	}
-	text := invalid.ErrorKind.LocalizedString(message.NewPrinter(language.English))
-	if got, is := invalid.ErrorKind.(*kind.Type); is && slices.Contains(got.Want, "string") {
-		text += ": write the value in quotes"
+
+	description := validationErr.ErrorKind.LocalizedString(message.NewPrinter(language.English))
+	if typeErr, ok := validationErr.ErrorKind.(*kind.Type); ok && slices.Contains(typeErr.Want, "string") {
+		description += ": put the value in quotes"
 	}
-	return []error{o.errorAt(at, errors.New(text))}
+	return []error{obj.fieldError(path, errors.New(description))}
 }
 
-// known lists the fields that an object may have.
-func known(schema map[string]any, at []string) string {
-	for _, part := range at {
-		if items, isList := schema["items"].(map[string]any); isList {
-			schema = items
-			continue
+// fieldNames returns the sorted names of the fields that the object at path may have.
+func (s *schema) fieldNames(path []string) []string {
+	definition := s.definition
+	for _, element := range path {
+		if items, isList := definition["items"].(map[string]any); isList {
+			definition = items
+		} else {
+			definition = definition["properties"].(map[string]any)[element].(map[string]any)
 		}
-		schema = schema["properties"].(map[string]any)[part].(map[string]any)
 	}
-	return strings.Join(slices.Sorted(maps.Keys(schema["properties"].(map[string]any))), ", ")
+	return slices.Sorted(maps.Keys(definition["properties"].(map[string]any)))
 }
 
-// withoutNulls leaves out members that are null, as the API server does.
-func withoutNulls(value any) any {
+// pruneNulls recursively deletes the fields whose value is null, as the API server does before validation.
+func pruneNulls(value any) {
 	switch value := value.(type) {
 	case map[string]any:
-		maps.DeleteFunc(value, func(_ string, member any) bool { return member == nil })
-		for _, member := range value {
-			withoutNulls(member)
+		maps.DeleteFunc(value, func(_ string, field any) bool { return field == nil })
+		for _, field := range value {
+			pruneNulls(field)
 		}
 	case []any:
-		for _, element := range value {
-			withoutNulls(element)
+		for _, item := range value {
+			pruneNulls(item)
 		}
 	}
-	return value
 }

@@ -13,76 +13,104 @@ import (
 	"slices"
 	"strconv"
 
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
 	"github.com/sidenote-dev/sidenote/pkg/dev/filter"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 )
 
-// Trigger is a Trigger of Knative.
+// Trigger is a Knative Trigger with compiled filters.
 type Trigger struct {
-	Name, Namespace string
+	Name      string
+	Namespace string
 	// Broker is the name of a Broker in the Trigger's namespace.
 	Broker     string
 	Subscriber loggerspec.Destination
-	// Filters must all match. Without any, every event passes.
-	Filters []*filter.Filter
-	// FiltersText has the filters as they were written, in JSON. It is empty without
-	// any.
-	FiltersText string
+	// FiltersJSON is spec.filters as a JSON array, for display. It is empty if there are no filters.
+	FiltersJSON string
+
+	filters []*filter.Filter
 }
 
-func (m *Manifests) addTrigger(o *object) error {
-	if err := checkTrigger()(o); err != nil {
+// Matches reports whether an event matches all filters of the Trigger. Without filters, every event matches.
+func (t Trigger) Matches(event *cloudevents.Event) bool {
+	for _, f := range t.filters {
+		if !f.Matches(event) {
+			return false
+		}
+	}
+	return true
+}
+
+// triggerSpec is the subset of Eventing's TriggerSpec that applies without a cluster.
+type triggerSpec struct {
+	Broker    string `json:"broker"`
+	BrokerRef struct {
+		Name string `json:"name"`
+	} `json:"brokerRef"`
+	// Filter is the legacy attribute filter. Eventing ignores it if Filters is set.
+	Filter struct {
+		Attributes map[string]string `json:"attributes"`
+	} `json:"filter"`
+	Filters    []json.RawMessage      `json:"filters"`
+	Subscriber loggerspec.Destination `json:"subscriber"`
+}
+
+func (m *Manifests) addTrigger(obj *object) error {
+	if err := triggerSchema().validate(obj); err != nil {
 		return err
 	}
-	var spec struct {
-		Broker    string `json:"broker"`
-		BrokerRef struct {
-			Name string `json:"name"`
-		} `json:"brokerRef"`
-		Filter struct {
-			Attributes map[string]string `json:"attributes"`
-		} `json:"filter"`
-		Filters    []json.RawMessage      `json:"filters"`
-		Subscriber loggerspec.Destination `json:"subscriber"`
+	var spec triggerSpec
+	if err := json.Unmarshal(obj.Spec, &spec); err != nil {
+		return obj.fieldError([]string{"spec"}, err)
 	}
-	if err := json.Unmarshal(o.Spec, &spec); err != nil {
-		return o.errorAt([]string{"spec"}, err)
-	}
+
 	trigger := Trigger{
-		Name: o.Metadata.Name, Namespace: o.Metadata.Namespace,
-		Broker: cmp.Or(spec.Broker, spec.BrokerRef.Name), Subscriber: spec.Subscriber,
+		Name:       obj.Metadata.Name,
+		Namespace:  obj.Metadata.Namespace,
+		Broker:     cmp.Or(spec.Broker, spec.BrokerRef.Name),
+		Subscriber: spec.Subscriber,
 	}
-	switch {
-	case trigger.Broker == "":
-		return o.errorAt([]string{"spec", "broker"}, errors.New("missing: write the name of a Broker, such as default"))
-	case trigger.Subscriber.Ref == nil && trigger.Subscriber.URI == "":
-		return o.errorAt([]string{"spec", "subscriber"}, errors.New("missing: write a ref or a uri"))
+	if trigger.Broker == "" {
+		return obj.fieldError([]string{"spec", "broker"}, errors.New("must be the name of a Broker, such as default"))
 	}
-	path := []string{"spec", "filters"}
-	if len(spec.Filters) == 0 && len(spec.Filter.Attributes) > 0 {
-		// The older form, which Eventing ignores beside the newer one. An empty value
-		// stands for any.
-		path = []string{"spec", "filter"}
-		for _, name := range slices.Sorted(maps.Keys(spec.Filter.Attributes)) {
-			filter := map[string]any{"exact": map[string]string{name: spec.Filter.Attributes[name]}}
-			if spec.Filter.Attributes[name] == "" {
-				filter = map[string]any{"cesql": "EXISTS " + name}
-			}
-			text, _ := json.Marshal(filter)
-			spec.Filters = append(spec.Filters, text)
-		}
+	if trigger.Subscriber.Ref == nil && trigger.Subscriber.URI == "" {
+		return obj.fieldError([]string{"spec", "subscriber"}, errors.New("must have a ref or a uri"))
 	}
-	for i, text := range spec.Filters {
-		compiled, err := filter.Compile(string(text))
+
+	filters := spec.Filters
+	filtersField := "filters"
+	if len(filters) == 0 {
+		filters = convertLegacyFilter(spec.Filter.Attributes)
+		filtersField = "filter"
+	}
+	for i, filterJSON := range filters {
+		compiled, err := filter.Compile(string(filterJSON))
 		if err != nil {
-			return o.errorAt(append(path, strconv.Itoa(i)), err)
+			return obj.fieldError([]string{"spec", filtersField, strconv.Itoa(i)}, err)
 		}
-		trigger.Filters = append(trigger.Filters, compiled)
+		trigger.filters = append(trigger.filters, compiled)
 	}
-	if len(spec.Filters) > 0 {
-		text, _ := json.Marshal(spec.Filters)
-		trigger.FiltersText = string(text)
+	if len(filters) > 0 {
+		filtersJSON, _ := json.Marshal(filters) // They have been parsed as JSON already.
+		trigger.FiltersJSON = string(filtersJSON)
 	}
+
 	m.Triggers = append(m.Triggers, trigger)
 	return nil
+}
+
+// convertLegacyFilter converts spec.filter.attributes to the equivalent spec.filters. An empty value matches any event
+// that has the attribute.
+func convertLegacyFilter(attributes map[string]string) []json.RawMessage {
+	var filters []json.RawMessage
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		expression := map[string]any{"exact": map[string]string{name: attributes[name]}}
+		if attributes[name] == "" {
+			expression = map[string]any{"cesql": "EXISTS " + name}
+		}
+		filterJSON, _ := json.Marshal(expression) // Maps of strings always encode.
+		filters = append(filters, filterJSON)
+	}
+	return filters
 }

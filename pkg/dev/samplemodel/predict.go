@@ -7,18 +7,16 @@ package samplemodel
 
 import "math"
 
-// Predict is a logistic regression with the weight ln 2 on every feature and
-// no bias: each unit of a feature doubles the odds. It gives one probability
-// for each instance, so [1, 1], at odds of four to one, gives 0.8, and
-// [-1, -1] gives 0.2.
+// Predict returns one probability for each instance. The model is a logistic regression with a weight of ln 2 on every
+// feature and no bias, so each unit of a feature doubles the odds: [1, 1] yields 0.8, and [-1, -1] yields 0.2.
 func Predict(instances [][]float64) []float64 {
 	predictions := make([]float64, len(instances))
 	for i, features := range instances {
-		var logOdds float64
+		var log2Odds float64
 		for _, feature := range features {
-			logOdds += feature
+			log2Odds += feature
 		}
-		predictions[i] = 1 / (1 + math.Exp2(-logOdds))
+		predictions[i] = 1 / (1 + math.Exp2(-log2Odds))
 	}
 	return predictions
 }

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package samplemodel is a small model server: a logistic regression behind the V1 and
-// V2 REST protocols of inference. It serves every model name.
+// Package samplemodel is a minimal model server for demos and tests. It serves a logistic regression under any model
+// name, over the REST APIs of KServe's V1 protocol and the Open Inference Protocol (V2).
 package samplemodel
 
 import (
@@ -13,24 +13,26 @@ import (
 	"net/http"
 )
 
-// Request is the body of a V1 request that the model answers.
+// Request is an example body for POST /v1/models/NAME:predict.
 const Request = `{"instances": [[1, 1], [-1, -1]]}`
 
-// New returns the server. More handlers can be added to it.
+// New returns the server's handler. Callers may register more routes on it.
 func New() *http.ServeMux {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/models/{name}", v1Metadata)
-	mux.HandleFunc("POST /v1/models/{call}", v1Predict)
-	mux.HandleFunc("GET /v2", v2ServerMetadata)
-	mux.HandleFunc("GET /v2/health/live", ready)
-	mux.HandleFunc("GET /v2/health/ready", ready)
-	mux.HandleFunc("GET /v2/models/{name}", v2Metadata)
-	mux.HandleFunc("GET /v2/models/{name}/ready", ready)
-	mux.HandleFunc("POST /v2/models/{name}/infer", v2Infer)
+	mux.HandleFunc("GET /v1/models/{name}", handleV1Metadata)
+	mux.HandleFunc("POST /v1/models/{nameAndVerb}", handleV1Predict)
+	mux.HandleFunc("GET /v2", handleV2ServerMetadata)
+	mux.HandleFunc("GET /v2/health/live", handleReady)
+	mux.HandleFunc("GET /v2/health/ready", handleReady)
+	mux.HandleFunc("GET /v2/models/{name}", handleV2ModelMetadata)
+	mux.HandleFunc("GET /v2/models/{name}/ready", handleReady)
+	mux.HandleFunc("POST /v2/models/{name}/infer", handleV2Infer)
 	return mux
 }
 
-func ready(w http.ResponseWriter, _ *http.Request) { writeJSON(w, map[string]bool{"ready": true}) }
+func handleReady(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, map[string]bool{"ready": true})
+}
 
 func writeJSON(w http.ResponseWriter, body any) {
 	w.Header().Set("Content-Type", "application/json")

@@ -24,42 +24,94 @@ func post(path, body string, header http.Header) *httptest.ResponseRecorder {
 	return response
 }
 
-func TestPredictions(t *testing.T) {
-	for _, test := range []struct {
-		path, body string
-		status     int
-		want       string
+func TestJSONRequests(t *testing.T) {
+	tests := map[string]struct {
+		path       string
+		body       string
+		wantStatus int
+		// wantBody is a substring of the response.
+		wantBody string
 	}{
-		{"/v1/models/m:predict", `{"instances": [[1, 1], [-1, -1]]}`, 200, `{"predictions":[0.8,0.2]}`},
-		{"/v1/models/m:predict", `{"instances": "x"}`, 400, "the body must be like"},
-		{"/v1/models/m:explain", `{}`, 404, ":predict"},
-		{"/v2/models/m/infer", `{"id": "7", "inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "data": [1, 1, -1, -1]}]}`, 200,
-			`{"model_name":"m","id":"7","outputs":[{"name":"predictions","datatype":"FP64","shape":[2],"data":[0.8,0.2]}]}`},
-		{"/v2/models/m/infer", `{"inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "data": [[1, 1], [-1, -1]]}]}`, 200, `"data":[0.8,0.2]`},
-		{"/v2/models/m/infer", `{"inputs": [{"name": "x", "datatype": "FP64", "shape": [3, 2], "data": [1, 1]}]}`, 400, "does not fit"},
-		{"/v2/models/m/infer", `{}`, 400, "at least one tensor"},
-	} {
-		if response := post(test.path, test.body, http.Header{}); response.Code != test.status || !strings.Contains(response.Body.String(), test.want) {
-			t.Errorf("%s of %s gives %d %s, want %d with %s", test.path, test.body, response.Code, response.Body, test.status, test.want)
-		}
+		"V1": {
+			path:       "/v1/models/m:predict",
+			body:       `{"instances": [[1, 1], [-1, -1]]}`,
+			wantStatus: http.StatusOK,
+			wantBody:   `{"predictions":[0.8,0.2]}`,
+		},
+		"V1 with invalid instances": {
+			path:       "/v1/models/m:predict",
+			body:       `{"instances": "x"}`,
+			wantStatus: http.StatusBadRequest,
+			wantBody:   "the body must look like",
+		},
+		"V1 with unsupported verb": {
+			path:       "/v1/models/m:explain",
+			body:       `{}`,
+			wantStatus: http.StatusNotFound,
+			wantBody:   ":predict",
+		},
+		"V2 with flat data": {
+			path:       "/v2/models/m/infer",
+			body:       `{"id": "7", "inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "data": [1, 1, -1, -1]}]}`,
+			wantStatus: http.StatusOK,
+			wantBody:   `{"model_name":"m","id":"7","outputs":[{"name":"predictions","datatype":"FP64","shape":[2],"data":[0.8,0.2]}]}`,
+		},
+		"V2 with nested data": {
+			path:       "/v2/models/m/infer",
+			body:       `{"inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "data": [[1, 1], [-1, -1]]}]}`,
+			wantStatus: http.StatusOK,
+			wantBody:   `"data":[0.8,0.2]`,
+		},
+		"V2 with mismatched shape": {
+			path:       "/v2/models/m/infer",
+			body:       `{"inputs": [{"name": "x", "datatype": "FP64", "shape": [3, 2], "data": [1, 1]}]}`,
+			wantStatus: http.StatusBadRequest,
+			wantBody:   "does not fit",
+		},
+		"V2 without inputs": {
+			path:       "/v2/models/m/infer",
+			body:       `{}`,
+			wantStatus: http.StatusBadRequest,
+			wantBody:   "at least one tensor",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			response := post(test.path, test.body, http.Header{})
+			if response.Code != test.wantStatus {
+				t.Errorf("got status %d, want %d", response.Code, test.wantStatus)
+			}
+			if got := response.Body.String(); !strings.Contains(got, test.wantBody) {
+				t.Errorf("got body %s, want it to contain %s", got, test.wantBody)
+			}
+		})
 	}
 }
 
 func TestBinaryTensors(t *testing.T) {
-	const head = `{"inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "parameters": {"binary_data_size": 32}}],
+	const jsonData = `{
+		"inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "parameters": {"binary_data_size": 32}}],
 		"outputs": [{"name": "predictions", "parameters": {"binary_data": true}}]}`
-	raw := string(samplemodel.EncodeFP64([]float64{1, 1, -1, -1}))
-	header := http.Header{samplemodel.JSONLengthHeader: {strconv.Itoa(len(head))}}
-	response := post("/v2/models/m/infer", head+raw, header)
-	length, err := strconv.Atoi(response.Header().Get(samplemodel.JSONLengthHeader))
-	if err != nil || length > response.Body.Len() {
-		t.Fatalf("the response is %v", response)
-	}
-	predictions, err := samplemodel.DecodeTensor("FP64", response.Body.Bytes()[length:])
-	if err != nil || !slices.Equal(predictions, []float64{0.8, 0.2}) {
-		t.Errorf("predicted %v, %v", predictions, err)
-	}
-	if response := post("/v2/models/m/infer", head+raw[:16], header); response.Code != http.StatusBadRequest {
-		t.Errorf("a tensor that is cut gives %d", response.Code)
-	}
+	binaryData := string(samplemodel.EncodeFP64([]float64{1, 1, -1, -1}))
+	header := http.Header{samplemodel.JSONLengthHeader: {strconv.Itoa(len(jsonData))}}
+
+	t.Run("complete", func(t *testing.T) {
+		response := post("/v2/models/m/infer", jsonData+binaryData, header)
+		jsonLength, err := strconv.Atoi(response.Header().Get(samplemodel.JSONLengthHeader))
+		if err != nil || jsonLength > response.Body.Len() {
+			t.Fatalf("got response %v, want a valid %s header", response, samplemodel.JSONLengthHeader)
+		}
+
+		got, err := samplemodel.DecodeTensor("FP64", response.Body.Bytes()[jsonLength:])
+		if want := []float64{0.8, 0.2}; err != nil || !slices.Equal(got, want) {
+			t.Errorf("got predictions %v and error %v, want %v", got, err, want)
+		}
+	})
+
+	t.Run("truncated", func(t *testing.T) {
+		response := post("/v2/models/m/infer", jsonData+binaryData[:16], header)
+		if response.Code != http.StatusBadRequest {
+			t.Errorf("got status %d, want 400", response.Code)
+		}
+	})
 }

@@ -10,74 +10,85 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 )
 
-// DecodeTensor reads a tensor's raw form: its elements, little-endian, in
-// row-major order.
+// elementBytes is the size of one tensor element for each supported datatype.
+var elementBytes = map[string]int{"FP64": 8, "INT64": 8, "FP32": 4, "INT32": 4}
+
+// DecodeTensor decodes the binary form of a V2 tensor: little-endian elements in row-major order. It supports the
+// datatypes FP64, FP32, INT64 and INT32.
 func DecodeTensor(datatype string, raw []byte) ([]float64, error) {
-	sizes := map[string]int{"FP64": 8, "INT64": 8, "FP32": 4, "INT32": 4}
-	size, known := sizes[datatype]
-	if !known {
-		return nil, fmt.Errorf("datatype %q: write FP64, FP32, INT64 or INT32", datatype)
+	size, supported := elementBytes[datatype]
+	if !supported {
+		return nil, fmt.Errorf("unsupported datatype %q: must be FP64, FP32, INT64 or INT32", datatype)
 	}
 	if len(raw)%size != 0 {
-		return nil, fmt.Errorf("%d bytes are no whole number of %s", len(raw), datatype)
+		return nil, fmt.Errorf("invalid %s tensor: %d bytes is not a multiple of %d", datatype, len(raw), size)
 	}
+
 	values := make([]float64, 0, len(raw)/size)
-	for ; len(raw) > 0; raw = raw[size:] {
+	for element := range slices.Chunk(raw, size) {
 		switch datatype {
 		case "FP64":
-			values = append(values, math.Float64frombits(binary.LittleEndian.Uint64(raw)))
+			values = append(values, math.Float64frombits(binary.LittleEndian.Uint64(element)))
 		case "INT64":
-			values = append(values, float64(int64(binary.LittleEndian.Uint64(raw))))
+			values = append(values, float64(int64(binary.LittleEndian.Uint64(element))))
 		case "FP32":
-			values = append(values, float64(math.Float32frombits(binary.LittleEndian.Uint32(raw))))
+			values = append(values, float64(math.Float32frombits(binary.LittleEndian.Uint32(element))))
 		case "INT32":
-			values = append(values, float64(int32(binary.LittleEndian.Uint32(raw))))
+			values = append(values, float64(int32(binary.LittleEndian.Uint32(element))))
 		}
 	}
 	return values, nil
 }
 
-// EncodeFP64 writes a tensor's raw form.
+// EncodeFP64 returns the binary form of an FP64 tensor.
 func EncodeFP64(values []float64) []byte {
-	raw := make([]byte, 0, 8*len(values))
+	raw := make([]byte, 0, elementBytes["FP64"]*len(values))
 	for _, value := range values {
 		raw = binary.LittleEndian.AppendUint64(raw, math.Float64bits(value))
 	}
 	return raw
 }
 
-// flatten reads a tensor's JSON form, flat or nested, in row-major order.
-func flatten(data json.RawMessage) ([]float64, error) {
-	var nested []json.RawMessage
-	if json.Unmarshal(data, &nested) != nil {
+// decodeJSONTensor returns the elements of a flat or nested JSON array in row-major order.
+func decodeJSONTensor(data json.RawMessage) ([]float64, error) {
+	var elements []json.RawMessage
+	if err := json.Unmarshal(data, &elements); err != nil {
+		// It is not an array, so it must be a scalar.
 		var value float64
 		if err := json.Unmarshal(data, &value); err != nil {
-			return nil, fmt.Errorf("data: numbers, or lists of them: %w", err)
+			return nil, fmt.Errorf("invalid data: must be numbers or arrays of numbers: %w", err)
 		}
 		return []float64{value}, nil
 	}
+
 	var values []float64
-	for _, element := range nested {
-		inner, err := flatten(element)
+	for _, element := range elements {
+		elementValues, err := decodeJSONTensor(element)
 		if err != nil {
 			return nil, err
 		}
-		values = append(values, inner...)
+		values = append(values, elementValues...)
 	}
 	return values, nil
 }
 
-// Rows cuts a tensor's values into instances by its shape, [instances, features].
+// Rows splits the elements of a tensor into instances. It returns an error unless shape is [instances, features] and
+// matches the number of values.
 func Rows(values []float64, shape []int64) ([][]float64, error) {
-	if len(shape) != 2 || shape[0] < 1 || shape[1] < 1 || shape[0] > int64(len(values)) ||
-		shape[1] != int64(len(values))/shape[0] || shape[0]*shape[1] != int64(len(values)) {
-		return nil, fmt.Errorf("shape %v does not fit %d values: write [instances, features]", shape, len(values))
+	if !isMatrixShape(shape, int64(len(values))) {
+		return nil, fmt.Errorf("shape %v does not fit %d values: must be [instances, features]", shape, len(values))
 	}
-	instances := make([][]float64, shape[0])
-	for i := range instances {
-		instances[i] = values[int64(i)*shape[1]:][:shape[1]]
+	return slices.Collect(slices.Chunk(values, int(shape[1]))), nil
+}
+
+// isMatrixShape reports whether shape has two positive dimensions whose product is elementCount. It divides, because
+// the product of dimensions from a request could overflow.
+func isMatrixShape(shape []int64, elementCount int64) bool {
+	if len(shape) != 2 || shape[0] < 1 || shape[1] < 1 {
+		return false
 	}
-	return instances, nil
+	return elementCount%shape[0] == 0 && elementCount/shape[0] == shape[1]
 }

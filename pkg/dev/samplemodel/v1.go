@@ -7,39 +7,41 @@ package samplemodel
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"strings"
 
 	"github.com/google/uuid"
 )
 
-// PredictionEventType is the type of the CloudEvent that responds to a CloudEvent.
+// PredictionEventType is the type of the reply event when the model is called with a CloudEvent.
 const PredictionEventType = "dev.sidenote.test.prediction"
 
-func v1Metadata(w http.ResponseWriter, r *http.Request) {
+func handleV1Metadata(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, map[string]any{"name": r.PathValue("name"), "ready": true})
 }
 
-// v1Predict responds to {"instances": [[…], …]} by {"predictions": […]}.
-func v1Predict(w http.ResponseWriter, r *http.Request) {
-	name, verb, _ := strings.Cut(r.PathValue("call"), ":")
+// handleV1Predict maps {"instances": [[...], ...]} to {"predictions": [...]}. If the request is a binary-mode
+// CloudEvent, so is the response.
+func handleV1Predict(w http.ResponseWriter, r *http.Request) {
+	name, verb, _ := strings.Cut(r.PathValue("nameAndVerb"), ":")
 	if verb != "predict" {
-		writeError(w, http.StatusNotFound, "post to /v1/models/%s:predict", name)
+		writeError(w, http.StatusNotFound, "unsupported verb: use /v1/models/%s:predict", name)
 		return
 	}
+
 	var request struct {
 		Instances [][]float64 `json:"instances"`
 	}
 	if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
-		writeError(w, http.StatusBadRequest, "the body must be like {\"instances\": [[1, 1], [-1, -1]]}: %v", err)
+		writeError(w, http.StatusBadRequest, "invalid request: %v: the body must look like %s", err, Request)
 		return
 	}
+
 	if r.Header.Get("Ce-Specversion") != "" {
 		w.Header().Set("Ce-Specversion", "1.0")
 		w.Header().Set("Ce-Id", uuid.NewString())
 		w.Header().Set("Ce-Type", PredictionEventType)
-		w.Header().Set("Ce-Source", fmt.Sprintf("/v1/models/%s", name))
+		w.Header().Set("Ce-Source", "/v1/models/"+name)
 	}
 	writeJSON(w, map[string][]float64{"predictions": Predict(request.Instances)})
 }

@@ -8,17 +8,18 @@ package samplemodel
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strconv"
 )
 
-// JSONLengthHeader says how many bytes of a V2 body are JSON, where binary
-// tensors follow.
+// JSONLengthHeader is the header of V2's binary tensor data extension. It gives the length in bytes of the JSON at the
+// start of a body. The binary tensors follow the JSON.
 const JSONLengthHeader = "Inference-Header-Content-Length"
 
-// The tensors of every model.
+// The tensor names and the datatype that the model metadata advertises.
 const (
 	InputName  = "instances"
 	OutputName = "predictions"
@@ -65,11 +66,15 @@ type responseTensor struct {
 	Data       []float64      `json:"data,omitempty"`
 }
 
-func v2ServerMetadata(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, map[string]any{"name": "sidenote-sample-model", "version": "1", "extensions": []string{"binary_tensor_data"}})
+func handleV2ServerMetadata(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, map[string]any{
+		"name":       "sidenote-sample-model",
+		"version":    "1",
+		"extensions": []string{"binary_tensor_data"},
+	})
 }
 
-func v2Metadata(w http.ResponseWriter, r *http.Request) {
+func handleV2ModelMetadata(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, map[string]any{
 		"name":     r.PathValue("name"),
 		"versions": []string{"1"},
@@ -79,74 +84,97 @@ func v2Metadata(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// v2Infer takes the first input as the instances, a tensor of two dimensions,
-// as JSON or as bytes behind the JSON, and responds in the form asked for.
-func v2Infer(w http.ResponseWriter, r *http.Request) {
-	request, instances, err := readInferRequest(r)
+// handleV2Infer reads the instances from the first input, which must be a two-dimensional tensor in JSON or binary
+// form. The output is binary if the request asks for that.
+func handleV2Infer(w http.ResponseWriter, r *http.Request) {
+	request, binaryData, err := readInferRequest(r)
 	if err != nil {
 		writeError(w, http.StatusBadRequest, "%v", err)
 		return
 	}
-	predictions := Predict(instances)
-	response := inferResponse{ModelName: r.PathValue("name"), ID: request.ID}
-	output := responseTensor{Name: OutputName, Datatype: OutputType, Shape: []int64{int64(len(predictions))}}
-
-	binary := request.Parameters.BinaryDataOutput
-	for _, asked := range request.Outputs {
-		binary = binary || asked.Parameters.BinaryData
-	}
-	if !binary {
-		output.Data = predictions
-		response.Outputs = []responseTensor{output}
-		writeJSON(w, response)
+	instances, err := request.instances(binaryData)
+	if err != nil {
+		writeError(w, http.StatusBadRequest, "%v", err)
 		return
 	}
-	raw := EncodeFP64(predictions)
-	output.Parameters = map[string]int{"binary_data_size": len(raw)}
-	response.Outputs = []responseTensor{output}
-	head, err := json.Marshal(response)
+
+	predictions := Predict(instances)
+	response := inferResponse{
+		ModelName: r.PathValue("name"),
+		ID:        request.ID,
+		Outputs:   []responseTensor{{Name: OutputName, Datatype: OutputType, Shape: []int64{int64(len(predictions))}}},
+	}
+	if request.wantsBinaryOutput() {
+		writeBinaryResponse(w, response, EncodeFP64(predictions))
+		return
+	}
+	response.Outputs[0].Data = predictions
+	writeJSON(w, response)
+}
+
+// writeBinaryResponse writes a response whose only output follows the JSON in binary form.
+func writeBinaryResponse(w http.ResponseWriter, response inferResponse, binaryData []byte) {
+	response.Outputs[0].Parameters = map[string]int{"binary_data_size": len(binaryData)}
+	jsonData, err := json.Marshal(response)
 	if err != nil {
 		writeError(w, http.StatusInternalServerError, "%v", err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set(JSONLengthHeader, strconv.Itoa(len(head)))
-	_, _ = w.Write(append(head, raw...))
+	w.Header().Set(JSONLengthHeader, strconv.Itoa(len(jsonData)))
+	_, _ = w.Write(append(jsonData, binaryData...))
 }
 
-func readInferRequest(r *http.Request) (*inferRequest, [][]float64, error) {
+// readInferRequest decodes the JSON part of a request, and also returns the binary data that follows it.
+func readInferRequest(r *http.Request) (request *inferRequest, binaryData []byte, err error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fmt.Errorf("read request: %w", err)
 	}
-	head, raw := body, []byte(nil)
-	if value := r.Header.Get(JSONLengthHeader); value != "" {
-		length, err := strconv.Atoi(value)
-		if err != nil || length < 0 || length > len(body) {
-			return nil, nil, fmt.Errorf("%s: %q does not fit a body of %d bytes", JSONLengthHeader, value, len(body))
+
+	jsonLength := len(body)
+	if header := r.Header.Get(JSONLengthHeader); header != "" {
+		jsonLength, err = strconv.Atoi(header)
+		if err != nil || jsonLength < 0 || jsonLength > len(body) {
+			return nil, nil, fmt.Errorf("invalid %s %q: the body has %d bytes", JSONLengthHeader, header, len(body))
 		}
-		head, raw = body[:length], body[length:]
 	}
-	request := new(inferRequest)
-	if err := json.NewDecoder(bytes.NewReader(head)).Decode(request); err != nil {
-		return nil, nil, err
+
+	request = new(inferRequest)
+	if err := json.NewDecoder(bytes.NewReader(body[:jsonLength])).Decode(request); err != nil {
+		return nil, nil, fmt.Errorf("decode request: %w", err)
 	}
-	if len(request.Inputs) == 0 {
-		return nil, nil, fmt.Errorf("inputs: at least one tensor is needed")
+	return request, body[jsonLength:], nil
+}
+
+// instances returns the rows of the first input.
+func (r *inferRequest) instances(binaryData []byte) ([][]float64, error) {
+	if len(r.Inputs) == 0 {
+		return nil, errors.New("invalid inputs: must have at least one tensor")
 	}
-	input := request.Inputs[0]
+	input := r.Inputs[0]
+
 	var values []float64
-	if size := input.Parameters.BinaryDataSize; size > 0 {
-		if size > len(raw) {
-			return nil, nil, fmt.Errorf("binary_data_size: %d bytes named, %d there", size, len(raw))
-		}
-		values, err = DecodeTensor(input.Datatype, raw[:size])
-	} else {
-		values, err = flatten(input.Data)
+	var err error
+	switch size := input.Parameters.BinaryDataSize; {
+	case size > len(binaryData):
+		err = fmt.Errorf("invalid binary_data_size %d: the body has %d bytes of binary data", size, len(binaryData))
+	case size > 0:
+		values, err = DecodeTensor(input.Datatype, binaryData[:size])
+	default:
+		values, err = decodeJSONTensor(input.Data)
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	instances, err := Rows(values, input.Shape)
-	return request, instances, err
+	return Rows(values, input.Shape)
+}
+
+func (r *inferRequest) wantsBinaryOutput() bool {
+	for _, output := range r.Outputs {
+		if output.Parameters.BinaryData {
+			return true
+		}
+	}
+	return r.Parameters.BinaryDataOutput
 }
