@@ -142,7 +142,7 @@ func startDev(t *testing.T, sidenoteBinary, modelURL string, extraArgs ...string
 	dev := startProcess(t, sidenoteBinary, append([]string{"dev", "--target", modelURL}, extraArgs...)...)
 	return &devSession{
 		sidenoteBinary: sidenoteBinary,
-		uiURL:          dev.waitForOutput(t, `page: (\S+)`),
+		uiURL:          dev.waitForOutput(t, `Web UI: (\S+)`),
 		agentURL:       dev.waitForOutput(t, `instead: (\S+)`),
 	}
 }
