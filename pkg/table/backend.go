@@ -60,7 +60,7 @@ const (
 // busy are the statuses after which OTLP over HTTP has a client try again.
 var busy = []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
 
-var errBusy = errors.New("it responds that it is busy or unavailable")
+var errBusy = errors.New("the endpoint is overloaded or unavailable")
 
 // backend is an OpenTelemetry backend, which gets each exchange as a span. No event waits for it: a span
 // that it doesn't take is lost, and counted.
@@ -101,7 +101,8 @@ func newBackend(o Options) (*backend, error) {
 	// People copy both: the address for all signals, and the one for traces.
 	address, err := url.Parse(strings.TrimSuffix(o.OTLP, "/v1/traces"))
 	if err != nil || address.Host == "" || address.Scheme != "http" && address.Scheme != "https" || address.User != nil {
-		return nil, errors.New("--otlp: write the address of an OpenTelemetry backend, such as http://localhost:4318. OTEL_EXPORTER_OTLP_HEADERS has its keys")
+		return nil, errors.New("invalid --otlp: must be an http or https URL such as http://localhost:4318. " +
+			"Pass credentials in OTEL_EXPORTER_OTLP_HEADERS")
 	}
 	header, err := headerOf(cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS"), os.Getenv("OTEL_EXPORTER_OTLP_HEADERS")))
 	if err != nil {
@@ -114,7 +115,7 @@ func newBackend(o Options) (*backend, error) {
 			Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: egress.Dial, IdleConnTimeout: time.Minute},
 			// Spans and keys are for one backend.
 			CheckRedirect: func(*http.Request, []*http.Request) error {
-				return errors.New("it redirects to another address: write that one")
+				return errors.New("the endpoint responded with a redirect: set --otlp to the final URL")
 			},
 		},
 		address: address.JoinPath("v1/traces").String(), header: header, content: o.OTLPContent, logger: o.Logger, stop: stop,
@@ -133,7 +134,8 @@ func headerOf(fields string) (http.Header, error) {
 		value, err := url.PathUnescape(encoded)
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
 		if !found || err != nil || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-			return nil, errors.New("OTEL_EXPORTER_OTLP_HEADERS: write name=value,name=value, with %2C for a comma and %25 for a percent sign")
+			return nil, errors.New("invalid OTEL_EXPORTER_OTLP_HEADERS: must be name=value,name=value, " +
+				"with %2C for a comma and %25 for a percent sign")
 		}
 		header.Set(name, value)
 	}
@@ -183,7 +185,7 @@ func (b *backend) run(ctx context.Context) {
 		b.lost.Add(lost)
 		b.exported.Add(uint64(len(batch)) - lost)
 		if err != nil && !failing {
-			b.logger.Error("the OpenTelemetry backend doesn't take spans, they are lost until it does", zap.Error(err))
+			b.logger.Error("failed to export spans; they are lost until the OTLP endpoint recovers", zap.Error(err))
 		}
 		failing = err != nil
 		b.room.Release(size)
@@ -203,7 +205,7 @@ func (b *backend) export(ctx context.Context, spans []*trace.ResourceSpans) (los
 		rejected, retryAfter, err := b.post(ctx, body)
 		switch {
 		case err == nil && rejected > 0:
-			return min(uint64(rejected), all), errors.New("it rejects some of them: see its log")
+			return min(uint64(rejected), all), errors.New("the endpoint rejected some spans: see its log")
 		case err == nil:
 			return 0, nil
 		case !errors.Is(err, errBusy) && !os.IsTimeout(err), pause > longestExportPause:
@@ -237,7 +239,8 @@ func (b *backend) post(ctx context.Context, body []byte) (rejected int64, retryA
 		return 0, time.Duration(seconds) * time.Second, errBusy
 	}
 	if response.StatusCode/100 != 2 {
-		return 0, 0, errors.New("it responds with the status " + strconv.Itoa(response.StatusCode) + ": check the address of --otlp, and the keys in OTEL_EXPORTER_OTLP_HEADERS")
+		return 0, 0, errors.New("the endpoint responded with status " + strconv.Itoa(response.StatusCode) +
+			": check --otlp and the credentials in OTEL_EXPORTER_OTLP_HEADERS")
 	}
 	var result collector.ExportTraceServiceResponse
 	_ = proto.Unmarshal(text, &result) // Some backends respond in JSON.
@@ -250,7 +253,7 @@ func (b *backend) close() {
 	defer cancel()
 	defer b.stop()
 	if b.room.Acquire(ctx, maxQueuedBytes) != nil {
-		b.logger.Error("the OpenTelemetry backend is too slow, the last spans are lost")
+		b.logger.Error("timed out exporting spans at shutdown; the remaining spans are lost")
 		return
 	}
 	b.room.Release(maxQueuedBytes) // A table may be closed twice.

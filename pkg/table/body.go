@@ -36,7 +36,7 @@ const (
 	leastASecond = 1 << 20
 )
 
-var errNoRoom = errors.New("too many events arrive at once")
+var errNoRoom = errors.New("too many concurrent events: the receive buffer is full")
 
 // room is the memory for events that arrive.
 type room struct {
@@ -103,7 +103,7 @@ func (b *body) giveBack() {
 func checkAttributes(event []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(event))
 	if start, err := decoder.Token(); err != nil || start != json.Delim('{') {
-		return errors.New("the event is no JSON object")
+		return errors.New("invalid event: must be a JSON object")
 	}
 	var value json.RawMessage
 	for size := 0; decoder.More(); {
@@ -117,10 +117,10 @@ func checkAttributes(event []byte) error {
 		case name == "data", name == "data_base64" && isText:
 			continue
 		case name == "data_base64", value[0] == '{', value[0] == '[':
-			return fmt.Errorf("the attribute %.100q is no text", name)
+			return fmt.Errorf("attribute %.100q must be a string, number or boolean", name)
 		}
 		if size += len(name.(string)) + len(value); size > MaxHeaderBytes {
-			return fmt.Errorf("the attributes have more than %d bytes", MaxHeaderBytes)
+			return fmt.Errorf("the attributes exceed %d bytes", MaxHeaderBytes)
 		}
 	}
 	return nil

@@ -55,7 +55,7 @@ func checkFooter(content io.ReaderAt, size int64) error {
 		}
 	}
 	if int64(binary.LittleEndian.Uint32(length[:])) > size {
-		return errors.New("it is not a complete Parquet file: restore it, or remove it")
+		return errors.New("truncated or invalid Parquet file: restore or delete it")
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func (t *Table) openTable(ctx context.Context, file File) (*openedFile, error) {
 	column, left := columnOf(opening.File, "time"), 8*size
 	for _, rows := range opening.RowGroups() {
 		if rows.NumRows() < 0 || rows.NumRows() > min(left, maxRows) {
-			return nil, errors.New("damaged: it claims more rows than a table has")
+			return nil, errors.New("corrupt file: implausible row count")
 		}
 		left -= rows.NumRows()
 		if oldest, newest, known := rows.ColumnChunks()[column].(*parquet.FileColumnChunk).Bounds(); known {
@@ -119,9 +119,9 @@ func isTable(file *parquet.File) error {
 		its, found := file.Schema().Lookup(path...)
 		switch {
 		case !found && path[0] == "time":
-			return errors.New("it has no column time, so it isn't a table's")
+			return errors.New("not an inference table file: missing column time")
 		case found && (its.Node.Type().Kind() != ours.Node.Type().Kind() || its.MaxRepetitionLevel != ours.MaxRepetitionLevel || its.MaxDefinitionLevel != ours.MaxDefinitionLevel):
-			return fmt.Errorf("its column %s is of another type than a table's", strings.Join(path, "."))
+			return fmt.Errorf("not an inference table file: column %s has the wrong type", strings.Join(path, "."))
 		}
 	}
 	return nil

@@ -78,7 +78,8 @@ func (t *Table) Erase(ctx context.Context, f Filter) (erased Erased, err error) 
 	}
 	erased.Remains, err = t.deleteEarlier(ctx, f)
 	if t.Tables > 1 {
-		erased.Remains = append(erased.Remains, fmt.Sprintf("the other %d tables that share the work: erase in each, or their latest exchanges come back", t.Tables-1))
+		erased.Remains = append(erased.Remains, fmt.Sprintf(
+			"the other %d table servers: run erase against each, or their next flush restores their recent exchanges", t.Tables-1))
 	}
 	return erased, errors.Join(err, t.overwrite())
 }
@@ -283,7 +284,7 @@ func (t *Table) tidy(ctx context.Context, first string) error {
 	}
 	remains, err := t.deleteEarlier(ctx, Filter{})
 	if len(remains) > 0 {
-		t.Logger.Warn("earlier versions of deleted files remain in the bucket", zap.Int("files", len(remains)), zap.String("first", remains[0]))
+		t.Logger.Warn("noncurrent versions of deleted files remain in the bucket", zap.Int("files", len(remains)), zap.String("first", remains[0]))
 	}
 	return err
 }

@@ -21,92 +21,158 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
-// Exchange is a row of the table: a request and what came of it. What no event said is NULL in
-// a file: an empty text, a nil pointer, or a status of 0.
+// Exchange is one row of the inference table: a request together with its response.
+//
+// The field comments are the source of the column reference. An empty string, a nil pointer or slice, and a zero in an
+// optional integer field are stored as NULL. If only one event of an exchange arrives, for example because of
+// logger.mode, the columns that come from the other event are NULL.
 type Exchange struct {
-	// Time is when the request arrived at the agent. KServe's logger gives the time at which it
-	// sent the event.
+	// Time is when the agent received the request, in UTC with microsecond precision. For KServe's logger it is when the
+	// event was sent. If the sender's clock is implausible, the arrival time at the table server is used. Never NULL.
 	Time Micros `parquet:"time,timestamp(microsecond),delta" json:"time"`
-	// DurationMS and FirstChunkMS are the milliseconds until the end of the response, and until
-	// the first chunk of a stream.
-	DurationMS   *int64 `parquet:"duration_ms,optional" json:"duration_ms,omitempty"`
+	// DurationMS is the time from the start of the request to the end of the response, in milliseconds. NULL without a
+	// response event, and for KServe's logger.
+	DurationMS *int64 `parquet:"duration_ms,optional" json:"duration_ms,omitempty"`
+	// FirstChunkMS is the time from the start of the request to the first byte of a streamed LLM response, in
+	// milliseconds. NULL for all other responses.
 	FirstChunkMS *int64 `parquet:"first_chunk_ms,optional" json:"first_chunk_ms,omitempty"`
-	Status       int64  `parquet:"status,optional,dict" json:"status,omitempty"`
-	GRPCStatus   *int64 `parquet:"grpc_status,optional,dict" json:"grpc_status,omitempty"`
-	// Failed says that there is no usable response, whatever its status is.
+	// Status is the HTTP status code of the response. NULL if the model server did not respond, without a response
+	// event, and for KServe's logger.
+	Status int64 `parquet:"status,optional,dict" json:"status,omitempty"`
+	// GRPCStatus is the gRPC status code, where 0 means OK. NULL if the response has none, as for plain HTTP.
+	GRPCStatus *int64 `parquet:"grpc_status,optional,dict" json:"grpc_status,omitempty"`
+	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
+	// stream with status 200. NULL without a response or failure event.
 	Failed *bool `parquet:"failed,optional" json:"failed,omitempty"`
-	// Method, Path and Query are those of the request. Of the query it is what the agent sends.
+	// Method is the HTTP method of the request. NULL without a request event, and for KServe's logger.
 	Method string `parquet:"method,optional,dict" json:"method,omitempty"`
-	Path   string `parquet:"path,optional,dict" json:"path,omitempty"`
-	Query  string `parquet:"query,optional,dict" json:"query,omitempty"`
+	// Path is the URL path of the request, without the query. NULL for KServe's logger.
+	Path string `parquet:"path,optional,dict" json:"path,omitempty"`
+	// Query is the part of the request's query string that the agent logs: a fixed list of parameters that cannot be
+	// secrets, such as api-version. NULL if the request has none of them, or if they were redacted.
+	Query string `parquet:"query,optional,dict" json:"query,omitempty"`
 
-	// Service is the InferenceService, or else the Knative Service.
+	// Namespace is the Kubernetes namespace of the model. NULL if the events do not name one.
 	Namespace string `parquet:"namespace,optional,dict" json:"namespace,omitempty"`
-	Service   string `parquet:"service,optional,dict" json:"service,omitempty"`
-	// Source is the Knative Service, or the address that KServe's logger gives.
-	Source    string `parquet:"source,optional,dict" json:"source,omitempty"`
+	// Service is the name of the InferenceService, or the source of the events if they name no InferenceService. NULL
+	// only if neither is a usable name.
+	Service string `parquet:"service,optional,dict" json:"service,omitempty"`
+	// Source is the CloudEvents source: the name of the Knative Service, or a URL for KServe's logger. Never NULL.
+	Source string `parquet:"source,optional,dict" json:"source,omitempty"`
+	// Component is the component of the InferenceService: predictor, transformer or explainer. NULL if the events do
+	// not name one.
 	Component string `parquet:"component,optional,dict" json:"component,omitempty"`
-	Revision  string `parquet:"revision,optional,dict" json:"revision,omitempty"`
-	// User and Session are in Metadata, too.
-	User    string `parquet:"user_id,optional,dict" json:"user_id,omitempty"`
+	// Revision is the Knative Revision that served the request. NULL outside Knative Serving, and for KServe's logger.
+	Revision string `parquet:"revision,optional,dict" json:"revision,omitempty"`
+	// User is the end user's ID, copied from the metadata attribute userid. NULL without that attribute.
+	User string `parquet:"user_id,optional,dict" json:"user_id,omitempty"`
+	// Session is the ID of the user's session, copied from the metadata attribute sessionid. NULL without that
+	// attribute.
 	Session string `parquet:"session_id,optional,dict" json:"session_id,omitempty"`
 
-	// Model is the one that answered, or else the one that was asked for.
-	Model        string `parquet:"model,optional,dict" json:"model,omitempty"`
+	// Model is the LLM named in the response, or the one named in the request if the response names none. NULL for
+	// models that are not LLMs.
+	Model string `parquet:"model,optional,dict" json:"model,omitempty"`
+	// RequestModel is the LLM named in the request. NULL if the request names none.
 	RequestModel string `parquet:"request_model,optional,dict" json:"request_model,omitempty"`
-	// InputTokens include CachedTokens, and OutputTokens include ReasoningTokens.
-	InputTokens     *int64 `parquet:"input_tokens,optional" json:"input_tokens,omitempty"`
-	CachedTokens    *int64 `parquet:"cached_tokens,optional" json:"cached_tokens,omitempty"`
-	OutputTokens    *int64 `parquet:"output_tokens,optional" json:"output_tokens,omitempty"`
+	// InputTokens is the number of prompt tokens, including cached tokens. NULL if the response does not report it.
+	InputTokens *int64 `parquet:"input_tokens,optional" json:"input_tokens,omitempty"`
+	// CachedTokens is the number of prompt tokens that were read from a cache. NULL if the response reports none.
+	CachedTokens *int64 `parquet:"cached_tokens,optional" json:"cached_tokens,omitempty"`
+	// OutputTokens is the number of generated tokens, including reasoning tokens. NULL if the response does not report
+	// it.
+	OutputTokens *int64 `parquet:"output_tokens,optional" json:"output_tokens,omitempty"`
+	// ReasoningTokens is the number of generated tokens that were spent on reasoning. NULL if the response reports none.
 	ReasoningTokens *int64 `parquet:"reasoning_tokens,optional" json:"reasoning_tokens,omitempty"`
-	FinishReason    string `parquet:"finish_reason,optional,dict" json:"finish_reason,omitempty"`
-	ErrorType       string `parquet:"error_type,optional,dict" json:"error_type,omitempty"`
+	// FinishReason is why the LLM stopped generating, such as stop or length. The reasons of several choices are
+	// separated by commas. NULL if the response has no choices.
+	FinishReason string `parquet:"finish_reason,optional,dict" json:"finish_reason,omitempty"`
+	// ErrorType is the type or code of an error in the response of an LLM or an MCP tool, which can occur with status
+	// 200. It is _OTHER for an error without a type. NULL if the response contains no error.
+	ErrorType string `parquet:"error_type,optional,dict" json:"error_type,omitempty"`
 
-	// Input and Output are what a person reads of the bodies: the last question of a conversation, and the whole
-	// answer. Of another model's they are the texts of the bodies, up to maxTextBytes.
-	Input  string `parquet:"input,optional" json:"input,omitempty"`
+	// Input is the readable form of the request. For an LLM it is the last user message. For other models it is the
+	// first 64 KiB of the body, with binary tensors decoded. NULL if the body is not stored or has nothing readable.
+	Input string `parquet:"input,optional" json:"input,omitempty"`
+	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
+	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if the body is
+	// not stored or has nothing readable.
 	Output string `parquet:"output,optional" json:"output,omitempty"`
-	// Context is what else a language model was told: its instructions and tools, and the earlier messages. Reasoning is how it
-	// came to its answer.
-	Context   string `parquet:"context,optional" json:"context,omitempty"`
+	// Context is the rest of an LLM prompt: the system instructions, the tools and all other messages, each as
+	// "role: content". NULL if the prompt is a single user message, and for models that are not LLMs.
+	Context string `parquet:"context,optional" json:"context,omitempty"`
+	// Reasoning is the reasoning that an LLM returned separately from its output. NULL if there is none.
 	Reasoning string `parquet:"reasoning,optional" json:"reasoning,omitempty"`
 
-	// Request is the body if it is text, and RequestBinary if it isn't. Omitted says why there
-	// is none.
-	Request        string `parquet:"request,optional" json:"request,omitempty"`
-	RequestBinary  []byte `parquet:"request_binary,optional" json:"request_binary,omitempty"`
-	RequestType    string `parquet:"request_type,optional,dict" json:"request_type,omitempty"`
-	RequestBytes   *int64 `parquet:"request_bytes,optional" json:"request_bytes,omitempty"`
+	// Request is the request body, decompressed and after redaction. NULL if the body is empty, omitted, or not valid
+	// UTF-8.
+	Request string `parquet:"request,optional" json:"request,omitempty"`
+	// RequestBinary is the request body if it is not valid UTF-8. NULL otherwise.
+	RequestBinary []byte `parquet:"request_binary,optional" json:"request_binary,omitempty"`
+	// RequestType is the content type of the request body. NULL if the request event has no body.
+	RequestType string `parquet:"request_type,optional,dict" json:"request_type,omitempty"`
+	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. NULL if the body was
+	// omitted, and without a request event.
+	RequestBytes *int64 `parquet:"request_bytes,optional" json:"request_bytes,omitempty"`
+	// RequestOmitted is why the request body is not stored: size, memory, encoding, policy, incomplete or redaction.
+	// NULL if it was not omitted.
 	RequestOmitted string `parquet:"request_omitted,optional,dict" json:"request_omitted,omitempty"`
-	// RequestJSONBytes is the length of the JSON in front of binary tensors, as in Inference-Header-Content-Length.
+	// RequestJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference Protocol
+	// request, from the header Inference-Header-Content-Length. NULL without that header.
 	RequestJSONBytes *int64 `parquet:"request_json_bytes,optional" json:"request_json_bytes,omitempty"`
 
-	Response          string `parquet:"response,optional" json:"response,omitempty"`
-	ResponseBinary    []byte `parquet:"response_binary,optional" json:"response_binary,omitempty"`
-	ResponseType      string `parquet:"response_type,optional,dict" json:"response_type,omitempty"`
-	ResponseBytes     *int64 `parquet:"response_bytes,optional" json:"response_bytes,omitempty"`
-	ResponseOmitted   string `parquet:"response_omitted,optional,dict" json:"response_omitted,omitempty"`
+	// Response is the response body, decompressed and after redaction. For a failure it may be only the part that
+	// arrived. NULL if the body is empty, omitted, or not valid UTF-8.
+	Response string `parquet:"response,optional" json:"response,omitempty"`
+	// ResponseBinary is the response body if it is not valid UTF-8. NULL otherwise.
+	ResponseBinary []byte `parquet:"response_binary,optional" json:"response_binary,omitempty"`
+	// ResponseType is the content type of the response body, or application/octet-stream for a partial body. NULL if
+	// the response event has no body.
+	ResponseType string `parquet:"response_type,optional,dict" json:"response_type,omitempty"`
+	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. NULL if the body
+	// was omitted, and without a response event.
+	ResponseBytes *int64 `parquet:"response_bytes,optional" json:"response_bytes,omitempty"`
+	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket) or
+	// redaction. NULL if it was not omitted.
+	ResponseOmitted string `parquet:"response_omitted,optional,dict" json:"response_omitted,omitempty"`
+	// ResponseJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference
+	// Protocol response, from the header Inference-Header-Content-Length. NULL without that header.
 	ResponseJSONBytes *int64 `parquet:"response_json_bytes,optional" json:"response_json_bytes,omitempty"`
 
-	// RequestID is the client's own (X-Request-Id), and CorrelationID that of both events.
-	RequestID     string `parquet:"request_id,optional" json:"request_id,omitempty"`
+	// RequestID is the client's X-Request-Id header. NULL if the client sent no valid one.
+	RequestID string `parquet:"request_id,optional" json:"request_id,omitempty"`
+	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which
+	// a client can choose and so may not be unique. Never NULL.
 	CorrelationID string `parquet:"correlation_id,optional" json:"correlation_id,omitempty"`
-	// ResponseID is the first id in the response. Language models give one, and the Open Inference Protocol has the client's.
+	// ResponseID is the first JSON field named id in the first KiB of the response. LLM servers generate this ID, and the
+	// Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `parquet:"response_id,optional" json:"response_id,omitempty"`
-	TraceID    string `parquet:"trace_id,optional" json:"trace_id,omitempty"`
-	// SpanID is the client's span, if the client records its trace.
+	// TraceID is the trace ID from the request's W3C traceparent header, in hexadecimal. NULL without that header.
+	TraceID string `parquet:"trace_id,optional" json:"trace_id,omitempty"`
+	// SpanID is the ID of the client's span from the traceparent header, in hexadecimal. NULL without that header, and
+	// if the trace is not sampled.
 	SpanID string `parquet:"span_id,optional" json:"span_id,omitempty"`
-	// SampledRate is how many exchanges this one stands for.
+	// SampledRate is the number of exchanges that this row represents, to be used as a weight in totals. It is 1 for
+	// failures, which are always logged. NULL without sampling.
 	SampledRate *int64 `parquet:"sampled_rate,optional,dict" json:"sampled_rate,omitempty"`
-	// Agent is one start of an agent, which numbers its events.
-	Agent            string `parquet:"agent,optional,dict" json:"agent,omitempty"`
-	RequestSequence  int64  `parquet:"request_sequence,optional,delta" json:"request_sequence,omitempty"`
-	ResponseSequence int64  `parquet:"response_sequence,optional,delta" json:"response_sequence,omitempty"`
+	// Agent is the ID of the agent process that logged the exchange. It changes when the agent restarts. NULL for
+	// KServe's logger.
+	Agent string `parquet:"agent,optional,dict" json:"agent,omitempty"`
+	// RequestSequence is the sequence number of the request event among all events of its agent, starting at 1. NULL
+	// without a request event, and for KServe's logger.
+	RequestSequence int64 `parquet:"request_sequence,optional,delta" json:"request_sequence,omitempty"`
+	// ResponseSequence is the sequence number of the response or failure event among all events of its agent. NULL
+	// without such an event, and for KServe's logger.
+	ResponseSequence int64 `parquet:"response_sequence,optional,delta" json:"response_sequence,omitempty"`
 
-	// Outcome is what sidenote replay says of the answer. In a table's own rows it is NULL.
+	// Outcome is the result of comparing a replayed response with the recorded one: same, changed, better, worse, tie,
+	// failed, "failed before" or new. NULL except in the files that sidenote replay writes.
 	Outcome string `parquet:"outcome,optional,dict" json:"outcome,omitempty"`
 
-	// Metadata are the attributes that the model's owner chose. They are the last column: Telegraf moves what follows a map.
+	// Keep this field last: Telegraf misaligns the columns that follow a map.
+
+	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and
+	// genaitool. Never NULL, but empty if there are no such attributes.
 	Metadata map[string]string `parquet:"metadata" parquet-key:",dict" parquet-value:",dict" json:"metadata,omitempty"`
 }
 

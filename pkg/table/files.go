@@ -37,10 +37,10 @@ type Files interface {
 }
 
 // ErrChanged is the error for a file that somebody else has changed meanwhile.
-var ErrChanged = errors.New("somebody else changed the file meanwhile, try again")
+var ErrChanged = errors.New("the file was modified concurrently, try again")
 
 // ErrAway is the error for files that can't be reached now.
-var ErrAway = errors.New("the files of the table can't be reached now, try again")
+var ErrAway = errors.New("the table's storage is unavailable, try again")
 
 // File is one of Files. Version is another one each time the file is written.
 type File struct{ Name, Version string }

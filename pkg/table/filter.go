@@ -165,11 +165,11 @@ func ParseFilter(values url.Values, now time.Time) (f Filter, err error) {
 			f.To, err = parseTime(value, now)
 		case "status":
 			if len(value) != 3 || value < "100" || value > "5xx" {
-				err = fmt.Errorf("status %q: write a status such as 503, or a class such as 5xx", value)
+				err = fmt.Errorf("invalid status %q: must be a code such as 503 or a class such as 5xx", value)
 			}
 		case "failed":
 			if value != "true" && value != "false" {
-				err = fmt.Errorf("failed %q: write true or false", value)
+				err = fmt.Errorf("invalid value %q for failed: must be true or false", value)
 			}
 		}
 		if err != nil {
@@ -216,7 +216,8 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("time %q: write how long ago, such as 24h or 7d, or a time such as 2026-12-21 or 2026-12-21T14:00", text)
+	return time.Time{}, fmt.Errorf("invalid time %q: must be a duration such as 24h or 7d, "+
+		"or a time such as 2026-12-21 or 2026-12-21T14:00", text)
 }
 
 // Matches reports whether the filter chooses an exchange.

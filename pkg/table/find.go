@@ -31,7 +31,7 @@ type Unreadable struct {
 	Why  error
 }
 
-func (u *Unreadable) Error() string { return u.Name + " can't be read: " + u.Why.Error() }
+func (u *Unreadable) Error() string { return "cannot read " + u.Name + ": " + u.Why.Error() }
 
 func (u *Unreadable) Unwrap() error { return u.Why }
 

@@ -21,7 +21,9 @@ import (
 )
 
 // RedactHelp describes the flag that sets Options.Redact.
-const RedactHelp = "`names` of values in bodies that are never kept, such as password,card_number. A text or a body that may have one is hidden or left out as a whole"
+const RedactHelp = "comma-separated JSON field `names` whose values are redacted in the inference table, such as " +
+	"password,card_number. A string that mentions such a name is redacted entirely, and a non-JSON body that may " +
+	"contain one is omitted"
 
 // mask has the names whose values never reach the disk, each as its words.
 type mask [][]string
@@ -42,7 +44,7 @@ func maskOf(names []string) (m mask, err error) {
 	for _, name := range names {
 		words := strings.FieldsFunc(humps.ReplaceAllString(name, "$1 $2"), isSign)
 		if len(words) == 0 {
-			return nil, fmt.Errorf("--redact has the name %q: write names such as password,card_number", name)
+			return nil, fmt.Errorf("invalid --redact name %q: must contain a letter or digit, as in password,card_number", name)
 		}
 		m = append(m, words)
 	}

@@ -35,7 +35,7 @@ func (t *Table) Check(ctx context.Context, f Filter) error {
 	}
 	for name := range wanted {
 		if !known[name] {
-			return fmt.Errorf("no exchange has %q: write %s", name, nearest(name, known))
+			return fmt.Errorf("unknown column or attribute %q: use %s", name, nearest(name, known))
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ func (t *Table) Receiver() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost {
 			w.Header().Set("Allow", http.MethodPost)
-			http.Error(w, "post a CloudEvent", http.StatusMethodNotAllowed)
+			http.Error(w, "method not allowed: POST a CloudEvent", http.StatusMethodNotAllowed)
 			return
 		}
 		body := newBody(w, r, room)
@@ -40,7 +40,7 @@ func (t *Table) Receiver() http.Handler {
 			return
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			t.refused.Add(1)
-			http.Error(w, "the event comes too slowly", http.StatusRequestTimeout)
+			http.Error(w, "timed out reading the event", http.StatusRequestTimeout)
 			return
 		case errors.Is(err, errNoRoom):
 			t.refused.Add(1)
@@ -53,8 +53,8 @@ func (t *Table) Receiver() http.Handler {
 		}
 		if err := t.Add(e); err != nil {
 			t.refused.Add(1)
-			t.Logger.Error("an event can't be stored, its sender may try again", zap.Error(err))
-			http.Error(w, "the event can't be stored now", http.StatusServiceUnavailable)
+			t.Logger.Error("failed to store an event; the sender may retry", zap.Error(err))
+			http.Error(w, "failed to store the event, retry later", http.StatusServiceUnavailable)
 		}
 	})
 }
@@ -85,9 +85,12 @@ func (t *Table) Metrics(w http.ResponseWriter, _ *http.Request) {
 	counter := func(name, help string, value uint64) {
 		fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s counter\n%s %d\n", name, help, name, name, value)
 	}
-	counter("sidenote_table_events_rejected_total", "Events that couldn't be stored. Their senders may try again.", t.refused.Load())
-	counter("sidenote_table_events_truncated_total", "Events whose attributes were too long to be stored whole.", t.cut.Load())
+	counter("sidenote_table_events_rejected_total",
+		"Number of events rejected with a retryable status because they could not be received or stored.", t.refused.Load())
+	counter("sidenote_table_events_truncated_total",
+		"Number of events whose attributes were truncated to fit the size limits.", t.cut.Load())
 	if t.backend != nil {
-		counter("sidenote_table_spans_lost_total", "Spans that the OpenTelemetry backend didn't take.", t.backend.lost.Load())
+		counter("sidenote_table_spans_lost_total",
+			"Number of spans that could not be exported to the OTLP endpoint.", t.backend.lost.Load())
 	}
 }

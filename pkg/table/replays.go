@@ -61,7 +61,7 @@ func (t *Table) AddReplay(ctx context.Context, to string, answers iter.Seq2[*Exc
 	t.changing.Lock()
 	defer t.changing.Unlock()
 	if t.erasures.Load() != erasures {
-		return "", errors.New("exchanges were erased during the replay, which may have them: replay again")
+		return "", errors.New("exchanges were erased during the replay, so its results were discarded: run it again")
 	}
 	name = fmt.Sprintf("%s-%s-%s", t.Now().UTC().Format("2006-01-02T1504"), fileSafe(to), strings.ToLower(rand.Text()[:6]))
 	return name, t.Files.Write(ctx, File{Name: replayPrefix + name + replayFile}, func(w io.Writer) error {

@@ -221,7 +221,7 @@ func whole(value []byte) (*Exchange, error) {
 	return x, nil
 }
 
-var errDamaged = errors.New("it is damaged")
+var errDamaged = errors.New("corrupt data")
 
 // setAside moves a row that can't be read from the store to a file of its own, so that it stops no others. It returns the
 // name of the file.
@@ -235,7 +235,7 @@ func (t *Table) setAside(from *bolt.Bucket, key []byte) (path string, err error)
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return path, err
 	}
-	t.Logger.Error("a row is damaged, and set aside", zap.String("file", path))
+	t.Logger.Error("quarantined a corrupt row", zap.String("file", path))
 	return path, errors.Join(os.WriteFile(path, value, 0o600), from.Delete(bytes.Clone(key)))
 }
 

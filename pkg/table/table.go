@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package table is the inference table: what models were asked and answered, one row for each
-// exchange, in Parquet files by day and service.
+// Package table implements the inference table, which stores one row per exchange in Parquet files that are
+// partitioned by day and service.
 package table
 
 import (
@@ -26,36 +26,38 @@ import (
 	"go.uber.org/zap"
 )
 
-// Options are what a table needs.
+// Options configures a Table.
 type Options struct {
-	// Dir has what isn't in a finished file yet. Only one process at a time can use it.
+	// Dir is the directory of the local store, which holds the rows that are not in a finished file yet. Only one
+	// process can use it at a time.
 	Dir string
-	// Files is where the Parquet files are.
+	// Files is the storage for the Parquet files.
 	Files Files
-	// JoinWithin is how long an event waits for the other one of its exchange.
+	// JoinWithin is how long an event waits for the other event of its exchange.
 	JoinWithin time.Duration
-	// FlushInterval is the time after which new rows are in a file. A file is written again until it
-	// is finished.
+	// FlushInterval is how often new rows are written to their Parquet file. Each flush rewrites the file, until it is
+	// finished.
 	FlushInterval time.Duration
-	// FileBytes finishes a file, counted before compression. So does the end of its day.
+	// FileBytes is the uncompressed size at which a file is finished. The end of its day also finishes it.
 	FileBytes int64
-	// RetentionDays is after how many days a day is deleted. 0: never.
+	// RetentionDays is the age in days at which a day's data is deleted. Zero retains everything.
 	RetentionDays int
-	// TeamBy is an attribute that owners choose. The exchanges of each of its values have files of their own. Empty: those of each
-	// namespace, which they always have.
+	// TeamBy is a metadata attribute whose values are teams, each of which gets separate files. Files are always
+	// separated by namespace. If TeamBy is empty, each namespace is a team.
 	TeamBy string
-	// Tables is how many tables share the work, each with files of its own in one catalog. Whoever erases must ask each. 0: one.
+	// Tables is the number of table servers that share one catalog, each with its own files. An erasure has to be
+	// sent to each of them. Zero means one.
 	Tables int
-	// Redact has names whose values in bodies never reach the disk.
+	// Redact lists the JSON fields whose values are redacted before anything is written to disk.
 	Redact []string
-	// NoSync is for a table on a developer's machine: Add doesn't wait for the disk, so the table survives
-	// the end of the process, and not that of the machine.
+	// NoSync skips fsync in Add, for local development. The data survives a crash of the process, but not of the
+	// machine.
 	NoSync bool
-	// ReadOnly changes nothing in Dir, which has the store of a table that doesn't run.
+	// ReadOnly opens the local store of a stopped table server without modifying Dir.
 	ReadOnly bool
-	// OTLP is the address of an OpenTelemetry backend that gets each exchange as a span, or empty.
+	// OTLP is the URL of an OTLP/HTTP endpoint that receives a span for each exchange, or empty.
 	OTLP string
-	// OTLPContent sends what was asked and answered with the spans.
+	// OTLPContent adds inputs and outputs to the spans.
 	OTLPContent bool
 	Now         func() time.Time
 	Logger      *zap.Logger
@@ -186,7 +188,7 @@ func (t *Table) Close() error {
 }
 
 // ErrOwned is the error for files that belong to another table.
-var ErrOwned = errors.New("the files belong to another table")
+var ErrOwned = errors.New("the files are owned by another table server")
 
 // Claim makes the table the owner of its files. Of two owners, one would write back what the other erased.
 func (t *Table) Claim(ctx context.Context) error {
@@ -204,7 +206,8 @@ func (t *Table) Claim(ctx context.Context) error {
 	}
 	owner, err := t.Files.Claim(ctx, name)
 	if err == nil && owner != name {
-		return fmt.Errorf("%w (%s): give each table a bucket or a prefix of its own. If the other one is gone for ever, delete the object sidenote-owner", ErrOwned, owner)
+		return fmt.Errorf("%w (%s): give each table server its own bucket or prefix. "+
+			"If the other one no longer exists, delete the object sidenote-owner", ErrOwned, owner)
 	}
 	return err
 }
@@ -270,7 +273,7 @@ func (t *Table) Run(ctx context.Context) {
 	defer ticker.Stop()
 	for {
 		if err := t.Write(ctx, false); err != nil && ctx.Err() == nil {
-			t.Logger.Error("a file can't be written, its rows stay in the store", zap.Error(err))
+			t.Logger.Error("failed to write Parquet files; their rows remain in the local store", zap.Error(err))
 		}
 		select {
 		case <-ticker.C:

@@ -34,7 +34,7 @@ func (t *Table) Write(ctx context.Context, all bool) error {
 	defer t.changing.Unlock()
 	now := t.Now()
 	if now.Before(firstEvents) {
-		return fmt.Errorf("the clock of this machine says %s: set it, no file is written before", now.Format(time.DateOnly))
+		return fmt.Errorf("implausible system date %s: no files are written until the clock is set", now.Format(time.DateOnly))
 	}
 	earlier, err := t.look(now)
 	if err != nil {
@@ -85,7 +85,7 @@ func (t *Table) Write(ctx context.Context, all bool) error {
 		if tidying := t.tidy(ctx, t.first); tidying == nil {
 			t.tidied = t.first
 		} else if ctx.Err() == nil {
-			t.Logger.Error("old days can't be deleted, the table tries again", zap.Error(tidying))
+			t.Logger.Error("failed to apply retention; will retry", zap.Error(tidying))
 		}
 	}
 	return err

@@ -80,8 +80,8 @@ func TestInferenceTable(t *testing.T) {
 
 	report := ns.kubectl("exec", tableDeployment, "--", "/ko-app/sidenote", "replay",
 		"--where", "service="+model.name, "--to-same-model", "--to", "http://"+model.serviceName+"."+ns.name)
-	noneChanged := strings.Contains(report, " the same, 0 changed")
-	noneMatched := strings.Contains(report, " 0 the same")
+	noneChanged := strings.Contains(report, " unchanged, 0 changed")
+	noneMatched := strings.Contains(report, " 0 unchanged")
 	if !noneChanged || noneMatched {
 		t.Errorf("replay to the same model: got report %q, want only unchanged responses", report)
 	}

@@ -201,7 +201,7 @@ func (r reader) read(b block) ([]byte, error) {
 	}
 	defer from.Close()
 	if from.Size() != b.size || from.ModTime().UnixNano() != b.writtenAt {
-		return nil, away(fmt.Errorf("%s was written again", b.name))
+		return nil, away(fmt.Errorf("%s was overwritten", b.name))
 	}
 	content := make([]byte, min(blockBytes, b.size-b.offset))
 	if _, err := io.ReadFull(from, content); err != nil {

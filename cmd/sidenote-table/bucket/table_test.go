@@ -147,7 +147,7 @@ func start(t *testing.T, dir, bucket string) *process {
 	p.failed = make(chan struct{}, 1)
 	go func() {
 		for lines.Scan() {
-			if strings.Contains(lines.Text(), "a file can't be written") {
+			if strings.Contains(lines.Text(), "failed to write Parquet files") {
 				select {
 				case p.failed <- struct{}{}:
 				default:

@@ -38,7 +38,7 @@ func (f files) DeleteEarlier(ctx context.Context, name string) error {
 		switch {
 		case err != nil:
 		case about.ObjectLockLegalHoldStatus == types.ObjectLockLegalHoldStatusOn:
-			until = ", locked until somebody ends the legal hold"
+			until = ", locked until the legal hold is removed"
 		case about.ObjectLockRetainUntilDate != nil:
 			until = max(until, ", locked until "+about.ObjectLockRetainUntilDate.UTC().Format(time.DateTime)+" UTC")
 		}
@@ -48,7 +48,7 @@ func (f files) DeleteEarlier(ctx context.Context, name string) error {
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return fmt.Errorf("%s: its earlier versions can't be listed: %s", name, reason(err))
+			return fmt.Errorf("%s: cannot list noncurrent versions: %s", name, reason(err))
 		}
 		for _, version := range page.Versions {
 			if !aws.ToBool(version.IsLatest) {
@@ -64,7 +64,7 @@ func (f files) DeleteEarlier(ctx context.Context, name string) error {
 		}
 	}
 	if remain > 0 {
-		return fmt.Errorf("%s: %d earlier versions can't be deleted: %s%s", name, remain, why, until)
+		return fmt.Errorf("%s: cannot delete %d noncurrent versions: %s%s", name, remain, why, until)
 	}
 	// Without it, an earlier version would be the file again. So it goes last.
 	for _, marker := range deletions {

@@ -57,7 +57,7 @@ func TestDeleteEarlier(t *testing.T) {
 	expect("at first", 5)
 
 	s.lock.Store(true)
-	if err := files.DeleteEarlier(t.Context(), name); err == nil || !strings.Contains(err.Error(), name+": 2 earlier versions can't be deleted: AccessDenied") ||
+	if err := files.DeleteEarlier(t.Context(), name); err == nil || !strings.Contains(err.Error(), name+": cannot delete 2 noncurrent versions: AccessDenied") ||
 		!strings.HasSuffix(err.Error(), "locked until 2027-01-20 12:00:00 UTC") {
 		t.Errorf("of a locked bucket: %v", err)
 	}

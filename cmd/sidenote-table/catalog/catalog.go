@@ -245,7 +245,7 @@ func (f *files) loadAll(ctx context.Context) (map[string]*team, error) {
 	return teams, loading.Wait()
 }
 
-var errNotOurs = errors.New("the catalog has a table of this name that isn't Sidenote's: choose another namespace")
+var errNotOurs = errors.New("an Iceberg table of this name exists and is not managed by Sidenote: use another namespace")
 
 // load returns the table of a team as it is now. What was known of it spares reading the same list of files again.
 func (f *files) load(ctx context.Context, name string) (*team, error) {
@@ -304,7 +304,7 @@ func (f *files) bucketOf(ctx context.Context, t *icebergtable.Table) (table.File
 	inBucket, is := io.(*blobfs.FileIO)
 	location, err := url.Parse(t.Location())
 	if !is || err != nil {
-		return nil, fmt.Errorf("the catalog keeps tables at %s, which is no bucket: choose another warehouse", t.Location())
+		return nil, fmt.Errorf("the catalog stores tables at %s, which is not a bucket: use another warehouse", t.Location())
 	}
 	return bucket.New(inBucket.Bucket, location, f.blocks), nil
 }
@@ -403,7 +403,7 @@ func (f *files) change(ctx context.Context, file table.File, next func(context.C
 	}
 	// The file is written, so this is no error of Write. The next change tries again.
 	if err := expire(ctx, t.Table, keepSnapshots); err != nil {
-		f.logger.Warn("earlier versions can't be deleted, and take room in the bucket", zap.String("table", name), zap.Error(err))
+		f.logger.Warn("failed to expire old snapshots; they still use space in the bucket", zap.String("table", name), zap.Error(err))
 	}
 	return f.Files.Delete(ctx, table.File{Name: file.Name})
 }
@@ -578,10 +578,10 @@ func (f *files) DeleteEarlier(ctx context.Context, name string) error {
 		t, err = f.reload(ctx, table.TeamOf(name))
 	}
 	if err != nil {
-		return fmt.Errorf("%s: earlier versions of its table can't be deleted: %w", name, err)
+		return fmt.Errorf("%s: cannot expire the old snapshots of its Iceberg table: %w", name, err)
 	}
 	if versions := len(t.Metadata().Snapshots()); versions > 1 {
-		return fmt.Errorf("%s: %d earlier versions of the table %s have a tag or a branch, and may still have it", name, versions-1, table.TeamOf(name))
+		return fmt.Errorf("%s: %d old snapshots of Iceberg table %s have a tag or branch and may still contain it", name, versions-1, table.TeamOf(name))
 	}
 	// A write that broke off left an object that no version has.
 	all, err := prefixOf(t, name)
@@ -594,7 +594,7 @@ func (f *files) DeleteEarlier(ctx context.Context, name string) error {
 		switch {
 		case err != nil || object.Name == keyOf(t.objects[name]):
 		case time.Since(written) < writeWithin:
-			err = fmt.Errorf("%s: a write that broke off, or is under way, may still have it: erase again in ten minutes", name)
+			err = fmt.Errorf("%s: an interrupted or ongoing write may still contain it: erase again in ten minutes", name)
 		default:
 			err = t.bucket.Delete(ctx, table.File{Name: object.Name})
 		}

@@ -30,10 +30,17 @@ type choice struct {
 }
 
 func (c *choice) addFlags(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&c.where, "where", nil, "condition, as `NAME=VALUE`: a column such as service, status, failed or user_id, or an attribute of the model's owner such as team. May be given several times: then all must hold")
-	flags.StringVar(&c.since, "since", "", "`time`, or how long ago: 24h, 7d, 2026-12-21, 2026-12-21T14:00")
-	flags.StringVar(&c.until, "until", "", "`time` of the end, in the same forms")
-	flags.StringVar(&c.from, "from", "http://localhost:9080", "the `table`: the address of its page, or a folder or a bucket with its files. The page of another user or machine needs its token, as it is printed")
+	flags.StringArrayVar(&c.where, "where", nil,
+		"filter as `NAME=VALUE`, where NAME is a column such as service, status, failed or user_id, "+
+			"or a metadata attribute such as team. Can be repeated, and all filters must match")
+	flags.StringVar(&c.since, "since", "",
+		"start `time`, inclusive: a duration before now (24h, 7d), a local date or time (2026-12-21, 2026-12-21T14:00), "+
+			"or an RFC 3339 timestamp. By default there is no lower bound")
+	flags.StringVar(&c.until, "until", "",
+		"end `time`, exclusive, in the same formats as --since. By default there is no upper bound")
+	flags.StringVar(&c.from, "from", "http://localhost:9080",
+		"`location` of the inference table: the URL of its web UI or, for find and replay, a directory or bucket with "+
+			"its files. For a web UI of another user or machine, use the URL with the token that it printed at startup")
 }
 
 // query returns the conditions as an address has them. Words are a text in the exchange.
@@ -42,13 +49,13 @@ func (c *choice) query(words []string) (url.Values, error) {
 	for _, condition := range c.where {
 		name, value, _ := strings.Cut(condition, "=")
 		if name == "" || strings.TrimSpace(value) == "" || query.Has(name) {
-			return nil, fmt.Errorf("--where %s: write NAME=VALUE, and each name once", condition)
+			return nil, fmt.Errorf("invalid --where %s: must be NAME=VALUE, and each name may appear only once", condition)
 		}
 		query.Set(name, value)
 	}
 	for name, value := range map[string]string{"text": strings.Join(words, " "), "since": c.since, "until": c.until} {
 		if value != "" && query.Has(name) {
-			return nil, fmt.Errorf("--where %s=%s: it is also given without --where", name, query.Get(name))
+			return nil, fmt.Errorf("invalid --where %s=%s: conflicts with the search text, --since or --until", name, query.Get(name))
 		}
 		if value != "" {
 			query.Set(name, value)

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package command has the commands for people who read an inference table: find, replay and erase.
+// Package command implements the client commands for an inference table: find, replay and erase.
 package command
 
 import (
@@ -23,7 +23,7 @@ func All(openBucket OpenBucket) []*cobra.Command {
 	commands := []*cobra.Command{findCommand(openBucket), replayCommand(openBucket), eraseCommand()}
 	for _, command := range commands {
 		command.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-			return fmt.Errorf("%w. The conditions are words, --since, --until and --where NAME=VALUE", err)
+			return fmt.Errorf("%w. To filter, use search text, --since, --until and --where NAME=VALUE", err)
 		})
 	}
 	return commands

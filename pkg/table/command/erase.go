@@ -21,38 +21,41 @@ func eraseCommand() *cobra.Command {
 	var chosen choice
 	var yes bool
 	command := &cobra.Command{
-		Use:   "erase [WORDS]",
-		Short: "Delete what models were asked and answered, such as a person's questions",
-		Long: `Delete exchanges from an inference table for ever, while sidenote dev or sidenote
-table runs. First it says how many there are.
+		Use:   "erase [TEXT]",
+		Short: "Permanently delete exchanges from an inference table",
+		Long: `Permanently delete the exchanges that match the filters and contain TEXT, for
+example to fulfill a user's deletion request. The filters are the same as for
+find, and at least one is required. The command prints the number of matches and
+asks for confirmation. It needs a running sidenote dev or sidenote table.
 
-The files are written again without them. Earlier versions of the files that a
-bucket of S3 keeps are deleted, too. If the bucket has locked them, the command
-says until when, and the table deletes them later.`,
-		Example: `  # Everything of a person in one team:
+The affected Parquet files are rewritten. In a versioned S3 bucket, their
+noncurrent versions are deleted too. If Object Lock prevents that, the command
+prints when the lock expires, and the table server deletes them later.`,
+		Example: `  # Erase the exchanges of one user in one team:
   sidenote erase --where user_id=42 --where team=risk
 
-  # Wherever a name is written:
-  sidenote erase Erika Mustermann`,
+  # Erase every exchange that contains an email address:
+  sidenote erase user@example.com`,
 		RunE: func(command *cobra.Command, words []string) error {
 			query, err := chosen.query(words)
 			if err == nil && len(query) == 0 {
-				err = errors.New("write whose exchanges to erase, such as --where user_id=42")
+				err = errors.New("a filter is required, such as --where user_id=42")
 			}
 			if err != nil {
 				return err
 			}
 			if !isPage(chosen.from) {
-				return fmt.Errorf("--from %s: only a table that runs can erase. Start sidenote table with its --dir, and leave out --from", chosen.from)
+				return fmt.Errorf("invalid --from %s: erase requires a running table server. "+
+					"Start sidenote table with this table's --dir, and omit --from", chosen.from)
 			}
 			found, err := chosen.count(command.Context(), query)
 			if err != nil {
 				return err
 			}
 			out := command.OutOrStdout()
-			fmt.Fprintf(out, "The table at %s has %d such exchanges. ", hostOf(chosen.from), found)
+			fmt.Fprintf(out, "The table at %s has %d matching exchanges. ", hostOf(chosen.from), found)
 			if !yes {
-				fmt.Fprint(out, "Erase them, also from earlier versions of its files? [y/N] ")
+				fmt.Fprint(out, "Erase them, including from previous file versions? [y/N] ")
 				var answer string
 				_, _ = fmt.Fscanln(command.InOrStdin(), &answer)
 				if !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
@@ -63,9 +66,9 @@ says until when, and the table deletes them later.`,
 			if err := callJSON(command.Context(), http.MethodDelete, chosen.from, "/exchanges", query, &erased); err != nil {
 				return err
 			}
-			fmt.Fprintf(out, "Erased %d exchanges, and changed %d files.\n", erased.Exchanges, erased.Files)
+			fmt.Fprintf(out, "Erased %d exchanges from %d files.\n", erased.Exchanges, erased.Files)
 			if len(erased.Remains) > 0 {
-				fmt.Fprintf(out, "These may still have some of them:\n  %s\n", strings.Join(erased.Remains, "\n  "))
+				fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(erased.Remains, "\n  "))
 			}
 			if len(erased.Unreadable) > 0 {
 				return unreadableError(erased.Unreadable)
@@ -75,7 +78,7 @@ says until when, and the table deletes them later.`,
 	}
 	flags := command.Flags()
 	chosen.addFlags(flags)
-	flags.BoolVar(&yes, "yes", false, "don't ask")
+	flags.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return command
 }
 

@@ -18,15 +18,15 @@ import (
 func TestEraseAsks(t *testing.T) {
 	const usersInTeam = "DELETE /exchanges?team=risk&user_id=42"
 	for _, test := range []struct{ arguments, answer, sent, says string }{
-		{"--where user_id=42 --where team=risk", "y\n", usersInTeam, " has 2 such exchanges. Erase them, also from earlier versions of its files? [y/N] Erased 2 exchanges, and changed 1 files.\nThese may still have some of them:\n  a, locked\n  b\n"},
+		{"--where user_id=42 --where team=risk", "y\n", usersInTeam, " has 2 matching exchanges. Erase them, including from previous file versions? [y/N] Erased 2 exchanges from 1 files.\nCopies may remain in:\n  a, locked\n  b\n"},
 		{"--where user_id=42 --where team=risk --yes", "", usersInTeam, "Erased 2 "},
 		{"--where user_id=42 --where team=risk", "\n", "", "Error: nothing was erased"},
 		{"--where user_id=42 --where team=risk", "", "", "Error: nothing was erased"},
-		{"--yes", "", "", "Error: write whose exchanges to erase"},
-		{"--yes --where user_id= --where team=risk", "", "", "Error: --where user_id=: write NAME=VALUE"},
-		{"--yes --where user_id=1 --where user_id=2", "", "", "Error: --where user_id=2: write NAME=VALUE, and each name once"},
+		{"--yes", "", "", "Error: a filter is required"},
+		{"--yes --where user_id= --where team=risk", "", "", "Error: invalid --where user_id=: must be NAME=VALUE"},
+		{"--yes --where user_id=1 --where user_id=2", "", "", "Error: invalid --where user_id=2: must be NAME=VALUE, and each name may appear only once"},
 		{"--yes --where user_id=1 --limit 1", "", "", "Error: unknown flag: --limit"},
-		{"--yes --where status=high", "", "", `Error: status "high"`},
+		{"--yes --where status=high", "", "", `Error: invalid status "high"`},
 	} {
 		sent := ""
 		page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -30,25 +30,27 @@ func findCommand(openBucket OpenBucket) *cobra.Command {
 	var limit int
 	chosen := choice{openBucket: openBucket}
 	command := &cobra.Command{
-		Use:   "find [WORDS]",
-		Short: "Find what models were asked and answered",
-		Long: `Find exchanges in an inference table, the newest first. The table is that of
-sidenote dev or of sidenote table, while it runs. With --from, it can also be the
-files of a table that doesn't run.`,
-		Example: `  # Where somebody asked or was told something of an invoice:
+		Use:   "find [TEXT]",
+		Short: "Search the exchanges in an inference table",
+		Long: `Print the exchanges that match the filters and contain TEXT, newest first. The
+text search is case-insensitive, and several arguments are searched as one phrase.
+
+By default, the command queries a running sidenote dev or sidenote table. With
+--from, it can also read the files of a table whose server is not running.`,
+		Example: `  # Find requests and responses that mention an invoice:
   sidenote find invoice
 
-  # The failures of a team since yesterday:
+  # List a team's failures in the last 24 hours:
   sidenote find --where team=risk --where failed=true --since 24h
 
-  # In the folder of sidenote dev --save, after its end:
+  # Search a directory that sidenote dev --save has written:
   sidenote find --from my-table invoice
 
-  # Whole exchanges, for jq:
+  # Print complete exchanges as JSON lines:
   sidenote find --where service=my-model --limit 0 -o json | jq .output`,
 		RunE: func(command *cobra.Command, words []string) error {
 			if output != "" && output != "json" {
-				return fmt.Errorf("--output %s: write json, or leave it out", output)
+				return fmt.Errorf("invalid --output %q: the only supported format is json", output)
 			}
 			ctx := command.Context()
 			query, err := chosen.query(words)
@@ -81,8 +83,9 @@ files of a table that doesn't run.`,
 	}
 	flags := command.Flags()
 	chosen.addFlags(flags)
-	flags.IntVar(&limit, "limit", 50, "the most exchanges. 0: all")
-	flags.StringVarP(&output, "output", "o", "", "`json`: print each exchange whole, on a line")
+	flags.IntVar(&limit, "limit", 50, "maximum `number` of exchanges to print, or 0 for all")
+	flags.StringVarP(&output, "output", "o", "",
+		"output `format`. With json, each exchange is printed as one line with all its columns")
 	return command
 }
 
@@ -103,7 +106,7 @@ func (c *choice) sum(ctx context.Context, query url.Values, printed, limit int) 
 	total, text := printed, query.Get("text")
 	switch {
 	case printed == 0 && strings.Contains(text, "="):
-		return "No exchange has this text. If it is a condition, write --where " + text
+		return "No exchange contains this text. To filter by a column or attribute, use --where " + text
 	case printed == 0:
 		return "No exchange matches in " + c.asked
 	case printed == limit:
@@ -112,7 +115,7 @@ func (c *choice) sum(ctx context.Context, query url.Values, printed, limit int) 
 		defer cancel()
 		var err error
 		if total, err = c.count(ctx, query); err != nil {
-			return fmt.Sprintf("%d exchanges, and probably more, in %s", printed, c.asked)
+			return fmt.Sprintf("First %d exchanges in %s (total unknown)", printed, c.asked)
 		}
 	}
 	return fmt.Sprintf("%d of %d exchanges in %s", printed, total, c.asked)
@@ -132,7 +135,7 @@ func show(to io.Writer, lines io.Reader, text string) error {
 		status := "ok"
 		switch {
 		case x.Failed == nil:
-			status = "waiting"
+			status = "pending"
 		case x.Status != 0: // KServe's logger doesn't tell it.
 			status = strconv.FormatInt(x.Status, 10)
 		case *x.Failed:
@@ -151,10 +154,10 @@ func show(to io.Writer, lines io.Reader, text string) error {
 		}
 		question, answer := x.Lines()
 		if question != "" {
-			printed += "  question  " + terminal.Preview(question) + "\n"
+			printed += "  input     " + terminal.Preview(question) + "\n"
 		}
 		if answer != "" {
-			printed += "  answer    " + terminal.Preview(answer) + "\n"
+			printed += "  output    " + terminal.Preview(answer) + "\n"
 		}
 		if _, err := io.WriteString(to, printed); err != nil {
 			return err

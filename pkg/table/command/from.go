@@ -68,18 +68,18 @@ func (c *choice) openFiles(ctx context.Context, notes io.Writer, empty string) (
 	options := table.Options{Dir: empty, Files: table.Folder(c.from), Now: time.Now, Logger: zap.NewNop()}
 	if strings.Contains(c.from, "://") {
 		if c.openBucket == nil {
-			return nil, errors.New("sidenote-table reads buckets, with the same commands")
+			return nil, errors.New("this binary cannot read buckets: run the same command with sidenote-table")
 		}
 		var err error
 		if options.Files, err = c.openBucket(ctx, c.from); err != nil {
 			return nil, err
 		}
-		fmt.Fprintln(notes, "A bucket lacks what its table hasn't written yet: mostly the last hour")
+		fmt.Fprintln(notes, "Note: exchanges that have not been flushed yet (by default, up to an hour) are not in the bucket")
 	} else if _, err := os.Stat(filepath.Join(c.from, table.StoreName)); err == nil {
 		options.Dir, options.ReadOnly = c.from, true
 		t, err := table.Open(options)
 		if err != nil {
-			err = fmt.Errorf("%w. If its table runs, leave out --from, or write the address of its page", err)
+			err = fmt.Errorf("%w. If the table server is running, omit --from or set it to the URL of the web UI", err)
 		}
 		return t, err
 	}
@@ -88,7 +88,8 @@ func (c *choice) openFiles(ctx context.Context, notes io.Writer, empty string) (
 		return nil, err
 	}
 	if len(files) == 0 {
-		return nil, errors.New("no table has files there. Write a folder or a bucket with folders such as day=2026-12-21, or the address of a page, such as http://localhost:9080")
+		return nil, errors.New("no inference table found: must be a directory or bucket with partitions such as " +
+			"day=2026-12-21, or the URL of a web UI, such as http://localhost:9080")
 	}
 	return table.Open(options)
 }
@@ -97,7 +98,7 @@ func (c *choice) openFiles(ctx context.Context, notes io.Writer, empty string) (
 func call(ctx context.Context, method, from, path string, query url.Values, form string, body io.Reader) (io.ReadCloser, error) {
 	to, err := url.Parse(from)
 	if err != nil || to.Host == "" {
-		return nil, errors.New("--from: write the address of the table's page, such as http://localhost:9080")
+		return nil, errors.New("invalid --from: must be the URL of the table's web UI, such as http://localhost:9080")
 	}
 	to = page.Published(to)
 	// Errors quote the address of a request: it has no secrets.
@@ -115,7 +116,8 @@ func call(ctx context.Context, method, from, path string, query url.Values, form
 	request.Header.Set("Accept", form)
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("no table answers: start sidenote dev or sidenote table, or name its page or its files with --from: %w", err)
+		return nil, fmt.Errorf("cannot connect to a table server: start sidenote dev or sidenote table, "+
+			"or set --from to the URL of a web UI or to a directory: %w", err)
 	}
 	if response.StatusCode != http.StatusOK {
 		defer response.Body.Close()
@@ -128,7 +130,7 @@ func call(ctx context.Context, method, from, path string, query url.Values, form
 	}
 	if kind := response.Header.Get("Content-Type"); !strings.HasPrefix(kind, form) {
 		response.Body.Close()
-		return nil, fmt.Errorf("%s is no table: --from is the address of the page, which sidenote dev prints", to.Host)
+		return nil, fmt.Errorf("%s is not a table server: set --from to the web UI URL that is printed at startup", to.Host)
 	}
 	return whole{response}, nil
 }
@@ -141,7 +143,7 @@ func callJSON(ctx context.Context, method, from, path string, query url.Values, 
 	}
 	defer body.Close()
 	if err := json.NewDecoder(body).Decode(answer); err != nil {
-		return fmt.Errorf("the answer of the table is not whole: %w", err)
+		return fmt.Errorf("decode the table server's response: %w", err)
 	}
 	return nil
 }
@@ -161,7 +163,7 @@ func (w whole) Read(p []byte) (n int, err error) {
 		}
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = fmt.Errorf("the table broke off its answer, try again: %w", err)
+		err = fmt.Errorf("the table server's response was truncated, try again: %w", err)
 	}
 	return n, err
 }
@@ -170,5 +172,5 @@ func (w whole) Read(p []byte) (n int, err error) {
 type unreadableError []string
 
 func (u unreadableError) Error() string {
-	return "exchanges may be missing. Restore or delete these files of the table:\n  " + strings.Join(u, "\n  ")
+	return "the result may be incomplete. Restore or delete these unreadable files:\n  " + strings.Join(u, "\n  ")
 }

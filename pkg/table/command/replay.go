@@ -44,19 +44,21 @@ func replayCommand(openBucket OpenBucket) *cobra.Command {
 	var limit int
 	options := replay.Options{Judge: &replay.Judge{Key: os.Getenv(judgeKey)}}
 	command := &cobra.Command{
-		Use:   "replay [WORDS]",
-		Short: "Send recorded requests to another model, and compare the answers",
-		Long: `Send the requests of an inference table to another model, the oldest first, and say
-how its answers, failures, latency and tokens differ from the recorded ones.
+		Use:   "replay [TEXT]",
+		Short: "Replay recorded requests against another model and compare the responses",
+		Long: `Send the recorded requests that match the filters and contain TEXT to another
+model, oldest first. Then report how its outputs, failures, latency and token
+usage differ from the recorded ones.
 
-The command fails if requests fail that had an answer before.`,
-		Example: `  # What would the new model have answered yesterday?
+The command exits with status 1 if --max-failed or --max-changed is exceeded. By
+default, that is when any request fails that succeeded before.`,
+		Example: `  # Compare a new model on a team's traffic of the last 24 hours:
   sidenote replay --since 24h --where team=risk --to http://new-model
 
-  # In CI: fail if more than one answer in a hundred changed, too:
+  # In CI, also fail if more than 1% of the outputs changed:
   sidenote replay --since 1h --to http://new-model --max-changed 1%
 
-  # A language model under another name. Another one says which answers are better:
+  # Replay against an LLM with a different name, and have an LLM judge the changes:
   sidenote replay --to http://new-model --as-model llama-70b --judge http://judge`,
 		RunE: func(command *cobra.Command, words []string) (err error) {
 			for _, address := range []struct {
@@ -67,7 +69,7 @@ The command fails if requests fail that had an answer before.`,
 					continue
 				}
 				if *address.to, err = egress.ParseBaseURL(address.text); err != nil {
-					return fmt.Errorf("%s: %w. --header can have credentials", address.flag, err)
+					return fmt.Errorf("invalid %s: %w. Pass credentials with --header", address.flag, err)
 				}
 			}
 			switch {
@@ -75,28 +77,28 @@ The command fails if requests fail that had an answer before.`,
 				options.AsRecorded = true
 			case rate != "":
 				if options.Rate, err = strconv.ParseFloat(rate, 64); err != nil || options.Rate <= 0 {
-					return fmt.Errorf("--rate %s: write a number of requests a second, or recorded", rate)
+					return fmt.Errorf("invalid --rate %q: must be a positive number of requests per second, or recorded", rate)
 				}
 			}
 			if options.Concurrency < 1 {
-				return fmt.Errorf("--concurrency %d: write 1 or more", options.Concurrency)
+				return fmt.Errorf("invalid --concurrency %d: must be at least 1", options.Concurrency)
 			}
 			if options.Timeout <= 0 {
-				return fmt.Errorf("--timeout %v: write a duration above 0, such as 30s", options.Timeout)
+				return fmt.Errorf("invalid --timeout %v: must be a positive duration, such as 30s", options.Timeout)
 			}
 			if output != "" && output != "json" {
-				return fmt.Errorf("--output %s: write json, or leave it out", output)
+				return fmt.Errorf("invalid --output %q: the only supported format is json", output)
 			}
 			if options.Header, err = headersOf(headers); err != nil {
-				return fmt.Errorf("--header: %w", err)
+				return fmt.Errorf("invalid --header: %w", err)
 			}
 			if options.BaselineHeader, err = headersOf(baselineHeaders); err != nil {
-				return fmt.Errorf("--baseline-header: %w", err)
+				return fmt.Errorf("invalid --baseline-header: %w", err)
 			}
 			limits := make(map[string]float64)
 			for name, text := range map[string]string{"--tolerance": tolerance, "--max-changed": maxChanged, "--max-failed": maxFailed} {
 				if limits[name], err = parseShare(text); err != nil {
-					return fmt.Errorf("%s %s: %w", name, text, err)
+					return fmt.Errorf("invalid %s %q: %w", name, text, err)
 				}
 			}
 			options.Tolerance = limits["--tolerance"]
@@ -124,7 +126,8 @@ The command fails if requests fail that had an answer before.`,
 				return err
 			}
 			if report.Requests == 0 {
-				return fmt.Errorf("no request in %s can be sent again%s: change the conditions, and check them with sidenote find", chosen.asked, leftOut(report))
+				return fmt.Errorf("no replayable requests in %s%s: check the filters with sidenote find",
+					chosen.asked, leftOut(report))
 			}
 			if output == "json" {
 				encoder := json.NewEncoder(command.OutOrStdout())
@@ -134,39 +137,56 @@ The command fails if requests fail that had an answer before.`,
 				report.Write(command.OutOrStdout())
 			}
 			if command.Flags().Changed("max-changed") && report.Compared() == 0 {
-				err = errors.Join(err, errors.New("--max-changed: no answer could be compared"))
+				err = errors.Join(err, errors.New("cannot check --max-changed: no outputs could be compared"))
 			}
 			if len(report.Problems) > 0 {
 				err = errors.Join(err, errors.New("the baseline or the judge failed: see the problems in the report"))
 			}
 			if share := report.ChangedShare(); share > limits["--max-changed"] {
-				err = errors.Join(err, fmt.Errorf("%.3g%% of the answers changed, more than --max-changed %s", 100*share, maxChanged))
+				err = errors.Join(err, fmt.Errorf("%.3g%% of the outputs changed, which exceeds --max-changed %s", 100*share, maxChanged))
 			}
 			if share := report.FailedShare(); share > limits["--max-failed"] {
-				err = errors.Join(err, fmt.Errorf("%.3g%% of the requests failed that had an answer before, more than --max-failed %s", 100*share, maxFailed))
+				err = errors.Join(err, fmt.Errorf("%.3g%% of the requests are new failures, which exceeds --max-failed %s", 100*share, maxFailed))
 			}
 			return err
 		},
 	}
 	flags := command.Flags()
-	flags.StringVar(&to, "to", "", "`address` of the new model. The recorded path follows it")
-	flags.StringVar(&options.AsModel, "as-model", "", "`name` that the new model has there, if it isn't the recorded one")
-	flags.StringVar(&baseline, "baseline", "", "`address` of the recorded model. It is asked again, and answers count as changed only if they differ more than its own")
-	flags.StringArrayVar(&baselineHeaders, "baseline-header", nil, "`header` of each request to the recorded model")
-	flags.StringVar(&judge, "judge", "", "`address` of a language model with OpenAI's API, which says of each changed answer which one is better. "+judgeKey+" has its key")
-	flags.StringVar(&options.Judge.Model, "judge-model", "", "`name` of that model. Default: the first one that it has")
-	flags.StringVar(&rate, "rate", "", "requests a second, as a `number`, or recorded: at the recorded times. Default: as fast as they are answered")
-	flags.IntVar(&options.Concurrency, "concurrency", 8, "the most requests at a time")
-	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute, "the longest request, with the pauses that the model asks for")
-	flags.StringArrayVar(&headers, "header", nil, "`header` of each request to the new model, such as 'Authorization: Bearer …'. The table has none")
-	flags.StringVar(&tolerance, "tolerance", "0.01%", "`share` by which measured numbers may differ and are the same")
-	flags.StringSliceVar(&options.Ignore, "ignore", nil, "`members` of answers that are no result, such as request.id,request.time")
-	flags.StringVar(&maxChanged, "max-changed", "100%", "fail if a greater `share` of the answers changed")
-	flags.StringVar(&maxFailed, "max-failed", "0%", "fail if a greater `share` of the requests fails that had an answer before")
-	flags.StringVar(&save, "save", "", "`folder` for the new answers, as Parquet files like the table's, with the outcome of each")
-	flags.StringVarP(&output, "output", "o", "", "`json`: print the report as JSON")
-	flags.IntVar(&limit, "limit", 0, "the most requests, the oldest of those that are chosen. 0: all")
-	flags.BoolVar(&same, "to-same-model", false, "permit to send to the model that the requests came from")
+	flags.StringVar(&to, "to", "", "base `URL` of the new model, to which the recorded path is appended. Required")
+	flags.StringVar(&options.AsModel, "as-model", "",
+		"model `name` to put in the path and body of each request. By default the recorded name is used")
+	flags.StringVar(&baseline, "baseline", "",
+		"base `URL` of the recorded LLM. Requests are also sent there to measure its sampling noise, "+
+			"and an output only counts as changed if it differs by more than that")
+	flags.StringArrayVar(&baselineHeaders, "baseline-header", nil,
+		"`header` for the requests to --baseline, as 'NAME: VALUE'. Can be repeated")
+	flags.StringVar(&judge, "judge", "",
+		"base `URL` of an OpenAI-compatible LLM that rates each changed LLM output as better, worse or a tie. "+
+			"Set "+judgeKey+" to authenticate")
+	flags.StringVar(&options.Judge.Model, "judge-model", "",
+		"`name` of the judge model. By default the first model that --judge lists is used")
+	flags.StringVar(&rate, "rate", "",
+		"`rate` in requests per second, or \"recorded\" for the original timing. By default only --concurrency limits it")
+	flags.IntVar(&options.Concurrency, "concurrency", 8, "maximum `number` of requests in flight")
+	flags.DurationVar(&options.Timeout, "timeout", 5*time.Minute,
+		"timeout for each request, such as 30s, including retries after a 429 response or a 503 with Retry-After")
+	flags.StringArrayVar(&headers, "header", nil,
+		"`header` for the requests to the new model, such as 'Authorization: Bearer TOKEN'. Can be repeated. "+
+			"The original headers are not recorded")
+	flags.StringVar(&tolerance, "tolerance", "0.01%",
+		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction")
+	flags.StringSliceVar(&options.Ignore, "ignore", nil,
+		"comma-separated JSON `fields` of the responses to exclude from the comparison, such as request.id,request.time")
+	flags.StringVar(&maxChanged, "max-changed", "100%",
+		"fail if more than this `percentage` of the compared outputs changed")
+	flags.StringVar(&maxFailed, "max-failed", "0%",
+		"fail if more than this `percentage` of the requests failed and had not failed before")
+	flags.StringVar(&save, "save", "",
+		"`directory` in which to save the new exchanges as answers.parquet, with the table's columns and each outcome")
+	flags.StringVarP(&output, "output", "o", "", "output `format`. With json, the report is printed as JSON")
+	flags.IntVar(&limit, "limit", 0, "maximum `number` of requests to replay, oldest first. By default all are replayed")
+	flags.BoolVar(&same, "to-same-model", false,
+		"allow --to to be the model that served the recorded requests. By default such requests are skipped")
 	chosen.addFlags(flags)
 	return command
 }
@@ -177,7 +197,7 @@ func headersOf(lines []string) (map[string]string, error) {
 	for _, line := range lines {
 		name, value, found := strings.Cut(line, ":")
 		if !found {
-			return nil, errors.New("write 'NAME: VALUE'")
+			return nil, errors.New("must be 'NAME: VALUE'")
 		}
 		headers[name] = strings.TrimSpace(value)
 	}
@@ -191,13 +211,13 @@ const judgeKey = "OPENAI_API_KEY"
 func leftOut(report *replay.Report) string {
 	var reasons []string
 	for why, count := range report.Skipped {
-		reasons = append(reasons, fmt.Sprintf("%d %s", count, why))
+		reasons = append(reasons, fmt.Sprintf("%d × %s", count, why))
 	}
 	if len(reasons) == 0 {
 		return ""
 	}
 	slices.Sort(reasons)
-	return " (" + strings.Join(reasons, ", ") + ")"
+	return " (skipped: " + strings.Join(reasons, ", ") + ")"
 }
 
 // parseShare reads a share such as 1% or 0.01.
@@ -208,7 +228,7 @@ func parseShare(text string) (float64, error) {
 		share /= 100
 	}
 	if err != nil || share < 0 || share > 1 {
-		return 0, errors.New("write a share such as 1%")
+		return 0, errors.New("must be a percentage such as 1%, or a fraction from 0 to 1")
 	}
 	return share, nil
 }
@@ -244,12 +264,12 @@ func (r *requests) all(ctx context.Context) iter.Seq2[*table.Exchange, error] {
 			if err := decoder.Decode(&line); errors.Is(err, io.EOF) {
 				return
 			} else if err != nil {
-				yield(nil, fmt.Errorf("the answer of the table is not whole: %w", err))
+				yield(nil, fmt.Errorf("decode the table server's response: %w", err))
 				return
 			}
 			why := replay.WhyNot(line.Exchange)
 			if !r.same && isSame(line, r.to) {
-				why = "recorded from the same model: to send them, add --to-same-model"
+				why = "recorded from the same model (add --to-same-model to replay them)"
 			}
 			if why != "" {
 				r.leftOut.Skip(why)
@@ -330,7 +350,7 @@ func run(command *cobra.Command, requests *requests, options replay.Options, sav
 	}
 	_ = progress.Finish()
 	if err != nil || report.Requests == 0 {
-		shown.to.CloseWithError(errors.New("there are no answers"))
+		shown.to.CloseWithError(errors.New("the replay has no results"))
 		<-shown.place
 		finish()
 		return report, cmp.Or(err, interrupted)
@@ -338,7 +358,7 @@ func run(command *cobra.Command, requests *requests, options replay.Options, sav
 	shown.give(page.Replayed{Report: finish()})
 	shown.to.Close()
 	if report.Page = <-shown.place; requests.runs && report.Page == "" {
-		fmt.Fprintln(command.ErrOrStderr(), "The answers can't be shown on the page:", shown.err)
+		fmt.Fprintln(command.ErrOrStderr(), "Failed to publish the results to the web UI:", shown.err)
 	}
 	if interrupted != nil {
 		interrupted = fmt.Errorf("the report is incomplete: %w", interrupted)

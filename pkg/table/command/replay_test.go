@@ -78,7 +78,7 @@ func TestReplayCountsWhatIsNoPath(t *testing.T) {
 	command.SetArgs([]string{"--from", table.URL, "--to", model.URL, "--max-failed", "0%"})
 	command.SetOut(said)
 	command.SetErr(said)
-	if err := command.Execute(); err != nil || asked.Load() != 1 || !strings.Contains(said.String(), "left out   2 whose path is none") {
+	if err := command.Execute(); err != nil || asked.Load() != 1 || !strings.Contains(said.String(), "skipped    2 × invalid path") {
 		t.Errorf("%v, the model was asked %d times:\n%s", err, asked.Load(), said)
 	}
 }

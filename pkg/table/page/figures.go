@@ -81,7 +81,7 @@ func (p *page) faultOf(err error) string {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "It takes too long to add up so many exchanges. Choose a shorter time."
 	}
-	p.Logger.Error("exchanges can't be added up", zap.Error(err))
+	p.Logger.Error("failed to compute statistics", zap.Error(err))
 	return p.said(err)
 }
 

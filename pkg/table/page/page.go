@@ -104,11 +104,11 @@ func (p *page) guard(next http.Handler) http.Handler {
 		host = strings.Trim(host, "[]")
 		ip := net.ParseIP(host)
 		if host != "localhost" && (ip == nil || !ip.IsLoopback()) && !slices.Contains(p.Hosts, host) {
-			http.Error(w, "this page is for localhost, not for "+strconv.Quote(host), http.StatusForbidden)
+			http.Error(w, "host "+strconv.Quote(host)+" is not allowed: use localhost, or add it to --ui-host", http.StatusForbidden)
 			return
 		}
 		if origin := r.Header.Get("Origin"); origin != "" && origin != "http://"+r.Host && origin != "https://"+r.Host {
-			http.Error(w, "this page is not for other sites", http.StatusForbidden)
+			http.Error(w, "cross-site requests are not allowed", http.StatusForbidden)
 			return
 		}
 		closed(w.Header())
@@ -212,7 +212,7 @@ func (p *page) again(w http.ResponseWriter, r *http.Request) {
 	}
 	to, err := egress.ParseBaseURL(r.PostFormValue("to"))
 	if why := replay.WhyNot(x); err == nil && why != "" {
-		err = fmt.Errorf("requests %s can't be sent again", why)
+		err = fmt.Errorf("cannot replay request: %s", why)
 	}
 	if err == nil && p.Token == "" && egress.IsLoopback(to.Hostname()) {
 		err = errors.New("here localhost is the pod of this table: write the address of the model's Service")
@@ -307,7 +307,7 @@ func (p *page) lines(w http.ResponseWriter, r *http.Request) {
 	}
 	left, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("_limit"), "0"))
 	if err != nil || left < 0 {
-		http.Error(w, "_limit is no number", http.StatusBadRequest)
+		http.Error(w, "invalid _limit: must be an integer", http.StatusBadRequest)
 		return
 	}
 	text := json.NewEncoder(w)
@@ -328,7 +328,7 @@ func (p *page) lines(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		if err != nil && none {
-			p.Logger.Error("exchanges can't be read", zap.Error(err))
+			p.Logger.Error("failed to read exchanges", zap.Error(err))
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
@@ -338,7 +338,7 @@ func (p *page) lines(w http.ResponseWriter, r *http.Request) {
 		}
 		if err != nil {
 			// The client sees that the answer breaks off.
-			p.Logger.Error("exchanges can't be read", zap.Error(err))
+			p.Logger.Error("failed to read exchanges", zap.Error(err))
 			panic(http.ErrAbortHandler)
 		}
 		if left--; left == 0 {
@@ -375,7 +375,7 @@ func (p *page) count(w http.ResponseWriter, r *http.Request) {
 	}
 	var count Count
 	if count.Exchanges, count.Unreadable, err = p.Table.Count(r.Context(), v.Filter); err != nil {
-		p.Logger.Error("exchanges can't be counted", zap.Error(err))
+		p.Logger.Error("failed to count exchanges", zap.Error(err))
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -394,7 +394,7 @@ func (p *page) erase(w http.ResponseWriter, r *http.Request) {
 	v, err := viewOf(r)
 	// A condition that isn't understood would choose more than is meant.
 	if err == nil && len(v.Filter.Values()) != len(strings.Split(r.URL.RawQuery, "&")) {
-		err = errors.New("write at least one condition, each once and with a value")
+		err = errors.New("at least one filter is required, and each must appear once and have a value")
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -402,8 +402,8 @@ func (p *page) erase(w http.ResponseWriter, r *http.Request) {
 	}
 	erased, err := p.Table.Erase(r.Context(), v.Filter)
 	if err != nil {
-		p.Logger.Error("exchanges can't be erased", zap.Error(err))
-		http.Error(w, "not everything is erased, try again: "+err.Error(), http.StatusInternalServerError)
+		p.Logger.Error("failed to erase exchanges", zap.Error(err))
+		http.Error(w, "the erasure is incomplete, try again: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -422,7 +422,7 @@ func (p *page) complete(w http.ResponseWriter, _ *http.Request) {
 func (p *page) fail(w http.ResponseWriter, status int, err error) {
 	text := err.Error()
 	if status >= 500 {
-		p.Logger.Error("the page can't be shown", zap.Error(err))
+		p.Logger.Error("failed to serve a web UI page", zap.Error(err))
 		text = p.said(err)
 	}
 	w.WriteHeader(status)
@@ -434,7 +434,7 @@ func (p *page) show(w http.ResponseWriter, name string, content any) {
 	w.Header().Set("Cache-Control", "no-store")
 	// A buffer would have a large page twice.
 	if err := p.templates.ExecuteTemplate(w, name, content); err != nil {
-		p.Logger.Warn("a page broke off", zap.Error(err))
+		p.Logger.Warn("failed to render a web UI page", zap.Error(err))
 	}
 }
 

@@ -43,7 +43,7 @@ func (p *page) addReplay(w http.ResponseWriter, r *http.Request) {
 			_ = connection.SetReadDeadline(time.Now().Add(nextWithin)) // A test has no connection.
 			var next Replayed
 			if err := decoder.Decode(&next); err != nil {
-				yield(nil, fmt.Errorf("the replay broke off: %w", err))
+				yield(nil, fmt.Errorf("the replay was interrupted: %w", err))
 				return
 			}
 			if report = next.Report; next.Answer == nil || !yield(next.Answer, nil) {

@@ -84,6 +84,7 @@ func (p *page) admit(w http.ResponseWriter, r *http.Request) bool {
 	case slices.ContainsFunc(r.Cookies(), func(c *http.Cookie) bool { return isToken(c.Value) }):
 		return true
 	}
-	http.Error(w, "this page needs its token: take the address that sidenote printed at its start, in a browser or with --from", http.StatusForbidden)
+	http.Error(w, "missing or invalid token: use the web UI URL that was printed at startup, "+
+		"in the browser or with --from", http.StatusForbidden)
 	return false
 }

@@ -90,7 +90,7 @@ func (j *Judge) Choose(ctx context.Context) error {
 	}
 	var models struct{ Data []struct{ ID string } }
 	if json.Unmarshal(answer, &models) != nil || len(models.Data) == 0 {
-		return errors.New("the judge names no model: write --judge-model")
+		return errors.New("the judge lists no models: set --judge-model")
 	}
 	j.Model = models.Data[0].ID
 	return nil
@@ -114,12 +114,12 @@ func (j *Judge) call(ctx context.Context, method, path string, body []byte) ([]b
 	}
 	response, err := judges.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("the judge doesn't answer: %w", err)
+		return nil, fmt.Errorf("call the judge: %w", err)
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxVerdict))
 	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("the judge says %s: %.200s", response.Status, llm.Answer(path, answer))
+		err = fmt.Errorf("the judge responded with %s: %.200s", response.Status, llm.Answer(path, answer))
 	}
 	return answer, err
 }

@@ -138,7 +138,7 @@ func (w *worker) withoutNoise(ctx context.Context, a Answer) (difference Differe
 	difference = a.Difference
 	again, err := w.baseline.call(ctx, a.Before)
 	if err != nil {
-		return difference, false, fmt.Errorf("the baseline gives no answer: %w", err)
+		return difference, false, fmt.Errorf("call the baseline: %w", err)
 	}
 	other, noise := w.Compare(again, a.Now), w.Compare(a.Before, again).Changed
 	chance = min(other.Changed, noise) > difference.Changed

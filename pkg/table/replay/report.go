@@ -223,20 +223,20 @@ func (r *Report) Write(to io.Writer) {
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(to, "%-10s %s\n", name, fmt.Sprintf(format, args...))
 	}
-	line("requests", "%d, %d new failures (%d failed before, too)", r.Requests, r.Outcomes[Failed], r.Outcomes[FailedBefore])
+	line("requests", "%d, %d new failures (%d also failed before)", r.Requests, r.Outcomes[Failed], r.Outcomes[FailedBefore])
 	for i, why := range byCount(r.Failures) {
 		line([]string{"failures", ""}[min(i, 1)], "%d × %s", r.Failures[why], why)
 	}
 	for i, why := range byCount(r.Skipped) {
-		line([]string{"left out", ""}[min(i, 1)], "%d %s", r.Skipped[why], why)
+		line([]string{"skipped", ""}[min(i, 1)], "%d × %s", r.Skipped[why], why)
 	}
 	chance := ""
 	if r.ByChance > 0 {
-		chance = fmt.Sprintf(" without %d by chance", r.ByChance)
+		chance = fmt.Sprintf(", excluding %d attributed to baseline noise", r.ByChance)
 	}
-	line("answers", "%d the same, %d changed (%s%s)", r.Outcomes[Same], r.Changed(), percent(r.ChangedShare()), chance)
+	line("outputs", "%d unchanged, %d changed (%s%s)", r.Outcomes[Same], r.Changed(), percent(r.ChangedShare()), chance)
 	if r.Outcomes[New] > 0 {
-		line("", "%d have none to be compared with", r.Outcomes[New])
+		line("", "%d have no recorded output to compare with", r.Outcomes[New])
 	}
 	for i, why := range byCount(r.Problems) {
 		line([]string{"problems", ""}[min(i, 1)], "%d × %s", r.Problems[why], why)
@@ -249,10 +249,10 @@ func (r *Report) Write(to io.Writer) {
 		for _, member := range byCount(r.Where)[:min(len(r.Where), 5)] {
 			members = append(members, fmt.Sprintf("%s (%d)", member, r.Where[member]))
 		}
-		line("changed", "%s. --ignore leaves out ids and times", strings.Join(members, ", "))
+		line("changed", "%s. Use --ignore to exclude IDs and timestamps", strings.Join(members, ", "))
 	}
 	if r.Numbers != nil {
-		line("numbers", "median difference %s, maximum %s, in %d of the answers", percent(r.Numbers.P50), percent(r.Numbers.Max), r.Numbers.Values)
+		line("numbers", "median difference %s, maximum %s, in %d outputs", percent(r.Numbers.P50), percent(r.Numbers.Max), r.Numbers.Values)
 	}
 	if before, now := r.LatencyMS.Before, r.LatencyMS.Now; now != nil {
 		line("latency", "p50 %.0f ms (%.0f before), p99 %.0f ms (%.0f before)", now.P50, before.P50, now.P99, before.P99)
@@ -261,10 +261,10 @@ func (r *Report) Write(to io.Writer) {
 		line("tokens", "%.0f in (%.0f before), %.0f out (%.0f before)", now.Input, before.Input, now.Output, before.Output)
 	}
 	if r.Page != "" {
-		line("page", "%s", r.Page)
+		line("web UI", "%s", r.Page)
 	}
 	if len(r.Worst) > 0 {
-		fmt.Fprintln(to, "\nLook at these first:")
+		fmt.Fprintln(to, "\nTop differences:")
 	}
 	for _, found := range r.Worst {
 		label := found.Outcome

@@ -36,15 +36,15 @@ func WhyNot(x *table.Exchange) string {
 	case strings.HasPrefix(x.RequestType, "application/grpc"):
 		return "gRPC"
 	case x.ResponseOmitted == "upgrade":
-		return "WebSockets"
+		return "WebSocket"
 	case x.RequestBytes == nil:
-		return "without their body in the table"
+		return "request body not stored"
 	case x.Path == "":
-		return "without a path, as KServe's logger gives them"
+		return "no path (logged by KServe's logger)"
 	case !egress.IsRequestPath(x.Path):
-		return "whose path is none"
+		return "invalid path"
 	case x.Method == http.MethodDelete:
-		return "that delete something"
+		return "DELETE request"
 	}
 	return ""
 }
@@ -134,12 +134,12 @@ func (c *caller) read(from *bufio.Reader, response *fasthttp.Response) error {
 		}
 		return nil
 	}
-	return errors.New("the model sends informational responses alone")
+	return errors.New("too many 1xx responses from the model server")
 }
 
 var (
-	errClosed = errors.New("the connection ended before the answer")
-	errBroken = errors.New("the answer broke off")
+	errClosed = errors.New("connection closed before the response")
+	errBroken = errors.New("truncated response")
 )
 
 // brokenOff names the end of a connection within an answer. Nothing is sent again after it.
@@ -258,7 +258,7 @@ func (f *Failure) Error() string { return strings.TrimSpace(f.Kind + " " + f.Mes
 // failureOf returns the failure of a connection, without the addresses and ports around it: they differ each time.
 func failureOf(err error) *Failure {
 	if failed, is := errors.AsType[net.Error](err); is && failed.Timeout() {
-		return &Failure{Kind: "no answer in time"}
+		return &Failure{Kind: "timeout"}
 	}
 	for errors.Unwrap(err) != nil {
 		err = errors.Unwrap(err)

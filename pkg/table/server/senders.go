@@ -46,12 +46,12 @@ func newSenders(ctx context.Context, issuer string, subjects []string, folder st
 	}
 	keys := &keys{RoundTripper: transport, file: filepath.Join(folder, "token")}
 	if !strings.HasPrefix(issuer, "https://") {
-		return nil, fmt.Errorf("--issuer %s: write an https address, because the pod's own token goes there", issuer)
+		return nil, fmt.Errorf("invalid --issuer %q: must be an https URL, because it receives the pod's token", issuer)
 	}
 	client := &http.Client{Transport: keys, Timeout: 10 * time.Second, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	provider, err := oidc.NewProvider(oidc.ClientContext(ctx, client), issuer)
 	if err != nil {
-		return nil, fmt.Errorf("--issuer %s: %w", issuer, err)
+		return nil, fmt.Errorf("OIDC discovery for --issuer %s: %w", issuer, err)
 	}
 	return &senders{subjects: subjects, verifier: provider.Verifier(&oidc.Config{ClientID: audience}), keys: keys}, nil
 }
@@ -86,13 +86,13 @@ func (s *senders) only(next http.Handler) http.Handler {
 		case err != nil && s.keys.away.Load():
 			// The token may be right, and a Broker sends the event again.
 			s.refused.Add(1)
-			http.Error(w, "the keys of --issuer can't be read now", http.StatusServiceUnavailable)
+			http.Error(w, "failed to fetch the issuer's signing keys, retry later", http.StatusServiceUnavailable)
 		case err != nil:
 			s.refused.Add(1)
-			http.Error(w, "send a valid token for "+audience, http.StatusUnauthorized)
+			http.Error(w, "a valid bearer token is required for the audience "+audience, http.StatusUnauthorized)
 		case !slices.Contains(s.subjects, token.Subject):
 			s.refused.Add(1)
-			http.Error(w, token.Subject+" isn't one of --sender", http.StatusForbidden)
+			http.Error(w, token.Subject+" is not listed in --sender", http.StatusForbidden)
 		default:
 			next.ServeHTTP(w, r)
 		}
@@ -102,6 +102,6 @@ func (s *senders) only(next http.Handler) http.Handler {
 func (s *senders) metrics(w io.Writer) {
 	if s != nil {
 		const name = "sidenote_table_events_unauthorized_total"
-		fmt.Fprintf(w, "# HELP %s Events without the token of a sender.\n# TYPE %s counter\n%s %d\n", name, name, name, s.refused.Load())
+		fmt.Fprintf(w, "# HELP %s Number of events rejected because their sender could not be authenticated or is not allowed.\n# TYPE %s counter\n%s %d\n", name, name, name, s.refused.Load())
 	}
 }

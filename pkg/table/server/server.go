@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package server is the command that serves an inference table: one port takes events, the other shows
-// the page.
+// Package server implements the "table" command, which runs the table server. It receives events on one port and serves
+// the web UI on another.
 package server
 
 import (
@@ -37,23 +37,26 @@ func Command(openBucket func(ctx context.Context, url string) (table.Files, erro
 	options := table.Options{JoinWithin: table.DefaultJoinWithin, FileBytes: table.DefaultFileBytes, Now: time.Now}
 	command := &cobra.Command{
 		Use:   "table",
-		Short: "Keep what models were asked and answered, and show it",
-		Long: `Take the events of Sidenote's agents or of KServe's logger, keep each exchange as
-a row of Parquet files, and show them on a page.`,
-		Example: `  # On this machine. Point a Trigger, or the url of KServe's logger, to port 8080:
+		Short: "Run a table server, which stores events in an inference table and serves a web UI",
+		Long: `Receive CloudEvents from Sidenote agents or from KServe's logger, and store each
+exchange (a request with its response) as a row in Parquet files. A web UI lets
+you search the exchanges.
+
+The port that receives events also serves /metrics and /healthz.`,
+		Example: `  # Run locally. Point a Trigger, or the url of KServe's logger, at port 8080:
   sidenote table --dir my-table
 
-  # Send each exchange as a span to Langfuse, Phoenix, Tempo or Jaeger, too:
+  # Also export each exchange as a span to Langfuse, Phoenix, Tempo or Jaeger:
   sidenote table --otlp http://localhost:4318
 
-  # Read the files with DuckDB:
+  # Query the files with DuckDB:
   duckdb -c "FROM 'my-table/day=*/*.parquet'"`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) (err error) {
 			ctx := command.Context()
 			if days, isDays := strings.CutSuffix(keep, "d"); keep != "" {
 				if options.RetentionDays, err = strconv.Atoi(days); err != nil || !isDays || options.RetentionDays < 1 {
-					return fmt.Errorf("--retention %s: write a number of days, such as 30d", keep)
+					return fmt.Errorf("invalid --retention %q: must be a positive number of days, such as 30d", keep)
 				}
 			}
 			options.Logger, err = zap.NewProduction()
@@ -94,7 +97,7 @@ a row of Parquet files, and show them on a page.`,
 			if teamPage != "" {
 				proxy, err := parseProxy(teamProxy)
 				if err != nil {
-					return fmt.Errorf("--team-proxy %s: write an address such as 10.1.2.3 or 10.1.0.0/16", teamProxy)
+					return fmt.Errorf("invalid --team-proxy %q: must be an IP address or a CIDR range, such as 10.1.0.0/16", teamProxy)
 				}
 				pages = append(pages, &http.Server{Addr: teamPage, Handler: page.ForTeams(shown, options.TeamBy, proxy)})
 			}
@@ -102,30 +105,48 @@ a row of Parquet files, and show them on a page.`,
 		},
 	}
 	flags := command.Flags()
-	flags.StringVar(&options.Dir, "dir", "sidenote-table", "`folder` for what isn't in a finished file yet, and for the files")
+	flags.StringVar(&options.Dir, "dir", "sidenote-table",
+		"`directory` for the Parquet files, and for the local store of rows that are not in a finished file yet")
 	if openBucket != nil {
-		flags.StringVar(&bucket, "bucket", "", "`URL` of a bucket for the files: s3://NAME?region=REGION, gs://NAME or azblob://NAME")
+		flags.StringVar(&bucket, "bucket", "",
+			"`URL` of a bucket in which to store the Parquet files instead of --dir: "+
+				"s3://NAME?region=REGION, gs://NAME or azblob://NAME")
 	}
 	if openCatalog != nil {
-		flags.StringVar(&catalog, "catalog", "", "`URL` of an Apache Iceberg REST catalog, which gets a table for each team. ICEBERG_CREDENTIAL has ID:SECRET for it")
+		flags.StringVar(&catalog, "catalog", "",
+			"`URL` of an Apache Iceberg REST catalog, in which one table per team is created. "+
+				"Set ICEBERG_CREDENTIAL to ID:SECRET, or ICEBERG_TOKEN, to authenticate")
 	}
-	flags.IntVar(&options.Tables, "tables", 1, "`number` of tables that share the work, so that erase names the others")
-	flags.StringVar(&options.TeamBy, "team-by", "", "`attribute` whose values are the teams. Default: each Kubernetes namespace is one")
-	flags.StringVar(&teamPage, "team-ui-address", "", "`address` of a second page, which shows each user the exchanges of their teams only. A proxy names these in X-Forwarded-Groups")
-	flags.StringVar(&teamProxy, "team-proxy", "", "`address` of that proxy. Nobody else can open the second page")
+	flags.IntVar(&options.Tables, "tables", 1,
+		"`number` of table servers that share the catalog. If it is above 1, erase reminds you to run it on the others")
+	flags.StringVar(&options.TeamBy, "team-by", "",
+		"metadata `attribute` whose value is the team of an exchange. By default each namespace is a team")
+	flags.StringVar(&teamPage, "team-ui-address", "",
+		"`host:port` of a second, read-only web UI that shows users only the exchanges of their teams. "+
+			"An authenticating proxy must pass the teams in X-Forwarded-Groups. Requires --team-proxy")
+	flags.StringVar(&teamProxy, "team-proxy", "",
+		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
 	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
-	flags.DurationVar(&options.FlushInterval, "flush-interval", table.DefaultFlushInterval, "time until new exchanges are in a file")
-	flags.StringVar(&options.OTLP, "otlp", "", "`URL` of an OpenTelemetry backend that gets each exchange as a span. OTEL_EXPORTER_OTLP_HEADERS has its keys")
-	flags.BoolVar(&options.OTLPContent, "otlp-content", false, "send the questions and answers with the spans. Whoever reads the backend reads them")
-	flags.StringVar(&keep, "retention", "", "`time` after which a day is deleted, such as 30d. Default: never")
+	flags.DurationVar(&options.FlushInterval, "flush-interval", table.DefaultFlushInterval,
+		"how often new exchanges are written to the Parquet files, such as 10m or 1h. The web UI shows them immediately")
+	flags.StringVar(&options.OTLP, "otlp", "", table.OTLPHelp)
+	flags.BoolVar(&options.OTLPContent, "otlp-content", false, table.OTLPContentHelp)
+	flags.StringVar(&keep, "retention", "",
+		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
 	flags.StringSliceVar(&options.Redact, "redact", nil, table.RedactHelp)
-	flags.StringVar(&listen, "listen", ":8080", "`address` that takes events")
-	flags.StringVar(&issuer, "issuer", "", "`URL` of the cluster that issues the tokens of --sender")
-	flags.StringSliceVar(&subjects, "sender", nil, "`subject` of a token whose events are taken, such as system:serviceaccount:team-a:my-sender. Default: anyone's")
+	flags.StringVar(&listen, "listen", ":8080", "`host:port` on which to receive events")
+	flags.StringVar(&issuer, "issuer", "",
+		"https `URL` of the cluster's OIDC issuer, which is used to verify the tokens of senders. Requires --sender")
+	flags.StringSliceVar(&subjects, "sender", nil,
+		"OIDC `subject` that may send events, such as system:serviceaccount:team-a:my-sender. Can be repeated. "+
+			"By default senders are not authenticated")
 	command.MarkFlagsRequiredTogether("issuer", "sender")
-	flags.StringVar(&pageAddress, "ui-address", "localhost:9080", "`address` of the page")
-	flags.BoolVar(&withToken, "ui-token", true, "open the page only with the token in the address that is printed. With --ui-token=false, whoever reaches it reads and erases everything")
-	flags.StringSliceVar(&hosts, "ui-host", nil, "`name` by which browsers may call the page, beside localhost")
+	flags.StringVar(&pageAddress, "ui-address", "localhost:9080", "`host:port` of the web UI")
+	flags.BoolVar(&withToken, "ui-token", true,
+		"require the access token in the URL that is printed at startup. "+
+			"With --ui-token=false, anyone who can reach the web UI can read and erase all data")
+	flags.StringSliceVar(&hosts, "ui-host", nil,
+		"`hostname` under which the web UI may be accessed, in addition to localhost. Can be repeated")
 	return command
 }
 
@@ -162,7 +183,7 @@ func serve(ctx context.Context, t *table.Table, from *senders, listen string, pa
 		if server == pages[0] && token != "" {
 			address, withdraw := page.Publish(listener, token)
 			defer withdraw()
-			fmt.Fprintf(out, "Questions and answers appear on this page: %s\n", address)
+			fmt.Fprintf(out, "Web UI: %s\n", address)
 		}
 		go func() { ended <- server.Serve(netutil.LimitListener(listener, maxConnections)) }()
 	}
