@@ -46,7 +46,7 @@ func main() {
 func newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:          "sidenote-table",
-		Short:        "Store and query an inference table in a directory, an object storage bucket or an Iceberg catalog",
+		Short:        "Store and query an inference table in a directory, a bucket or an Iceberg catalog",
 		SilenceUsage: true,
 	}
 	// The commands print untrusted data, so terminal control characters are escaped.

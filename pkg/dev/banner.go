@@ -36,10 +36,11 @@ func printBanner(w io.Writer, topology *topology, uiURL string) {
 		if subscriber, err := url.Parse(reachableURL(trigger.Subscriber)); err == nil && subscriber.Host != "" {
 			fmt.Fprintf(&banner, "Trigger %s delivers to %s\n", trigger.Name, subscriber.Redacted())
 		} else {
-			fmt.Fprintf(&banner, "Trigger %s has an in-cluster subscriber, so its matches are only printed\n", trigger.Name)
+			fmt.Fprintf(&banner, "Trigger %s has an in-cluster subscriber, so delivery is simulated\n", trigger.Name)
 		}
 		if !slices.Contains(topology.brokerPaths(), triggerBrokerPath(trigger)) {
-			fmt.Fprintf(&banner, "  Warning: no model sends events to its Broker %s/%s\n", trigger.Namespace, trigger.Broker)
+			fmt.Fprintf(&banner, "  Warning: no model sends events to its Broker %s/%s\n",
+				trigger.Namespace, trigger.Broker)
 		}
 	}
 	for _, m := range topology.models {
@@ -118,7 +119,8 @@ func escapePath(path string) string {
 
 // curlCommand returns a command that posts a JSON body, quoted for the shell of this operating system.
 func curlCommand(requestURL, body string) string {
-	return fmt.Sprintf("curl %s -H %s -d %s", requestURL, shellQuote("Content-Type: application/json"), shellQuote(body))
+	header := shellQuote("Content-Type: application/json")
+	return fmt.Sprintf("curl %s -H %s -d %s", requestURL, header, shellQuote(body))
 }
 
 func shellQuote(s string) string {

@@ -458,7 +458,8 @@ func TestLargePromptIsSavedInFull(t *testing.T) {
 		t.Fatalf("got %d exchanges, want 1", len(exchanges))
 	}
 	if got := exchanges[0]; got.Request != prompt {
-		t.Errorf("got a request of %d bytes (omitted: %q), want %d bytes", len(got.Request), got.RequestOmitted, len(prompt))
+		t.Errorf("got a request of %d bytes (omitted: %q), want %d bytes",
+			len(got.Request), got.RequestOmitted, len(prompt))
 	}
 }
 

@@ -129,7 +129,7 @@ func (s *httpSubscriber) deliver(ctx context.Context, event *cloudevents.Event) 
 	if errors.Is(context.Cause(ctx), errSubscriberStalled) {
 		s.stalled = true
 		fmt.Fprintf(s.stderr, "Dropping the remaining events for %s: %v\n", s.name, errSubscriberStalled)
-	} else {
+	} else if ctx.Err() == nil { // An aborted shutdown only reports the totals.
 		fmt.Fprintf(s.stderr, "Failed to deliver event %s to %s: %v\n", event.ID(), s.name, err)
 	}
 	return nil, err

@@ -126,7 +126,8 @@ func normalizeTargetURL(rawURL string) (string, error) {
 	}
 	target, err := url.Parse(rawURL)
 	if err != nil || target.Scheme != "http" || target.Host == "" || target.User != nil {
-		return "", errors.New("invalid --target: must be an http URL without credentials, such as http://localhost:8000")
+		return "", errors.New("invalid --target: must be an http URL without credentials, " +
+			"such as http://localhost:8000")
 	}
 	if strings.Trim(target.Path, "/") != "" || target.RawQuery != "" {
 		return "", fmt.Errorf("invalid --target: must not have a path or query: use http://%s", target.Host)

@@ -167,7 +167,7 @@ func compileList(raw json.RawMessage) ([]matcher, error) {
 
 // compileCESQL compiles a JSON string that contains a CloudEvents SQL expression.
 func compileCESQL(raw json.RawMessage) (_ matcher, err error) {
-	errInvalid := fmt.Errorf("invalid CloudEvents SQL expression %s: for example, use team = 'risk' AND EXISTS owner", raw)
+	errInvalid := fmt.Errorf("invalid expression %s: must be CloudEvents SQL, such as team = 'risk'", raw)
 	// The parser panics on some invalid input.
 	defer func() {
 		if recover() != nil {

@@ -153,7 +153,8 @@ func kserveComponentServices(obj *object) []knativeService {
 		}
 		labels := map[string]string{inferenceServiceLabel: obj.Metadata.Name, componentLabel: component}
 		maps.Copy(labels, obj.Metadata.Labels)
-		services = append(services, knativeService{model: newComponentModel(obj, component), labels: labels, source: obj})
+		model := newComponentModel(obj, component)
+		services = append(services, knativeService{model: model, labels: labels, source: obj})
 	}
 	return services
 }

@@ -146,7 +146,10 @@ func newComponentModel(inferenceService *object, component string) Model {
 // labels are read from metadataSource. The error lists the problems for which admission would reject loggerSource.
 func (m *Model) resolveLogger(loggerSource *object, fieldPath string, metadataSource *object) error {
 	m.Logger.FieldPath = fieldPath
-	objectMeta := metadata.Object{Annotations: metadataSource.Metadata.Annotations, Labels: metadataSource.Metadata.Labels}
+	objectMeta := metadata.Object{
+		Annotations: metadataSource.Metadata.Annotations,
+		Labels:      metadataSource.Metadata.Labels,
+	}
 	settings, problems := loggerspec.Resolve(m.Logger, objectMeta, loggerspec.DefaultPolicy())
 	if settings != nil {
 		m.Settings = *settings

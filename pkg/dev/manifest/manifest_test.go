@@ -264,8 +264,9 @@ spec:
 			want:    []string{plain},
 		},
 		"NotIn": {
-			subject: "selector: {matchExpressions: [{key: serving.kserve.io/inferenceservice, operator: NotIn, values: [iris]}]}",
-			want:    []string{plain},
+			subject: "selector: {matchExpressions: [" +
+				"{key: serving.kserve.io/inferenceservice, operator: NotIn, values: [iris]}]}",
+			want: []string{plain},
 		},
 		"DoesNotExist": {
 			subject: "selector: {matchExpressions: [{key: component, operator: DoesNotExist}]}",

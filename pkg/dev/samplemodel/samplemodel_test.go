@@ -51,10 +51,12 @@ func TestJSONRequests(t *testing.T) {
 			wantBody:   ":predict",
 		},
 		"V2 with flat data": {
-			path:       "/v2/models/m/infer",
-			body:       `{"id": "7", "inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "data": [1, 1, -1, -1]}]}`,
+			path: "/v2/models/m/infer",
+			body: `{"id": "7",
+				"inputs": [{"name": "x", "datatype": "FP64", "shape": [2, 2], "data": [1, 1, -1, -1]}]}`,
 			wantStatus: http.StatusOK,
-			wantBody:   `{"model_name":"m","id":"7","outputs":[{"name":"predictions","datatype":"FP64","shape":[2],"data":[0.8,0.2]}]}`,
+			wantBody: `{"model_name":"m","id":"7",` +
+				`"outputs":[{"name":"predictions","datatype":"FP64","shape":[2],"data":[0.8,0.2]}]}`,
 		},
 		"V2 with nested data": {
 			path:       "/v2/models/m/infer",
