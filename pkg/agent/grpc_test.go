@@ -7,12 +7,13 @@ package agent_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,7 +22,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding/gzip"
-	"google.golang.org/grpc/interop/grpc_testing"
+	testpb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -29,215 +30,291 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// grpcModel is a model that speaks gRPC in all four ways.
+const (
+	trailerName  = "x-trailer"
+	trailerValue = "from the model"
+
+	// hangUntilCanceled is a ResponseSize that makes grpcModel block until the call is canceled.
+	hangUntilCanceled = -1
+)
+
+// grpcModel is a model server that echoes the payloads of unary, server-streaming and bidirectional calls.
 type grpcModel struct {
-	grpc_testing.UnimplementedTestServiceServer
+	testpb.UnimplementedTestServiceServer
+	// canceled is closed when a call with hangUntilCanceled is canceled.
 	canceled chan struct{}
 }
 
-func (m *grpcModel) UnaryCall(ctx context.Context, in *grpc_testing.SimpleRequest) (*grpc_testing.SimpleResponse, error) {
-	if code := in.GetResponseStatus().GetCode(); code != 0 {
-		return nil, status.Error(codes.Code(code), "the model says no")
+func (m *grpcModel) UnaryCall(ctx context.Context, request *testpb.SimpleRequest) (*testpb.SimpleResponse, error) {
+	if code := request.GetResponseStatus().GetCode(); code != 0 {
+		return nil, status.Error(codes.Code(code), "requested error")
 	}
-	if in.GetResponseSize() < 0 {
+	if request.GetResponseSize() == hangUntilCanceled {
 		<-ctx.Done()
 		close(m.canceled)
 		return nil, ctx.Err()
 	}
-	_ = grpc.SetTrailer(ctx, metadata.Pairs("x-trailer", "from the model"))
-	return &grpc_testing.SimpleResponse{Payload: in.GetPayload()}, nil
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(trailerName, trailerValue))
+	return &testpb.SimpleResponse{Payload: request.GetPayload()}, nil
 }
 
-func (m *grpcModel) StreamingOutputCall(in *grpc_testing.StreamingOutputCallRequest, out grpc.ServerStreamingServer[grpc_testing.StreamingOutputCallResponse]) error {
-	for range in.GetResponseParameters() {
-		if err := out.Send(&grpc_testing.StreamingOutputCallResponse{Payload: in.GetPayload()}); err != nil {
+func (m *grpcModel) StreamingOutputCall(
+	request *testpb.StreamingOutputCallRequest,
+	stream testpb.TestService_StreamingOutputCallServer,
+) error {
+	for range request.GetResponseParameters() {
+		if err := stream.Send(&testpb.StreamingOutputCallResponse{Payload: request.GetPayload()}); err != nil {
 			return err
 		}
 	}
-	return status.Error(codes.Code(in.GetResponseStatus().GetCode()), "the model says no")
+	// status.Error returns nil for codes.OK.
+	return status.Error(codes.Code(request.GetResponseStatus().GetCode()), "requested error")
 }
 
-func (m *grpcModel) FullDuplexCall(both grpc.BidiStreamingServer[grpc_testing.StreamingOutputCallRequest, grpc_testing.StreamingOutputCallResponse]) error {
+func (m *grpcModel) FullDuplexCall(stream testpb.TestService_FullDuplexCallServer) error {
 	for {
-		in, err := both.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err == nil {
-			err = both.Send(&grpc_testing.StreamingOutputCallResponse{Payload: in.GetPayload()})
-		}
+		request, err := stream.Recv()
 		if err != nil {
+			return ignoreEOF(err)
+		}
+		if err := stream.Send(&testpb.StreamingOutputCallResponse{Payload: request.GetPayload()}); err != nil {
 			return err
 		}
 	}
 }
 
-func newGRPCRig(t *testing.T, ofModel, ofClient credentials.TransportCredentials, arguments ...string) (*agenttest.Harness, *grpcModel, grpc_testing.TestServiceClient) {
+func ignoreEOF(err error) error {
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// grpcHarness is an agent between a gRPC client and a grpcModel.
+type grpcHarness struct {
+	*agenttest.Harness
+	model  *grpcModel
+	client testpb.TestServiceClient
+}
+
+func newGRPCHarness(
+	t *testing.T,
+	serverCreds, clientCreds credentials.TransportCredentials,
+	agentArgs ...string,
+) *grpcHarness {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	model, server := &grpcModel{canceled: make(chan struct{})}, grpc.NewServer(grpc.Creds(ofModel))
-	grpc_testing.RegisterTestServiceServer(server, model)
+	model := &grpcModel{canceled: make(chan struct{})}
+	server := grpc.NewServer(grpc.Creds(serverCreds))
+	testpb.RegisterTestServiceServer(server, model)
+
 	scheme := "https"
-	if ofModel.Info().SecurityProtocol == "insecure" {
+	if serverCreds.Info().SecurityProtocol == "insecure" {
 		scheme = "http"
 	}
-	ended := make(chan struct{})
-	r := newRig(t, agenttest.WithArgs(append(arguments, "--target="+scheme+"://"+listener.Addr().String())...))
+	agentArgs = append(agentArgs, "--target="+scheme+"://"+listener.Addr().String())
+	h := newHarness(t, agenttest.WithArgs(agentArgs...))
+
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(done)
 		_ = server.Serve(listener)
 	}()
-	connection, err := grpc.NewClient("passthrough:///"+r.Address(), grpc.WithTransportCredentials(ofClient))
+	conn, err := grpc.NewClient("passthrough:///"+h.Address(), grpc.WithTransportCredentials(clientCreds))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		connection.Close()
+		conn.Close()
 		server.Stop()
-		<-ended
+		<-done
 	})
-	return r, model, grpc_testing.NewTestServiceClient(connection)
+	return &grpcHarness{Harness: h, model: model, client: testpb.NewTestServiceClient(conn)}
 }
 
-// framed is messages as they are on the wire.
-func framed(t *testing.T, messages ...proto.Message) (body string) {
+// grpcCall makes one complete call and returns its final status as an error.
+type grpcCall func(context.Context, testpb.TestServiceClient) error
+
+func unaryCall(request *testpb.SimpleRequest, options ...grpc.CallOption) grpcCall {
+	return func(ctx context.Context, client testpb.TestServiceClient) error {
+		var trailer metadata.MD
+		if _, err := client.UnaryCall(ctx, request, append(options, grpc.Trailer(&trailer))...); err != nil {
+			return err
+		}
+		if got := trailer.Get(trailerName); !slices.Equal(got, []string{trailerValue}) {
+			return fmt.Errorf("got trailer %q, want %q", got, trailerValue)
+		}
+		return nil
+	}
+}
+
+func serverStreamingCall(request *testpb.StreamingOutputCallRequest) grpcCall {
+	return func(ctx context.Context, client testpb.TestServiceClient) error {
+		stream, err := client.StreamingOutputCall(ctx, request)
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		return ignoreEOF(err)
+	}
+}
+
+// pingPongCall sends each request on a bidirectional stream and waits for its response before it sends the next.
+func pingPongCall(requests ...*testpb.StreamingOutputCallRequest) grpcCall {
+	return func(ctx context.Context, client testpb.TestServiceClient) error {
+		stream, err := client.FullDuplexCall(ctx)
+		if err != nil {
+			return err
+		}
+		for _, request := range requests {
+			if err := stream.Send(request); err != nil {
+				return err
+			}
+			if _, err := stream.Recv(); err != nil {
+				return err
+			}
+		}
+		if err := stream.CloseSend(); err != nil {
+			return err
+		}
+		_, err = stream.Recv()
+		return ignoreEOF(err)
+	}
+}
+
+// grpcFrame prefixes an uncompressed message with the five-byte header of gRPC's wire format.
+func grpcFrame(message string) string {
+	const notCompressed = 0
+	header := binary.BigEndian.AppendUint32([]byte{notCompressed}, uint32(len(message)))
+	return string(header) + message
+}
+
+// wantGRPCData returns the content type and data, as describeEvent formats them, of an event for the given messages. A
+// single message is logged as plain protobuf, and several keep their gRPC framing.
+func wantGRPCData(t *testing.T, messages ...proto.Message) string {
 	t.Helper()
+	var frames string
 	for _, message := range messages {
-		data := marshal(t, message)
-		body += "\x00\x00\x00\x00" + string(rune(len(data))) + data
+		data, err := proto.Marshal(message)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(messages) == 1 {
+			return "application/protobuf " + string(data)
+		}
+		frames += grpcFrame(string(data))
 	}
-	return body
+	return "application/grpc " + frames
 }
 
-func marshal(t *testing.T, message proto.Message) string {
-	t.Helper()
-	data, err := proto.Marshal(message)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(data)
-}
+func TestGRPCEvents(t *testing.T) {
+	payload := &testpb.Payload{Body: []byte("hello")}
+	unaryRequest := &testpb.SimpleRequest{Payload: payload}
+	unaryResponse := &testpb.SimpleResponse{Payload: payload}
+	failingUnaryRequest := &testpb.SimpleRequest{ResponseStatus: &testpb.EchoStatus{Code: int32(codes.NotFound)}}
 
-func TestGRPC(t *testing.T) {
-	hello := &grpc_testing.Payload{Body: []byte("hello")}
-	in, out := &grpc_testing.SimpleRequest{Payload: hello}, &grpc_testing.SimpleResponse{Payload: hello}
-	refused := &grpc_testing.SimpleRequest{ResponseStatus: &grpc_testing.EchoStatus{Code: int32(codes.NotFound)}}
-	thrice := &grpc_testing.StreamingOutputCallRequest{Payload: hello, ResponseParameters: []*grpc_testing.ResponseParameters{{}, {}, {}}}
-	broken := proto.CloneOf(thrice)
-	broken.ResponseStatus = &grpc_testing.EchoStatus{Code: int32(codes.Aborted)}
-	part := &grpc_testing.StreamingOutputCallResponse{Payload: hello}
-	asked := &grpc_testing.StreamingOutputCallRequest{Payload: hello}
-	unary := func(in *grpc_testing.SimpleRequest, options ...grpc.CallOption) func(context.Context, grpc_testing.TestServiceClient) error {
-		return func(ctx context.Context, client grpc_testing.TestServiceClient) error {
-			var trailer metadata.MD
-			_, err := client.UnaryCall(ctx, in, append(options, grpc.Trailer(&trailer))...)
-			if err == nil && !slices.Equal(trailer.Get("x-trailer"), []string{"from the model"}) {
-				return errors.New("the trailer is lost")
-			}
-			return err
-		}
-	}
-	streams := func(in *grpc_testing.StreamingOutputCallRequest) func(context.Context, grpc_testing.TestServiceClient) error {
-		return func(ctx context.Context, client grpc_testing.TestServiceClient) error {
-			stream, err := client.StreamingOutputCall(ctx, in)
-			for err == nil {
-				_, err = stream.Recv()
-			}
-			return err
-		}
-	}
-	const success = "response statuscode=200 grpcstatus=0 "
-	r, _, client := newGRPCRig(t, insecure.NewCredentials(), insecure.NewCredentials())
-	for _, test := range []struct {
-		name string
-		call func(context.Context, grpc_testing.TestServiceClient) error
-		code codes.Code
-		want []string
-	}{
-		{"unary", unary(in), codes.OK, []string{"request application/protobuf " + marshal(t, in), success + "application/protobuf " + marshal(t, out)}},
-		{"unary in gzip", unary(in, grpc.UseCompressor(gzip.Name)), codes.OK, []string{"request application/protobuf " + marshal(t, in), success + "application/protobuf " + marshal(t, out)}},
-		{"an error", unary(refused), codes.NotFound, []string{"request application/protobuf " + marshal(t, refused), "failure statuscode=200 grpcstatus=5"}},
-		{"a stream", streams(thrice), codes.OK, []string{"request application/protobuf " + marshal(t, thrice), success + "application/grpc " + framed(t, part, part, part)}},
-		{"a stream with an error", streams(broken), codes.Aborted, []string{"request application/protobuf " + marshal(t, broken), "failure statuscode=200 grpcstatus=10 application/grpc " + framed(t, part, part, part)}},
-		{"both ways in step", func(ctx context.Context, client grpc_testing.TestServiceClient) error {
-			stream, err := client.FullDuplexCall(ctx)
-			for range 2 {
-				if err == nil {
-					err = stream.Send(asked)
-				}
-				if err == nil {
-					_, err = stream.Recv()
-				}
-			}
-			if err == nil {
-				err = stream.CloseSend()
-			}
-			if err == nil {
-				_, err = stream.Recv()
-			}
-			return err
-		}, codes.OK, []string{"request application/grpc " + framed(t, asked, asked), success + "application/grpc " + framed(t, part, part)}},
-	} {
+	threeResponses := []*testpb.ResponseParameters{{}, {}, {}}
+	streamRequest := &testpb.StreamingOutputCallRequest{Payload: payload, ResponseParameters: threeResponses}
+	failingStreamRequest := proto.CloneOf(streamRequest)
+	failingStreamRequest.ResponseStatus = &testpb.EchoStatus{Code: int32(codes.Aborted)}
+	ping := &testpb.StreamingOutputCallRequest{Payload: payload}
+	chunk := &testpb.StreamingOutputCallResponse{Payload: payload}
+
+	const responseOK = "response statuscode=200 grpcstatus=0 "
+	tests := []struct {
+		name         string
+		call         grpcCall
+		wantCode     codes.Code
+		wantRequest  string
+		wantResponse string
+	}{{
+		name:         "unary",
+		call:         unaryCall(unaryRequest),
+		wantRequest:  "request " + wantGRPCData(t, unaryRequest),
+		wantResponse: responseOK + wantGRPCData(t, unaryResponse),
+	}, {
+		name:         "unary with gzip",
+		call:         unaryCall(unaryRequest, grpc.UseCompressor(gzip.Name)),
+		wantRequest:  "request " + wantGRPCData(t, unaryRequest),
+		wantResponse: responseOK + wantGRPCData(t, unaryResponse),
+	}, {
+		name:         "unary error",
+		call:         unaryCall(failingUnaryRequest),
+		wantCode:     codes.NotFound,
+		wantRequest:  "request " + wantGRPCData(t, failingUnaryRequest),
+		wantResponse: "failure statuscode=200 grpcstatus=5",
+	}, {
+		name:         "server streaming",
+		call:         serverStreamingCall(streamRequest),
+		wantRequest:  "request " + wantGRPCData(t, streamRequest),
+		wantResponse: responseOK + wantGRPCData(t, chunk, chunk, chunk),
+	}, {
+		name:         "server streaming error",
+		call:         serverStreamingCall(failingStreamRequest),
+		wantCode:     codes.Aborted,
+		wantRequest:  "request " + wantGRPCData(t, failingStreamRequest),
+		wantResponse: "failure statuscode=200 grpcstatus=10 " + wantGRPCData(t, chunk, chunk, chunk),
+	}, {
+		name:         "bidirectional streaming",
+		call:         pingPongCall(ping, ping),
+		wantRequest:  "request " + wantGRPCData(t, ping, ping),
+		wantResponse: responseOK + wantGRPCData(t, chunk, chunk),
+	}}
+
+	h := newGRPCHarness(t, insecure.NewCredentials(), insecure.NewCredentials())
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			before := len(r.Sink.Events())
-			err := test.call(t.Context(), client)
-			if errors.Is(err, io.EOF) {
-				err = nil
+			skip := len(h.Sink.Events())
+			if err := test.call(t.Context(), h.client); status.Code(err) != test.wantCode {
+				t.Errorf("got error %v, want code %s", err, test.wantCode)
 			}
-			if status.Code(err) != test.code {
-				t.Errorf("the client got %v", err)
-			}
-			events := r.Sink.WaitForEvents(before + 2)[before:]
-			slices.SortFunc(events, func(a, b agenttest.Event) int {
-				return strings.Compare(a.Attribute("agentsequence"), b.Attribute("agentsequence"))
-			})
-			if got := []string{describe(events[0]), describe(events[1])}; !slices.Equal(got, test.want) {
-				t.Errorf("got\n%q, want\n%q", got, test.want)
-			}
+			checkEvents(t, waitForNextExchange(h.Sink, skip), test.wantRequest, test.wantResponse)
 		})
 	}
 }
 
-func TestAGRPCDeadlineReachesTheModel(t *testing.T) {
-	r, model, client := newGRPCRig(t, insecure.NewCredentials(), insecure.NewCredentials())
+func TestGRPCDeadlineCancelsModelCall(t *testing.T) {
+	h := newGRPCHarness(t, insecure.NewCredentials(), insecure.NewCredentials())
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	// Internal where the model's own deadline was the first: net/http resets a stream with no other code.
-	if _, err := client.UnaryCall(ctx, &grpc_testing.SimpleRequest{ResponseSize: -1}); status.Code(err) != codes.DeadlineExceeded && status.Code(err) != codes.Internal {
-		t.Errorf("the client got %v", err)
+
+	_, err := h.client.UnaryCall(ctx, &testpb.SimpleRequest{ResponseSize: hangUntilCanceled})
+
+	// The code is Internal if the deadline expires at the model server first, because net/http always resets a stream
+	// with INTERNAL_ERROR.
+	if code := status.Code(err); code != codes.DeadlineExceeded && code != codes.Internal {
+		t.Errorf("got error %v, want DeadlineExceeded or Internal", err)
 	}
-	<-model.canceled
-	r.Sink.WaitForKind("failure")
+	<-h.model.canceled
+	h.Sink.WaitForKind("failure")
 }
 
-// TestAnEarlyGRPCResponseCompletesTheRequest: the model has read every message, although the client's end never
-// came through.
-func TestAnEarlyGRPCResponseCompletesTheRequest(t *testing.T) {
-	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.ReadFull(r.Body, make([]byte, 6))
+// The model server has read a whole message and responds before the client closes its side of the stream. The request
+// counts as complete.
+func TestGRPCEarlyResponseCompletesRequest(t *testing.T) {
+	requestFrame := grpcFrame("m")
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.ReadFull(r.Body, make([]byte, len(requestFrame)))
 		w.Header().Set("Content-Type", "application/grpc")
 		w.Header().Set("Trailer", "Grpc-Status")
-		_, _ = io.WriteString(w, "\x00\x00\x00\x00\x01n")
+		_, _ = io.WriteString(w, grpcFrame("n"))
 		w.Header().Set("Grpc-Status", "0")
-	})))
-	reader, writer := io.Pipe()
-	defer writer.Close()
-	request, err := http.NewRequest(http.MethodPost, r.URL+"/", reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	request.Header.Set("Content-Type", "application/grpc")
-	go func() { _, _ = io.WriteString(writer, "\x00\x00\x00\x00\x01m") }()
-	response, err := agenttest.HTTP2Client(t).Do(request)
+	})
+	h := newHarness(t, agenttest.WithModel(model))
+
+	bodyReader, bodyWriter := io.Pipe()
+	defer bodyWriter.Close()
+	go func() { _, _ = io.WriteString(bodyWriter, requestFrame) }()
+	response, err := agenttest.HTTP2Client(t).Post(h.URL+"/", "application/grpc", bodyReader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
 	_, _ = io.Copy(io.Discard, response.Body)
-	if got := describe(r.Sink.WaitForKind("request")); got != "request application/protobuf m" {
-		t.Errorf("the request's event is %q", got)
+
+	if got, want := describeEvent(h.Sink.WaitForKind("request")), "request application/protobuf m"; got != want {
+		t.Errorf("got event %q, want %q", got, want)
 	}
 }

@@ -9,11 +9,12 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -21,166 +22,269 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// posted is a request to a subscriber, with the names of its header as they are on the wire: Quarkus,
-// under TrustyAI in Java, keeps them.
-type posted struct {
+// rawSink accepts every event and records header names exactly as they were sent. net/http would canonicalize them,
+// but their case matters to the Java version of TrustyAI, whose framework (Quarkus) preserves it.
+type rawSink struct {
+	url string
+
+	mu       sync.Mutex
+	received []rawRequest
+}
+
+type rawRequest struct {
 	path   string
 	header map[string]string
 	body   string
 }
 
-// subscribe serves a subscriber that takes everything.
-func subscribe(t *testing.T) (url string, all func() []posted) {
+func newRawSink(t *testing.T) *rawSink {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var mu sync.Mutex
-	var got []posted
-	serve := func(connection net.Conn) {
-		defer connection.Close()
-		for reader := bufio.NewReader(connection); ; {
-			start, err := reader.ReadString('\n')
+	t.Cleanup(func() { listener.Close() })
+
+	sink := &rawSink{url: "http://" + listener.Addr().String()}
+	go func() {
+		for {
+			conn, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			p := posted{path: strings.Fields(start)[1], header: make(map[string]string)}
-			for line, _ := reader.ReadString('\n'); line != "\r\n"; line, _ = reader.ReadString('\n') {
-				name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
-				p.header[name] = value
-			}
-			length := 0
-			_, _ = fmt.Sscan(p.header["Content-Length"], &length)
-			body := make([]byte, length)
-			_, _ = io.ReadFull(reader, body)
-			p.body = string(body)
-			mu.Lock()
-			got = append(got, p)
-			mu.Unlock()
-			fmt.Fprint(connection, "HTTP/1.1 204 No Content\r\n\r\n")
-		}
-	}
-	go func() {
-		for connection, err := listener.Accept(); err == nil; connection, err = listener.Accept() {
-			t.Cleanup(func() { connection.Close() })
-			go serve(connection)
+			t.Cleanup(func() { conn.Close() })
+			go sink.serveConn(conn)
 		}
 	}()
-	t.Cleanup(func() { listener.Close() })
-	return "http://" + listener.Addr().String(), func() []posted {
-		mu.Lock()
-		defer mu.Unlock()
-		return slices.Clone(got)
+	return sink
+}
+
+func (s *rawSink) serveConn(conn net.Conn) {
+	defer conn.Close()
+	reader := bufio.NewReader(conn)
+	for {
+		request, err := readRawRequest(reader)
+		if err != nil {
+			return
+		}
+		s.mu.Lock()
+		s.received = append(s.received, request)
+		s.mu.Unlock()
+		_, _ = io.WriteString(conn, "HTTP/1.1 204 No Content\r\n\r\n")
 	}
 }
 
-// TestProfileKServe gives the subscribers of KServe's logger what they read:
-//
-//   - TrustyAI in Java (CloudEventConsumer.java) maps the exact type, joins by ce-id, and reads
-//     Ce-Inferenceservicename;
-//   - TrustyAI in Python (consumer_endpoint.py) joins by ce-id, and reads bodies of JSON types only;
-//   - Alibi-detect's server (server.py) reads the body at /, and copies the extensions;
-//   - Seldon's request logger (log_helper.py) names an index after Ce-Namespace and
-//     Ce-Inferenceservicename, and a document after Ce-Id.
-func TestProfileKServe(t *testing.T) {
-	const request, response = `{"instances": [[6.8, 2.8]]}`, `{"predictions": [1]}`
-	url, all := subscribe(t)
-	answers := map[string]http.HandlerFunc{
-		"/v1/models/iris:predict": responds(200, "application/json", "", response),
-		"/fails":                  responds(500, "text/plain", "", "no"),
-		"/streams":                responds(200, "text/event-stream", "", "data: {}\n\n"),
-		"/large":                  responds(200, "application/json", "", `"`+strings.Repeat("x", 2000)+`"`),
-	}
-	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { answers[r.URL.Path](w, r) })),
-		agenttest.WithSettings("profile: kserve", "inferenceService: iris", "namespace: team-a", "component: predictor", "maxPayloadBytes: 1000", "headers: {tenant: X-Tenant}"),
-		agenttest.WithArgs("--sink="+url, "--metadata=team=ml, \"é\""))
-	header := http.Header{"Content-Type": {"application/json"}, "X-Tenant": {"acme"}}
-	r.Do(http.MethodPost, "/v1/models/iris:predict", header, strings.NewReader(request))
-	header.Set("Ce-Id", "of-the-client")
-	r.Do(http.MethodPost, "/v1/models/iris:predict", header, strings.NewReader(request))
-	r.WaitIdle()
+func (s *rawSink) requests() []rawRequest {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.received)
+}
 
-	bodies := make(map[string]map[string]string)
-	for _, event := range all() {
-		id, kind := event.header["Ce-Id"], strings.TrimPrefix(event.header["Ce-Type"], "org.kubeflow.serving.inference.")
-		if bodies[id] == nil {
-			bodies[id] = make(map[string]string)
+func readRawRequest(reader *bufio.Reader) (rawRequest, error) {
+	requestLine, err := reader.ReadString('\n')
+	if err != nil {
+		return rawRequest{}, err
+	}
+	request := rawRequest{path: strings.Fields(requestLine)[1], header: make(map[string]string)}
+
+	for {
+		line, err := reader.ReadString('\n')
+		if err != nil {
+			return rawRequest{}, err
 		}
-		bodies[id][kind] = event.body
+		if line == "\r\n" {
+			break
+		}
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		request.header[name] = value
+	}
+
+	contentLength, _ := strconv.Atoi(request.header["Content-Length"]) // A missing header means no body.
+	body := make([]byte, contentLength)
+	if _, err := io.ReadFull(reader, body); err != nil {
+		return rawRequest{}, err
+	}
+	request.body = string(body)
+	return request, nil
+}
+
+func checkHeaders(t *testing.T, request rawRequest, want map[string]string) {
+	t.Helper()
+	for name, wantValue := range want {
+		if got := request.header[name]; got != wantValue {
+			t.Errorf("header %s: got %q, want %q", name, got, wantValue)
+		}
+	}
+}
+
+// The kserve profile must work with the known subscribers of KServe's logger:
+//
+//   - TrustyAI for Java (CloudEventConsumer.java) matches the exact type, joins on Ce-Id, and reads
+//     Ce-Inferenceservicename.
+//   - TrustyAI for Python (consumer_endpoint.py) joins on Ce-Id, and reads only bodies with a JSON content type.
+//   - The Alibi Detect server (server.py) reads the body at "/", and copies the extension attributes.
+//   - Seldon's request logger (log_helper.py) names an index after Ce-Namespace and Ce-Inferenceservicename, and a
+//     document after Ce-Id.
+func TestKServeProfile(t *testing.T) {
+	const (
+		irisPath     = "/v1/models/iris:predict"
+		requestBody  = `{"instances": [[6.8, 2.8]]}`
+		responseBody = `{"predictions": [1]}`
+		team         = `ml, "é"`
+		clientID     = "client-supplied-id"
+	)
+	sink := newRawSink(t)
+	model := http.NewServeMux()
+	model.Handle(irisPath, respondWith(http.StatusOK, contentTypeJSON, responseBody))
+	model.Handle("/error", respondWith(http.StatusInternalServerError, contentTypeText, "no"))
+	model.Handle("/stream", respondWith(http.StatusOK, contentTypeSSE, "data: {}\n\n"))
+	model.Handle("/large", respondWith(http.StatusOK, contentTypeJSON, jsonString(2000)))
+	h := newHarness(t,
+		agenttest.WithModel(model),
+		agenttest.WithSettings(
+			"profile: kserve",
+			"inferenceService: iris",
+			"namespace: team-a",
+			"component: predictor",
+			"maxPayloadBytes: 1000",
+			"headers: {tenant: X-Tenant}",
+		),
+		agenttest.WithArgs("--sink="+sink.url, "--metadata=team="+team),
+	)
+
+	header := http.Header{"Content-Type": {contentTypeJSON}, "X-Tenant": {"acme"}}
+	h.Do(http.MethodPost, irisPath, header, strings.NewReader(requestBody))
+	header.Set("Ce-Id", clientID)
+	h.Do(http.MethodPost, irisPath, header, strings.NewReader(requestBody))
+	h.WaitIdle()
+
+	bodiesByID := make(map[string]map[string]string)
+	for _, event := range sink.requests() {
+		checkHeaders(t, event, map[string]string{
+			"Content-Type":            contentTypeJSON,
+			"Ce-Specversion":          "1.0",
+			"Ce-Source":               agenttest.Source,
+			"Ce-Inferenceservicename": "iris",
+			"Ce-Namespace":            "team-a",
+			"Ce-Component":            "predictor",
+			"Ce-Metadata":             `{"X-Tenant":["acme"]}`,
+		})
+		if event.path != "/" {
+			t.Errorf("got path %q, want /", event.path)
+		}
+		if event.header["Ce-Time"] == "" || event.header["Ce-Recordedtime"] == "" {
+			t.Errorf("got headers %v, want Ce-Time and Ce-Recordedtime", event.header)
+		}
 		var annotations map[string]string
 		err := json.Unmarshal([]byte(event.header["Ce-Annotations"]), &annotations)
-		for name, want := range map[string]string{
-			"Content-Type": "application/json", "Ce-Specversion": "1.0", "Ce-Inferenceservicename": "iris", "Ce-Namespace": "team-a",
-			"Ce-Component": "predictor", "Ce-Metadata": `{"X-Tenant":["acme"]}`, "Ce-Source": agenttest.Source,
-		} {
-			if event.header[name] != want {
-				t.Errorf("%s is %q, want %q", name, event.header[name], want)
-			}
+		if err != nil || annotations["team"] != team {
+			t.Errorf("got Ce-Annotations %s (error: %v), want team %q", event.header["Ce-Annotations"], err, team)
 		}
-		if event.path != "/" || event.header["Ce-Time"] == "" || event.header["Ce-Recordedtime"] == "" || err != nil || annotations["team"] != `ml, "é"` {
-			t.Errorf("posted to %s: %v", event.path, event.header)
+
+		id := event.header["Ce-Id"]
+		if bodiesByID[id] == nil {
+			bodiesByID[id] = make(map[string]string)
 		}
+		bodiesByID[id][event.header["Ce-Type"]] = event.body
 	}
-	if len(bodies) != 2 || bodies["of-the-client"] == nil {
-		t.Errorf("subscribers join %v", bodies)
+
+	// Subscribers join a request and its response on the event ID.
+	if len(bodiesByID) != 2 || bodiesByID[clientID] == nil {
+		t.Errorf("got events by ID %v, want two IDs including %s", bodiesByID, clientID)
 	}
-	for id, pair := range bodies {
-		if pair["request"] != request || pair["response"] != response {
-			t.Errorf("%s has %v", id, pair)
+	wantBodies := map[string]string{
+		"org.kubeflow.serving.inference.request":  requestBody,
+		"org.kubeflow.serving.inference.response": responseBody,
+	}
+	for id, bodies := range bodiesByID {
+		if !maps.Equal(bodies, wantBodies) {
+			t.Errorf("ID %s: got bodies %v, want %v", id, bodies, wantBodies)
 		}
 	}
 
-	// What they can't read is left out.
-	for _, path := range []string{"/fails", "/streams", "/large"} {
-		r.Do(http.MethodPost, path, header, strings.NewReader(request))
+	// Events that these subscribers cannot read are filtered. That applies to one side of each of these exchanges.
+	for _, path := range []string{"/error", "/stream", "/large"} {
+		h.Do(http.MethodPost, path, header, strings.NewReader(requestBody))
 	}
-	r.Do(http.MethodPost, "/v1/models/iris:predict", http.Header{"Content-Encoding": {"compress"}}, strings.NewReader(request))
-	if counts := r.WaitIdle().Events; len(all()) != 8 || counts.Filtered["profile"] != 4 {
-		t.Errorf("%d events; counted %+v", len(all()), counts)
+	h.Do(http.MethodPost, irisPath, http.Header{"Content-Encoding": {"compress"}}, strings.NewReader(requestBody))
+	if stats := h.WaitIdle().Events; stats.Filtered["profile"] != 4 {
+		t.Errorf("got stats %+v, want 4 events filtered by the profile", stats)
+	}
+	if got := len(sink.requests()); got != 8 {
+		t.Errorf("got %d events in total, want 8", got)
 	}
 }
 
-// TestKServesOwnCases are those of its logger's handler (KServe 0.17, pkg/logger/handler_test.go), with the
-// arguments that its webhook writes. The last one differs on purpose: no events go to a bucket.
-func TestKServesOwnCases(t *testing.T) {
-	const request, response = `{"instances":[[0,0,0]]}`, `{"instances":[[4,5,6]]}`
-	for name, test := range map[string]struct {
-		status    int
-		url       string // of the sink, if it isn't the subscriber's
-		arguments []string
-		bodies    []string
-		header    map[string]string // of the request's event
-	}{
-		"logger":          {status: 200, bodies: []string{request, response}},
-		"with metadata":   {200, "", []string{"--metadata-headers", "Foo,Fizz"}, []string{request, response}, map[string]string{"Ce-Metadata": `{"Fizz":["buzz"],"Foo":["bar"]}`}},
-		"with annotation": {200, "", []string{"--metadata-annotations", "Foo=Bar,Fizz=Buzz"}, []string{request, response}, map[string]string{"Ce-Annotations": `{"Fizz":"Buzz","Foo":"Bar"}`}},
-		"bad response":    {status: 400, bodies: []string{request}},
-		"store":           {status: 200, url: "s3://bucket"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			url, all := subscribe(t)
-			model := agenttest.Serve(t, responds(test.status, "application/json", "", response))
-			a := agenttest.InProcess(launch)(t, append([]string{
-				"--log-url", cmp.Or(test.url, url+"#kserve"), "--log-mode", "all", "--inference-service", "mymodel", "--namespace", "default",
-				"--endpoint", "default", "--component", "default", "--component-port", model.Port(),
-			}, test.arguments...))
-			answer, body := a.Do(http.MethodPost, "/", http.Header{"Foo": {"bar"}, "Fizz": {"buzz"}}, strings.NewReader(request))
-			if answer.StatusCode != test.status || body != response {
-				t.Errorf("the client got %d %q", answer.StatusCode, body)
+// These are the cases of pkg/logger/handler_test.go in KServe 0.17, with the arguments that KServe's webhook injects.
+// The last one differs on purpose: the agent does not write events to object storage.
+func TestKServeLoggerCompatibility(t *testing.T) {
+	const (
+		requestBody  = `{"instances":[[0,0,0]]}`
+		responseBody = `{"instances":[[4,5,6]]}`
+	)
+	tests := []struct {
+		name        string
+		modelStatus int
+		// logURL defaults to the URL of the test's sink.
+		logURL      string
+		extraArgs   []string
+		wantBodies  []string
+		wantHeaders map[string]string
+	}{{
+		name:        "logger",
+		modelStatus: http.StatusOK,
+		wantBodies:  []string{requestBody, responseBody},
+	}, {
+		name:        "with metadata",
+		modelStatus: http.StatusOK,
+		extraArgs:   []string{"--metadata-headers", "Foo,Fizz"},
+		wantBodies:  []string{requestBody, responseBody},
+		wantHeaders: map[string]string{"Ce-Metadata": `{"Fizz":["buzz"],"Foo":["bar"]}`},
+	}, {
+		name:        "with annotation",
+		modelStatus: http.StatusOK,
+		extraArgs:   []string{"--metadata-annotations", "Foo=Bar,Fizz=Buzz"},
+		wantBodies:  []string{requestBody, responseBody},
+		wantHeaders: map[string]string{"Ce-Annotations": `{"Fizz":"Buzz","Foo":"Bar"}`},
+	}, {
+		name:        "bad response",
+		modelStatus: http.StatusBadRequest,
+		wantBodies:  []string{requestBody},
+	}, {
+		name:        "object storage",
+		modelStatus: http.StatusOK,
+		logURL:      "s3://bucket",
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			sink := newRawSink(t)
+			model := agenttest.Serve(t, respondWith(test.modelStatus, contentTypeJSON, responseBody))
+			args := []string{
+				"--log-url", cmp.Or(test.logURL, sink.url+"#kserve"),
+				"--log-mode", "all",
+				"--inference-service", "mymodel",
+				"--namespace", "default",
+				"--endpoint", "default",
+				"--component", "default",
+				"--component-port", model.Port(),
 			}
-			a.WaitIdle()
+			agent := agenttest.InProcess(newAgent)(t, append(args, test.extraArgs...))
+
+			header := http.Header{"Foo": {"bar"}, "Fizz": {"buzz"}}
+			response, body := agent.Do(http.MethodPost, "/", header, strings.NewReader(requestBody))
+			if response.StatusCode != test.modelStatus || body != responseBody {
+				t.Errorf("got response %d %q, want %d %q", response.StatusCode, body, test.modelStatus, responseBody)
+			}
+			agent.WaitIdle()
+
 			var bodies []string
-			for _, event := range all() {
+			for _, event := range sink.requests() {
 				bodies = append(bodies, event.body)
-				for name, value := range test.header {
-					if event.header[name] != value {
-						t.Errorf("%s is %q, want %q", name, event.header[name], value)
-					}
-				}
+				checkHeaders(t, event, test.wantHeaders)
 			}
-			if slices.Sort(bodies); !slices.Equal(bodies, test.bodies) {
-				t.Errorf("the subscriber got %q", bodies)
+			slices.Sort(bodies)
+			if !slices.Equal(bodies, test.wantBodies) {
+				t.Errorf("got event bodies %q, want %q", bodies, test.wantBodies)
 			}
 		})
 	}

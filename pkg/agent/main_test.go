@@ -20,27 +20,37 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestMain finds goroutines that outlive the agents.
+// testService is the Knative Service, as "<namespace>/<name>", in which the agents of these tests run.
+const testService = "models/" + agenttest.Source
+
+// TestMain fails if an agent leaks goroutines.
 func TestMain(m *testing.M) {
-	// These end some time after the connections.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*HostClient).connsCleaner"),
-		goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
+	goleak.VerifyTestMain(m,
+		// These goroutines exit some time after their connections close.
+		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*HostClient).connsCleaner"),
+		goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"),
+	)
 }
 
-// place is the Knative Service of a rig's agent.
-const place = "models/" + agenttest.Source
-
-// newRig starts an agent in the test's process, between a model and a sink.
-func newRig(t *testing.T, options ...agenttest.Option) *agenttest.Harness {
+// newHarness starts a model server, a sink and an in-process agent.
+func newHarness(t *testing.T, options ...agenttest.Option) *agenttest.Harness {
 	t.Helper()
-	return agenttest.NewHarness(t, agenttest.InProcess(launch), options...)
+	return agenttest.NewHarness(t, agenttest.InProcess(newAgent), options...)
 }
 
-func launch(line []string, model, admin net.Listener, logs io.Writer) agenttest.Instance {
-	config, problems := loggerspec.ParseArguments(line)
-	core := zapcore.NewCore(zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig()), zapcore.AddSync(logs), config.LogLevel)
-	return agent.New(config, problems, agent.Environment{
-		Logger: zap.New(core), Revision: agenttest.Revision, Listener: model, AdminListener: admin,
-		Service: place, PollInterval: 10 * time.Millisecond,
+func newAgent(args []string, proxyListener, adminListener net.Listener, logs io.Writer) agenttest.Instance {
+	config, configErrs := loggerspec.ParseArguments(args)
+	return agent.New(config, configErrs, agent.Environment{
+		Logger:        newJSONLogger(logs, config.LogLevel),
+		Revision:      agenttest.Revision,
+		Service:       testService,
+		PollInterval:  10 * time.Millisecond,
+		Listener:      proxyListener,
+		AdminListener: adminListener,
 	})
+}
+
+func newJSONLogger(w io.Writer, level zapcore.Level) *zap.Logger {
+	encoder := zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig())
+	return zap.New(zapcore.NewCore(encoder, zapcore.AddSync(w), level))
 }

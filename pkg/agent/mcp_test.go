@@ -6,64 +6,122 @@ SPDX-License-Identifier: Apache-2.0
 package agent_test
 
 import (
+	"cmp"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestCallsOfTools say which tool was called, and whether it failed, whatever the status is.
-func TestCallsOfTools(t *testing.T) {
+// describeMCPEvent returns the kind of an event, followed by its MCP method, tool name and error type, if it has them.
+func describeMCPEvent(e agenttest.Event) string {
+	parts := []string{e.Kind()}
+	for _, name := range []string{"mcpmethod", "genaitool", "genaierrortype"} {
+		if value := e.Attribute(name); value != "" {
+			parts = append(parts, value)
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// Events for the Model Context Protocol (MCP) name the tool and report its failure, even though the HTTP status is 200.
+func TestMCPToolCalls(t *testing.T) {
 	const (
-		call   = `{"jsonrpc":"2.0","id":2,"method":"tools/call","params":{"name":"delete","arguments":{"user":"ada"}}}`
-		called = "tools/call delete"
-		done   = `{"jsonrpc":"2.0","id":2,"result":{"content":[{"type":"text","text":"\"isError\":true"}],"isError":false}}`
-		failed = `{"jsonrpc":"2.0","id":2,"result":{"content":[{"type":"text","text":"in use"}],"isError":true}}`
-		frames = "event: message\r\ndata: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/progress\",\"params\":{\"progress\":1}}\r\n\r\nevent: message\r\ndata: "
+		toolCall = `{"jsonrpc":"2.0","id":2,"method":"tools/call",` +
+			`"params":{"name":"delete","arguments":{"user":"ada"}}}`
+		// The content of this successful result merely looks like an error.
+		toolResult = `{"jsonrpc":"2.0","id":2,"result":{"content":[{"type":"text","text":"\"isError\":true"}],` +
+			`"isError":false}}`
+		toolError = `{"jsonrpc":"2.0","id":2,"result":{"content":[{"type":"text","text":"in use"}],"isError":true}}`
+		progress  = `{"jsonrpc":"2.0","method":"notifications/progress","params":{"progress":1}}`
+
+		requestEvent   = "request tools/call delete"
+		responseEvent  = "response tools/call delete"
+		toolErrorEvent = "failure tools/call delete tool_error"
 	)
-	for _, test := range []struct {
-		name, settings, path, request string
-		contentType, answer           string
-		want                          string
-	}{
-		{name: "a tool", answer: done, want: "request " + called + ", response " + called},
-		{name: "a tool that fails", answer: failed, want: "request " + called + ", failure " + called + " tool_error"},
-		{name: "in a stream", contentType: "text/event-stream", answer: frames + done + "\r\n\r\n", want: "request " + called + ", response " + called},
-		{name: "that fails in a stream", contentType: "text/event-stream", answer: frames + failed + "\r\n\r\n",
-			want: "request " + called + ", failure " + called + " tool_error"},
-		{name: "without bodies", settings: "payload: None", answer: failed, want: "request " + called + ", failure " + called + " tool_error"},
-		{name: "a failure outside the sample", settings: "sampling: {percent: 0.0001}", answer: failed, want: "failure tool_error"},
-		{name: "that fails with more than an event can have", settings: "maxPayloadBytes: 500", answer: strings.Replace(failed, "in use", strings.Repeat("x", 500), 1),
-			want: "request " + called + ", response " + called},
-		{name: "a message that is refused", answer: `{"jsonrpc":"2.0","id":2,"error":{"code":-32602,"message":"no such tool"}}`,
-			want: "request " + called + ", failure " + called + " -32602"},
-		{name: "an error that no attribute can have", answer: `{"error":{"code":` + strings.Repeat("1", 2000) + `}}`,
-			want: "request " + called + ", failure " + called},
-		{name: "a prompt", request: `{"jsonrpc":"2.0","id":2,"method":"prompts/get","params":{"name":"greet"}}`, answer: done,
-			want: "request prompts/get, response prompts/get"},
-		{name: "a text that no attribute can have", request: `{"method":"\u0000"}`, answer: done, want: "request, response"},
-		{name: "another path", path: "/v1/models/m:predict", answer: failed, want: "request, response"},
-	} {
+	frame := func(message string) string { return "event: message\r\ndata: " + message + "\r\n\r\n" }
+
+	tests := []struct {
+		name        string
+		settings    string
+		path        string // Defaults to an MCP endpoint.
+		request     string // Defaults to toolCall.
+		contentType string // Of the response. Defaults to JSON.
+		response    string
+		want        []string
+	}{{
+		name:     "success",
+		response: toolResult,
+		want:     []string{requestEvent, responseEvent},
+	}, {
+		name:     "tool error",
+		response: toolError,
+		want:     []string{requestEvent, toolErrorEvent},
+	}, {
+		name:        "success in a stream",
+		contentType: contentTypeSSE,
+		response:    frame(progress) + frame(toolResult),
+		want:        []string{requestEvent, responseEvent},
+	}, {
+		name:        "tool error in a stream",
+		contentType: contentTypeSSE,
+		response:    frame(progress) + frame(toolError),
+		want:        []string{requestEvent, toolErrorEvent},
+	}, {
+		name:     "tool error with payload None",
+		settings: "payload: None",
+		response: toolError,
+		want:     []string{requestEvent, toolErrorEvent},
+	}, {
+		name:     "tool error that is not sampled",
+		settings: "sampling: {percent: 0.0001}",
+		response: toolError,
+		want:     []string{"failure tool_error"},
+	}, {
+		name:     "tool error larger than maxPayloadBytes",
+		settings: "maxPayloadBytes: 500",
+		response: strings.Replace(toolError, "in use", strings.Repeat("x", 500), 1),
+		want:     []string{requestEvent, responseEvent},
+	}, {
+		name:     "JSON-RPC error",
+		response: `{"jsonrpc":"2.0","id":2,"error":{"code":-32602,"message":"no such tool"}}`,
+		want:     []string{requestEvent, "failure tools/call delete -32602"},
+	}, {
+		name:     "error code too long for an attribute",
+		response: `{"error":{"code":` + strings.Repeat("1", 2000) + `}}`,
+		want:     []string{requestEvent, "failure tools/call delete"},
+	}, {
+		name:     "method other than tools/call",
+		request:  `{"jsonrpc":"2.0","id":2,"method":"prompts/get","params":{"name":"greet"}}`,
+		response: toolResult,
+		want:     []string{"request prompts/get", "response prompts/get"},
+	}, {
+		name:     "method with a control character",
+		request:  `{"method":"\u0000"}`,
+		response: toolResult,
+		want:     []string{"request", "response"},
+	}, {
+		name:     "not an MCP path",
+		path:     predictPath,
+		response: toolError,
+		want:     []string{"request", "response"},
+	}}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			if test.path == "" {
-				test.path = "/tools/mcp"
-			}
-			if test.request == "" {
-				test.request = call
-			}
-			if test.contentType == "" {
-				test.contentType = "application/json"
-			}
-			r := newRig(t, agenttest.WithModel(responds(200, test.contentType, "", test.answer)), agenttest.WithSettings(test.settings))
-			r.Post(test.path, test.request)
-			r.WaitIdle()
+			model := respondWith(http.StatusOK, cmp.Or(test.contentType, contentTypeJSON), test.response)
+			h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
+
+			h.Post(cmp.Or(test.path, "/tools/mcp"), cmp.Or(test.request, toolCall))
+			h.WaitIdle()
+
 			var got []string
-			for _, e := range r.Sink.WaitForEvents(strings.Count(test.want, ",") + 1) {
-				got = append(got, strings.Join(strings.Fields(strings.Join(
-					[]string{e.Kind(), e.Attribute("mcpmethod"), e.Attribute("genaitool"), e.Attribute("genaierrortype")}, " ")), " "))
+			for _, e := range h.Sink.WaitForEvents(len(test.want)) {
+				got = append(got, describeMCPEvent(e))
 			}
-			if strings.Join(got, ", ") != test.want {
-				t.Errorf("got %q, want %q", got, test.want)
+			if !slices.Equal(got, test.want) {
+				t.Errorf("got events %q, want %q", got, test.want)
 			}
 		})
 	}

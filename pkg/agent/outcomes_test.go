@@ -7,357 +7,464 @@ package agent_test
 
 import (
 	"bufio"
-	"bytes"
-	"compress/gzip"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/andybalholm/brotli"
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// outcomeCap is maxPayloadBytes of the agent that the outcomes go through.
-const outcomeCap = 1000
+const (
+	// outcomeMaxPayloadBytes is the maxPayloadBytes setting in TestEveryExchangeProducesTwoEvents.
+	outcomeMaxPayloadBytes = 1000
 
-// outcome is how an exchange goes, and which events it gives.
-type outcome struct {
-	name string
-	// path is /v1/models/m:predict if it is empty.
+	defaultRequestBody  = `{"instances":[1]}`
+	defaultResponseBody = `{"predictions":[0.8]}`
+
+	defaultRequestEvent  = "request application/json " + defaultRequestBody
+	defaultResponseEvent = "response statuscode=200 application/json " + defaultResponseBody
+)
+
+// outcomeCase is one way in which an exchange can go. Unset fields default to a successful JSON prediction.
+type outcomeCase struct {
+	name   string
 	path   string
 	header http.Header
 	body   string
 	model  http.HandlerFunc
-	// client replaces one that sends the request and reads the response to its end.
-	client func(*call)
-	want   []string
+	client clientBehavior
+
+	// wantRequest and wantResponse are the describeEvent summaries of the two events.
+	wantRequest  string
+	wantResponse string
 }
 
-// call is a call of the model through the agent.
-type call struct {
-	*testing.T
-	client  *http.Client
-	url     string
-	header  http.Header
-	body    string
-	arrived <-chan struct{}
-}
-
-// do makes the call and reads size bytes of the response, or all if size is negative.
-func (c *call) do(ctx context.Context, body io.Reader, size int) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url, body)
-	if err != nil {
-		c.Fatal(err)
+func (c *outcomeCase) setDefaults() {
+	c.path = cmp.Or(c.path, predictPath)
+	c.body = cmp.Or(c.body, defaultRequestBody)
+	c.wantRequest = cmp.Or(c.wantRequest, defaultRequestEvent)
+	c.wantResponse = cmp.Or(c.wantResponse, defaultResponseEvent)
+	if c.header == nil {
+		c.header = http.Header{"Content-Type": {contentTypeJSON}}
 	}
-	request.Header = c.header.Clone()
-	response, err := c.client.Do(request)
+	if c.model == nil {
+		c.model = respondWith(http.StatusOK, contentTypeJSON, defaultResponseBody)
+	}
+	if c.client == nil {
+		c.client = disconnectAfter(wholeResponse)
+	}
+}
+
+// clientBehavior sends a request through the agent and checks what the client sees.
+type clientBehavior func(t *testing.T, request clientRequest)
+
+type clientRequest struct {
+	client *http.Client
+	url    string
+	header http.Header
+	body   string
+	// reachedModel receives a value when the model server has started to read the request.
+	reachedModel <-chan struct{}
+}
+
+// wholeResponse is a byte count that means the entire response body.
+const wholeResponse = -1
+
+// send posts body, reads responseBytes of the response, and closes it.
+func (r clientRequest) send(ctx context.Context, t *testing.T, body io.Reader, responseBytes int) error {
+	t.Helper()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header = r.header.Clone()
+	response, err := r.client.Do(request)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
-	if size < 0 {
+
+	if responseBytes == wholeResponse {
 		_, err = io.Copy(io.Discard, response.Body)
 	} else {
-		_, err = io.ReadFull(response.Body, make([]byte, size))
+		_, err = io.ReadFull(response.Body, make([]byte, responseBytes))
 	}
 	return err
 }
 
-// describe says what a subscriber gets.
-func describe(e agenttest.Event) string {
-	text := []string{e.Kind()}
-	for _, name := range []string{"statuscode", "grpcstatus", "omitted", "partial", "inferenceheaderlen", "genaiinputtokens", "genaifinishreasons"} {
-		if value := e.Attribute(name); value != "" {
-			text = append(text, name+"="+value)
+// disconnectAfter is a client that disconnects when it has read responseBytes of the response.
+func disconnectAfter(responseBytes int) clientBehavior {
+	return func(t *testing.T, request clientRequest) {
+		ctx, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
+		if err := request.send(ctx, t, strings.NewReader(request.body), responseBytes); err != nil {
+			t.Errorf("request failed: %v", err)
 		}
 	}
-	if e.DataContentType() != "" {
-		text = append(text, e.DataContentType())
-	}
-	if data := e.Data(); len(data) > 200 {
-		text = append(text, strconv.Itoa(len(data))+" bytes")
-	} else if len(data) > 0 {
-		text = append(text, string(data))
-	}
-	return strings.Join(text, " ")
 }
 
-func responds(status int, contentType, encoding, body string) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		w.Header()["Content-Type"] = nil
-		for name, value := range map[string]string{"Content-Type": contentType, "Content-Encoding": encoding} {
-			if value != "" {
-				w.Header().Set(name, value)
+// disconnectBeforeResponse is a client that disconnects while the model server is still working.
+func disconnectBeforeResponse(t *testing.T, request clientRequest) {
+	ctx, disconnect := context.WithCancel(t.Context())
+	go func() {
+		<-request.reachedModel
+		disconnect()
+	}()
+	if err := request.send(ctx, t, strings.NewReader(request.body), wholeResponse); err == nil {
+		t.Error("got a response, want a canceled request")
+	}
+}
+
+// expectAbort is a client that must see the exchange fail.
+func expectAbort(t *testing.T, request clientRequest) {
+	if err := request.send(t.Context(), t, strings.NewReader(request.body), wholeResponse); err == nil {
+		t.Error("got a complete response, want an aborted one")
+	}
+}
+
+func sendEmptyBody(t *testing.T, request clientRequest) {
+	request.body = ""
+	disconnectAfter(0)(t, request)
+}
+
+// sendPartialBody is a client that sends only the start of its request body. Once that has reached the model server,
+// the body fails with bodyErr, or stalls if bodyErr is nil.
+func sendPartialBody(prefix string, bodyErr error) clientBehavior {
+	return func(t *testing.T, request clientRequest) {
+		bodyReader, bodyWriter := io.Pipe()
+		defer bodyWriter.Close()
+		go func() {
+			_, _ = io.WriteString(bodyWriter, prefix)
+			<-request.reachedModel
+			if bodyErr != nil {
+				bodyWriter.CloseWithError(bodyErr)
 			}
-		}
-		w.WriteHeader(status)
-		_, _ = io.WriteString(w, body)
+		}()
+		_ = request.send(t.Context(), t, bodyReader, wholeResponse)
 	}
 }
 
-// begins responds with a part, and leaves the rest to then.
-func begins(contentType, part string, then func(w http.ResponseWriter, r *http.Request)) http.HandlerFunc {
+// respondPartially is a model server that flushes the start of a 200 response and then calls next.
+func respondPartially(contentType, prefix string, next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		responds(http.StatusOK, contentType, "", part)(w, r)
+		respondWith(http.StatusOK, contentType, prefix)(w, r)
 		_ = http.NewResponseController(w).Flush()
-		then(w, r)
+		next(w, r)
 	}
 }
 
-func aborts(_ http.ResponseWriter, r *http.Request) {
+func abortConnection(_ http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	panic(http.ErrAbortHandler)
 }
 
-func hangs(_ http.ResponseWriter, r *http.Request) {
+func waitForCancellation(_ http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	<-r.Context().Done()
 }
 
-// failing is a client that must see that the exchange broke off.
-func failing(c *call) {
-	if c.do(c.Context(), strings.NewReader(c.body), -1) == nil {
-		c.Error("the client saw no abort")
-	}
+func contentCases() []outcomeCase {
+	const binaryTensors = `{"inputs":[]}` + "\x00\x01"
+	oversizedBody := jsonString(outcomeMaxPayloadBytes)
+
+	return []outcomeCase{{
+		name: "success",
+	}, {
+		name:         "empty bodies",
+		model:        respondWith(http.StatusNoContent, "", ""),
+		client:       sendEmptyBody,
+		wantRequest:  "request",
+		wantResponse: "response statuscode=204",
+	}, {
+		name:         "error status",
+		model:        respondWith(http.StatusUnprocessableEntity, contentTypeJSON, `{"error":"no"}`),
+		wantResponse: `failure statuscode=422 application/json {"error":"no"}`,
+	}, {
+		name:         "content type parameters are normalized",
+		header:       http.Header{"Content-Type": {"application/json;charset=UTF-8"}},
+		model:        respondWith(http.StatusOK, "text/plain; charset=utf-8; charset=UTF-8", "x"),
+		wantRequest:  "request application/json; charset=UTF-8 " + defaultRequestBody,
+		wantResponse: "response statuscode=200 text/plain x",
+	}, {
+		name:         "bodies that are CloudEvents",
+		header:       http.Header{"Content-Type": {"application/cloudevents+json; charset=utf-8"}},
+		model:        respondWith(http.StatusOK, "application/cloudevents-batch+avro", "x"),
+		wantResponse: "response statuscode=200 application/octet-stream x",
+	}, {
+		name: "V2 protocol with binary tensors",
+		header: http.Header{
+			"Content-Type":                    {"application/octet-stream"},
+			"Inference-Header-Content-Length": {"13"},
+		},
+		body:        binaryTensors,
+		wantRequest: "request inferenceheaderlen=13 application/octet-stream " + binaryTensors,
+	}, {
+		name:         "oversized bodies are omitted",
+		body:         oversizedBody,
+		model:        respondWith(http.StatusOK, contentTypeJSON, oversizedBody),
+		wantRequest:  "request omitted=size",
+		wantResponse: "response statuscode=200 omitted=size",
+	}, {
+		name:         "oversized error is truncated",
+		model:        respondWith(http.StatusInternalServerError, contentTypeJSON, oversizedBody),
+		wantResponse: "failure statuscode=500 partial=true application/octet-stream 1000 bytes",
+	}}
 }
 
-// leavingAfter is a client that goes away when it has so many bytes of the response.
-func leavingAfter(size int) func(*call) {
-	return func(c *call) {
-		ctx, leave := context.WithCancel(c.Context())
-		defer leave()
-		if err := c.do(ctx, strings.NewReader(c.body), size); err != nil {
-			c.Error(err)
+func encodingCases(t *testing.T) []outcomeCase {
+	encodedJSON := func(encoding string) http.Header {
+		return http.Header{"Content-Type": {contentTypeJSON}, "Content-Encoding": {encoding}}
+	}
+	supportedEncoding := func(encoding string) outcomeCase {
+		responseBody := compress(t, encoding, defaultResponseBody)
+		return outcomeCase{
+			name:   encoding,
+			header: encodedJSON(encoding),
+			body:   compress(t, encoding, defaultRequestBody),
+			model:  respondEncoded(http.StatusOK, contentTypeJSON, encoding, responseBody),
 		}
 	}
+	oneMiB := strings.Repeat("0", 1<<20)
+
+	return []outcomeCase{
+		supportedEncoding("gzip"),
+		supportedEncoding("br"),
+		supportedEncoding("zstd"),
+		{
+			name:         "error with gzip",
+			model:        respondEncoded(http.StatusNotFound, contentTypeText, "gzip", compress(t, "gzip", "no")),
+			wantResponse: "failure statuscode=404 text/plain no",
+		},
+		{
+			name:   "encodings that mean identity",
+			header: encodedJSON("UTF-8"),
+			model:  respondEncoded(http.StatusOK, contentTypeJSON, "none", defaultResponseBody),
+		},
+		{
+			name:         "unsupported encodings",
+			header:       encodedJSON("compress"),
+			model:        respondEncoded(http.StatusOK, contentTypeJSON, "gzip, br", "x"),
+			wantRequest:  "request omitted=encoding",
+			wantResponse: "response statuscode=200 omitted=encoding",
+		},
+		{
+			name:         "corrupt compressed data",
+			header:       encodedJSON("gzip"),
+			model:        respondEncoded(http.StatusOK, contentTypeJSON, "zstd", "\x28\xb5 opaque"),
+			wantRequest:  "request omitted=encoding",
+			wantResponse: "response statuscode=200 omitted=encoding",
+		},
+		{
+			name:         "oversized after decompression",
+			header:       encodedJSON("br"),
+			body:         compress(t, "br", oneMiB),
+			model:        respondEncoded(http.StatusOK, contentTypeJSON, "zstd", compress(t, "zstd", oneMiB)),
+			wantRequest:  "request omitted=size",
+			wantResponse: "response statuscode=200 omitted=size",
+		},
+	}
 }
 
-// leavingBefore is a client that goes away while the model thinks.
-func leavingBefore(c *call) {
-	ctx, leave := context.WithCancel(c.Context())
-	go func() {
-		<-c.arrived
-		leave()
-	}()
-	if c.do(ctx, strings.NewReader(c.body), -1) == nil {
-		c.Error("the client got a response")
+func abortCases() []outcomeCase {
+	const (
+		requestPrefix  = "half"
+		responsePrefix = `{"pred`
+	)
+	rejectEarly := func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.ReadFull(r.Body, make([]byte, len(requestPrefix)))
+		_ = http.NewResponseController(w).EnableFullDuplex()
+		w.Header().Set("Connection", "close")
+		http.Error(w, "too large", http.StatusRequestEntityTooLarge)
+	}
+
+	return []outcomeCase{{
+		name:         "model aborts before the response",
+		model:        abortConnection,
+		client:       expectAbort,
+		wantResponse: "failure",
+	}, {
+		name:         "model aborts during the response",
+		model:        respondPartially(contentTypeJSON, responsePrefix, abortConnection),
+		client:       expectAbort,
+		wantResponse: "failure statuscode=200 partial=true application/octet-stream " + responsePrefix,
+	}, {
+		name:         "client disconnects before the response",
+		model:        waitForCancellation,
+		client:       disconnectBeforeResponse,
+		wantResponse: "failure",
+	}, {
+		name:         "client disconnects during the response",
+		model:        respondPartially(contentTypeJSON, responsePrefix, waitForCancellation),
+		client:       disconnectAfter(len(responsePrefix)),
+		wantResponse: "failure statuscode=200 partial=true application/octet-stream " + responsePrefix,
+	}, {
+		name:   "client disconnects after a complete JSON value",
+		model:  respondPartially(contentTypeJSON, defaultResponseBody, waitForCancellation),
+		client: disconnectAfter(len(defaultResponseBody)),
+	}, {
+		name:         "client aborts the request body",
+		model:        waitForCancellation,
+		client:       sendPartialBody(requestPrefix, io.ErrClosedPipe),
+		wantRequest:  "request omitted=incomplete",
+		wantResponse: "failure",
+	}, {
+		name:         "model rejects an incomplete request",
+		model:        rejectEarly,
+		client:       sendPartialBody(requestPrefix, nil),
+		wantRequest:  "request omitted=incomplete",
+		wantResponse: "failure statuscode=413 text/plain; charset=utf-8 too large\n",
+	}}
+}
+
+func streamCases(t *testing.T) []outcomeCase {
+	const (
+		dataFrame = "data: 0\n\n"
+		doneFrame = "data: [DONE]\n\n"
+	)
+	errorStream := readTestdata(t, "error.sse")
+	chatStream := readTestdata(t, "chat.sse")
+	completeChatEvent := fmt.Sprintf(
+		"response statuscode=200 genaiinputtokens=40 genaifinishreasons=stop text/event-stream %d bytes",
+		len(chatStream))
+
+	// The frame with the finish reason completes the output. The token usage follows it.
+	finishReason := strings.Index(chatStream, `"finish_reason":"stop"`)
+	finishFrameStart := strings.LastIndex(chatStream[:finishReason], "data: ")
+	finishFrameEnd := finishReason + strings.Index(chatStream[finishReason:], "\n\n") + len("\n\n")
+
+	return []outcomeCase{
+		{
+			name:         "stream",
+			model:        respondWith(http.StatusOK, contentTypeSSE, dataFrame),
+			wantResponse: "response statuscode=200 text/event-stream " + dataFrame,
+		},
+		{
+			name:         "model aborts a stream",
+			model:        respondPartially(contentTypeSSE, dataFrame, abortConnection),
+			client:       expectAbort,
+			wantResponse: "failure statuscode=200 partial=true application/octet-stream " + dataFrame,
+		},
+		{
+			name:         "client disconnects after the DONE frame",
+			model:        respondPartially(contentTypeSSE, doneFrame, waitForCancellation),
+			client:       disconnectAfter(len(doneFrame)),
+			wantResponse: "response statuscode=200 text/event-stream " + doneFrame,
+		},
+		{
+			name:         "error inside a stream",
+			path:         chatPath,
+			model:        respondWith(http.StatusOK, contentTypeSSE, errorStream),
+			wantResponse: fmt.Sprintf("failure statuscode=200 text/event-stream %d bytes", len(errorStream)),
+		},
+		chatDisconnectCase("client disconnects after the LLM output", chatStream, finishFrameEnd, completeChatEvent),
+		chatDisconnectCase("client disconnects during the LLM output", chatStream, finishFrameStart,
+			fmt.Sprintf("failure statuscode=200 partial=true application/octet-stream %d bytes", finishFrameStart)),
+		{
+			name:         "stream mislabeled as JSON",
+			path:         chatPath,
+			model:        respondWith(http.StatusOK, contentTypeJSON, chatStream),
+			wantResponse: completeChatEvent,
+		},
 	}
 }
 
-// halfOf is a client that sends a part of its request, and stops when the model has it.
-func halfOf(part string, stop func(*io.PipeWriter)) func(*call) {
-	return func(c *call) {
-		reader, writer := io.Pipe()
-		defer writer.Close()
-		go func() {
-			_, _ = io.WriteString(writer, part)
-			<-c.arrived
-			stop(writer)
-		}()
-		_ = c.do(c.Context(), reader, -1)
-	}
-}
-
-func compressed(t *testing.T, coding, text string) string {
-	t.Helper()
-	var buffer bytes.Buffer
-	writers := map[string]func() (io.WriteCloser, error){
-		"gzip": func() (io.WriteCloser, error) { return gzip.NewWriter(&buffer), nil },
-		"br":   func() (io.WriteCloser, error) { return brotli.NewWriter(&buffer), nil },
-		"zstd": func() (io.WriteCloser, error) { return zstd.NewWriter(&buffer, zstd.WithEncoderConcurrency(1)) },
-	}
-	w, err := writers[coding]()
-	if err == nil {
-		_, err = io.WriteString(w, text)
-	}
-	if err == nil {
-		err = w.Close()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return buffer.String()
-}
-
-// stream is the body of a streamed chat completion, with its usage after the answer.
-func stream(t *testing.T, name string) string {
-	t.Helper()
-	body, err := os.ReadFile("testdata/" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(body)
-}
-
-func outcomes(t *testing.T) []outcome {
-	t.Helper()
-	const request, response, answer = `{"instances":[1]}`, `{"predictions":[0.8]}`, `response statuscode=200 application/json {"predictions":[0.8]}`
-	const asked = "request application/json " + request
-	json := http.Header{"Content-Type": {"application/json"}}
-	in := func(coding string) http.Header {
-		return http.Header{"Content-Type": {"application/json"}, "Content-Encoding": {coding}}
-	}
-	large := `"` + strings.Repeat("x", outcomeCap) + `"`
-	chat := stream(t, "chat.sse")
-	finish := strings.Index(chat, `"finish_reason":"stop"`)
-	begun, answered := strings.LastIndex(chat[:finish], "data: "), finish+strings.Index(chat[finish:], "\n\n")+2
-	left := make(chan struct{}, 1)
-	// leaves is a client that has so much of a chat when it goes away. The model would go on.
-	leaves := func(name string, size int, want string) outcome {
-		return outcome{name: name, path: "/v1/chat/completions",
-			client: func(c *call) { leavingAfter(size)(c); left <- struct{}{} },
-			model: begins("text/event-stream", chat[:size], func(w http.ResponseWriter, r *http.Request) {
-				<-left
-				select {
-				case <-r.Context().Done():
-				case <-time.After(500 * time.Millisecond): // Half of what a model gets after its answer.
-				}
-				_, _ = io.WriteString(w, chat[size:])
-			}),
-			want: []string{asked, want}}
-	}
-	rows := []outcome{
-		{name: "success", want: []string{asked, answer}},
-		{name: "no bodies", body: "", model: responds(http.StatusNoContent, "", "", ""), client: func(c *call) { c.body = ""; leavingAfter(0)(c) },
-			want: []string{"request", "response statuscode=204"}},
-		{name: "an error of the model", model: responds(http.StatusUnprocessableEntity, "application/json", "", `{"error":"no"}`),
-			want: []string{asked, `failure statuscode=422 application/json {"error":"no"}`}},
-		{name: "a charset without a space", header: http.Header{"Content-Type": {"application/json;charset=UTF-8"}}, model: responds(200, "text/plain; charset=utf-8; charset=UTF-8", "", "x"),
-			want: []string{"request application/json; charset=UTF-8 " + request, "response statuscode=200 text/plain x"}},
-		{name: "a body that is an event", header: http.Header{"Content-Type": {"application/cloudevents+json; charset=utf-8"}}, model: responds(200, "application/cloudevents-batch+avro", "", "x"),
-			want: []string{asked, "response statuscode=200 application/octet-stream x"}},
-		{name: "V2 with binary tensors", header: http.Header{"Content-Type": {"application/octet-stream"}, "Inference-Header-Content-Length": {"13"}}, body: `{"inputs":[]}` + "\x00\x01",
-			want: []string{`request inferenceheaderlen=13 application/octet-stream {"inputs":[]}` + "\x00\x01", answer}},
-
-		{name: "larger than the limit", body: large, model: responds(200, "application/json", "", large),
-			want: []string{"request omitted=size", "response statuscode=200 omitted=size"}},
-		{name: "a large error", model: responds(500, "application/json", "", large),
-			want: []string{asked, "failure statuscode=500 partial=true application/octet-stream 1000 bytes"}},
-
-		{name: "gzip", header: in("gzip"), body: compressed(t, "gzip", request), model: responds(200, "application/json", "gzip", compressed(t, "gzip", response)), want: []string{asked, answer}},
-		{name: "br", header: in("br"), body: compressed(t, "br", request), model: responds(200, "application/json", "br", compressed(t, "br", response)), want: []string{asked, answer}},
-		{name: "zstd", header: in("zstd"), body: compressed(t, "zstd", request), model: responds(200, "application/json", "zstd", compressed(t, "zstd", response)), want: []string{asked, answer}},
-		{name: "an error in gzip", model: responds(404, "text/plain", "gzip", compressed(t, "gzip", "no")), want: []string{asked, "failure statuscode=404 text/plain no"}},
-		{name: "a coding that means none", header: in("UTF-8"), model: responds(200, "application/json", "none", response), want: []string{asked, answer}},
-		{name: "a coding that nobody knows", header: in("compress"), model: responds(200, "application/json", "gzip, br", "x"), want: []string{"request omitted=encoding", "response statuscode=200 omitted=encoding"}},
-		{name: "gzip that is none", header: in("gzip"), model: responds(200, "application/json", "zstd", "\x28\xb5 opaque"), want: []string{"request omitted=encoding", "response statuscode=200 omitted=encoding"}},
-		{name: "gzip, br and zstd that grow", header: in("br"), body: compressed(t, "br", strings.Repeat("0", 1<<20)), model: responds(200, "application/json", "zstd", compressed(t, "zstd", strings.Repeat("0", 1<<20))),
-			want: []string{"request omitted=size", "response statuscode=200 omitted=size"}},
-
-		{name: "the model aborts before its response", model: aborts, client: failing, want: []string{asked, "failure"}},
-		{name: "the model aborts its response", model: begins("application/json", `{"pred`, aborts), client: failing,
-			want: []string{asked, `failure statuscode=200 partial=true application/octet-stream {"pred`}},
-		{name: "the client leaves before the response", model: hangs, client: leavingBefore, want: []string{asked, "failure"}},
-		{name: "the client leaves within the response", model: begins("application/json", `{"pred`, hangs), client: leavingAfter(6),
-			want: []string{asked, `failure statuscode=200 partial=true application/octet-stream {"pred`}},
-		{name: "the client leaves when it has the JSON", model: begins("application/json", response, hangs), client: leavingAfter(len(response)), want: []string{asked, answer}},
-		{name: "the client stops its request", model: hangs, client: halfOf("half", func(w *io.PipeWriter) { w.CloseWithError(io.ErrClosedPipe) }), want: []string{"request omitted=incomplete", "failure"}},
-		{name: "the model refuses before the end of the request", client: halfOf("half", func(*io.PipeWriter) {}), model: func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.ReadFull(r.Body, make([]byte, 4))
-			_ = http.NewResponseController(w).EnableFullDuplex()
-			w.Header().Set("Connection", "close")
-			http.Error(w, "too large", http.StatusRequestEntityTooLarge)
-		}, want: []string{"request omitted=incomplete", "failure statuscode=413 text/plain; charset=utf-8 too large\n"}},
-
-		{name: "a stream", model: responds(200, "text/event-stream", "", "data: 0\n\n"), want: []string{asked, "response statuscode=200 text/event-stream data: 0\n\n"}},
-		{name: "a stream that the model aborts", model: begins("text/event-stream", "data: 0\n\n", aborts), client: failing,
-			want: []string{asked, "failure statuscode=200 partial=true application/octet-stream data: 0\n\n"}},
-		{name: "a stream that the client leaves at its end", model: begins("text/event-stream", "data: [DONE]\n\n", hangs), client: leavingAfter(14),
-			want: []string{asked, "response statuscode=200 text/event-stream data: [DONE]\n\n"}},
-		{name: "an error in a stream", path: "/v1/chat/completions", model: responds(200, "text/event-stream", "", stream(t, "error.sse")),
-			want: []string{asked, "failure statuscode=200 text/event-stream " + strconv.Itoa(len(stream(t, "error.sse"))) + " bytes"}},
-		leaves("a chat that the client leaves at the answer", answered,
-			fmt.Sprintf("response statuscode=200 genaiinputtokens=40 genaifinishreasons=stop text/event-stream %d bytes", len(chat))),
-		leaves("a chat that the client leaves before the answer", begun,
-			fmt.Sprintf("failure statuscode=200 partial=true application/octet-stream %d bytes", begun)),
-		{name: "a chat that is called JSON", path: "/v1/chat/completions", model: responds(200, "application/json", "", chat),
-			want: []string{asked, fmt.Sprintf("response statuscode=200 genaiinputtokens=40 genaifinishreasons=stop text/event-stream %d bytes", len(chat))}},
-	}
-	for i := range rows {
-		row := &rows[i]
-		if row.header == nil {
-			row.header = json
+// chatDisconnectCase returns a case in which the client disconnects after offset bytes of a streamed chat completion.
+// The model server sends the rest afterwards.
+func chatDisconnectCase(name, stream string, offset int, wantResponse string) outcomeCase {
+	disconnected := make(chan struct{}, 1)
+	sendRest := func(w http.ResponseWriter, r *http.Request) {
+		<-disconnected
+		select {
+		case <-r.Context().Done():
+		case <-time.After(500 * time.Millisecond): // Half of the agent's grace period for the token usage.
 		}
-		if row.body == "" {
-			row.body = request
-		}
-		if row.path == "" {
-			row.path = "/v1/models/m:predict"
-		}
-		if row.model == nil {
-			row.model = responds(http.StatusOK, "application/json", "", response)
-		}
-		if row.client == nil {
-			row.client = leavingAfter(-1)
-		}
+		_, _ = io.WriteString(w, stream[offset:])
 	}
-	return rows
+
+	return outcomeCase{
+		name:  name,
+		path:  chatPath,
+		model: respondPartially(contentTypeSSE, stream[:offset], sendRest),
+		client: func(t *testing.T, request clientRequest) {
+			disconnectAfter(offset)(t, request)
+			disconnected <- struct{}{}
+		},
+		wantResponse: wantResponse,
+	}
 }
 
-// TestEveryExchangeGivesTwoEvents, whatever happens.
-func TestEveryExchangeGivesTwoEvents(t *testing.T) {
-	rows := outcomes(t)
-	arrived := make([]chan struct{}, len(rows))
-	for i := range rows {
-		arrived[i] = make(chan struct{}, len(agenttest.Clients))
+// Whatever happens, an exchange produces one request event and one response or failure event.
+func TestEveryExchangeProducesTwoEvents(t *testing.T) {
+	tests := slices.Concat(contentCases(), encodingCases(t), abortCases(), streamCases(t))
+	reachedModel := make([]chan struct{}, len(tests))
+	for i := range tests {
+		tests[i].setDefaults()
+		reachedModel[i] = make(chan struct{}, len(agenttest.Clients))
 	}
-	r := newRig(t, agenttest.WithSettings("maxPayloadBytes: "+strconv.Itoa(outcomeCap)), agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		number, _, _ := strings.Cut(r.URL.Path[1:], "/")
-		i, _ := strconv.Atoi(number)
-		begun := bufio.NewReader(r.Body)
-		_, _ = begun.Peek(1)
-		r.Body = io.NopCloser(begun)
-		arrived[i] <- struct{}{}
-		rows[i].model(w, r)
-	})))
-	for protocol, clientOf := range agenttest.Clients {
-		for i, row := range rows {
-			t.Run(protocol+" "+row.name, func(t *testing.T) {
-				before := len(r.Sink.Events())
-				row.client(&call{T: t, client: clientOf(t), url: r.URL + "/" + strconv.Itoa(i) + row.path, header: row.header, body: row.body, arrived: arrived[i]})
-				events := r.Sink.WaitForEvents(before + 2)[before:]
-				slices.SortFunc(events, func(a, b agenttest.Event) int {
-					return strings.Compare(a.Attribute("agentsequence"), b.Attribute("agentsequence"))
+
+	// All cases share one agent. The first path segment is the index of the case.
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		firstSegment, _, _ := strings.Cut(r.URL.Path[1:], "/")
+		i, _ := strconv.Atoi(firstSegment)
+
+		body := bufio.NewReader(r.Body)
+		_, _ = body.Peek(1)
+		r.Body = io.NopCloser(body)
+		reachedModel[i] <- struct{}{}
+
+		tests[i].model(w, r)
+	})
+	h := newHarness(t,
+		agenttest.WithModel(model),
+		agenttest.WithSettings("maxPayloadBytes: "+strconv.Itoa(outcomeMaxPayloadBytes)),
+	)
+
+	for protocol, newClient := range agenttest.Clients {
+		for i, test := range tests {
+			t.Run(protocol+" "+test.name, func(t *testing.T) {
+				skip := len(h.Sink.Events())
+				test.client(t, clientRequest{
+					client:       newClient(t),
+					url:          h.URL + "/" + strconv.Itoa(i) + test.path,
+					header:       test.header,
+					body:         test.body,
+					reachedModel: reachedModel[i],
 				})
-				got := []string{describe(events[0]), describe(events[1])}
-				if !slices.Equal(got, row.want) {
-					t.Errorf("got\n%q, want\n%q", got, row.want)
-				}
-				if events[0].Attribute("correlationid") != events[1].Attribute("correlationid") || events[0].ID() == events[1].ID() {
-					t.Errorf("the events don't belong together: %v", events)
+
+				events := waitForNextExchange(h.Sink, skip)
+				checkEvents(t, events, test.wantRequest, test.wantResponse)
+				sameCorrelationID := events[0].Attribute("correlationid") == events[1].Attribute("correlationid")
+				if !sameCorrelationID || events[0].ID() == events[1].ID() {
+					t.Errorf("got events %v, want the same correlationid and different IDs", events)
 				}
 			})
 		}
 	}
-	if status := r.WaitIdle(); status.Events.Sent != uint64(2*2*len(rows)) {
-		t.Errorf("counted: %+v", status)
+
+	wantSent := uint64(2 * len(agenttest.Clients) * len(tests))
+	if stats := h.WaitIdle().Events; stats.Sent != wantSent {
+		t.Errorf("got stats %+v, want %d sent events", stats, wantSent)
 	}
 }
 
-// TestAnInvalidStatusGivesAFailure: no proxy can pass it on, and so nobody reads the response.
-func TestAnInvalidStatusGivesAFailure(t *testing.T) {
-	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if connection, _, err := http.NewResponseController(w).Hijack(); err == nil {
-			_, _ = io.WriteString(connection, "HTTP/1.1 099 ?\r\nContent-Length: 2\r\n\r\n{}")
-			connection.Close()
-		}
-	})))
-	response, err := agenttest.HTTP1Client(t).Post(r.URL+"/v1/models/m:predict", "application/json", strings.NewReader("{}"))
+// net/http cannot forward a status code below 100, so the response body is never read or closed.
+func TestInvalidStatusCodeProducesFailureEvent(t *testing.T) {
+	h := newHarness(t, agenttest.WithModel(respondRaw(t, "HTTP/1.1 099 ?\r\nContent-Length: 2\r\n\r\n{}")))
+
+	response, err := agenttest.HTTP1Client(t).Post(h.URL+predictPath, contentTypeJSON, strings.NewReader("{}"))
 	if err == nil {
 		response.Body.Close()
 	}
-	if got := describe(r.Sink.WaitForKind("failure")); got != "failure statuscode=99" {
-		t.Errorf("got %s", got)
+
+	if got, want := describeEvent(h.Sink.WaitForKind("failure")), "failure statuscode=99"; got != want {
+		t.Errorf("got event %q, want %q", got, want)
 	}
-	r.WaitIdle()
+	h.WaitIdle()
 }

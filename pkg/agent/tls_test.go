@@ -9,10 +9,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -23,69 +23,84 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// TestTLSOnBothSides, with certificates that change while the agent runs.
-func TestTLSOnBothSides(t *testing.T) {
-	certificate, _ := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
-	model := agenttest.ServeTLS(t, agenttest.Predictor(), certificate)
-	folder := t.TempDir()
-	first := newTLSClient(t, folder)
-	r := newRig(t, agenttest.WithArgs("--target="+model.URL, "--tls-dir="+folder))
-	ask := func(client *http.Client) error {
-		response, err := client.Post(strings.Replace(r.URL, "http", "https", 1)+"/v1/models/m:predict", "application/json", strings.NewReader("{}"))
+// writeCertificate writes a new tls.crt and tls.key to dir, and returns a pool that trusts only that certificate.
+func writeCertificate(t *testing.T, dir string) *x509.CertPool {
+	t.Helper()
+	certificate, certPEM := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
+	keyDER, err := x509.MarshalPKCS8PrivateKey(certificate.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
+
+	if err := os.WriteFile(filepath.Join(dir, "tls.crt"), []byte(certPEM), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "tls.key"), keyPEM, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(certPEM))
+	return roots
+}
+
+// newTLSClient returns a client that trusts roots and prefers HTTP/2.
+func newTLSClient(t *testing.T, roots *x509.CertPool) *http.Client {
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, ForceAttemptHTTP2: true}
+	t.Cleanup(transport.CloseIdleConnections)
+	return &http.Client{Transport: transport}
+}
+
+// Both the agent and the model server use TLS, and the agent's certificate is rotated while it runs.
+func TestTLSCertificateRotation(t *testing.T) {
+	modelCertificate, _ := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
+	model := agenttest.ServeTLS(t, agenttest.Predictor(), modelCertificate)
+	tlsDir := t.TempDir()
+	oldClient := newTLSClient(t, writeCertificate(t, tlsDir))
+	h := newHarness(t, agenttest.WithArgs("--target="+model.URL, "--tls-dir="+tlsDir))
+
+	predict := func(client *http.Client) error {
+		response, err := client.Post("https://"+h.Address()+predictPath, contentTypeJSON, strings.NewReader("{}"))
 		if err != nil {
 			return err
 		}
 		defer response.Body.Close()
 		if body, _ := io.ReadAll(response.Body); string(body) != agenttest.Prediction {
-			t.Errorf("got %s", body)
+			t.Errorf("got response %s, want %s", body, agenttest.Prediction)
 		}
 		return nil
 	}
-	if err := ask(first); err != nil {
-		t.Fatal(err)
+	if err := predict(oldClient); err != nil {
+		t.Fatalf("request before the rotation failed: %v", err)
 	}
-	second := newTLSClient(t, folder)
-	if err := errors.Join(ask(second), ask(first)); err != nil {
-		t.Error("with a new certificate, and on the first one's connection:", err)
+
+	newClient := newTLSClient(t, writeCertificate(t, tlsDir))
+	if err := predict(newClient); err != nil {
+		t.Errorf("request that trusts the new certificate failed: %v", err)
 	}
-	first.CloseIdleConnections()
-	if ask(first) == nil {
-		t.Error("the agent still has the first certificate")
+	if err := predict(oldClient); err != nil {
+		t.Errorf("request on a connection from before the rotation failed: %v", err)
 	}
-	r.Sink.WaitForEvents(6)
+	oldClient.CloseIdleConnections()
+	if err := predict(oldClient); err == nil {
+		t.Error("a new connection got the old certificate, want the new one")
+	}
+
+	h.Sink.WaitForEvents(6)
 }
 
-// newTLSClient speaks HTTP/2, and trusts the new certificate that it writes.
-func newTLSClient(t *testing.T, folder string) *http.Client {
-	t.Helper()
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: renewIn(t, folder)}, ForceAttemptHTTP2: true}
-	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport}
-}
+func TestGRPCOverTLS(t *testing.T) {
+	modelCertificate, _ := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
+	tlsDir := t.TempDir()
+	serverCreds := credentials.NewServerTLSFromCert(modelCertificate)
+	clientCreds := credentials.NewClientTLSFromCert(writeCertificate(t, tlsDir), "")
+	h := newGRPCHarness(t, serverCreds, clientCreds, "--tls-dir="+tlsDir)
 
-// renewIn writes a new certificate, and returns those who trust no other one.
-func renewIn(t *testing.T, folder string) *x509.CertPool {
-	t.Helper()
-	certificate, authority := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
-	key, err := x509.MarshalPKCS8PrivateKey(certificate.PrivateKey)
-	err = errors.Join(err, os.WriteFile(folder+"/tls.crt", []byte(authority), 0o600),
-		os.WriteFile(folder+"/tls.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
-	if err != nil {
-		t.Fatal(err)
+	request := &grpc_testing.SimpleRequest{Payload: &grpc_testing.Payload{Body: []byte("hello")}}
+	response, err := h.client.UnaryCall(t.Context(), request)
+	if got := string(response.GetPayload().GetBody()); err != nil || got != "hello" {
+		t.Errorf("got payload %q and error %v, want hello and no error", got, err)
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(authority))
-	return roots
-}
-
-func TestGRPCWithTLSOnBothSides(t *testing.T) {
-	certificate, _ := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
-	folder := t.TempDir()
-	roots := renewIn(t, folder)
-	r, _, client := newGRPCRig(t, credentials.NewServerTLSFromCert(certificate), credentials.NewClientTLSFromCert(roots, ""), "--tls-dir="+folder)
-	answer, err := client.UnaryCall(t.Context(), &grpc_testing.SimpleRequest{Payload: &grpc_testing.Payload{Body: []byte("hello")}})
-	if err != nil || string(answer.GetPayload().GetBody()) != "hello" {
-		t.Errorf("got %v, %v", answer, err)
-	}
-	r.Sink.WaitForEvents(2)
+	h.Sink.WaitForEvents(2)
 }

@@ -7,10 +7,10 @@ package agent_test
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/textproto"
@@ -23,39 +23,39 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// newMirror returns a model that responds as the client asks it to.
-func newMirror() *agenttest.RecordingModel {
-	return &agenttest.RecordingModel{Handler: http.HandlerFunc(mirror)}
+// newScenarioModel returns a model server that records each request and picks its response by path.
+func newScenarioModel() *agenttest.RecordingModel {
+	return &agenttest.RecordingModel{Handler: http.HandlerFunc(serveScenario)}
 }
 
-func mirror(w http.ResponseWriter, r *http.Request) {
+func serveScenario(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
-	case "/early":
+	case "/early-hints":
 		w.Header().Add("Link", "</style.css>; rel=preload")
 		w.WriteHeader(http.StatusEarlyHints)
 		w.Header().Set("X-Final", "yes")
 		w.WriteHeader(http.StatusOK)
 	case "/trailers":
-		w.Header().Set("Trailer", "X-Announced")
+		w.Header().Set("Trailer", "X-Declared")
 		w.WriteHeader(http.StatusOK)
 		_, _ = io.WriteString(w, "body")
-		w.Header().Set("X-Announced", "a")
-		w.Header().Set(http.TrailerPrefix+"X-Unannounced", "b")
-	case "/many":
+		w.Header().Set("X-Declared", "a")
+		w.Header().Set(http.TrailerPrefix+"X-Undeclared", "b")
+	case "/many-headers":
 		for i := range 50 {
 			w.Header().Add("X-Many", fmt.Sprint("value-", i))
 		}
 		w.Header().Set("X-Large", strings.Repeat("x", 20_000))
 		w.Header().Add("Set-Cookie", "a=1")
 		w.Header().Add("Set-Cookie", "b=2")
-	case "/nocontent":
+	case "/no-content":
 		w.WriteHeader(http.StatusNoContent)
-	case "/notmodified":
+	case "/not-modified":
 		w.Header().Set("Etag", `"x"`)
 		w.WriteHeader(http.StatusNotModified)
 	case "/redirect":
 		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
-	case "/untyped":
+	case "/no-content-type":
 		w.Header()["Content-Type"] = nil
 		_, _ = io.WriteString(w, "<html>")
 	case "/large":
@@ -64,24 +64,28 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 	case "/error":
 		http.Error(w, "the model failed", http.StatusInternalServerError)
 	default:
-		w.Header().Set("Content-Type", "text/plain")
+		w.Header().Set("Content-Type", contentTypeText)
 		_, _ = io.Copy(w, r.Body)
 	}
 }
 
+// describeRequest formats everything that the model server can observe about a request.
 func describeRequest(r agenttest.Request) string {
-	return fmt.Sprintf("%s %s %s host=%s length=%d coding=%v\n%s\nbody %d bytes %.100q error %v\ntrailer\n%s",
-		r.Method, r.RequestURI, r.Proto, r.Host, r.ContentLength, r.TransferEncoding,
-		describeHeader(r.Header), len(r.BodyBytes), r.BodyBytes, r.Err != nil, describeHeader(r.Trailer))
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s %s %s host=%s", r.Method, r.RequestURI, r.Proto, r.Host)
+	fmt.Fprintf(&b, " length=%d transfer-encoding=%v\n", r.ContentLength, r.TransferEncoding)
+	fmt.Fprintf(&b, "%s\n", describeHeader(r.Header))
+	fmt.Fprintf(&b, "body: %d bytes %.100q, failed: %t\n", len(r.BodyBytes), r.BodyBytes, r.Err != nil)
+	fmt.Fprintf(&b, "trailer:\n%s", describeHeader(r.Trailer))
+	return b.String()
 }
 
-// describeHeader returns the values of each end-to-end header in their order.
+// describeHeader formats the headers with their values in order. It skips Date and the hop-by-hop headers.
 func describeHeader(header http.Header) string {
+	skippedHeaders := []string{"Date", "Connection", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(header)) {
-		switch name {
-		case "Date", "Connection", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding", "Upgrade":
-		default:
+		if !slices.Contains(skippedHeaders, name) {
 			lines = append(lines, fmt.Sprintf("%s: %.200q", name, header[name]))
 		}
 	}
@@ -89,445 +93,529 @@ func describeHeader(header http.Header) string {
 }
 
 type transparencyCase struct {
-	name, method, path string
-	// body makes the request's body anew; nil is none.
-	body            func() io.Reader
-	header, trailer http.Header
+	name   string
+	method string
+	path   string
+	// newBody returns a fresh request body. If it is nil, the request has none.
+	newBody func() io.Reader
+	header  http.Header
+	trailer http.Header
 }
 
-func sized(text string) func() io.Reader {
-	return func() io.Reader { return strings.NewReader(text) }
+// fixedLength returns a body that the client sends with a Content-Length.
+func fixedLength(body string) func() io.Reader {
+	return func() io.Reader { return strings.NewReader(body) }
 }
 
-// chunked returns a body whose length the client doesn't announce.
-func chunked(text string) func() io.Reader {
-	return func() io.Reader { return io.MultiReader(strings.NewReader(text)) }
+// chunked returns a body that the client sends without a Content-Length.
+func chunked(body string) func() io.Reader {
+	return func() io.Reader { return io.MultiReader(strings.NewReader(body)) }
 }
 
-// TestExchangeIsUnchangedByTheAgent compares exchanges through the agent
-// with the same ones made directly, as the client and the model see them.
-func TestExchangeIsUnchangedByTheAgent(t *testing.T) {
-	cases := []transparencyCase{
-		{name: "sized body", method: "POST", path: "/v1/models/m:predict", body: sized(`{"instances":[]}`)},
-		{name: "chunked body", method: "POST", path: "/", body: chunked("hello")},
-		{name: "empty sized body", method: "POST", path: "/", body: sized("")},
-		{name: "empty chunked body", method: "POST", path: "/", body: chunked("")},
-		{name: "large body both ways", method: "POST", path: "/", body: sized(strings.Repeat("x", 2<<20))},
-		{name: "get without body", method: "GET", path: "/v1/models/m"},
-		{name: "get with body", method: "GET", path: "/", body: sized("odd")},
-		{name: "head", method: "HEAD", path: "/large"},
-		{name: "options", method: "OPTIONS", path: "/"},
-		{name: "odd method", method: "PURGE", path: "/"},
-		{name: "encoded slashes", method: "GET", path: "/a%2Fb//c/../d%20e;p=1/%E6%9D%B1"},
-		{name: "odd query", method: "GET", path: "/?x=1;y=2&z=%zz&&=&a+b=%20"},
-		{name: "bare question mark", method: "GET", path: "/a?"},
-		{name: "early hints", method: "GET", path: "/early"},
-		{name: "response trailers", method: "GET", path: "/trailers"},
-		{name: "request trailers", method: "POST", path: "/", body: chunked("body"), trailer: http.Header{"X-Sum": {"1"}}},
-		{name: "many and large headers", method: "GET", path: "/many", header: http.Header{
-			"X-In": {"1", "2", "3"}, "X-Long": {strings.Repeat("y", 30_000)}, "X-Empty": {""},
-		}},
-		{name: "forwarding headers", method: "GET", path: "/", header: http.Header{
-			"Forwarded": {"for=192.0.2.1;proto=https"}, "X-Forwarded-For": {"192.0.2.1, 10.0.0.1", "10.0.0.2"},
-			"X-Forwarded-Host": {"example.com"}, "X-Forwarded-Proto": {"https"},
-		}},
-		{name: "no user agent", method: "GET", path: "/", header: http.Header{"User-Agent": {""}}},
-		{name: "accepted encodings", method: "GET", path: "/", header: http.Header{"Accept-Encoding": {"gzip, br"}}},
-		{name: "expect continue", method: "POST", path: "/", body: sized("body"), header: http.Header{"Expect": {"100-continue"}}},
-		{name: "a client's request id", method: "GET", path: "/", header: http.Header{"X-Request-Id": {"mine"}, "Traceparent": {"odd"}}},
-		{name: "credentials", method: "GET", path: "/", header: http.Header{"Authorization": {"Bearer x"}, "Cookie": {"a=b; c=d"}}},
-		{name: "no content", method: "GET", path: "/nocontent"},
-		{name: "not modified", method: "GET", path: "/notmodified"},
-		{name: "redirect", method: "POST", path: "/redirect", body: sized("x")},
-		{name: "response without a content type", method: "GET", path: "/untyped"},
-		{name: "large response", method: "GET", path: "/large"},
-		{name: "error", method: "GET", path: "/error"},
-	}
-	model := newMirror()
-	r := newRig(t, agenttest.WithModel(model), agenttest.WithSettings("maxPayloadBytes: 100000"))
-	for protocol, clientOf := range agenttest.Clients {
-		client := clientOf(t)
-		for _, test := range cases {
-			t.Run(protocol+" "+test.name, func(t *testing.T) {
-				direct := exchangeWith(t, client, r.Model.URL, test)
-				seenDirect := describeRequest(model.Last())
-				through := exchangeWith(t, client, r.URL, test)
-				seenThrough := describeRequest(model.Last())
-				if direct != through {
-					t.Errorf("the client saw directly\n%s\nand through the agent\n%s", direct, through)
-				}
-				if seenDirect != seenThrough {
-					t.Errorf("the model saw directly\n%s\nand through the agent\n%s", seenDirect, seenThrough)
-				}
-			})
-		}
-	}
-	if counts := r.WaitIdle().Events; counts.Numbered != counts.Sent || counts.Numbered == 0 {
-		t.Errorf("counted: %+v", counts)
-	}
-}
-
-func exchangeWith(t *testing.T, client *http.Client, base string, test transparencyCase) string {
+// send sends the request to baseURL and formats everything that the client can observe about the response.
+func (c transparencyCase) send(t *testing.T, client *http.Client, baseURL string) string {
 	t.Helper()
-	var body io.Reader
-	if test.body != nil {
-		body = test.body()
+	var b strings.Builder
+	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
+		Got1xxResponse: func(code int, header textproto.MIMEHeader) error {
+			fmt.Fprintf(&b, "%d %s\n", code, describeHeader(http.Header(header)))
+			return nil
+		},
+	})
+
+	var requestBody io.Reader
+	if c.newBody != nil {
+		requestBody = c.newBody()
 	}
-	request, err := http.NewRequest(test.method, base+test.path, body)
+	request, err := http.NewRequestWithContext(ctx, c.method, baseURL+c.path, requestBody)
 	if err != nil {
 		t.Fatal(err)
 	}
 	request.Host = "model.example.com"
-	for name, values := range test.header {
-		request.Header[name] = values
-	}
-	request.Trailer = test.trailer.Clone()
-	var early strings.Builder
-	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
-		Got1xxResponse: func(code int, header textproto.MIMEHeader) error {
-			fmt.Fprintf(&early, "%d %s\n", code, describeHeader(http.Header(header)))
-			return nil
-		},
-	})
-	response, err := client.Do(request.WithContext(ctx))
+	maps.Copy(request.Header, c.header)
+	request.Trailer = c.trailer.Clone()
+
+	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
-	content, err := io.ReadAll(response.Body)
-	return fmt.Sprintf("%s%s\n%s\nlength=%d body %d bytes %.100q error %v\ntrailer\n%s", early.String(), response.Status,
-		describeHeader(response.Header), response.ContentLength, len(content), content, err, describeHeader(response.Trailer))
+	body, err := io.ReadAll(response.Body)
+
+	fmt.Fprintf(&b, "%s length=%d\n", response.Status, response.ContentLength)
+	fmt.Fprintf(&b, "%s\n", describeHeader(response.Header))
+	fmt.Fprintf(&b, "body: %d bytes %.100q, error: %v\n", len(body), body, err)
+	fmt.Fprintf(&b, "trailer:\n%s", describeHeader(response.Trailer))
+	return b.String()
 }
 
-// TestAsteriskFormReachesModel: net/http would respond to it itself.
-func TestAsteriskFormReachesModel(t *testing.T) {
-	model := newMirror()
-	r := newRig(t, agenttest.WithModel(model))
-	connection := r.Dial()
-	defer connection.Close()
-	fmt.Fprint(connection, "OPTIONS * HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
-	if _, err := io.ReadAll(connection); err != nil {
+// Each request is sent both directly and through the agent. Neither the client nor the model server may see a
+// difference.
+func TestProxyIsTransparent(t *testing.T) {
+	tests := []transparencyCase{
+		{name: "fixed-length body", method: "POST", path: predictPath, newBody: fixedLength(`{"instances":[]}`)},
+		{name: "chunked body", method: "POST", path: "/", newBody: chunked("hello")},
+		{name: "empty fixed-length body", method: "POST", path: "/", newBody: fixedLength("")},
+		{name: "empty chunked body", method: "POST", path: "/", newBody: chunked("")},
+		{name: "large body both ways", method: "POST", path: "/", newBody: fixedLength(strings.Repeat("x", 2<<20))},
+		{name: "GET without body", method: "GET", path: "/v1/models/m"},
+		{name: "GET with body", method: "GET", path: "/", newBody: fixedLength("body")},
+		{name: "HEAD", method: "HEAD", path: "/large"},
+		{name: "OPTIONS", method: "OPTIONS", path: "/"},
+		{name: "nonstandard method", method: "PURGE", path: "/"},
+		{name: "encoded slashes", method: "GET", path: "/a%2Fb//c/../d%20e;p=1/%E6%9D%B1"},
+		{name: "malformed query", method: "GET", path: "/?x=1;y=2&z=%zz&&=&a+b=%20"},
+		{name: "empty query", method: "GET", path: "/a?"},
+		{name: "early hints", method: "GET", path: "/early-hints"},
+		{name: "response trailers", method: "GET", path: "/trailers"},
+		{
+			name:    "request trailers",
+			method:  "POST",
+			path:    "/",
+			newBody: chunked("body"),
+			trailer: http.Header{"X-Checksum": {"1"}},
+		},
+		{
+			name:   "many and large headers",
+			method: "GET",
+			path:   "/many-headers",
+			header: http.Header{
+				"X-Repeated": {"1", "2", "3"},
+				"X-Long":     {strings.Repeat("y", 30_000)},
+				"X-Empty":    {""},
+			},
+		},
+		{
+			name:   "forwarded headers",
+			method: "GET",
+			path:   "/",
+			header: http.Header{
+				"Forwarded":         {"for=192.0.2.1;proto=https"},
+				"X-Forwarded-For":   {"192.0.2.1, 10.0.0.1", "10.0.0.2"},
+				"X-Forwarded-Host":  {"example.com"},
+				"X-Forwarded-Proto": {"https"},
+			},
+		},
+		{name: "no User-Agent", method: "GET", path: "/", header: http.Header{"User-Agent": {""}}},
+		{name: "Accept-Encoding", method: "GET", path: "/", header: http.Header{"Accept-Encoding": {"gzip, br"}}},
+		{
+			name:    "Expect 100-continue",
+			method:  "POST",
+			path:    "/",
+			newBody: fixedLength("body"),
+			header:  http.Header{"Expect": {"100-continue"}},
+		},
+		{
+			name:   "tracing headers",
+			method: "GET",
+			path:   "/",
+			header: http.Header{"X-Request-Id": {"client-id"}, "Traceparent": {"invalid"}},
+		},
+		{
+			name:   "credentials",
+			method: "GET",
+			path:   "/",
+			header: http.Header{"Authorization": {"Bearer x"}, "Cookie": {"a=b; c=d"}},
+		},
+		{name: "no content", method: "GET", path: "/no-content"},
+		{name: "not modified", method: "GET", path: "/not-modified"},
+		{name: "redirect", method: "POST", path: "/redirect", newBody: fixedLength("x")},
+		{name: "response without Content-Type", method: "GET", path: "/no-content-type"},
+		{name: "large response", method: "GET", path: "/large"},
+		{name: "error status", method: "GET", path: "/error"},
+	}
+
+	model := newScenarioModel()
+	h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings("maxPayloadBytes: 100000"))
+	for protocol, newClient := range agenttest.Clients {
+		client := newClient(t)
+		for _, test := range tests {
+			t.Run(protocol+" "+test.name, func(t *testing.T) {
+				wantResponse := test.send(t, client, h.Model.URL)
+				wantRequest := describeRequest(model.Last())
+
+				gotResponse := test.send(t, client, h.URL)
+				gotRequest := describeRequest(model.Last())
+
+				if gotRequest != wantRequest {
+					t.Errorf("the model server got request\n%s\nwant\n%s", gotRequest, wantRequest)
+				}
+				if gotResponse != wantResponse {
+					t.Errorf("the client got response\n%s\nwant\n%s", gotResponse, wantResponse)
+				}
+			})
+		}
+	}
+
+	if stats := h.WaitIdle().Events; stats.Numbered == 0 || stats.Sent != stats.Numbered {
+		t.Errorf("got stats %+v, want at least one event and all of them sent", stats)
+	}
+}
+
+// By default, net/http responds to "OPTIONS *" itself.
+func TestOptionsAsteriskIsForwarded(t *testing.T) {
+	model := newScenarioModel()
+	h := newHarness(t, agenttest.WithModel(model))
+
+	sendRaw(t, h, "OPTIONS * HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
+
+	const wantPrefix = "OPTIONS * HTTP/1.1 host=h"
+	if got := describeRequest(model.Last()); !strings.HasPrefix(got, wantPrefix) {
+		t.Errorf("got request %q, want prefix %q", got, wantPrefix)
+	}
+}
+
+// By default, net/http would percent-encode these paths.
+func TestUnescapedPathsAreForwardedVerbatim(t *testing.T) {
+	model := newScenarioModel()
+	h := newHarness(t, agenttest.WithModel(model))
+
+	for _, requestURI := range []string{"/v2/models/org|model/infer", "/v1/models/modèle:predict?x=é"} {
+		sendRaw(t, h, "POST "+requestURI+" HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}")
+		if got := model.Last().RequestURI; got != requestURI {
+			t.Errorf("got request URI %q, want %q", got, requestURI)
+		}
+	}
+
+	wantSubjects := []string{"/v2/models/org|model/infer", "/v1/models/modèle:predict"}
+	for _, e := range h.Sink.WaitForEvents(4) {
+		if !slices.Contains(wantSubjects, e.Subject()) {
+			t.Errorf("got subject %q, want one of %q", e.Subject(), wantSubjects)
+		}
+	}
+}
+
+// postStream starts a POST request whose body is read from body, and closes the response when the test finishes.
+func postStream(t *testing.T, client *http.Client, url string, body io.Reader) io.Reader {
+	t.Helper()
+	request, err := http.NewRequest(http.MethodPost, url, body)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if seen := describeRequest(model.Last()); !strings.HasPrefix(seen, "OPTIONS * HTTP/1.1 host=h") {
-		t.Errorf("the model saw %s", seen)
+	response, err := client.Do(request) //nolint:bodyclose // Closed by the cleanup function.
+	if err != nil {
+		t.Fatal(err)
 	}
+	t.Cleanup(func() { response.Body.Close() })
+	return response.Body
 }
 
-// TestModelMayRespondWithoutReading ends the exchange, although the client
-// has more to send.
-func TestModelMayRespondWithoutReading(t *testing.T) {
-	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// The exchange finishes with the response, even though the client has not finished its request body.
+func TestResponseBeforeRequestBody(t *testing.T) {
+	model := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Connection", "close")
-		_, _ = io.WriteString(w, "enough")
+		_, _ = io.WriteString(w, "done")
 	})
-	for protocol, clientOf := range agenttest.Clients {
+	for protocol, newClient := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.WithModel(model))
-			reader, writer := io.Pipe()
-			defer writer.Close()
-			request, err := http.NewRequest(http.MethodPost, r.URL+"/", reader)
-			if err != nil {
-				t.Fatal(err)
+			h := newHarness(t, agenttest.WithModel(model))
+			bodyReader, bodyWriter := io.Pipe()
+			defer bodyWriter.Close()
+
+			body, err := io.ReadAll(postStream(t, newClient(t), h.URL+"/", bodyReader))
+			if string(body) != "done" || err != nil {
+				t.Errorf("got body %q and error %v, want done and no error", body, err)
 			}
-			response, err := clientOf(t).Do(request)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer response.Body.Close()
-			if content, err := io.ReadAll(response.Body); string(content) != "enough" || err != nil {
-				t.Errorf("the client got %q, %v", content, err)
-			}
-			r.Sink.WaitForKind("response")
-			r.WaitIdle()
+			h.Sink.WaitForKind("response")
+			h.WaitIdle()
 		})
 	}
 }
 
-// TestTheRestOfABodyIsNoRequest: a model may respond before it has read the request. What the client sends
-// after that is never taken for another request.
-func TestTheRestOfABodyIsNoRequest(t *testing.T) {
-	const begin, rest = "0123456789", "GET /smuggled HTTP/1.1\r\nHost: m\r\n\r\n"
-	for name, framing := range map[string][2]string{
-		"with a length": {fmt.Sprintf("Content-Length: %d\r\n\r\n", len(begin+rest)), ""},
-		"in chunks":     {fmt.Sprintf("Transfer-Encoding: chunked\r\n\r\n%x\r\n", len(begin+rest)), "\r\n0\r\n\r\n"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var smuggled atomic.Bool
-			r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// If the model server responds early, the rest of the request body must never be parsed as another request.
+func TestEarlyResponseDoesNotAllowRequestSmuggling(t *testing.T) {
+	const (
+		bodyPrefix      = "0123456789"
+		smuggledRequest = "GET /smuggled HTTP/1.1\r\nHost: m\r\n\r\n"
+		bodyLength      = len(bodyPrefix) + len(smuggledRequest)
+	)
+	tests := []struct {
+		name string
+		// beforeBody and afterBody are the framing around the body, starting with the last header.
+		beforeBody string
+		afterBody  string
+	}{{
+		name:       "fixed length",
+		beforeBody: fmt.Sprintf("Content-Length: %d\r\n\r\n", bodyLength),
+	}, {
+		name:       "chunked",
+		beforeBody: fmt.Sprintf("Transfer-Encoding: chunked\r\n\r\n%x\r\n", bodyLength),
+		afterBody:  "\r\n0\r\n\r\n",
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			var sawSmuggledRequest atomic.Bool
+			model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/smuggled" {
-					smuggled.Store(true)
+					sawSmuggledRequest.Store(true)
 				}
 				w.Header().Set("Connection", "close")
 				w.WriteHeader(http.StatusUnauthorized)
-			})))
-			client, err := net.Dial("tcp", strings.TrimPrefix(r.URL, "http://"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer client.Close()
-			fmt.Fprintf(client, "POST /first HTTP/1.1\r\nHost: m\r\n%s%s", framing[0], begin)
-			reader := bufio.NewReader(client)
+			})
+			h := newHarness(t, agenttest.WithModel(model))
+			conn := h.Dial()
+			defer conn.Close()
+
+			fmt.Fprint(conn, "POST /first HTTP/1.1\r\nHost: m\r\n"+test.beforeBody+bodyPrefix)
+			reader := bufio.NewReader(conn)
 			response, err := http.ReadResponse(reader, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			response.Body.Close()
 			if response.StatusCode != http.StatusUnauthorized || !response.Close {
-				t.Errorf("the client got %s, and is told that the connection ends: %t", response.Status, response.Close)
+				t.Errorf("got status %d and Close=%t, want 401 and Close=true", response.StatusCode, response.Close)
 			}
-			fmt.Fprint(client, rest, framing[1])
-			_ = client.(*net.TCPConn).CloseWrite()
-			// The connection may end by a reset.
-			if more, _ := io.ReadAll(reader); len(more) > 0 || smuggled.Load() {
-				t.Errorf("the rest was a request: %t, and the client got %q more", smuggled.Load(), more)
+
+			fmt.Fprint(conn, smuggledRequest+test.afterBody)
+			_ = conn.CloseWrite()
+			extraData, _ := io.ReadAll(reader) // The connection may be reset.
+			if len(extraData) > 0 {
+				t.Errorf("got %q after the response, want nothing", extraData)
+			}
+			if sawSmuggledRequest.Load() {
+				t.Error("the smuggled request reached the model server")
 			}
 		})
 	}
 }
 
-// TestModelAbortInBodyReachesClient is seen by the client as without the agent.
-func TestModelAbortInBodyReachesClient(t *testing.T) {
-	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// The client receives the partial body and then an error, as it would without the agent.
+func TestAbortedResponseReachesClient(t *testing.T) {
+	const partialBody = "half"
+	model := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "1000")
-		_, _ = io.WriteString(w, "half")
+		_, _ = io.WriteString(w, partialBody)
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
 	})
-	for protocol, clientOf := range agenttest.Clients {
+	for protocol, newClient := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.WithModel(model))
-			response, err := clientOf(t).Get(r.URL + "/answer")
+			h := newHarness(t, agenttest.WithModel(model))
+			response, err := newClient(t).Get(h.URL + "/generate")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer response.Body.Close()
-			content, err := io.ReadAll(response.Body)
-			if string(content) != "half" || err == nil {
-				t.Errorf("the client got %q, %v", content, err)
+
+			if body, err := io.ReadAll(response.Body); string(body) != partialBody || err == nil {
+				t.Errorf("got body %q and error %v, want %q and an error", body, err, partialBody)
 			}
-			if got := string(r.Sink.WaitForKind("failure").Data()); got != "half" {
-				t.Errorf("data: %q", got)
+			if got := string(h.Sink.WaitForKind("failure").Data()); got != partialBody {
+				t.Errorf("got event data %q, want %q", got, partialBody)
 			}
 		})
 	}
 }
 
-// TestAModelThatIsGoneGives502, as queue-proxy would without the agent.
-func TestAModelThatIsGoneGives502(t *testing.T) {
-	r := newRig(t)
-	r.Post("/", `{}`)
-	r.Model.Close()
-	if status, _ := r.Post("/", `{}`); status != http.StatusBadGateway {
-		t.Errorf("the client got %d", status)
+// queue-proxy would also return 502 without the agent.
+func TestUnreachableModelReturnsBadGateway(t *testing.T) {
+	h := newHarness(t)
+	h.Post("/", `{}`)
+	h.Model.Close()
+
+	if status, _ := h.Post("/", `{}`); status != http.StatusBadGateway {
+		t.Errorf("got status %d, want 502", status)
 	}
-	if event := r.Sink.WaitForKind("failure"); event.Attribute("statuscode") != "502" {
-		t.Errorf("unexpected event: %v", event)
+	if got := h.Sink.WaitForKind("failure").Attribute("statuscode"); got != "502" {
+		t.Errorf("got statuscode attribute %q, want 502", got)
 	}
 }
 
-// TestStreamFlowsChunkByChunk: each chunk of the model is at the client
-// before the model goes on.
-func TestStreamFlowsChunkByChunk(t *testing.T) {
-	goOn := make(chan struct{})
+// Each frame must reach the client before the model server sends the next one.
+func TestStreamIsNotBuffered(t *testing.T) {
+	const frames = 3
+	frameReceived := make(chan struct{})
 	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		for i := range 3 {
+		w.Header().Set("Content-Type", contentTypeSSE)
+		for i := range frames {
 			fmt.Fprintf(w, "data: %d\n\n", i)
 			_ = http.NewResponseController(w).Flush()
 			select {
-			case <-goOn:
+			case <-frameReceived:
 			case <-r.Context().Done():
 			}
 		}
 	})
-	for protocol, clientOf := range agenttest.Clients {
+	for protocol, newClient := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.WithModel(model))
-			response, err := clientOf(t).Get(r.URL + "/stream")
+			h := newHarness(t, agenttest.WithModel(model))
+			response, err := newClient(t).Get(h.URL + "/stream")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer response.Body.Close()
-			lines := bufio.NewReader(response.Body)
-			for i := range 3 {
-				line, err := lines.ReadString('\n')
-				if err != nil || line != fmt.Sprintf("data: %d\n", i) {
-					t.Fatalf("line %d is %q, %v", i, line, err)
-				}
-				_, _ = lines.ReadString('\n')
-				goOn <- struct{}{}
+
+			reader := bufio.NewReader(response.Body)
+			for i := range frames {
+				expectLine(t, reader, fmt.Sprintf("data: %d\n", i))
+				expectLine(t, reader, "\n")
+				frameReceived <- struct{}{}
 			}
-			if _, err := lines.ReadByte(); err != io.EOF {
-				t.Fatalf("the stream ends with %v", err)
+			if _, err := reader.ReadByte(); !errors.Is(err, io.EOF) {
+				t.Fatalf("after the last frame: got error %v, want EOF", err)
 			}
-			event := r.Sink.WaitForKind("response")
-			if got := string(event.Data()); got != "data: 0\n\ndata: 1\n\ndata: 2\n\n" {
-				t.Errorf("stream data: %q", got)
+
+			const want = "data: 0\n\ndata: 1\n\ndata: 2\n\n"
+			if got := string(h.Sink.WaitForKind("response").Data()); got != want {
+				t.Errorf("got event data %q, want %q", got, want)
 			}
 		})
 	}
 }
 
-// TestModelMayRespondWhileItReads would lose the response without full duplex.
-func TestModelMayRespondWhileItReads(t *testing.T) {
+func expectLine(t *testing.T, reader *bufio.Reader, want string) {
+	t.Helper()
+	if got, err := reader.ReadString('\n'); got != want || err != nil {
+		t.Fatalf("got line %q and error %v, want %q", got, err, want)
+	}
+}
+
+// The model server responds to each line of the request while the client is still sending.
+func TestFullDuplex(t *testing.T) {
 	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).EnableFullDuplex()
-		lines := bufio.NewReader(r.Body)
+		reader := bufio.NewReader(r.Body)
 		for {
-			line, err := lines.ReadString('\n')
+			line, err := reader.ReadString('\n')
 			if err != nil {
 				return
 			}
-			_, _ = io.WriteString(w, "got "+line)
+			_, _ = io.WriteString(w, "echo "+line)
 			_ = http.NewResponseController(w).Flush()
 		}
 	})
-	for protocol, clientOf := range agenttest.Clients {
+	for protocol, newClient := range agenttest.Clients {
 		t.Run(protocol, func(t *testing.T) {
-			r := newRig(t, agenttest.WithModel(model))
-			reader, writer := io.Pipe()
-			request, err := http.NewRequest(http.MethodPost, r.URL+"/", reader)
-			if err != nil {
-				t.Fatal(err)
+			h := newHarness(t, agenttest.WithModel(model))
+			bodyReader, bodyWriter := io.Pipe()
+
+			// The response headers arrive only after the first line.
+			go func() { _, _ = io.WriteString(bodyWriter, "0\n") }()
+			reader := bufio.NewReader(postStream(t, newClient(t), h.URL+"/", bodyReader))
+			expectLine(t, reader, "echo 0\n")
+			for _, line := range []string{"1\n", "2\n"} {
+				_, _ = io.WriteString(bodyWriter, line)
+				expectLine(t, reader, "echo "+line)
 			}
-			go func() { _, _ = io.WriteString(writer, "0\n") }()
-			response, err := clientOf(t).Do(request)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer response.Body.Close()
-			lines := bufio.NewReader(response.Body)
-			for i := range 3 {
-				line, err := lines.ReadString('\n')
-				if err != nil || line != fmt.Sprintf("got %d\n", i) {
-					t.Fatalf("line %d is %q, %v", i, line, err)
-				}
-				if i < 2 {
-					_, _ = fmt.Fprintf(writer, "%d\n", i+1)
-				}
-			}
-			writer.Close()
-			_, _ = io.Copy(io.Discard, lines)
-			r.WaitIdle()
-			if got := string(r.Sink.WaitForKind("request").Data()); got != "0\n1\n2\n" {
-				t.Errorf("request data: %q", got)
+			bodyWriter.Close()
+			_, _ = io.Copy(io.Discard, reader)
+
+			h.WaitIdle()
+			if got, want := string(h.Sink.WaitForKind("request").Data()), "0\n1\n2\n"; got != want {
+				t.Errorf("got event data %q, want %q", got, want)
 			}
 		})
 	}
 }
 
-// TestAStreamEndsItsConnection, as llama.cpp's server has it, which doesn't say so. The next request needs another one.
-func TestAStreamEndsItsConnection(t *testing.T) {
+// The llama.cpp server closes the connection after an event stream without sending "Connection: close".
+func TestUpstreamConnectionIsNotReusedAfterStream(t *testing.T) {
+	const doneFrame = "data: [DONE]\n\n"
 	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
-		connection, buffered, err := http.NewResponseController(w).Hijack()
+		conn, buffered, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			t.Error(err)
 			return
 		}
-		defer connection.Close()
-		_, _ = io.WriteString(connection, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\ne\r\ndata: [DONE]\n\n\r\n0\r\n\r\n")
-		_, _ = buffered.ReadByte() // What comes now is lost.
+		defer conn.Close()
+		fmt.Fprintf(conn, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n"+
+			"%x\r\n%s\r\n0\r\n\r\n", len(doneFrame), doneFrame)
+		_, _ = buffered.ReadByte() // Drop the next request if the connection is reused.
 	})
-	certificate, _ := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
-	folder := t.TempDir()
-	overTLS := newTLSClient(t, folder)
-	for scheme, test := range map[string]struct {
+	modelCertificate, _ := agenttest.NewCertificate(t, time.Now().Add(time.Hour))
+	tlsModel := agenttest.ServeTLS(t, model, modelCertificate)
+	tlsDir := t.TempDir()
+
+	tests := []struct {
+		scheme string
 		client *http.Client
 		option agenttest.Option
-	}{
-		"http":  {agenttest.HTTP1Client(t), agenttest.WithModel(model)},
-		"https": {overTLS, agenttest.WithArgs("--target="+agenttest.ServeTLS(t, model, certificate).URL, "--tls-dir="+folder)},
-	} {
-		r := newRig(t, test.option)
+	}{{
+		scheme: "http",
+		client: agenttest.HTTP1Client(t),
+		option: agenttest.WithModel(model),
+	}, {
+		scheme: "https",
+		client: newTLSClient(t, writeCertificate(t, tlsDir)),
+		option: agenttest.WithArgs("--target="+tlsModel.URL, "--tls-dir="+tlsDir),
+	}}
+	for _, test := range tests {
+		h := newHarness(t, test.option)
+		chatURL := test.scheme + "://" + h.Address() + chatPath
 		for range 3 {
-			response, err := test.client.Post(scheme+"://"+r.Address()+"/v1/chat/completions", "application/json", strings.NewReader(`{"stream":true}`))
+			response, err := test.client.Post(chatURL, contentTypeJSON, strings.NewReader(`{"stream":true}`))
 			if err != nil {
-				t.Fatal(scheme, err)
+				t.Fatalf("%s: request failed: %v", test.scheme, err)
 			}
-			if got := agenttest.ReadAll(t, response); got != "data: [DONE]\n\n" {
-				t.Errorf("%s: the client got %q", scheme, got)
+			if got := agenttest.ReadAll(t, response); got != doneFrame {
+				t.Errorf("%s: got body %q, want %q", test.scheme, got, doneFrame)
 			}
 			response.Body.Close()
 		}
 	}
 }
 
-// TestOddPathsReachTheModel as the client wrote them. net/http would escape them.
-func TestOddPathsReachTheModel(t *testing.T) {
-	model := newMirror()
-	r := newRig(t, agenttest.WithModel(model))
-	for _, path := range []string{"/v2/models/org|model/infer", "/v1/models/modèle:predict?x=é"} {
-		connection := r.Dial()
-		fmt.Fprintf(connection, "POST %s HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", path)
-		_, _ = io.ReadAll(connection)
-		connection.Close()
-		if got := model.Last().RequestURI; got != path {
-			t.Errorf("the model got %q, want %q", got, path)
-		}
-	}
-	for _, e := range r.Sink.WaitForEvents(4) {
-		if !strings.Contains(e.Subject(), "|") && e.Subject() != "/v1/models/modèle:predict" {
-			t.Errorf("unexpected subject %q", e.Subject())
-		}
-	}
-}
+// The model server rejects a large request and closes the connection with most of it unread, so the kernel resets the
+// connection. The client must still get the response.
+func TestRejectionSurvivesConnectionReset(t *testing.T) {
+	const rejection = "HTTP/1.1 413 Request Entity Too Large\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno"
+	h := newHarness(t, agenttest.WithModel(respondRaw(t, rejection)))
 
-// TestAModelThatRefusesALargeRequestIsHeard, although it closes with most of the request unread.
-func TestAModelThatRefusesALargeRequestIsHeard(t *testing.T) {
-	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		connection, _, err := http.NewResponseController(w).Hijack()
-		if err != nil {
-			t.Error(err)
-			return
-		}
-		_, _ = io.WriteString(connection, "HTTP/1.1 413 Request Entity Too Large\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno")
-		connection.Close() // The kernel resets it, because there is more to read.
-	})))
-	body := strings.Repeat("x", 4<<20)
+	largeBody := strings.Repeat("x", 4<<20)
 	for range 50 {
-		if status, got := r.Post("/", body); status != http.StatusRequestEntityTooLarge || got != "no" {
-			t.Fatalf("the client got %d %q", status, got)
+		if status, body := h.Post("/", largeBody); status != http.StatusRequestEntityTooLarge || body != "no" {
+			t.Fatalf(`got response %d %q, want 413 "no"`, status, body)
 		}
 	}
 }
 
-// TestARefusalReachesAClientThatWaits to be asked for its body, which it then never sends.
-func TestARefusalReachesAClientThatWaits(t *testing.T) {
-	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		connection, buffered, err := http.NewResponseController(w).Hijack()
+// The client sends "Expect: 100-continue" and never sends its body. It must still get the model server's rejection.
+func TestExpectContinueRejected(t *testing.T) {
+	model := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		conn, buffered, err := http.NewResponseController(w).Hijack()
 		if err != nil {
 			t.Error(err)
 			return
 		}
-		defer connection.Close()
-		_, _ = io.WriteString(connection, "HTTP/1.1 413 Request Entity Too Large\r\nContent-Length: 2\r\n\r\nno")
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "HTTP/1.1 413 Request Entity Too Large\r\nContent-Length: 2\r\n\r\nno")
 		_, _ = io.Copy(io.Discard, buffered)
-	})))
+	})
+	h := newHarness(t, agenttest.WithModel(model))
+
 	for range 20 {
-		connection := r.Dial()
-		_ = connection.SetReadDeadline(time.Now().Add(time.Minute)) // Without a response it would wait for ever.
-		fmt.Fprint(connection, "POST / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n")
-		// The agent may have asked for the body by then.
-		if got, err := io.ReadAll(connection); err != nil || !strings.Contains(string(got), "HTTP/1.1 413 ") || !strings.HasSuffix(string(got), "\r\n\r\nno") {
-			t.Fatalf("the client got %q, %v", got, err)
+		conn := h.Dial()
+		_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // Fail instead of hanging if there is no response.
+		fmt.Fprint(conn, "POST / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n")
+		data, err := io.ReadAll(conn)
+		conn.Close()
+
+		// The agent may have sent "100 Continue" before the rejection.
+		got := string(data)
+		if err != nil || !strings.Contains(got, "HTTP/1.1 413 ") || !strings.HasSuffix(got, "\r\n\r\nno") {
+			t.Fatalf("got %q and error %v, want a complete 413 response", got, err)
 		}
-		connection.Close()
 	}
 }
 
-// TestAModelGetsAllOfABodyThatItAskedFor, although it responds before the end.
-func TestAModelGetsAllOfABodyThatItAskedFor(t *testing.T) {
-	r := newRig(t, agenttest.WithModel(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// Once the model server has sent "100 Continue", it must get the whole body, even if it starts to respond early.
+func TestExpectContinueAccepted(t *testing.T) {
+	const remainingBytes = 8 << 20
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).EnableFullDuplex()
 		_, _ = r.Body.Read(make([]byte, 1))
 		_ = http.NewResponseController(w).Flush()
-		rest, err := io.Copy(io.Discard, r.Body)
-		fmt.Fprint(w, rest, err)
-	})))
-	_, got := r.Do(http.MethodPost, "/", http.Header{"Expect": {"100-continue"}}, strings.NewReader(strings.Repeat("x", 8<<20+1)))
-	if want := fmt.Sprint(8<<20, " <nil>"); got != want {
-		t.Errorf("the model got %s, want %s", got, want)
+		n, err := io.Copy(io.Discard, r.Body)
+		fmt.Fprintf(w, "read %d bytes, error %v", n, err)
+	})
+	h := newHarness(t, agenttest.WithModel(model))
+
+	body := strings.NewReader(strings.Repeat("x", 1+remainingBytes))
+	_, got := h.Do(http.MethodPost, "/", http.Header{"Expect": {"100-continue"}}, body)
+
+	if want := fmt.Sprintf("read %d bytes, error <nil>", remainingBytes); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -1,0 +1,290 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agent_test
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+)
+
+// Filtered events are counted by reason, and do not use up a sequence number.
+func TestFilteredEvents(t *testing.T) {
+	const (
+		healthPath    = "/v2/health/ready"
+		sampleNothing = "sampling: {percent: 0.0001}"
+	)
+	failingModel := respondWith(http.StatusTeapot, contentTypeText, "no")
+	bothEvents := []string{"request", "response"}
+
+	tests := []struct {
+		name     string
+		settings string
+		method   string // Defaults to POST.
+		path     string // Defaults to predictPath.
+		header   http.Header
+		model    http.Handler // Defaults to agenttest.Predictor.
+
+		wantKinds    []string
+		wantFiltered map[string]uint64
+	}{{
+		name:      "default settings",
+		wantKinds: bothEvents,
+	}, {
+		name:         "mode request",
+		settings:     "mode: request",
+		wantKinds:    []string{"request"},
+		wantFiltered: map[string]uint64{"mode": 1},
+	}, {
+		name:         "mode response",
+		settings:     "mode: response",
+		wantKinds:    []string{"response"},
+		wantFiltered: map[string]uint64{"mode": 1},
+	}, {
+		name:         "mode response includes failures",
+		settings:     "mode: response",
+		model:        failingModel,
+		wantKinds:    []string{"failure"},
+		wantFiltered: map[string]uint64{"mode": 1},
+	}, {
+		name:         "mode request excludes failures",
+		settings:     "mode: request",
+		model:        failingModel,
+		wantKinds:    []string{"request"},
+		wantFiltered: map[string]uint64{"mode": 1},
+	}, {
+		name:         "logging off",
+		settings:     "off: true",
+		wantFiltered: map[string]uint64{"off": 2},
+	}, {
+		name:         "path not selected",
+		settings:     "paths: ['/v2/*']",
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "not sampled",
+		settings:     sampleNothing,
+		wantFiltered: map[string]uint64{"sampling": 2},
+	}, {
+		name:         "LLM request not sampled",
+		settings:     sampleNothing,
+		path:         chatPath,
+		wantFiltered: map[string]uint64{"sampling": 2},
+	}, {
+		name:         "failure bypasses sampling",
+		settings:     sampleNothing,
+		model:        failingModel,
+		wantKinds:    []string{"failure"},
+		wantFiltered: map[string]uint64{"sampling": 1},
+	}, {
+		name:         "failure inside a stream bypasses sampling",
+		settings:     sampleNothing,
+		path:         chatPath,
+		model:        respondWith(http.StatusOK, contentTypeSSE, readTestdata(t, "error.sse")),
+		wantKinds:    []string{"failure"},
+		wantFiltered: map[string]uint64{"sampling": 1},
+	}, {
+		name:         "health check",
+		method:       http.MethodGet,
+		path:         healthPath,
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:   "health check with the h2c upgrade of Java's HTTP client",
+		method: http.MethodGet,
+		path:   healthPath,
+		header: http.Header{
+			"Connection":     {"Upgrade, HTTP2-Settings"},
+			"Upgrade":        {"h2c"},
+			"Http2-Settings": {"AAEAAEAA"},
+		},
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "MCP notification stream",
+		method:       http.MethodGet,
+		path:         "/mcp",
+		model:        failingModel,
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "MCP session termination",
+		method:       http.MethodDelete,
+		path:         "/mcp",
+		model:        failingModel,
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:      "explicitly selected health check",
+		settings:  "paths: ['/v2/*']",
+		method:    http.MethodGet,
+		path:      healthPath,
+		wantKinds: bothEvents,
+	}, {
+		name:         "CORS preflight",
+		settings:     "paths: ['/v1/*']",
+		method:       http.MethodOptions,
+		header:       http.Header{"Access-Control-Request-Method": {"POST"}},
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "kubelet probe",
+		method:       http.MethodGet,
+		path:         "/v1/x",
+		header:       http.Header{"User-Agent": {"kube-probe/1.35"}},
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:      "POST with the user agent of a probe",
+		header:    http.Header{"User-Agent": {"kube-probe/1.35"}},
+		wantKinds: bothEvents,
+	}, {
+		name:      "CloudEvent at the first hop",
+		header:    http.Header{"Ce-Id": {"1"}},
+		wantKinds: bothEvents,
+	}, {
+		name:      "CloudEvent at the second hop",
+		header:    http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"1"}},
+		wantKinds: bothEvents,
+	}, {
+		name:         "CloudEvent at the third hop",
+		header:       http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"2"}},
+		wantFiltered: map[string]uint64{"loop": 2},
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			model := test.model
+			if model == nil {
+				model = agenttest.Predictor()
+			}
+			h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
+
+			method := cmp.Or(test.method, http.MethodPost)
+			var body io.Reader
+			if method == http.MethodPost {
+				body = strings.NewReader("{}")
+			}
+			h.Do(method, cmp.Or(test.path, predictPath), test.header, body)
+
+			stats := h.WaitIdle().Events
+			if got := eventKinds(h.Sink); !slices.Equal(got, test.wantKinds) {
+				t.Errorf("got events %q, want %q", got, test.wantKinds)
+			}
+			if !maps.Equal(stats.Filtered, test.wantFiltered) {
+				t.Errorf("got filtered counts %v, want %v", stats.Filtered, test.wantFiltered)
+			}
+			if want := uint64(len(test.wantKinds)); stats.Numbered != want {
+				t.Errorf("got last sequence number %d, want %d", stats.Numbered, want)
+			}
+		})
+	}
+}
+
+// A chunked GET on a health check path is filtered only if its body turns out to be empty.
+func TestChunkedHealthCheck(t *testing.T) {
+	const (
+		headers = "GET /v2/health/ready HTTP/1.1\r\n" +
+			"Host: h\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"
+		emptyBody    = "0\r\n\r\n"
+		nonEmptyBody = "1\r\nx\r\n0\r\n\r\n"
+	)
+	h := newHarness(t)
+
+	sendRaw(t, h, headers+emptyBody)
+	sendRaw(t, h, headers+nonEmptyBody)
+
+	if stats := h.WaitIdle().Events; stats.Filtered["path"] != 2 || stats.Numbered != 2 {
+		t.Errorf("got stats %+v, want 2 events filtered by path and 2 numbered", stats)
+	}
+}
+
+// The sum of the sampledrate attributes estimates the total number of exchanges.
+func TestSampledRateEstimatesTotal(t *testing.T) {
+	const (
+		exchanges = 2000
+		tolerance = 6 * 70 // Six standard deviations.
+	)
+	h := newHarness(t, agenttest.WithSettings("sampling: {percent: 30}"))
+	for range exchanges {
+		h.Post(predictPath, `{}`)
+	}
+	h.WaitIdle()
+
+	estimateByKind := make(map[string]int)
+	for _, e := range h.Sink.Events() {
+		rate, _ := strconv.Atoi(e.Attribute("sampledrate"))
+		if rate != 3 && rate != 4 {
+			t.Fatalf("got sampledrate %q, want 3 or 4", e.Attribute("sampledrate"))
+		}
+		estimateByKind[e.Kind()] += rate
+	}
+
+	estimate := estimateByKind["request"]
+	if estimate < exchanges-tolerance || estimate > exchanges+tolerance {
+		t.Errorf("got an estimate of %d exchanges, want %d ± %d", estimate, exchanges, tolerance)
+	}
+	if got := estimateByKind["response"]; got != estimate {
+		t.Errorf("got an estimate of %d from the responses, want %d as from the requests", got, estimate)
+	}
+}
+
+// A Trigger that routes every event back to the model must not cause an endless loop.
+func TestEventLoopTerminates(t *testing.T) {
+	// A non-ASCII attribute forces structured mode.
+	teamByMode := map[string]string{"binary mode": "x", "structured mode": "東京"}
+	for mode, team := range teamByMode {
+		t.Run(mode, func(t *testing.T) {
+			var modelCalls atomic.Int64
+			model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				modelCalls.Add(1)
+				agenttest.Predictor().ServeHTTP(w, r)
+			})
+
+			var subscriberURL atomic.Value
+			broker := agenttest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				body, _ := io.ReadAll(r.Body)
+				isReport := strings.HasSuffix(r.Header.Get("Ce-Type"), "report") // Sent while the agent shuts down.
+				isRunaway := modelCalls.Load() > 50
+				if isReport || isRunaway {
+					return
+				}
+
+				request, err := http.NewRequest(http.MethodPost, subscriberURL.Load().(string), bytes.NewReader(body))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				request.Header = r.Header.Clone()
+				response, err := agenttest.HTTP1Client(t).Do(request)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				response.Body.Close()
+				w.WriteHeader(http.StatusAccepted)
+			}))
+
+			h := newHarness(t,
+				agenttest.WithModel(model),
+				agenttest.WithArgs("--sink="+broker.URL, "--metadata=team="+team),
+			)
+			subscriberURL.Store(h.URL + predictPath)
+			h.Post(predictPath, "{}")
+
+			// Each call produces two events and each event another call: 1+2+4+8 calls, of which the last 8 are
+			// filtered.
+			stats := h.WaitIdle().Events
+			if got := modelCalls.Load(); got != 15 {
+				t.Errorf("got %d calls to the model server, want 15", got)
+			}
+			if stats.Sent != 14 || stats.Filtered["loop"] != 16 {
+				t.Errorf("got stats %+v, want 14 sent events and 16 filtered as a loop", stats)
+			}
+		})
+	}
+}
