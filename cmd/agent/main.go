@@ -36,8 +36,8 @@ const (
 	// instead, the agent does the same work in 20% less CPU time (see "make bench").
 	smallContainerProcs = 2
 
-	// defaultGCPercent is the agent's GOGC. Apart from bodies, which contain no pointers, the heap is small, so frequent
-	// collections are cheap. With Go's default of 100, the runtime would let 4 MiB of garbage accumulate.
+	// defaultGCPercent is the agent's GOGC. Apart from bodies, which contain no pointers, the heap is small, so
+	// frequent collections are cheap. With Go's default of 100, the runtime would let 4 MiB of garbage accumulate.
 	defaultGCPercent = 40
 
 	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.

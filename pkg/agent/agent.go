@@ -64,8 +64,8 @@ type Environment struct {
 	Revision string
 	// MaxOpenFiles is the file descriptor limit of the process. 0 means unlimited.
 	MaxOpenFiles int
-	// Service is the Knative Service of the pod, as "<namespace>/<name>", or "<name>" if the namespace is unknown. It is
-	// needed only if Config.SettingsURL is set.
+	// Service is the Knative Service of the pod, as "<namespace>/<name>", or "<name>" if the namespace is unknown. It
+	// is needed only if Config.SettingsURL is set.
 	Service string
 	// PollInterval overrides the default interval between polls for dynamic settings.
 	PollInterval time.Duration

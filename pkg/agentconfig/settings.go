@@ -230,7 +230,8 @@ func (d Destination) validateURL() error {
 func ParseURL(rawURL string) (*url.URL, error) {
 	sinkURL, err := url.Parse(rawURL)
 	if err != nil || !isValidSinkURL(sinkURL) {
-		return nil, errors.New("URL must be absolute, use http or https, and contain no credentials, fragment or spaces")
+		return nil, errors.New(
+			"URL must be absolute, use http or https, and contain no credentials, fragment or spaces")
 	}
 	return sinkURL, nil
 }

@@ -16,7 +16,8 @@ import (
 func ParseBaseURL(rawURL string) (*url.URL, error) {
 	base, err := url.Parse(rawURL)
 	if err != nil || !isValidBaseURL(base) {
-		return nil, errors.New("URL must use http or https and contain no credentials or query, such as http://my-model")
+		return nil, errors.New(
+			"URL must use http or https and contain no credentials or query, such as http://my-model")
 	}
 	return base, nil
 }

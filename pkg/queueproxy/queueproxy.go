@@ -39,8 +39,8 @@ const (
 //	extension.Drain()
 type Extension struct {
 	capture *capture.Capture
-	// ballast makes the garbage collector run less often on queue-proxy's small heap. It is never accessed, so it uses no
-	// physical memory. Raising GOGC instead would also multiply the memory used by events.
+	// ballast makes the garbage collector run less often on queue-proxy's small heap. It is never accessed, so it uses
+	// no physical memory. Raising GOGC instead would also multiply the memory used by events.
 	ballast []byte
 }
 

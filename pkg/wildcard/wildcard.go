@@ -9,7 +9,7 @@ package wildcard
 
 import "strings"
 
-// Match reports whether all of s matches pattern. It never backtracks, so no pattern can make it take exponential time.
+// Match reports whether all of s matches pattern. It scans s once and never backtracks, whatever the pattern is.
 func Match(pattern, s string) bool {
 	prefix, pattern, hasWildcard := strings.Cut(pattern, "*")
 	if !hasWildcard {

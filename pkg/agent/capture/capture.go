@@ -54,8 +54,8 @@ type Environment struct {
 	Logger *zap.Logger
 	// Revision is the Knative Revision of the pod, or empty.
 	Revision string
-	// Service is the Knative Service of the pod, as "<namespace>/<name>", or "<name>" if the namespace is unknown. It is
-	// needed only if Config.SettingsURL is set.
+	// Service is the Knative Service of the pod, as "<namespace>/<name>", or "<name>" if the namespace is unknown. It
+	// is needed only if Config.SettingsURL is set.
 	Service string
 	// MaxConnsPerSink limits the connections to each sink. 0 means unlimited.
 	MaxConnsPerSink int

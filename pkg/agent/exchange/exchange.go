@@ -179,7 +179,8 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	case !x.info.Sampled && response.HasSuccessStatus(x.info.Path): // Sampling does not apply to failures.
 		x.filterEvent(&x.responseBody, event.FilteredSampling)
 	default:
-		// Drop the reference, because the timer in onClientDisconnect can keep the exchange alive longer than the event.
+		// Drop the reference, because the timer in onClientDisconnect can keep the exchange alive longer than the
+		// event.
 		x.responseBody.Data = nil
 		x.recorder.enqueue(&eventJob{
 			info:        x.info,

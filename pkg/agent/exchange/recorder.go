@@ -25,8 +25,8 @@ import (
 // maxQueuedJobs caps the queue of events to build, however large the memory limit is.
 const maxQueuedJobs = 1 << 16
 
-// Sender receives the events of a Recorder. For each exchange there are two calls, one for the request event and one for
-// the response event. Implementations must be safe for concurrent use.
+// Sender receives the events of a Recorder. For each exchange there are two calls, one for the request event and one
+// for the response event. Implementations must be safe for concurrent use.
 type Sender interface {
 	// Enqueue takes ownership of an event and its memory reservation.
 	Enqueue(e *event.Event, reservation *memory.Reservation)

@@ -83,7 +83,13 @@ func newRecorder(sender exchange.Sender, limiter *memory.Limiter, now func() tim
 }
 
 // post sends a request through the recorder to model.
-func post(t *testing.T, recorder *exchange.Recorder, model roundTripperFunc, path string, body io.Reader) *http.Response {
+func post(
+	t *testing.T,
+	recorder *exchange.Recorder,
+	model roundTripperFunc,
+	path string,
+	body io.Reader,
+) *http.Response {
 	t.Helper()
 	request, err := http.NewRequest(http.MethodPost, "http://model"+path, body)
 	if err != nil {

@@ -175,7 +175,8 @@ type panicLogWriter struct {
 func (w panicLogWriter) Write(message []byte) (int, error) {
 	stackStart := bytes.LastIndex(message, []byte("\ngoroutine "))
 	if stackStart >= 0 && bytes.Contains(message[:stackStart], []byte("panic serving ")) {
-		w.logger.Error("recovered from a panic while proxying a request", zap.ByteString("stack", message[stackStart+1:]))
+		stack := message[stackStart+1:]
+		w.logger.Error("recovered from a panic while proxying a request", zap.ByteString("stack", stack))
 	}
 	return len(message), nil
 }

@@ -25,8 +25,8 @@ const (
 	dialRetryInterval = 10 * time.Millisecond
 
 	maxIdleUpstreamConns = 1000
-	// upstreamIdleTimeout is shorter than the keep-alive timeout of common model servers (2s or more), so that a request
-	// is never sent on a connection that the model server is closing.
+	// upstreamIdleTimeout is shorter than the keep-alive timeout of common model servers (2s or more), so that a
+	// request is never sent on a connection that the model server is closing.
 	upstreamIdleTimeout = time.Second
 )
 
