@@ -88,7 +88,8 @@ type Capture struct {
 	tracker *agentconfig.SettingsTracker
 	// poller is nil if there is no settings URL to poll.
 	poller *settingsPoller
-	// lastPollOK is true if the previous poll succeeded.
+	// hasPolled is true after the first poll, and lastPollOK if the most recent one succeeded.
+	hasPolled  bool
 	lastPollOK bool
 	// reportBuilder builds the report events. It is nil while no reports are sent.
 	reportBuilder *event.Builder
@@ -261,7 +262,9 @@ func (c *Capture) pollSettings(ctx context.Context) {
 	}
 
 	settingsYAML, modified, err := c.poller.poll(ctx)
-	c.logPollResult(err)
+	if ctx.Err() == nil { // A poll that is canceled by the shutdown has not failed.
+		c.logPollResult(err)
+	}
 	if !modified {
 		return
 	}
@@ -275,12 +278,13 @@ func (c *Capture) pollSettings(ctx context.Context) {
 	}
 }
 
-// logPollResult logs only when polling starts or stops working, not on every poll.
+// logPollResult logs the result of the first poll, and after that only changes between success and failure.
 func (c *Capture) logPollResult(err error) {
 	ok := err == nil
-	if ok == c.lastPollOK {
+	if c.hasPolled && ok == c.lastPollOK {
 		return
 	}
+	c.hasPolled = true
 	c.lastPollOK = ok
 
 	if ok {

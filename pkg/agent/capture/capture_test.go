@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -18,6 +19,7 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
@@ -90,4 +92,29 @@ func TestHungSettingsFileDoesNotBlockDrain(t *testing.T) {
 
 	go c.Run(t.Context())
 	c.Drain()
+}
+
+// An agent that has never reached the settings server must log that, but only once.
+func TestInitialPollFailureIsLoggedOnce(t *testing.T) {
+	var polls atomic.Int64
+	server := agenttest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		polls.Add(1)
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}))
+	config := agentconfig.Default()
+	config.SettingsURL = server.URL + "/shop/churn"
+	core, logs := observer.New(zap.InfoLevel)
+	c := capture.New(config, nil, capture.Environment{
+		Logger:       zap.New(core),
+		Service:      "shop/churn",
+		PollInterval: 10 * time.Millisecond,
+	})
+
+	go c.Run(t.Context())
+	agenttest.Eventually(t, "the agent has polled three times", func() bool { return polls.Load() >= 3 })
+	c.Drain()
+
+	if got := logs.FilterMessageSnippet("failed to poll dynamic settings").Len(); got != 1 {
+		t.Errorf("got %d log entries about the failed polls, want 1", got)
+	}
 }
