@@ -68,7 +68,7 @@ type Config struct {
 	BufferBytes int64
 	// SpoolDir is the directory to which undelivered events overflow when memory is low. Empty disables the spool.
 	SpoolDir string
-	// SpoolBytes limits the size of the spool on disk.
+	// SpoolBytes limits the size of the spool on disk. 0 means 1 GiB.
 	SpoolBytes int64
 
 	// LogLevel is the minimum level of the agent's own log messages.

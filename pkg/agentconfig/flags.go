@@ -92,7 +92,7 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 	flags.StringVar(&c.SpoolDir, "spool-dir", c.SpoolDir,
 		"The `directory` to which undelivered events overflow when memory is low. Empty disables the spool.")
 	flags.Var(boundedInt(&c.SpoolBytes, maxSpoolBytes), "spool-bytes",
-		"The maximum size of the spool on disk, in `bytes`.")
+		"The maximum size of the spool on disk, in `bytes`. 0 means 1 GiB.")
 
 	flags.Var(&c.LogLevel, "log-level", "The log `level`: debug, info, warn or error.")
 	return flags
