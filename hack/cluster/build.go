@@ -7,34 +7,31 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
+	"encoding/json"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 )
 
-// build is a go build in one of the modules of third_party.
-type build struct {
-	module   string
-	hint     string
+// goBuild describes one go build invocation in a module under third_party.
+type goBuild struct {
+	// module is the name of the directory under third_party, and of the build stamp.
+	module string
+	// estimate is the duration of the first build, as shown in the progress log.
+	estimate string
 	packages []string
 	ldflags  string
-	// modfile makes the go.mod to build with, where it isn't the pinned one.
-	modfile func(ctx context.Context, l layout) (string, error)
+	// generateModfile, if set, writes a go.mod to use instead of the module's own and returns its path.
+	generateModfile func(ctx context.Context, l layout) (string, error)
 }
 
 const kubernetesVersion = "1.35.6"
 
-var kubernetes = build{
-	module: "kubernetes",
-	hint:   "about 5 min the first time",
+var kubernetesBuild = goBuild{
+	module:   "kubernetes",
+	estimate: "about 5 min the first time",
 	packages: []string{
 		"./etcd",
 		"k8s.io/kubernetes/cmd/kube-apiserver",
@@ -44,139 +41,122 @@ var kubernetes = build{
 		"k8s.io/kubernetes/cmd/kubectl",
 		"k8s.io/kubernetes/cmd/kubelet",
 	},
-	// Without these the node says v0.0.0, and clients draw conclusions.
+	// Without the -X flags the binaries report v0.0.0, which fails the version checks of clients.
 	ldflags: "-s -w" +
 		" -X k8s.io/component-base/version.gitVersion=v" + kubernetesVersion +
 		" -X k8s.io/component-base/version.gitMajor=1" +
 		" -X k8s.io/component-base/version.gitMinor=35",
 }
 
-// builds are in the order in which they are needed.
-var builds = []build{
-	kubernetes,
+// goBuilds lists all builds in the order in which their binaries are needed.
+var goBuilds = []goBuild{
+	kubernetesBuild,
 	{
 		module:   "ko",
-		hint:     "about 1 min the first time",
+		estimate: "about 1 min the first time",
 		packages: []string{"github.com/google/ko", "github.com/google/go-containerregistry/cmd/crane"},
 		ldflags:  "-s -w",
 	},
 	{
 		module:   "coredns",
-		hint:     "under 1 min the first time",
+		estimate: "under 1 min the first time",
 		packages: []string{"."},
 		ldflags:  "-s -w",
 	},
 	{
-		module:   "traefik",
-		hint:     "about 4 min the first time",
-		packages: []string{"github.com/traefik/traefik/v3/cmd/traefik"},
-		ldflags:  "-s -w",
-		modfile:  traefikWithoutDNSProviders,
+		module:          "traefik",
+		estimate:        "about 4 min the first time",
+		packages:        []string{"github.com/traefik/traefik/v3/cmd/traefik"},
+		ldflags:         "-s -w",
+		generateModfile: generateTraefikModfile,
 	},
 }
 
-// goEnvironment is one set of flags for everything that is compiled, those of
-// ko, so that each package is compiled once.
-func goEnvironment() []string {
+// goEnv returns the environment for every go and ko invocation. It matches the flags that ko
+// compiles with, so all builds share the build cache and each package is compiled once.
+func goEnv() []string {
 	return []string{"CGO_ENABLED=0", "GOWORK=off", "GOFLAGS=-trimpath -buildvcs=false"}
 }
 
-// binaries are the names of what a build makes.
-func (b build) binaries() []string {
-	var names []string
-	for _, p := range b.packages {
-		if p == "." {
-			p = b.module
-		}
-		names = append(names, path.Base(p))
-	}
-	return names
-}
-
-// run builds what is missing or older than its pins.
-func (b build) run(ctx context.Context, l layout) error {
+// run builds the binaries unless they exist and their inputs are unchanged.
+func (b goBuild) run(ctx context.Context, l layout) error {
 	stamp, err := b.stamp(l)
 	if err != nil {
 		return err
 	}
-	if b.upToDate(l, stamp) {
+	if stampMatches(l, b.module, stamp) && b.binariesExist(l) {
 		return nil
 	}
-	return stage("building "+strings.Join(b.binaries(), ", "), b.hint, func() error {
-		arguments := []string{"go", "build", "-o", l.path("bin") + "/", "-ldflags", b.ldflags}
-		if b.modfile != nil {
-			modfile, err := b.modfile(ctx, l)
-			if err != nil {
-				return err
-			}
-			arguments = append(arguments, "-modfile="+modfile)
-		}
-		_, err := command{
-			dir:         moduleFolder(l, b.module),
-			environment: goEnvironment(),
-			log:         l.log("build-" + b.module),
-			arguments:   append(arguments, b.packages...),
-		}.run(ctx)
-		if err != nil {
+
+	return runStep("building "+strings.Join(b.binaryNames(), ", "), b.estimate, func() error {
+		if err := b.compile(ctx, l); err != nil {
 			return err
 		}
 		return writeStamp(l, b.module, stamp)
 	})
 }
 
-func moduleFolder(l layout, module string) string {
-	return filepath.Join(l.Checkout, "third_party", module)
-}
-
-func (b build) upToDate(l layout, stamp string) bool {
-	if !stampHolds(l, b.module, stamp) {
-		return false
-	}
-	return !slices.ContainsFunc(b.binaries(), func(name string) bool {
-		_, err := os.Stat(l.bin(name))
-		return err != nil
-	})
-}
-
-func stampHolds(l layout, name, stamp string) bool {
-	data, err := os.ReadFile(filepath.Join(l.stamps(), name))
-	return err == nil && strings.TrimSpace(string(data)) == stamp
-}
-
-func writeStamp(l layout, name, stamp string) error {
-	return writeFile(filepath.Join(l.stamps(), name), []byte(stamp+"\n"), 0o644)
-}
-
-// stamp identifies what a build is made from: its module's files, which pin
-// all others, and its flags.
-func (b build) stamp(l layout) (string, error) {
-	return hashFolder(moduleFolder(l, b.module), append([]string{runtime.Version(), b.ldflags}, b.packages...)...)
-}
-
-// hashFolder hashes the files of a folder and some values.
-func hashFolder(folder string, values ...string) (string, error) {
-	hash := sha256.New()
-	for _, value := range values {
-		fmt.Fprintf(hash, "%q\n", value)
-	}
-	err := filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		data, err := os.ReadFile(path)
+func (b goBuild) compile(ctx context.Context, l layout) error {
+	args := []string{"go", "build", "-o", l.binDir() + "/", "-ldflags", b.ldflags}
+	if b.generateModfile != nil {
+		modfile, err := b.generateModfile(ctx, l)
 		if err != nil {
 			return err
 		}
-		relative, err := filepath.Rel(folder, path)
-		fmt.Fprintf(hash, "%q %x\n", relative, sha256.Sum256(data))
-		return err
-	})
-	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("this checkout is not whole: %w", err)
+		args = append(args, "-modfile="+modfile)
 	}
-	return hex.EncodeToString(hash.Sum(nil)), err
+
+	return command{
+		args:    append(args, b.packages...),
+		dir:     l.moduleDir(b.module),
+		env:     goEnv(),
+		logFile: l.logFile("build-" + b.module),
+	}.run(ctx)
 }
 
-func hashText(text string) string {
-	return fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
+// binaryNames returns the file names of the binaries that the build produces.
+func (b goBuild) binaryNames() []string {
+	var names []string
+	for _, pkg := range b.packages {
+		if pkg == "." {
+			pkg = b.module
+		}
+		names = append(names, path.Base(pkg))
+	}
+	return names
+}
+
+func (b goBuild) binariesExist(l layout) bool {
+	for _, name := range b.binaryNames() {
+		if _, err := os.Stat(l.binary(name)); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// stamp hashes the inputs of the build: the Go version, the linker flags, the package list and
+// the module's files, which pin all dependencies.
+func (b goBuild) stamp(l layout) (string, error) {
+	inputs := append([]string{runtime.Version(), b.ldflags}, b.packages...)
+	return hashDir(l.moduleDir(b.module), inputs...)
+}
+
+// downloadModule downloads a module at the version that the go.mod in dir pins, and returns its
+// directory in the module cache.
+func downloadModule(ctx context.Context, dir, modulePath string) (string, error) {
+	output, err := command{
+		args: []string{"go", "mod", "download", "-json", modulePath},
+		dir:  dir,
+		env:  goEnv(),
+	}.output(ctx)
+	if err != nil {
+		return "", fmt.Errorf("download %s: %w", modulePath, err)
+	}
+
+	var module struct{ Dir string }
+	if err := json.Unmarshal([]byte(output), &module); err != nil {
+		return "", fmt.Errorf("parse output of go mod download: %w", err)
+	}
+	return module.Dir, nil
 }

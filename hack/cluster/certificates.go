@@ -19,96 +19,126 @@ import (
 	"time"
 )
 
-// certificateLife is a throw-away cluster's: longer than anyone keeps one.
-const certificateLife = 10 * 365 * 24 * time.Hour
+// certValidity exceeds the lifetime of any development cluster, so certificates need no rotation.
+const certValidity = 10 * 365 * 24 * time.Hour
 
-// subject is what a certificate says of its holder: a user and its groups, as
-// Kubernetes reads client certificates, and the names of a server.
-type subject struct {
-	name   string
-	groups []string
-	hosts  []string
+// certSubject is the identity in a certificate. Kubernetes reads the common name of a client
+// certificate as the user name, and its organizations as the user's groups.
+type certSubject struct {
+	commonName string
+	groups     []string
+	// hosts are the subject alternative names of a server: DNS names or IP addresses.
+	hosts []string
 }
 
-// subjects lists the certificates of a cluster by file name. All are signed by
-// the one authority "ca".
-func subjects(node string) map[string]subject {
-	return map[string]subject{
-		"apiserver": {name: "kube-apiserver", hosts: []string{
-			"kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc." + clusterDomain,
-			"localhost", "127.0.0.1", nodeAddress, kubernetesIP,
-		}},
-		"apiserver-kubelet-client": {name: "kube-apiserver-kubelet-client", groups: []string{"system:masters"}},
-		"front-proxy-client":       {name: "front-proxy-client"},
-		"kubelet":                  {name: "system:node:" + node, groups: []string{"system:nodes"}, hosts: []string{node, nodeAddress, "127.0.0.1"}},
-		"admin":                    {name: "admin", groups: []string{"system:masters"}},
-		"controller-manager":       {name: "system:kube-controller-manager"},
-		"scheduler":                {name: "system:kube-scheduler"},
-		"proxy":                    {name: "system:kube-proxy"},
-		"coredns":                  {name: "coredns"},
-		"traefik":                  {name: "traefik"},
-		"kserve-webhook":           {name: "kserve-webhook", hosts: []string{"kserve-webhook-server-service.kserve.svc"}},
-		// Only its key is used: it signs the tokens of service accounts.
-		"service-account": {name: "service-account"},
+// certSubjects returns the cluster's certificates, keyed by file name. A single CA signs them all.
+func certSubjects(nodeName string) map[string]certSubject {
+	return map[string]certSubject{
+		"apiserver": {
+			commonName: "kube-apiserver",
+			hosts: []string{
+				"kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc." + clusterDomain,
+				"localhost", "127.0.0.1", nodeIP, kubernetesServiceIP,
+			},
+		},
+		"apiserver-kubelet-client": {
+			commonName: "kube-apiserver-kubelet-client",
+			groups:     []string{"system:masters"},
+		},
+		"kubelet": {
+			commonName: "system:node:" + nodeName,
+			groups:     []string{"system:nodes"},
+			hosts:      []string{nodeName, nodeIP, "127.0.0.1"},
+		},
+		"kserve-webhook": {
+			commonName: "kserve-webhook",
+			hosts:      []string{"kserve-webhook-server-service.kserve.svc"},
+		},
+		"front-proxy-client": {commonName: "front-proxy-client"},
+		"admin":              {commonName: "admin", groups: []string{"system:masters"}},
+		"controller-manager": {commonName: "system:kube-controller-manager"},
+		"scheduler":          {commonName: "system:kube-scheduler"},
+		"proxy":              {commonName: "system:kube-proxy"},
+		"coredns":            {commonName: "coredns"},
+		"traefik":            {commonName: "traefik"},
+		// Only the key is used. It signs service account tokens.
+		"service-account": {commonName: "service-account"},
 	}
 }
 
-// makeCertificates makes the authority, and a certificate and key for each subject.
-func makeCertificates(s settings) error {
-	if err := issue(s.layout, "ca", subject{name: "sidenote local cluster"}, nil); err != nil {
-		return err
+// generateCertificates writes the CA, and a certificate and key for each subject.
+func generateCertificates(cfg clusterConfig) error {
+	if err := issueCertificate(cfg.layout, "ca", certSubject{commonName: "sidenote local cluster"}, nil); err != nil {
+		return fmt.Errorf("create CA: %w", err)
 	}
-	authority, err := tls.LoadX509KeyPair(s.certificate("ca"), s.key("ca"))
+	ca, err := tls.LoadX509KeyPair(cfg.CertFile("ca"), cfg.KeyFile("ca"))
 	if err != nil {
-		return err
+		return fmt.Errorf("load CA: %w", err)
 	}
-	for name, who := range subjects(s.Name) {
-		if err := issue(s.layout, name, who, &authority); err != nil {
-			return fmt.Errorf("certificate of %s: %w", name, err)
+
+	for name, subject := range certSubjects(cfg.Name) {
+		if err := issueCertificate(cfg.layout, name, subject, &ca); err != nil {
+			return fmt.Errorf("issue certificate %s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-// issue writes a key and a certificate for a subject, signed by an authority;
-// without one it makes an authority.
-func issue(l layout, name string, who subject, authority *tls.Certificate) error {
+// issueCertificate writes a new key and a certificate signed by ca. If ca is nil, the result is a
+// self-signed CA certificate.
+func issueCertificate(l layout, name string, subject certSubject, ca *tls.Certificate) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return err
+		return fmt.Errorf("generate key: %w", err)
 	}
+
+	template := newCertTemplate(subject)
+	var issuer *x509.Certificate
+	var issuerKey any
+	if ca == nil {
+		template.IsCA = true
+		template.BasicConstraintsValid = true
+		template.KeyUsage |= x509.KeyUsageCertSign
+		template.ExtKeyUsage = nil
+		issuer = template
+		issuerKey = key
+	} else {
+		issuer = ca.Leaf
+		issuerKey = ca.PrivateKey
+	}
+
+	certDER, err := x509.CreateCertificate(rand.Reader, template, issuer, key.Public(), issuerKey)
+	if err != nil {
+		return fmt.Errorf("sign certificate: %w", err)
+	}
+	keyDER, err := x509.MarshalECPrivateKey(key)
+	if err != nil {
+		return fmt.Errorf("encode key: %w", err)
+	}
+
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER})
+	certPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER})
+	return errors.Join(
+		writeFileAtomic(l.KeyFile(name), keyPEM, 0o600),
+		writeFileAtomic(l.CertFile(name), certPEM, 0o644),
+	)
+}
+
+// newCertTemplate returns the template of a certificate for both client and server authentication.
+func newCertTemplate(subject certSubject) *x509.Certificate {
 	template := &x509.Certificate{
-		Subject:     pkix.Name{CommonName: who.name, Organization: who.groups},
+		Subject:     pkix.Name{CommonName: subject.commonName, Organization: subject.groups},
 		NotBefore:   time.Now().Add(-time.Hour),
-		NotAfter:    time.Now().Add(certificateLife),
+		NotAfter:    time.Now().Add(certValidity),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}
-	for _, host := range who.hosts {
+	for _, host := range subject.hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
 		} else {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	parent, signer := template, any(key)
-	if authority == nil {
-		template.IsCA, template.BasicConstraintsValid = true, true
-		template.KeyUsage |= x509.KeyUsageCertSign
-		template.ExtKeyUsage = nil
-	} else {
-		parent, signer = authority.Leaf, authority.PrivateKey
-	}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	if err != nil {
-		return err
-	}
-	private, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		return err
-	}
-	return errors.Join(
-		writeFile(l.key(name), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: private}), 0o600),
-		writeFile(l.certificate(name), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o644),
-	)
+	return template
 }

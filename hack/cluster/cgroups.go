@@ -7,60 +7,71 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 )
 
-const cgroupFolder = "/sys/fs/cgroup"
+const cgroupMountPoint = "/sys/fs/cgroup"
 
-// cgroupRoots returns the one hierarchy of version 2, or else those of version 1.
-func cgroupRoots() (roots []string) {
-	if _, err := os.Stat(cgroupFolder + "/cgroup.procs"); err == nil {
-		return []string{cgroupFolder}
+// cgroupRoots returns the root of the unified hierarchy on cgroup v2, or the roots of all
+// hierarchies on cgroup v1.
+func cgroupRoots() []string {
+	if _, err := os.Stat(cgroupMountPoint + "/cgroup.procs"); err == nil {
+		return []string{cgroupMountPoint}
 	}
-	files, _ := filepath.Glob(cgroupFolder + "/*/cgroup.procs") // The pattern is valid.
-	for _, file := range files {
+
+	// Glob fails only on a malformed pattern.
+	procsFiles, _ := filepath.Glob(cgroupMountPoint + "/*/cgroup.procs")
+	var roots []string
+	for _, file := range procsFiles {
 		roots = append(roots, filepath.Dir(file))
 	}
 	return roots
 }
 
-// makeCgroups makes the cgroup under which the kubelet puts all pods.
-func makeCgroups(name string) error {
+// createCgroups creates the parent cgroup of all pods in every hierarchy.
+func createCgroups(name string) error {
 	for _, root := range cgroupRoots() {
-		if root == cgroupFolder {
-			// One by one: a controller that the kernel lacks must not hold
-			// back the others. The kubelet says which one it misses.
-			for _, controller := range []string{"cpu", "cpuset", "io", "memory", "pids", "hugetlb"} {
-				_ = os.WriteFile(filepath.Join(root, "cgroup.subtree_control"), []byte("+"+controller), 0o644)
-			}
+		if root == cgroupMountPoint {
+			enableCgroupV2Controllers()
 		}
 		if err := os.MkdirAll(filepath.Join(root, name), 0o755); err != nil {
-			return err
+			return fmt.Errorf("create cgroup: %w", err)
 		}
 	}
 	return nil
 }
 
-// removeCgroups removes the cluster's cgroup and all below it. The kernel refuses
-// while one has a process.
+// enableCgroupV2Controllers enables the controllers one at a time and ignores errors, so that one
+// that the kernel lacks does not block the others. The kubelet reports any that it is missing.
+func enableCgroupV2Controllers() {
+	subtreeControl := filepath.Join(cgroupMountPoint, "cgroup.subtree_control")
+	for _, controller := range []string{"cpu", "cpuset", "io", "memory", "pids", "hugetlb"} {
+		_ = os.WriteFile(subtreeControl, []byte("+"+controller), 0o644)
+	}
+}
+
+// removeCgroups removes the cluster's cgroup and its descendants, children first. It fails while
+// any of them still contains a process.
 func removeCgroups(name string) error {
 	for _, root := range cgroupRoots() {
-		var folders []string
+		var dirs []string
 		err := filepath.WalkDir(filepath.Join(root, name), func(path string, entry fs.DirEntry, err error) error {
 			if err == nil && entry.IsDir() {
-				folders = append(folders, path)
+				dirs = append(dirs, path)
 			}
 			return err
 		})
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+			return fmt.Errorf("list cgroups: %w", err)
 		}
-		for _, folder := range slices.Backward(folders) {
-			if err := os.Remove(folder); err != nil {
-				return err
+
+		for _, dir := range slices.Backward(dirs) {
+			if err := os.Remove(dir); err != nil {
+				return fmt.Errorf("remove cgroup: %w", err)
 			}
 		}
 	}

@@ -19,112 +19,104 @@ import (
 	"time"
 )
 
-// tailLines is how much of a log is shown when something failed.
-const tailLines = 25
+const (
+	// maxTailLines is the number of output lines shown after a failure.
+	maxTailLines = 25
+	// maxErrorArgs is the number of command arguments quoted in an error.
+	maxErrorArgs = 4
+)
 
-// command is a program to be run to its end.
+// command is an external program that runs to completion.
 type command struct {
-	dir         string
-	environment []string
-	stdin       io.Reader
-	// log is the file that gets the output; "" keeps it in memory.
-	log       string
-	arguments []string
+	// args is the program followed by its arguments.
+	args []string
+	dir  string
+	// env is added to the environment of this process.
+	env   []string
+	stdin io.Reader
+	// logFile, if set, is the file to which stdout and stderr are appended.
+	logFile string
 }
 
-// run runs a command and returns what it wrote to its standard output (empty
-// where a log takes it). A failure shows the last lines.
-func (c command) run(ctx context.Context) (string, error) {
-	cmd := exec.CommandContext(ctx, c.arguments[0], c.arguments[1:]...)
+// run is like output but discards stdout.
+func (c command) run(ctx context.Context) error {
+	_, err := c.output(ctx)
+	return err
+}
+
+// output runs the command and returns its stdout, which is empty if logFile is set. If the command
+// fails, the error includes the last lines of stderr.
+func (c command) output(ctx context.Context) (string, error) {
+	var stdout, stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, c.args[0], c.args[1:]...)
 	cmd.Dir = c.dir
-	cmd.Env = append(os.Environ(), c.environment...)
+	cmd.Env = append(os.Environ(), c.env...)
 	cmd.Stdin = c.stdin
-	// An interrupted go build ends its compilers only on SIGINT.
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
+	// The default, SIGKILL, would leave the compilers started by go build running.
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
 	cmd.WaitDelay = 10 * time.Second
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if c.log != "" {
-		if err := os.MkdirAll(filepath.Dir(c.log), 0o755); err != nil {
-			return "", err
-		}
-		file, err := os.OpenFile(c.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+
+	if c.logFile != "" {
+		file, err := openLogFile(c.logFile)
 		if err != nil {
 			return "", err
 		}
 		defer file.Close()
-		fmt.Fprintf(file, "\n%s $ %s\n", time.Now().UTC().Format(time.RFC3339), strings.Join(c.arguments, " "))
-		cmd.Stdout, cmd.Stderr = file, io.MultiWriter(file, &stderr)
+
+		fmt.Fprintf(file, "\n%s $ %s\n", time.Now().UTC().Format(time.RFC3339), strings.Join(c.args, " "))
+		cmd.Stdout = file
+		cmd.Stderr = io.MultiWriter(file, &stderr)
 	}
+
 	err := cmd.Run()
 	switch {
 	case err == nil:
 		return stdout.String(), nil
 	case ctx.Err() != nil:
-		return stdout.String(), fmt.Errorf("%s: %w", filepath.Base(c.arguments[0]), context.Cause(ctx))
+		return stdout.String(), fmt.Errorf("%s: %w", filepath.Base(c.args[0]), context.Cause(ctx))
 	case errors.Is(err, exec.ErrNotFound):
-		return "", fmt.Errorf("%s is not installed: %w", c.arguments[0], err)
+		return "", fmt.Errorf("%s is not installed: %w", c.args[0], err)
+	default:
+		return stdout.String(), c.describeFailure(err, stderr.String())
 	}
-	message := fmt.Sprintf("%s %s: %v", filepath.Base(c.arguments[0]), summary(c.arguments[1:]), err)
-	if last := lastLines(stderr.String()); last != "" {
-		message += "\n" + last
-	}
-	if c.log != "" {
-		message += "\n(all of it: " + c.log + ")"
-	}
-	return stdout.String(), errors.New(message)
 }
 
-// summary is the beginning of a command's arguments, for a message.
-func summary(arguments []string) string {
-	if len(arguments) > 4 {
-		return strings.Join(arguments[:4], " ") + " …"
+// describeFailure adds the command line, the tail of stderr and the path of the log file to err.
+func (c command) describeFailure(err error, stderr string) error {
+	var details string
+	if tail := indentedTail(stderr); tail != "" {
+		details += "\n" + tail
 	}
-	return strings.Join(arguments, " ")
+	if c.logFile != "" {
+		details += "\n(full log: " + c.logFile + ")"
+	}
+	return fmt.Errorf("%s %s: %w%s", filepath.Base(c.args[0]), abbreviateArgs(c.args[1:]), err, details)
 }
 
-// lastLines returns the end of a text, indented.
-func lastLines(text string) string {
-	if text == "" {
+// openLogFile opens a log file for appending, and creates it and its directory if necessary.
+func openLogFile(path string) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, fmt.Errorf("create log directory: %w", err)
+	}
+	return os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+}
+
+// abbreviateArgs joins the first maxErrorArgs arguments.
+func abbreviateArgs(args []string) string {
+	if len(args) > maxErrorArgs {
+		return strings.Join(args[:maxErrorArgs], " ") + " …"
+	}
+	return strings.Join(args, " ")
+}
+
+// indentedTail returns the last maxTailLines lines of output, indented.
+func indentedTail(output string) string {
+	if output == "" {
 		return ""
 	}
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	return "    " + strings.Join(lines[max(0, len(lines)-tailLines):], "\n    ")
+	lines := strings.Split(strings.TrimRight(output, "\n"), "\n")
+	tail := lines[max(0, len(lines)-maxTailLines):]
+	return "    " + strings.Join(tail, "\n    ")
 }
-
-// await calls ready until it holds or the time is over. What ready says last
-// is the reason for giving up.
-func await(ctx context.Context, limit time.Duration, ready func(context.Context) error) error {
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	var reason error
-	for {
-		err := ready(limited)
-		if err == nil {
-			return nil
-		}
-		var final finalError
-		if errors.As(err, &final) {
-			return err
-		}
-		// An attempt that was cut short says less than the one before it.
-		if reason == nil || limited.Err() == nil {
-			reason = err
-		}
-		select {
-		case <-limited.Done():
-		case <-time.After(300 * time.Millisecond):
-		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if limited.Err() != nil {
-			return fmt.Errorf("not ready after %s: %w", limit, reason)
-		}
-	}
-}
-
-// finalError is one that waiting longer can't mend.
-type finalError struct{ error }
-
-func (e finalError) Unwrap() error { return e.error }

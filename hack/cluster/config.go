@@ -18,114 +18,125 @@ import (
 	"text/template"
 )
 
-// files are the configurations of the node (files/node), what the cluster
-// itself is given (files/cluster, files/kserve-namespace), and the changes to
-// the manifests of each distribution (files/serving, files/eventing,
-// files/kserve). All are templates over settings.
+// templateFS holds text/template files, which are executed with a clusterConfig:
+//
+//   - files/node: the configuration files of the daemons
+//   - files/cluster, files/kserve-namespace: manifests applied before Knative and KServe
+//   - files/serving, files/eventing, files/kserve: kustomizations of the upstream manifests
 //
 //go:embed files
-var files embed.FS
+var templateFS embed.FS
 
-// settings is what the files may refer to.
-type settings struct {
+// overlayfsMagic is OVERLAYFS_SUPER_MAGIC from statfs(2).
+const overlayfsMagic = 0x794c7630
+
+// caBundlePlaceholder stands for the CA certificate in built manifests and is replaced when they
+// are applied. Each new cluster has a new CA, while the built manifests are cached.
+const caBundlePlaceholder = "AUTHORITY-OF-THE-CLUSTER"
+
+// clusterConfig is the configuration of one checkout's cluster. The templates refer to its exported
+// fields and methods by name, including the promoted ones, so rename them in files/ too.
+type clusterConfig struct {
 	layout
-	identity
-	// Filesystem is the type of the one that has the cluster's folder (statfs(2)).
-	Filesystem int64
+	clusterIdentity
+	// onOverlayfs is true if the checkout is on an overlay filesystem, as is usual in a container.
+	onOverlayfs bool
 }
 
-func (s settings) Data(name string) string        { return s.data(name) }
-func (s settings) Volumes() []string              { return strings.Fields("1 2 3 4 5 6 7 8 9") }
-func (s settings) Config(name string) string      { return s.config(name) }
-func (s settings) Debian(path string) string      { return s.debian(path) }
-func (s settings) Certificate(name string) string { return s.certificate(name) }
-func (s settings) Key(name string) string         { return s.key(name) }
-func (s settings) Kubeconfig(name string) string  { return s.kubeconfig(name) }
-func (s settings) ContainerdSocket() string       { return s.containerdSocket() }
-func (s settings) Registry() string               { return s.layout.registry() }
-func (s settings) RegistryAddress() string        { return s.identity.registry() }
-func (s settings) PauseImage() string             { return s.pauseImage() }
-func (settings) NodeAddress() string              { return nodeAddress }
-func (settings) PodRange() string                 { return podRange }
-func (settings) DNSAddress() string               { return dnsIP }
-func (settings) ClusterDomain() string            { return clusterDomain }
-func (settings) IngressPort() int                 { return ingressPort }
-func (settings) InnerIngressPort() int            { return innerIngressPort }
+func newClusterConfig(checkoutDir string) (clusterConfig, error) {
+	var stat syscall.Statfs_t
+	if err := syscall.Statfs(checkoutDir, &stat); err != nil {
+		return clusterConfig{}, fmt.Errorf("statfs %s: %w", checkoutDir, err)
+	}
+	return clusterConfig{
+		layout:          newLayout(checkoutDir),
+		clusterIdentity: newClusterIdentity(checkoutDir),
+		onOverlayfs:     int64(stat.Type) == overlayfsMagic,
+	}, nil
+}
 
-// Base64 reads a file for a Secret.
-func (settings) Base64(path string) (string, error) {
+// These methods expose the constants of network.go to the templates.
+
+func (clusterConfig) NodeIP() string           { return nodeIP }
+func (clusterConfig) PodCIDR() string          { return podCIDR }
+func (clusterConfig) DNSServiceIP() string     { return dnsServiceIP }
+func (clusterConfig) ClusterDomain() string    { return clusterDomain }
+func (clusterConfig) IngressPort() int         { return ingressPort }
+func (clusterConfig) InternalIngressPort() int { return internalIngressPort }
+
+// VolumeIDs returns one ID for each statically provisioned PersistentVolume.
+func (clusterConfig) VolumeIDs() []string {
+	return strings.Fields("1 2 3 4 5 6 7 8 9")
+}
+
+// ReadBase64 returns the contents of a file in base64, for a Secret or a caBundle.
+func (clusterConfig) ReadBase64(path string) (string, error) {
 	data, err := os.ReadFile(path)
-	return base64.StdEncoding.EncodeToString(data), err
+	if err != nil {
+		return "", err
+	}
+	return base64.StdEncoding.EncodeToString(data), nil
 }
 
-// authorityPlaceholder stands in rendered manifests for authorityBundle, which
-// changes with each life of the cluster while the manifests stay.
-const authorityPlaceholder = "AUTHORITY-OF-THE-CLUSTER"
-
-// authorityBundle is the certificate of the cluster's authority as the
-// caBundle of a webhook.
-func (s settings) authorityBundle() (string, error) { return s.Base64(s.certificate("ca")) }
-
-// render renders the files below a folder, by their path relative to it.
-func render(folder string, s settings) (map[string][]byte, error) {
-	rendered := map[string][]byte{}
-	root := path.Join("files", folder)
-	err := fs.WalkDir(files, root, func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		data, err := files.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		t, err := template.New(name).Option("missingkey=error").Parse(string(data))
-		if err != nil {
-			return err
-		}
-		var out bytes.Buffer
-		if err := t.Execute(&out, s); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		rendered[strings.TrimPrefix(name, root+"/")] = out.Bytes()
-		return nil
-	})
-	return rendered, err
-}
-
-// overlayMagic marks an overlay, which is where a checkout within a container
-// is.
-const overlayMagic = 0x794c7630
-
-// Snapshotter is how containerd keeps images: the kernel can't lay an overlay
-// over an overlay.
-func (s settings) Snapshotter() string {
-	if s.Filesystem == overlayMagic {
+// Snapshotter returns the containerd snapshotter to use. The overlayfs snapshotter does not work
+// on top of another overlay filesystem.
+func (cfg clusterConfig) Snapshotter() string {
+	if cfg.onOverlayfs {
 		return "native"
 	}
 	return "overlayfs"
 }
 
-// MeasuresDisk says whether the kubelet can tell how full its disk is, which
-// it can't for an overlay. It then enforces the limits of emptyDirs too.
-func (s settings) MeasuresDisk() bool { return s.Filesystem != overlayMagic }
-
-func newSettings(checkout string) (settings, error) {
-	l := newLayout(checkout)
-	var stat syscall.Statfs_t
-	if err := syscall.Statfs(checkout, &stat); err != nil {
-		return settings{}, fmt.Errorf("file system of %s: %w", checkout, err)
-	}
-	return settings{layout: l, identity: newIdentity(checkout), Filesystem: int64(stat.Type)}, nil
+// LocalStorageCapacityIsolation returns the kubelet setting of that name, which also enforces the
+// size limits of emptyDir volumes. The kubelet cannot measure disk usage on an overlay filesystem.
+func (cfg clusterConfig) LocalStorageCapacityIsolation() bool {
+	return !cfg.onOverlayfs
 }
 
-// writeConfiguration writes the node's configurations.
-func writeConfiguration(s settings) error {
-	rendered, err := render("node", s)
+// renderTemplates executes all templates under files/dir. The result is keyed by the path relative
+// to that directory.
+func renderTemplates(dir string, cfg clusterConfig) (map[string][]byte, error) {
+	files := map[string][]byte{}
+	root := path.Join("files", dir)
+	err := fs.WalkDir(templateFS, root, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		data, err := renderTemplate(name, cfg)
+		if err != nil {
+			return fmt.Errorf("render %s: %w", name, err)
+		}
+		files[strings.TrimPrefix(name, root+"/")] = data
+		return nil
+	})
+	return files, err
+}
+
+func renderTemplate(name string, cfg clusterConfig) ([]byte, error) {
+	source, err := templateFS.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	tmpl, err := template.New(name).Option("missingkey=error").Parse(string(source))
+	if err != nil {
+		return nil, err
+	}
+
+	var buf bytes.Buffer
+	if err := tmpl.Execute(&buf, cfg); err != nil {
+		return nil, err
+	}
+	return buf.Bytes(), nil
+}
+
+// writeDaemonConfigs renders files/node into the cluster's configuration directory.
+func writeDaemonConfigs(cfg clusterConfig) error {
+	files, err := renderTemplates("node", cfg)
 	if err != nil {
 		return err
 	}
-	for name, data := range rendered {
-		if err := writeFile(s.config(name), data, 0o644); err != nil {
+	for name, data := range files {
+		if err := writeFileAtomic(cfg.ConfigPath(name), data, 0o644); err != nil {
 			return err
 		}
 	}

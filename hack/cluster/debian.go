@@ -14,74 +14,78 @@ import (
 	"strings"
 )
 
-// unpackedPackages are unpacked below the cluster's folder, not installed: an
-// installed containerd or registry would start as a service of the machine,
-// and Debian's containerd and Docker's can't both be installed.
-var unpackedPackages = []string{
+// packagesToExtract are extracted into .cluster rather than installed. Installing containerd or the
+// registry would start a system service, and Debian's containerd conflicts with Docker's.
+var packagesToExtract = []string{
 	"containerd", "runc", "containernetworking-plugins", "docker-registry", "catatonit",
 }
 
-// installedPackages have the tools ip and iptables. Neither brings a service.
-var installedPackages = []string{"iproute2", "iptables"}
+// packagesToInstall provide the ip and iptables commands. Neither starts a service.
+var packagesToInstall = []string{"iproute2", "iptables"}
 
-func isInstalled(program string) bool {
+func isOnPath(program string) bool {
 	_, err := exec.LookPath(program)
 	return err == nil
 }
 
-// ensureDebianPrograms installs and unpacks the packages, unless that was done.
-func ensureDebianPrograms(ctx context.Context, l layout) error {
-	stamp := strings.Join(unpackedPackages, " ")
-	hasTools := isInstalled("ip") && isInstalled("iptables")
-	if hasTools && stampHolds(l, "debian", stamp) {
+// ensureDebianPackages installs and extracts the Debian packages, unless an earlier run did.
+func ensureDebianPackages(ctx context.Context, l layout) error {
+	stamp := strings.Join(packagesToExtract, " ")
+	hasNetworkTools := isOnPath("ip") && isOnPath("iptables")
+	if hasNetworkTools && stampMatches(l, "debian", stamp) {
 		return nil
 	}
-	if !isInstalled("apt-get") {
-		return cannotWork("this isn't Debian or a kin of it (no apt-get), from which " + stamp + " would be taken")
+	if !isOnPath("apt-get") {
+		return preflightError("apt-get not found: a Debian-based system is required for the packages " +
+			strings.Join(packagesToExtract, ", "))
 	}
-	return stage("fetching Debian packages", "about 20s", func() error {
-		if err := aptGet(ctx, l, l.Root, "update"); err != nil {
+
+	return runStep("fetching Debian packages", "about 20s", func() error {
+		if err := aptGet(ctx, l, l.rootDir, "update"); err != nil {
 			return err
 		}
-		if !hasTools {
-			if err := aptGet(ctx, l, l.Root, append([]string{"install", "--yes", "--no-install-recommends"}, installedPackages...)...); err != nil {
+		if !hasNetworkTools {
+			args := append([]string{"install", "--yes", "--no-install-recommends"}, packagesToInstall...)
+			if err := aptGet(ctx, l, l.rootDir, args...); err != nil {
 				return err
 			}
 		}
-		if err := unpackDebian(ctx, l); err != nil {
+		if err := extractDebianPackages(ctx, l); err != nil {
 			return err
 		}
 		return writeStamp(l, "debian", stamp)
 	})
 }
 
-func unpackDebian(ctx context.Context, l layout) error {
-	archives := l.debian("archives")
-	if err := errors.Join(os.RemoveAll(l.debian()), os.MkdirAll(archives, 0o755)); err != nil {
+func extractDebianPackages(ctx context.Context, l layout) error {
+	downloadDir := l.DebianPath("archives")
+	if err := errors.Join(os.RemoveAll(l.debianDir()), os.MkdirAll(downloadDir, 0o755)); err != nil {
 		return err
 	}
-	if err := aptGet(ctx, l, archives, append([]string{"download"}, unpackedPackages...)...); err != nil {
+	if err := aptGet(ctx, l, downloadDir, append([]string{"download"}, packagesToExtract...)...); err != nil {
 		return err
 	}
-	found, err := filepath.Glob(filepath.Join(archives, "*.deb"))
+
+	archives, err := filepath.Glob(filepath.Join(downloadDir, "*.deb"))
 	if err != nil {
 		return err
 	}
-	for _, archive := range found {
-		if _, err := (command{arguments: []string{"dpkg-deb", "--extract", archive, l.debian()}}).run(ctx); err != nil {
+	for _, archive := range archives {
+		cmd := command{args: []string{"dpkg-deb", "--extract", archive, l.debianDir()}}
+		if err := cmd.run(ctx); err != nil {
 			return err
 		}
 	}
-	return os.RemoveAll(archives)
+	return os.RemoveAll(downloadDir)
 }
 
-func aptGet(ctx context.Context, l layout, dir string, arguments ...string) error {
-	_, err := command{
-		dir:         dir,
-		environment: []string{"DEBIAN_FRONTEND=noninteractive"},
-		log:         l.log("apt"),
-		// Another apt may hold the lock, such as the machine's own updates.
-		arguments: append([]string{"apt-get", "-o", "DPkg::Lock::Timeout=120", "-o", "APT::Sandbox::User=root"}, arguments...),
+func aptGet(ctx context.Context, l layout, dir string, args ...string) error {
+	// Another apt process, such as an automatic update, may hold the dpkg lock.
+	baseArgs := []string{"apt-get", "-o", "DPkg::Lock::Timeout=120", "-o", "APT::Sandbox::User=root"}
+	return command{
+		args:    append(baseArgs, args...),
+		dir:     dir,
+		env:     []string{"DEBIAN_FRONTEND=noninteractive"},
+		logFile: l.logFile("apt"),
 	}.run(ctx)
-	return err
 }

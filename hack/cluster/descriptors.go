@@ -12,16 +12,16 @@ import (
 	"syscall"
 )
 
-// keepDescriptors keeps the descriptors that this process inherited from the
-// programs it starts. The daemons outlive this process: with the descriptor of
-// a flock(1) around it they would hold its lock until down ends them.
-func keepDescriptors() error {
+// markInheritedFDsCloseOnExec prevents inherited file descriptors from leaking to child processes.
+// The daemons outlive this process. If it runs under flock(1), they would otherwise hold that lock
+// until the cluster is shut down.
+func markInheritedFDsCloseOnExec() error {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return fmt.Errorf("listing open descriptors: %w", err)
+		return fmt.Errorf("list open file descriptors: %w", err)
 	}
 	for _, entry := range entries {
-		if fd, err := strconv.Atoi(entry.Name()); err == nil && fd > 2 {
+		if fd, err := strconv.Atoi(entry.Name()); err == nil && fd > syscall.Stderr {
 			syscall.CloseOnExec(fd)
 		}
 	}

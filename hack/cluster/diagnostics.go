@@ -9,29 +9,38 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 )
 
-// diagnose prints what a person would look up first when the cluster doesn't
-// become ready: the pods, the warnings, and the last words of the node, of the
-// kubelet, and of each daemon that has ended.
-func diagnose(ctx context.Context, s settings) {
-	for _, what := range [][]string{{"pods"}, {"events", "--field-selector=type=Warning", "--sort-by=.lastTimestamp"}} {
-		list, err := newKubectl(s.layout).run(ctx, slices.Concat([]string{"get", "--all-namespaces", "--request-timeout=5s"}, what)...)
-		if err == nil {
-			fmt.Fprintf(os.Stderr, "%s:\n%s\n", what[0], lastLines(list))
+// printDiagnostics helps to debug a cluster that does not become ready. It prints the pods, the
+// warning events, and the log tails of the node, the kubelet and every daemon that has exited.
+func printDiagnostics(ctx context.Context, cfg clusterConfig) {
+	printResources(ctx, cfg.layout, "pods")
+	printResources(ctx, cfg.layout, "events", "--field-selector=type=Warning", "--sort-by=.lastTimestamp")
+
+	nodeLog := printLogTail(cfg.logFile("node"))
+	for _, d := range nodeDaemons(cfg) {
+		// The supervisor logs the path of a daemon's log file when the daemon exits.
+		hasExited := strings.Contains(nodeLog, cfg.logFile(d.name))
+		if d.name == "kubelet" || hasExited {
+			printLogTail(cfg.logFile(d.name))
 		}
 	}
-	show := func(name string) string {
-		text, _ := os.ReadFile(s.log(name)) // Who never started has none.
-		fmt.Fprintf(os.Stderr, "%s ends with\n%s\n", s.log(name), lastLines(string(text)))
-		return string(text)
+}
+
+// printResources prints the tail of kubectl get, or nothing if that fails.
+func printResources(ctx context.Context, l layout, resource string, flags ...string) {
+	args := append([]string{"get", "--all-namespaces", "--request-timeout=5s", resource}, flags...)
+	output, err := newKubectl(l).command(args...).output(ctx)
+	if err == nil {
+		fmt.Fprintf(os.Stderr, "%s:\n%s\n", resource, indentedTail(output))
 	}
-	ended := show("node")
-	for _, d := range daemons(s) {
-		if d.name == "kubelet" || strings.Contains(ended, s.log(d.name)) {
-			show(d.name)
-		}
-	}
+}
+
+// printLogTail prints the last lines of a log file and returns its full contents.
+func printLogTail(path string) string {
+	// A process that never started has no log file.
+	data, _ := os.ReadFile(path)
+	fmt.Fprintf(os.Stderr, "last lines of %s:\n%s\n", path, indentedTail(string(data)))
+	return string(data)
 }

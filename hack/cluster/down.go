@@ -15,47 +15,70 @@ import (
 	"time"
 )
 
-// down ends the cluster and removes its state. What was built, the images and
-// the logs stay.
-func down(ctx context.Context, s settings) error {
-	if err := endNode(ctx, s.layout); err != nil {
+// down shuts the cluster down and removes its state. It keeps the binaries, images and logs.
+func down(ctx context.Context, cfg clusterConfig) error {
+	if err := killNode(ctx, cfg.layout); err != nil {
 		return err
 	}
-	// The node's mounts were never the machine's. Whatever else is mounted there
-	// isn't ours to empty.
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+
+	// The node's mounts existed only in its own mount namespace. A mount that is visible here was
+	// created by something else, and its contents must not be deleted.
+	mountInfo, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return fmt.Errorf("list mounts: %w", err)
+	}
+	if strings.Contains(string(mountInfo), " "+cfg.stateDir()+"/") {
+		return fmt.Errorf("a filesystem is mounted under %s: unmount it first", cfg.stateDir())
+	}
+
+	// A killed process remains in its cgroup for a short time after it exits.
+	err = retry(ctx, 10*time.Second, func(context.Context) error {
+		return removeCgroups(cfg.Name)
+	})
 	if err != nil {
 		return err
 	}
-	if strings.Contains(string(mounts), " "+s.state()+"/") {
-		return fmt.Errorf("something is mounted below %s: unmount it first", s.state())
-	}
-	// A killed process leaves its cgroup a moment after it is gone.
-	if err := await(ctx, 10*time.Second, func(context.Context) error { return removeCgroups(s.Name) }); err != nil {
-		return err
-	}
-	return os.RemoveAll(s.state())
+	return os.RemoveAll(cfg.stateDir())
 }
 
-// endNode kills the node, and waits until the kernel has ended all its processes.
-func endNode(ctx context.Context, l layout) error {
-	pid, err := nodeProcess(l)
-	if errors.Is(err, errNoNode) {
+// purge shuts the cluster down and removes the whole .cluster directory.
+func purge(ctx context.Context, cfg clusterConfig) error {
+	if err := down(ctx, cfg); err != nil {
+		return err
+	}
+	return os.RemoveAll(cfg.rootDir)
+}
+
+// killNode kills the node process, if it is running, and waits until the kernel has killed all
+// other processes in its PID namespace.
+func killNode(ctx context.Context, l layout) error {
+	pid, err := findNodePID(l)
+	if errors.Is(err, errNodeNotRunning) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		return fmt.Errorf("killing the node: %w", err)
+		return fmt.Errorf("kill node process: %w", err)
 	}
-	return await(ctx, time.Minute, func(context.Context) error {
-		// Its last thread waits for the others of its namespace. Then it stays a
-		// zombie on a machine where nobody collects orphans.
-		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-		if status := string(data); err != nil || strings.Contains(status, "\nState:\tZ") && strings.Contains(status, "\nThreads:\t1\n") {
-			return nil
+	return retry(ctx, time.Minute, func(context.Context) error {
+		if !nodeHasExited(pid) {
+			return fmt.Errorf("node process %d has not exited", pid)
 		}
-		return fmt.Errorf("the node, process %d, doesn't end", pid)
+		return nil
 	})
+}
+
+// nodeHasExited reports whether the node process is gone or is a zombie with no running threads. Its
+// last thread exits only after all other processes in the PID namespace. It then remains a zombie
+// if the host's init process does not reap orphans.
+func nodeHasExited(pid int) bool {
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return true
+	}
+	status := string(data)
+	return strings.Contains(status, "\nState:\tZ") && strings.Contains(status, "\nThreads:\t1\n")
 }

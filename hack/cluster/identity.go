@@ -11,33 +11,66 @@ import (
 	"fmt"
 )
 
-// identity is what tells this cluster from the others of the machine. It follows
-// from the path of the checkout, so image names stay valid after down.
-type identity struct {
-	// Name is that of the cgroup and the node.
-	Name string
-	// Loopback ports of the machine that lead into the cluster.
-	RegistryPort, APIPort, IngressPort int
-}
-
-// The ports are below the range that Linux gives to outgoing connections, so that
-// nothing takes one while the cluster is down.
+// The host ports are below Linux's ephemeral port range, so no outgoing connection can occupy one
+// while the cluster is down.
 const (
-	firstPort = 20000
-	lastPort  = 32000
+	minHostPort     = 20000
+	maxHostPort     = 32000
+	portsPerCluster = 3
 )
 
-func newIdentity(checkout string) identity {
-	sum := sha256.Sum256([]byte(checkout))
-	port := firstPort + 3*int(binary.BigEndian.Uint32(sum[:])%((lastPort-firstPort)/3))
-	return identity{Name: fmt.Sprintf("sidenote-%x", sum[:4]), RegistryPort: port, APIPort: port + 1, IngressPort: port + 2}
+// clusterIdentity distinguishes this cluster from others on the same host. It is derived from the
+// path of the checkout, so image references stay valid when the cluster is recreated.
+type clusterIdentity struct {
+	// Name is the name of the Kubernetes node and of the parent cgroup of the pods.
+	Name string
+
+	// Loopback ports on the host that are forwarded into the cluster.
+	registryHostPort  int
+	apiServerHostPort int
+	ingressHostPort   int
 }
 
-func (i identity) registry() string { return fmt.Sprintf("127.0.0.1:%d", i.RegistryPort) }
+func newClusterIdentity(checkoutDir string) clusterIdentity {
+	const portBlocks = (maxHostPort - minHostPort) / portsPerCluster
 
-// repository is where the project's and Knative's images go.
-func (i identity) repository() string { return i.registry() + "/sidenote" }
-func (i identity) baseImage() string  { return i.repository() + "/base:latest" }
-func (i identity) pauseImage() string { return i.repository() + "/pause:latest" }
-func (i identity) apiURL() string     { return fmt.Sprintf("https://127.0.0.1:%d", i.APIPort) }
-func (i identity) ingressURL() string { return fmt.Sprintf("http://127.0.0.1:%d", i.IngressPort) }
+	hash := sha256.Sum256([]byte(checkoutDir))
+	blockIndex := int(binary.BigEndian.Uint32(hash[:]) % portBlocks)
+	basePort := minHostPort + portsPerCluster*blockIndex
+	return clusterIdentity{
+		Name:              fmt.Sprintf("sidenote-%x", hash[:4]),
+		registryHostPort:  basePort,
+		apiServerHostPort: basePort + 1,
+		ingressHostPort:   basePort + 2,
+	}
+}
+
+// RegistryAddress returns the host:port of the image registry. It is the same on the host and in
+// the node's network namespace.
+func (id clusterIdentity) RegistryAddress() string {
+	return loopbackAddress(id.registryHostPort)
+}
+
+// imageRepository returns the repository for the images of Sidenote and Knative (KO_DOCKER_REPO).
+func (id clusterIdentity) imageRepository() string {
+	return id.RegistryAddress() + "/sidenote"
+}
+
+func (id clusterIdentity) baseImage() string {
+	return id.imageRepository() + "/base:latest"
+}
+
+// PauseImage returns the reference of containerd's sandbox image.
+func (id clusterIdentity) PauseImage() string {
+	return id.imageRepository() + "/pause:latest"
+}
+
+// apiServerURL returns the URL of the API server on the host.
+func (id clusterIdentity) apiServerURL() string {
+	return "https://" + loopbackAddress(id.apiServerHostPort)
+}
+
+// ingressURL returns the URL of the ingress on the host.
+func (id clusterIdentity) ingressURL() string {
+	return "http://" + loopbackAddress(id.ingressHostPort)
+}

@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,57 +19,73 @@ import (
 	"testing/fstest"
 )
 
-// The two images that everything stands on are made here, since no registry
-// may be reachable: the base of all Go images, which has just a user and a
-// /tmp, and the pause image, which holds a pod's namespaces (catatonit, as
-// Podman uses it for that).
+// Two images are built locally because a public registry may be unreachable:
+//
+//   - The base image of all ko builds contains only a non-root user and /tmp.
+//   - The pause image holds the namespaces of a pod. It runs catatonit, as Podman does.
 
-// nobody is numeric, or the kubelet can't tell that it isn't root.
-const nobody = "65532"
+// nonRootID is the UID and GID of the base image's user. The kubelet can verify runAsNonRoot only
+// for a numeric user.
+const nonRootID = "65532"
 
-var baseFiles = fstest.MapFS{
-	"etc":        {Mode: fs.ModeDir | 0o755},
-	"etc/passwd": {Mode: 0o644, Data: []byte("root:x:0:0:root:/:/none\nnonroot:x:" + nobody + ":" + nobody + ":nonroot:/tmp:/none\n")},
-	"etc/group":  {Mode: 0o644, Data: []byte("root:x:0:\nnonroot:x:" + nobody + ":\n")},
-	"tmp":        {Mode: fs.ModeDir | fs.ModeSticky | 0o777},
+var baseImageFiles = fstest.MapFS{
+	"etc": {Mode: fs.ModeDir | 0o755},
+	"etc/passwd": {
+		Mode: 0o644,
+		Data: []byte("root:x:0:0:root:/:/none\nnonroot:x:" + nonRootID + ":" + nonRootID + ":nonroot:/tmp:/none\n"),
+	},
+	"etc/group": {
+		Mode: 0o644,
+		Data: []byte("root:x:0:\nnonroot:x:" + nonRootID + ":\n"),
+	},
+	"tmp": {Mode: fs.ModeDir | fs.ModeSticky | 0o777},
 }
 
-// pushImages pushes both. The registry keeps them, so it is done once.
-func pushImages(ctx context.Context, s settings) error {
-	stamp := s.repository() + " " + runtime.GOARCH
-	if stampHolds(s.layout, "images", stamp) {
+// pushBootstrapImages pushes the base and pause images, unless an earlier run did. The registry's
+// storage survives "down".
+func pushBootstrapImages(ctx context.Context, cfg clusterConfig) error {
+	stamp := cfg.imageRepository() + " " + runtime.GOARCH
+	if stampMatches(cfg.layout, "images", stamp) {
 		return nil
 	}
-	pause, err := os.ReadFile(s.debian("usr", "bin", "catatonit"))
+
+	catatonit, err := os.ReadFile(cfg.DebianPath("usr/bin/catatonit"))
 	if err != nil {
 		return err
 	}
-	if err := pushImage(ctx, s, s.baseImage(), baseFiles, "--user="+nobody); err != nil {
+	pauseImageFiles := fstest.MapFS{"pause": {Mode: 0o755, Data: catatonit}}
+
+	if err := pushImage(ctx, cfg.layout, cfg.baseImage(), baseImageFiles, "--user="+nonRootID); err != nil {
 		return err
 	}
-	if err := pushImage(ctx, s, s.pauseImage(), fstest.MapFS{"pause": {Mode: 0o755, Data: pause}}, "--entrypoint=/pause,-P"); err != nil {
+	if err := pushImage(ctx, cfg.layout, cfg.PauseImage(), pauseImageFiles, "--entrypoint=/pause,-P"); err != nil {
 		return err
 	}
-	return writeStamp(s.layout, "images", stamp)
+	return writeStamp(cfg.layout, "images", stamp)
 }
 
-// pushImage makes an image of one layer and sets its configuration.
-func pushImage(ctx context.Context, s settings, name string, contents fs.FS, configuration ...string) error {
+// pushImage pushes a single-layer image, then sets its configuration with crane mutate.
+func pushImage(ctx context.Context, l layout, ref string, files fs.FS, mutateFlags ...string) error {
 	var layer bytes.Buffer
-	writer := tar.NewWriter(&layer)
-	if err := errors.Join(writer.AddFS(contents), writer.Close()); err != nil {
+	tarWriter := tar.NewWriter(&layer)
+	if err := errors.Join(tarWriter.AddFS(files), tarWriter.Close()); err != nil {
+		return fmt.Errorf("create layer for %s: %w", ref, err)
+	}
+	layerFile := l.sourcePath(filepath.Base(strings.TrimSuffix(ref, ":latest")) + ".tar")
+	if err := writeFileAtomic(layerFile, layer.Bytes(), 0o644); err != nil {
 		return err
 	}
-	archive := s.sources(filepath.Base(strings.TrimSuffix(name, ":latest")) + ".tar")
-	if err := writeFile(archive, layer.Bytes(), 0o644); err != nil {
+
+	if err := runCrane(ctx, l, "append", "--new_layer="+layerFile, "--new_tag="+ref); err != nil {
 		return err
 	}
-	crane := func(arguments ...string) error {
-		_, err := command{log: s.log("images"), arguments: append([]string{s.bin("crane")}, arguments...)}.run(ctx)
-		return err
-	}
-	if err := crane("append", "--new_layer="+archive, "--new_tag="+name); err != nil {
-		return err
-	}
-	return crane(append([]string{"mutate", name, "--tag=" + name, "--set-platform=linux/" + runtime.GOARCH}, configuration...)...)
+	mutateArgs := []string{"mutate", ref, "--tag=" + ref, "--set-platform=linux/" + runtime.GOARCH}
+	return runCrane(ctx, l, append(mutateArgs, mutateFlags...)...)
+}
+
+func runCrane(ctx context.Context, l layout, args ...string) error {
+	return command{
+		args:    append([]string{l.binary("crane")}, args...),
+		logFile: l.logFile("images"),
+	}.run(ctx)
 }

@@ -5,29 +5,15 @@ SPDX-License-Identifier: Apache-2.0
 
 package main
 
-// knative is Serving and Eventing, with the DNS and the ingress that they need.
-var knative = platform{
-	name:          "knative",
-	title:         "Knative",
-	hint:          "about 3 min the first time",
-	prerequisites: "cluster",
-	distributions: []distribution{
-		{name: "serving", namespace: "knative-serving", sources: []source{
-			{module: "knative.dev/networking", folder: "config"},
-			{module: "knative.dev/caching", folder: "config"},
-			{module: "knative.dev/serving", folder: "config/core", without: []string{"activator-hpa.yaml", "webhook-hpa.yaml"}},
-		}},
-		{name: "eventing", namespace: "knative-eventing", sources: []source{
-			{module: "knative.dev/eventing", folder: "config/core", without: []string{
-				"job-sink.yaml", "pingsource-mt-adapter.yaml", "request-reply.yaml", "webhook-hpa.yaml",
-			}},
-			// The controller refers to these, though nothing here runs them.
-			{module: "knative.dev/eventing", folder: "third_party/eventing-integrations-latest"},
-			{module: "knative.dev/eventing", folder: "config/channels/in-memory-channel"},
-			{module: "knative.dev/eventing", folder: "config/brokers/mt-channel-broker", without: []string{"hpa.yaml"}},
-		}},
-	},
-	probes: `
+// knativeAddon is Knative Serving and Eventing. Its prerequisites are the cluster's DNS and ingress
+// Services and its PersistentVolumes.
+var knativeAddon = addon{
+	name:             "knative",
+	displayName:      "Knative",
+	buildEstimate:    "about 3 min the first time",
+	prerequisitesDir: "cluster",
+	components:       []component{knativeServing, knativeEventing},
+	probeManifest: `
 apiVersion: serving.knative.dev/v1
 kind: Service
 metadata: {name: probe, namespace: default}
@@ -41,4 +27,30 @@ apiVersion: messaging.knative.dev/v1
 kind: InMemoryChannel
 metadata: {name: probe, namespace: default}
 `,
+}
+
+var knativeServing = component{
+	name:      "serving",
+	namespace: "knative-serving",
+	sources: []manifestSource{
+		{module: "knative.dev/networking", dir: "config"},
+		{module: "knative.dev/caching", dir: "config"},
+		{module: "knative.dev/serving", dir: "config/core", exclude: []string{
+			"activator-hpa.yaml", "webhook-hpa.yaml",
+		}},
+	},
+}
+
+var knativeEventing = component{
+	name:      "eventing",
+	namespace: "knative-eventing",
+	sources: []manifestSource{
+		{module: "knative.dev/eventing", dir: "config/core", exclude: []string{
+			"job-sink.yaml", "pingsource-mt-adapter.yaml", "request-reply.yaml", "webhook-hpa.yaml",
+		}},
+		// The Eventing controller refers to these manifests, although the cluster runs no integrations.
+		{module: "knative.dev/eventing", dir: "third_party/eventing-integrations-latest"},
+		{module: "knative.dev/eventing", dir: "config/channels/in-memory-channel"},
+		{module: "knative.dev/eventing", dir: "config/brokers/mt-channel-broker", exclude: []string{"hpa.yaml"}},
+	},
 }

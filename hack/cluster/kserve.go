@@ -5,28 +5,17 @@ SPDX-License-Identifier: Apache-2.0
 
 package main
 
-// kserve is KServe's controller for InferenceServices in its serverless mode, on
-// top of Knative. It has no serving runtimes and no storage initializer: their
-// images would come from a registry.
-var kserve = platform{
-	name:          "kserve",
-	title:         "KServe",
-	hint:          "about 3 min the first time",
-	prerequisites: "kserve-namespace",
-	distributions: []distribution{
-		{name: "kserve", namespace: "kserve", sources: []source{
-			{module: kserveModule, folder: "config/crd/minimal", without: []string{"llmisvc", "localmodel"}},
-			{module: kserveModule, folder: "config/rbac", without: []string{
-				"llmisvc", "localmodel", "localmodelnode",
-				// For a proxy in front of the metrics.
-				"auth_proxy_role.yaml", "auth_proxy_role_binding.yaml", "auth_proxy_service.yaml",
-			}},
-			{module: kserveModule, folder: "config/configmap"},
-			{module: kserveModule, folder: "config/manager", without: []string{"service.yaml"}},
-			{module: kserveModule, folder: "config/webhook", without: []string{"llmisvc", "localmodel"}},
-		}},
-	},
-	probes: `
+const kserveModule = "github.com/kserve/kserve"
+
+// kserveAddon is KServe's InferenceService controller in serverless mode, which requires Knative. It
+// omits the serving runtimes and the storage initializer, whose images are in a public registry.
+var kserveAddon = addon{
+	name:             "kserve",
+	displayName:      "KServe",
+	buildEstimate:    "about 3 min the first time",
+	prerequisitesDir: "kserve-namespace",
+	components:       []component{kserveController},
+	probeManifest: `
 apiVersion: serving.kserve.io/v1beta1
 kind: InferenceService
 metadata: {name: probe, namespace: default}
@@ -34,4 +23,18 @@ spec: {predictor: {containers: [{image: example.com/probe}]}}
 `,
 }
 
-const kserveModule = "github.com/kserve/kserve"
+var kserveController = component{
+	name:      "kserve",
+	namespace: "kserve",
+	sources: []manifestSource{
+		{module: kserveModule, dir: "config/crd/minimal", exclude: []string{"llmisvc", "localmodel"}},
+		{module: kserveModule, dir: "config/rbac", exclude: []string{
+			"llmisvc", "localmodel", "localmodelnode",
+			// These belong to the auth proxy in front of the metrics endpoint.
+			"auth_proxy_role.yaml", "auth_proxy_role_binding.yaml", "auth_proxy_service.yaml",
+		}},
+		{module: kserveModule, dir: "config/configmap"},
+		{module: kserveModule, dir: "config/manager", exclude: []string{"service.yaml"}},
+		{module: kserveModule, dir: "config/webhook", exclude: []string{"llmisvc", "localmodel"}},
+	},
+}

@@ -5,11 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 
 package main
 
-import (
-	"fmt"
-)
+import "fmt"
 
-const kubeconfig = `apiVersion: v1
+const kubeconfigFormat = `apiVersion: v1
 kind: Config
 clusters: [{name: %[1]s, cluster: {server: %[2]q, certificate-authority: %[3]q}}]
 users: [{name: user, user: {client-certificate: %[4]q, client-key: %[5]q}}]
@@ -17,16 +15,19 @@ contexts: [{name: %[1]s, context: {cluster: %[1]s, user: user}}]
 current-context: %[1]s
 `
 
-// writeKubeconfigs writes one for each who speaks to the API server: those
-// inside the namespace directly, a person's through the loopback port.
-func writeKubeconfigs(s settings) error {
-	for _, name := range []string{"admin", "controller-manager", "scheduler", "kubelet", "proxy", "coredns", "traefik"} {
-		server := fmt.Sprintf("https://127.0.0.1:%d", apiPort)
-		if name == "admin" {
-			server = s.apiURL()
+// writeKubeconfigs writes a kubeconfig for each client of the API server. The daemons connect
+// directly within the node's network namespace, and the admin through the forwarded host port.
+func writeKubeconfigs(cfg clusterConfig) error {
+	clients := []string{"admin", "controller-manager", "scheduler", "kubelet", "proxy", "coredns", "traefik"}
+	for _, client := range clients {
+		serverURL := "https://" + loopbackAddress(apiServerPort)
+		if client == "admin" {
+			serverURL = cfg.apiServerURL()
 		}
-		data := fmt.Appendf(nil, kubeconfig, s.Name, server, s.certificate("ca"), s.certificate(name), s.key(name))
-		if err := writeFile(s.kubeconfig(name), data, 0o600); err != nil {
+
+		data := fmt.Appendf(nil, kubeconfigFormat,
+			cfg.Name, serverURL, cfg.CertFile("ca"), cfg.CertFile(client), cfg.KeyFile(client))
+		if err := writeFileAtomic(cfg.KubeconfigFile(client), data, 0o600); err != nil {
 			return err
 		}
 	}

@@ -8,44 +8,42 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 )
 
-// kubectl is how the cluster is spoken to, as its users do.
+// kubectl runs kubectl commands from the host as the cluster admin.
 type kubectl struct {
-	program    string
+	binary     string
 	kubeconfig string
-	stdin      io.Reader
 }
 
 func newKubectl(l layout) kubectl {
-	return kubectl{program: l.bin("kubectl"), kubeconfig: l.kubeconfig("admin")}
+	return kubectl{binary: l.binary("kubectl"), kubeconfig: l.KubeconfigFile("admin")}
 }
 
-func (k kubectl) with(stdin io.Reader) kubectl {
-	k.stdin = stdin
-	return k
+func (k kubectl) command(args ...string) command {
+	return command{args: append([]string{k.binary, "--kubeconfig=" + k.kubeconfig}, args...)}
 }
 
-func (k kubectl) run(ctx context.Context, arguments ...string) (string, error) {
-	return command{
-		stdin:     k.stdin,
-		arguments: append([]string{k.program, "--kubeconfig=" + k.kubeconfig}, arguments...),
-	}.run(ctx)
-}
-
-// apply applies a manifest on the server's side: Knative's definitions are too
-// large for the annotation of the client's.
+// apply uses server-side apply, because Knative's CRDs are too large for the
+// last-applied-configuration annotation of client-side apply.
 func (k kubectl) apply(ctx context.Context, manifest string) error {
-	_, err := k.with(strings.NewReader(manifest)).run(ctx,
+	cmd := k.command(
 		"apply", "--server-side", "--force-conflicts", "--field-manager=sidenote-local-cluster", "--filename=-")
-	return err
+	cmd.stdin = strings.NewReader(manifest)
+	return cmd.run(ctx)
 }
 
-// wait is kubectl wait with a limit.
-func (k kubectl) wait(ctx context.Context, limit time.Duration, arguments ...string) error {
-	_, err := k.run(ctx, append([]string{"wait", fmt.Sprintf("--timeout=%ds", int(limit.Seconds()))}, arguments...)...)
-	return err
+// dryRunCreate sends a manifest through admission without persisting it.
+func (k kubectl) dryRunCreate(ctx context.Context, manifest string) error {
+	cmd := k.command("create", "--dry-run=server", "--filename=-")
+	cmd.stdin = strings.NewReader(manifest)
+	return cmd.run(ctx)
+}
+
+// wait runs kubectl wait with a timeout.
+func (k kubectl) wait(ctx context.Context, timeout time.Duration, args ...string) error {
+	waitArgs := []string{"wait", fmt.Sprintf("--timeout=%ds", int(timeout.Seconds()))}
+	return k.command(append(waitArgs, args...)...).run(ctx)
 }

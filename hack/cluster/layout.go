@@ -10,73 +10,88 @@ import (
 	"path/filepath"
 )
 
-// layout says where everything of one cluster is. All of it is below Root, a
-// folder of the checkout that git ignores.
+// maxCheckoutPathLength is the longest checkout path for which containerd's socket path fits in the
+// 107 bytes that Linux allows for a Unix socket.
+const maxCheckoutPathLength = 107 - len("/.cluster/state/containerd.sock.ttrpc")
+
+// layout computes the paths of a cluster's files. The templates in files/ call its exported methods.
 type layout struct {
-	Checkout string
-	Root     string
+	checkoutDir string
+	// rootDir is the git-ignored .cluster directory, which holds all files of the cluster.
+	rootDir string
 }
 
-func newLayout(checkout string) layout {
-	return layout{Checkout: checkout, Root: filepath.Join(checkout, ".cluster")}
+func newLayout(checkoutDir string) layout {
+	return layout{checkoutDir: checkoutDir, rootDir: filepath.Join(checkoutDir, ".cluster")}
 }
 
+// moduleDir returns the directory of a Go module under third_party.
+func (l layout) moduleDir(module string) string {
+	return filepath.Join(l.checkoutDir, "third_party", module)
+}
+
+// path joins elements to rootDir.
 func (l layout) path(elements ...string) string {
-	return filepath.Join(append([]string{l.Root}, elements...)...)
+	return filepath.Join(append([]string{l.rootDir}, elements...)...)
 }
 
-// bin holds what was built; sources what had to be prepared for that; debian
-// what was unpacked from Debian packages. These, the images and the rendered
-// manifests survive down.
-func (l layout) bin(name string) string       { return l.path("bin", name) }
-func (l layout) debian(path ...string) string { return l.path(append([]string{"debian"}, path...)...) }
-func (l layout) sources(path ...string) string {
-	return l.path(append([]string{"src"}, path...)...)
+// The following paths survive "down".
+
+func (l layout) binDir() string               { return l.path("bin") }
+func (l layout) binary(name string) string    { return l.path("bin", name) }
+func (l layout) debianDir() string            { return l.path("debian") }
+func (l layout) stampFile(name string) string { return l.path("stamps", name) }
+
+// DebianPath returns the location of a file that was extracted from a Debian package.
+func (l layout) DebianPath(relPath string) string { return l.path("debian", relPath) }
+
+// RegistryDir returns the storage directory of the image registry.
+func (l layout) RegistryDir() string { return l.path("registry") }
+
+// sourcePath returns the location of a generated build input.
+func (l layout) sourcePath(name string) string { return l.path("src", name) }
+
+// manifestDir returns the directory of an add-on's built manifests.
+func (l layout) manifestDir(addonName string) string { return l.path(addonName) }
+
+// logFile returns the path of a log file. Logs survive "down" so that a failure can be debugged.
+// The logs of the daemons are truncated when a new node starts.
+func (l layout) logFile(name string) string { return l.path("logs", name+".log") }
+
+// clusterLockFile is locked while an "up", "down" or "build" command runs.
+func (l layout) clusterLockFile() string { return l.path("lock") }
+
+// nodeLockFile is locked while the node process runs.
+func (l layout) nodeLockFile() string { return l.path("node.lock") }
+
+// The following paths hold the state of the running cluster, which "down" removes.
+
+func (l layout) stateDir() string                  { return l.path("state") }
+func (l layout) CertFile(name string) string       { return l.path("state", "pki", name+".crt") }
+func (l layout) KeyFile(name string) string        { return l.path("state", "pki", name+".key") }
+func (l layout) KubeconfigFile(name string) string { return l.path("state", name+".kubeconfig") }
+func (l layout) ConfigPath(name string) string     { return l.path("state", "config", name) }
+func (l layout) DataDir(name string) string        { return l.path("state", name) }
+func (l layout) ContainerdSocket() string          { return l.path("state", "containerd.sock") }
+
+// installStampFile records which manifests of an add-on were applied to the running cluster.
+func (l layout) installStampFile(addonName string) string {
+	return l.path("state", addonName+"-installed")
 }
 
-// manifests holds the rendered manifests of a platform.
-func (l layout) manifests(platform string, path ...string) string {
-	return l.path(append([]string{platform}, path...)...)
-}
-func (l layout) registry() string { return l.path("registry") }
-func (l layout) stamps() string   { return l.path("stamps") }
-
-// logs survive down too, so that a failure can be looked into. Those of daemons
-// begin anew with each node.
-func (l layout) log(name string) string { return l.path("logs", name+".log") }
-
-// The rest is the state of one life of the cluster, which down removes.
-func (l layout) state() string { return l.path("state") }
-func (l layout) certificate(n string) string {
-	return l.path("state", "pki", n+".crt")
-}
-func (l layout) key(n string) string        { return l.path("state", "pki", n+".key") }
-func (l layout) kubeconfig(n string) string { return l.path("state", n+".kubeconfig") }
-func (l layout) config(n string) string     { return l.path("state", "config", n) }
-func (l layout) data(n string) string       { return l.path("state", n) }
-func (l layout) containerdSocket() string   { return l.path("state", "containerd.sock") }
-func (l layout) installed(p string) string  { return l.path("state", p+"-installed") }
-
-// lock is held by an up or a down, and nodeLock by the node.
-func (l layout) lock() string     { return l.path("lock") }
-func (l layout) nodeLock() string { return l.path("node.lock") }
-
-// longestCheckout is the longest path at which containerd's socket still fits
-// the 107 bytes that Linux allows for the name of one.
-const longestCheckout = 107 - len("/.cluster/state/containerd.sock.ttrpc")
-
-// writeFile writes a file and the folders above it, all or nothing, so that
-// an interruption leaves no half of it.
-func writeFile(path string, data []byte, mode os.FileMode) error {
+// writeFileAtomic writes a file through a temporary file and a rename, so an interruption never
+// leaves it partially written. It creates missing parent directories.
+func writeFileAtomic(path string, data []byte, mode os.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	temporary := path + ".part"
-	if err := os.WriteFile(temporary, data, mode); err != nil {
+
+	tempPath := path + ".part"
+	if err := os.WriteFile(tempPath, data, mode); err != nil {
 		return err
 	}
-	if err := os.Chmod(temporary, mode); err != nil {
+	if err := os.Chmod(tempPath, mode); err != nil {
 		return err
 	}
-	return os.Rename(temporary, path)
+	return os.Rename(tempPath, path)
 }

@@ -11,22 +11,23 @@ import (
 	"syscall"
 )
 
-// lockCluster keeps a second up or down of the same checkout waiting until
-// this one is over, however it ends.
-func lockCluster(l layout, waiting func()) (release func(), err error) {
-	if err := os.MkdirAll(l.Root, 0o755); err != nil {
-		return nil, err
+// withClusterLock calls fn while holding an exclusive lock, which serializes the commands that
+// modify a checkout's cluster. The kernel releases the lock if the process dies.
+func withClusterLock(l layout, fn func() error) error {
+	if err := os.MkdirAll(l.rootDir, 0o755); err != nil {
+		return err
 	}
-	file, err := os.OpenFile(l.lock(), os.O_CREATE|os.O_RDWR, 0o644)
+	file, err := os.OpenFile(l.clusterLockFile(), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		waiting()
+	defer file.Close()
+
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		fmt.Fprintln(os.Stderr, "waiting for another cluster command in this checkout to finish")
 		if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
-			_ = file.Close()
-			return nil, fmt.Errorf("locking %s: %w", l.lock(), err)
+			return fmt.Errorf("lock %s: %w", l.clusterLockFile(), err)
 		}
 	}
-	return func() { _ = file.Close() }, nil
+	return fn()
 }

@@ -3,10 +3,12 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Command cluster stands apart from Sidenote: it builds Kubernetes with Knative from
-// source, for Linux machines where no Docker runs. Elsewhere use kind. It needs root, a
-// few Debian packages and Go modules. Everything runs in namespaces of its own and
-// below the folder .cluster of the checkout.
+// Command cluster builds Kubernetes and Knative from source and runs them as a single-node
+// development cluster on a Linux host without Docker. Where Docker is available, use kind instead.
+// It is a development tool and not part of Sidenote.
+//
+// It requires root, a few Debian packages and access to Go modules. The cluster runs in its own
+// Linux namespaces and keeps its files in the .cluster directory of the checkout.
 package main
 
 import (
@@ -15,19 +17,18 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"strconv"
 	"strings"
 	"syscall"
 )
 
 const usage = `Usage: go -C hack/cluster run . COMMAND
 
-  up              bring the cluster up, unless it is
-  up --kserve     the same, with KServe on top of Knative
-  build           build Kubernetes' programs and start nothing; needs no root
-  down            end it and drop its state; what was built stays
-  down --purge    and remove the folder .cluster too
-  env             print what a shell has to know: eval "$(go -C hack/cluster run . env)"
+  up              start the cluster with Knative, if it is not running
+  up --kserve     start the cluster with Knative and KServe
+  build           only build the Kubernetes binaries (does not require root)
+  down            stop the cluster and delete its state, but keep binaries and images
+  down --purge    stop the cluster and delete the whole .cluster directory
+  env             print the cluster's environment variables: eval "$(go -C hack/cluster run . env)"
 `
 
 func main() {
@@ -37,85 +38,81 @@ func main() {
 	}
 }
 
-func run(arguments string) error {
-	if err := keepDescriptors(); err != nil {
+func run(commandLine string) error {
+	if err := markInheritedFDsCloseOnExec(); err != nil {
 		return err
 	}
-	checkout, err := findCheckout()
+	checkoutDir, err := findCheckoutDir()
 	if err != nil {
 		return err
 	}
-	s, err := newSettings(checkout)
+	cfg, err := newClusterConfig(checkoutDir)
 	if err != nil {
 		return err
 	}
-	if arguments == "node" {
-		return runNode(s)
+
+	// "node" is an internal command: startNode re-executes this binary with it.
+	if commandLine == "node" {
+		return runNode(cfg)
 	}
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	switch arguments {
+
+	switch commandLine {
 	case "up":
-		return locked(s.layout, func() error { return upAndSay(ctx, s, knative) })
+		return withClusterLock(cfg.layout, func() error { return runUp(ctx, cfg, knativeAddon) })
 	case "up --kserve":
-		return locked(s.layout, func() error { return upAndSay(ctx, s, knative, kserve) })
+		return withClusterLock(cfg.layout, func() error { return runUp(ctx, cfg, knativeAddon, kserveAddon) })
 	case "build":
-		return locked(s.layout, func() error { return kubernetes.run(ctx, s.layout) })
+		return withClusterLock(cfg.layout, func() error { return kubernetesBuild.run(ctx, cfg.layout) })
 	case "down":
-		return locked(s.layout, func() error { return down(ctx, s) })
+		return withClusterLock(cfg.layout, func() error { return down(ctx, cfg) })
 	case "down --purge":
-		return locked(s.layout, func() error {
-			if err := down(ctx, s); err != nil {
-				return err
-			}
-			return os.RemoveAll(s.Root)
-		})
+		return withClusterLock(cfg.layout, func() error { return purge(ctx, cfg) })
 	case "env":
-		if _, err := nodeProcess(s.layout); err != nil {
-			return fmt.Errorf("%w: make up starts it", err)
-		}
-		fmt.Print(exports(s, os.Getenv("PATH")))
-		return nil
+		return runEnv(cfg)
 	default:
 		fmt.Fprint(os.Stderr, usage)
-		return errors.New("no such command: " + strconv.Quote(arguments))
+		return fmt.Errorf("unknown command %q", commandLine)
 	}
 }
 
-// findCheckout returns the real path of the checkout. go -C hack/cluster starts this
-// program two folders below it.
-func findCheckout() (string, error) {
-	folder, err := syscall.Getwd() // Unlike os.Getwd, it names no symbolic link.
+// findCheckoutDir returns the canonical path of the checkout. It relies on the working directory
+// that go -C hack/cluster sets.
+func findCheckoutDir() (string, error) {
+	// Unlike os.Getwd, syscall.Getwd never returns a path that contains symbolic links.
+	workDir, err := syscall.Getwd()
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("get working directory: %w", err)
 	}
-	checkout, found := strings.CutSuffix(folder, "/hack/cluster")
-	if !found {
-		return "", errors.New("run this by go -C hack/cluster, in the checkout of Sidenote")
+	checkoutDir, ok := strings.CutSuffix(workDir, "/hack/cluster")
+	if !ok {
+		return "", errors.New(`wrong working directory: use "go -C hack/cluster run ." in the repository root`)
 	}
-	return checkout, nil
+	return checkoutDir, nil
 }
 
-// upAndSay brings the cluster up and prints how to use it.
-func upAndSay(ctx context.Context, s settings, platforms ...platform) error {
-	err := up(ctx, s, platforms...)
-	switch {
-	case ctx.Err() != nil:
-		return errors.New("interrupted; another up goes on from here")
-	case err != nil:
+// runUp starts the cluster and prints how to use it.
+func runUp(ctx context.Context, cfg clusterConfig, addons ...addon) error {
+	err := up(ctx, cfg, addons...)
+	if ctx.Err() != nil {
+		return errors.New(`interrupted: run "up" again to resume`)
+	}
+	if err != nil {
 		return err
 	}
-	fmt.Printf("\nThe cluster is up. To use it from this shell:\n\n%s\nor: eval \"$(go -C hack/cluster run . env)\"\n", exports(s, ""))
+
+	fmt.Printf("\nThe cluster is up. To use it from this shell:\n\n%s\n", shellExports(cfg, ""))
+	fmt.Println(`or: eval "$(go -C hack/cluster run . env)"`)
 	return nil
 }
 
-func locked(l layout, work func() error) error {
-	release, err := lockCluster(l, func() {
-		fmt.Fprintln(os.Stderr, "waiting for another up or down of this checkout to end")
-	})
-	if err != nil {
-		return err
+// runEnv prints the environment variables of the running cluster.
+func runEnv(cfg clusterConfig) error {
+	if _, err := findNodePID(cfg.layout); err != nil {
+		return fmt.Errorf(`%w: start the cluster with "make up"`, err)
 	}
-	defer release()
-	return work()
+	fmt.Print(shellExports(cfg, os.Getenv("PATH")))
+	return nil
 }

@@ -13,79 +13,82 @@ import (
 	"strings"
 )
 
-// distribution is a part of a platform: which files of its modules make it up.
-type distribution struct {
-	// name is that of the folder with the changes, and of the result.
-	name      string
-	namespace string
-	sources   []source
-}
-
-// source is a folder of a module that third_party pins.
-type source struct {
+// manifestSource is a directory of upstream manifests in a Go module that third_party pins.
+type manifestSource struct {
 	module string
-	folder string
-	// without are files, and folders within the folder, that the local cluster
-	// does without.
-	without []string
+	dir    string
+	// exclude lists the base names of files and subdirectories to skip. Each must match something.
+	exclude []string
 }
 
-// collect joins the manifests of a folder to one.
-func (s source) collect(module fs.FS) (string, error) {
-	omitted := map[string]bool{}
-	for _, name := range s.without {
-		omitted[name] = false
+// read concatenates the YAML files under the source's directory into one multi-document manifest.
+func (s manifestSource) read(moduleFS fs.FS) (string, error) {
+	exclusionMatched := map[string]bool{}
+	for _, name := range s.exclude {
+		exclusionMatched[name] = false
 	}
+
 	var documents []string
-	err := fs.WalkDir(module, s.folder, func(name string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(moduleFS, s.dir, func(filePath string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		// Deployments of that name only: CRDs have the same names.
-		if _, omit := omitted[path.Base(name)]; omit && !strings.Contains(name, "/resources/") {
-			omitted[path.Base(name)] = true
+		baseName := path.Base(filePath)
+
+		// The CRDs in resources/ are never excluded. Some have the same file name as an excluded
+		// Deployment.
+		_, isExcluded := exclusionMatched[baseName]
+		if isExcluded && !strings.Contains(filePath, "/resources/") {
+			exclusionMatched[baseName] = true
 			if entry.IsDir() {
 				return fs.SkipDir
 			}
 			return nil
 		}
-		if entry.IsDir() || path.Ext(name) != ".yaml" || path.Base(name) == "kustomization.yaml" {
+
+		isManifest := !entry.IsDir() && path.Ext(baseName) == ".yaml" && baseName != "kustomization.yaml"
+		if !isManifest {
 			return nil
 		}
-		data, err := fs.ReadFile(module, name)
+		data, err := fs.ReadFile(moduleFS, filePath)
+		if err != nil {
+			return err
+		}
 		documents = append(documents, strings.TrimSpace(string(data)))
-		return err
+		return nil
 	})
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("read manifests of %s: %w", s.module, err)
 	}
-	for name, found := range omitted {
-		if !found {
-			return "", fmt.Errorf("%s/%s has no %s to leave out", s.module, s.folder, name)
+
+	for name, matched := range exclusionMatched {
+		if !matched {
+			return "", fmt.Errorf("exclusion %q matches nothing in %s/%s", name, s.module, s.dir)
 		}
 	}
 	return joinDocuments(documents), nil
 }
 
-var separator = regexp.MustCompile(`(?m)^---\s*$`)
+var documentSeparator = regexp.MustCompile(`(?m)^---\s*$`)
 
 func joinDocuments(documents []string) string {
 	return strings.Join(documents, "\n---\n") + "\n"
 }
 
-// splitDefinitions parts the definitions of resources, which have to be known
-// first, from all else.
-func splitDefinitions(manifest string) (definitions, others string) {
-	var first, second []string
-	for _, document := range separator.Split(manifest, -1) {
+// splitCRDs separates the CustomResourceDefinitions in a manifest, which must be applied first, from
+// all other resources.
+func splitCRDs(manifest string) (crds, resources string) {
+	var crdDocuments, resourceDocuments []string
+	for _, document := range documentSeparator.Split(manifest, -1) {
 		document = strings.TrimSpace(document)
-		switch {
-		case document == "":
-		case strings.Contains("\n"+document, "\nkind: CustomResourceDefinition"):
-			first = append(first, document)
-		default:
-			second = append(second, document)
+		if document == "" {
+			continue
+		}
+		if strings.Contains("\n"+document, "\nkind: CustomResourceDefinition") {
+			crdDocuments = append(crdDocuments, document)
+		} else {
+			resourceDocuments = append(resourceDocuments, document)
 		}
 	}
-	return joinDocuments(first), joinDocuments(second)
+	return joinDocuments(crdDocuments), joinDocuments(resourceDocuments)
 }

@@ -7,38 +7,43 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 )
 
-// Addresses inside the cluster's network namespace. The ranges are those for
-// benchmarks (RFC 2544): nothing else of the namespace has an address, and
-// nothing of the machine is reachable from it.
+// Addresses in the node's network namespace, from the range reserved for benchmarking (RFC 2544).
+// They cannot conflict: the namespace has no other addresses and no route to the host.
 const (
-	nodeAddress      = "198.18.0.1"
-	nodePrefix       = "198.18.0.1/24"
-	podRange         = "198.18.128.0/17"
-	serviceRange     = "198.19.0.0/16"
-	kubernetesIP     = "198.19.0.1"
-	dnsIP            = "198.19.0.10"
-	clusterDomain    = "cluster.local"
-	nodeBridge       = "node0"
-	apiPort          = 6443
-	ingressPort      = 80
-	innerIngressPort = 8081
+	nodeIP              = "198.18.0.1"
+	nodeCIDR            = "198.18.0.1/24"
+	podCIDR             = "198.18.128.0/17"
+	serviceCIDR         = "198.19.0.0/16"
+	kubernetesServiceIP = "198.19.0.1"
+	dnsServiceIP        = "198.19.0.10"
+	clusterDomain       = "cluster.local"
+	nodeBridge          = "node0"
+	apiServerPort       = 6443
+	ingressPort         = 80
+	internalIngressPort = 8081
 )
 
-// makeNetwork lets a node live in a new network namespace: a bridge without ports
-// carries the node's address (not every kernel has dummy links) and the default
-// route, without which the node has no address to be known by.
-func makeNetwork() error {
-	for _, arguments := range [][]string{
-		{"ip", "link", "set", "lo", "up"},
-		{"ip", "link", "add", nodeBridge, "type", "bridge"},
-		{"ip", "address", "add", nodePrefix, "dev", nodeBridge},
-		{"ip", "link", "set", nodeBridge, "up"},
-		{"ip", "route", "add", "default", "dev", nodeBridge},
-	} {
-		if _, err := (command{arguments: arguments}).run(context.Background()); err != nil {
+func loopbackAddress(port int) string {
+	return fmt.Sprintf("127.0.0.1:%d", port)
+}
+
+// setUpNetwork configures the node's new network namespace. The node IP is assigned to a bridge
+// without ports, because not every kernel supports dummy interfaces. The default route is required
+// for detecting the node's address.
+func setUpNetwork() error {
+	ipCommands := []command{
+		{args: []string{"ip", "link", "set", "lo", "up"}},
+		{args: []string{"ip", "link", "add", nodeBridge, "type", "bridge"}},
+		{args: []string{"ip", "address", "add", nodeCIDR, "dev", nodeBridge}},
+		{args: []string{"ip", "link", "set", nodeBridge, "up"}},
+		{args: []string{"ip", "route", "add", "default", "dev", nodeBridge}},
+	}
+	for _, cmd := range ipCommands {
+		if err := cmd.run(context.Background()); err != nil {
 			return err
 		}
 	}

@@ -17,140 +17,162 @@ import (
 	"time"
 )
 
-// The node is this program itself, as the first process of new namespaces for
-// processes, mounts and the network. It runs the daemons, and they run the pods.
-// When it ends, the kernel kills every process of the cluster, and drops its
-// mounts and its network. So down has one process to kill, and nothing to unmount.
+// The node process is this binary, re-executed as PID 1 of new PID, mount and network namespaces.
+// It supervises the daemons, which run the pods. When it exits, the kernel kills every process of
+// the cluster and releases its mounts and network interfaces. "down" therefore has only one process
+// to kill and nothing to unmount.
 
-// startNode starts the node, detached from this process and its terminal.
-func startNode(ctx context.Context, s settings) error {
-	listeners, err := listen(forwards(s.identity))
+const daemonRestartDelay = time.Second
+
+var errNodeNotRunning = errors.New("the node process is not running")
+
+// startNode starts the node process, detached from this process and its terminal, and waits until
+// it holds its lock.
+func startNode(ctx context.Context, cfg clusterConfig) error {
+	listeners, err := listenOnHostPorts(portForwards(cfg.clusterIdentity))
 	if err != nil {
 		return err
 	}
-	defer closeAll(listeners)
-	out, err := os.Create(s.log("node"))
+	defer closeFiles(listeners)
+
+	logFile, err := os.Create(cfg.logFile("node"))
 	if err != nil {
 		return err
 	}
-	defer out.Close()
-	self, err := os.Executable()
+	defer logFile.Close()
+
+	executable, err := os.Executable()
 	if err != nil {
-		return err
+		return fmt.Errorf("find own executable: %w", err)
 	}
-	node := exec.Command(self, "node")
-	node.Stdout, node.Stderr, node.ExtraFiles = out, out, listeners
-	node.SysProcAttr = &syscall.SysProcAttr{
+	cmd := exec.Command(executable, "node")
+	cmd.Stdout = logFile
+	cmd.Stderr = logFile
+	cmd.ExtraFiles = listeners
+	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Setsid:     true,
 		Cloneflags: syscall.CLONE_NEWPID | syscall.CLONE_NEWNET,
-		// With this field, Go also keeps the node's mounts from reaching the machine.
+		// With CLONE_NEWNS in Unshareflags, Go also makes all mounts private, so the node's mounts
+		// do not propagate to the host.
 		Unshareflags: syscall.CLONE_NEWNS,
 	}
-	if err := node.Start(); err != nil {
-		return fmt.Errorf("making namespaces: %w", err)
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("start node process in new namespaces: %w", err)
 	}
-	return await(ctx, 30*time.Second, func(context.Context) error {
-		_, err := nodeProcess(s.layout)
+
+	return retry(ctx, 30*time.Second, func(context.Context) error {
+		_, err := findNodePID(cfg.layout)
 		return err
 	})
 }
 
-// runNode is the node's main. It runs until it is killed.
-func runNode(s settings) error {
+// runNode is the entry point of the node process. It runs until it is killed.
+func runNode(cfg clusterConfig) error {
 	if os.Getpid() != 1 {
-		return errors.New("only up starts a node: elsewhere it would change the machine's mounts and network")
+		return errors.New(`the node process must be started by "up": it would modify the host's mounts and network`)
 	}
-	// The descriptor stays open: the lock tells others that the node runs.
-	lock, err := syscall.Open(s.nodeLock(), syscall.O_CREAT|syscall.O_RDWR|syscall.O_CLOEXEC, 0o600)
+
+	// The file is never closed. Its lock is how findNodePID detects a running node.
+	lockFD, err := syscall.Open(cfg.nodeLockFile(), syscall.O_CREAT|syscall.O_RDWR|syscall.O_CLOEXEC, 0o600)
+	if err != nil {
+		return fmt.Errorf("open %s: %w", cfg.nodeLockFile(), err)
+	}
+	lock := syscall.Flock_t{Type: syscall.F_WRLCK}
+	if err := syscall.FcntlFlock(uintptr(lockFD), syscall.F_SETLK, &lock); err != nil {
+		return fmt.Errorf("another node process is running: %w", err)
+	}
+
+	err = errors.Join(
+		startPortForwards(portForwards(cfg.clusterIdentity)),
+		setUpMounts(),
+		setUpNetwork(),
+	)
 	if err != nil {
 		return err
 	}
-	if err := syscall.FcntlFlock(uintptr(lock), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_WRLCK}); err != nil {
-		return fmt.Errorf("another node runs: %w", err)
-	}
-	if err := errors.Join(serveForwards(forwards(s.identity)), makeMounts(), makeNetwork()); err != nil {
-		return err
-	}
-	return supervise(s)
+	return superviseDaemons(cfg)
 }
 
-// makeMounts gives the node its own list of processes, and its own folders where
-// the kubelet, containerd and CNI write whatever they are told.
-func makeMounts() error {
+// setUpMounts mounts /proc for the new PID namespace. It also mounts a tmpfs on each directory that
+// the kubelet, containerd and CNI write to regardless of their configuration.
+func setUpMounts() error {
 	if err := syscall.Mount("proc", "/proc", "proc", 0, ""); err != nil {
-		return fmt.Errorf("mounting /proc: %w", err)
+		return fmt.Errorf("mount /proc: %w", err)
 	}
-	for _, folder := range []string{"/run/containerd", "/var/lib/cni", "/var/lib/kubelet", "/var/log/containers"} {
-		if err := errors.Join(os.MkdirAll(folder, 0o755), syscall.Mount("tmpfs", folder, "tmpfs", 0, "mode=755")); err != nil {
-			return fmt.Errorf("mounting %s: %w", folder, err)
+
+	for _, dir := range []string{"/run/containerd", "/var/lib/cni", "/var/lib/kubelet", "/var/log/containers"} {
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return fmt.Errorf("create mount point: %w", err)
+		}
+		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "mode=755"); err != nil {
+			return fmt.Errorf("mount %s: %w", dir, err)
 		}
 	}
 	return nil
 }
 
-// supervise starts all daemons, and starts again each one that ends. So they need
-// no order: a kubelet gives up while containerd doesn't respond, and tries again.
-func supervise(s settings) error {
-	running := make(map[int]daemon)
-	start := func(d daemon) error {
-		pid, err := d.start(s.layout)
-		running[pid] = d
-		return err
+// superviseDaemons starts all daemons and restarts any that exits. This makes the startup order
+// irrelevant: for example, the kubelet exits and is restarted until containerd responds.
+func superviseDaemons(cfg clusterConfig) error {
+	daemonsByPID := make(map[int]daemon)
+	startDaemon := func(d daemon) error {
+		pid, err := d.start(cfg.layout)
+		if err != nil {
+			return err
+		}
+		daemonsByPID[pid] = d
+		return nil
 	}
-	for _, d := range daemons(s) {
-		if err := start(d); err != nil {
+
+	for _, d := range nodeDaemons(cfg) {
+		if err := startDaemon(d); err != nil {
 			return err
 		}
 	}
+
 	for {
-		// The first process also inherits each orphan, such as containerd's shims.
+		// As PID 1, this process also reaps orphans, such as containerd's shims.
 		pid, err := syscall.Wait4(-1, nil, 0, nil)
 		if err != nil && !errors.Is(err, syscall.EINTR) {
-			return err
+			return fmt.Errorf("wait for child processes: %w", err)
 		}
-		if d, isDaemon := running[pid]; isDaemon {
-			delete(running, pid)
-			log.Printf("%s ended, and starts again: see %s", d.name, s.log(d.name))
-			time.Sleep(time.Second)
-			if err := start(d); err != nil {
-				return err
-			}
+		d, isDaemon := daemonsByPID[pid]
+		if !isDaemon {
+			continue
+		}
+
+		delete(daemonsByPID, pid)
+		// printDiagnostics searches the node's log for this path.
+		log.Printf("%s exited, restarting it: see %s", d.name, cfg.logFile(d.name))
+		time.Sleep(daemonRestartDelay)
+		if err := startDaemon(d); err != nil {
+			return err
 		}
 	}
 }
 
-var errNoNode = errors.New("the node doesn't run")
-
-// nodeProcess returns the id of the node's process, or errNoNode. The kernel
-// names the holder of the lock, so the id is never that of an earlier process.
-func nodeProcess(l layout) (int, error) {
-	file, err := os.Open(l.nodeLock())
+// findNodePID returns the PID of the node process, or errNodeNotRunning. It queries the kernel for
+// the holder of the node lock, so unlike with a PID file the result is never stale.
+func findNodePID(l layout) (int, error) {
+	file, err := os.Open(l.nodeLockFile())
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, errNoNode
+		return 0, errNodeNotRunning
 	}
 	if err != nil {
 		return 0, err
 	}
 	defer file.Close()
+
 	lock := syscall.Flock_t{Type: syscall.F_WRLCK}
-	switch err := syscall.FcntlFlock(file.Fd(), syscall.F_GETLK, &lock); {
-	case err != nil:
-		return 0, err
-	case lock.Type == syscall.F_UNLCK:
-		return 0, errNoNode
-	case lock.Pid <= 1:
-		// To kill(2) these ids mean a whole group, or all processes.
-		return 0, errors.New("the node runs where this process can't see it, such as in another container")
+	if err := syscall.FcntlFlock(file.Fd(), syscall.F_GETLK, &lock); err != nil {
+		return 0, fmt.Errorf("query lock on %s: %w", l.nodeLockFile(), err)
+	}
+	if lock.Type == syscall.F_UNLCK {
+		return 0, errNodeNotRunning
+	}
+	// Such a PID must never reach kill(2), where it means init, a process group or all processes.
+	if lock.Pid <= 1 {
+		return 0, errors.New("the node process is not visible from this PID namespace (is it in another container?)")
 	}
 	return int(lock.Pid), nil
-}
-
-// awaitOnNode is await for something that can't come once the node has ended.
-func awaitOnNode(ctx context.Context, l layout, limit time.Duration, ready func(context.Context) error) error {
-	return await(ctx, limit, func(ctx context.Context) error {
-		if _, err := nodeProcess(l); err != nil {
-			return finalError{err}
-		}
-		return ready(ctx)
-	})
 }

@@ -15,104 +15,117 @@ import (
 	"time"
 )
 
-// Loopback ports of the machine lead into the node's network. A socket belongs to
-// the namespace in which it was made: up makes the listeners and hands them on, so
-// the node accepts what comes from the machine and dials where it is itself. socat
-// in Debian 12 can't do that.
+// Loopback ports on the host are forwarded into the node's network namespace. A socket belongs to
+// the namespace in which it was created, so "up" opens the listeners on the host and passes them to
+// the node process. The node accepts connections on them and dials the targets in its own
+// namespace. The version of socat in Debian 12 cannot do this.
 
-// forwards are the addresses within the namespace, in the order in which the
-// listeners are handed to the node.
-func forwards(id identity) []forward {
-	return []forward{
-		{port: id.RegistryPort, target: id.registry()},
-		{port: id.APIPort, target: fmt.Sprintf("127.0.0.1:%d", apiPort)},
-		{port: id.IngressPort, target: fmt.Sprintf("127.0.0.1:%d", ingressPort)},
+const (
+	// firstExtraFD is the file descriptor that a child process gets for exec.Cmd.ExtraFiles[0].
+	firstExtraFD = 3
+	dialTimeout  = 10 * time.Second
+)
+
+// portForward maps a loopback port on the host to an address in the node's network namespace.
+type portForward struct {
+	hostPort      int
+	targetAddress string
+}
+
+// portForwards returns the forwarded ports in the order in which their listeners are passed to the
+// node process.
+func portForwards(id clusterIdentity) []portForward {
+	return []portForward{
+		{hostPort: id.registryHostPort, targetAddress: id.RegistryAddress()},
+		{hostPort: id.apiServerHostPort, targetAddress: loopbackAddress(apiServerPort)},
+		{hostPort: id.ingressHostPort, targetAddress: loopbackAddress(ingressPort)},
 	}
 }
 
-type forward struct {
-	port   int
-	target string
-}
-
-// listen opens loopback ports of the machine, as files to hand on.
-func listen(all []forward) (opened []*os.File, err error) {
-	for _, f := range all {
-		listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", f.port))
+// listenOnHostPorts opens the host ports and returns the listeners as files for exec.Cmd.ExtraFiles.
+func listenOnHostPorts(forwards []portForward) ([]*os.File, error) {
+	var files []*os.File
+	for _, forward := range forwards {
+		listener, err := net.Listen("tcp", loopbackAddress(forward.hostPort))
 		if err != nil {
-			closeAll(opened)
-			return nil, fmt.Errorf("another program took a port of this cluster (end it, or move the checkout: the ports follow from its path): %w", err)
+			closeFiles(files)
+			return nil, fmt.Errorf("a cluster port is in use (stop the process that uses it, or move the "+
+				"checkout: the ports are derived from its path): %w", err)
 		}
+
+		// File duplicates the descriptor, so the socket stays open after the listener is closed.
 		file, err := listener.(*net.TCPListener).File()
-		// The file is a duplicate that keeps the socket open.
 		_ = listener.Close()
 		if err != nil {
-			closeAll(opened)
-			return nil, err
+			closeFiles(files)
+			return nil, fmt.Errorf("duplicate listener: %w", err)
 		}
-		opened = append(opened, file)
+		files = append(files, file)
 	}
-	return opened, nil
+	return files, nil
 }
 
-func closeAll(opened []*os.File) {
-	for _, file := range opened {
+func closeFiles(files []*os.File) {
+	for _, file := range files {
 		_ = file.Close()
 	}
 }
 
-// serveForwards serves the listeners that the node got as descriptors 3 and up.
-func serveForwards(all []forward) error {
-	for i, f := range all {
-		file := os.NewFile(uintptr(3+i), f.target)
+// startPortForwards serves the listeners that the node process inherited, in the background.
+func startPortForwards(forwards []portForward) error {
+	for i, forward := range forwards {
+		file := os.NewFile(uintptr(firstExtraFD+i), forward.targetAddress)
 		listener, err := net.FileListener(file)
 		if err != nil {
-			return fmt.Errorf("listener for %s: %w", f.target, err)
+			return fmt.Errorf("open inherited listener for %s: %w", forward.targetAddress, err)
 		}
 		_ = file.Close()
-		go forwardAll(listener, f.target)
+
+		go acceptLoop(listener, forward.targetAddress)
 	}
 	return nil
 }
 
-// forwardAll carries every connection to the target, byte by byte.
-func forwardAll(listener net.Listener, target string) {
+// acceptLoop proxies every accepted connection to targetAddress. It never returns.
+func acceptLoop(listener net.Listener, targetAddress string) {
 	for {
 		client, err := listener.Accept()
 		if err != nil {
-			fmt.Fprintln(os.Stderr, "accepting for", target, err)
+			fmt.Fprintf(os.Stderr, "failed to accept a connection for %s: %v\n", targetAddress, err)
 			time.Sleep(time.Second)
 			continue
 		}
-		go carry(client.(*net.TCPConn), target)
+		go proxyConn(client.(*net.TCPConn), targetAddress)
 	}
 }
 
-// carry joins a client's connection with one of its own to the target. Each
-// direction ends on its own: a client may close its side and still read.
-func carry(client *net.TCPConn, target string) {
+// proxyConn copies bytes between client and a new connection to targetAddress. The two directions
+// finish independently, so a client can half-close its connection and continue to read.
+func proxyConn(client *net.TCPConn, targetAddress string) {
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	defer cancel()
-	connection, err := new(net.Dialer).DialContext(ctx, "tcp", target)
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", targetAddress)
 	if err != nil {
 		return
 	}
-	server := connection.(*net.TCPConn)
+	server := conn.(*net.TCPConn)
 	defer server.Close()
-	var both sync.WaitGroup
-	both.Go(func() { pour(server, client) })
-	both.Go(func() { pour(client, server) })
-	both.Wait()
+
+	var wg sync.WaitGroup
+	wg.Go(func() { copyAndCloseWrite(server, client) })
+	wg.Go(func() { copyAndCloseWrite(client, server) })
+	wg.Wait()
 }
 
-func pour(to, from *net.TCPConn) {
-	_, err := io.Copy(to, from)
-	if err != nil {
-		// Broken, not ended: let both sides know.
-		_ = from.Close()
-		_ = to.Close()
+// copyAndCloseWrite copies src to dst and half-closes dst at EOF. On an error it closes both
+// connections, so that both peers notice the failure.
+func copyAndCloseWrite(dst, src *net.TCPConn) {
+	if _, err := io.Copy(dst, src); err != nil {
+		_ = src.Close()
+		_ = dst.Close()
 		return
 	}
-	_ = to.CloseWrite()
+	_ = dst.CloseWrite()
 }

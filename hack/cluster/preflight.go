@@ -13,41 +13,50 @@ import (
 	"syscall"
 )
 
-// What the build caches, the module cache and the cluster's folder take.
+// Free disk space required for the Go build cache, the module cache and .cluster.
 const (
-	bytesToBuild = 25 << 30
-	bytesToRun   = 3 << 30
+	gibibyte            = 1 << 30
+	minFreeBytesToBuild = 25 * gibibyte
+	minFreeBytesToRun   = 3 * gibibyte
 )
 
-// unfit says why the cluster can't run on this machine; nil where it can.
-func unfit(s settings) error {
-	needed := uint64(bytesToRun)
-	if _, err := os.Stat(s.bin("kube-apiserver")); err != nil {
-		needed = bytesToBuild
+// runPreflightChecks returns an error if the cluster cannot run on this host.
+func runPreflightChecks(l layout) error {
+	requiredBytes := uint64(minFreeBytesToRun)
+	if _, err := os.Stat(l.binary("kube-apiserver")); err != nil {
+		requiredBytes = minFreeBytesToBuild
 	}
-	var disk syscall.Statfs_t
-	if err := syscall.Statfs(s.Root, &disk); err != nil {
-		return err
+
+	var stat syscall.Statfs_t
+	if err := syscall.Statfs(l.rootDir, &stat); err != nil {
+		return fmt.Errorf("statfs %s: %w", l.rootDir, err)
 	}
-	switch free := disk.Bavail * uint64(disk.Bsize); {
+	freeBytes := stat.Bavail * uint64(stat.Bsize)
+
+	switch {
 	case os.Geteuid() != 0:
-		return cannotWork("it needs root, for namespaces, cgroups and mounts (try: sudo -E env PATH=\"$PATH\" make up)")
+		return preflightError(
+			`root is required for namespaces, cgroups and mounts (try: sudo -E env PATH="$PATH" make up)`)
 	case len(cgroupRoots()) == 0:
-		return cannotWork("no cgroups are mounted under " + cgroupFolder)
-	case len(s.Checkout) > longestCheckout:
-		return cannotWork(fmt.Sprintf("the path of the checkout is %d bytes long and sockets' names may not be: clone it to a path of at most %d", len(s.Checkout), longestCheckout))
-	case strings.ContainsAny(s.Checkout, " \t\n\"\\"):
-		return cannotWork("the path of the checkout has spaces, quotes or backslashes: clone it to another one")
-	case free < needed:
-		return cannotWork(fmt.Sprintf("it needs %d GiB of disk, and %d are free", needed>>30, free>>30))
+		return preflightError("no cgroup hierarchy is mounted under " + cgroupMountPoint)
+	case len(l.checkoutDir) > maxCheckoutPathLength:
+		return preflightError(fmt.Sprintf(
+			"the checkout path is too long for Unix sockets (%d bytes, maximum %d): clone to a shorter path",
+			len(l.checkoutDir), maxCheckoutPathLength))
+	case strings.ContainsAny(l.checkoutDir, " \t\n\"\\"):
+		return preflightError("the checkout path contains whitespace, quotes or backslashes: clone to another path")
+	case freeBytes < requiredBytes:
+		return preflightError(fmt.Sprintf(
+			"not enough disk space: %d GiB required, %d GiB free", requiredBytes/gibibyte, freeBytes/gibibyte))
 	}
 	return nil
 }
 
-// cannotWork is an error that also says what to do instead.
-func cannotWork(reason string) error {
-	return errors.New("the cluster without Docker can't run here: " + reason + ".\n" +
-		"Use kind instead, as docs/getting-started.md says, or a cluster with Knative Serving and Eventing, and a registry that it and you can reach.\n" +
-		"    export KUBECONFIG=/path/to/its/kubeconfig\n" +
+// preflightError returns an error that explains why the cluster cannot run and lists alternatives.
+func preflightError(reason string) error {
+	return errors.New("cannot run the local cluster on this host: " + reason + ".\n" +
+		"Use kind instead (see docs/getting-started.md), or any cluster with Knative Serving and Eventing\n" +
+		"and a registry that both you and the cluster can reach:\n" +
+		"    export KUBECONFIG=/path/to/kubeconfig\n" +
 		"    export KO_DOCKER_REPO=registry.example.com/you")
 }

@@ -11,18 +11,22 @@ import (
 	"time"
 )
 
-// stage runs work under a title, and logs its beginning and its end. The hint says
-// how long the work takes the first time; "" where it is short.
-func stage(title, hint string, work func() error) error {
-	if hint == "" {
+// noEstimate is the estimate of a step that is too short to need one.
+const noEstimate = ""
+
+// runStep calls fn and logs its start and its duration. estimate is the expected duration of the
+// first run.
+func runStep(title, estimate string, fn func() error) error {
+	if estimate == noEstimate {
 		log.Print(title)
 	} else {
-		log.Printf("%s (%s)", title, hint)
+		log.Printf("%s (%s)", title, estimate)
 	}
-	began := time.Now()
-	if err := work(); err != nil {
+
+	start := time.Now()
+	if err := fn(); err != nil {
 		return fmt.Errorf("%s: %w", title, err)
 	}
-	log.Printf("%s: done in %s", title, time.Since(began).Round(time.Second))
+	log.Printf("%s: done in %s", title, time.Since(start).Round(time.Second))
 	return nil
 }

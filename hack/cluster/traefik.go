@@ -6,23 +6,20 @@ SPDX-License-Identifier: Apache-2.0
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 )
 
-// A third of what Traefik compiles is the SDKs of a hundred clouds, for
-// proving to a certificate authority that one owns a DNS zone. Here nobody
-// asks for certificates, so Traefik is built with a copy of lego, the library
-// that does it, whose list of DNS providers is empty. Nothing else changes.
+// A third of the code that Traefik compiles is cloud SDKs, which its ACME library, lego, uses for
+// DNS challenges. This cluster never requests certificates, so Traefik is built against a copy of
+// lego whose list of DNS providers is empty. The rest of the copy is unmodified.
 
 const legoModule = "github.com/go-acme/lego/v4"
 
-// noProviders takes the place of lego's generated list.
-const noProviders = `package dns
+// dnsProvidersStub replaces lego's generated list of DNS providers.
+const dnsProvidersStub = `package dns
 
 import (
 	"fmt"
@@ -30,60 +27,60 @@ import (
 	"github.com/go-acme/lego/v4/challenge"
 )
 
-// NewDNSChallengeProviderByName knows no provider.
+// NewDNSChallengeProviderByName always fails: no providers are compiled in.
 func NewDNSChallengeProviderByName(name string) (challenge.Provider, error) {
 	return nil, fmt.Errorf("unrecognized DNS provider: %s", name)
 }
 `
 
-// traefikWithoutDNSProviders copies lego's sources, and the pinned go.mod with
-// one more replace directive. It returns the path of the latter.
-func traefikWithoutDNSProviders(ctx context.Context, l layout) (string, error) {
-	folder := moduleFolder(l, "traefik")
-	source, err := downloadModule(ctx, folder, legoModule)
+// generateTraefikModfile copies go.mod and go.sum from third_party/traefik and adds a replace
+// directive for the patched lego. It returns the path of the new go.mod.
+func generateTraefikModfile(ctx context.Context, l layout) (string, error) {
+	legoDir, err := writePatchedLego(ctx, l)
 	if err != nil {
 		return "", err
 	}
-	lego := l.sources("lego")
-	if err := os.RemoveAll(lego); err != nil {
-		return "", err
-	}
-	if err := os.CopyFS(lego, os.DirFS(source)); err != nil {
-		return "", fmt.Errorf("copying lego: %w", err)
-	}
-	if err := writeFile(filepath.Join(lego, "providers", "dns", "zz_gen_dns_providers.go"), []byte(noProviders), 0o644); err != nil {
-		return "", err
-	}
-	modfile := l.sources("traefik.mod")
-	gomod, err := os.ReadFile(filepath.Join(folder, "go.mod"))
+
+	moduleDir := l.moduleDir("traefik")
+	goMod, err := os.ReadFile(filepath.Join(moduleDir, "go.mod"))
 	if err != nil {
 		return "", err
 	}
-	gosum, err := os.ReadFile(filepath.Join(folder, "go.sum"))
+	goSum, err := os.ReadFile(filepath.Join(moduleDir, "go.sum"))
 	if err != nil {
 		return "", err
 	}
-	gomod = bytes.Join([][]byte{gomod, []byte("replace " + legoModule + " => " + lego + "\n")}, []byte("\n"))
-	if err := writeFile(modfile, gomod, 0o644); err != nil {
+	goMod = fmt.Appendf(goMod, "\nreplace %s => %s\n", legoModule, legoDir)
+
+	modfile := l.sourcePath("traefik.mod")
+	if err := writeFileAtomic(modfile, goMod, 0o644); err != nil {
 		return "", err
 	}
-	return modfile, writeFile(l.sources("traefik.sum"), gosum, 0o644)
+	if err := writeFileAtomic(l.sourcePath("traefik.sum"), goSum, 0o644); err != nil {
+		return "", err
+	}
+	return modfile, nil
 }
 
-// downloadModule returns the folder of the module cache that has a module at
-// the version pinned in a go.mod.
-func downloadModule(ctx context.Context, folder, module string) (string, error) {
-	out, err := command{
-		dir:         folder,
-		environment: goEnvironment(),
-		arguments:   []string{"go", "mod", "download", "-json", module},
-	}.run(ctx)
+// writePatchedLego copies lego from the module cache, removes its DNS providers from the provider
+// list, and returns the directory of the copy.
+func writePatchedLego(ctx context.Context, l layout) (string, error) {
+	cacheDir, err := downloadModule(ctx, l.moduleDir("traefik"), legoModule)
 	if err != nil {
-		return "", fmt.Errorf("downloading %s: %w", module, err)
-	}
-	var downloaded struct{ Dir string }
-	if err := json.Unmarshal([]byte(out), &downloaded); err != nil {
 		return "", err
 	}
-	return downloaded.Dir, nil
+
+	legoDir := l.sourcePath("lego")
+	if err := os.RemoveAll(legoDir); err != nil {
+		return "", err
+	}
+	if err := os.CopyFS(legoDir, os.DirFS(cacheDir)); err != nil {
+		return "", fmt.Errorf("copy lego: %w", err)
+	}
+
+	providersFile := filepath.Join(legoDir, "providers", "dns", "zz_gen_dns_providers.go")
+	if err := writeFileAtomic(providersFile, []byte(dnsProvidersStub), 0o644); err != nil {
+		return "", err
+	}
+	return legoDir, nil
 }

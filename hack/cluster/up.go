@@ -16,106 +16,140 @@ import (
 	"time"
 )
 
-// up brings the cluster up with some platforms, from whatever state it is in,
-// and returns once all of it is ready. It leaves a platform alone that it isn't
-// told of.
-func up(ctx context.Context, s settings, platforms ...platform) error {
-	if err := unfit(s); err != nil {
+// up starts the cluster with the given add-ons and returns when everything is ready. It is
+// idempotent and resumes from any state. Installed add-ons that are not listed are left unchanged.
+func up(ctx context.Context, cfg clusterConfig, addons ...addon) error {
+	if err := runPreflightChecks(cfg.layout); err != nil {
 		return err
 	}
-	if err := ensureDebianPrograms(ctx, s.layout); err != nil {
+	if err := ensureDebianPackages(ctx, cfg.layout); err != nil {
 		return err
 	}
-	for _, b := range builds {
-		if err := b.run(ctx, s.layout); err != nil {
+	for _, build := range goBuilds {
+		if err := build.run(ctx, cfg.layout); err != nil {
 			return err
 		}
 	}
-	err := buildAndStart(ctx, s, platforms)
+
+	err := startCluster(ctx, cfg, addons)
 	if err != nil && ctx.Err() == nil {
-		diagnose(ctx, s)
+		printDiagnostics(ctx, cfg)
 	}
 	return err
 }
 
-// buildAndStart does what comes once the programs are there.
-func buildAndStart(ctx context.Context, s settings, platforms []platform) error {
-	if err := stage("starting Kubernetes", "", func() error { return startKubernetes(ctx, s) }); err != nil {
-		return err
-	}
-	k := newKubectl(s.layout)
-	for _, f := range platforms {
-		if err := f.bringUp(ctx, s, k); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// makeVolumes makes the folders of the PersistentVolumes. Containers of any user
-// write there.
-func makeVolumes(s settings) error {
-	for _, number := range s.Volumes() {
-		folder := filepath.Join(s.data("volumes"), number)
-		if err := errors.Join(os.MkdirAll(folder, 0o777), os.Chmod(folder, 0o777)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// startKubernetes starts a node unless one runs, and waits until it is ready.
-func startKubernetes(ctx context.Context, s settings) error {
-	_, err := nodeProcess(s.layout)
-	if errors.Is(err, errNoNode) {
-		if err = makeState(ctx, s); err == nil {
-			err = startNode(ctx, s)
-		}
-	}
+// startCluster starts Kubernetes and deploys the add-ons. The binaries must already be built.
+func startCluster(ctx context.Context, cfg clusterConfig, addons []addon) error {
+	err := runStep("starting Kubernetes", noEstimate, func() error {
+		return startKubernetes(ctx, cfg)
+	})
 	if err != nil {
 		return err
 	}
-	// The node's pods need the pause image.
-	if err := awaitOnNode(ctx, s.layout, time.Minute, func(ctx context.Context) error { return pushImages(ctx, s) }); err != nil {
-		return fmt.Errorf("the base images: %w", err)
-	}
-	return awaitOnNode(ctx, s.layout, 4*time.Minute, func(ctx context.Context) error {
-		return newKubectl(s.layout).wait(ctx, 10*time.Second, "--for=condition=Ready", "node/"+s.Name)
-	})
-}
 
-// makeState makes what a new node needs. It first removes what an earlier one
-// left, such as at a restart of the machine.
-func makeState(ctx context.Context, s settings) error {
-	if err := down(ctx, s); err != nil {
-		return err
-	}
-	for _, d := range daemons(s) {
-		if err := writeFile(s.log(d.name), nil, 0o644); err != nil {
+	for _, a := range addons {
+		if err := a.deploy(ctx, cfg); err != nil {
 			return err
 		}
 	}
-	return errors.Join(makeCgroups(s.Name), makeCertificates(s), writeKubeconfigs(s), writeConfiguration(s), makeVolumes(s))
+	return nil
 }
 
-// exports is what a shell has to know of the cluster.
-func exports(s settings, path string) string {
-	var b strings.Builder
-	export := func(name, value string) { fmt.Fprintf(&b, "export %s=%s\n", name, quote(value)) }
-	export("KUBECONFIG", s.kubeconfig("admin"))
-	for _, setting := range koEnvironment(s) {
-		name, value, _ := strings.Cut(setting, "=")
+// startKubernetes starts the node process if necessary, and waits until the Node is Ready.
+func startKubernetes(ctx context.Context, cfg clusterConfig) error {
+	if err := ensureNodeRunning(ctx, cfg); err != nil {
+		return err
+	}
+
+	// No pod can start without the pause image.
+	err := retryWhileNodeRuns(ctx, cfg.layout, time.Minute, func(ctx context.Context) error {
+		return pushBootstrapImages(ctx, cfg)
+	})
+	if err != nil {
+		return fmt.Errorf("push base and pause images: %w", err)
+	}
+
+	return retryWhileNodeRuns(ctx, cfg.layout, 4*time.Minute, func(ctx context.Context) error {
+		return newKubectl(cfg.layout).wait(ctx, 10*time.Second, "--for=condition=Ready", "node/"+cfg.Name)
+	})
+}
+
+func ensureNodeRunning(ctx context.Context, cfg clusterConfig) error {
+	_, err := findNodePID(cfg.layout)
+	if err == nil {
+		return nil
+	}
+	if !errors.Is(err, errNodeNotRunning) {
+		return err
+	}
+
+	if err := initState(ctx, cfg); err != nil {
+		return err
+	}
+	return startNode(ctx, cfg)
+}
+
+// initState creates everything that a new node needs. It first removes the state that a previous
+// node left behind, for example after a reboot of the host.
+func initState(ctx context.Context, cfg clusterConfig) error {
+	if err := down(ctx, cfg); err != nil {
+		return err
+	}
+
+	// Truncate the logs of the previous node's daemons.
+	for _, d := range nodeDaemons(cfg) {
+		if err := writeFileAtomic(cfg.logFile(d.name), nil, 0o644); err != nil {
+			return err
+		}
+	}
+
+	return errors.Join(
+		createCgroups(cfg.Name),
+		generateCertificates(cfg),
+		writeKubeconfigs(cfg),
+		writeDaemonConfigs(cfg),
+		createVolumeDirs(cfg),
+	)
+}
+
+// createVolumeDirs creates the hostPath directories of the PersistentVolumes. They are
+// world-writable because containers may run as any user.
+func createVolumeDirs(cfg clusterConfig) error {
+	for _, id := range cfg.VolumeIDs() {
+		dir := filepath.Join(cfg.DataDir("volumes"), id)
+		if err := os.MkdirAll(dir, 0o777); err != nil {
+			return err
+		}
+		// MkdirAll is subject to the umask.
+		if err := os.Chmod(dir, 0o777); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// shellExports returns the export statements that point a shell at the cluster. They prepend the
+// cluster's binaries to PATH unless currentPath already contains them.
+func shellExports(cfg clusterConfig, currentPath string) string {
+	var script strings.Builder
+	export := func(name, value string) {
+		fmt.Fprintf(&script, "export %s=%s\n", name, shellQuote(value))
+	}
+
+	export("KUBECONFIG", cfg.KubeconfigFile("admin"))
+	for _, variable := range koEnv(cfg) {
+		name, value, _ := strings.Cut(variable, "=")
 		export(name, value)
 	}
-	export("SIDENOTE_INGRESS", s.ingressURL())
-	bin := filepath.Dir(s.bin("kubectl"))
-	if !slices.Contains(filepath.SplitList(path), bin) {
-		fmt.Fprintf(&b, "export PATH=%s:\"$PATH\"\n", quote(bin))
+	export("SIDENOTE_INGRESS", cfg.ingressURL())
+
+	if !slices.Contains(filepath.SplitList(currentPath), cfg.binDir()) {
+		fmt.Fprintf(&script, "export PATH=%s:\"$PATH\"\n", shellQuote(cfg.binDir()))
 	}
-	return b.String()
+	return script.String()
 }
 
-// quote makes a shell take a text as it is.
-func quote(text string) string {
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+// shellQuote quotes s as a single literal shell word.
+func shellQuote(s string) string {
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -1,11 +1,12 @@
-# CoreDNS runs on the node: a Service without a selector leads to it.
+# CoreDNS runs on the node, not in a pod. A Service without a selector points
+# to it.
 apiVersion: v1
 kind: Service
 metadata:
   name: kube-dns
   namespace: kube-system
 spec:
-  clusterIP: {{.DNSAddress}}
+  clusterIP: {{.DNSServiceIP}}
   ports:
     - {name: dns, port: 53, protocol: UDP}
     - {name: dns-tcp, port: 53, protocol: TCP}
@@ -18,7 +19,7 @@ metadata:
   labels: {kubernetes.io/service-name: kube-dns}
 addressType: IPv4
 endpoints:
-  - addresses: [{{.NodeAddress}}]
+  - addresses: [{{.NodeIP}}]
     conditions: {ready: true}
 ports:
   - {name: dns, port: 53, protocol: UDP}

@@ -1,5 +1,5 @@
-# Traefik runs on the node: Services without selectors lead to its entry
-# points, one for the world and one for the cluster.
+# Traefik runs on the node, not in a pod. Two Services without selectors point
+# to its entry points: one for external and one for cluster-local traffic.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -22,7 +22,7 @@ metadata:
   labels: {kubernetes.io/service-name: traefik}
 addressType: IPv4
 endpoints:
-  - addresses: [{{.NodeAddress}}]
+  - addresses: [{{.NodeIP}}]
     conditions: {ready: true}
 ports:
   - {name: http2, port: {{.IngressPort}}}
@@ -44,10 +44,10 @@ metadata:
   labels: {kubernetes.io/service-name: traefik-internal}
 addressType: IPv4
 endpoints:
-  - addresses: [{{.NodeAddress}}]
+  - addresses: [{{.NodeIP}}]
     conditions: {ready: true}
 ports:
-  - {name: http2, port: {{.InnerIngressPort}}}
+  - {name: http2, port: {{.InternalIngressPort}}}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

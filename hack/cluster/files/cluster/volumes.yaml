@@ -1,14 +1,14 @@
-# A PersistentVolumeClaim without a class gets one of these. It has its data for
-# good: when the claim is gone, no other one gets it.
-{{- range $number := .Volumes}}
+# Static volumes for PersistentVolumeClaims without a storage class. A volume is
+# bound only once: it is retained, not reused, after its claim is deleted.
+{{- range $id := .VolumeIDs}}
 ---
 apiVersion: v1
 kind: PersistentVolume
 metadata:
-  name: volume-{{$number}}
+  name: volume-{{$id}}
 spec:
   capacity: {storage: 10Gi}
   accessModes: [ReadWriteOnce]
   persistentVolumeReclaimPolicy: Retain
-  hostPath: {path: {{$.Data "volumes"}}/{{$number}}, type: Directory}
+  hostPath: {path: {{$.DataDir "volumes"}}/{{$id}}, type: Directory}
 {{- end}}

@@ -1,5 +1,5 @@
-# What the local cluster changes of Knative Eventing: it has no sources that
-# would need images of their own, and requests that fit on two cores.
+# Patches Knative Eventing for the local cluster: placeholders for images that
+# are not built, and CPU requests that fit on two cores.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [upstream.yaml]

@@ -1,5 +1,5 @@
-# The namespace of KServe, and the certificate of its webhook, which
-# cert-manager would make otherwise.
+# KServe's namespace, and the webhook certificate that cert-manager would
+# normally issue.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -12,5 +12,5 @@ metadata:
   namespace: kserve
 type: kubernetes.io/tls
 data:
-  tls.crt: {{.Base64 (.Certificate "kserve-webhook")}}
-  tls.key: {{.Base64 (.Key "kserve-webhook")}}
+  tls.crt: {{.ReadBase64 (.CertFile "kserve-webhook")}}
+  tls.key: {{.ReadBase64 (.KeyFile "kserve-webhook")}}

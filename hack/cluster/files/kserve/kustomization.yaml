@@ -1,6 +1,6 @@
-# What the local cluster changes of KServe: the names in its webhook
-# configurations, which its own kustomization fills in with cert-manager; the
-# ingress, which has no Istio; and resources that fit on two cores.
+# Patches KServe for the local cluster: the Service references and CA bundles of
+# the webhooks, which upstream sets with its own kustomization and cert-manager;
+# ingress without Istio; and resource requests that fit on two cores.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kserve
@@ -36,7 +36,7 @@ patches:
         value:
           requests: {cpu: 20m, memory: 100Mi}
           limits: {cpu: "1", memory: 600Mi}
-  # An InferenceService without resources would ask for a whole core.
+  # By default, an InferenceService without resources requests a whole core.
   - target: {kind: ConfigMap, name: inferenceservice-config}
     patch: |-
       apiVersion: v1

@@ -1,36 +1,37 @@
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 containerRuntimeEndpoint: unix://{{.ContainerdSocket}}
-address: {{.NodeAddress}}
+address: {{.NodeIP}}
 readOnlyPort: 0
-tlsCertFile: {{.Certificate "kubelet"}}
-tlsPrivateKeyFile: {{.Key "kubelet"}}
+tlsCertFile: {{.CertFile "kubelet"}}
+tlsPrivateKeyFile: {{.KeyFile "kubelet"}}
 authentication:
   anonymous:
     enabled: false
   webhook:
     enabled: true
   x509:
-    clientCAFile: {{.Certificate "ca"}}
+    clientCAFile: {{.CertFile "ca"}}
 authorization:
   mode: Webhook
-clusterDNS: [{{.DNSAddress}}]
+clusterDNS: [{{.DNSServiceIP}}]
 clusterDomain: {{.ClusterDomain}}
-resolvConf: {{.Config "resolv.conf"}}
+resolvConf: {{.ConfigPath "resolv.conf"}}
 cgroupDriver: cgroupfs
 cgroupRoot: /{{.Name}}
-# Version 1 does for a cluster that lives for an afternoon.
+# cgroup v1 is good enough for a short-lived development cluster.
 failCgroupV1: false
 failSwapOn: false
 enforceNodeAllocatable: []
-localStorageCapacityIsolation: {{.MeasuresDisk}}
+localStorageCapacityIsolation: {{.LocalStorageCapacityIsolation}}
 maxPods: 110
 serializeImagePulls: false
-volumePluginDir: {{.Data "volume-plugins"}}
-podLogsDir: {{.Data "pod-logs"}}
+volumePluginDir: {{.DataDir "volume-plugins"}}
+podLogsDir: {{.DataDir "pod-logs"}}
 containerLogMaxSize: 10Mi
 containerLogMaxFiles: 3
-# The disk is the machine's: how full it is isn't the cluster's to mend.
+# The disk is shared with the host, so image garbage collection and eviction
+# start only when it is almost full.
 imageGCHighThresholdPercent: 99
 imageGCLowThresholdPercent: 98
 evictionHard:

@@ -2,12 +2,12 @@ apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 mode: iptables
 hostnameOverride: {{.Name}}
-clusterCIDR: {{.PodRange}}
+clusterCIDR: {{.PodCIDR}}
 clientConnection:
-  kubeconfig: {{.Kubeconfig "proxy"}}
+  kubeconfig: {{.KubeconfigFile "proxy"}}
 healthzBindAddress: 127.0.0.1:10256
 metricsBindAddress: 127.0.0.1:10249
-# These limits are the machine's.
+# Zero values leave the host's conntrack settings unchanged.
 conntrack:
   maxPerCore: 0
   min: 0

@@ -5,7 +5,7 @@ log:
     disabled: true
 storage:
   filesystem:
-    rootdirectory: {{.Registry}}
+    rootdirectory: {{.RegistryDir}}
   delete:
     enabled: true
 http:

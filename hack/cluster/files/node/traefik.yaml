@@ -9,19 +9,20 @@ entryPoints:
   web:
     address: ":{{.IngressPort}}"
     transport:
-      # A model may take its time to be sent a body, and to respond.
+      # No timeout: uploading a request body and running a model can both be slow.
       respondingTimeouts:
         readTimeout: 0s
   internal:
-    address: ":{{.InnerIngressPort}}"
+    address: ":{{.InternalIngressPort}}"
     transport:
       respondingTimeouts:
         readTimeout: 0s
 providers:
-  # Traefik calls an Ingress ready when it has read it. By default it would route by it up to two seconds later.
+  # Traefik marks an Ingress as ready once it has read it. With the default
+  # throttle, the routes would take effect up to two seconds later.
   providersThrottleDuration: 0s
   knative:
-    # It waits so long between reading an Ingress and calling it ready.
+    # The delay between reading an Ingress and marking it as ready.
     throttleDuration: 200ms
     publicEntrypoints: [web]
     publicService:

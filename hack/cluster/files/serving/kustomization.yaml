@@ -1,5 +1,5 @@
-# What the local cluster changes of Knative Serving: its ingress, its domain,
-# and requests that let it fit on two cores beside the models.
+# Patches Knative Serving for the local cluster: the ingress class, the domain,
+# and CPU requests that leave capacity for models on two cores.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [upstream.yaml]
@@ -8,11 +8,12 @@ patches:
   - target: {kind: ConfigMap, name: config-network}
     patch: |-
       - {op: add, path: /data/ingress-class, value: traefik.ingress.networking.knative.dev}
-  # Clients on this machine resolve every name below localhost by themselves.
+  # Clients on the host resolve *.localhost without any DNS configuration.
   - target: {kind: ConfigMap, name: config-domain}
     patch: |-
       - {op: add, path: /data/localhost, value: ""}
-  # The registry's loopback address is the node's, and no pod's.
+  # The controller cannot resolve tags: the registry listens on the node's
+  # loopback interface, which pods cannot reach.
   - target: {kind: ConfigMap, name: config-deployment}
     patch: |-
       - {op: add, path: /data/registries-skipping-tag-resolving, value: "kind.local,ko.local,dev.local,{{.RegistryAddress}}"}
