@@ -2,8 +2,8 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Runs the tests of LoggerBinding with KServe's own controller, on the cluster of
-# KUBECONFIG and KO_DOCKER_REPO, such as kind. Arguments go to go test.
+# Runs the LoggerBinding end-to-end tests against KServe's controller. See hack/environment.sh
+# for how the cluster is selected. Arguments are passed to go test.
 
 set -o errexit -o nounset -o pipefail
 
@@ -12,6 +12,7 @@ source hack/environment.sh
 
 prepare_cluster --kserve
 install_sidenote
-quietly ko apply --sbom=none -f samples/kserve/100-runtime.yaml
-say 'Running the end-to-end suite with KServe'
+run_quietly ko apply --sbom=none -f samples/kserve/100-runtime.yaml
+
+log_step 'Running the end-to-end tests with KServe'
 go test -tags=e2e,kserve -count=1 -timeout=30m -run='^TestKServe' ./test/e2e "$@"

@@ -2,8 +2,8 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Runs the end-to-end suite on the cluster of KUBECONFIG and KO_DOCKER_REPO, such as
-# kind. Arguments go to go test; without any, test/gitops follows.
+# Runs the end-to-end tests. See hack/environment.sh for how the cluster is selected.
+# Arguments are passed to go test. Without arguments, the tests in test/gitops also run.
 
 set -o errexit -o nounset -o pipefail
 
@@ -12,10 +12,12 @@ source hack/environment.sh
 
 prepare_cluster
 install_sidenote
-say 'Running the end-to-end suite'
-# The pods of more tests at once ask for more CPU than a node of two cores has.
+
+log_step 'Running the end-to-end tests'
+# With more tests in parallel, the CPU requests of their pods exceed a two-core node.
 go test -tags=e2e -count=1 -parallel=10 -timeout=30m ./test/e2e "$@"
+
 if (($# == 0)); then
-  say 'Applying the examples as Flux and Argo CD do'
+  log_step 'Running the GitOps tests (Flux and Argo CD)'
   go -C test/gitops test -count=1 -timeout=30m .
 fi

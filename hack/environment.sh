@@ -1,73 +1,92 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# For scripts to source, in the checkout's root: a cluster with Sidenote in it.
+# Helpers for scripts that need a cluster with Sidenote installed. Source this file from the
+# repository root.
+#
+# If both KUBECONFIG and KO_DOCKER_REPO are set, the scripts use that cluster (for example, kind).
+# Otherwise, on a host without Docker, they start the local cluster from hack/cluster.
 
-# As in the Makefile, also for a script that is called without it.
+# The same settings as in the Makefile, for scripts that are run directly.
 export GOFLAGS='-trimpath -buildvcs=false' CGO_ENABLED=0 GOTOOLCHAIN=auto
 
-say() { printf '\n\033[1m==> %s\033[0m\n' "$*"; }
+log_step() {
+  printf '\n\033[1m==> %s\033[0m\n' "$*"
+}
 
 fail() {
   printf '\n%s: %s\n' "$(basename "$0")" "$*" >&2
   exit 1
 }
 
-# own_cluster tells a cluster of the user from the local one, whose settings
-# may be in the environment from an earlier run.
-own_cluster() {
+# run_quietly COMMAND... runs a command and prints its stderr only if it fails.
+run_quietly() {
+  local stderr_file status=0
+  stderr_file=$(mktemp)
+  "$@" 2>"$stderr_file" || status=$?
+  if ((status != 0)); then
+    cat "$stderr_file" >&2
+  fi
+  rm -f "$stderr_file"
+  return "$status"
+}
+
+# uses_external_cluster succeeds if the environment points to a cluster that the user provides.
+# The local cluster does not count, even if its variables are still set from an earlier run.
+uses_external_cluster() {
   [[ -n ${KUBECONFIG:-} && -n ${KO_DOCKER_REPO:-} && ${KUBECONFIG} != "$PWD"/.cluster/* ]]
 }
 
-# prepare_cluster leaves a cluster with Knative in the environment, and with
-# KServe if its argument is --kserve.
+# check_external_cluster [--kserve] verifies that the required tools and CRDs are installed.
+check_external_cluster() {
+  local tool crd
+  for tool in kubectl ko curl; do
+    command -v "$tool" >/dev/null || fail "$tool not found in PATH"
+  done
+  for crd in services.serving.knative.dev brokers.eventing.knative.dev; do
+    kubectl get crd "$crd" >/dev/null || fail "Knative Serving and Eventing must be installed in the cluster"
+  done
+  if [[ ${1:-} == --kserve ]]; then
+    kubectl get crd inferenceservices.serving.kserve.io >/dev/null || fail "KServe must be installed in the cluster"
+  fi
+}
+
+# prepare_cluster [--kserve] points the environment at a cluster with Knative and, optionally,
+# KServe. It starts the local cluster if necessary.
 prepare_cluster() {
-  if own_cluster; then
-    say "Using the cluster of KUBECONFIG=$KUBECONFIG"
-    local tool crd
-    for tool in kubectl ko curl; do
-      command -v "$tool" >/dev/null || fail "$tool is not on the PATH"
-    done
-    for crd in services.serving.knative.dev brokers.eventing.knative.dev; do
-      kubectl get crd "$crd" >/dev/null || fail "this needs Knative Serving and Eventing in the cluster"
-    done
-    if [[ ${1:-} == --kserve ]]; then
-      kubectl get crd inferenceservices.serving.kserve.io >/dev/null || fail "this needs KServe in the cluster"
-    fi
+  if uses_external_cluster; then
+    log_step "Using the cluster in KUBECONFIG=$KUBECONFIG"
+    check_external_cluster "$@"
     return
   fi
+
   if docker info >/dev/null 2>&1 && [[ ! -d .cluster ]]; then
-    fail 'make a cluster with kind first, as docs/getting-started.md says. Or build one from source: make up'
+    fail 'no cluster configured: create one with kind (see docs/getting-started.md), or build one with "make up"'
   fi
-  say 'Starting a cluster without Docker (the first time builds it: some 20 minutes on 2 cores)'
+
+  log_step 'Starting a local cluster without Docker (the first build takes about 20 minutes on 2 cores)'
   go -C hack/cluster run . up "$@"
   local exports
   exports=$(go -C hack/cluster run . env)
   eval "$exports"
 }
 
-# quietly runs a command and shows its log only where it fails.
-quietly() {
-  local log status=0
-  log=$(mktemp)
-  "$@" 2>"$log" || status=$?
-  ((status == 0)) || cat "$log" >&2
-  rm -f "$log"
-  return "$status"
-}
-
-# install_sidenote installs this checkout's Sidenote, and waits for it.
+# install_sidenote installs Sidenote from this checkout and waits until it is ready.
 install_sidenote() {
-  say 'Installing Sidenote (the first time builds its images: a minute or two)'
-  quietly ko apply --sbom=none -f config/ -f config/inferenceservice
-  local deployment ending pod
+  log_step 'Installing Sidenote (the first image build takes a minute or two)'
+  run_quietly ko apply --sbom=none -f config/ -f config/inferenceservice
+
+  local deployment
   for deployment in controller inferenceservice-controller webhook; do
     kubectl -n sidenote-system rollout status "deployment/$deployment" --timeout=180s
   done
-  # On connections that the API server keeps, a webhook that ends goes on
-  # responding by the configuration that it had.
-  ending=$(kubectl -n sidenote-system get pods -o 'jsonpath={range .items[?(@.metadata.deletionTimestamp)]}{.metadata.name}{" "}{end}')
-  for pod in $ending; do
+
+  # A terminating webhook pod keeps serving the API server's open connections with its old
+  # configuration, so wait until the old pods are gone.
+  local terminating_pods pod
+  terminating_pods=$(kubectl -n sidenote-system get pods \
+    -o 'jsonpath={range .items[?(@.metadata.deletionTimestamp)]}{.metadata.name}{" "}{end}')
+  for pod in $terminating_pods; do
     kubectl -n sidenote-system wait "pod/$pod" --for=delete --timeout=330s
   done
 }

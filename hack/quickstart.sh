@@ -2,133 +2,157 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# From a fresh clone to two events on the screen: a cluster, Sidenote, the
-# sample of samples/quickstart, a prediction, and what its subscriber got.
+# Demonstrates Sidenote on a cluster, starting from a fresh clone. It installs Sidenote and
+# samples/quickstart, sends a prediction request, and prints the two events that a subscriber
+# receives. It is safe to run repeatedly.
 #
-# It uses the cluster of KUBECONFIG and KO_DOCKER_REPO, such as kind. That
-# needs Knative Serving and Eventing, and kubectl and ko on the PATH. Where no Docker
-# runs, it builds a cluster (hack/cluster). It may be run again at any time.
+# It uses the cluster in KUBECONFIG and the registry in KO_DOCKER_REPO (for example, kind). That
+# requires Knative Serving and Eventing in the cluster, and kubectl and ko in PATH. On a host without
+# Docker, it builds a local cluster instead (see hack/cluster).
 
 set -o errexit -o nounset -o pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source hack/environment.sh
 
-# KServe has a kind of the same name.
-readonly kind=inferenceservices.serving.kubeflow.org
+# Fully qualified, because KServe also defines an InferenceService.
+readonly resource=inferenceservices.serving.kubeflow.org
 readonly namespace=sidenote-quickstart
 readonly model=my-model
-readonly path=/v1/models/my-model:predict
-readonly instances='{"instances": [[1, 1], [-1, -1]]}'
+readonly predict_path=/v1/models/my-model:predict
+readonly request_body='{"instances": [[1, 1], [-1, -1]]}'
 
-# apply_sample waits for the webhook's certificate, which it makes for itself
-# after its start, by trying.
+# The curl arguments that address the model. Set by resolve_model_endpoint.
+curl_args=()
+port_forward_pid=
+
+stop_port_forward() {
+  if [[ -n $port_forward_pid ]]; then
+    kill "$port_forward_pid" 2>/dev/null || true
+  fi
+}
+trap stop_port_forward EXIT
+
+# get_model_field JSONPATH prints a field of the sample's InferenceService.
+get_model_field() {
+  kubectl -n "$namespace" get "$resource" "$model" -o jsonpath="$1"
+}
+
 apply_sample() {
-  say 'Applying samples/quickstart: a Broker, two teams that subscribe, a model'
-  local manifests tries=30
-  manifests=$(quietly ko resolve --sbom=none -Rf samples/quickstart/)
+  log_step 'Applying samples/quickstart: a Broker, two subscribers and a model'
+  local manifests attempts_left=30
+  manifests=$(run_quietly ko resolve --sbom=none -Rf samples/quickstart/)
   kubectl apply -f samples/quickstart/100-namespace.yaml
-  until kubectl apply --dry-run=server -f - <<<"$manifests" >/dev/null 2>&1 || ((--tries == 0)); do
+
+  # The webhook generates its certificate after it starts. Retry a dry run until it is serving.
+  until kubectl apply --dry-run=server -f - <<<"$manifests" >/dev/null 2>&1 || ((--attempts_left == 0)); do
     sleep 2
   done
   kubectl apply -f - <<<"$manifests"
+
   kubectl -n "$namespace" wait deployment --all --for=condition=Available --timeout=180s
   kubectl -n "$namespace" wait broker --all --for=condition=Ready --timeout=180s
   kubectl -n "$namespace" wait trigger --all --for=condition=Ready --timeout=180s
-  kubectl -n "$namespace" wait "$kind/$model" --for=condition=Ready --timeout=300s ||
-    fail "the model is not ready: $(kubectl -n "$namespace" get "$kind" "$model" -o jsonpath='{.status.conditions[?(@.type=="Ready")].message}')"
+  kubectl -n "$namespace" wait "$resource/$model" --for=condition=Ready --timeout=300s ||
+    fail "the model is not ready: $(get_model_field '{.status.conditions[?(@.type=="Ready")].message}')"
 }
 
-forward_pid=
-stop_forward() { [[ -z $forward_pid ]] || kill "$forward_pid" 2>/dev/null || true; }
-trap stop_forward EXIT
-
-# find_way sets `way` to curl's arguments for the model: through the local
-# cluster's ingress, or to the URL as it stands, or, where this machine can't
-# resolve or reach that, past the ingress to the Revision's own Service.
-find_way() {
+# resolve_model_endpoint sets curl_args to the first of these that is available:
+#   1. the ingress in SIDENOTE_INGRESS, which the local cluster sets
+#   2. the model's URL, if it is reachable from this host
+#   3. a port-forward to the Revision's private Service, which bypasses the ingress
+resolve_model_endpoint() {
   local url
-  url=$(kubectl -n "$namespace" get "$kind" "$model" -o jsonpath='{.status.url}')
+  url=$(get_model_field '{.status.url}')
   if [[ -n ${SIDENOTE_INGRESS:-} ]]; then
-    way=(-H "Host: ${url#*://}" "$SIDENOTE_INGRESS$path")
+    curl_args=(-H "Host: ${url#*://}" "$SIDENOTE_INGRESS$predict_path")
     return
   fi
-  way=("$url$path")
-  if curl -sf -o /dev/null --max-time 30 -d "$instances" "${way[@]}"; then
+
+  curl_args=("$url$predict_path")
+  if curl -sf -o /dev/null --max-time 30 -d "$request_body" "${curl_args[@]}"; then
     return
   fi
-  echo "$url can't be reached from here; forwarding a port instead. (To go through the"
-  echo "ingress, set SIDENOTE_INGRESS to its address, as http://127.0.0.1:8080.)"
+
+  echo "$url is not reachable from this host; using a port-forward instead."
+  echo "To use the ingress, set SIDENOTE_INGRESS to its URL, for example http://127.0.0.1:8080."
   local revision port=8081
-  revision=$(kubectl -n "$namespace" get "$kind" "$model" -o jsonpath='{.status.components.predictor.latestReadyRevision}')
-  kubectl -n "$namespace" wait pod -l "serving.knative.dev/revision=$revision" --for=condition=Ready --timeout=1s >/dev/null ||
-    fail "the model is scaled to zero, and this can't wake it: set SIDENOTE_INGRESS, or delete the InferenceService and try again"
+  revision=$(get_model_field '{.status.components.predictor.latestReadyRevision}')
+  kubectl -n "$namespace" wait pod -l "serving.knative.dev/revision=$revision" \
+    --for=condition=Ready --timeout=1s >/dev/null ||
+    fail "the model is scaled to zero and a port-forward cannot activate it:" \
+      "set SIDENOTE_INGRESS, or delete the InferenceService and try again"
   kubectl -n "$namespace" port-forward "service/$revision-private" "$port:80" >/dev/null &
-  forward_pid=$!
-  way=("http://127.0.0.1:$port$path")
+  port_forward_pid=$!
+  curl_args=("http://127.0.0.1:$port$predict_path")
 }
 
-# predict tries again for a while: an ingress may answer 404 for a moment
-# after Ready, until it has heard of the model.
-predict() {
+# send_prediction retries, because an ingress can return 404 for a moment after the model is Ready.
+send_prediction() {
   curl -sSf --max-time 60 --retry 10 --retry-delay 1 --retry-all-errors \
-    -H 'Content-Type: application/json' -d "$instances" "${way[@]}"
+    -H 'Content-Type: application/json' -d "$request_body" "${curl_args[@]}"
 }
 
-events_since() { kubectl -n "$namespace" logs "deployment/$1" --since-time="$2"; }
+# subscriber_logs DEPLOYMENT SINCE prints the events that a subscriber received since a timestamp.
+subscriber_logs() {
+  kubectl -n "$namespace" logs "deployment/$1" --since-time="$2"
+}
 
-# show_events predicts until both events are there: a Trigger that says Ready
-# still loses events for some seconds, until its Broker has heard of it.
+# show_events sends predictions until both the request and the response event arrive. A Trigger that
+# is Ready still drops events for a few seconds, until the Broker has picked it up.
 show_events() {
-  say "A prediction: POST $instances"
-  local since answer events
+  log_step "Sending a prediction request: POST $request_body"
+  local start_time response events event_count
   for _ in {1..20}; do
-    sleep 1 # --since-time counts in seconds
-    since=$(date -u +%Y-%m-%dT%H:%M:%SZ)
-    answer=$(predict) || fail "the prediction failed: see kubectl -n $namespace describe $kind $model"
+    sleep 1 # --since-time has a resolution of one second.
+    start_time=$(date -u +%Y-%m-%dT%H:%M:%SZ)
+    response=$(send_prediction) ||
+      fail "the prediction request failed: see kubectl -n $namespace describe $resource $model"
+
     for _ in {1..3}; do
       sleep 1
-      events=$(events_since ai-platform "$since")
-      if (($(grep -c '"specversion"' <<<"$events" || true) >= 2)); then
-        echo "$answer"
-        say 'The events, as the subscriber behind the Trigger team=ai-platform got them'
+      events=$(subscriber_logs ai-platform "$start_time")
+      event_count=$(grep -c '"specversion"' <<<"$events" || true)
+      if ((event_count >= 2)); then
+        echo "$response"
+        log_step 'Events received by the subscriber of the Trigger team=ai-platform'
         echo "$events"
-        say 'What the subscriber behind the Trigger team=fraud-detection got'
-        events=$(events_since fraud-detection "$since")
-        echo "${events:-(nothing)}"
+        log_step 'Events received by the subscriber of the Trigger team=fraud-detection'
+        events=$(subscriber_logs fraud-detection "$start_time")
+        echo "${events:-(none)}"
         return
       fi
     done
   done
-  fail "no events came: see kubectl -n $namespace describe $kind $model"
+  fail "no events arrived: see kubectl -n $namespace describe $resource $model"
 }
 
-show_next() {
-  say 'Try next'
-  own_cluster || echo '  eval "$(go -C hack/cluster run . env)"'
+show_next_steps() {
+  log_step 'Next steps'
+  uses_external_cluster || echo '  eval "$(go -C hack/cluster run . env)"'
   cat <<EOF
-  kubectl -n $namespace get $kind
+  kubectl -n $namespace get $resource
   kubectl -n $namespace logs -f deployment/fraud-detection &
-  kubectl -n $namespace annotate $kind $model team=fraud-detection --overwrite
-  # Some seconds later the other team gets the events, from the same Revision:
+  kubectl -n $namespace annotate $resource $model team=fraud-detection --overwrite
+  # After a few seconds the other team receives the events, without a new Revision:
 EOF
-  if [[ -n $forward_pid ]]; then
+  if [[ -n $port_forward_pid ]]; then
     cat <<EOF
-  revision=\$(kubectl -n $namespace get $kind $model -o jsonpath='{.status.components.predictor.latestReadyRevision}')
+  revision=\$(kubectl -n $namespace get $resource $model -o jsonpath='{.status.components.predictor.latestReadyRevision}')
   kubectl -n $namespace port-forward "service/\$revision-private" 8082:80 &
 EOF
-    way=("http://127.0.0.1:8082$path")
+    curl_args=("http://127.0.0.1:8082$predict_path")
   fi
   cat <<EOF
-  curl -H 'Content-Type: application/json' -d '$instances' $(printf '%q ' "${way[@]}")
+  curl -H 'Content-Type: application/json' -d '$request_body' $(printf '%q ' "${curl_args[@]}")
 EOF
-  echo '  # Without a second container in the pod: docs/install/queue-proxy.md has two commands.'
-  own_cluster || echo '  go -C hack/cluster run . down'
+  echo '  # To run the agent inside queue-proxy instead of as a sidecar, see docs/install/queue-proxy.md.'
+  uses_external_cluster || echo '  go -C hack/cluster run . down'
 }
 
 prepare_cluster
 install_sidenote
 apply_sample
-find_way
+resolve_model_endpoint
 show_events
-show_next
+show_next_steps

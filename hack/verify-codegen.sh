@@ -2,31 +2,46 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Fails where a generated file is not what hack/update-codegen.sh writes. The
-# generators run on a copy, so that a stale file stays to be looked at.
+# Fails if any generated file differs from the output of hack/update-codegen.sh. The generators run
+# in a temporary copy, so the working tree is not modified.
 
 set -o errexit -o nounset -o pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-copy="$(mktemp -d)"
-trap 'rm -rf "${copy}"' EXIT
+repo_root="${PWD}"
+temp_root="$(mktemp -d)"
+trap 'rm -rf "${temp_root}"' EXIT
 
-git ls-files -z --cached --others --exclude-standard |
-  while IFS= read -r -d '' file; do [[ ! -e "${file}" ]] || printf '%s\0' "${file}"; done |
-  tar --create --null --files-from=- | tar --extract --directory="${copy}"
-"${copy}/hack/update-codegen.sh" >"${copy}/update.log" 2>&1 || {
-  cat "${copy}/update.log" >&2
-  exit 1
+# list_repo_files prints the tracked and untracked files that git does not ignore, NUL-separated.
+list_repo_files() {
+  git ls-files -z --cached --others --exclude-standard
 }
-rm "${copy}/update.log"
 
-stale="$(git ls-files -z --cached --others --exclude-standard | while IFS= read -r -d '' file; do
-  cmp --silent "${file}" "${copy}/${file}" || echo "${file}"
+# Copy the working tree, skipping tracked files that have been deleted.
+list_repo_files |
+  while IFS= read -r -d '' file; do
+    if [[ -e "${file}" ]]; then
+      printf '%s\0' "${file}"
+    fi
+  done |
+  tar --create --null --files-from=- |
+  tar --extract --directory="${temp_root}"
+
+if ! "${temp_root}/hack/update-codegen.sh" >"${temp_root}/update.log" 2>&1; then
+  cat "${temp_root}/update.log" >&2
+  exit 1
+fi
+rm "${temp_root}/update.log"
+
+changed_files="$(list_repo_files | while IFS= read -r -d '' file; do
+  cmp --silent "${file}" "${temp_root}/${file}" || echo "${file}"
 done)"
-fresh="$(cd "${copy}" && find . -type f -printf '%P\n' | while IFS= read -r file; do
-  [[ -e "${OLDPWD}/${file}" ]] || echo "${file}"
+missing_files="$(find "${temp_root}" -type f -printf '%P\n' | while IFS= read -r file; do
+  [[ -e "${repo_root}/${file}" ]] || echo "${file}"
 done)"
-if [[ -n "${stale}${fresh}" ]]; then
-  printf 'stale, run make codegen:\n%s\n' "${stale}${fresh:+$'\n'${fresh}}" >&2
+
+if [[ -n "${changed_files}${missing_files}" ]]; then
+  echo 'Generated files are out of date. Run "make codegen" to update:' >&2
+  printf '%s\n' "${changed_files}${missing_files:+$'\n'${missing_files}}" >&2
   exit 1
 fi
