@@ -1,4 +1,4 @@
-// Tools with many dependencies, which the module of the project must not get.
+// Development tools. This separate module keeps their many dependencies out of the root module.
 module github.com/sidenote-dev/sidenote/hack/tools
 
 go 1.26.0
