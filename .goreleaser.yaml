@@ -16,8 +16,6 @@ builds:
   mod_timestamp: "{{ .CommitTimestamp }}"
   goos: [linux, darwin, windows]
   goarch: [amd64, arm64]
-  hooks:
-    post: hack/release/wheel.sh {{ .Version }} {{ .Os }}/{{ .Arch }} {{ .Path }} dist
 
 archives:
 - format_overrides:
@@ -32,7 +30,6 @@ checksum:
   extra_files: &files
   - glob: dist/*.yaml
   - glob: dist/*.tgz
-  - glob: dist/*.whl
 
 # The signature of the checksums is one for all files.
 signs:

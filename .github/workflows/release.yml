@@ -21,7 +21,6 @@ jobs:
       with:
         go-version-file: go.mod
         cache: false # What is signed is built from the source alone.
-    - run: sudo apt-get install --yes python3-wheel
     - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GITHUB_TOKEN" && make release
       env:
         GITHUB_TOKEN: ${{ github.token }}
