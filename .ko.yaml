@@ -9,3 +9,9 @@ defaultFlags:
 defaultLdflags:
 - -s
 - -w
+
+# The table server is its own Go module, which keeps the cloud SDKs out of the other binaries.
+builds:
+- id: sidenote-table
+  dir: cmd/sidenote-table
+  main: .

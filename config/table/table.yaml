@@ -1,9 +1,9 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The inference table of a namespace: it keeps what the models behind the Broker
-# "default" are asked and answer, and shows it on a page. With -n it goes to
-# another namespace: ko apply -f config/table -- -n team-a
+# A table server for one namespace. It stores the requests and responses that
+# reach the Broker "default", and serves a web UI. Install it with:
+#   ko apply -f config/table -- -n team-a
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -18,7 +18,7 @@ kind: Deployment
 metadata:
   name: sidenote-table
 spec:
-  # One process at a time has the volume.
+  # Only one process may write to the volume at a time.
   replicas: 1
   strategy: {type: Recreate}
   selector:
@@ -30,13 +30,13 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
-        # The group of the image's user, who writes to the volume.
+        # The group of the image's nonroot user, which must be able to write to the volume.
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: table
-          image: ko://github.com/sidenote-dev/sidenote/cmd/sidenote
-          # The page listens inside the pod only.
+          image: ko://github.com/sidenote-dev/sidenote/cmd/sidenote-table
+          # The web UI needs no token: it listens on localhost, so only port forwarding reaches it.
           args: [table, --dir=/data, --ui-token=false]
           ports: [{name: events, containerPort: 8080}]
           readinessProbe:
@@ -44,7 +44,7 @@ spec:
           resources:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 1Gi}
-          # A table holds little memory for long: it would be collected all the time.
+          # The live heap is small, so the default GOGC would run the garbage collector constantly.
           env: [{name: GOMEMLIMIT, value: 800MiB}, {name: GOGC, value: "400"}, {name: TMPDIR, value: /data}]
           securityContext:
             allowPrivilegeEscalation: false
@@ -63,8 +63,8 @@ spec:
   selector: {app: sidenote-table}
   ports: [{port: 80, targetPort: events}]
 ---
-# Who may send events: Knative's Brokers. Other namespaces need a policy of their
-# own, see docs/guides/inference-table.md.
+# Only Knative's Brokers may send events. Each other namespace needs its own
+# policy, see docs/guides/inference-table.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,5 +1,5 @@
-// The tools of make release. They have hundreds of dependencies, which the module of the
-// project must not get.
+// This module pins the tools of make release, which keeps their hundreds of dependencies
+// out of the main module.
 module github.com/sidenote-dev/sidenote/hack/release
 
 go 1.26.8
@@ -12,7 +12,6 @@ tool (
 	github.com/goreleaser/goreleaser/v2
 	github.com/sigstore/cosign/v3/cmd/cosign
 	helm.sh/helm/v4/cmd/helm
-	sigs.k8s.io/kustomize/kustomize/v5
 )
 
 require (
@@ -637,7 +636,6 @@ require (
 	sigs.k8s.io/kind v0.32.0 // indirect
 	sigs.k8s.io/kustomize/api v0.21.1 // indirect
 	sigs.k8s.io/kustomize/cmd/config v0.21.1 // indirect
-	sigs.k8s.io/kustomize/kustomize/v5 v5.8.1 // indirect
 	sigs.k8s.io/kustomize/kyaml v0.21.2 // indirect
 	sigs.k8s.io/randfill v1.0.0 // indirect
 	sigs.k8s.io/release-utils v0.12.4 // indirect

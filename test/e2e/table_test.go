@@ -78,7 +78,7 @@ func TestInferenceTable(t *testing.T) {
 		return nil
 	})
 
-	report := ns.kubectl("exec", tableDeployment, "--", "/ko-app/sidenote", "replay",
+	report := ns.kubectl("exec", tableDeployment, "--", "/ko-app/sidenote-table", "replay",
 		"--where", "service="+model.name, "--to-same-model", "--to", "http://"+model.serviceName+"."+ns.name)
 	noneChanged := strings.Contains(report, " unchanged, 0 changed")
 	noneMatched := strings.Contains(report, " 0 unchanged")

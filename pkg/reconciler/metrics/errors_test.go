@@ -112,7 +112,7 @@ func monitoredMetricNames(t *testing.T) []string {
 	controllerMetric := regexp.MustCompile(`\b(kn_|sidenote_reconcile_)\w+`)
 
 	var names []string
-	for _, file := range []string{"rules.yaml", "sidenote.json"} {
+	for _, file := range []string{"rules.yaml", "dashboards/sidenote.json"} {
 		content, err := os.ReadFile("../../../config/monitoring/" + file)
 		if err != nil {
 			t.Fatal(err)
