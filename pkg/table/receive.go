@@ -8,7 +8,6 @@ package table
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -76,21 +75,4 @@ func eventOf(r *http.Request, body io.Reader) (*cloudevents.Event, error) {
 		return nil, err
 	}
 	return e, e.Validate()
-}
-
-// Metrics answers with metrics for Prometheus: how many events couldn't be stored, mostly because the volume
-// is full, and how many spans were lost.
-func (t *Table) Metrics(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
-	counter := func(name, help string, value uint64) {
-		fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s counter\n%s %d\n", name, help, name, name, value)
-	}
-	counter("sidenote_table_events_rejected_total",
-		"Number of events rejected with a retryable status because they could not be received or stored.", t.refused.Load())
-	counter("sidenote_table_events_truncated_total",
-		"Number of events whose attributes were truncated to fit the size limits.", t.cut.Load())
-	if t.backend != nil {
-		counter("sidenote_table_spans_lost_total",
-			"Number of spans that could not be exported to the OTLP endpoint.", t.backend.lost.Load())
-	}
 }

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // audience is what tokens of senders are for. A Trigger has it in subscriber.audience.
@@ -101,7 +103,6 @@ func (s *senders) only(next http.Handler) http.Handler {
 
 func (s *senders) metrics(w io.Writer) {
 	if s != nil {
-		const name = "sidenote_table_events_unauthorized_total"
-		fmt.Fprintf(w, "# HELP %s Number of events rejected because their sender could not be authenticated or is not allowed.\n# TYPE %s counter\n%s %d\n", name, name, name, s.refused.Load())
+		table.EventsUnauthorized.WriteSample(w, s.refused.Load())
 	}
 }
