@@ -5,7 +5,7 @@ version: "2"
 
 run:
   build-tags: [e2e, faults, kserve, neighbours, scale, tls]
-  # Two checkouts on one machine may run it at once.
+  # Several checkouts on one machine may run the linter at the same time.
   allow-parallel-runners: true
 
 linters:
@@ -21,10 +21,10 @@ linters:
   settings:
     errcheck:
       exclude-functions:
-        # It fails only where the informer has ended.
+        # It fails only if the informer has already stopped.
         - (k8s.io/client-go/tools/cache.SharedInformer).AddEventHandler
     misspell:
-      # The misspelt field of a test of unknown fields.
+      # A test of unknown fields misspells this on purpose.
       ignore-rules: [nmae]
     nolintlint:
       require-explanation: true
@@ -34,11 +34,11 @@ linters:
         - name: exported
         - name: package-comments
     staticcheck:
-      # ST1003 and ST1016 object to generated code, and to names that follow it.
-      # revive checks comments. QF are suggestions for an editor.
+      # ST1003 and ST1016 flag generated code and names that must match it.
+      # revive already checks comments. The QF checks are editor suggestions.
       checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]
-    # The layers of docs/development.md. Tests may cross them. A path stands for
-    # all packages that begin with it, unless it ends in "$".
+    # The import rules of docs/architecture/README.md. Tests are exempt. A package path
+    # matches as a prefix, unless it ends in "$".
     depguard:
       rules:
         shared:
@@ -54,13 +54,13 @@ linters:
             - "**/pkg/metadata/**"
             - "!$test"
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: shared packages are below the agent}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: shared packages are below the agent}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: shared packages are below the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: shared packages are below the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: shared packages are below the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: shared packages are below the control plane}
-        without-kubernetes:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: shared packages must not import the agent}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: shared packages must not import the agent}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: shared packages must not import the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: shared packages must not import the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: shared packages must not import the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: shared packages must not import the control plane}
+        no-kubernetes:
           list-mode: lax
           files:
             - "**/cmd/agent/**"
@@ -74,23 +74,23 @@ linters:
             - "**/pkg/metadata/**"
             - "!$test"
           deny:
-            - {pkg: k8s.io/, desc: the agent has no Kubernetes client}
-            - {pkg: sigs.k8s.io/, desc: the agent has no Kubernetes client}
-            - {pkg: knative.dev/, desc: the agent has no Kubernetes client}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: the agent knows its arguments and no API types}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: the agent has no Kubernetes client}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: the agent is not part of the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: the agent is not part of the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: the agent is not part of the control plane}
-        # It compiles in two minutes, and a client of Kubernetes would add five.
-        without-a-cluster:
+            - {pkg: k8s.io/, desc: the agent must not link a Kubernetes client}
+            - {pkg: sigs.k8s.io/, desc: the agent must not link a Kubernetes client}
+            - {pkg: knative.dev/, desc: the agent must not link a Kubernetes client}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: the agent must not import API types}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: the agent must not link a Kubernetes client}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: the agent must not import the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: the agent must not import the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: the agent must not import the control plane}
+        # A Kubernetes client would more than double the build time of make quickstart.
+        cli:
           list-mode: lax
-          files: ["**/cmd/sidenote/**", "**/pkg/dev/**", "!$test"]
+          files: ["**/cmd/sidenote/**", "**/pkg/cli/**", "**/pkg/dev/**", "!$test"]
           deny:
-            - {pkg: k8s.io/, desc: sidenote has no Kubernetes client}
-            - {pkg: knative.dev/, desc: sidenote has no Kubernetes client}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: sidenote reads manifests by their schema}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: sidenote has no Kubernetes client}
+            - {pkg: k8s.io/, desc: the CLI must not link a Kubernetes client}
+            - {pkg: knative.dev/, desc: the CLI must not link a Kubernetes client}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: the CLI validates manifests against the CRD schemas instead}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: the CLI must not link a Kubernetes client}
         control-plane:
           list-mode: lax
           files:
@@ -104,35 +104,35 @@ linters:
             - "**/pkg/webhook/**"
             - "!$test"
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: the control plane is not part of the agent}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: the control plane is not part of the agent}
-        not-the-reconciler:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: the control plane must not import the agent}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: the control plane must not import the agent}
+        below-reconciler:
           list-mode: lax
           files: ["**/pkg/sidecar/**", "**/pkg/binding/**", "**/pkg/knativeservice/**", "**/pkg/webhook/**", "!$test"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: only the controller reconciles}
-        room-proxy:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: only the controllers may import the reconcilers}
+        agent-proxy:
           list-mode: lax
           files: ["**/pkg/agent/proxy/**", "!$test"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
-        room-exchange:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
+        agent-exchange:
           list-mode: lax
           files: ["**/pkg/agent/exchange/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/agent/event
             - github.com/sidenote-dev/sidenote/pkg/agent/memory
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
-        rooms-at-the-bottom:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
+        agent-leaves:
           list-mode: lax
           files: ["**/pkg/agent/event/**", "**/pkg/agent/memory/**", "!$test"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
-        room-delivery:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
+        agent-delivery:
           list-mode: lax
           files: ["**/pkg/agent/delivery/**", "!$test"]
           allow:
@@ -140,17 +140,17 @@ linters:
             - github.com/sidenote-dev/sidenote/pkg/agent/memory
             - github.com/sidenote-dev/sidenote/pkg/agent/spool
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
-        room-spool:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
+        agent-spool:
           list-mode: lax
           files: ["**/pkg/agent/spool/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/agent/event
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: each room knows the next one alone}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: each room knows the next one alone}
-        product:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
+        production:
           list-mode: lax
           files:
             - "**/cmd/**"
@@ -158,20 +158,20 @@ linters:
             - "!**/pkg/testing/**"
             - "!$test"
           deny:
-            - {pkg: testing$, desc: only tests use a test kit}
-            - {pkg: testing/, desc: only tests use a test kit}
-            - {pkg: net/http/httptest, desc: only tests use a test kit}
-            - {pkg: github.com/google/go-cmp, desc: only tests use a test kit}
-            - {pkg: go.uber.org/goleak, desc: only tests use a test kit}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/testing, desc: only tests use a test kit}
-            - {pkg: github.com/sidenote-dev/sidenote/test/, desc: only tests use a test kit}
+            - {pkg: testing$, desc: only tests may import test helpers}
+            - {pkg: testing/, desc: only tests may import test helpers}
+            - {pkg: net/http/httptest, desc: only tests may import test helpers}
+            - {pkg: github.com/google/go-cmp, desc: only tests may import test helpers}
+            - {pkg: go.uber.org/goleak, desc: only tests may import test helpers}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/testing, desc: only tests may import test helpers}
+            - {pkg: github.com/sidenote-dev/sidenote/test/, desc: only tests may import test helpers}
   exclusions:
     presets:
-      # Errors of Close, Flush, os.Remove, os.RemoveAll and the Print functions
-      # may be ignored: nothing can be done about most of them.
+      # Errors from Close, Flush, os.Remove, os.RemoveAll and the Print functions
+      # may be ignored, because the caller can rarely handle them.
       - std-error-handling
     rules:
-      # It doesn't look into functions, and tests close bodies in helpers.
+      # bodyclose does not follow calls, and tests close bodies in helpers.
       - path: (_test\.go|test/conformance/.*\.go)
         linters: [bodyclose]
 

@@ -1,8 +1,8 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# The command sidenote, and what is uploaded to GitHub. hack/release/release.sh
-# has written the rest before.
+# Builds the CLI, and uploads the release to GitHub. hack/release/release.sh
+# writes the manifests and charts first.
 version: 2
 project_name: sidenote
 dist: dist/sidenote
@@ -31,7 +31,7 @@ checksum:
   - glob: dist/*.yaml
   - glob: dist/*.tgz
 
-# The signature of the checksums is one for all files.
+# Signing the checksum file covers every artifact.
 signs:
 - artifacts: checksum
   cmd: sh

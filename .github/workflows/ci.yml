@@ -18,6 +18,6 @@ jobs:
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with:
         go-version-file: go.mod
-    - name: Make room for the cluster, which needs 25 GiB
+    - name: Free 25 GiB of disk for the test cluster
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/hostedtoolcache/CodeQL
     - run: sudo --preserve-env env "PATH=$PATH" .ci/run

@@ -20,7 +20,7 @@ jobs:
     - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with:
         go-version-file: go.mod
-        cache: false # What is signed is built from the source alone.
+        cache: false # Signed artifacts are built from source only.
     - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GITHUB_TOKEN" && make release
       env:
         GITHUB_TOKEN: ${{ github.token }}

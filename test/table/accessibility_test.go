@@ -92,15 +92,14 @@ func accessibilityEvents(now time.Time) []*cloudevents.Event {
 	}
 }
 
-// installAxe installs the accessibility checker axe-core with npm and returns its JavaScript source. It skips the test
-// if the installation fails.
+// installAxe installs the accessibility checker axe-core with npm and returns its JavaScript source.
 func installAxe(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "npm", "install",
 		"--prefix", dir, "--no-audit", "--no-fund", "--ignore-scripts", "axe-core@4.14.1")
 	if output, err := cmd.CombinedOutput(); err != nil {
-		t.Skipf("failed to install axe-core: %v\n%s", err, output)
+		t.Fatalf("failed to install axe-core: %v\n%s", err, output)
 	}
 
 	source, err := os.ReadFile(filepath.Join(dir, "node_modules", "axe-core", "axe.min.js"))

@@ -24,7 +24,7 @@ type browser struct {
 	ctx context.Context
 }
 
-// newBrowser starts the Chromium in $CHROMIUM or on the PATH. It skips the test if there is none.
+// newBrowser starts the Chromium in $CHROMIUM or on the PATH.
 func newBrowser(t *testing.T) *browser {
 	t.Helper()
 	path := os.Getenv("CHROMIUM")
@@ -32,7 +32,7 @@ func newBrowser(t *testing.T) *browser {
 		var err error
 		path, err = exec.LookPath("chromium")
 		if err != nil {
-			t.Skip("Chromium is not installed")
+			t.Fatal("Chromium is not on the PATH: install it, or set the environment variable CHROMIUM")
 		}
 	}
 
