@@ -59,9 +59,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: 'LoggerBinding adds the agent to Knative Services that somebody
-          else keeps: a user, a GitOps tool or KServe. The agent sends each request
-          and response as a CloudEvent.'
+        description: LoggerBinding enables payload logging for Knative Services in
+          its namespace, whether they are managed by a user, a GitOps tool or KServe.
+          It injects a sidecar, the agent, which sends each request and response to
+          a sink as a CloudEvent.
         properties:
           apiVersion:
             description: 'APIVersion defines the versioned schema of this representation
@@ -76,137 +77,147 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec is the desired state. Its owner writes it.
+            description: Spec is the desired state.
             properties:
               logger:
-                description: Logger selects the events, their attributes and their
-                  sink, as in an InferenceService. Its annotations are those of the
-                  Knative Service; on a Knative Service of KServe those of the template,
-                  to which KServe copies the annotations of its InferenceService.
-                  Required.
+                description: Logger configures which events are sent, their attributes
+                  and their sink. It has the same fields as the logger of an InferenceService.
+                  Annotations are read from the Knative Service. If KServe manages
+                  the Knative Service, they are read from its template, where KServe
+                  copies the annotations of its InferenceService. Required.
                 properties:
                   delivery:
-                    description: 'Delivery sets retries, backoff, timeout and the
-                      dead letter sink. Its field format is not supported. Default:
-                      10 retries, the first after 200 ms, each after twice the time.
-                      Then the event is lost and counted.'
+                    description: Delivery configures retries, backoff, the request
+                      timeout and the dead letter sink. By default, an event is retried
+                      10 times with exponential backoff starting at 200 ms, and is
+                      then dropped and counted as lost. The format field is not supported.
                     properties:
                       backoffDelay:
-                        description: 'Wait before the first retry, as an ISO 8601
-                          duration such as PT0.5S. Default: PT0.2S.'
+                        description: BackoffDelay is the delay before the first retry,
+                          as an ISO 8601 duration such as PT0.5S. Defaults to PT0.2S.
                         type: string
                       backoffPolicy:
-                        description: 'Growth of the wait before the nth retry: exponential
-                          is backoffDelay * 2^(n-1), linear is backoffDelay * n. Default:
-                          exponential.'
+                        description: 'BackoffPolicy determines the delay before the
+                          nth retry: backoffDelay * 2^(n-1) for exponential, or backoffDelay
+                          * n for linear. Defaults to exponential.'
                         type: string
                       deadLetterSink:
-                        description: 'Receives the events that the sink doesn''t accept,
-                          instead of losing them. Default: none.'
+                        description: DeadLetterSink receives the events that could
+                          not be delivered to the sink. If it is not set, those events
+                          are lost.
                         properties:
                           CACerts:
-                            description: Certificate authorities in PEM that are trusted
-                              for the sink, beside those of the system and of the
-                              cluster's trust bundles.
+                            description: CACerts are PEM-encoded CA certificates to
+                              trust for this sink, in addition to the system roots
+                              and the cluster's trust bundles.
                             type: string
                           audience:
-                            description: OIDC audience of the sink. Only the audience
-                              of the object that ref names and those in allowed-audiences
-                              of config-logger are accepted.
+                            description: Audience is the OIDC audience of the sink.
+                              It must be the audience of the referenced object, or
+                              be listed in allowed-audiences in the config-logger
+                              ConfigMap.
                             type: string
                           ref:
-                            description: An addressable object.
+                            description: Ref refers to an Addressable, such as a Broker
+                              or a Knative Service.
                             properties:
                               address:
-                                description: 'Name of one of the object''s addresses.
-                                  Default: its first address.'
+                                description: Address selects one of the referenced
+                                  object's addresses by name. Defaults to the first.
                                 type: string
                               apiVersion:
-                                description: API version of the object.
+                                description: APIVersion is the API version of the
+                                  referenced object.
                                 type: string
                               group:
-                                description: API group of the object, without a version.
+                                description: Group is the API group of the referenced
+                                  object, without a version.
                                 type: string
                               kind:
-                                description: Kind of the object.
+                                description: Kind is the kind of the referenced object.
                                 type: string
                               name:
-                                description: Name of the object.
+                                description: Name is the name of the referenced object.
                                 type: string
                               namespace:
-                                description: 'Namespace of the object. Default: that
-                                  of the binding, or else of the Knative Service.'
+                                description: Namespace is the namespace of the referenced
+                                  object. Defaults to the namespace of the bound Knative
+                                  Service.
                                 type: string
                             required:
                             - kind
                             - name
                             type: object
                           uri:
-                            description: An http or https URL. With ref, it is resolved
-                              relative to the object's address.
+                            description: URI is an absolute http or https URL. If
+                              ref is set, it is resolved relative to that address.
                             type: string
                         type: object
                       format:
-                        description: 'Not supported: the agent selects the encoding.'
+                        description: Format is not supported. The agent chooses the
+                          encoding.
                         type: string
                       retry:
-                        description: 'Number of attempts after the first, from 0 to
-                          1000. Default: 10, of which only those count that fail while
-                          the sink takes other events.'
+                        description: Retry is the maximum number of retries after
+                          the first attempt, from 0 to 1000. If it is not set, the
+                          limit is 10, and a failure counts only while the sink is
+                          accepting other events.
                         format: int32
                         type: integer
                       retryAfterMax:
-                        description: 'Upper bound of the Retry-After of a response
-                          with status 429 or 503, as an ISO 8601 duration. PT0S ignores
-                          Retry-After. Default: PT20S.'
+                        description: RetryAfterMax caps the delay that a 429 or 503
+                          response can request with Retry-After, as an ISO 8601 duration.
+                          PT0S ignores the header. Defaults to PT20S.
                         type: string
                       timeout:
-                        description: 'Longest duration of one attempt, as an ISO 8601
-                          duration from PT0.1S to PT10M. Default: PT30S.'
+                        description: Timeout is the timeout of each delivery attempt,
+                          as an ISO 8601 duration from PT0.1S to PT10M. Defaults to
+                          PT30S.
                         type: string
                     type: object
                   maxPayloadBytes:
-                    description: 'MaxPayloadBytes is the largest body in bytes that
-                      an event carries. With a larger one the event has no data, and
-                      the attribute omitted. From 1 to 16777216, and at most an eighth
-                      of the agent''s memory limit. Default: max-payload-bytes of
-                      the ConfigMap config-agent, which is 716800.'
+                    description: 'MaxPayloadBytes is the maximum size of a body in
+                      an event, in bytes. A larger body is omitted: the event has
+                      no data and has the attribute "omitted". Must be between 1 and
+                      16777216, and at most one eighth of the agent''s memory limit.
+                      Default: max-payload-bytes in the ConfigMap config-agent (716800).'
                     format: int64
                     maximum: 16777216
                     minimum: 1
                     type: integer
                   metadata:
-                    description: 'Metadata lists attributes, each with the source
-                      of its value: an annotation, a label, a header of the request,
-                      or a fixed value. Default: none.'
+                    description: 'Metadata lists CloudEvents attributes to add to
+                      every event. Each value comes from an annotation, a label, a
+                      request header or a literal. Default: none.'
                     items:
-                      description: 'Source names an attribute and the source of its
-                        value: exactly one of annotation, label, header and value.'
+                      description: MetadataSource defines one event attribute and
+                        the source of its value. Exactly one of annotation, label,
+                        header and value must be set.
                       properties:
                         annotation:
-                          description: Annotation is the key of an annotation of the
-                            InferenceService, or of the bound Knative Service.
+                          description: Annotation is the key of an annotation on the
+                            InferenceService or the bound Knative Service.
                           type: string
                         attribute:
                           description: Attribute is the name of the CloudEvents attribute.
-                            It must match ^[a-z][a-z0-9]{0,19}$. Names that CloudEvents,
-                            Knative or the event itself uses are refused. Required.
+                            It must match ^[a-z][a-z0-9]{0,19}$ and must not be reserved
+                            by CloudEvents, Knative or Sidenote. Required.
                           type: string
                         header:
-                          description: 'Header is the name of a header of the client''s
-                            request. Case doesn''t matter. Both events of an exchange
-                            carry its value, if the request has the header. Header
-                            values may have the bytes that the other attributes leave
-                            of 4 KiB. Headers that carry credentials are refused:
-                            Authorization, Proxy-Authorization, Cookie, Set-Cookie,
-                            and those that the cluster''s deny list matches.'
+                          description: 'Header is the case-insensitive name of a request
+                            header. If the request has the header, its value is added
+                            to both the request and the response event. Header values
+                            share what the other attributes leave of the 4 KiB limit.
+                            Headers that carry credentials are rejected: Authorization,
+                            Proxy-Authorization, Cookie, Set-Cookie, and any that
+                            match the cluster''s deny list.'
                           type: string
                         label:
-                          description: Label is the key of a label of the InferenceService,
-                            or of the bound Knative Service.
+                          description: Label is the key of a label on the InferenceService
+                            or the bound Knative Service.
                           type: string
                         value:
-                          description: 'Value is a fixed value: text of one line of
+                          description: 'Value is a literal value: a single line of
                             at most 1 KiB.'
                           type: string
                       required:
@@ -215,64 +226,65 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   metadataAnnotations:
-                    description: 'MetadataAnnotations lists keys of annotations of
-                      the InferenceService, or of the bound Knative Service. Each
-                      event carries the value of each as an attribute. The attribute''s
-                      name is the part of the key after the last slash, in lower case,
-                      without characters other than a-z and 0-9; it must match ^[a-z][a-z0-9]{0,19}$.
-                      A key may be a pattern such as example.com/*, for all keys with
-                      that prefix. A changed value reaches running agents in about
-                      ten seconds. At most 32 attributes together with metadata, 1
-                      KiB in one value, 4 KiB in all. Default: none.'
+                    description: 'MetadataAnnotations lists annotation keys of the
+                      InferenceService or the bound Knative Service. Each annotation
+                      is added to every event as a CloudEvents attribute. The attribute
+                      name is the part of the key after the last slash, lowercased
+                      and stripped of characters other than a-z and 0-9; it must match
+                      ^[a-z][a-z0-9]{0,19}$. A pattern such as example.com/* selects
+                      all keys with that prefix. Running agents pick up a changed
+                      value in about ten seconds. Limits, shared with metadata: 32
+                      attributes, 1 KiB per value, 4 KiB in total. Default: none.'
                     items:
                       type: string
                     type: array
                     x-kubernetes-list-type: atomic
                   mode:
-                    description: 'Mode selects which sides of an exchange are sent:
-                      all, request or response. A failure belongs to the side of the
-                      response. Default: all.'
+                    description: 'Mode selects what is logged: all (requests and responses),
+                      request or response. Failure events count as responses. Default:
+                      all.'
                     enum:
                     - all
                     - request
                     - response
                     type: string
                   paths:
-                    description: 'Paths lists patterns that select the inference requests
-                      by path. * matches any characters, slashes included. A pattern
-                      with a leading ! excludes paths. Examples: /v1/models/*:predict,
-                      !/internal/*. At most 32 patterns of 256 bytes each. Default,
-                      also with exclusions only: every path, except health probes,
-                      requests for metadata and metrics scrapes.'
+                    description: 'Paths lists patterns that select the requests to
+                      log by URL path. * matches any characters, including slashes.
+                      A leading ! excludes the matching paths. Examples: /v1/models/*:predict,
+                      !/internal/*. At most 32 patterns of 256 bytes each. If the
+                      list is empty or has only exclusions, it starts from the default:
+                      every path except health probes, metadata requests and metrics
+                      scrapes.'
                     items:
                       type: string
                     type: array
                     x-kubernetes-list-type: atomic
                   payload:
-                    description: 'Payload says whether events carry the bodies of
-                      requests and responses: All, or None, which sends everything
-                      else. If the ConfigMap config-logger says None, no logger can
-                      loosen it. Default: All.'
+                    description: 'Payload controls whether events include request
+                      and response bodies: All, or None to send events without bodies.
+                      If the ConfigMap config-logger sets None, a logger cannot override
+                      it. Default: All.'
                     enum:
                     - All
                     - None
                     type: string
                   profile:
-                    description: 'Profile selects the types, ids and attributes of
-                      the events: sidenote, or kserve, which subscribers of KServe''s
-                      logger understand. Default: sidenote.'
+                    description: 'Profile selects the event format (types, IDs and
+                      attributes): sidenote, or kserve for compatibility with consumers
+                      of KServe''s logger. Default: sidenote.'
                     enum:
                     - sidenote
                     - kserve
                     type: string
                   resources:
-                    description: 'Resources sets requests and limits of the agent''s
-                      container: cpu, memory and ephemeral-storage. Each quantity
-                      replaces that of the ConfigMap config-agent. Events may hold
-                      a quarter of the memory limit. Default: the settings of config-agent.'
+                    description: Resources sets the agent container's requests and
+                      limits for cpu, memory and ephemeral-storage. Each quantity
+                      overrides the corresponding default in the config-agent ConfigMap.
+                      Buffered events can use up to a quarter of the memory limit.
                     properties:
                       claims:
-                        description: Not supported.
+                        description: Claims is not supported.
                         items:
                           description: ResourceClaim references one entry in PodSpec.ResourceClaims.
                           properties:
@@ -297,7 +309,8 @@ spec:
                           - type: string
                           pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                           x-kubernetes-int-or-string: true
-                        description: 'Upper bounds: cpu, memory, ephemeral-storage.'
+                        description: Limits sets the agent container's limits for
+                          cpu, memory and ephemeral-storage.
                         type: object
                       requests:
                         additionalProperties:
@@ -306,136 +319,144 @@ spec:
                           - type: string
                           pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                           x-kubernetes-int-or-string: true
-                        description: 'Reserved amounts: cpu, memory, ephemeral-storage.'
+                        description: Requests sets the agent container's requests
+                          for cpu, memory and ephemeral-storage.
                         type: object
                     type: object
                   sampling:
-                    description: 'Sampling sends the events of some exchanges only,
-                      and of the others every failure. Default: all exchanges.'
+                    description: 'Sampling logs only a percentage of the exchanges
+                      (request/response pairs). Failures are always logged. Default:
+                      every exchange is logged.'
                     properties:
                       percent:
-                        description: 'Percent is the share of the exchanges that are
-                          sent: a decimal number above 0 and up to 100, with at most
-                          four digits after the point, such as "1" or "0.5". Required.'
+                        description: 'Percent is the percentage of exchanges to log:
+                          a decimal number greater than 0 and at most 100, with up
+                          to four decimal places, such as "1" or "0.5". Required.'
                         pattern: ^[0-9]{1,3}(\.[0-9]{1,4})?$
                         type: string
                     required:
                     - percent
                     type: object
                   sink:
-                    description: 'Sink receives the events: an addressable object
-                      such as a Broker or a Knative Service (ref), or a URI. Default:
-                      the default-sink of the ConfigMap config-logger, which is the
-                      Broker "default" of the namespace. Must not be combined with
-                      url.'
+                    description: 'Sink is the destination of the events: a reference
+                      to an Addressable, such as a Broker or a Knative Service, or
+                      a URI. Mutually exclusive with url. Defaults to default-sink
+                      in the config-logger ConfigMap, which is initially the Broker
+                      named "default" in the same namespace.'
                     properties:
                       CACerts:
-                        description: Certificate authorities in PEM that are trusted
-                          for the sink, beside those of the system and of the cluster's
+                        description: CACerts are PEM-encoded CA certificates to trust
+                          for this sink, in addition to the system roots and the cluster's
                           trust bundles.
                         type: string
                       audience:
-                        description: OIDC audience of the sink. Only the audience
-                          of the object that ref names and those in allowed-audiences
-                          of config-logger are accepted.
+                        description: Audience is the OIDC audience of the sink. It
+                          must be the audience of the referenced object, or be listed
+                          in allowed-audiences in the config-logger ConfigMap.
                         type: string
                       ref:
-                        description: An addressable object.
+                        description: Ref refers to an Addressable, such as a Broker
+                          or a Knative Service.
                         properties:
                           address:
-                            description: 'Name of one of the object''s addresses.
-                              Default: its first address.'
+                            description: Address selects one of the referenced object's
+                              addresses by name. Defaults to the first.
                             type: string
                           apiVersion:
-                            description: API version of the object.
+                            description: APIVersion is the API version of the referenced
+                              object.
                             type: string
                           group:
-                            description: API group of the object, without a version.
+                            description: Group is the API group of the referenced
+                              object, without a version.
                             type: string
                           kind:
-                            description: Kind of the object.
+                            description: Kind is the kind of the referenced object.
                             type: string
                           name:
-                            description: Name of the object.
+                            description: Name is the name of the referenced object.
                             type: string
                           namespace:
-                            description: 'Namespace of the object. Default: that of
-                              the binding, or else of the Knative Service.'
+                            description: Namespace is the namespace of the referenced
+                              object. Defaults to the namespace of the bound Knative
+                              Service.
                             type: string
                         required:
                         - kind
                         - name
                         type: object
                       uri:
-                        description: An http or https URL. With ref, it is resolved
-                          relative to the object's address.
+                        description: URI is an absolute http or https URL. If ref
+                          is set, it is resolved relative to that address.
                         type: string
                     type: object
                   spool:
-                    description: 'Spool adds a volume on which the agent keeps events
-                      while the sink is slow or unavailable. Default: none. When the
-                      agent''s memory for events is full, they go without their bodies,
-                      and then they are lost and counted.'
+                    description: Spool adds a volume where the agent buffers events
+                      while the sink is slow or unavailable. By default, events are
+                      buffered only in memory. When that memory is full, bodies are
+                      omitted first, and then events are dropped and counted as lost.
                     properties:
                       sizeLimit:
                         anyOf:
                         - type: integer
                         - type: string
                         description: SizeLimit is the size of the volume, from 16Mi
-                          to 1Ti. The spool uses three quarters of it, because the
-                          kubelet evicts a pod whose volume exceeds its limit. Required.
+                          to 1Ti. The spool uses at most three quarters of it, because
+                          the kubelet evicts a pod that exceeds the limit. Required.
                         pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                         x-kubernetes-int-or-string: true
                     type: object
                   streams:
-                    description: 'Streams selects the data of a response that is a
-                      stream: frames, the frames as the model sent them, or merged,
-                      the merged response of the OpenAI and Anthropic APIs. Default:
+                    description: 'Streams controls how a streaming response is logged:
+                      frames keeps the frames as the model sent them, and merged combines
+                      an OpenAI or Anthropic stream into a single response. Default:
                       frames.'
                     enum:
                     - frames
                     - merged
                     type: string
                   url:
-                    description: URL is the address that receives the events, as in
-                      KFServing. It is short for a sink with a uri. Must not be combined
-                      with sink.
+                    description: URL is shorthand for sink.uri, compatible with KFServing.
+                      Mutually exclusive with sink.
                     type: string
                 type: object
               rollout:
-                description: 'Rollout selects when a Knative Service without the agent
-                  gets it. OnNextChange waits for the next change of its template,
-                  which creates a Revision anyway. Now creates a Revision of a few
-                  Knative Services at a time, and waits until they are ready; status.newRevisions
-                  says of which. OnNextChange pauses that. Default: OnNextChange.'
+                description: Rollout controls when the agent is injected into existing
+                  Knative Services. OnNextChange waits for the next change to the
+                  template, which creates a Revision anyway. Now creates new Revisions,
+                  a few at a time, and waits for them to become ready; status.newRevisions
+                  previews which Knative Services are affected. Switching back to
+                  OnNextChange pauses the rollout. Defaults to OnNextChange.
                 enum:
                 - OnNextChange
                 - Now
                 type: string
               subject:
-                description: 'Subject selects Knative Services of the binding''s namespace,
-                  by name or by selector. apiVersion is serving.knative.dev/v1 and
-                  kind is Service. The namespace needs the label bindings.sidenote.dev/include
-                  with the value true. Only one binding binds a Knative Service: a
-                  ClusterLoggerBinding comes before a LoggerBinding, and then the
-                  oldest one comes first. Required.'
+                description: 'Subject selects Knative Services in the binding''s namespace,
+                  by name or by label selector. The namespace must have the label
+                  bindings.sidenote.dev/include=true. If several bindings select the
+                  same Knative Service, only one applies: a ClusterLoggerBinding takes
+                  precedence over a LoggerBinding, and an older binding over a newer
+                  one. Required.'
                 properties:
                   apiVersion:
-                    description: serving.knative.dev/v1. Required.
+                    description: APIVersion must be serving.knative.dev/v1. Required.
                     type: string
                   kind:
-                    description: Service. Required.
+                    description: Kind must be Service. Required.
                     type: string
                   name:
-                    description: Name of a Knative Service. Must not be combined with
-                      selector.
+                    description: Name is the name of a Knative Service. Mutually exclusive
+                      with selector.
                     type: string
                   namespace:
-                    description: 'Namespace of the LoggerBinding. Default: the same.'
+                    description: Namespace must be the namespace of the LoggerBinding,
+                      which is also the default.
                     type: string
                   selector:
-                    description: Selects Knative Services by their labels. {} selects
-                      all of the namespace. Must not be combined with name.
+                    description: Selector selects Knative Services by label. An empty
+                      selector matches all Knative Services in the namespace. Mutually
+                      exclusive with name.
                     properties:
                       matchExpressions:
                         description: matchExpressions is a list of label selector
@@ -487,11 +508,11 @@ spec:
             - subject
             type: object
             x-kubernetes-validations:
-            - message: 'subject: write either the name of a Knative Service or a selector
-                of its labels'
+            - message: subject must have either the name of a Knative Service or a
+                selector, but not both
               rule: has(self.subject.name) != has(self.subject.selector)
-            - message: 'subject: only Knative Services can be bound: write apiVersion:
-                serving.knative.dev/v1 and kind: Service'
+            - message: 'subject must be a Knative Service: set apiVersion to serving.knative.dev/v1
+                and kind to Service'
               rule: has(self.subject.apiVersion) && self.subject.apiVersion == 'serving.knative.dev/v1'
                 && has(self.subject.kind) && self.subject.kind == 'Service'
           status:
@@ -500,7 +521,8 @@ spec:
               notBound: 0
               observedGeneration: 0
               waiting: 0
-            description: Status is the observed state. The controller writes it.
+            description: Status is the most recently observed state. It is set by
+              the controller.
             properties:
               annotations:
                 additionalProperties:
@@ -512,7 +534,7 @@ spec:
                 type: object
               bound:
                 description: Bound is the number of selected Knative Services that
-                  serve with the agent.
+                  are running with the agent.
                 format: int32
                 type: integer
               conditions:
@@ -551,8 +573,8 @@ spec:
                   type: object
                 type: array
               deadLetterSink:
-                description: DeadLetterSink is the address that receives the events
-                  that the sink doesn't accept.
+                description: DeadLetterSink is the resolved address of the dead letter
+                  sink, which receives the events that could not be delivered.
                 properties:
                   CACerts:
                     description: CACerts is the Certification Authority (CA) certificates
@@ -565,23 +587,23 @@ spec:
                     description: Name is the name of the address.
                     type: string
                   url:
-                    description: Address as a URL.
+                    description: URL is the resolved URL.
                     type: string
                 type: object
               needsTokens:
-                description: NeedsTokens is true if each namespace has its own sink,
-                  and these ask for a token.
+                description: NeedsTokens is true if the sink differs by namespace
+                  and at least one of these sinks requires an OIDC token.
                 type: boolean
               newRevisions:
-                description: 'NewRevisions names the Knative Services of which rollout:
-                  Now creates a Revision. At most 100.'
+                description: NewRevisions lists up to 100 Knative Services that get
+                  a new Revision if rollout is Now. Use it to preview a rollout.
                 items:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
               notBound:
                 description: NotBound is the number of selected Knative Services that
-                  don't follow the binding.
+                  the binding cannot be applied to.
                 format: int32
                 type: integer
               observedGeneration:
@@ -590,9 +612,9 @@ spec:
                 format: int64
                 type: integer
               sink:
-                description: 'Sink is the address that receives the events: the last
-                  one that the sink had, if it has none now. Absent if each namespace
-                  has its own.'
+                description: Sink is the resolved address of the sink, or its last
+                  known address if it cannot currently be resolved. It is not set
+                  if the sink differs by namespace.
                 properties:
                   CACerts:
                     description: CACerts is the Certification Authority (CA) certificates
@@ -605,30 +627,33 @@ spec:
                     description: Name is the name of the address.
                     type: string
                   url:
-                    description: Address as a URL.
+                    description: URL is the resolved URL.
                     type: string
                 type: object
               subjects:
-                description: Subjects says of selected Knative Services how far they
-                  follow, in the order of their names. At most 100; those that aren't
-                  bound come first if there are more.
+                description: Subjects lists the state of up to 100 selected Knative
+                  Services, sorted by name. If more are selected, those that are not
+                  bound are listed first.
                 items:
-                  description: SubjectStatus is the state of one Knative Service.
+                  description: SubjectStatus is the state of one Knative Service that
+                    a binding selects.
                   properties:
                     message:
-                      description: Message says why the state isn't Bound, and what
-                        to do; or, in a cluster with Sidenote's queue-proxy, where
-                        the agent runs.
+                      description: Message explains why the state is not Bound and
+                        how to fix it. For a bound Knative Service in a cluster that
+                        uses Sidenote's queue-proxy, it describes where the agent
+                        runs.
                       type: string
                     name:
                       description: Name is the name of the Knative Service.
                       type: string
                     namespace:
-                      description: Namespace is that of the Knative Service. Absent
-                        for a LoggerBinding, which has the same.
+                      description: Namespace is the namespace of the Knative Service.
+                        It is set only for a ClusterLoggerBinding.
                       type: string
                     state:
-                      description: State is Bound, RollingOut, Waiting or NotBound.
+                      description: State is one of Bound, RollingOut, Waiting and
+                        NotBound.
                       type: string
                   required:
                   - name
@@ -638,8 +663,8 @@ spec:
                 x-kubernetes-list-type: atomic
               waiting:
                 description: Waiting is the number of selected Knative Services that
-                  get the agent, or another one that the logger asks for, with their
-                  next Revision.
+                  need a new Revision to get the agent, or to apply a change to the
+                  agent's resources or spool.
                 format: int32
                 type: integer
             required:

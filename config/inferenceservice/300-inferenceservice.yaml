@@ -68,8 +68,8 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: InferenceService runs a model on Knative Serving. With a logger,
-          it sends each request and response of the model to a sink as a CloudEvent.
+        description: InferenceService runs a model on Knative Serving. If it has a
+          logger, each request and response is sent to a sink as a CloudEvent.
         properties:
           apiVersion:
             description: 'APIVersion defines the versioned schema of this representation
@@ -84,12 +84,12 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec is the desired state. Its owner writes it.
+            description: Spec is the desired state.
             properties:
               explainer:
-                description: 'Explainer describes a pod that explains predictions.
-                  It gets the predictor''s address as a transformer does, and has
-                  the same fields as the predictor. Default: none.'
+                description: Explainer configures an optional component that explains
+                  predictions. It receives the predictor's address in the same way
+                  as the transformer, and has the same fields as the predictor.
                 properties:
                   activeDeadlineSeconds:
                     description: See kubectl explain pod.spec.activeDeadlineSeconds
@@ -103,21 +103,22 @@ spec:
                     description: See kubectl explain pod.spec.automountServiceAccountToken
                     type: boolean
                   canaryTrafficPercent:
-                    description: 'CanaryTrafficPercent is the percentage of the traffic
-                      that the latest Revision gets, from 0 to 100. The Revision that
-                      had all of the traffic before gets the rest, and has the tag
-                      prev. If the latest Revision itself had all of it, the one before
-                      that gets the rest, so that 0 rolls back. Without such a Revision,
-                      the latest one gets everything. A change creates no Revision.
-                      Default: 100.'
+                    description: CanaryTrafficPercent is the percentage of traffic,
+                      from 0 to 100, that is routed to the latest Revision. The rest
+                      goes to the last fully rolled out Revision, which is tagged
+                      "prev". If the latest Revision is itself fully rolled out, the
+                      rest goes to the one before it, so setting 0 rolls back. If
+                      there is no earlier Revision, the latest one receives all traffic.
+                      Changing this field does not create a Revision. Defaults to
+                      100.
                     format: int64
                     maximum: 100
                     minimum: 0
                     type: integer
                   containerConcurrency:
-                    description: 'ContainerConcurrency is the largest number of requests
-                      that one pod handles at a time; further ones wait. 0 means no
-                      limit. Default: Knative''s container-concurrency.'
+                    description: ContainerConcurrency is the maximum number of concurrent
+                      requests per pod. Additional requests are queued. 0 means no
+                      limit. Defaults to Knative's container-concurrency.
                     format: int64
                     type: integer
                   containers:
@@ -872,9 +873,9 @@ spec:
                     description: See kubectl explain pod.spec.hostnameOverride
                     type: string
                   idleTimeoutSeconds:
-                    description: 'IdleTimeoutSeconds is the longest time in seconds
-                      in which an exchange may transfer no byte. At most timeout.
-                      Default: Knative''s revision-idle-timeout-seconds.'
+                    description: IdleTimeoutSeconds is the maximum time in seconds
+                      that a request may stay open without transferring any data.
+                      Must not exceed timeout. Defaults to Knative's revision-idle-timeout-seconds.
                     format: int64
                     type: integer
                   imagePullSecrets:
@@ -893,137 +894,153 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   logger:
-                    description: Logger adds an agent to the pod, which sends requests
-                      and responses as CloudEvents. It selects the events, their attributes
-                      and their sink. Without it no agent runs, and nothing is sent.
+                    description: Logger enables payload logging. It injects a sidecar,
+                      the agent, which sends requests and responses as CloudEvents,
+                      and configures which events are sent, their attributes and their
+                      sink. If it is not set, no agent is injected and nothing is
+                      logged.
                     properties:
                       delivery:
-                        description: 'Delivery sets retries, backoff, timeout and
-                          the dead letter sink. Its field format is not supported.
-                          Default: 10 retries, the first after 200 ms, each after
-                          twice the time. Then the event is lost and counted.'
+                        description: Delivery configures retries, backoff, the request
+                          timeout and the dead letter sink. By default, an event is
+                          retried 10 times with exponential backoff starting at 200
+                          ms, and is then dropped and counted as lost. The format
+                          field is not supported.
                         properties:
                           backoffDelay:
-                            description: 'Wait before the first retry, as an ISO 8601
-                              duration such as PT0.5S. Default: PT0.2S.'
+                            description: BackoffDelay is the delay before the first
+                              retry, as an ISO 8601 duration such as PT0.5S. Defaults
+                              to PT0.2S.
                             type: string
                           backoffPolicy:
-                            description: 'Growth of the wait before the nth retry:
-                              exponential is backoffDelay * 2^(n-1), linear is backoffDelay
-                              * n. Default: exponential.'
+                            description: 'BackoffPolicy determines the delay before
+                              the nth retry: backoffDelay * 2^(n-1) for exponential,
+                              or backoffDelay * n for linear. Defaults to exponential.'
                             type: string
                           deadLetterSink:
-                            description: 'Receives the events that the sink doesn''t
-                              accept, instead of losing them. Default: none.'
+                            description: DeadLetterSink receives the events that could
+                              not be delivered to the sink. If it is not set, those
+                              events are lost.
                             properties:
                               CACerts:
-                                description: Certificate authorities in PEM that are
-                                  trusted for the sink, beside those of the system
-                                  and of the cluster's trust bundles.
+                                description: CACerts are PEM-encoded CA certificates
+                                  to trust for this sink, in addition to the system
+                                  roots and the cluster's trust bundles.
                                 type: string
                               audience:
-                                description: OIDC audience of the sink. Only the audience
-                                  of the object that ref names and those in allowed-audiences
-                                  of config-logger are accepted.
+                                description: Audience is the OIDC audience of the
+                                  sink. It must be the audience of the referenced
+                                  object, or be listed in allowed-audiences in the
+                                  config-logger ConfigMap.
                                 type: string
                               ref:
-                                description: An addressable object.
+                                description: Ref refers to an Addressable, such as
+                                  a Broker or a Knative Service.
                                 properties:
                                   address:
-                                    description: 'Name of one of the object''s addresses.
-                                      Default: its first address.'
+                                    description: Address selects one of the referenced
+                                      object's addresses by name. Defaults to the
+                                      first.
                                     type: string
                                   apiVersion:
-                                    description: API version of the object.
+                                    description: APIVersion is the API version of
+                                      the referenced object.
                                     type: string
                                   group:
-                                    description: API group of the object, without
-                                      a version.
+                                    description: Group is the API group of the referenced
+                                      object, without a version.
                                     type: string
                                   kind:
-                                    description: Kind of the object.
+                                    description: Kind is the kind of the referenced
+                                      object.
                                     type: string
                                   name:
-                                    description: Name of the object.
+                                    description: Name is the name of the referenced
+                                      object.
                                     type: string
                                   namespace:
-                                    description: 'Namespace of the object. Default:
-                                      that of the InferenceService.'
+                                    description: Namespace is the namespace of the
+                                      referenced object. Defaults to the namespace
+                                      of the InferenceService.
                                     type: string
                                 required:
                                 - kind
                                 - name
                                 type: object
                               uri:
-                                description: An http or https URL. With ref, it is
-                                  resolved relative to the object's address.
+                                description: URI is an absolute http or https URL.
+                                  If ref is set, it is resolved relative to that address.
                                 type: string
                             type: object
                           format:
-                            description: 'Not supported: the agent selects the encoding.'
+                            description: Format is not supported. The agent chooses
+                              the encoding.
                             type: string
                           retry:
-                            description: 'Number of attempts after the first, from
-                              0 to 1000. Default: 10, of which only those count that
-                              fail while the sink takes other events.'
+                            description: Retry is the maximum number of retries after
+                              the first attempt, from 0 to 1000. If it is not set,
+                              the limit is 10, and a failure counts only while the
+                              sink is accepting other events.
                             format: int32
                             type: integer
                           retryAfterMax:
-                            description: 'Upper bound of the Retry-After of a response
-                              with status 429 or 503, as an ISO 8601 duration. PT0S
-                              ignores Retry-After. Default: PT20S.'
+                            description: RetryAfterMax caps the delay that a 429 or
+                              503 response can request with Retry-After, as an ISO
+                              8601 duration. PT0S ignores the header. Defaults to
+                              PT20S.
                             type: string
                           timeout:
-                            description: 'Longest duration of one attempt, as an ISO
-                              8601 duration from PT0.1S to PT10M. Default: PT30S.'
+                            description: Timeout is the timeout of each delivery attempt,
+                              as an ISO 8601 duration from PT0.1S to PT10M. Defaults
+                              to PT30S.
                             type: string
                         type: object
                       maxPayloadBytes:
-                        description: 'MaxPayloadBytes is the largest body in bytes
-                          that an event carries. With a larger one the event has no
-                          data, and the attribute omitted. From 1 to 16777216, and
-                          at most an eighth of the agent''s memory limit. Default:
-                          max-payload-bytes of the ConfigMap config-agent, which is
-                          716800.'
+                        description: 'MaxPayloadBytes is the maximum size of a body
+                          in an event, in bytes. A larger body is omitted: the event
+                          has no data and has the attribute "omitted". Must be between
+                          1 and 16777216, and at most one eighth of the agent''s memory
+                          limit. Default: max-payload-bytes in the ConfigMap config-agent
+                          (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
                         type: integer
                       metadata:
-                        description: 'Metadata lists attributes, each with the source
-                          of its value: an annotation, a label, a header of the request,
-                          or a fixed value. Default: none.'
+                        description: 'Metadata lists CloudEvents attributes to add
+                          to every event. Each value comes from an annotation, a label,
+                          a request header or a literal. Default: none.'
                         items:
-                          description: 'Source names an attribute and the source of
-                            its value: exactly one of annotation, label, header and
-                            value.'
+                          description: MetadataSource defines one event attribute
+                            and the source of its value. Exactly one of annotation,
+                            label, header and value must be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
-                                of the InferenceService, or of the bound Knative Service.
+                                on the InferenceService or the bound Knative Service.
                               type: string
                             attribute:
                               description: Attribute is the name of the CloudEvents
-                                attribute. It must match ^[a-z][a-z0-9]{0,19}$. Names
-                                that CloudEvents, Knative or the event itself uses
-                                are refused. Required.
+                                attribute. It must match ^[a-z][a-z0-9]{0,19}$ and
+                                must not be reserved by CloudEvents, Knative or Sidenote.
+                                Required.
                               type: string
                             header:
-                              description: 'Header is the name of a header of the
-                                client''s request. Case doesn''t matter. Both events
-                                of an exchange carry its value, if the request has
-                                the header. Header values may have the bytes that
-                                the other attributes leave of 4 KiB. Headers that
-                                carry credentials are refused: Authorization, Proxy-Authorization,
-                                Cookie, Set-Cookie, and those that the cluster''s
-                                deny list matches.'
+                              description: 'Header is the case-insensitive name of
+                                a request header. If the request has the header, its
+                                value is added to both the request and the response
+                                event. Header values share what the other attributes
+                                leave of the 4 KiB limit. Headers that carry credentials
+                                are rejected: Authorization, Proxy-Authorization,
+                                Cookie, Set-Cookie, and any that match the cluster''s
+                                deny list.'
                               type: string
                             label:
-                              description: Label is the key of a label of the InferenceService,
-                                or of the bound Knative Service.
+                              description: Label is the key of a label on the InferenceService
+                                or the bound Knative Service.
                               type: string
                             value:
-                              description: 'Value is a fixed value: text of one line
+                              description: 'Value is a literal value: a single line
                                 of at most 1 KiB.'
                               type: string
                           required:
@@ -1032,66 +1049,67 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       metadataAnnotations:
-                        description: 'MetadataAnnotations lists keys of annotations
-                          of the InferenceService, or of the bound Knative Service.
-                          Each event carries the value of each as an attribute. The
-                          attribute''s name is the part of the key after the last
-                          slash, in lower case, without characters other than a-z
-                          and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A key may
-                          be a pattern such as example.com/*, for all keys with that
-                          prefix. A changed value reaches running agents in about
-                          ten seconds. At most 32 attributes together with metadata,
-                          1 KiB in one value, 4 KiB in all. Default: none.'
+                        description: 'MetadataAnnotations lists annotation keys of
+                          the InferenceService or the bound Knative Service. Each
+                          annotation is added to every event as a CloudEvents attribute.
+                          The attribute name is the part of the key after the last
+                          slash, lowercased and stripped of characters other than
+                          a-z and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A pattern
+                          such as example.com/* selects all keys with that prefix.
+                          Running agents pick up a changed value in about ten seconds.
+                          Limits, shared with metadata: 32 attributes, 1 KiB per value,
+                          4 KiB in total. Default: none.'
                         items:
                           type: string
                         type: array
                         x-kubernetes-list-type: atomic
                       mode:
-                        description: 'Mode selects which sides of an exchange are
-                          sent: all, request or response. A failure belongs to the
-                          side of the response. Default: all.'
+                        description: 'Mode selects what is logged: all (requests and
+                          responses), request or response. Failure events count as
+                          responses. Default: all.'
                         enum:
                         - all
                         - request
                         - response
                         type: string
                       paths:
-                        description: 'Paths lists patterns that select the inference
-                          requests by path. * matches any characters, slashes included.
-                          A pattern with a leading ! excludes paths. Examples: /v1/models/*:predict,
-                          !/internal/*. At most 32 patterns of 256 bytes each. Default,
-                          also with exclusions only: every path, except health probes,
-                          requests for metadata and metrics scrapes.'
+                        description: 'Paths lists patterns that select the requests
+                          to log by URL path. * matches any characters, including
+                          slashes. A leading ! excludes the matching paths. Examples:
+                          /v1/models/*:predict, !/internal/*. At most 32 patterns
+                          of 256 bytes each. If the list is empty or has only exclusions,
+                          it starts from the default: every path except health probes,
+                          metadata requests and metrics scrapes.'
                         items:
                           type: string
                         type: array
                         x-kubernetes-list-type: atomic
                       payload:
-                        description: 'Payload says whether events carry the bodies
-                          of requests and responses: All, or None, which sends everything
-                          else. If the ConfigMap config-logger says None, no logger
-                          can loosen it. Default: All.'
+                        description: 'Payload controls whether events include request
+                          and response bodies: All, or None to send events without
+                          bodies. If the ConfigMap config-logger sets None, a logger
+                          cannot override it. Default: All.'
                         enum:
                         - All
                         - None
                         type: string
                       profile:
-                        description: 'Profile selects the types, ids and attributes
-                          of the events: sidenote, or kserve, which subscribers of
-                          KServe''s logger understand. Default: sidenote.'
+                        description: 'Profile selects the event format (types, IDs
+                          and attributes): sidenote, or kserve for compatibility with
+                          consumers of KServe''s logger. Default: sidenote.'
                         enum:
                         - sidenote
                         - kserve
                         type: string
                       resources:
-                        description: 'Resources sets requests and limits of the agent''s
-                          container: cpu, memory and ephemeral-storage. Each quantity
-                          replaces that of the ConfigMap config-agent. Events may
-                          hold a quarter of the memory limit. Default: the settings
-                          of config-agent.'
+                        description: Resources sets the agent container's requests
+                          and limits for cpu, memory and ephemeral-storage. Each quantity
+                          overrides the corresponding default in the config-agent
+                          ConfigMap. Buffered events can use up to a quarter of the
+                          memory limit.
                         properties:
                           claims:
-                            description: Not supported.
+                            description: Claims is not supported.
                             items:
                               description: ResourceClaim references one entry in PodSpec.ResourceClaims.
                               properties:
@@ -1116,7 +1134,8 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: 'Upper bounds: cpu, memory, ephemeral-storage.'
+                            description: Limits sets the agent container's limits
+                              for cpu, memory and ephemeral-storage.
                             type: object
                           requests:
                             additionalProperties:
@@ -1125,114 +1144,120 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: 'Reserved amounts: cpu, memory, ephemeral-storage.'
+                            description: Requests sets the agent container's requests
+                              for cpu, memory and ephemeral-storage.
                             type: object
                         type: object
                       sampling:
-                        description: 'Sampling sends the events of some exchanges
-                          only, and of the others every failure. Default: all exchanges.'
+                        description: 'Sampling logs only a percentage of the exchanges
+                          (request/response pairs). Failures are always logged. Default:
+                          every exchange is logged.'
                         properties:
                           percent:
-                            description: 'Percent is the share of the exchanges that
-                              are sent: a decimal number above 0 and up to 100, with
-                              at most four digits after the point, such as "1" or
-                              "0.5". Required.'
+                            description: 'Percent is the percentage of exchanges to
+                              log: a decimal number greater than 0 and at most 100,
+                              with up to four decimal places, such as "1" or "0.5".
+                              Required.'
                             pattern: ^[0-9]{1,3}(\.[0-9]{1,4})?$
                             type: string
                         required:
                         - percent
                         type: object
                       sink:
-                        description: 'Sink receives the events: an addressable object
-                          such as a Broker or a Knative Service (ref), or a URI. Default:
-                          the default-sink of the ConfigMap config-logger, which is
-                          the Broker "default" of the namespace. Must not be combined
-                          with url.'
+                        description: 'Sink is the destination of the events: a reference
+                          to an Addressable, such as a Broker or a Knative Service,
+                          or a URI. Mutually exclusive with url. Defaults to default-sink
+                          in the config-logger ConfigMap, which is initially the Broker
+                          named "default" in the same namespace.'
                         properties:
                           CACerts:
-                            description: Certificate authorities in PEM that are trusted
-                              for the sink, beside those of the system and of the
-                              cluster's trust bundles.
+                            description: CACerts are PEM-encoded CA certificates to
+                              trust for this sink, in addition to the system roots
+                              and the cluster's trust bundles.
                             type: string
                           audience:
-                            description: OIDC audience of the sink. Only the audience
-                              of the object that ref names and those in allowed-audiences
-                              of config-logger are accepted.
+                            description: Audience is the OIDC audience of the sink.
+                              It must be the audience of the referenced object, or
+                              be listed in allowed-audiences in the config-logger
+                              ConfigMap.
                             type: string
                           ref:
-                            description: An addressable object.
+                            description: Ref refers to an Addressable, such as a Broker
+                              or a Knative Service.
                             properties:
                               address:
-                                description: 'Name of one of the object''s addresses.
-                                  Default: its first address.'
+                                description: Address selects one of the referenced
+                                  object's addresses by name. Defaults to the first.
                                 type: string
                               apiVersion:
-                                description: API version of the object.
+                                description: APIVersion is the API version of the
+                                  referenced object.
                                 type: string
                               group:
-                                description: API group of the object, without a version.
+                                description: Group is the API group of the referenced
+                                  object, without a version.
                                 type: string
                               kind:
-                                description: Kind of the object.
+                                description: Kind is the kind of the referenced object.
                                 type: string
                               name:
-                                description: Name of the object.
+                                description: Name is the name of the referenced object.
                                 type: string
                               namespace:
-                                description: 'Namespace of the object. Default: that
-                                  of the InferenceService.'
+                                description: Namespace is the namespace of the referenced
+                                  object. Defaults to the namespace of the InferenceService.
                                 type: string
                             required:
                             - kind
                             - name
                             type: object
                           uri:
-                            description: An http or https URL. With ref, it is resolved
-                              relative to the object's address.
+                            description: URI is an absolute http or https URL. If
+                              ref is set, it is resolved relative to that address.
                             type: string
                         type: object
                       spool:
-                        description: 'Spool adds a volume on which the agent keeps
-                          events while the sink is slow or unavailable. Default: none.
-                          When the agent''s memory for events is full, they go without
-                          their bodies, and then they are lost and counted.'
+                        description: Spool adds a volume where the agent buffers events
+                          while the sink is slow or unavailable. By default, events
+                          are buffered only in memory. When that memory is full, bodies
+                          are omitted first, and then events are dropped and counted
+                          as lost.
                         properties:
                           sizeLimit:
                             anyOf:
                             - type: integer
                             - type: string
                             description: SizeLimit is the size of the volume, from
-                              16Mi to 1Ti. The spool uses three quarters of it, because
-                              the kubelet evicts a pod whose volume exceeds its limit.
-                              Required.
+                              16Mi to 1Ti. The spool uses at most three quarters of
+                              it, because the kubelet evicts a pod that exceeds the
+                              limit. Required.
                             pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                             x-kubernetes-int-or-string: true
                         type: object
                       streams:
-                        description: 'Streams selects the data of a response that
-                          is a stream: frames, the frames as the model sent them,
-                          or merged, the merged response of the OpenAI and Anthropic
-                          APIs. Default: frames.'
+                        description: 'Streams controls how a streaming response is
+                          logged: frames keeps the frames as the model sent them,
+                          and merged combines an OpenAI or Anthropic stream into a
+                          single response. Default: frames.'
                         enum:
                         - frames
                         - merged
                         type: string
                       url:
-                        description: URL is the address that receives the events,
-                          as in KFServing. It is short for a sink with a uri. Must
-                          not be combined with sink.
+                        description: URL is shorthand for sink.uri, compatible with
+                          KFServing. Mutually exclusive with sink.
                         type: string
                     type: object
                   maxReplicas:
-                    description: 'MaxReplicas is the largest number of pods. 0 means
-                      no limit. Default: Knative''s max-scale.'
+                    description: MaxReplicas is the maximum number of pods. 0 means
+                      no limit. Defaults to Knative's max-scale.
                     format: int32
                     minimum: 0
                     type: integer
                   minReplicas:
-                    description: 'MinReplicas is the smallest number of pods, 0 or
-                      more. With 0 the service scales to zero when it is idle. Default:
-                      Knative''s min-scale.'
+                    description: MinReplicas is the minimum number of pods. With 0,
+                      the component scales to zero when idle. Defaults to Knative's
+                      min-scale.
                     format: int32
                     minimum: 0
                     type: integer
@@ -1325,9 +1350,9 @@ spec:
                         type: object
                     type: object
                   responseStartTimeoutSeconds:
-                    description: 'ResponseStartTimeoutSeconds is the longest time
-                      in seconds until the model begins to respond. At most timeout.
-                      Default: Knative''s revision-response-start-timeout-seconds.'
+                    description: ResponseStartTimeoutSeconds is the maximum time in
+                      seconds to wait for the model to start responding. Must not
+                      exceed timeout. Defaults to Knative's revision-response-start-timeout-seconds.
                     format: int64
                     type: integer
                   restartPolicy:
@@ -1338,9 +1363,9 @@ spec:
                     type: string
                   scaleMetric:
                     description: 'ScaleMetric is the metric that Knative''s autoscaler
-                      scales by: concurrency or rps. cpu and memory need the annotation
-                      autoscaling.knative.dev/class: hpa.autoscaling.knative.dev.
-                      Default: concurrency.'
+                      uses: concurrency, rps, cpu or memory. cpu and memory require
+                      the annotation autoscaling.knative.dev/class: hpa.autoscaling.knative.dev.
+                      Defaults to concurrency.'
                     enum:
                     - concurrency
                     - rps
@@ -1348,10 +1373,10 @@ spec:
                     - memory
                     type: string
                   scaleTarget:
-                    description: 'ScaleTarget is the value of scaleMetric that Knative''s
-                      autoscaler aims at for each pod, 1 or more: a number of requests
-                      at once, requests per second, a percentage of the requested
-                      CPU, or MiB of memory. Default: Knative''s container-concurrency-target-default
+                    description: 'ScaleTarget is the autoscaler''s target value of
+                      scaleMetric per pod: concurrent requests, requests per second,
+                      a percentage of the CPU request, or MiB of memory. Must be at
+                      least 1. Defaults to Knative''s container-concurrency-target-default
                       or requests-per-second-target-default.'
                     format: int32
                     minimum: 1
@@ -1467,9 +1492,9 @@ spec:
                     format: int64
                     type: integer
                   timeout:
-                    description: 'Timeout is the longest duration of a request in
-                      seconds, and the grace period of the pod. Default: Knative''s
-                      revision-timeout-seconds.'
+                    description: Timeout is the maximum duration of a request in seconds.
+                      It is also the pod's termination grace period. Defaults to Knative's
+                      revision-timeout-seconds.
                     format: int64
                     type: integer
                   tolerations:
@@ -1562,8 +1587,8 @@ spec:
                     type: object
                 type: object
               predictor:
-                description: Predictor describes the pod that serves the model, its
-                  scaling and its logger. Required.
+                description: Predictor configures the model server's pod, autoscaling
+                  and logger. Required.
                 properties:
                   activeDeadlineSeconds:
                     description: See kubectl explain pod.spec.activeDeadlineSeconds
@@ -2013,21 +2038,22 @@ spec:
                     description: See kubectl explain pod.spec.automountServiceAccountToken
                     type: boolean
                   canaryTrafficPercent:
-                    description: 'CanaryTrafficPercent is the percentage of the traffic
-                      that the latest Revision gets, from 0 to 100. The Revision that
-                      had all of the traffic before gets the rest, and has the tag
-                      prev. If the latest Revision itself had all of it, the one before
-                      that gets the rest, so that 0 rolls back. Without such a Revision,
-                      the latest one gets everything. A change creates no Revision.
-                      Default: 100.'
+                    description: CanaryTrafficPercent is the percentage of traffic,
+                      from 0 to 100, that is routed to the latest Revision. The rest
+                      goes to the last fully rolled out Revision, which is tagged
+                      "prev". If the latest Revision is itself fully rolled out, the
+                      rest goes to the one before it, so setting 0 rolls back. If
+                      there is no earlier Revision, the latest one receives all traffic.
+                      Changing this field does not create a Revision. Defaults to
+                      100.
                     format: int64
                     maximum: 100
                     minimum: 0
                     type: integer
                   containerConcurrency:
-                    description: 'ContainerConcurrency is the largest number of requests
-                      that one pod handles at a time; further ones wait. 0 means no
-                      limit. Default: Knative''s container-concurrency.'
+                    description: ContainerConcurrency is the maximum number of concurrent
+                      requests per pod. Additional requests are queued. 0 means no
+                      limit. Defaults to Knative's container-concurrency.
                     format: int64
                     type: integer
                   containers:
@@ -2782,9 +2808,9 @@ spec:
                     description: See kubectl explain pod.spec.hostnameOverride
                     type: string
                   idleTimeoutSeconds:
-                    description: 'IdleTimeoutSeconds is the longest time in seconds
-                      in which an exchange may transfer no byte. At most timeout.
-                      Default: Knative''s revision-idle-timeout-seconds.'
+                    description: IdleTimeoutSeconds is the maximum time in seconds
+                      that a request may stay open without transferring any data.
+                      Must not exceed timeout. Defaults to Knative's revision-idle-timeout-seconds.
                     format: int64
                     type: integer
                   imagePullSecrets:
@@ -3481,137 +3507,153 @@ spec:
                       type: object
                     type: array
                   logger:
-                    description: Logger adds an agent to the pod, which sends requests
-                      and responses as CloudEvents. It selects the events, their attributes
-                      and their sink. Without it no agent runs, and nothing is sent.
+                    description: Logger enables payload logging. It injects a sidecar,
+                      the agent, which sends requests and responses as CloudEvents,
+                      and configures which events are sent, their attributes and their
+                      sink. If it is not set, no agent is injected and nothing is
+                      logged.
                     properties:
                       delivery:
-                        description: 'Delivery sets retries, backoff, timeout and
-                          the dead letter sink. Its field format is not supported.
-                          Default: 10 retries, the first after 200 ms, each after
-                          twice the time. Then the event is lost and counted.'
+                        description: Delivery configures retries, backoff, the request
+                          timeout and the dead letter sink. By default, an event is
+                          retried 10 times with exponential backoff starting at 200
+                          ms, and is then dropped and counted as lost. The format
+                          field is not supported.
                         properties:
                           backoffDelay:
-                            description: 'Wait before the first retry, as an ISO 8601
-                              duration such as PT0.5S. Default: PT0.2S.'
+                            description: BackoffDelay is the delay before the first
+                              retry, as an ISO 8601 duration such as PT0.5S. Defaults
+                              to PT0.2S.
                             type: string
                           backoffPolicy:
-                            description: 'Growth of the wait before the nth retry:
-                              exponential is backoffDelay * 2^(n-1), linear is backoffDelay
-                              * n. Default: exponential.'
+                            description: 'BackoffPolicy determines the delay before
+                              the nth retry: backoffDelay * 2^(n-1) for exponential,
+                              or backoffDelay * n for linear. Defaults to exponential.'
                             type: string
                           deadLetterSink:
-                            description: 'Receives the events that the sink doesn''t
-                              accept, instead of losing them. Default: none.'
+                            description: DeadLetterSink receives the events that could
+                              not be delivered to the sink. If it is not set, those
+                              events are lost.
                             properties:
                               CACerts:
-                                description: Certificate authorities in PEM that are
-                                  trusted for the sink, beside those of the system
-                                  and of the cluster's trust bundles.
+                                description: CACerts are PEM-encoded CA certificates
+                                  to trust for this sink, in addition to the system
+                                  roots and the cluster's trust bundles.
                                 type: string
                               audience:
-                                description: OIDC audience of the sink. Only the audience
-                                  of the object that ref names and those in allowed-audiences
-                                  of config-logger are accepted.
+                                description: Audience is the OIDC audience of the
+                                  sink. It must be the audience of the referenced
+                                  object, or be listed in allowed-audiences in the
+                                  config-logger ConfigMap.
                                 type: string
                               ref:
-                                description: An addressable object.
+                                description: Ref refers to an Addressable, such as
+                                  a Broker or a Knative Service.
                                 properties:
                                   address:
-                                    description: 'Name of one of the object''s addresses.
-                                      Default: its first address.'
+                                    description: Address selects one of the referenced
+                                      object's addresses by name. Defaults to the
+                                      first.
                                     type: string
                                   apiVersion:
-                                    description: API version of the object.
+                                    description: APIVersion is the API version of
+                                      the referenced object.
                                     type: string
                                   group:
-                                    description: API group of the object, without
-                                      a version.
+                                    description: Group is the API group of the referenced
+                                      object, without a version.
                                     type: string
                                   kind:
-                                    description: Kind of the object.
+                                    description: Kind is the kind of the referenced
+                                      object.
                                     type: string
                                   name:
-                                    description: Name of the object.
+                                    description: Name is the name of the referenced
+                                      object.
                                     type: string
                                   namespace:
-                                    description: 'Namespace of the object. Default:
-                                      that of the InferenceService.'
+                                    description: Namespace is the namespace of the
+                                      referenced object. Defaults to the namespace
+                                      of the InferenceService.
                                     type: string
                                 required:
                                 - kind
                                 - name
                                 type: object
                               uri:
-                                description: An http or https URL. With ref, it is
-                                  resolved relative to the object's address.
+                                description: URI is an absolute http or https URL.
+                                  If ref is set, it is resolved relative to that address.
                                 type: string
                             type: object
                           format:
-                            description: 'Not supported: the agent selects the encoding.'
+                            description: Format is not supported. The agent chooses
+                              the encoding.
                             type: string
                           retry:
-                            description: 'Number of attempts after the first, from
-                              0 to 1000. Default: 10, of which only those count that
-                              fail while the sink takes other events.'
+                            description: Retry is the maximum number of retries after
+                              the first attempt, from 0 to 1000. If it is not set,
+                              the limit is 10, and a failure counts only while the
+                              sink is accepting other events.
                             format: int32
                             type: integer
                           retryAfterMax:
-                            description: 'Upper bound of the Retry-After of a response
-                              with status 429 or 503, as an ISO 8601 duration. PT0S
-                              ignores Retry-After. Default: PT20S.'
+                            description: RetryAfterMax caps the delay that a 429 or
+                              503 response can request with Retry-After, as an ISO
+                              8601 duration. PT0S ignores the header. Defaults to
+                              PT20S.
                             type: string
                           timeout:
-                            description: 'Longest duration of one attempt, as an ISO
-                              8601 duration from PT0.1S to PT10M. Default: PT30S.'
+                            description: Timeout is the timeout of each delivery attempt,
+                              as an ISO 8601 duration from PT0.1S to PT10M. Defaults
+                              to PT30S.
                             type: string
                         type: object
                       maxPayloadBytes:
-                        description: 'MaxPayloadBytes is the largest body in bytes
-                          that an event carries. With a larger one the event has no
-                          data, and the attribute omitted. From 1 to 16777216, and
-                          at most an eighth of the agent''s memory limit. Default:
-                          max-payload-bytes of the ConfigMap config-agent, which is
-                          716800.'
+                        description: 'MaxPayloadBytes is the maximum size of a body
+                          in an event, in bytes. A larger body is omitted: the event
+                          has no data and has the attribute "omitted". Must be between
+                          1 and 16777216, and at most one eighth of the agent''s memory
+                          limit. Default: max-payload-bytes in the ConfigMap config-agent
+                          (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
                         type: integer
                       metadata:
-                        description: 'Metadata lists attributes, each with the source
-                          of its value: an annotation, a label, a header of the request,
-                          or a fixed value. Default: none.'
+                        description: 'Metadata lists CloudEvents attributes to add
+                          to every event. Each value comes from an annotation, a label,
+                          a request header or a literal. Default: none.'
                         items:
-                          description: 'Source names an attribute and the source of
-                            its value: exactly one of annotation, label, header and
-                            value.'
+                          description: MetadataSource defines one event attribute
+                            and the source of its value. Exactly one of annotation,
+                            label, header and value must be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
-                                of the InferenceService, or of the bound Knative Service.
+                                on the InferenceService or the bound Knative Service.
                               type: string
                             attribute:
                               description: Attribute is the name of the CloudEvents
-                                attribute. It must match ^[a-z][a-z0-9]{0,19}$. Names
-                                that CloudEvents, Knative or the event itself uses
-                                are refused. Required.
+                                attribute. It must match ^[a-z][a-z0-9]{0,19}$ and
+                                must not be reserved by CloudEvents, Knative or Sidenote.
+                                Required.
                               type: string
                             header:
-                              description: 'Header is the name of a header of the
-                                client''s request. Case doesn''t matter. Both events
-                                of an exchange carry its value, if the request has
-                                the header. Header values may have the bytes that
-                                the other attributes leave of 4 KiB. Headers that
-                                carry credentials are refused: Authorization, Proxy-Authorization,
-                                Cookie, Set-Cookie, and those that the cluster''s
-                                deny list matches.'
+                              description: 'Header is the case-insensitive name of
+                                a request header. If the request has the header, its
+                                value is added to both the request and the response
+                                event. Header values share what the other attributes
+                                leave of the 4 KiB limit. Headers that carry credentials
+                                are rejected: Authorization, Proxy-Authorization,
+                                Cookie, Set-Cookie, and any that match the cluster''s
+                                deny list.'
                               type: string
                             label:
-                              description: Label is the key of a label of the InferenceService,
-                                or of the bound Knative Service.
+                              description: Label is the key of a label on the InferenceService
+                                or the bound Knative Service.
                               type: string
                             value:
-                              description: 'Value is a fixed value: text of one line
+                              description: 'Value is a literal value: a single line
                                 of at most 1 KiB.'
                               type: string
                           required:
@@ -3620,66 +3662,67 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       metadataAnnotations:
-                        description: 'MetadataAnnotations lists keys of annotations
-                          of the InferenceService, or of the bound Knative Service.
-                          Each event carries the value of each as an attribute. The
-                          attribute''s name is the part of the key after the last
-                          slash, in lower case, without characters other than a-z
-                          and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A key may
-                          be a pattern such as example.com/*, for all keys with that
-                          prefix. A changed value reaches running agents in about
-                          ten seconds. At most 32 attributes together with metadata,
-                          1 KiB in one value, 4 KiB in all. Default: none.'
+                        description: 'MetadataAnnotations lists annotation keys of
+                          the InferenceService or the bound Knative Service. Each
+                          annotation is added to every event as a CloudEvents attribute.
+                          The attribute name is the part of the key after the last
+                          slash, lowercased and stripped of characters other than
+                          a-z and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A pattern
+                          such as example.com/* selects all keys with that prefix.
+                          Running agents pick up a changed value in about ten seconds.
+                          Limits, shared with metadata: 32 attributes, 1 KiB per value,
+                          4 KiB in total. Default: none.'
                         items:
                           type: string
                         type: array
                         x-kubernetes-list-type: atomic
                       mode:
-                        description: 'Mode selects which sides of an exchange are
-                          sent: all, request or response. A failure belongs to the
-                          side of the response. Default: all.'
+                        description: 'Mode selects what is logged: all (requests and
+                          responses), request or response. Failure events count as
+                          responses. Default: all.'
                         enum:
                         - all
                         - request
                         - response
                         type: string
                       paths:
-                        description: 'Paths lists patterns that select the inference
-                          requests by path. * matches any characters, slashes included.
-                          A pattern with a leading ! excludes paths. Examples: /v1/models/*:predict,
-                          !/internal/*. At most 32 patterns of 256 bytes each. Default,
-                          also with exclusions only: every path, except health probes,
-                          requests for metadata and metrics scrapes.'
+                        description: 'Paths lists patterns that select the requests
+                          to log by URL path. * matches any characters, including
+                          slashes. A leading ! excludes the matching paths. Examples:
+                          /v1/models/*:predict, !/internal/*. At most 32 patterns
+                          of 256 bytes each. If the list is empty or has only exclusions,
+                          it starts from the default: every path except health probes,
+                          metadata requests and metrics scrapes.'
                         items:
                           type: string
                         type: array
                         x-kubernetes-list-type: atomic
                       payload:
-                        description: 'Payload says whether events carry the bodies
-                          of requests and responses: All, or None, which sends everything
-                          else. If the ConfigMap config-logger says None, no logger
-                          can loosen it. Default: All.'
+                        description: 'Payload controls whether events include request
+                          and response bodies: All, or None to send events without
+                          bodies. If the ConfigMap config-logger sets None, a logger
+                          cannot override it. Default: All.'
                         enum:
                         - All
                         - None
                         type: string
                       profile:
-                        description: 'Profile selects the types, ids and attributes
-                          of the events: sidenote, or kserve, which subscribers of
-                          KServe''s logger understand. Default: sidenote.'
+                        description: 'Profile selects the event format (types, IDs
+                          and attributes): sidenote, or kserve for compatibility with
+                          consumers of KServe''s logger. Default: sidenote.'
                         enum:
                         - sidenote
                         - kserve
                         type: string
                       resources:
-                        description: 'Resources sets requests and limits of the agent''s
-                          container: cpu, memory and ephemeral-storage. Each quantity
-                          replaces that of the ConfigMap config-agent. Events may
-                          hold a quarter of the memory limit. Default: the settings
-                          of config-agent.'
+                        description: Resources sets the agent container's requests
+                          and limits for cpu, memory and ephemeral-storage. Each quantity
+                          overrides the corresponding default in the config-agent
+                          ConfigMap. Buffered events can use up to a quarter of the
+                          memory limit.
                         properties:
                           claims:
-                            description: Not supported.
+                            description: Claims is not supported.
                             items:
                               description: ResourceClaim references one entry in PodSpec.ResourceClaims.
                               properties:
@@ -3704,7 +3747,8 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: 'Upper bounds: cpu, memory, ephemeral-storage.'
+                            description: Limits sets the agent container's limits
+                              for cpu, memory and ephemeral-storage.
                             type: object
                           requests:
                             additionalProperties:
@@ -3713,114 +3757,120 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: 'Reserved amounts: cpu, memory, ephemeral-storage.'
+                            description: Requests sets the agent container's requests
+                              for cpu, memory and ephemeral-storage.
                             type: object
                         type: object
                       sampling:
-                        description: 'Sampling sends the events of some exchanges
-                          only, and of the others every failure. Default: all exchanges.'
+                        description: 'Sampling logs only a percentage of the exchanges
+                          (request/response pairs). Failures are always logged. Default:
+                          every exchange is logged.'
                         properties:
                           percent:
-                            description: 'Percent is the share of the exchanges that
-                              are sent: a decimal number above 0 and up to 100, with
-                              at most four digits after the point, such as "1" or
-                              "0.5". Required.'
+                            description: 'Percent is the percentage of exchanges to
+                              log: a decimal number greater than 0 and at most 100,
+                              with up to four decimal places, such as "1" or "0.5".
+                              Required.'
                             pattern: ^[0-9]{1,3}(\.[0-9]{1,4})?$
                             type: string
                         required:
                         - percent
                         type: object
                       sink:
-                        description: 'Sink receives the events: an addressable object
-                          such as a Broker or a Knative Service (ref), or a URI. Default:
-                          the default-sink of the ConfigMap config-logger, which is
-                          the Broker "default" of the namespace. Must not be combined
-                          with url.'
+                        description: 'Sink is the destination of the events: a reference
+                          to an Addressable, such as a Broker or a Knative Service,
+                          or a URI. Mutually exclusive with url. Defaults to default-sink
+                          in the config-logger ConfigMap, which is initially the Broker
+                          named "default" in the same namespace.'
                         properties:
                           CACerts:
-                            description: Certificate authorities in PEM that are trusted
-                              for the sink, beside those of the system and of the
-                              cluster's trust bundles.
+                            description: CACerts are PEM-encoded CA certificates to
+                              trust for this sink, in addition to the system roots
+                              and the cluster's trust bundles.
                             type: string
                           audience:
-                            description: OIDC audience of the sink. Only the audience
-                              of the object that ref names and those in allowed-audiences
-                              of config-logger are accepted.
+                            description: Audience is the OIDC audience of the sink.
+                              It must be the audience of the referenced object, or
+                              be listed in allowed-audiences in the config-logger
+                              ConfigMap.
                             type: string
                           ref:
-                            description: An addressable object.
+                            description: Ref refers to an Addressable, such as a Broker
+                              or a Knative Service.
                             properties:
                               address:
-                                description: 'Name of one of the object''s addresses.
-                                  Default: its first address.'
+                                description: Address selects one of the referenced
+                                  object's addresses by name. Defaults to the first.
                                 type: string
                               apiVersion:
-                                description: API version of the object.
+                                description: APIVersion is the API version of the
+                                  referenced object.
                                 type: string
                               group:
-                                description: API group of the object, without a version.
+                                description: Group is the API group of the referenced
+                                  object, without a version.
                                 type: string
                               kind:
-                                description: Kind of the object.
+                                description: Kind is the kind of the referenced object.
                                 type: string
                               name:
-                                description: Name of the object.
+                                description: Name is the name of the referenced object.
                                 type: string
                               namespace:
-                                description: 'Namespace of the object. Default: that
-                                  of the InferenceService.'
+                                description: Namespace is the namespace of the referenced
+                                  object. Defaults to the namespace of the InferenceService.
                                 type: string
                             required:
                             - kind
                             - name
                             type: object
                           uri:
-                            description: An http or https URL. With ref, it is resolved
-                              relative to the object's address.
+                            description: URI is an absolute http or https URL. If
+                              ref is set, it is resolved relative to that address.
                             type: string
                         type: object
                       spool:
-                        description: 'Spool adds a volume on which the agent keeps
-                          events while the sink is slow or unavailable. Default: none.
-                          When the agent''s memory for events is full, they go without
-                          their bodies, and then they are lost and counted.'
+                        description: Spool adds a volume where the agent buffers events
+                          while the sink is slow or unavailable. By default, events
+                          are buffered only in memory. When that memory is full, bodies
+                          are omitted first, and then events are dropped and counted
+                          as lost.
                         properties:
                           sizeLimit:
                             anyOf:
                             - type: integer
                             - type: string
                             description: SizeLimit is the size of the volume, from
-                              16Mi to 1Ti. The spool uses three quarters of it, because
-                              the kubelet evicts a pod whose volume exceeds its limit.
-                              Required.
+                              16Mi to 1Ti. The spool uses at most three quarters of
+                              it, because the kubelet evicts a pod that exceeds the
+                              limit. Required.
                             pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                             x-kubernetes-int-or-string: true
                         type: object
                       streams:
-                        description: 'Streams selects the data of a response that
-                          is a stream: frames, the frames as the model sent them,
-                          or merged, the merged response of the OpenAI and Anthropic
-                          APIs. Default: frames.'
+                        description: 'Streams controls how a streaming response is
+                          logged: frames keeps the frames as the model sent them,
+                          and merged combines an OpenAI or Anthropic stream into a
+                          single response. Default: frames.'
                         enum:
                         - frames
                         - merged
                         type: string
                       url:
-                        description: URL is the address that receives the events,
-                          as in KFServing. It is short for a sink with a uri. Must
-                          not be combined with sink.
+                        description: URL is shorthand for sink.uri, compatible with
+                          KFServing. Mutually exclusive with sink.
                         type: string
                     type: object
                   maxReplicas:
-                    description: 'MaxReplicas is the largest number of pods. 0 means
-                      no limit. Default: Knative''s max-scale.'
+                    description: MaxReplicas is the maximum number of pods. 0 means
+                      no limit. Defaults to Knative's max-scale.
                     format: int32
                     minimum: 0
                     type: integer
                   minReplicas:
-                    description: 'MinReplicas is the smallest number of pods, 0 or
-                      more. With 0 the service scales to zero when it is idle. Default:
-                      Knative''s min-scale.'
+                    description: MinReplicas is the minimum number of pods. With 0,
+                      the component scales to zero when idle. Defaults to Knative's
+                      min-scale.
                     format: int32
                     minimum: 0
                     type: integer
@@ -3913,9 +3963,9 @@ spec:
                         type: object
                     type: object
                   responseStartTimeoutSeconds:
-                    description: 'ResponseStartTimeoutSeconds is the longest time
-                      in seconds until the model begins to respond. At most timeout.
-                      Default: Knative''s revision-response-start-timeout-seconds.'
+                    description: ResponseStartTimeoutSeconds is the maximum time in
+                      seconds to wait for the model to start responding. Must not
+                      exceed timeout. Defaults to Knative's revision-response-start-timeout-seconds.
                     format: int64
                     type: integer
                   restartPolicy:
@@ -3926,9 +3976,9 @@ spec:
                     type: string
                   scaleMetric:
                     description: 'ScaleMetric is the metric that Knative''s autoscaler
-                      scales by: concurrency or rps. cpu and memory need the annotation
-                      autoscaling.knative.dev/class: hpa.autoscaling.knative.dev.
-                      Default: concurrency.'
+                      uses: concurrency, rps, cpu or memory. cpu and memory require
+                      the annotation autoscaling.knative.dev/class: hpa.autoscaling.knative.dev.
+                      Defaults to concurrency.'
                     enum:
                     - concurrency
                     - rps
@@ -3936,10 +3986,10 @@ spec:
                     - memory
                     type: string
                   scaleTarget:
-                    description: 'ScaleTarget is the value of scaleMetric that Knative''s
-                      autoscaler aims at for each pod, 1 or more: a number of requests
-                      at once, requests per second, a percentage of the requested
-                      CPU, or MiB of memory. Default: Knative''s container-concurrency-target-default
+                    description: 'ScaleTarget is the autoscaler''s target value of
+                      scaleMetric per pod: concurrent requests, requests per second,
+                      a percentage of the CPU request, or MiB of memory. Must be at
+                      least 1. Defaults to Knative''s container-concurrency-target-default
                       or requests-per-second-target-default.'
                     format: int32
                     minimum: 1
@@ -4055,9 +4105,9 @@ spec:
                     format: int64
                     type: integer
                   timeout:
-                    description: 'Timeout is the longest duration of a request in
-                      seconds, and the grace period of the pod. Default: Knative''s
-                      revision-timeout-seconds.'
+                    description: Timeout is the maximum duration of a request in seconds.
+                      It is also the pod's termination grace period. Defaults to Knative's
+                      revision-timeout-seconds.
                     format: int64
                     type: integer
                   tolerations:
@@ -4928,12 +4978,12 @@ spec:
                     type: object
                 type: object
               transformer:
-                description: 'Transformer describes a pod in front of the model, which
-                  changes requests and responses. Its container gets the predictor''s
-                  address in the environment variable PREDICTOR_HOST and, as from
-                  KServe, the arguments --model_name, --predictor_host and --http_port.
-                  It has the same fields as the predictor, and a logger of its own.
-                  Default: none.'
+                description: Transformer configures an optional component in front
+                  of the predictor that pre-processes requests and post-processes
+                  responses. Its container receives the predictor's address in the
+                  PREDICTOR_HOST environment variable and, as in KServe, the arguments
+                  --model_name, --predictor_host and --http_port. It has the same
+                  fields as the predictor, including its own logger.
                 properties:
                   activeDeadlineSeconds:
                     description: See kubectl explain pod.spec.activeDeadlineSeconds
@@ -4947,21 +4997,22 @@ spec:
                     description: See kubectl explain pod.spec.automountServiceAccountToken
                     type: boolean
                   canaryTrafficPercent:
-                    description: 'CanaryTrafficPercent is the percentage of the traffic
-                      that the latest Revision gets, from 0 to 100. The Revision that
-                      had all of the traffic before gets the rest, and has the tag
-                      prev. If the latest Revision itself had all of it, the one before
-                      that gets the rest, so that 0 rolls back. Without such a Revision,
-                      the latest one gets everything. A change creates no Revision.
-                      Default: 100.'
+                    description: CanaryTrafficPercent is the percentage of traffic,
+                      from 0 to 100, that is routed to the latest Revision. The rest
+                      goes to the last fully rolled out Revision, which is tagged
+                      "prev". If the latest Revision is itself fully rolled out, the
+                      rest goes to the one before it, so setting 0 rolls back. If
+                      there is no earlier Revision, the latest one receives all traffic.
+                      Changing this field does not create a Revision. Defaults to
+                      100.
                     format: int64
                     maximum: 100
                     minimum: 0
                     type: integer
                   containerConcurrency:
-                    description: 'ContainerConcurrency is the largest number of requests
-                      that one pod handles at a time; further ones wait. 0 means no
-                      limit. Default: Knative''s container-concurrency.'
+                    description: ContainerConcurrency is the maximum number of concurrent
+                      requests per pod. Additional requests are queued. 0 means no
+                      limit. Defaults to Knative's container-concurrency.
                     format: int64
                     type: integer
                   containers:
@@ -5716,9 +5767,9 @@ spec:
                     description: See kubectl explain pod.spec.hostnameOverride
                     type: string
                   idleTimeoutSeconds:
-                    description: 'IdleTimeoutSeconds is the longest time in seconds
-                      in which an exchange may transfer no byte. At most timeout.
-                      Default: Knative''s revision-idle-timeout-seconds.'
+                    description: IdleTimeoutSeconds is the maximum time in seconds
+                      that a request may stay open without transferring any data.
+                      Must not exceed timeout. Defaults to Knative's revision-idle-timeout-seconds.
                     format: int64
                     type: integer
                   imagePullSecrets:
@@ -5737,137 +5788,153 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   logger:
-                    description: Logger adds an agent to the pod, which sends requests
-                      and responses as CloudEvents. It selects the events, their attributes
-                      and their sink. Without it no agent runs, and nothing is sent.
+                    description: Logger enables payload logging. It injects a sidecar,
+                      the agent, which sends requests and responses as CloudEvents,
+                      and configures which events are sent, their attributes and their
+                      sink. If it is not set, no agent is injected and nothing is
+                      logged.
                     properties:
                       delivery:
-                        description: 'Delivery sets retries, backoff, timeout and
-                          the dead letter sink. Its field format is not supported.
-                          Default: 10 retries, the first after 200 ms, each after
-                          twice the time. Then the event is lost and counted.'
+                        description: Delivery configures retries, backoff, the request
+                          timeout and the dead letter sink. By default, an event is
+                          retried 10 times with exponential backoff starting at 200
+                          ms, and is then dropped and counted as lost. The format
+                          field is not supported.
                         properties:
                           backoffDelay:
-                            description: 'Wait before the first retry, as an ISO 8601
-                              duration such as PT0.5S. Default: PT0.2S.'
+                            description: BackoffDelay is the delay before the first
+                              retry, as an ISO 8601 duration such as PT0.5S. Defaults
+                              to PT0.2S.
                             type: string
                           backoffPolicy:
-                            description: 'Growth of the wait before the nth retry:
-                              exponential is backoffDelay * 2^(n-1), linear is backoffDelay
-                              * n. Default: exponential.'
+                            description: 'BackoffPolicy determines the delay before
+                              the nth retry: backoffDelay * 2^(n-1) for exponential,
+                              or backoffDelay * n for linear. Defaults to exponential.'
                             type: string
                           deadLetterSink:
-                            description: 'Receives the events that the sink doesn''t
-                              accept, instead of losing them. Default: none.'
+                            description: DeadLetterSink receives the events that could
+                              not be delivered to the sink. If it is not set, those
+                              events are lost.
                             properties:
                               CACerts:
-                                description: Certificate authorities in PEM that are
-                                  trusted for the sink, beside those of the system
-                                  and of the cluster's trust bundles.
+                                description: CACerts are PEM-encoded CA certificates
+                                  to trust for this sink, in addition to the system
+                                  roots and the cluster's trust bundles.
                                 type: string
                               audience:
-                                description: OIDC audience of the sink. Only the audience
-                                  of the object that ref names and those in allowed-audiences
-                                  of config-logger are accepted.
+                                description: Audience is the OIDC audience of the
+                                  sink. It must be the audience of the referenced
+                                  object, or be listed in allowed-audiences in the
+                                  config-logger ConfigMap.
                                 type: string
                               ref:
-                                description: An addressable object.
+                                description: Ref refers to an Addressable, such as
+                                  a Broker or a Knative Service.
                                 properties:
                                   address:
-                                    description: 'Name of one of the object''s addresses.
-                                      Default: its first address.'
+                                    description: Address selects one of the referenced
+                                      object's addresses by name. Defaults to the
+                                      first.
                                     type: string
                                   apiVersion:
-                                    description: API version of the object.
+                                    description: APIVersion is the API version of
+                                      the referenced object.
                                     type: string
                                   group:
-                                    description: API group of the object, without
-                                      a version.
+                                    description: Group is the API group of the referenced
+                                      object, without a version.
                                     type: string
                                   kind:
-                                    description: Kind of the object.
+                                    description: Kind is the kind of the referenced
+                                      object.
                                     type: string
                                   name:
-                                    description: Name of the object.
+                                    description: Name is the name of the referenced
+                                      object.
                                     type: string
                                   namespace:
-                                    description: 'Namespace of the object. Default:
-                                      that of the InferenceService.'
+                                    description: Namespace is the namespace of the
+                                      referenced object. Defaults to the namespace
+                                      of the InferenceService.
                                     type: string
                                 required:
                                 - kind
                                 - name
                                 type: object
                               uri:
-                                description: An http or https URL. With ref, it is
-                                  resolved relative to the object's address.
+                                description: URI is an absolute http or https URL.
+                                  If ref is set, it is resolved relative to that address.
                                 type: string
                             type: object
                           format:
-                            description: 'Not supported: the agent selects the encoding.'
+                            description: Format is not supported. The agent chooses
+                              the encoding.
                             type: string
                           retry:
-                            description: 'Number of attempts after the first, from
-                              0 to 1000. Default: 10, of which only those count that
-                              fail while the sink takes other events.'
+                            description: Retry is the maximum number of retries after
+                              the first attempt, from 0 to 1000. If it is not set,
+                              the limit is 10, and a failure counts only while the
+                              sink is accepting other events.
                             format: int32
                             type: integer
                           retryAfterMax:
-                            description: 'Upper bound of the Retry-After of a response
-                              with status 429 or 503, as an ISO 8601 duration. PT0S
-                              ignores Retry-After. Default: PT20S.'
+                            description: RetryAfterMax caps the delay that a 429 or
+                              503 response can request with Retry-After, as an ISO
+                              8601 duration. PT0S ignores the header. Defaults to
+                              PT20S.
                             type: string
                           timeout:
-                            description: 'Longest duration of one attempt, as an ISO
-                              8601 duration from PT0.1S to PT10M. Default: PT30S.'
+                            description: Timeout is the timeout of each delivery attempt,
+                              as an ISO 8601 duration from PT0.1S to PT10M. Defaults
+                              to PT30S.
                             type: string
                         type: object
                       maxPayloadBytes:
-                        description: 'MaxPayloadBytes is the largest body in bytes
-                          that an event carries. With a larger one the event has no
-                          data, and the attribute omitted. From 1 to 16777216, and
-                          at most an eighth of the agent''s memory limit. Default:
-                          max-payload-bytes of the ConfigMap config-agent, which is
-                          716800.'
+                        description: 'MaxPayloadBytes is the maximum size of a body
+                          in an event, in bytes. A larger body is omitted: the event
+                          has no data and has the attribute "omitted". Must be between
+                          1 and 16777216, and at most one eighth of the agent''s memory
+                          limit. Default: max-payload-bytes in the ConfigMap config-agent
+                          (716800).'
                         format: int64
                         maximum: 16777216
                         minimum: 1
                         type: integer
                       metadata:
-                        description: 'Metadata lists attributes, each with the source
-                          of its value: an annotation, a label, a header of the request,
-                          or a fixed value. Default: none.'
+                        description: 'Metadata lists CloudEvents attributes to add
+                          to every event. Each value comes from an annotation, a label,
+                          a request header or a literal. Default: none.'
                         items:
-                          description: 'Source names an attribute and the source of
-                            its value: exactly one of annotation, label, header and
-                            value.'
+                          description: MetadataSource defines one event attribute
+                            and the source of its value. Exactly one of annotation,
+                            label, header and value must be set.
                           properties:
                             annotation:
                               description: Annotation is the key of an annotation
-                                of the InferenceService, or of the bound Knative Service.
+                                on the InferenceService or the bound Knative Service.
                               type: string
                             attribute:
                               description: Attribute is the name of the CloudEvents
-                                attribute. It must match ^[a-z][a-z0-9]{0,19}$. Names
-                                that CloudEvents, Knative or the event itself uses
-                                are refused. Required.
+                                attribute. It must match ^[a-z][a-z0-9]{0,19}$ and
+                                must not be reserved by CloudEvents, Knative or Sidenote.
+                                Required.
                               type: string
                             header:
-                              description: 'Header is the name of a header of the
-                                client''s request. Case doesn''t matter. Both events
-                                of an exchange carry its value, if the request has
-                                the header. Header values may have the bytes that
-                                the other attributes leave of 4 KiB. Headers that
-                                carry credentials are refused: Authorization, Proxy-Authorization,
-                                Cookie, Set-Cookie, and those that the cluster''s
-                                deny list matches.'
+                              description: 'Header is the case-insensitive name of
+                                a request header. If the request has the header, its
+                                value is added to both the request and the response
+                                event. Header values share what the other attributes
+                                leave of the 4 KiB limit. Headers that carry credentials
+                                are rejected: Authorization, Proxy-Authorization,
+                                Cookie, Set-Cookie, and any that match the cluster''s
+                                deny list.'
                               type: string
                             label:
-                              description: Label is the key of a label of the InferenceService,
-                                or of the bound Knative Service.
+                              description: Label is the key of a label on the InferenceService
+                                or the bound Knative Service.
                               type: string
                             value:
-                              description: 'Value is a fixed value: text of one line
+                              description: 'Value is a literal value: a single line
                                 of at most 1 KiB.'
                               type: string
                           required:
@@ -5876,66 +5943,67 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       metadataAnnotations:
-                        description: 'MetadataAnnotations lists keys of annotations
-                          of the InferenceService, or of the bound Knative Service.
-                          Each event carries the value of each as an attribute. The
-                          attribute''s name is the part of the key after the last
-                          slash, in lower case, without characters other than a-z
-                          and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A key may
-                          be a pattern such as example.com/*, for all keys with that
-                          prefix. A changed value reaches running agents in about
-                          ten seconds. At most 32 attributes together with metadata,
-                          1 KiB in one value, 4 KiB in all. Default: none.'
+                        description: 'MetadataAnnotations lists annotation keys of
+                          the InferenceService or the bound Knative Service. Each
+                          annotation is added to every event as a CloudEvents attribute.
+                          The attribute name is the part of the key after the last
+                          slash, lowercased and stripped of characters other than
+                          a-z and 0-9; it must match ^[a-z][a-z0-9]{0,19}$. A pattern
+                          such as example.com/* selects all keys with that prefix.
+                          Running agents pick up a changed value in about ten seconds.
+                          Limits, shared with metadata: 32 attributes, 1 KiB per value,
+                          4 KiB in total. Default: none.'
                         items:
                           type: string
                         type: array
                         x-kubernetes-list-type: atomic
                       mode:
-                        description: 'Mode selects which sides of an exchange are
-                          sent: all, request or response. A failure belongs to the
-                          side of the response. Default: all.'
+                        description: 'Mode selects what is logged: all (requests and
+                          responses), request or response. Failure events count as
+                          responses. Default: all.'
                         enum:
                         - all
                         - request
                         - response
                         type: string
                       paths:
-                        description: 'Paths lists patterns that select the inference
-                          requests by path. * matches any characters, slashes included.
-                          A pattern with a leading ! excludes paths. Examples: /v1/models/*:predict,
-                          !/internal/*. At most 32 patterns of 256 bytes each. Default,
-                          also with exclusions only: every path, except health probes,
-                          requests for metadata and metrics scrapes.'
+                        description: 'Paths lists patterns that select the requests
+                          to log by URL path. * matches any characters, including
+                          slashes. A leading ! excludes the matching paths. Examples:
+                          /v1/models/*:predict, !/internal/*. At most 32 patterns
+                          of 256 bytes each. If the list is empty or has only exclusions,
+                          it starts from the default: every path except health probes,
+                          metadata requests and metrics scrapes.'
                         items:
                           type: string
                         type: array
                         x-kubernetes-list-type: atomic
                       payload:
-                        description: 'Payload says whether events carry the bodies
-                          of requests and responses: All, or None, which sends everything
-                          else. If the ConfigMap config-logger says None, no logger
-                          can loosen it. Default: All.'
+                        description: 'Payload controls whether events include request
+                          and response bodies: All, or None to send events without
+                          bodies. If the ConfigMap config-logger sets None, a logger
+                          cannot override it. Default: All.'
                         enum:
                         - All
                         - None
                         type: string
                       profile:
-                        description: 'Profile selects the types, ids and attributes
-                          of the events: sidenote, or kserve, which subscribers of
-                          KServe''s logger understand. Default: sidenote.'
+                        description: 'Profile selects the event format (types, IDs
+                          and attributes): sidenote, or kserve for compatibility with
+                          consumers of KServe''s logger. Default: sidenote.'
                         enum:
                         - sidenote
                         - kserve
                         type: string
                       resources:
-                        description: 'Resources sets requests and limits of the agent''s
-                          container: cpu, memory and ephemeral-storage. Each quantity
-                          replaces that of the ConfigMap config-agent. Events may
-                          hold a quarter of the memory limit. Default: the settings
-                          of config-agent.'
+                        description: Resources sets the agent container's requests
+                          and limits for cpu, memory and ephemeral-storage. Each quantity
+                          overrides the corresponding default in the config-agent
+                          ConfigMap. Buffered events can use up to a quarter of the
+                          memory limit.
                         properties:
                           claims:
-                            description: Not supported.
+                            description: Claims is not supported.
                             items:
                               description: ResourceClaim references one entry in PodSpec.ResourceClaims.
                               properties:
@@ -5960,7 +6028,8 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: 'Upper bounds: cpu, memory, ephemeral-storage.'
+                            description: Limits sets the agent container's limits
+                              for cpu, memory and ephemeral-storage.
                             type: object
                           requests:
                             additionalProperties:
@@ -5969,114 +6038,120 @@ spec:
                               - type: string
                               pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                               x-kubernetes-int-or-string: true
-                            description: 'Reserved amounts: cpu, memory, ephemeral-storage.'
+                            description: Requests sets the agent container's requests
+                              for cpu, memory and ephemeral-storage.
                             type: object
                         type: object
                       sampling:
-                        description: 'Sampling sends the events of some exchanges
-                          only, and of the others every failure. Default: all exchanges.'
+                        description: 'Sampling logs only a percentage of the exchanges
+                          (request/response pairs). Failures are always logged. Default:
+                          every exchange is logged.'
                         properties:
                           percent:
-                            description: 'Percent is the share of the exchanges that
-                              are sent: a decimal number above 0 and up to 100, with
-                              at most four digits after the point, such as "1" or
-                              "0.5". Required.'
+                            description: 'Percent is the percentage of exchanges to
+                              log: a decimal number greater than 0 and at most 100,
+                              with up to four decimal places, such as "1" or "0.5".
+                              Required.'
                             pattern: ^[0-9]{1,3}(\.[0-9]{1,4})?$
                             type: string
                         required:
                         - percent
                         type: object
                       sink:
-                        description: 'Sink receives the events: an addressable object
-                          such as a Broker or a Knative Service (ref), or a URI. Default:
-                          the default-sink of the ConfigMap config-logger, which is
-                          the Broker "default" of the namespace. Must not be combined
-                          with url.'
+                        description: 'Sink is the destination of the events: a reference
+                          to an Addressable, such as a Broker or a Knative Service,
+                          or a URI. Mutually exclusive with url. Defaults to default-sink
+                          in the config-logger ConfigMap, which is initially the Broker
+                          named "default" in the same namespace.'
                         properties:
                           CACerts:
-                            description: Certificate authorities in PEM that are trusted
-                              for the sink, beside those of the system and of the
-                              cluster's trust bundles.
+                            description: CACerts are PEM-encoded CA certificates to
+                              trust for this sink, in addition to the system roots
+                              and the cluster's trust bundles.
                             type: string
                           audience:
-                            description: OIDC audience of the sink. Only the audience
-                              of the object that ref names and those in allowed-audiences
-                              of config-logger are accepted.
+                            description: Audience is the OIDC audience of the sink.
+                              It must be the audience of the referenced object, or
+                              be listed in allowed-audiences in the config-logger
+                              ConfigMap.
                             type: string
                           ref:
-                            description: An addressable object.
+                            description: Ref refers to an Addressable, such as a Broker
+                              or a Knative Service.
                             properties:
                               address:
-                                description: 'Name of one of the object''s addresses.
-                                  Default: its first address.'
+                                description: Address selects one of the referenced
+                                  object's addresses by name. Defaults to the first.
                                 type: string
                               apiVersion:
-                                description: API version of the object.
+                                description: APIVersion is the API version of the
+                                  referenced object.
                                 type: string
                               group:
-                                description: API group of the object, without a version.
+                                description: Group is the API group of the referenced
+                                  object, without a version.
                                 type: string
                               kind:
-                                description: Kind of the object.
+                                description: Kind is the kind of the referenced object.
                                 type: string
                               name:
-                                description: Name of the object.
+                                description: Name is the name of the referenced object.
                                 type: string
                               namespace:
-                                description: 'Namespace of the object. Default: that
-                                  of the InferenceService.'
+                                description: Namespace is the namespace of the referenced
+                                  object. Defaults to the namespace of the InferenceService.
                                 type: string
                             required:
                             - kind
                             - name
                             type: object
                           uri:
-                            description: An http or https URL. With ref, it is resolved
-                              relative to the object's address.
+                            description: URI is an absolute http or https URL. If
+                              ref is set, it is resolved relative to that address.
                             type: string
                         type: object
                       spool:
-                        description: 'Spool adds a volume on which the agent keeps
-                          events while the sink is slow or unavailable. Default: none.
-                          When the agent''s memory for events is full, they go without
-                          their bodies, and then they are lost and counted.'
+                        description: Spool adds a volume where the agent buffers events
+                          while the sink is slow or unavailable. By default, events
+                          are buffered only in memory. When that memory is full, bodies
+                          are omitted first, and then events are dropped and counted
+                          as lost.
                         properties:
                           sizeLimit:
                             anyOf:
                             - type: integer
                             - type: string
                             description: SizeLimit is the size of the volume, from
-                              16Mi to 1Ti. The spool uses three quarters of it, because
-                              the kubelet evicts a pod whose volume exceeds its limit.
-                              Required.
+                              16Mi to 1Ti. The spool uses at most three quarters of
+                              it, because the kubelet evicts a pod that exceeds the
+                              limit. Required.
                             pattern: ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
                             x-kubernetes-int-or-string: true
                         type: object
                       streams:
-                        description: 'Streams selects the data of a response that
-                          is a stream: frames, the frames as the model sent them,
-                          or merged, the merged response of the OpenAI and Anthropic
-                          APIs. Default: frames.'
+                        description: 'Streams controls how a streaming response is
+                          logged: frames keeps the frames as the model sent them,
+                          and merged combines an OpenAI or Anthropic stream into a
+                          single response. Default: frames.'
                         enum:
                         - frames
                         - merged
                         type: string
                       url:
-                        description: URL is the address that receives the events,
-                          as in KFServing. It is short for a sink with a uri. Must
-                          not be combined with sink.
+                        description: URL is shorthand for sink.uri, compatible with
+                          KFServing. Mutually exclusive with sink.
                         type: string
                     type: object
                   maxReplicas:
-                    description: 'MaxReplicas is the largest number of pods. 0 means
-                      no limit. Default: Knative''s max-scale.'
+                    description: MaxReplicas is the maximum number of pods. 0 means
+                      no limit. Defaults to Knative's max-scale.
                     format: int32
                     minimum: 0
                     type: integer
                   minReplicas:
-                    description: 'MinReplicas is the smallest number of pods, 0 or
-                      more. With 0 the service scales to zero when it is idle. Default:
-                      Knative''s min-scale.'
+                    description: MinReplicas is the minimum number of pods. With 0,
+                      the component scales to zero when idle. Defaults to Knative's
+                      min-scale.
                     format: int32
                     minimum: 0
                     type: integer
@@ -6169,9 +6244,9 @@ spec:
                         type: object
                     type: object
                   responseStartTimeoutSeconds:
-                    description: 'ResponseStartTimeoutSeconds is the longest time
-                      in seconds until the model begins to respond. At most timeout.
-                      Default: Knative''s revision-response-start-timeout-seconds.'
+                    description: ResponseStartTimeoutSeconds is the maximum time in
+                      seconds to wait for the model to start responding. Must not
+                      exceed timeout. Defaults to Knative's revision-response-start-timeout-seconds.
                     format: int64
                     type: integer
                   restartPolicy:
@@ -6182,9 +6257,9 @@ spec:
                     type: string
                   scaleMetric:
                     description: 'ScaleMetric is the metric that Knative''s autoscaler
-                      scales by: concurrency or rps. cpu and memory need the annotation
-                      autoscaling.knative.dev/class: hpa.autoscaling.knative.dev.
-                      Default: concurrency.'
+                      uses: concurrency, rps, cpu or memory. cpu and memory require
+                      the annotation autoscaling.knative.dev/class: hpa.autoscaling.knative.dev.
+                      Defaults to concurrency.'
                     enum:
                     - concurrency
                     - rps
@@ -6192,10 +6267,10 @@ spec:
                     - memory
                     type: string
                   scaleTarget:
-                    description: 'ScaleTarget is the value of scaleMetric that Knative''s
-                      autoscaler aims at for each pod, 1 or more: a number of requests
-                      at once, requests per second, a percentage of the requested
-                      CPU, or MiB of memory. Default: Knative''s container-concurrency-target-default
+                    description: 'ScaleTarget is the autoscaler''s target value of
+                      scaleMetric per pod: concurrent requests, requests per second,
+                      a percentage of the CPU request, or MiB of memory. Must be at
+                      least 1. Defaults to Knative''s container-concurrency-target-default
                       or requests-per-second-target-default.'
                     format: int32
                     minimum: 1
@@ -6311,9 +6386,9 @@ spec:
                     format: int64
                     type: integer
                   timeout:
-                    description: 'Timeout is the longest duration of a request in
-                      seconds, and the grace period of the pod. Default: Knative''s
-                      revision-timeout-seconds.'
+                    description: Timeout is the maximum duration of a request in seconds.
+                      It is also the pod's termination grace period. Defaults to Knative's
+                      revision-timeout-seconds.
                     format: int64
                     type: integer
                   tolerations:
@@ -6409,10 +6484,11 @@ spec:
           status:
             default:
               observedGeneration: 0
-            description: Status is the observed state. The controller writes it.
+            description: Status is the most recently observed state. It is set by
+              the controller.
             properties:
               address:
-                description: Address is the same within the cluster.
+                description: Address is the cluster-local counterpart of url.
                 properties:
                   CACerts:
                     description: CACerts is the Certification Authority (CA) certificates
@@ -6425,7 +6501,7 @@ spec:
                     description: Name is the name of the address.
                     type: string
                   url:
-                    description: Address as a URL.
+                    description: URL is the resolved URL.
                     type: string
                 type: object
               annotations:
@@ -6438,48 +6514,48 @@ spec:
                 type: object
               components:
                 additionalProperties:
-                  description: ComponentStatus is the state of a component's Knative
-                    Service.
+                  description: ComponentStatus is the observed state of a component's
+                    Knative Service.
                   properties:
                     latestCreatedRevision:
-                      description: LatestCreatedRevision is the name of the Revision
-                        that was created last.
+                      description: LatestCreatedRevision is the name of the most recently
+                        created Revision.
                       type: string
                     latestReadyRevision:
                       description: LatestReadyRevision is the name of the Revision
-                        that became ready last.
+                        that most recently became ready.
                       type: string
                     latestRolledoutRevision:
                       description: LatestRolledoutRevision is the name of the Revision
-                        that got all of the traffic last. It gets the rest of the
-                        traffic of a canary.
+                        that most recently received 100% of the traffic. During a
+                        canary rollout, it receives the traffic that the canary does
+                        not.
                       type: string
                     logger:
-                      description: Logger shows the logger settings that the running
-                        template of the transformer or the explainer has. Those of
-                        the predictor are in status.logger.
+                      description: Logger reports the effective settings of the transformer's
+                        or explainer's logger. For the predictor, see status.logger.
                       properties:
                         agentImage:
-                          description: AgentImage is the image of the agent's container
-                            in the running template.
+                          description: AgentImage is the image of the agent container
+                            in the current template.
                           type: string
                         agentPlace:
-                          description: 'AgentPlace says whether the agent has a container
-                            of its own or runs in Knative''s queue-proxy, and why.
-                            Absent if Knative Serving doesn''t run Sidenote''s queue-proxy:
-                            then all agents have a container.'
+                          description: AgentPlace describes whether the agent runs
+                            in its own container or inside queue-proxy, and why. It
+                            is set only if Knative Serving uses Sidenote's queue-proxy.
+                            Otherwise, the agent always runs in its own container.
                           type: string
                         attributes:
                           description: Attributes lists the names of the metadata
-                            attributes that each event carries.
+                            attributes that are added to every event.
                           items:
                             type: string
                           type: array
                           x-kubernetes-list-type: atomic
                         deadLetterSink:
-                          description: DeadLetterSink is the address that receives
-                            the events that the sink doesn't accept. Absent if there
-                            is none.
+                          description: DeadLetterSink is the resolved address of the
+                            dead letter sink, if there is one. It receives the events
+                            that could not be delivered.
                           properties:
                             CACerts:
                               description: CACerts is the Certification Authority
@@ -6493,29 +6569,29 @@ spec:
                               description: Name is the name of the address.
                               type: string
                             url:
-                              description: Address as a URL.
+                              description: URL is the resolved URL.
                               type: string
                           type: object
                         headerAttributes:
                           description: HeaderAttributes lists the names of the metadata
-                            attributes that the events of an exchange carry if the
-                            request has their headers.
+                            attributes that are read from request headers. Each is
+                            added only if the request has its header.
                           items:
                             type: string
                           type: array
                           x-kubernetes-list-type: atomic
                         mode:
-                          description: 'Mode shows which sides of an exchange are
-                            sent: all, request or response.'
+                          description: 'Mode reports whether requests, responses or
+                            both are logged: request, response or all.'
                           enum:
                           - all
                           - request
                           - response
                           type: string
                         sink:
-                          description: 'Sink is the address that receives the events:
-                            the last one that the sink had, if it has none now. Without
-                            it no event is sent.'
+                          description: Sink is the resolved address of the sink, or
+                            its last known address if it cannot currently be resolved.
+                            No events are sent while it is not set.
                           properties:
                             CACerts:
                               description: CACerts is the Certification Authority
@@ -6529,7 +6605,7 @@ spec:
                               description: Name is the name of the address.
                               type: string
                             url:
-                              description: Address as a URL.
+                              description: URL is the resolved URL.
                               type: string
                           type: object
                       required:
@@ -6537,21 +6613,22 @@ spec:
                       type: object
                     previousRolledoutRevision:
                       description: PreviousRolledoutRevision is the name of the Revision
-                        that got all of the traffic before latestRolledoutRevision.
+                        that received 100% of the traffic before latestRolledoutRevision.
                       type: string
                     serviceGeneration:
                       description: ServiceGeneration is the generation of the Knative
-                        Service when the controller last wrote or confirmed it. If
-                        the two differ, another client changed the Knative Service.
+                        Service when the controller last updated or verified it. A
+                        different current generation means that another client has
+                        modified the Knative Service.
                       format: int64
                       type: integer
                     serviceName:
-                      description: ServiceName is the name of the Knative Service,
-                        and the source attribute of the events.
+                      description: ServiceName is the name of the Knative Service.
+                        It is also the source attribute of the component's events.
                       type: string
                     traffic:
-                      description: Traffic shows which Revisions get traffic, as Knative
-                        Serving reports it.
+                      description: Traffic is the traffic split between Revisions,
+                        as reported by Knative Serving.
                       items:
                         description: TrafficTarget holds a single entry of the routing
                           table for a Route.
@@ -6603,13 +6680,13 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     url:
-                      description: URL is the address of the Knative Service.
+                      description: URL is the URL of the Knative Service.
                       type: string
                   required:
                   - serviceName
                   type: object
-                description: Components has the state of each component's Knative
-                  Service. The keys are predictor, transformer and explainer.
+                description: Components holds the status of each component's Knative
+                  Service, keyed by predictor, transformer or explainer.
                 type: object
               conditions:
                 description: Conditions the latest available observations of a resource's
@@ -6647,29 +6724,30 @@ spec:
                   type: object
                 type: array
               logger:
-                description: Logger shows the logger settings that the predictor's
-                  running template has. Absent if no agent runs.
+                description: Logger reports the effective settings of the predictor's
+                  logger. It is not set if the predictor has no agent.
                 properties:
                   agentImage:
-                    description: AgentImage is the image of the agent's container
-                      in the running template.
+                    description: AgentImage is the image of the agent container in
+                      the current template.
                     type: string
                   agentPlace:
-                    description: 'AgentPlace says whether the agent has a container
-                      of its own or runs in Knative''s queue-proxy, and why. Absent
-                      if Knative Serving doesn''t run Sidenote''s queue-proxy: then
-                      all agents have a container.'
+                    description: AgentPlace describes whether the agent runs in its
+                      own container or inside queue-proxy, and why. It is set only
+                      if Knative Serving uses Sidenote's queue-proxy. Otherwise, the
+                      agent always runs in its own container.
                     type: string
                   attributes:
                     description: Attributes lists the names of the metadata attributes
-                      that each event carries.
+                      that are added to every event.
                     items:
                       type: string
                     type: array
                     x-kubernetes-list-type: atomic
                   deadLetterSink:
-                    description: DeadLetterSink is the address that receives the events
-                      that the sink doesn't accept. Absent if there is none.
+                    description: DeadLetterSink is the resolved address of the dead
+                      letter sink, if there is one. It receives the events that could
+                      not be delivered.
                     properties:
                       CACerts:
                         description: CACerts is the Certification Authority (CA) certificates
@@ -6682,29 +6760,29 @@ spec:
                         description: Name is the name of the address.
                         type: string
                       url:
-                        description: Address as a URL.
+                        description: URL is the resolved URL.
                         type: string
                     type: object
                   headerAttributes:
                     description: HeaderAttributes lists the names of the metadata
-                      attributes that the events of an exchange carry if the request
-                      has their headers.
+                      attributes that are read from request headers. Each is added
+                      only if the request has its header.
                     items:
                       type: string
                     type: array
                     x-kubernetes-list-type: atomic
                   mode:
-                    description: 'Mode shows which sides of an exchange are sent:
-                      all, request or response.'
+                    description: 'Mode reports whether requests, responses or both
+                      are logged: request, response or all.'
                     enum:
                     - all
                     - request
                     - response
                     type: string
                   sink:
-                    description: 'Sink is the address that receives the events: the
-                      last one that the sink had, if it has none now. Without it no
-                      event is sent.'
+                    description: Sink is the resolved address of the sink, or its
+                      last known address if it cannot currently be resolved. No events
+                      are sent while it is not set.
                     properties:
                       CACerts:
                         description: CACerts is the Certification Authority (CA) certificates
@@ -6717,7 +6795,7 @@ spec:
                         description: Name is the name of the address.
                         type: string
                       url:
-                        description: Address as a URL.
+                        description: URL is the resolved URL.
                         type: string
                     type: object
                 required:
@@ -6729,14 +6807,15 @@ spec:
                 format: int64
                 type: integer
               url:
-                description: 'URL is the address for clients: that of the transformer,
-                  or else of the predictor.'
+                description: URL is the URL for clients. It points to the transformer
+                  if there is one, and to the predictor otherwise.
                 type: string
             type: object
         type: object
         x-kubernetes-validations:
-        - message: 'metadata.name: write at most 38 characters a-z, 0-9 and -, beginning
-            with a letter: names that derive from it must fit a DNS label'
+        - message: metadata.name must be at most 38 characters a-z, 0-9 or -, start
+            with a letter and not end with -, so that derived names are valid DNS
+            labels
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,36}[a-z0-9])?$')
     served: true
     storage: true

@@ -1,0 +1,84 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"go/ast"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func renderTableColumns(out *bytes.Buffer) error {
+	out.WriteString("# Inference table columns\n\n" +
+		"Each row is one exchange. The Parquet files, the Iceberg tables and `sidenote find -o json` " +
+		"all use these names. See the guide for [example queries](../guides/inference-table.md#query-the-files).\n\n")
+
+	comments, err := exchangeFieldComments()
+	if err != nil {
+		return err
+	}
+	fields := reflect.VisibleFields(reflect.TypeFor[table.Exchange]())
+
+	rows := markdownTable{{"Column", "Type", "Description"}}
+	for i, column := range parquet.SchemaOf(table.Exchange{}).Fields() {
+		name := fields[i].Name
+		prefix := name + " is "
+		description, ok := strings.CutPrefix(comments[name], prefix)
+		if !ok {
+			return fmt.Errorf("the doc comment of table.Exchange.%s must start with %q", name, prefix)
+		}
+		description = strings.ToUpper(description[:1]) + description[1:]
+		rows = append(rows, []string{code(column.Name()), sqlType(column), escapeMarkup(description)})
+	}
+	rows.writeTo(out)
+	return nil
+}
+
+// exchangeFieldComments returns the doc comments of table.Exchange by field name.
+func exchangeFieldComments() (map[string]string, error) {
+	specs, err := parseSpecs[*ast.TypeSpec]("pkg/table")
+	if err != nil {
+		return nil, err
+	}
+	index := slices.IndexFunc(specs, func(spec *ast.TypeSpec) bool { return spec.Name.Name == "Exchange" })
+	if index < 0 {
+		return nil, errors.New("pkg/table has no type Exchange")
+	}
+
+	comments := make(map[string]string)
+	for _, field := range specs[index].Type.(*ast.StructType).Fields.List {
+		comments[field.Names[0].Name] = commentText(field.Doc)
+	}
+	return comments, nil
+}
+
+// sqlType returns the name under which query engines such as DuckDB show a column's type.
+func sqlType(column parquet.Field) string {
+	if !column.Leaf() {
+		return "MAP(VARCHAR, VARCHAR)"
+	}
+	parquetType := column.Type().String()
+	switch {
+	case strings.HasPrefix(parquetType, "TIMESTAMP"):
+		return "TIMESTAMP"
+	case strings.HasPrefix(parquetType, "INT"):
+		return "BIGINT"
+	case parquetType == "STRING":
+		return "VARCHAR"
+	case parquetType == "BYTE_ARRAY":
+		return "BLOB"
+	default:
+		return parquetType
+	}
+}

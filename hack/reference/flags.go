@@ -1,0 +1,89 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/cli"
+)
+
+func renderAgentFlags(out *bytes.Buffer) error {
+	out.WriteString("# Agent flags\n\n" +
+		"The control plane sets these flags when it injects the agent. " +
+		"You need them only to run the agent yourself, " +
+		"as [the LLMInferenceService config](../install/llminferenceservice.md) does.\n\n" +
+		"The agent never refuses to start because of an invalid flag. It logs the error, counts it in " +
+		"`sidenote_settings_errors_total`, and uses the default. If `--settings` is invalid, it sends no bodies.\n\n" +
+		"When it [replaces KServe's agent](../install/kserve.md), it accepts KServe's flags instead.\n\n")
+
+	flags := pflag.NewFlagSet("agent", pflag.ContinueOnError)
+	flags.AddGoFlagSet(agentconfig.FlagSet())
+	flagTable(flags).writeTo(out)
+	return nil
+}
+
+func renderCLI(out *bytes.Buffer) error {
+	out.WriteString("# The sidenote CLI\n\n" +
+		"`make quickstart` builds `bin/sidenote`, and `sidenote COMMAND --help` prints the same text as this page.\n\n" +
+		"The table server's image contains `sidenote-table`, which has the same commands except `dev`. " +
+		"It adds `--bucket` and `--catalog` to `table`, and accepts a bucket URL in `--from`: " +
+		"see [buckets](../install/inference-table.md#store-the-files-in-a-bucket) " +
+		"and [Iceberg catalogs](../guides/iceberg-catalog.md).\n\n")
+
+	commands := cli.NewCommand("", out, out).Commands()
+	index := markdownTable{{"Command", "Description"}}
+	for _, command := range commands {
+		link := fmt.Sprintf("[%s](#sidenote-%s)", code(command.CommandPath()), command.Name())
+		index = append(index, []string{link, escapeMarkup(command.Short)})
+	}
+	index.writeTo(out)
+
+	for _, command := range commands {
+		renderCommand(out, command)
+	}
+	return nil
+}
+
+func renderCommand(out *bytes.Buffer, command *cobra.Command) {
+	fmt.Fprintf(out, "\n## %s\n\n", command.CommandPath())
+	fmt.Fprintf(out, "%s\n\n", escapeMarkup(command.Long))
+	fmt.Fprintf(out, "```\n%s\n```\n\n", command.UseLine())
+	if command.Example != "" {
+		fmt.Fprintf(out, "Examples:\n\n```\n%s\n```\n\n", command.Example)
+	}
+	flagTable(command.Flags()).writeTo(out)
+}
+
+// zeroDefaults are the default values that a flag's help does not show.
+var zeroDefaults = []string{"", "0", "0s", "false", "[]"}
+
+func flagTable(flags *pflag.FlagSet) markdownTable {
+	rows := markdownTable{{"Flag", "Default", "Description"}}
+	flags.VisitAll(func(flag *pflag.Flag) {
+		placeholder, usage := pflag.UnquoteUsage(flag)
+		syntax := "--" + flag.Name
+		if flag.Shorthand != "" {
+			syntax = "-" + flag.Shorthand + ", " + syntax
+		}
+		if placeholder != "" {
+			syntax += " " + placeholder
+		}
+
+		defaultValue := flag.DefValue
+		if slices.Contains(zeroDefaults, defaultValue) {
+			defaultValue = ""
+		}
+		rows = append(rows, []string{code(syntax), code(defaultValue), escapeMarkup(usage)})
+	})
+	return rows
+}

@@ -1,0 +1,50 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package main
+
+import (
+	"bytes"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func renderMetrics(out *bytes.Buffer) error {
+	out.WriteString("# Metrics\n\n" +
+		"[Monitoring and alerts](../guides/monitoring.md) explains how to scrape these metrics, " +
+		"and when to act on them. Counters restart at 0 with each container.\n\n")
+
+	out.WriteString("## Agent\n\n" +
+		"The agent serves these at `:9082/metrics`. " +
+		"[Inside queue-proxy](../install/queue-proxy.md#differences-from-the-sidecar), " +
+		"they are exported with Knative's request metrics, except for `sidenote_requests_limit`. " +
+		"The values of `reason` are listed under [lost events](events.md#lost-events), " +
+		"[filtered events](events.md#filtered-events) and the attribute [`omitted`](events.md#attributes).\n\n")
+	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
+	for _, metric := range admin.Metrics {
+		agentRows = append(agentRows,
+			[]string{code(metric.Name), metric.Type, code(metric.Label), escapeMarkup(metric.Help)})
+	}
+	agentRows.writeTo(out)
+
+	out.WriteString("\n## Table server\n\nThe table server serves these at `:8080/metrics`.\n\n")
+	tableRows := markdownTable{{"Metric", "Type", "Description"}}
+	for _, counter := range table.Counters {
+		tableRows = append(tableRows, []string{code(counter.Name), "counter", escapeMarkup(counter.Help)})
+	}
+	tableRows.writeTo(out)
+
+	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.
+	out.WriteString("\n## Controllers and webhook\n\n" +
+		"These serve Knative's standard metrics at `:9090/metrics`. The alerts and the dashboard use:\n\n")
+	markdownTable{
+		{"Metric", "Type", "Description"},
+		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
+		{code("kn_workqueue_depth"), "gauge", "Number of objects waiting to be reconciled."},
+		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
+	}.writeTo(out)
+	return nil
+}
