@@ -6,9 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package docs
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -25,108 +23,138 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-var yamlBlock = regexp.MustCompile("(?ms)^( *)```yaml\n(.*?)^ *```$")
+var (
+	// yamlBlock captures the indentation and the body of a fenced YAML block.
+	yamlBlock = regexp.MustCompile("(?ms)^( *)```yaml\n(.*?)^ *```$")
+	// settingRow captures a "key: value" example from the first cell of a table row.
+	settingRow = regexp.MustCompile("(?m)^\\| `([a-zA-Z]+: .+?)` \\|")
+)
 
-// TestEveryExampleIsAdmitted applies the YAML of every document as the webhook
-// does. A part that begins with logger: is applied within an InferenceService.
-func TestEveryExampleIsAdmitted(t *testing.T) {
-	applied := 0
-	for path, content := range read(t, ".md") {
-		for _, found := range yamlBlock.FindAllStringSubmatch(content, -1) {
-			indent, example := found[1], found[2]
-			example = strings.TrimPrefix(strings.ReplaceAll("\n"+example, "\n"+indent, "\n"), "\n")
-			if err := admit(t, example); err != nil {
+// inferenceServicePrefix wraps an example that shows only a logger.
+const inferenceServicePrefix = `apiVersion: serving.kubeflow.org/v1beta1
+kind: InferenceService
+metadata: {name: my-model}
+spec:
+  predictor:
+    containers: [{image: registry.example.com/my-model}]
+    `
+
+func TestYAMLExamplesAreValid(t *testing.T) {
+	examples := 0
+	for path, content := range readMarkdownFiles(t) {
+		for _, match := range yamlBlock.FindAllStringSubmatch(content, -1) {
+			indentation, body := match[1], match[2]
+			example := strings.ReplaceAll(strings.TrimPrefix(body, indentation), "\n"+indentation, "\n")
+			if err := validateExample(t, example); err != nil {
 				t.Errorf("%s: %v:\n%s", path, err, example)
 			}
-			applied++
+			examples++
 		}
 	}
-	if applied < 10 {
-		t.Errorf("only %d examples were found", applied)
+	if examples < 10 {
+		t.Errorf("got %d examples, want at least 10", examples)
 	}
 }
 
-// validated is what the webhook needs of an object.
-type validated interface {
+func validateExample(t *testing.T, example string) error {
+	t.Helper()
+	switch {
+	case strings.HasPrefix(example, "logger:"):
+		logger := strings.TrimSpace(strings.ReplaceAll(example, "\n", "\n    "))
+		return admit(t, inferenceServicePrefix+logger+"\n", &v1beta1.InferenceService{})
+	case strings.Contains(example, "kind: InferenceService\n"):
+		return admit(t, example, &v1beta1.InferenceService{})
+	case strings.Contains(example, "kind: LoggerBinding\n"):
+		return admit(t, example, &v1alpha1.LoggerBinding{})
+	case strings.Contains(example, "kind: ClusterLoggerBinding\n"):
+		return admit(t, example, &v1alpha1.ClusterLoggerBinding{})
+	case strings.Contains(example, "kind: Trigger\n"):
+		return admit(t, example, &eventingv1.Trigger{})
+	case strings.Contains(example, "kind: Broker\n"):
+		// A Broker is only parsed, because validating it needs the default class from an Eventing ConfigMap.
+		return yaml.UnmarshalStrict([]byte(example), &eventingv1.Broker{})
+	case strings.Contains(example, "kind: NetworkPolicy\n"):
+		return yaml.UnmarshalStrict([]byte(example), &networkingv1.NetworkPolicy{})
+	case strings.Contains(example, "kind: ConfigMap\n"):
+		return yaml.UnmarshalStrict([]byte(example), &corev1.ConfigMap{})
+	default:
+		return validateChartValues(t, example)
+	}
+}
+
+// admissible is a resource that a Knative webhook can default and validate.
+type admissible interface {
 	apis.Defaultable
 	apis.Validatable
 }
 
-func admit(t *testing.T, example string) error {
+// admit parses a manifest into object, and then defaults and validates it as the webhook does on creation.
+func admit(t *testing.T, manifest string, object admissible) error {
 	t.Helper()
-	var object validated
-	switch {
-	case strings.HasPrefix(example, "logger:"):
-		example = "apiVersion: serving.kubeflow.org/v1beta1\nkind: InferenceService\nmetadata: {name: my-model}\n" +
-			"spec:\n  predictor:\n    containers: [{image: registry.example.com/my-model}]\n" +
-			"    " + strings.TrimSpace(strings.ReplaceAll(example, "\n", "\n    ")) + "\n"
-		object = &v1beta1.InferenceService{}
-	case strings.Contains(example, "kind: InferenceService\n"):
-		object = &v1beta1.InferenceService{}
-	case strings.Contains(example, "kind: LoggerBinding\n"):
-		object = &v1alpha1.LoggerBinding{}
-	case strings.Contains(example, "kind: ClusterLoggerBinding\n"):
-		object = &v1alpha1.ClusterLoggerBinding{}
-	case strings.Contains(example, "kind: Trigger\n"):
-		object = &eventingv1.Trigger{}
-	case strings.Contains(example, "kind: Broker\n"):
-		// Its class comes from a ConfigMap of Eventing's.
-		return yaml.UnmarshalStrict([]byte(example), &eventingv1.Broker{})
-	case strings.Contains(example, "kind: NetworkPolicy\n"):
-		return yaml.UnmarshalStrict([]byte(example), &networkingv1.NetworkPolicy{})
-	case strings.HasPrefix(example, "args:"):
-		return checkValues(example)
-	default:
-		return yaml.UnmarshalStrict([]byte(example), &corev1.ConfigMap{})
-	}
-	if err := yaml.UnmarshalStrict([]byte(example), object); err != nil {
-		return err
+	if err := yaml.UnmarshalStrict([]byte(manifest), object); err != nil {
+		return fmt.Errorf("parse: %w", err)
 	}
 	ctx := apis.WithinCreate(t.Context())
 	object.SetDefaults(ctx)
 	if err := object.Validate(ctx).Filter(apis.ErrorLevel); err != nil {
-		return err
+		return fmt.Errorf("validate: %w", err)
 	}
 	return nil
 }
 
-// checkValues returns an error for values that the chart of the inference table doesn't have.
-func checkValues(example string) error {
-	known, given := make(map[string]any), make(map[string]any)
-	chart, err := os.ReadFile(root + "/charts/sidenote-table/values.yaml")
-	if err = errors.Join(err, yaml.Unmarshal(chart, &known), yaml.UnmarshalStrict([]byte(example), &given)); err != nil {
-		return err
+// validateChartValues checks that the sidenote-table chart has every top-level key of an example.
+func validateChartValues(t *testing.T, example string) error {
+	t.Helper()
+	var defaults, values map[string]any
+	if err := yaml.Unmarshal([]byte(readFile(t, "charts/sidenote-table/values.yaml")), &defaults); err != nil {
+		return fmt.Errorf("parse the chart's values: %w", err)
 	}
-	for name := range given {
-		if _, found := known[name]; !found {
-			return fmt.Errorf("the chart has no value %s", name)
+	if err := yaml.UnmarshalStrict([]byte(example), &values); err != nil {
+		return fmt.Errorf("parse: %w", err)
+	}
+	for key := range values {
+		if _, ok := defaults[key]; !ok {
+			return fmt.Errorf("the example is not a known resource, and the chart has no value %q", key)
 		}
 	}
 	return nil
 }
 
-// TestTheSettingsOfAConfigMap are those that the agent knows.
-func TestTheSettingsOfAConfigMap(t *testing.T) {
-	page := read(t, "llminferenceservice.md")["../docs/install/llminferenceservice.md"]
-	_, example, _ := strings.Cut(page, "settings: |\n")
-	example, _, _ = strings.Cut(example, "```")
-	settings := []string{strings.ReplaceAll(example, "\n    ", "\n")}
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-zA-Z]+: .+?)` \\|").FindAllStringSubmatch(page, -1) {
-		settings = append(settings, row[1])
+// The agent ignores unknown settings, so a typo in the documentation would have no visible effect.
+func TestDocumentedSettingsAreKnown(t *testing.T) {
+	page := readFile(t, "docs/install/llminferenceservice.md")
+	_, configMapSettings, _ := strings.Cut(page, "settings: |\n")
+	configMapSettings, _, _ = strings.Cut(configMapSettings, "```")
+
+	examples := []string{strings.ReplaceAll("\n"+configMapSettings, "\n    ", "\n")}
+	for _, row := range settingRow.FindAllStringSubmatch(page, -1) {
+		examples = append(examples, row[1])
 	}
-	for _, text := range settings {
-		parsed, err := agentconfig.ParseSettings([]byte(text))
-		var written, known map[string]any
-		if err = errors.Join(err, yamlv3.Unmarshal([]byte(text), &written), yamlv3.Unmarshal(parsed.Marshal(), &known)); err != nil {
-			t.Errorf("%s: %v", text, err)
+	if len(examples) < 5 {
+		t.Fatalf("got %d examples, want at least 5", len(examples))
+	}
+
+	for _, example := range examples {
+		settings, err := agentconfig.ParseSettings([]byte(example))
+		if err != nil {
+			t.Errorf("%s: %v", example, err)
+			continue
 		}
-		for name := range written {
-			if known[name] == nil {
-				t.Errorf("%s: the agent doesn't know %s", text, name)
+		parsed := parseYAMLMap(t, settings.Marshal())
+		for key := range parseYAMLMap(t, []byte(example)) {
+			if parsed[key] == nil {
+				t.Errorf("%s: the agent ignores %q", example, key)
 			}
 		}
 	}
-	if len(settings) < 5 {
-		t.Errorf("only %d settings were found", len(settings))
+}
+
+// parseYAMLMap parses YAML 1.2, in which the key "off" is a string and not a boolean.
+func parseYAMLMap(t *testing.T, document []byte) map[string]any {
+	t.Helper()
+	var fields map[string]any
+	if err := yamlv3.Unmarshal(document, &fields); err != nil {
+		t.Fatalf("parse %q: %v", document, err)
 	}
+	return fields
 }

@@ -6,44 +6,55 @@ SPDX-License-Identifier: Apache-2.0
 package docs
 
 import (
-	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestMonitoringAsksForMetricsThatExist: Prometheus gives nothing for others, and says nothing. The tests of the
-// agent and of the controllers compare these names with what they serve.
-func TestMonitoringAsksForMetricsThatExist(t *testing.T) {
-	known := read(t, ".md")["../docs/guides/troubleshooting.md"]
-	for _, file := range []string{"rules.yaml", "sidenote.json"} {
-		text, err := os.ReadFile("../config/monitoring/" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		names := regexp.MustCompile(`\b(sidenote|kn)_\w+`).FindAllString(string(text), -1)
+var (
+	metricName = regexp.MustCompile(`\b(sidenote|kn)_\w+`)
+	alertName  = regexp.MustCompile(`alert: (\w+)`)
+)
+
+// A query for an unknown metric returns no data and no error, so a stale name would silently disable an alert.
+func TestReferencedMetricsExist(t *testing.T) {
+	reference := readFile(t, "docs/reference/metrics.md")
+	for _, path := range []string{
+		"config/monitoring/rules.yaml",
+		"config/monitoring/dashboards/sidenote.json",
+		"docs/guides/monitoring.md",
+		"docs/install/inference-table.md",
+		"docs/reference/events.md",
+	} {
+		names := metricName.FindAllString(readFile(t, path), -1)
 		if len(names) == 0 {
-			t.Errorf("%s asks for nothing", file)
+			t.Errorf("%s: got no metric names, want at least one", path)
 		}
 		for _, name := range names {
-			if !strings.Contains(known, "`"+name) {
-				t.Errorf("%s asks for %s, which docs/guides/troubleshooting.md lacks", file, name)
+			if !strings.Contains(reference, "| `"+name+"` |") {
+				t.Errorf("%s refers to %s, which is not in the metrics reference", path, name)
 			}
 		}
 	}
 }
 
-// TestEachAlertHasItsCauseAndRemedy under a heading with its name.
-func TestEachAlertHasItsCauseAndRemedy(t *testing.T) {
-	page := read(t, ".md")["../docs/guides/troubleshooting.md"]
-	rules, err := os.ReadFile("../config/monitoring/rules.yaml")
-	if err != nil {
-		t.Fatal(err)
+func TestEveryAlertHasRunbook(t *testing.T) {
+	const runbookPage = "docs/guides/monitoring.md"
+	anchors := headingAnchors(readFile(t, runbookPage))
+	rules := readFile(t, "config/monitoring/rules.yaml")
+
+	alerts := alertName.FindAllStringSubmatch(rules, -1)
+	if len(alerts) == 0 {
+		t.Fatal("got no alerts, want at least one")
 	}
-	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(rules), -1) {
+	for _, alert := range alerts {
 		anchor := strings.ToLower(alert[1])
-		if !anchors(page)[anchor] || !strings.Contains(string(rules), "docs/guides/troubleshooting.md#"+anchor+"\n") {
-			t.Errorf("the alert %s leads to no heading", alert[1])
+		if !slices.Contains(anchors, anchor) {
+			t.Errorf("%s has no heading for the alert %s", runbookPage, alert[1])
+		}
+		if !strings.Contains(rules, runbookPage+"#"+anchor+"\n") {
+			t.Errorf("the alert %s has no runbook_url that ends in %s#%s", alert[1], runbookPage, anchor)
 		}
 	}
 }

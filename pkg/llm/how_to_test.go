@@ -45,7 +45,7 @@ func TestTheTableOfServers(t *testing.T) {
 		tokens[file] = kinds
 	}
 	files, _ := filepath.Glob("testdata/*.txt")
-	table := "| server | the client asks for | tokens | good to know |\n|---|---|---|---|\n"
+	table := "| Server | Required for usage in streams | Token counts | Notes |\n|---|---|---|---|\n"
 	for _, file := range files {
 		content, err := os.ReadFile(file)
 		if err != nil {

@@ -1,0 +1,111 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package docs contains only tests, which check the links and examples of the documentation.
+package docs
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const repositoryRoot = ".."
+
+var (
+	markdownLink     = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]+))?\)`)
+	markdownHeading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	nonAnchorPattern = regexp.MustCompile(`[^a-z0-9 _-]`)
+)
+
+func TestLinksResolve(t *testing.T) {
+	pages := readMarkdownFiles(t)
+	for path, content := range pages {
+		for _, match := range markdownLink.FindAllStringSubmatch(content, -1) {
+			link, anchor := match[1], match[2]
+			if strings.Contains(link, "://") {
+				continue
+			}
+
+			target := path
+			if link != "" {
+				target = filepath.Join(filepath.Dir(path), link)
+			}
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: broken link %s", path, link)
+				continue
+			}
+			if anchor != "" && !slices.Contains(headingAnchors(pages[target]), anchor) {
+				t.Errorf("%s: %s has no heading #%s", path, target, anchor)
+			}
+		}
+	}
+}
+
+func TestIndexListsEveryPage(t *testing.T) {
+	index := readFile(t, "docs/README.md")
+	for path := range readMarkdownFiles(t) {
+		page, isDocsPage := strings.CutPrefix(filepath.ToSlash(path), "../docs/")
+		if isDocsPage && page != "README.md" && !strings.Contains(index, "]("+page+")") {
+			t.Errorf("docs/README.md does not link to %s", page)
+		}
+	}
+}
+
+// headingAnchors returns the anchors that GitHub derives from the headings of a page.
+func headingAnchors(page string) []string {
+	var anchors []string
+	for _, match := range markdownHeading.FindAllStringSubmatch(page, -1) {
+		anchor := nonAnchorPattern.ReplaceAllString(strings.ToLower(match[1]), "")
+		anchors = append(anchors, strings.ReplaceAll(anchor, " ", "-"))
+	}
+	return anchors
+}
+
+// readMarkdownFiles returns the contents of the repository's Markdown files, by path relative to this directory.
+func readMarkdownFiles(t *testing.T) map[string]string {
+	t.Helper()
+	files := make(map[string]string)
+	err := filepath.WalkDir(repositoryRoot, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() {
+			isHidden := path != repositoryRoot && strings.HasPrefix(entry.Name(), ".")
+			isBuildOutput := path == filepath.Join(repositoryRoot, "bin")
+			if isHidden || isBuildOutput {
+				return filepath.SkipDir
+			}
+			return nil
+		}
+		if filepath.Ext(path) != ".md" {
+			return nil
+		}
+		content, err := os.ReadFile(path)
+		files[path] = string(content)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(files) == 0 {
+		t.Fatal("found no Markdown files")
+	}
+	return files
+}
+
+// readFile returns the contents of a file, given its path from the repository root.
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(repositoryRoot, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
