@@ -77,10 +77,10 @@ spec:
             properties:
               logger:
                 description: Logger configures which events are sent, their attributes
-                  and their sink. It has the same fields as the logger of an InferenceService.
-                  Annotations are read from the Knative Service. If KServe manages
-                  the Knative Service, they are read from its template, where KServe
-                  copies the annotations of its InferenceService. Required.
+                  and their sink. It has the same fields as the logger of a Sidenote
+                  InferenceService. Annotations are read from the Knative Service.
+                  If KServe manages the Knative Service, they are read from its template,
+                  where KServe copies the annotations of its InferenceService. Required.
                 properties:
                   delivery:
                     description: Delivery configures retries, backoff, the request
@@ -603,12 +603,12 @@ spec:
                     type: string
                 type: object
               needsTokens:
-                description: NeedsTokens is true if the sink differs by namespace
-                  and at least one of these sinks requires an OIDC token.
+                description: NeedsTokens is true if the sink is resolved per namespace
+                  and any resolved sink requires an OIDC token.
                 type: boolean
               newRevisions:
-                description: NewRevisions lists up to 100 Knative Services that get
-                  a new Revision if rollout is Now. Use it to preview a rollout.
+                description: NewRevisions lists the names of up to 100 Knative Services
+                  that get a new Revision if rollout is Now. Use it to preview a rollout.
                 items:
                   type: string
                 type: array
@@ -619,14 +619,14 @@ spec:
                 format: int32
                 type: integer
               observedGeneration:
-                description: ObservedGeneration is the 'Generation' of the Service
-                  that was last processed by the controller.
+                description: ObservedGeneration is the metadata.generation that the
+                  controller last reconciled.
                 format: int64
                 type: integer
               sink:
                 description: Sink is the resolved address of the sink, or its last
                   known address if it cannot currently be resolved. It is not set
-                  if the sink differs by namespace.
+                  if the sink is resolved per namespace.
                 properties:
                   CACerts:
                     description: CACerts is the Certification Authority (CA) certificates
@@ -644,8 +644,8 @@ spec:
                 type: object
               subjects:
                 description: Subjects lists the state of up to 100 selected Knative
-                  Services, sorted by name. If more are selected, those that are not
-                  bound are listed first.
+                  Services, sorted by name. If more are selected, those in a state
+                  other than Bound are listed first.
                 items:
                   description: SubjectStatus is the state of one Knative Service that
                     a binding selects.
@@ -676,7 +676,7 @@ spec:
               waiting:
                 description: Waiting is the number of selected Knative Services that
                   need a new Revision to get the agent, or to apply a change to the
-                  agent's resources or spool.
+                  agent's resources or spool. It includes those that are RollingOut.
                 format: int32
                 type: integer
             required:

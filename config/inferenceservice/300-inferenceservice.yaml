@@ -6802,8 +6802,8 @@ spec:
                 - mode
                 type: object
               observedGeneration:
-                description: ObservedGeneration is the 'Generation' of the Service
-                  that was last processed by the controller.
+                description: ObservedGeneration is the metadata.generation that the
+                  controller last reconciled.
                 format: int64
                 type: integer
               url:

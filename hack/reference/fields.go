@@ -22,6 +22,7 @@ const podFieldPrefix = "See kubectl explain pod.spec."
 
 func renderInferenceServiceFields(out *bytes.Buffer) error {
 	out.WriteString("# InferenceService and logger fields\n\n" +
+		"This page describes Sidenote's InferenceService, not KServe's. A binding's `logger` has the same fields. " +
 		"`kubectl explain inferenceservice.spec.predictor.logger` shows the same descriptions. " +
 		"`spec.predictor` also accepts the Pod fields that Knative Serving supports.\n\n")
 	return renderCRD(out, "config/inferenceservice/300-inferenceservice.yaml", "spec.transformer", "spec.explainer")
@@ -30,7 +31,7 @@ func renderInferenceServiceFields(out *bytes.Buffer) error {
 func renderBindingFields(out *bytes.Buffer) error {
 	out.WriteString("# LoggerBinding and ClusterLoggerBinding fields\n\n" +
 		"`kubectl explain loggerbinding.spec` shows the same descriptions. " +
-		"`spec.logger` has the fields of [an InferenceService's logger](fields.md). " +
+		"`spec.logger` has the fields of [a Sidenote InferenceService's logger](fields.md). " +
 		"See also the [status conditions](conditions.md).\n\n" +
 		"## LoggerBinding\n\n")
 	if err := renderCRD(out, "config/300-loggerbinding.yaml", "spec.logger"); err != nil {

@@ -15,7 +15,10 @@ import (
 // This file overrides the descriptions of fields whose types come from Knative or Kubernetes. The upstream
 // descriptions are long, or mention feature flags and behavior that do not apply to Sidenote.
 
-const urlDescription = "URL is the resolved URL."
+const (
+	urlDescription                = "URL is the resolved URL."
+	observedGenerationDescription = "ObservedGeneration is the metadata.generation that the controller last reconciled."
+)
 
 // loggerDescriptions is keyed by the path relative to a logger.
 var loggerDescriptions = map[string]string{
@@ -65,6 +68,7 @@ var subjectDescriptions = map[string]string{
 // inferenceServiceDescriptions returns the overrides for the InferenceService CRD, keyed by field path.
 func inferenceServiceDescriptions() map[string]string {
 	descriptions := map[string]string{
+		"status.observedGeneration":                     observedGenerationDescription,
 		"status.address.url":                            urlDescription,
 		"status.logger.sink.url":                        urlDescription,
 		"status.logger.deadLetterSink.url":              urlDescription,
@@ -80,6 +84,7 @@ func inferenceServiceDescriptions() map[string]string {
 // bindingDescriptions returns the overrides for a binding CRD, keyed by field path. Only a LoggerBinding has a subject.
 func bindingDescriptions(hasSubject bool) map[string]string {
 	descriptions := map[string]string{
+		"status.observedGeneration": observedGenerationDescription,
 		"status.sink.url":           urlDescription,
 		"status.deadLetterSink.url": urlDescription,
 	}

@@ -136,7 +136,7 @@ func TestHeaderAttributes(t *testing.T) {
 	}
 }
 
-// A running agent applies dynamic settings and keeps the last valid ones. The tests of agentconfig.SettingsTracker
+// A running agent applies dynamic settings and keeps the last valid ones. The tests of agentconfig.SettingsStore
 // cover the other sequences.
 func TestDynamicSettings(t *testing.T) {
 	server := newFakeSettingsServer(t)

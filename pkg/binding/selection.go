@@ -38,7 +38,7 @@ func ClusterBindingSelects(
 // candidate is a common view of a LoggerBinding or a ClusterLoggerBinding that applies in a namespace.
 type candidate struct {
 	meta   *metav1.ObjectMeta
-	spec   *v1alpha1.Binding
+	spec   *v1alpha1.CommonSpec
 	status *v1alpha1.LoggerBindingStatus
 
 	// subjectName selects a single Knative Service by name. If it is empty, selector is used instead.
@@ -54,7 +54,7 @@ func newNamespacedCandidate(binding *v1alpha1.LoggerBinding) (c candidate, appli
 	}
 	return candidate{
 		meta:        &binding.ObjectMeta,
-		spec:        &binding.Spec.Binding,
+		spec:        &binding.Spec.CommonSpec,
 		status:      &binding.Status,
 		subjectName: binding.Spec.Subject.Name,
 		selector:    toSelector(binding.Spec.Subject.Selector),
@@ -78,7 +78,7 @@ func newClusterCandidate(
 	}
 	return candidate{
 		meta:     &binding.ObjectMeta,
-		spec:     &binding.Spec.Binding,
+		spec:     &binding.Spec.CommonSpec,
 		status:   &binding.Status,
 		selector: toSelector(cmp.Or(binding.Spec.Selector, matchAll)),
 	}, true

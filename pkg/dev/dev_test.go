@@ -103,7 +103,7 @@ func writeManifest(t *testing.T, content string) string {
 // openSavedTable opens the inference table that a finished run has left in Options.SaveDir.
 func openSavedTable(t *testing.T, dir string) *table.Table {
 	t.Helper()
-	savedTable, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), Now: time.Now})
+	savedTable, err := table.Open(table.Options{Dir: dir, Files: table.Directory(dir), Now: time.Now})
 	if err != nil {
 		t.Fatal(err)
 	}

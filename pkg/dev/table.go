@@ -39,7 +39,7 @@ func openTable(options Options) (*localTable, error) {
 
 	t.Table, err = table.Open(table.Options{
 		Dir:           dir,
-		Files:         table.Folder(dir),
+		Files:         table.Directory(dir),
 		JoinWithin:    table.DefaultJoinWithin,
 		FlushInterval: time.Minute,
 		FileBytes:     table.DefaultFileBytes,

@@ -21,7 +21,7 @@ import (
 //
 // The template changes, which creates a Revision, only if:
 //
-//   - the user changed the model (see TemplatesEquivalent);
+//   - the user changed the model (see EqualIgnoringInformationalMetadata);
 //   - the logger needs an agent that the template lacks, or one with different resources or a different spool;
 //   - another client changed the model or removed the agent. That change is reverted, unless the client keeps
 //     repeating it, which is reported as a problem instead.
@@ -103,7 +103,7 @@ func checkAgentAccepted(ctx context.Context, userTemplate *sidecar.Template, age
 func needsNewTemplate(
 	ctx context.Context, record *sidecar.InjectionRecord, userTemplate *sidecar.Template, agent *sidecar.Agent,
 ) bool {
-	if record == nil || !TemplatesEquivalent(ctx, &record.Template, userTemplate) {
+	if record == nil || !EqualIgnoringInformationalMetadata(ctx, &record.Template, userTemplate) {
 		return true
 	}
 	if agent == nil {
@@ -115,5 +115,5 @@ func needsNewTemplate(
 // hasDrifted reports whether a field that is set in the recorded user's template has a different value in template.
 // Fields that Knative Serving or a mutating webhook added do not count.
 func hasDrifted(ctx context.Context, template *sidecar.Template, record *sidecar.InjectionRecord) bool {
-	return !equality.Semantic.DeepDerivative(record.Template, *sidecar.Remove(ctx, nil, template))
+	return !equality.Semantic.DeepDerivative(record.Template, *sidecar.ExtractUserTemplate(ctx, nil, template))
 }

@@ -30,10 +30,10 @@ var revisionAnnotationPrefixes = []string{
 // Keys in these domains and their subdomains are not propagated to the template, except for Revision annotations.
 var reservedDomains = []string{"knative.dev", serving.GroupName, "kserve.io", "kubectl.kubernetes.io"}
 
-// TemplatesEquivalent reports whether two user templates differ only in ways that do not justify a new Revision: in
-// labels, or in annotations that Knative does not read. Deployment tools change those with every release, so the pods
-// only get them with the next Revision. ctx must carry Knative Serving's configuration.
-func TemplatesEquivalent(ctx context.Context, a, b *sidecar.Template) bool {
+// EqualIgnoringInformationalMetadata reports whether two user templates differ only in ways that do not justify a new
+// Revision: in labels, or in annotations that Knative does not read. Deployment tools change those with every release,
+// so the pods only get them with the next Revision. ctx must carry Knative Serving's configuration.
+func EqualIgnoringInformationalMetadata(ctx context.Context, a, b *sidecar.Template) bool {
 	return sidecar.TemplatesEqual(ctx, stripInformationalMetadata(a), stripInformationalMetadata(b))
 }
 

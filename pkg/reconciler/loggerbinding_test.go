@@ -240,7 +240,7 @@ func TestClusterChangesCreateNoRevision(t *testing.T) {
 	for name, changeCluster := range changes {
 		t.Run(name, func(t *testing.T) {
 			c := newClusterWithBoundServices(t, serviceNames...)
-			userTemplate := sidecar.Remove(c.ctx, nil, &c.services["a"].Spec.Template)
+			userTemplate := sidecar.ExtractUserTemplate(c.ctx, nil, &c.services["a"].Spec.Template)
 
 			changeCluster(c)
 			for range 3 {

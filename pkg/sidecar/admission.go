@@ -22,11 +22,12 @@ import (
 //
 // Admit is idempotent and has no side effects, so it is safe for webhook reinvocation and dry runs.
 func Admit(ctx context.Context, stored, incoming *Template, desiredAgent func(*Template) *Agent) *Template {
-	userTemplate := Remove(ctx, stored, incoming)
+	userTemplate := ExtractUserTemplate(ctx, stored, incoming)
 
 	if stored != nil {
 		if TemplatesEqual(ctx, storedUserTemplate(ctx, stored), userTemplate) {
-			// Test for the record, not the agent: a client may have removed the agent while the webhook was down.
+			// Check the injection record annotation rather than the agent container, because a client may have
+			// removed the container while the webhook was down.
 			if _, hasRecord := stored.Annotations[bindings.RecordAnnotationKey]; hasRecord {
 				return stored.DeepCopy()
 			}
@@ -56,7 +57,7 @@ func storedUserTemplate(ctx context.Context, stored *Template) *Template {
 	if record := GetInjectionRecord(stored); record != nil && findAgentContainer(stored) != nil {
 		return &record.Template
 	}
-	return Remove(ctx, nil, stored)
+	return ExtractUserTemplate(ctx, nil, stored)
 }
 
 // hasSameInjection reports whether two templates have the same injection record and agent containers with the same

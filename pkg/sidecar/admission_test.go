@@ -94,7 +94,7 @@ func TestInjectRemoveRoundTrip(t *testing.T) {
 		userTemplate := &s.userService.Spec.Template
 		storedTemplate := &s.stored.Spec.Template
 
-		assertTemplate(t, "Remove", userTemplate, s.cluster.removeAgent(s.stored, storedTemplate))
+		assertTemplate(t, "ExtractUserTemplate", userTemplate, s.cluster.removeAgent(s.stored, storedTemplate))
 		assertTemplate(t, "ReplaceUserTemplate", storedTemplate,
 			sidecar.ReplaceUserTemplate(storedTemplate, userTemplate))
 
@@ -250,7 +250,8 @@ func TestAdmitWithOtherMutatingWebhook(t *testing.T) {
 		firstPass := withTemplate(userService, s.cluster.admit(nil, userService, &s.subject))
 		stored := withTemplate(userService, s.cluster.admit(nil, applyPolicy(firstPass), &s.subject))
 		assertTemplate(t, "policy changes are kept", &applyPolicy(firstPass).Spec.Template, &stored.Spec.Template)
-		assertTemplate(t, "Remove", &userService.Spec.Template, s.cluster.removeAgent(stored, &stored.Spec.Template))
+		assertTemplate(t, "ExtractUserTemplate", &userService.Spec.Template,
+			s.cluster.removeAgent(stored, &stored.Spec.Template))
 
 		updates := map[string]*servingv1.Service{
 			"manifest resubmitted":           userService,

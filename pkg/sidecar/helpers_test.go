@@ -140,7 +140,7 @@ func (c testCluster) mustInject(
 
 // removeAgent returns the user's template for a template of service.
 func (c testCluster) removeAgent(service *servingv1.Service, template *sidecar.Template) *sidecar.Template {
-	return sidecar.Remove(c.contextFor(service), nil, template)
+	return sidecar.ExtractUserTemplate(c.contextFor(service), nil, template)
 }
 
 func newSubject(service *servingv1.Service, logger *v1beta1.LoggerSpec) sidecar.Subject {

@@ -20,13 +20,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 )
 
-// Remove is the inverse of Inject: it returns the user's template for an incoming template. stored is the template
-// that incoming replaces, or nil. ctx must carry Knative Serving's configuration.
+// ExtractUserTemplate is the inverse of Inject: it returns the user's template for an incoming template. stored is the
+// template that incoming replaces, or nil. ctx must carry Knative Serving's configuration.
 //
 // Most clients submit the user's template itself. Others read the stored template, which includes the agent, modify it
-// and write it back. For those, Remove does a three-way merge that applies their edits to the recorded user's template.
+// and write it back. For those, it does a three-way merge that applies their edits to the recorded user's template.
 // Edits to the agent container, which other mutating webhooks also make, are discarded.
-func Remove(ctx context.Context, stored, incoming *Template) *Template {
+func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Template {
 	record := parseRecord(incoming)
 	if record == nil && stored != nil {
 		// A client may drop annotations that it does not know.

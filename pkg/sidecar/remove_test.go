@@ -20,7 +20,7 @@ import (
 
 // "kn service update" without --image pins the first container to the image digest of the serving container, which is
 // the agent.
-func TestRemoveRestoresModelImageAfterKnUpdate(t *testing.T) {
+func TestExtractUserTemplateRestoresModelImageAfterKnUpdate(t *testing.T) {
 	cluster := newTestCluster(t, "registry.example:5000/agent:v1", nil)
 	service := cluster.newService(t,
 		`{spec: {containers: [{image: "registry.example:5000/model:v1", ports: [{containerPort: 9000}]}]}}`)

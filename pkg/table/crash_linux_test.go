@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 // serve is a table in a process of its own. It writes files all the time.
 func serve(dir string) {
 	opened, err := table.Open(table.Options{
-		Dir: dir, Files: table.Folder(dir), JoinWithin: time.Hour, FlushInterval: time.Millisecond, FileBytes: 20_000,
+		Dir: dir, Files: table.Directory(dir), JoinWithin: time.Hour, FlushInterval: time.Millisecond, FileBytes: 20_000,
 		Now: time.Now, Logger: zap.NewNop(),
 	})
 	if err != nil {
@@ -156,7 +156,7 @@ func (s *sender) end() int {
 // finish reads the files after everything was written.
 func finish(t *testing.T, dir string) []row {
 	t.Helper()
-	last, _ := open(t, func(o *table.Options) { o.Dir, o.Files, o.Now = dir, table.Folder(dir), time.Now })
+	last, _ := open(t, func(o *table.Options) { o.Dir, o.Files, o.Now = dir, table.Directory(dir), time.Now })
 	write(t, last)
 	return rowsIn(t, dir)
 }

@@ -26,7 +26,7 @@ import (
 
 // breaking is a folder that fails once, before or after it did what it was asked for.
 type breaking struct {
-	table.Folder
+	table.Directory
 	calls, failAt int
 	after         bool
 }
@@ -43,15 +43,15 @@ func (b *breaking) do(change func() error) error {
 }
 
 func (b *breaking) Write(ctx context.Context, file table.File, write func(io.Writer) error) error {
-	return b.do(func() error { return b.Folder.Write(ctx, file, write) })
+	return b.do(func() error { return b.Directory.Write(ctx, file, write) })
 }
 
 func (b *breaking) Delete(ctx context.Context, file table.File) error {
-	return b.do(func() error { return b.Folder.Delete(ctx, file) })
+	return b.do(func() error { return b.Directory.Delete(ctx, file) })
 }
 
 func (b *breaking) DeleteEarlier(ctx context.Context, name string) error {
-	return b.do(func() error { return b.Folder.DeleteEarlier(ctx, name) })
+	return b.do(func() error { return b.Directory.DeleteEarlier(ctx, name) })
 }
 
 var person = table.Filter{Where: map[string]string{"user_id": "42"}}
@@ -65,7 +65,7 @@ func TestErase(t *testing.T) {
 	}
 	for failAt, failed := 0, true; failed; failAt++ {
 		for _, after := range []bool{false, true} {
-			failed = erase(t, &breaking{Folder: table.Folder(t.TempDir()), after: after}, failAt)
+			failed = erase(t, &breaking{Directory: table.Directory(t.TempDir()), after: after}, failAt)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func erase(t *testing.T, files *breaking, failAt int) (failed bool) {
 		t.Errorf("failure %d, after %t: nothing is in %v, %v", failAt, files.after, empty, err)
 	}
 	add(t, to, all...) // A Broker may send them again.
-	for _, r := range rowsIn(t, string(files.Folder)) {
+	for _, r := range rowsIn(t, string(files.Directory)) {
 		if r.Metadata["userid"] != "7" {
 			t.Errorf("failure %d, after %t: a file has %s", failAt, files.after, *r.CorrelationID)
 		}
@@ -146,7 +146,7 @@ func erase(t *testing.T, files *breaking, failAt int) (failed bool) {
 		t.Errorf("failure %d: the store still has a secret, %v", failAt, err)
 	}
 	write(t, to)
-	rows, ids := rowsIn(t, string(files.Folder)), make(map[string]bool)
+	rows, ids := rowsIn(t, string(files.Directory)), make(map[string]bool)
 	for _, r := range rows {
 		ids[*r.CorrelationID] = true
 	}
@@ -239,7 +239,7 @@ func TestKeep(t *testing.T) {
 
 // unreachable is a folder that says whose it is only now and then, as a bucket does.
 type unreachable struct {
-	table.Folder
+	table.Directory
 	away bool
 }
 
@@ -247,12 +247,12 @@ func (u *unreachable) Claim(ctx context.Context, owner string) (string, error) {
 	if u.away {
 		return "", table.ErrAway
 	}
-	return u.Folder.Claim(ctx, owner)
+	return u.Directory.Claim(ctx, owner)
 }
 
 // TestKeepWaitsForTheBucket, and deletes an old day as soon as it is there again.
 func TestKeepWaitsForTheBucket(t *testing.T) {
-	files := &unreachable{Folder: table.Folder(t.TempDir())}
+	files := &unreachable{Directory: table.Directory(t.TempDir())}
 	to, clock := open(t, func(o *table.Options) { o.Files, o.RetentionDays, o.NoSync = files, 2, true })
 	add(t, to, event("request", 1, noon, "{}"))
 	write(t, to)

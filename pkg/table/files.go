@@ -45,14 +45,14 @@ var ErrAway = errors.New("the table's storage is unavailable, try again")
 // File is one of Files. Version is another one each time the file is written.
 type File struct{ Name, Version string }
 
-// Folder is a folder of Files. They have what people asked, so only their owner can read them.
-type Folder string
+// Directory is a folder of Files. They have what people asked, so only their owner can read them.
+type Directory string
 
 // Claim implements Files. A folder has its owner's store, which only one process can open.
-func (f Folder) Claim(_ context.Context, owner string) (string, error) { return owner, nil }
+func (f Directory) Claim(_ context.Context, owner string) (string, error) { return owner, nil }
 
 // List implements Files.
-func (f Folder) List(_ context.Context, prefix string) (files []File, err error) {
+func (f Directory) List(_ context.Context, prefix string) (files []File, err error) {
 	root := filepath.Join(string(f), filepath.Dir(filepath.FromSlash(prefix+"x")))
 	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -78,7 +78,7 @@ func (f Folder) List(_ context.Context, prefix string) (files []File, err error)
 }
 
 // Write implements Files.
-func (f Folder) Write(_ context.Context, file File, write func(io.Writer) error) error {
+func (f Directory) Write(_ context.Context, file File, write func(io.Writer) error) error {
 	path := filepath.Join(string(f), filepath.FromSlash(file.Name))
 	folder := filepath.Dir(path)
 	if err := os.MkdirAll(folder, 0o700); err != nil {
@@ -103,7 +103,7 @@ func (f Folder) Write(_ context.Context, file File, write func(io.Writer) error)
 }
 
 // unfinished is the one file that is being written. The next one replaces what a crash left of it.
-func (f Folder) unfinished() string { return filepath.Join(string(f), "unfinished") }
+func (f Directory) unfinished() string { return filepath.Join(string(f), "unfinished") }
 
 // syncFolder puts the names in a folder on the disk. Windows does that by itself.
 func syncFolder(path string) error {
@@ -119,7 +119,7 @@ func syncFolder(path string) error {
 }
 
 // Open implements Files. The file is closed when nothing uses it any more.
-func (f Folder) Open(_ context.Context, name string) (io.ReaderAt, int64, error) {
+func (f Directory) Open(_ context.Context, name string) (io.ReaderAt, int64, error) {
 	file, err := os.Open(filepath.Join(string(f), filepath.FromSlash(name)))
 	if err != nil {
 		return nil, 0, err
@@ -133,7 +133,7 @@ func (f Folder) Open(_ context.Context, name string) (io.ReaderAt, int64, error)
 }
 
 // Delete implements Files. It also deletes the folder of a day that is empty.
-func (f Folder) Delete(_ context.Context, file File) error {
+func (f Directory) Delete(_ context.Context, file File) error {
 	path := filepath.Join(string(f), filepath.FromSlash(file.Name))
 	for _, path := range []string{path, f.unfinished()} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -150,4 +150,4 @@ func (f Folder) Delete(_ context.Context, file File) error {
 }
 
 // DeleteEarlier implements Files: a folder has no earlier versions.
-func (f Folder) DeleteEarlier(context.Context, string) error { return nil }
+func (f Directory) DeleteEarlier(context.Context, string) error { return nil }

@@ -21,7 +21,7 @@ import (
 // TestFilesAreTheOwnersAlone, and so are their folders.
 func TestFilesAreTheOwnersAlone(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "table")
-	to, _ := open(t, func(o *table.Options) { o.Dir, o.Files = dir, table.Folder(dir) })
+	to, _ := open(t, func(o *table.Options) { o.Dir, o.Files = dir, table.Directory(dir) })
 	add(t, to, event("request", 1, noon, "{}"), event("response", 1, noon, "{}"))
 	write(t, to)
 	seen := 0
@@ -44,7 +44,7 @@ func TestFilesAreTheOwnersAlone(t *testing.T) {
 // TestAListIsWhole, although other days are deleted meanwhile.
 func TestAListIsWhole(t *testing.T) {
 	const days = 100
-	files := table.Folder(t.TempDir())
+	files := table.Directory(t.TempDir())
 	name := func(year, n int) string { return fmt.Sprintf("day=%d-01-%02d/a.b.%d.parquet", year, n%30+1, n) }
 	for n := range days {
 		for _, year := range []int{2025, 2026} {

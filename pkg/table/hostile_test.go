@@ -75,7 +75,7 @@ func TestWhateverArrivesCanBeRead(t *testing.T) {
 			write(t, to)
 			expect("in a file")
 			dir := to.Dir
-			to, _ = open(t, func(o *table.Options) { o.Files = table.Folder(dir) })
+			to, _ = open(t, func(o *table.Options) { o.Files = table.Directory(dir) })
 			expect("after a restart")
 		})
 	}
@@ -169,12 +169,12 @@ func TestDamagedRows(t *testing.T) {
 	}
 	store.Close()
 	// Who only reads the store leaves them there.
-	reader, _ := open(t, func(o *table.Options) { o.Dir, o.Files, o.ReadOnly = dir, table.Folder(dir), true })
+	reader, _ := open(t, func(o *table.Options) { o.Dir, o.Files, o.ReadOnly = dir, table.Directory(dir), true })
 	if exchanges, unreadable := found(t, reader, table.Filter{}); exchanges != 4 || len(unreadable) != 2 {
 		t.Errorf("a reader finds %d exchanges, and not %v", exchanges, unreadable)
 	}
 	reader.Close()
-	to, _ = open(t, func(o *table.Options) { o.Dir, o.Files = dir, table.Folder(dir) })
+	to, _ = open(t, func(o *table.Options) { o.Dir, o.Files = dir, table.Directory(dir) })
 	for range 2 {
 		if exchanges, unreadable := found(t, to, table.Filter{}); exchanges != 4 || len(unreadable) != 2 {
 			t.Errorf("%d exchanges are found, and %v isn't", exchanges, unreadable)

@@ -84,7 +84,7 @@ func open(t testing.TB, change func(*table.Options)) (*table.Table, *clock) {
 		Dir: t.TempDir(), JoinWithin: table.DefaultJoinWithin, FlushInterval: table.DefaultFlushInterval, FileBytes: table.DefaultFileBytes,
 		Now: c.now, Logger: zap.NewNop(),
 	}
-	o.Files = table.Folder(o.Dir)
+	o.Files = table.Directory(o.Dir)
 	if change != nil {
 		change(&o)
 	}
@@ -362,7 +362,7 @@ func TestRefusedEventsAreCounted(t *testing.T) {
 
 // flaky is a bucket that is away now and then. While it writes, other things happen.
 type flaky struct {
-	table.Folder
+	table.Directory
 	away      bool
 	meanwhile func()
 }
@@ -374,12 +374,12 @@ func (f *flaky) Write(ctx context.Context, file table.File, write func(io.Writer
 	if f.meanwhile != nil {
 		defer f.meanwhile()
 	}
-	return f.Folder.Write(ctx, file, write)
+	return f.Directory.Write(ctx, file, write)
 }
 
 // TestABucketThatIsAway gets everything later, once.
 func TestABucketThatIsAway(t *testing.T) {
-	files := &flaky{Folder: table.Folder(t.TempDir())}
+	files := &flaky{Directory: table.Directory(t.TempDir())}
 	to, clock := open(t, func(o *table.Options) { o.Files, o.FileBytes = files, 2000 })
 	const exchanges = 50
 	for n := range exchanges {
@@ -392,12 +392,12 @@ func TestABucketThatIsAway(t *testing.T) {
 	}
 	files.away = false
 	write(t, to)
-	expectOnce(t, rowsIn(t, string(files.Folder)), exchanges)
+	expectOnce(t, rowsIn(t, string(files.Directory)), exchanges)
 }
 
 // TestEventsOfYesterday come while the file of yesterday is written for the last time.
 func TestEventsOfYesterday(t *testing.T) {
-	files := &flaky{Folder: table.Folder(t.TempDir())}
+	files := &flaky{Directory: table.Directory(t.TempDir())}
 	to, clock := open(t, func(o *table.Options) { o.Files = files })
 	exchanges := 0
 	exchange := func() {
@@ -415,7 +415,7 @@ func TestEventsOfYesterday(t *testing.T) {
 	}
 	files.meanwhile = nil
 	write(t, to)
-	expectOnce(t, rowsIn(t, string(files.Folder)), exchanges)
+	expectOnce(t, rowsIn(t, string(files.Directory)), exchanges)
 }
 
 // expectOnce expects each exchange from 1 on once, with both sides.

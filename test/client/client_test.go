@@ -140,7 +140,7 @@ func TestCreateLoggerBinding(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Name: "payloads"},
 		Spec: bindingsv1alpha1.LoggerBindingSpec{
 			Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service", Name: "my-model"},
-			Binding: bindingsv1alpha1.Binding{
+			CommonSpec: bindingsv1alpha1.CommonSpec{
 				Logger:  newLogger(),
 				Rollout: bindingsv1alpha1.RolloutNow,
 			},

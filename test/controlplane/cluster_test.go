@@ -285,7 +285,7 @@ func (c *testCluster) probeSidenoteWebhook() error {
 		ObjectMeta: metav1.ObjectMeta{Name: "probe"},
 		Spec: v1alpha1.LoggerBindingSpec{
 			Subject: tracker.Reference{APIVersion: "serving.knative.dev/v1", Kind: "Service", Name: "probe"},
-			Binding: v1alpha1.Binding{
+			CommonSpec: v1alpha1.CommonSpec{
 				Logger: &v1beta1.LoggerSpec{EventSpec: loggerspec.EventSpec{Paths: []string{"no-leading-slash"}}},
 			},
 		},

@@ -71,7 +71,7 @@ func (ns *testNamespace) overrideAgentImage(image string) {
 		ns.kubectlIn(systemNamespace, "rollout", "status", "deployment", "--timeout=4m")
 	}
 
-	originalImage := ns.agentConfigValue("image")
+	originalImage := ns.agentConfigMapValue("image")
 	ns.t.Cleanup(func() { setImage(originalImage) })
 	setImage(image)
 }
@@ -179,7 +179,7 @@ func TestUpgradeCreatesNoRevision(t *testing.T) {
 
 	models := []*testModel{
 		ns.deployInferenceService(inferenceServiceOptions{
-			name:        "owned",
+			name:        "isvc",
 			annotations: "team: before",
 			predictor:   "logger: {metadataAnnotations: [team]}",
 		}),

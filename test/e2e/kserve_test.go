@@ -112,7 +112,7 @@ func (m *testModel) forceKServeReconciles(count int) {
 func TestKServeAgentImage(t *testing.T) {
 	ns := newTestNamespace(t)
 	ns.createSubscriber("all")
-	ns.overrideKServeAgentImage(ns.agentConfigValue("image"))
+	ns.overrideKServeAgentImage(ns.agentConfigMapValue("image"))
 
 	deploy := func(name, deploymentMode string) *testModel {
 		annotations := `team: ai-platform, note: '"a", b=c', serving.kserve.io/deploymentMode: ` + deploymentMode

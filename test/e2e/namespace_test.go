@@ -145,8 +145,8 @@ func (ns *testNamespace) kubectlIn(namespace string, args ...string) string {
 	return stdout
 }
 
-// agentConfigValue returns the value of a key in the ConfigMap config-agent.
-func (ns *testNamespace) agentConfigValue(key string) string {
+// agentConfigMapValue returns the value of a key in the ConfigMap config-agent.
+func (ns *testNamespace) agentConfigMapValue(key string) string {
 	ns.t.Helper()
 	return ns.kubectlIn(systemNamespace, "get", "configmap", "config-agent", "--output=jsonpath={.data."+key+"}")
 }

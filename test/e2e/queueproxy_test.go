@@ -19,7 +19,7 @@ const servingNamespace = "knative-serving"
 func TestInQueueProxy(t *testing.T) {
 	ns := newTestNamespace(t)
 	ns.overrideServingConfig("config-features", "queueproxy.mount-podinfo", "allowed")
-	ns.overrideServingConfig("config-deployment", "queue-sidecar-image", ns.agentConfigValue("queue-proxy-image"))
+	ns.overrideServingConfig("config-deployment", "queue-sidecar-image", ns.agentConfigMapValue("queue-proxy-image"))
 	// This image does not exist, so a pod that still gets an agent container never becomes ready.
 	ns.overrideAgentImage("registry.example.com/absent")
 

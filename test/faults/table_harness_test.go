@@ -56,7 +56,7 @@ func runTableServer(dir string) {
 	logger := zap.Must(zap.NewProduction())
 	inferenceTable, err := table.Open(table.Options{
 		Dir:           dir,
-		Files:         table.Folder(dir),
+		Files:         table.Directory(dir),
 		JoinWithin:    table.DefaultJoinWithin,
 		FileBytes:     20_000,
 		RetentionDays: 30,

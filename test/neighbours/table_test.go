@@ -242,7 +242,7 @@ func writeSampleRows(t *testing.T, tableDir string) {
 			}
 		}
 	}
-	if err := table.Save(t.Context(), table.Folder(tableDir), allRows); err != nil {
+	if err := table.Save(t.Context(), table.Directory(tableDir), allRows); err != nil {
 		t.Fatalf("save rows: %v", err)
 	}
 }

@@ -181,7 +181,7 @@ func (c *testCluster) createBinding(namespace string) {
 				Kind:       "Service",
 				Selector:   &metav1.LabelSelector{},
 			},
-			Binding: v1alpha1.Binding{Logger: newLoggerSpec(), Rollout: v1alpha1.RolloutOnNextChange},
+			CommonSpec: v1alpha1.CommonSpec{Logger: newLoggerSpec(), Rollout: v1alpha1.RolloutOnNextChange},
 		},
 	}
 	client := c.sidenoteClient.BindingsV1alpha1().LoggerBindings(namespace)

@@ -149,7 +149,7 @@ func writeReplayResults(t *testing.T, source *table.Table) string {
 	}
 
 	dir := t.TempDir()
-	err := table.Folder(dir).Write(t.Context(), table.File{Name: "answers.parquet"}, func(w io.Writer) error {
+	err := table.Directory(dir).Write(t.Context(), table.File{Name: "answers.parquet"}, func(w io.Writer) error {
 		return table.WriteParquet(w, results, nil)
 	})
 	if err != nil {

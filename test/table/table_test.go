@@ -43,7 +43,7 @@ func newTestServer(t *testing.T) *testServer {
 	dir := t.TempDir()
 	inferenceTable, err := table.Open(table.Options{
 		Dir:           dir,
-		Files:         table.Folder(dir),
+		Files:         table.Directory(dir),
 		JoinWithin:    time.Hour,
 		FlushInterval: time.Hour,
 		FileBytes:     table.DefaultFileBytes,

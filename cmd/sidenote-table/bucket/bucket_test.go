@@ -22,7 +22,7 @@ func TestFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, files := range map[string]table.Files{"bucket": inMemory, "folder": table.Folder(t.TempDir())} {
+	for name, files := range map[string]table.Files{"bucket": inMemory, "folder": table.Directory(t.TempDir())} {
 		t.Run(name, func(t *testing.T) {
 			const file = "day=2026-12-21/a.b.c.parquet"
 			write := func(text string, failure error) error {

@@ -62,7 +62,7 @@ func newCompany(t *testing.T) *company {
 // open opens a table that keeps its files in the catalog, with a table for each value of the attribute team.
 func (c *company) open(t *testing.T, dir string) *table.Table {
 	t.Helper()
-	files, err := catalog.New(c, []string{"sidenote"}, table.Folder(dir), zap.NewNop())
+	files, err := catalog.New(c, []string{"sidenote"}, table.Directory(dir), zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -457,7 +457,7 @@ func TestTheTableIsOlderThanAColumn(t *testing.T) {
 // TestAFileIsOlderThanTheCatalog: the page still has it, and erases in it.
 func TestAFileIsOlderThanTheCatalog(t *testing.T) {
 	c, dir := newCompany(t), t.TempDir()
-	if err := table.Save(t.Context(), table.Folder(dir), func(yield func(*table.Exchange, error) bool) {
+	if err := table.Save(t.Context(), table.Directory(dir), func(yield func(*table.Exchange, error) bool) {
 		_ = yield(&table.Exchange{Time: table.MicrosOf(time.Now()), Namespace: "risk", Request: "one"}, nil) &&
 			yield(&table.Exchange{Time: table.MicrosOf(time.Now()), Namespace: "risk", Request: "two"}, nil)
 	}); err != nil {

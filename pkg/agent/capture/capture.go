@@ -85,7 +85,7 @@ type Capture struct {
 	sender   *delivery.Sender
 
 	// The following fields belong to the goroutine of pollAndReport while it runs.
-	tracker *agentconfig.SettingsTracker
+	settingsStore *agentconfig.SettingsStore
 	// poller is nil if there is no settings URL to poll.
 	poller *settingsPoller
 	// hasPolled is true after the first poll, and lastPollOK if the most recent one succeeded.
@@ -109,7 +109,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Captur
 	runtimeLimit := debug.SetMemoryLimit(-1) // A negative value reads the limit without changing it.
 	bufferBytes := cmp.Or(config.BufferBytes, agentconfig.EventMemoryLimit(runtimeLimit))
 
-	tracker, err := agentconfig.NewSettingsTracker(config, env.Revision, env.Service)
+	settingsStore, err := agentconfig.NewSettingsStore(config, env.Revision, env.Service)
 	if err != nil {
 		configErrs = append(configErrs, err)
 	}
@@ -120,12 +120,12 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Captur
 		logger:         env.Logger,
 		instanceID:     uuid.NewString(),
 		limiter:        memory.NewLimiter(bufferBytes),
-		tracker:        tracker,
+		settingsStore:  settingsStore,
 		settingsSynced: make(chan struct{}),
 		draining:       make(chan struct{}),
 		done:           make(chan struct{}),
 	}
-	if settingsURL := tracker.URL(); settingsURL != "" {
+	if settingsURL := settingsStore.URL(); settingsURL != "" {
 		c.poller = newSettingsPoller(settingsURL)
 	}
 	for _, err := range configErrs {
@@ -239,7 +239,7 @@ func addJitter(interval time.Duration) time.Duration {
 // isOffAndIdle reports whether logging is turned off and no more events will follow. Exchanges that were in flight when
 // it was turned off still produce events, and those hold memory from the moment that the exchange finishes.
 func (c *Capture) isOffAndIdle() bool {
-	return c.tracker.Current().Off && c.recorder.InFlight() == 0 && c.limiter.Used() == 0
+	return c.settingsStore.Current().Off && c.recorder.InFlight() == 0 && c.limiter.Used() == 0
 }
 
 // withRecovery calls fn and recovers from a panic, which must not crash a host process such as queue-proxy. It logs the
@@ -269,7 +269,7 @@ func (c *Capture) pollSettings(ctx context.Context) {
 		return
 	}
 
-	changed, err := c.tracker.Update(settingsYAML)
+	changed, err := c.settingsStore.Update(settingsYAML)
 	if err != nil {
 		c.recordSettingsError(err)
 	}
@@ -301,7 +301,7 @@ func (c *Capture) recordSettingsError(err error) {
 
 // applySettings reconfigures the recorder and the sender with the current settings.
 func (c *Capture) applySettings() {
-	settings := c.tracker.Current()
+	settings := c.settingsStore.Current()
 	builder := event.NewBuilder(settings, c.env.Revision, c.instanceID)
 	c.recorder.Configure(settings, builder)
 
@@ -318,7 +318,7 @@ func (c *Capture) applySettings() {
 }
 
 func (c *Capture) deliveryConfig() delivery.Config {
-	settings := c.tracker.Current()
+	settings := c.settingsStore.Current()
 	if c.config.CACertsFile != "" {
 		extraCerts, _ := os.ReadFile(c.config.CACertsFile) // The file is optional: KServe mounts it only if it exists.
 		settings.Sink.CACerts += string(extraCerts)

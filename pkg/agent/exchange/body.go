@@ -40,10 +40,15 @@ func (b *bodyBuffer) write(chunk []byte) {
 
 	buffered := int64(len(b.Data))
 	n := min(int64(len(chunk)), b.maxBytes-buffered)
-	if n > 0 && b.grow(buffered+n) {
-		b.Data = append(b.Data, chunk[:n]...)
-		if n == int64(len(chunk)) {
-			return
+	if n > 0 {
+		if b.tryGrow(buffered + n) {
+			b.Data = append(b.Data, chunk[:n]...)
+			if n == int64(len(chunk)) {
+				return
+			}
+		} else {
+			b.discard()
+			b.Omitted = event.OmittedMemory
 		}
 	}
 
@@ -51,9 +56,9 @@ func (b *bodyBuffer) write(chunk []byte) {
 	b.Tail = append(b.Tail[:0], lastBytes(b.Tail, tailBytes)...)
 }
 
-// grow ensures that Data has a capacity of at least minCapacity. If the memory limit does not allow that, it discards
-// the body, marks it as omitted and returns false.
-func (b *bodyBuffer) grow(minCapacity int64) bool {
+// tryGrow ensures that Data has a capacity of at least minCapacity. It returns false and changes nothing if the memory
+// limit does not allow that.
+func (b *bodyBuffer) tryGrow(minCapacity int64) bool {
 	oldCapacity := int64(cap(b.Data))
 	if minCapacity <= oldCapacity {
 		return true
@@ -66,9 +71,7 @@ func (b *bodyBuffer) grow(minCapacity int64) bool {
 	newCapacity = memory.BufferCapacity(min(newCapacity, b.maxBytes))
 
 	// Both buffers exist during the copy.
-	if !b.reservation.ResizeForBody(oldCapacity + newCapacity) {
-		b.discard()
-		b.Omitted = event.OmittedMemory
+	if !b.reservation.ResizeWithHeadroom(oldCapacity + newCapacity) {
 		return false
 	}
 	oldData := b.Data

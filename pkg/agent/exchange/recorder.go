@@ -229,7 +229,7 @@ func (r *Recorder) process(job *eventJob) {
 	// Decompressing or merging a body needs additional memory.
 	reservedBytes := job.reservation.Bytes()
 	job.body.TryReserve = func(extraBytes int64) bool {
-		return job.reservation.ResizeForBody(reservedBytes + extraBytes)
+		return job.reservation.ResizeWithHeadroom(reservedBytes + extraBytes)
 	}
 
 	e, reason := job.buildEvent()

@@ -56,9 +56,9 @@ func (r *Reservation) Resize(size int64) bool {
 	return r.resize(size, r.limiter.limit)
 }
 
-// ResizeForBody is like Resize, but leaves 1/16 of the limit free. With that headroom, events can still be sent
+// ResizeWithHeadroom is like Resize, but leaves 1/16 of the limit free. With that headroom, events can still be sent
 // without their bodies when memory is low.
-func (r *Reservation) ResizeForBody(size int64) bool {
+func (r *Reservation) ResizeWithHeadroom(size int64) bool {
 	headroom := r.limiter.limit / headroomDivisor
 	return r.resize(size, r.limiter.limit-headroom)
 }

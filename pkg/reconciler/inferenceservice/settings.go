@@ -78,7 +78,7 @@ func isTemplateCurrent(ctx context.Context, service *servingv1.Service, componen
 	if record == nil {
 		return false
 	}
-	return knativeservice.TemplatesEquivalent(ctx, &record.Template, knativeservice.MakeTemplate(component))
+	return knativeservice.EqualIgnoringInformationalMetadata(ctx, &record.Template, knativeservice.MakeTemplate(component))
 }
 
 // resolveLogger applies the cluster's payload policy to a component's logger and resolves its sinks. It returns the

@@ -66,7 +66,7 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Log
 		return !binding.BindingSelects(b, service) || binding.IsOwnedBySidenote(service)
 	})
 
-	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.Binding, status: &b.Status}
+	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
 	return r.reconcile(ctx, view, services, r.describeSelectionProblem(b, services))
 }
 
@@ -100,7 +100,7 @@ func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Cluste
 		return err != nil || !binding.ClusterBindingSelects(b, service, namespace)
 	})
 
-	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.Binding, status: &b.Status}
+	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
 	return r.reconcile(ctx, view, services, "")
 }
 
@@ -108,7 +108,7 @@ func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Cluste
 type bindingView struct {
 	object runtime.Object
 	meta   metav1.ObjectMeta
-	spec   *v1alpha1.Binding
+	spec   *v1alpha1.CommonSpec
 	status *v1alpha1.LoggerBindingStatus
 }
 
@@ -265,7 +265,7 @@ func (r *Reconciler) injectAgent(ctx context.Context, s *subject) error {
 		return apierrors.NewConflict(servingv1.Resource("services"), service.Name, cause)
 	}
 
-	userTemplate := sidecar.Remove(withServingContext(ctx, service), nil, &service.Spec.Template)
+	userTemplate := sidecar.ExtractUserTemplate(withServingContext(ctx, service), nil, &service.Spec.Template)
 	service.Spec.Template = *sidecar.Inject(userTemplate, s.desiredAgent)
 	sidecar.RecordRolloutAttempt(service, s.match.Binding.UID)
 

@@ -75,7 +75,7 @@ func (s *subject) evaluate(ctx context.Context, isNew bool, problems v1beta1.Pro
 	record := sidecar.GetInjectionRecord(&service.Spec.Template)
 	switch {
 	case record == nil || record.Agent == nil:
-		return s.evaluateInjection(ctx, sidecar.Remove(ctx, nil, &service.Spec.Template), isNew)
+		return s.evaluateInjection(ctx, sidecar.ExtractUserTemplate(ctx, nil, &service.Spec.Template), isNew)
 	case !record.Agent.SameUserOptions(&s.desiredAgent.ContainerOptions):
 		// The cached spec of an injected template is trimmed, so take the user's template from the record.
 		return s.evaluateInjection(ctx, &record.Template, isNew)

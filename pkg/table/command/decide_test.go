@@ -44,7 +44,7 @@ var answers = []struct {
 // one that refuses the key. The report and the page name exactly what is different.
 func TestTheExitStatusDecides(t *testing.T) {
 	dir := t.TempDir()
-	opened, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), Now: time.Now, Logger: zap.NewNop()})
+	opened, err := table.Open(table.Options{Dir: dir, Files: table.Directory(dir), Now: time.Now, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

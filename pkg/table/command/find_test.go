@@ -40,7 +40,7 @@ func execute(arguments string) (out, notes string, err error) {
 // open opens a table in a folder until the test ends.
 func open(t *testing.T, dir string) *table.Table {
 	t.Helper()
-	opened, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), Now: time.Now, Logger: zap.NewNop()})
+	opened, err := table.Open(table.Options{Dir: dir, Files: table.Directory(dir), Now: time.Now, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,7 +65,7 @@ func (c *choice) open(ctx context.Context, notes io.Writer) (closed func(), err 
 
 // openFiles opens the files of a table that doesn't run, and the store that it left in its folder. It changes neither.
 func (c *choice) openFiles(ctx context.Context, notes io.Writer, empty string) (*table.Table, error) {
-	options := table.Options{Dir: empty, Files: table.Folder(c.from), Now: time.Now, Logger: zap.NewNop()}
+	options := table.Options{Dir: empty, Files: table.Directory(c.from), Now: time.Now, Logger: zap.NewNop()}
 	if strings.Contains(c.from, "://") {
 		if c.openBucket == nil {
 			return nil, errors.New("this binary cannot read buckets: run the same command with sidenote-table")

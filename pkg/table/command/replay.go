@@ -340,7 +340,7 @@ func run(command *cobra.Command, requests *requests, options replay.Options, sav
 	}
 	var err error
 	if save != "" {
-		err = table.Folder(save).Write(context.WithoutCancel(ctx), table.File{Name: "answers.parquet"}, func(to io.Writer) error { return table.WriteParquet(to, answers, finish) })
+		err = table.Directory(save).Write(context.WithoutCancel(ctx), table.File{Name: "answers.parquet"}, func(to io.Writer) error { return table.WriteParquet(to, answers, finish) })
 	} else {
 		for _, err = range answers {
 			if err != nil {

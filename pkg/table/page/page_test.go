@@ -38,7 +38,7 @@ func serve(t *testing.T, change func(*page.Options)) (*httptest.Server, *table.T
 	t.Helper()
 	dir := t.TempDir()
 	opened, err := table.Open(table.Options{
-		Dir: dir, Files: table.Folder(dir), JoinWithin: time.Hour, FlushInterval: time.Hour, FileBytes: table.DefaultFileBytes,
+		Dir: dir, Files: table.Directory(dir), JoinWithin: time.Hour, FlushInterval: time.Hour, FileBytes: table.DefaultFileBytes,
 		Now: time.Now, Logger: zap.NewNop(),
 	})
 	if err != nil {

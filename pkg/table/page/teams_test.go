@@ -33,7 +33,7 @@ func TestATeamSeesItsOwn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			// A file is finished as soon as it is written.
-			opened, err := table.Open(table.Options{Dir: dir, Files: table.Folder(dir), FileBytes: 1, Now: time.Now, Logger: zap.NewNop()})
+			opened, err := table.Open(table.Options{Dir: dir, Files: table.Directory(dir), FileBytes: 1, Now: time.Now, Logger: zap.NewNop()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -103,7 +103,7 @@ func TestATeamSeesItsOwn(t *testing.T) {
 				}
 			}
 			// A damaged file of another team isn't named either.
-			if err := table.Folder(dir).Write(t.Context(), table.File{Name: time.Now().UTC().Format("day=2006-01-02") + "/sales.takeover." + map[bool]string{true: "sales."}[by != ""] + "1.parquet"}, func(io.Writer) error { return nil }); err != nil {
+			if err := table.Directory(dir).Write(t.Context(), table.File{Name: time.Now().UTC().Format("day=2006-01-02") + "/sales.takeover." + map[bool]string{true: "sales."}[by != ""] + "1.parquet"}, func(io.Writer) error { return nil }); err != nil {
 				t.Fatal(err)
 			}
 			for _, address := range []string{"/", "/exchange/" + fmt.Sprint(time.Now().UnixMicro()) + "-of-risk"} {

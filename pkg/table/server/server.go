@@ -63,7 +63,7 @@ The port that receives events also serves /metrics and /healthz.`,
 			if err != nil {
 				return err
 			}
-			options.Files = table.Folder(options.Dir)
+			options.Files = table.Directory(options.Dir)
 			if bucket != "" {
 				if options.Files, err = openBucket(ctx, bucket); err != nil {
 					return err

@@ -71,14 +71,14 @@ type LoggerBindingSpec struct {
 	// Required.
 	Subject tracker.Reference `json:"subject"`
 
-	Binding `json:",inline"`
+	CommonSpec `json:",inline"`
 }
 
-// Binding holds the spec fields that LoggerBinding and ClusterLoggerBinding have in common.
-type Binding struct {
+// CommonSpec holds the spec fields that LoggerBinding and ClusterLoggerBinding have in common.
+type CommonSpec struct {
 	// Logger configures which events are sent, their attributes and their sink. It has the same fields as the logger of
-	// an InferenceService. Annotations are read from the Knative Service. If KServe manages the Knative Service, they
-	// are read from its template, where KServe copies the annotations of its InferenceService. Required.
+	// a Sidenote InferenceService. Annotations are read from the Knative Service. If KServe manages the Knative
+	// Service, they are read from its template, where KServe copies the annotations of its InferenceService. Required.
 	Logger *v1beta1.LoggerSpec `json:"logger"`
 	// Rollout controls when the agent is injected into existing Knative Services. OnNextChange waits for the next
 	// change to the template, which creates a Revision anyway. Now creates new Revisions, a few at a time, and waits
@@ -153,7 +153,7 @@ type ClusterLoggerBindingSpec struct {
 	// +optional
 	Selector *metav1.LabelSelector `json:"selector,omitempty"`
 
-	Binding `json:",inline"`
+	CommonSpec `json:",inline"`
 }
 
 // LoggerBindingStatus is the observed state of a LoggerBinding or a ClusterLoggerBinding.
@@ -163,29 +163,29 @@ type LoggerBindingStatus struct {
 	// Bound is the number of selected Knative Services that are running with the agent.
 	Bound int32 `json:"bound"`
 	// Waiting is the number of selected Knative Services that need a new Revision to get the agent, or to apply a
-	// change to the agent's resources or spool.
+	// change to the agent's resources or spool. It includes those that are RollingOut.
 	Waiting int32 `json:"waiting"`
 	// NotBound is the number of selected Knative Services that the binding cannot be applied to.
 	NotBound int32 `json:"notBound"`
-	// NewRevisions lists up to 100 Knative Services that get a new Revision if rollout is Now. Use it to preview a
-	// rollout.
+	// NewRevisions lists the names of up to 100 Knative Services that get a new Revision if rollout is Now. Use it to
+	// preview a rollout.
 	// +optional
 	// +listType=atomic
 	NewRevisions []string `json:"newRevisions,omitempty"`
-	// Subjects lists the state of up to 100 selected Knative Services, sorted by name. If more are selected, those that
-	// are not bound are listed first.
+	// Subjects lists the state of up to 100 selected Knative Services, sorted by name. If more are selected, those in
+	// a state other than Bound are listed first.
 	// +optional
 	// +listType=atomic
 	Subjects []SubjectStatus `json:"subjects,omitempty"`
 	// Sink is the resolved address of the sink, or its last known address if it cannot currently be resolved. It is not
-	// set if the sink differs by namespace.
+	// set if the sink is resolved per namespace.
 	// +optional
 	Sink *duckv1.Addressable `json:"sink,omitempty"`
 	// DeadLetterSink is the resolved address of the dead letter sink, which receives the events that could not be
 	// delivered.
 	// +optional
 	DeadLetterSink *duckv1.Addressable `json:"deadLetterSink,omitempty"`
-	// NeedsTokens is true if the sink differs by namespace and at least one of these sinks requires an OIDC token.
+	// NeedsTokens is true if the sink is resolved per namespace and any resolved sink requires an OIDC token.
 	// +optional
 	NeedsTokens bool `json:"needsTokens,omitempty"`
 }
@@ -200,7 +200,8 @@ const (
 	// SubjectRollingOut means that the Knative Service is part of a rollout (rollout: Now), and no Revision with the
 	// agent is ready yet.
 	SubjectRollingOut SubjectState = "RollingOut"
-	// SubjectWaiting means that the agent will be injected later. The message explains when.
+	// SubjectWaiting means that the Knative Service needs a new Revision to get the agent, or to apply a change to it.
+	// The message explains when that happens.
 	SubjectWaiting SubjectState = "Waiting"
 	// SubjectNotBound means that the binding cannot be applied. The message has the cause and the remedy.
 	SubjectNotBound SubjectState = "NotBound"

@@ -45,7 +45,7 @@ func (b *ClusterLoggerBinding) validateSpec(ctx context.Context) *apis.FieldErro
 
 // validateLogger validates a defaulted copy of the logger. It cannot check the values of annotations and labels,
 // because those belong to the selected Knative Services.
-func (b *Binding) validateLogger(ctx context.Context) *apis.FieldError {
+func (b *CommonSpec) validateLogger(ctx context.Context) *apis.FieldError {
 	if b.Logger == nil {
 		return nil
 	}

@@ -12,9 +12,9 @@ import (
 	"strings"
 )
 
-// SettingsTracker tracks the effective settings of an agent: first those from its arguments, then the most recent
+// SettingsStore tracks the effective settings of an agent: first those from its arguments, then the most recent
 // valid dynamic settings. It does no I/O and is not safe for concurrent use.
-type SettingsTracker struct {
+type SettingsStore struct {
 	revision string
 	// config comes from the container's arguments. Its metadata is replaced whenever dynamic settings for this
 	// Revision arrive.
@@ -24,13 +24,13 @@ type SettingsTracker struct {
 	current  Settings
 }
 
-// NewSettingsTracker returns a tracker for an agent in a pod of the given Revision and Knative Service. service is
+// NewSettingsStore returns a store for an agent in a pod of the given Revision and Knative Service. service is
 // "<namespace>/<name>", or "<name>" if the namespace is unknown.
 //
 // If a pod template with an injected agent is copied to another Knative Service, the copy would send its events to
-// the sink of the original. NewSettingsTracker detects this from config.SettingsURL. It then returns an error together
-// with a usable tracker that has logging turned off.
-func NewSettingsTracker(config Config, revision, service string) (*SettingsTracker, error) {
+// the sink of the original. NewSettingsStore detects this from config.SettingsURL. It then returns an error together
+// with a usable store that has logging turned off.
+func NewSettingsStore(config Config, revision, service string) (*SettingsStore, error) {
 	usesSettingsServer := config.SettingsURL != "" && !strings.HasPrefix(config.SettingsURL, "file:")
 	if usesSettingsServer && strings.HasSuffix(config.SettingsURL, "/") {
 		// The Knative Service uses generateName, so its name was not known when the agent was injected.
@@ -40,18 +40,18 @@ func NewSettingsTracker(config Config, revision, service string) (*SettingsTrack
 		config.Settings.InferenceService = cmp.Or(config.Settings.InferenceService, name)
 	}
 
-	tracker := &SettingsTracker{
+	store := &SettingsStore{
 		revision: revision,
 		config:   config,
 		current:  config.SettingsFor(revision, nil),
 	}
 	if usesSettingsServer && !isSettingsURLForService(config.SettingsURL, service) {
-		tracker.current.Off = true
-		tracker.config.SettingsURL = ""
-		return tracker, fmt.Errorf("logging is disabled because --settings-url does not belong to Knative Service %q: "+
+		store.current.Off = true
+		store.config.SettingsURL = ""
+		return store, fmt.Errorf("logging is disabled because --settings-url does not belong to Knative Service %q: "+
 			"remove the agent container from the template", service)
 	}
-	return tracker, nil
+	return store, nil
 }
 
 func isSettingsURLForService(settingsURL, service string) bool {
@@ -61,29 +61,29 @@ func isSettingsURLForService(settingsURL, service string) bool {
 }
 
 // URL returns the URL to poll for dynamic settings, or "" if the agent must not poll.
-func (t *SettingsTracker) URL() string { return t.config.SettingsURL }
+func (s *SettingsStore) URL() string { return s.config.SettingsURL }
 
 // Current returns the effective settings, with defaults applied as in Config.SettingsFor.
-func (t *SettingsTracker) Current() Settings { return t.current }
+func (s *SettingsStore) Current() Settings { return s.current }
 
 // Update applies polled dynamic settings and reports whether they differ from those of the previous call. Invalid
 // settings leave the current ones in effect. Repeating the previous input is a no-op, so each error is returned once.
-func (t *SettingsTracker) Update(settingsYAML []byte) (changed bool, err error) {
-	if t.lastYAML != nil && bytes.Equal(settingsYAML, t.lastYAML) {
+func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
+	if s.lastYAML != nil && bytes.Equal(settingsYAML, s.lastYAML) {
 		return false, nil
 	}
-	t.lastYAML = settingsYAML
+	s.lastYAML = settingsYAML
 
 	dynamic, err := ParseSettings(settingsYAML)
 	if err != nil {
 		return false, fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
 	}
-	t.current = t.config.SettingsFor(t.revision, &dynamic)
+	s.current = s.config.SettingsFor(s.revision, &dynamic)
 
-	isForThisRevision := dynamic.Revision != "" && dynamic.Revision == t.revision
+	isForThisRevision := dynamic.Revision != "" && dynamic.Revision == s.revision
 	if isForThisRevision && !dynamic.Off {
 		// Keep this metadata as the fallback, because later settings may be for a newer Revision.
-		t.config.Settings.Metadata = t.current.Metadata
+		s.config.Settings.Metadata = s.current.Metadata
 	}
 	return true, nil
 }

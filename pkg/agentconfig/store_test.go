@@ -1,0 +1,139 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agentconfig_test
+
+import (
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+)
+
+// Each case is a sequence of updates in a pod of Revision my-model-00001, whose arguments set the
+// metadata attribute modelversion to 1.
+func TestSettingsStoreUpdate(t *testing.T) {
+	const (
+		initialSink = "http://initial"
+		updatedSink = "http://updated"
+	)
+	type result struct {
+		changed      bool
+		failed       bool
+		off          bool
+		modelVersion string
+		sink         string
+	}
+	type update struct {
+		yaml string
+		want result
+	}
+	tests := map[string][]update{
+		"settings for all Revisions": {{
+			yaml: "metadata: {modelversion: 3}\nsink: {url: 'http://updated'}",
+			want: result{changed: true, modelVersion: "3", sink: updatedSink},
+		}},
+		// During a canary rollout, events must never carry the version of the other Revision.
+		"metadata is scoped to its Revision": {{
+			yaml: "revision: my-model-00002\nmetadata: {modelversion: 2}",
+			want: result{changed: true, modelVersion: "1", sink: initialSink},
+		}, {
+			yaml: "revision: my-model-00001\nmetadata: {modelversion: 1b}",
+			want: result{changed: true, modelVersion: "1b", sink: initialSink},
+		}, {
+			yaml: "revision: my-model-00002\nmetadata: {modelversion: 2}",
+			want: result{changed: true, modelVersion: "1b", sink: initialSink},
+		}},
+		"invalid settings keep the last valid ones": {{
+			yaml: "sink: {url: 'http://updated'}",
+			want: result{changed: true, modelVersion: "1", sink: updatedSink},
+		}, {
+			yaml: "mode: [",
+			want: result{failed: true, modelVersion: "1", sink: updatedSink},
+		}, {
+			yaml: "mode: [", // The error is returned only once.
+			want: result{modelmodelVersion: "1", sink: updatedSink},
+		}, {
+			yaml: "",
+			want: result{changed: true, modelVersion: "1", sink: initialSink},
+		}},
+		"unchanged settings": {{
+			yaml: "payload: None",
+			want: result{changed: true, modelVersion: "1", sink: initialSink},
+		}, {
+			yaml: "payload: None",
+			want: result{modelmodelVersion: "1", sink: initialSink},
+		}},
+		"turned off and on again": {{
+			yaml: "revision: my-model-00001\noff: true",
+			want: result{changed: true, off: true, sink: initialSink},
+		}, {
+			yaml: "revision: my-model-00002",
+			want: result{changed: true, modelVersion: "1", sink: initialSink},
+		}},
+	}
+	for name, updates := range tests {
+		t.Run(name, func(t *testing.T) {
+			config, _ := agentconfig.Parse([]string{
+				"--metadata=modelversion=1",
+				"--sink=" + initialSink,
+				"--settings-url=http://settings/shop/my-model",
+				"--settings=component: predictor",
+			})
+			store, err := agentconfig.NewSettingsStore(config, "my-model-00001", "shop/my-model")
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			for i, update := range updates {
+				changed, err := store.Update([]byte(update.yaml))
+				settings := store.Current()
+				got := result{
+					changed:      changed,
+					failed:       err != nil,
+					off:          settings.Off,
+					modelVersion: settings.Metadata["modelversion"],
+					sink:         settings.Sink.URL,
+				}
+				if got != update.want {
+					t.Errorf("update %d: got %+v (error: %v), want %+v", i+1, got, err, update.want)
+				}
+				if settings.Component != "predictor" {
+					t.Errorf("update %d: got component %q, want predictor", i+1, settings.Component)
+				}
+			}
+		})
+	}
+}
+
+// An agent whose container was copied to another Knative Service must not send events.
+func TestSettingsStoreChecksService(t *testing.T) {
+	tests := []struct {
+		name        string
+		settingsURL string
+		service     string
+		wantErr     bool
+	}{
+		{name: "same service", settingsURL: "http://settings/shop/my-model", service: "shop/my-model"},
+		{name: "unknown namespace", settingsURL: "http://settings/shop/my-model", service: "my-model"},
+		{name: "copied template", settingsURL: "http://settings/shop/my-model", service: "shop/copy", wantErr: true},
+		{name: "generated name", settingsURL: "http://settings/shop/", service: "shop/my-model-x7k2p"},
+		{name: "standalone Configuration", settingsURL: "http://settings/shop/", service: "shop/", wantErr: true},
+		{name: "no settings URL"},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			config, _ := agentconfig.Parse([]string{"--sink=http://sink", "--settings-url=" + test.settingsURL})
+			store, err := agentconfig.NewSettingsStore(config, "", test.service)
+			if (err != nil) != test.wantErr {
+				t.Errorf("NewSettingsStore() error = %v, want error: %t", err, test.wantErr)
+			}
+			// A rejected service also turns logging off.
+			wantOff := test.wantErr
+			if got := store.Current().Off; got != wantOff {
+				t.Errorf("got Off = %t, want %t", got, wantOff)
+			}
+		})
+	}
+}
