@@ -32,8 +32,8 @@ import (
 )
 
 const (
-	// smallContainerProcs is the GOMAXPROCS that the runtime chooses for a CPU limit of two or less. With GOMAXPROCS=1
-	// instead, the agent does the same work in 20% less CPU time (see "make bench").
+	// smallContainerProcs is the GOMAXPROCS that the runtime chooses for a CPU limit of two or less. The agent lowers
+	// it to 1, and then does the same work in 20% less CPU time (see "make bench").
 	smallContainerProcs = 2
 
 	// defaultGCPercent is the agent's GOGC. Apart from bodies, which contain no pointers, the heap is small, so

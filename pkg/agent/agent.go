@@ -33,8 +33,8 @@ import (
 )
 
 const (
-	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy may
-	// still forward one.
+	// quietPeriod is how long a draining agent must see no requests before it closes its port, because queue-proxy
+	// might still forward a request.
 	quietPeriod = 500 * time.Millisecond
 	// directQuietPeriod replaces quietPeriod if there is no queue-proxy. Clients then keep sending requests until they
 	// learn that the pod is terminating.
@@ -128,7 +128,8 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 	}
 }
 
-// requestLimitForMemory returns how many in-flight requests fit within GOMEMLIMIT next to the memory for events.
+// requestLimitForMemory returns how many in-flight requests fit within GOMEMLIMIT after subtracting the memory for
+// events.
 func requestLimitForMemory(eventMemoryBytes int64) int {
 	runtimeLimit := debug.SetMemoryLimit(-1) // A negative value reads the limit without changing it.
 	if runtimeLimit == math.MaxInt64 {
@@ -162,7 +163,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	if !a.waitForModel(ctx) {
 		return nil
 	}
-	// The dynamic settings may have turned off payloads since the arguments were written.
+	// Wait for the dynamic settings, which might have turned off payloads since the pod's arguments were written.
 	<-a.capture.SettingsSynced()
 
 	listener, err := a.listenForRequests()
@@ -189,7 +190,7 @@ func (a *Agent) Run(ctx context.Context) error {
 }
 
 // waitAndStopProxy blocks until a shutdown is requested, and then until the in-flight requests have finished or were
-// aborted. It returns an error if the proxy fails before that.
+// aborted. It returns an error if the proxy fails before the shutdown is requested.
 func (a *Agent) waitAndStopProxy(ctx context.Context, serveErr <-chan error) error {
 	// StopServing cancels only the wait for requests, not the event delivery.
 	serveCtx, cancel := context.WithCancel(ctx)
@@ -245,7 +246,8 @@ func (a *Agent) listenForRequests() (net.Listener, error) {
 		return listener, nil
 	}
 
-	// Offer HTTP/2 only if the model server uses TLS too. Without ALPN there is no way to know whether it supports it.
+	// Offer HTTP/2 only if the model server uses TLS too. A plaintext server has no ALPN, so the agent cannot tell
+	// whether it supports HTTP/2.
 	protocols := []string{"http/1.1"}
 	if a.config.Target.Scheme == "https" {
 		protocols = []string{"h2", "http/1.1"}
@@ -264,8 +266,8 @@ func listenUnlessProvided(listener net.Listener, host string, port int) (net.Lis
 	return listener, nil
 }
 
-// loadCertificate reads the key pair on every handshake to pick up rotated certificates. That costs less than the
-// handshake itself.
+// loadCertificate reads the key pair on every handshake to pick up rotated certificates. Reading the files costs less
+// than the handshake itself.
 func (a *Agent) loadCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	certFile := filepath.Join(a.config.TLSDir, "tls.crt")
 	keyFile := filepath.Join(a.config.TLSDir, "tls.key")

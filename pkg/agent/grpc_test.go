@@ -195,18 +195,24 @@ func grpcFrame(message string) string {
 // single message is logged as plain protobuf, and several keep their gRPC framing.
 func wantGRPCData(t *testing.T, messages ...proto.Message) string {
 	t.Helper()
+	if len(messages) == 1 {
+		return "application/protobuf " + marshalProto(t, messages[0])
+	}
+
 	var frames string
 	for _, message := range messages {
-		data, err := proto.Marshal(message)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(messages) == 1 {
-			return "application/protobuf " + string(data)
-		}
-		frames += grpcFrame(string(data))
+		frames += grpcFrame(marshalProto(t, message))
 	}
 	return "application/grpc " + frames
+}
+
+func marshalProto(t *testing.T, message proto.Message) string {
+	t.Helper()
+	data, err := proto.Marshal(message)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
 }
 
 func TestGRPCEvents(t *testing.T) {

@@ -51,7 +51,7 @@ type Config struct {
 	// set, Port serves TLS.
 	TLSDir string
 
-	// Settings apply until the first successful poll of SettingsURL.
+	// Settings are the initial settings. They apply until the first successful poll of SettingsURL.
 	Settings Settings
 	// SettingsURL is the URL that the agent polls for the dynamic settings of its Knative Service. It ends in
 	// "<namespace>/<name>", or in "<namespace>/" if Kubernetes has not generated the name yet. It can also be a file

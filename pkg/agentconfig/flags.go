@@ -100,9 +100,9 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 
 // Parse parses command-line arguments of the form --name=value or --name value.
 //
-// It always returns a usable Config, so that a bad argument cannot take the model down. Each invalid argument
-// produces an error and keeps its default. The exception is an invalid --settings, which fails closed: events are
-// sent without bodies. Errors never include a value that could be a secret.
+// It always returns a usable Config, so that a bad argument cannot take the model down. Each invalid argument produces
+// an error, and its flag keeps the default value. The exception is an invalid --settings, which fails closed: events
+// are sent without bodies. Errors never include a value that could be a secret.
 func Parse(args []string) (Config, []error) {
 	config := Default()
 	settings := newSettingsFlags()

@@ -33,8 +33,8 @@ func RuntimeMemoryLimit(containerLimit int64) int64 {
 // EventMemoryLimit returns how many bytes events may use under the given GOMEMLIMIT. As in debug.SetMemoryLimit,
 // math.MaxInt64 means that the runtime has no limit.
 //
-// Events get a third. Released events can occupy another third until they are garbage collected, and the rest is for
-// in-flight exchanges.
+// Events get a third of the limit. Released events can occupy another third until they are garbage collected, and the
+// rest is for in-flight exchanges.
 func EventMemoryLimit(runtimeLimit int64) int64 {
 	if runtimeLimit == math.MaxInt64 {
 		return defaultEventMemoryBytes

@@ -23,13 +23,14 @@ import (
 // for each Knative Service, and the --settings flag accepts the same format. All fields are optional, and none
 // contains a secret.
 type Settings struct {
-	// Revision is the Revision that Metadata applies to, which is the latest one. Pods of other Revisions keep their
-	// previous metadata. Empty means all Revisions.
+	// Revision names the latest Revision of the Knative Service. Metadata applies only to that Revision. Pods of other
+	// Revisions keep their previous metadata. Empty means all Revisions.
 	Revision string `yaml:"revision,omitempty"`
 	// Metadata maps the names of user-defined extension attributes to their values.
 	Metadata map[string]string `yaml:"metadata,omitempty"`
-	// Annotations is the content of the "annotations" attribute in the kserve profile. It defaults to Metadata. Only
-	// KServe's arguments set it, because only they carry the original annotation keys.
+	// Annotations is the content of the "annotations" attribute in the kserve profile. It defaults to Metadata. It is
+	// set only when the agent is started with KServe's arguments, because only those carry the original annotation
+	// keys.
 	Annotations map[string]string `yaml:"-"`
 	// Headers maps the name of an extension attribute to the request header that provides its value.
 	Headers map[string]string `yaml:"headers,omitempty"`

@@ -60,7 +60,7 @@ func isSettingsURLForService(settingsURL, service string) bool {
 	return hasName && strings.HasSuffix(settingsURL, "/"+service)
 }
 
-// URL returns the URL to poll for dynamic settings, or "" if the agent must not poll.
+// URL returns the URL to poll for dynamic settings, or "" if polling is disabled.
 func (s *SettingsStore) URL() string { return s.config.SettingsURL }
 
 // Current returns the effective settings, with defaults applied as in Config.SettingsFor.

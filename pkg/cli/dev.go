@@ -99,9 +99,9 @@ func newDevCommand() *cobra.Command {
 	return cmd
 }
 
-// notifyOnSecondSignal returns a channel that is closed at the second SIGINT or SIGTERM. The first one cancels the
-// command's context. Handling the second one lets the command count what it discards and remove its temporary files.
-// A third one terminates the process.
+// notifyOnSecondSignal returns a channel that is closed at the second SIGINT or SIGTERM. The first signal cancels the
+// command's context. The second is handled here so that the command can still count the discarded events and remove its
+// temporary files. A third signal terminates the process.
 func notifyOnSecondSignal() (received <-chan struct{}, stop func()) {
 	const signalCount = 2
 	signals := make(chan os.Signal, signalCount)

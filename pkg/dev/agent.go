@@ -27,12 +27,12 @@ const (
 	// requestGracePeriod is how long in-flight requests may continue at shutdown. A request that takes longer is
 	// aborted, and is logged as a failure.
 	requestGracePeriod = 700 * time.Millisecond
-	// noTimeout disables a timeout of the agent for which zero would select the default.
+	// noTimeout is long enough to disable one of the agent's timeouts. Zero would select the default instead.
 	noTimeout = 365 * 24 * time.Hour
 )
 
-// These limits are higher than on a cluster, so that prompts with images are logged in full. There is no Kafka message
-// size to respect here, and more memory than in a pod.
+// These limits are higher than on a cluster, so that prompts with images are logged in full. Kafka's message size limit
+// does not apply locally, and a workstation has more memory than a pod.
 const (
 	defaultMaxPayloadBytes = 32 << 20
 	bufferBytes            = 8 * defaultMaxPayloadBytes
@@ -44,12 +44,12 @@ type localAgent struct {
 	modelName string
 	// url is where clients call the model.
 	url string
-	// done is closed when Run has returned err.
+	// done is closed when Run has returned. err then holds its result.
 	done chan struct{}
 	err  error
 }
 
-// startAgent starts the agent for a model. Canceling ctx stops it immediately and loses its pending events.
+// startAgent starts the agent for a model. Canceling ctx stops the agent immediately, and its pending events are lost.
 func startAgent(ctx context.Context, m *model, brokerURL string, options Options) (*localAgent, error) {
 	config := agentconfig.Default()
 	config.BufferBytes = bufferBytes
@@ -81,7 +81,8 @@ func startAgent(ctx context.Context, m *model, brokerURL string, options Options
 	}
 	go func() {
 		defer close(a.done)
-		if a.err = a.Run(ctx); a.err != nil {
+		a.err = a.Run(ctx)
+		if a.err != nil {
 			fmt.Fprintf(options.Stderr, "The agent for %s has stopped: %v\n", m.Name, a.err)
 		}
 	}()

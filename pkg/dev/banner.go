@@ -54,9 +54,9 @@ func printBanner(w io.Writer, topology *topology, uiURL string) {
 	_, _ = io.WriteString(w, banner.String())
 }
 
-// printModelUsage waits for a model server, detects its API, and prints how to call it through the agent. It prints
-// no usage if ctx is done first.
-func printModelUsage(ctx context.Context, w io.Writer, m *model) {
+// printClientInstructions waits for a model server, detects its API, and prints how to call it through the agent. It
+// prints no instructions if ctx is done first.
+func printClientInstructions(ctx context.Context, w io.Writer, m *model) {
 	server := serverInfo{name: "sample model", examplePath: v1PredictPath(m.Name), exampleBody: samplemodel.Request}
 	if !m.isSample {
 		if !waitForModelServer(ctx, w, m.targetURL) {
@@ -68,22 +68,22 @@ func printModelUsage(ctx context.Context, w io.Writer, m *model) {
 		return
 	}
 
-	var usage strings.Builder
-	fmt.Fprintf(&usage, "\n%s: %s", m.Name, server.name)
+	var instructions strings.Builder
+	fmt.Fprintf(&instructions, "\n%s: %s", m.Name, server.name)
 	if !m.isSample {
-		fmt.Fprintf(&usage, " at %s", m.targetURL)
+		fmt.Fprintf(&instructions, " at %s", m.targetURL)
 	}
-	fmt.Fprintf(&usage, "\n  Send requests to this URL instead: %s\n", m.agentURL)
+	fmt.Fprintf(&instructions, "\n  Send requests to this URL instead: %s\n", m.agentURL)
 	switch {
 	case server.examplePath != "":
-		fmt.Fprintf(&usage, "  %s\n", curlCommand(m.agentURL+escapePath(server.examplePath), server.exampleBody))
+		fmt.Fprintf(&instructions, "  %s\n", curlCommand(m.agentURL+escapePath(server.examplePath), server.exampleBody))
 	case server.isGRPC:
-		fmt.Fprintf(&usage, "  grpcurl -plaintext %s list\n", strings.TrimPrefix(m.agentURL, "http://"))
+		fmt.Fprintf(&instructions, "  grpcurl -plaintext %s list\n", strings.TrimPrefix(m.agentURL, "http://"))
 	}
 	for _, variable := range server.clientEnv {
-		fmt.Fprintf(&usage, "  %s\n", exportCommand(variable.name, m.agentURL+variable.path))
+		fmt.Fprintf(&instructions, "  %s\n", exportCommand(variable.name, m.agentURL+variable.path))
 	}
-	_, _ = io.WriteString(w, usage.String())
+	_, _ = io.WriteString(w, instructions.String())
 }
 
 // waitForModelServer blocks until a model server accepts connections, and prints a hint after the second failed

@@ -40,7 +40,7 @@ type serverInfo struct {
 	exampleBody string
 	// isGRPC is true if the server does not respond to HTTP/1.1.
 	isGRPC bool
-	// clientEnv lists the environment variables that point the server's client libraries at it.
+	// clientEnv lists the environment variables from which client libraries read the server's URL.
 	clientEnv []baseURLVariable
 }
 
@@ -273,7 +273,7 @@ func (p *serverProber) detectOpenAPI(ctx context.Context) (serverInfo, bool) {
 	return server, true
 }
 
-// exampleValue returns a value that matches a schema. Objects only get their required properties.
+// exampleValue returns a value that matches a schema. An object contains only its required properties.
 func (d *openAPIDocument) exampleValue(schema jsonSchema, depth int) any {
 	if name, isRef := strings.CutPrefix(schema.Ref, "#/components/schemas/"); isRef && depth < maxSchemaDepth {
 		return d.exampleValue(d.Components.Schemas[name], depth+1)

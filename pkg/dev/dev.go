@@ -15,14 +15,14 @@ import (
 
 // Options configures Run and PrintYAML. Most fields correspond to a flag of "sidenote dev".
 type Options struct {
-	// Files lists manifest files, and directories that contain them. Without any, there is one model named "model".
+	// Files lists manifest files, and directories that contain them. If it is empty, there is one model, named "model".
 	Files []string
 	// Targets lists the model servers, each as URL, or as NAME=URL for a model in Files. A model without a target is
 	// served by the built-in sample model.
 	Targets []string
 	// Metadata lists attributes to add to every event, each as NAME=VALUE.
 	Metadata []string
-	// Port is the first port that agents try to listen on. Each one uses the next free port. Zero selects any port.
+	// Port is the first port that agents try to listen on. Each agent takes the next free port. Zero selects any port.
 	Port int
 	// UIPort is the first port that the web UI tries to listen on. Zero selects any port.
 	UIPort int
@@ -44,7 +44,7 @@ type Options struct {
 	// Stdout and Stderr must be safe for concurrent use.
 	Stdout io.Writer
 	Stderr io.Writer
-	// Abort interrupts the shutdown when it is closed. Events that are still pending are then lost. It may be nil.
+	// Closing Abort interrupts the shutdown, and the pending events are lost. Abort may be nil.
 	Abort <-chan struct{}
 }
 
@@ -56,8 +56,8 @@ func (o Options) infoWriter() io.Writer {
 	return o.Stdout
 }
 
-// Run serves until ctx is done, or until the prediction of Options.Once is complete. It then shuts down gracefully,
-// which takes as long as it takes to deliver all events. It returns an error if the options are invalid or if any
+// Run serves until ctx is done, or, if Options.Once is set, until the sample predictions are complete. It then shuts
+// down gracefully, waiting until all events are delivered. It returns an error if the options are invalid or if any
 // event was lost.
 func Run(ctx context.Context, options Options) error {
 	topology, err := newTopology(options)

@@ -88,7 +88,7 @@ func (l *deliveryLog) record(triggerName string, event *cloudevents.Event) {
 	l.eventsByTrigger[triggerName] = append(l.eventsByTrigger[triggerName], event)
 }
 
-// print writes the events of each Trigger, or its filters if it received none.
+// print writes the events that each Trigger received. For a Trigger that received none, it writes the filters.
 func (l *deliveryLog) print(w io.Writer, triggers []manifest.Trigger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -24,7 +24,7 @@ import (
 
 const (
 	// stallTimeout is how long the shutdown waits for an external subscriber or OTLP endpoint that makes no progress.
-	// It does not apply to the components in this process, however slow they are.
+	// This timeout does not apply to the components in this process, however slow they are.
 	stallTimeout = 30 * time.Second
 	// A shutdown that takes longer than progressDelay prints what it is waiting for, once per progressInterval.
 	progressDelay    = time.Second
@@ -38,8 +38,8 @@ const (
 //	            v              +-> inference table -> Parquet files, OTLP endpoint
 //	       model server
 //
-// Agents respond to clients without waiting for the Broker. After a burst of requests, their backlog can therefore
-// take much longer to process than the requests took.
+// Agents respond to clients without waiting for the Broker. After a burst of requests, the backlog of events can
+// therefore take much longer to process than the requests took.
 type pipeline struct {
 	options  Options
 	topology *topology
@@ -48,7 +48,7 @@ type pipeline struct {
 	broker  *broker.Broker
 	printer *eventPrinter
 	table   *localTable
-	// deliveries is only filled with Options.Once.
+	// deliveries are recorded only if Options.Once is set.
 	deliveries deliveryLog
 
 	// shuttingDown is closed when the shutdown begins.
@@ -56,10 +56,11 @@ type pipeline struct {
 	// abortCtx is canceled to skip the rest of the graceful shutdown.
 	abortCtx context.Context
 	abort    context.CancelFunc
-	// backgroundCtx stops the goroutines in background: the Broker, the HTTP servers and the table's flush loop.
-	backgroundCtx  context.Context
-	stopBackground context.CancelFunc
-	background     sync.WaitGroup
+	// workers are the goroutines of the Broker, the HTTP servers and the table's flush loop. They run until stopWorkers
+	// cancels workersCtx.
+	workersCtx  context.Context
+	stopWorkers context.CancelFunc
+	workers     sync.WaitGroup
 }
 
 // newPipeline opens the inference table and starts the Broker. The caller must call shutdown.
@@ -76,7 +77,7 @@ func newPipeline(ctx context.Context, topology *topology, options Options) (*pip
 		shuttingDown: make(chan struct{}),
 	}
 	p.abortCtx, p.abort = context.WithCancel(context.WithoutCancel(ctx))
-	p.backgroundCtx, p.stopBackground = context.WithCancel(p.abortCtx)
+	p.workersCtx, p.stopWorkers = context.WithCancel(p.abortCtx)
 	go func() {
 		select {
 		case <-options.Abort:
@@ -86,7 +87,7 @@ func newPipeline(ctx context.Context, topology *topology, options Options) (*pip
 	}()
 
 	p.broker = broker.New(slices.Concat(p.subscriberTriggers(), p.builtinTriggers()))
-	p.background.Go(func() { p.broker.Run(p.backgroundCtx) })
+	p.workers.Go(func() { p.broker.Run(p.workersCtx) })
 	return p, nil
 }
 
@@ -113,13 +114,14 @@ func (p *pipeline) builtinTriggers() []broker.Trigger {
 	return triggers
 }
 
-// run starts the agents, and then either sends the prediction of Options.Once or serves until ctx is done.
+// run starts the agents, and serves until ctx is done. If Options.Once is set, it sends the sample predictions and
+// returns instead.
 func (p *pipeline) run(ctx context.Context) error {
 	if err := p.startAgents(); err != nil {
 		return err
 	}
 	if p.options.Once {
-		// The shutdown starts without a signal here, so the first one already interrupts it.
+		// With Once, the shutdown starts by itself, so the first Ctrl-C aborts it.
 		context.AfterFunc(ctx, p.abort)
 		return p.sendSamplePredictions(ctx)
 	}
@@ -129,14 +131,14 @@ func (p *pipeline) run(ctx context.Context) error {
 		return err
 	}
 	if !p.table.temporary {
-		p.background.Go(func() { p.table.Run(p.backgroundCtx) })
+		p.workers.Go(func() { p.table.Run(p.workersCtx) })
 	}
 	printBanner(p.options.infoWriter(), p.topology, uiURL)
 
-	var probes sync.WaitGroup
-	defer probes.Wait()
+	var instructionPrinters sync.WaitGroup
+	defer instructionPrinters.Wait()
 	for _, m := range p.topology.models {
-		probes.Go(func() { printModelUsage(ctx, p.options.infoWriter(), m) })
+		instructionPrinters.Go(func() { printClientInstructions(ctx, p.options.infoWriter(), m) })
 	}
 	<-ctx.Done()
 	return nil
@@ -181,8 +183,8 @@ func (p *pipeline) shutdown() error {
 
 	// Deliver the Broker's backlog, including the replies that this causes.
 	p.broker.Drain()
-	p.stopBackground()
-	p.background.Wait()
+	p.stopWorkers()
+	p.workers.Wait()
 
 	// No more events can arrive. Flush the exchanges that are still waiting for their second event.
 	p.printer.flush()
@@ -240,7 +242,7 @@ func (p *pipeline) describeProgress() string {
 	return "closing the inference table."
 }
 
-// startServer serves a handler on a free port until backgroundCtx is done, and returns its URL.
+// startServer serves a handler on a free port until workersCtx is done, and returns its URL.
 func (p *pipeline) startServer(handler http.Handler) (string, error) {
 	listener, err := listenLoopback(anyPort)
 	if err != nil {
@@ -250,9 +252,9 @@ func (p *pipeline) startServer(handler http.Handler) (string, error) {
 	return "http://" + listener.Addr().String(), nil
 }
 
-// serveInBackground serves a handler until backgroundCtx is done.
+// serveInBackground serves a handler until workersCtx is done.
 func (p *pipeline) serveInBackground(listener net.Listener, handler http.Handler) {
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: time.Minute}
-	p.background.Go(func() { _ = server.Serve(listener) })
-	context.AfterFunc(p.backgroundCtx, func() { server.Close() })
+	p.workers.Go(func() { _ = server.Serve(listener) })
+	context.AfterFunc(p.workersCtx, func() { server.Close() })
 }

@@ -28,11 +28,11 @@ import (
 )
 
 const (
-	// maxIncompleteExchanges limits the exchanges that wait for their second event. Beyond it, the oldest one is
-	// printed as it is.
+	// maxIncompleteExchanges limits the exchanges that wait for their second event. When the limit is exceeded, the
+	// oldest exchange is printed without its second event.
 	maxIncompleteExchanges = 1000
 	// sampledFailureDelay is how long a failure event waits for its request event when sampling is enabled. Failures
-	// are exempt from sampling, so the request event may not exist.
+	// are exempt from sampling, so the request event might not exist.
 	sampledFailureDelay = time.Second
 )
 
@@ -103,7 +103,7 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 	return nil
 }
 
-// joinLocked adds an event to its exchange, and prints the exchange if that completes it.
+// joinLocked adds an event to its exchange, and prints the exchange if it is now complete.
 func (p *eventPrinter) joinLocked(event *cloudevents.Event) {
 	correlationID := extension(event, "correlationid")
 	x := p.incomplete[correlationID]
@@ -202,8 +202,9 @@ func (p *eventPrinter) formatHeading(x exchange) string {
 	return heading
 }
 
-// formatBody returns a preview of an event's body, or the whole body with Options.Full. Of a binary body it returns
-// the size and content type. extractMessage finds the message in the body of an LLM API, and otherwise returns "".
+// formatBody returns a preview of an event's body, or the whole body if Options.Full is set. For a binary body, it
+// returns the size and content type. extractMessage returns the message in an LLM request or response, and "" for any
+// other body.
 func (p *eventPrinter) formatBody(event *cloudevents.Event, extractMessage func(string, []byte) string) string {
 	if reason := extension(event, "omitted"); reason != "" {
 		return "(omitted: " + reason + ")"

@@ -18,7 +18,7 @@ const yamlHeader = `# Set spec.subject.name to your Knative Service, and spec.su
 # The Knative Service of a KServe InferenceService is named NAME-predictor.
 `
 
-// PrintYAML writes a LoggerBinding and a Trigger to options.Stdout that are the cluster equivalent of the options. It
+// PrintYAML converts the options to the equivalent LoggerBinding and Trigger, and writes them to options.Stdout. It
 // returns an error if options.Files is set, because those manifests can be applied as they are.
 func PrintYAML(options Options) error {
 	if len(options.Files) > 0 {

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// subscriberTimeout is long enough to stop a subscriber at a breakpoint.
+	// subscriberTimeout is long enough for a developer to pause a subscriber in a debugger.
 	subscriberTimeout = 10 * time.Minute
 	// maxReplyBytes limits the response body of a subscriber.
 	maxReplyBytes = 64 << 20
@@ -60,11 +60,11 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 	}
 
 	for _, m := range p.topology.models {
-		if m.directSink == nil {
+		if m.nonBrokerSink == nil {
 			continue
 		}
 		name := "the sink of " + m.Name
-		subscriber := p.newHTTPSubscriber(name, *m.directSink)
+		subscriber := p.newHTTPSubscriber(name, *m.nonBrokerSink)
 		if subscriber == nil {
 			continue
 		}
@@ -93,8 +93,8 @@ type httpSubscriber struct {
 	stderr io.Writer
 	// shuttingDown is closed when the shutdown begins. From then on, the subscriber must respond within stallTimeout.
 	shuttingDown <-chan struct{}
-	// stalled is set once it has failed to do so. Its remaining events are dropped, which unblocks the Broker for the
-	// other subscribers.
+	// stalled is set once the subscriber has exceeded stallTimeout. Its remaining events are dropped, which unblocks
+	// the Broker for the other subscribers.
 	stalled bool
 }
 

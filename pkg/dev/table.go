@@ -21,7 +21,7 @@ import (
 // localTable is the inference table behind the web UI.
 type localTable struct {
 	*table.Table
-	// temporary is true without --save. The table's directory is then removed by close.
+	// temporary is true if --save is not set. The table's directory is then removed by close.
 	temporary bool
 }
 
@@ -78,7 +78,8 @@ func (t *localTable) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// waitWhileProgressing blocks until pending returns zero, its result has not changed for stallTimeout, or ctx is done.
+// waitWhileProgressing blocks until the pending count is zero or has not changed for stallTimeout, or until ctx is
+// done.
 func waitWhileProgressing(ctx context.Context, pending func() uint64) {
 	lastCount := pending()
 	lastProgress := time.Now()
@@ -91,7 +92,7 @@ func waitWhileProgressing(ctx context.Context, pending func() uint64) {
 	})
 }
 
-// startUI serves the table's web UI until backgroundCtx is done, and returns its URL, which includes the access token.
+// startUI serves the table's web UI until workersCtx is done, and returns its URL, which includes the access token.
 func (p *pipeline) startUI() (string, error) {
 	// Record the model servers' URLs, so that "sidenote replay" can tell when it would send requests back to them.
 	for _, m := range p.topology.models {
@@ -109,8 +110,8 @@ func (p *pipeline) startUI() (string, error) {
 	}
 	token := rand.Text()
 	uiURL, removeTokenFile := page.Publish(listener, token)
-	p.background.Go(func() {
-		<-p.backgroundCtx.Done()
+	p.workers.Go(func() {
+		<-p.workersCtx.Done()
 		removeTokenFile()
 	})
 
@@ -123,8 +124,8 @@ func (p *pipeline) startUI() (string, error) {
 	return uiURL, nil
 }
 
-// modelURL returns the URL at which the web UI suggests repeating an exchange. It returns a placeholder for an
-// exchange that an earlier run saved for a different model.
+// modelURL returns the URL that the web UI shows for resending the request of the given exchange. It returns a
+// placeholder for an exchange that an earlier run saved for a different model.
 func (p *pipeline) modelURL(exchange *table.Exchange) string {
 	if m := p.topology.findModel(exchange.Namespace, exchange.Source); m != nil {
 		return m.agentURL

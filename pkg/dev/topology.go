@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -43,8 +44,9 @@ type model struct {
 	agentURL string
 	// brokerPath selects the Broker that receives the events.
 	brokerPath string
-	// directSink is the logger's sink if that is not a Broker. It is then the only subscriber of a private Broker.
-	directSink *loggerspec.Destination
+	// nonBrokerSink is the logger's sink, or nil if the sink is a Broker. The agent always sends to the in-memory
+	// Broker, so this sink is made the only subscriber at a brokerPath that is generated for the model.
+	nonBrokerSink *loggerspec.Destination
 }
 
 // newTopology validates the options and reads the manifests.
@@ -61,7 +63,7 @@ func newTopology(options Options) (*topology, error) {
 	t := &topology{triggers: manifests.Triggers, ignoredObjects: manifests.Ignored}
 	for _, manifestModel := range manifests.Models {
 		m := &model{Model: manifestModel}
-		m.brokerPath, m.directSink = m.resolveSink()
+		m.brokerPath, m.nonBrokerSink = m.resolveSink()
 		if err := m.addMetadata(options.Metadata); err != nil {
 			return nil, err
 		}
@@ -135,8 +137,9 @@ func normalizeTargetURL(rawURL string) (string, error) {
 	return "http://" + target.Host, nil
 }
 
-// assignTargets gives each target to the first model with its name. An unnamed target requires that there is only one
-// model. Assigned targets are removed from the map.
+// assignTargets sets the targetURL of each model from targets, which is keyed by model name, and deletes the entries
+// that it uses. If two models share a name, only the first gets the target. An unnamed target is valid only if there is
+// exactly one model. Any unused entry is an error.
 func (t *topology) assignTargets(targets map[string]string) error {
 	var modelNames []string
 	for _, m := range t.models {
@@ -153,7 +156,9 @@ func (t *topology) assignTargets(targets map[string]string) error {
 		m.isSample = m.targetURL == ""
 	}
 
-	for name, targetURL := range targets {
+	if len(targets) > 0 {
+		name := slices.Sorted(maps.Keys(targets))[0]
+		targetURL := targets[name]
 		return fmt.Errorf("invalid --target %s: no model named %q has a logger: use NAME=%s, where NAME is one of %s",
 			targetURL, name, targetURL, strings.Join(modelNames, ", "))
 	}
@@ -173,8 +178,9 @@ func (m *model) addMetadata(flagValues []string) error {
 	return nil
 }
 
-// resolveSink returns the values for brokerPath and directSink.
-func (m *model) resolveSink() (brokerPath string, directSink *loggerspec.Destination) {
+// resolveSink returns the path of the Broker that receives the model's events. If the logger's sink is not a Broker, it
+// returns a generated path together with that sink.
+func (m *model) resolveSink() (brokerPath string, nonBrokerSink *loggerspec.Destination) {
 	sink := m.Logger.Sink
 	switch {
 	case sink == nil && m.Logger.URL == nil:
@@ -203,7 +209,7 @@ func (t *topology) brokerPaths() []string {
 	return paths
 }
 
-// findModel returns the model with a Knative Service name, which is the source of its events, or nil.
+// findModel returns the model with the given namespace and Knative Service name, or nil.
 func (t *topology) findModel(namespace, service string) *model {
 	for _, m := range t.models {
 		if m.Namespace == namespace && m.Service == service {

@@ -15,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
-// requestLimitMetric is not exported from queue-proxy, where Knative limits concurrency.
+// requestLimitMetric is skipped in queue-proxy, because Knative limits concurrency there and Sidenote does not.
 const requestLimitMetric = "sidenote_requests_limit"
 
 // registerMetrics registers the agent's metrics with an OpenTelemetry meter, so that queue-proxy exports them together

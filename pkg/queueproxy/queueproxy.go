@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// maxBallastBytes is the size of the GC ballast, unless that is more than an eighth of the memory for events.
+	// maxBallastBytes caps the GC ballast, which is otherwise an eighth of the memory limit for events.
 	maxBallastBytes = 4 << 20
 
 	// fallbackMaxOpenFiles is used if RLIMIT_NOFILE cannot be read.
@@ -95,8 +95,9 @@ func (e *Extension) Drain() {
 
 // defaultBufferBytes returns the memory limit for events, or 0 to let package capture choose it.
 //
-// queue-proxy does not set GOMEMLIMIT, from which capture would derive the limit, so the cgroup is read here. The
-// result never exceeds the default for an unlimited runtime, because queue-proxy needs the rest of the memory.
+// Package capture derives the limit from GOMEMLIMIT, but queue-proxy does not set that, so this function reads the
+// cgroup's limit. The result is capped at the default that applies without GOMEMLIMIT, because queue-proxy needs the
+// rest of the memory.
 func defaultBufferBytes() int64 {
 	containerLimit, err := memlimit.FromCgroup()
 	if err != nil {

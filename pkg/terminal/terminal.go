@@ -62,7 +62,7 @@ func needsEscaping(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
 }
 
-// Preview returns a string on one line. It collapses whitespace, and truncates with an ellipsis after 100 characters.
+// Preview shortens s to a single line. It collapses whitespace, and truncates with an ellipsis after 100 characters.
 func Preview(s string) string {
 	line := strings.Join(strings.Fields(s), " ")
 	if utf8.RuneCountInString(line) <= maxPreviewRunes {

@@ -36,7 +36,7 @@ const (
 	defaultPollInterval = 10 * time.Second
 	// initialSyncTimeout is how long the first request waits for the dynamic settings.
 	initialSyncTimeout = time.Second
-	// defaultDrainTimeout is how long the remaining events are delivered during shutdown.
+	// defaultDrainTimeout limits the time spent delivering the remaining events during shutdown.
 	defaultDrainTimeout = 30 * time.Second
 
 	// reportInterval is the interval between report events.
@@ -84,11 +84,11 @@ type Capture struct {
 	recorder *exchange.Recorder
 	sender   *delivery.Sender
 
-	// The following fields belong to the goroutine of pollAndReport while it runs.
+	// The following fields are accessed only by pollAndReport while it is running.
 	settingsStore *agentconfig.SettingsStore
 	// poller is nil if there is no settings URL to poll.
 	poller *settingsPoller
-	// hasPolled is true after the first poll, and lastPollOK if the most recent one succeeded.
+	// hasPolled is true after the first poll, and lastPollOK is true if the most recent poll succeeded.
 	hasPolled  bool
 	lastPollOK bool
 	// reportBuilder builds the report events. It is nil while no reports are sent.
@@ -97,7 +97,7 @@ type Capture struct {
 	settingsSynced chan struct{}
 	settingsErrors atomic.Uint64
 
-	// draining is closed by Drain, and done when Run returns.
+	// draining is closed by Drain, and done is closed when Run returns.
 	draining  chan struct{}
 	drainOnce sync.Once
 	done      chan struct{}
@@ -237,7 +237,8 @@ func addJitter(interval time.Duration) time.Duration {
 }
 
 // isOffAndIdle reports whether logging is turned off and no more events will follow. Exchanges that were in flight when
-// it was turned off still produce events, and those hold memory from the moment that the exchange finishes.
+// logging was turned off still produce events. An event holds memory as soon as its exchange finishes, so no event is
+// outstanding if no memory is in use.
 func (c *Capture) isOffAndIdle() bool {
 	return c.settingsStore.Current().Off && c.recorder.InFlight() == 0 && c.limiter.Used() == 0
 }
@@ -353,9 +354,10 @@ func (c *Capture) sendPeriodicReport() {
 }
 
 // sendFinalReport tells subscribers that no further sequence numbers follow, unless logging is turned on again. Without
-// it, they could not tell how many events were lost at the end.
+// this report, subscribers could not detect that the last events were lost.
 //
-// It is queued even if memory is exhausted, because there is only one, and the sink may recover in time to receive it.
+// The report is queued even if memory is exhausted, because it is not repeated, and the sink might recover in time to
+// receive it.
 func (c *Capture) sendFinalReport() {
 	if c.reportBuilder == nil {
 		return

@@ -18,8 +18,8 @@ import (
 
 const (
 	requestTimeout = 5 * time.Second
-	// pollTimeout is for file reads, which requestTimeout cannot interrupt. It is longer so that it never fires for an
-	// HTTP request.
+	// pollTimeout is for file reads, which requestTimeout cannot interrupt. It is longer than requestTimeout, so an
+	// HTTP request never reaches it.
 	pollTimeout = 2 * requestTimeout
 
 	// maxSettingsBytes is large enough for the CA bundles of the sink and the dead letter sink.

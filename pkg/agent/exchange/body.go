@@ -16,7 +16,7 @@ import (
 const (
 	// minBufferBytes is the initial buffer size for a body of unknown length.
 	minBufferBytes = 4 << 10
-	// maxPreallocBytes limits how much is allocated up front because of a Content-Length, which may be false.
+	// maxPreallocBytes limits how much is allocated up front because of a Content-Length, which might be wrong.
 	maxPreallocBytes = 64 << 10
 	// tailBytes is enough for the last frame of an LLM stream, which contains the token usage.
 	tailBytes = 2 << 10

@@ -16,8 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
-// usageGracePeriod is how long the agent keeps reading an LLM's response after the client has disconnected with the
-// complete output. Many clients disconnect before the final frame, which reports the token usage.
+// usageGracePeriod is how long the agent keeps reading an LLM's response after the client has received the complete
+// output and disconnected. Many clients disconnect before the final frame, which reports the token usage.
 const usageGracePeriod = time.Second
 
 // exchange is the state of one in-flight request and its response. recordingTransport reports the data that passes
@@ -30,7 +30,8 @@ type exchange struct {
 	config   *configSnapshot
 	// info is what the request event and the response event have in common.
 	info *event.Exchange
-	// skipIfEmpty is true if the request is a health check unless it has a body. See logRequestIfNotEmpty.
+	// skipIfEmpty is true if the request looks like a health check, and is logged only if it has a body. See
+	// logRequestIfNotEmpty.
 	skipIfEmpty bool
 	// cancelUpstream cancels the request to the model server.
 	cancelUpstream context.CancelFunc
@@ -46,7 +47,8 @@ type exchange struct {
 	responseDone bool
 }
 
-// onClientDisconnect cancels the request to the model server, after usageGracePeriod if that applies.
+// onClientDisconnect cancels the request to the model server. If an LLM's output is already complete, the cancellation
+// is delayed by usageGracePeriod.
 func (x *exchange) onClientDisconnect() {
 	var delay time.Duration
 	if x.hasCompleteLLMOutput() {
@@ -55,8 +57,8 @@ func (x *exchange) onClientDisconnect() {
 	time.AfterFunc(delay, x.abort)
 }
 
-// abort cancels the request to the model server and finishes the exchange. It cannot leave that to the Close of the
-// response body, which is never called if the response cannot be forwarded.
+// abort cancels the request to the model server and finishes the exchange. Closing the response body would also finish
+// it, but the body is never closed if the response cannot be forwarded.
 func (x *exchange) abort() {
 	x.cancelUpstream()
 	x.finish(nil)

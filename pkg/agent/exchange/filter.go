@@ -35,8 +35,8 @@ func countHops(header http.Header) int {
 // sample decides at random whether to log an exchange. rate is the number of exchanges that a sampled one represents,
 // so the sum of the rates is an unbiased estimate of the total. A percent of 0 disables sampling and returns rate 0.
 //
-// The rate must be an integer. If 100/percent is not, such as 33.3 for 3 percent, one of the two nearest integers is
-// chosen at random, weighted so that the overall probability of being sampled is still percent.
+// The rate must be an integer. If 100/percent is a fraction, such as 33.3 for 3 percent, one of the two nearest
+// integers is chosen at random, weighted so that the overall probability of being sampled is still percent.
 func sample(percent float64) (sampled bool, rate int) {
 	if percent == 0 {
 		return true, 0
@@ -115,8 +115,9 @@ func logIf(condition bool) filterDecision {
 	return skipRequest
 }
 
-// looksLikeHealthCheck reports whether the method, path and headers of a request are those of a health check. A path
-// that the user selected explicitly overrides healthCheckPaths, but not the headers of a probe.
+// looksLikeHealthCheck reports whether the method, path and headers of a request are those of a health check.
+// explicitPath is true if the user's filter includes the path. healthCheckPaths is then ignored, but a request with the
+// headers of a probe still counts as a health check.
 func looksLikeHealthCheck(r *http.Request, explicitPath bool) bool {
 	isGetOrHead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	isWebSocket := strings.EqualFold(r.Header.Get("Upgrade"), "websocket")

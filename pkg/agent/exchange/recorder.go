@@ -70,7 +70,7 @@ type eventJob struct {
 // NewRecorder returns a Recorder that reserves memory from limiter and takes timestamps from now. Configure must be
 // called before the first request.
 func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *Recorder {
-	// Every job reserves at least event.MinOverhead bytes, so a longer queue could never fill up.
+	// Every job reserves at least event.MinOverhead bytes, so the memory limit also bounds the number of jobs.
 	queueSize := min(limiter.Limit()/event.MinOverhead+1, maxQueuedJobs)
 	return &Recorder{
 		sender:        sender,
@@ -263,8 +263,8 @@ func (r *Recorder) untrack(x *exchange) {
 	delete(r.inFlight, x)
 }
 
-// buildEvent builds the job's event. If the event is nil, reason says why it was filtered. Otherwise a non-empty reason
-// says why its body was omitted.
+// buildEvent builds the job's event. If the event is nil, reason is why it was filtered. Otherwise reason is why its
+// body was omitted, or empty.
 func (j *eventJob) buildEvent() (e *event.Event, reason string) {
 	if j.response != nil {
 		return j.builder.Response(j.info, j.response)
@@ -272,7 +272,7 @@ func (j *eventJob) buildEvent() (e *event.Event, reason string) {
 	return j.builder.Request(j.info, j.body)
 }
 
-// eventSize returns the number of bytes to reserve for the job's event if it carries data.
+// eventSize returns the number of bytes to reserve for the job's event with the given data.
 func (j *eventJob) eventSize(data []byte) int64 {
 	return j.info.EventOverhead() + int64(cap(data))
 }

@@ -97,8 +97,8 @@ func (r *responseBodyReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close finishes the exchange. A Close before the end of the body means that writing to the client failed. It then
-// keeps reading until the body ends or the upstream request is canceled; see usageGracePeriod.
+// Close finishes the exchange. A Close before the end of the body means that writing to the client failed. In that case
+// Close keeps reading until the body ends or the upstream request is canceled; see usageGracePeriod.
 func (r *responseBodyReader) Close() error {
 	if !r.exhausted {
 		r.exchange.onClientDisconnect()

@@ -20,8 +20,8 @@ const (
 // bufferPools holds unused buffers, indexed by size class. The garbage collector drains the pools.
 var bufferPools [64 * classesPerDoubling]sync.Pool
 
-// BufferCapacity returns the capacity of the buffer that GetBuffer returns for size bytes. It exceeds size by at most
-// 1/8, which is similar to the rounding of Go's allocator.
+// BufferCapacity returns the capacity of the buffer that GetBuffer returns for size bytes. The capacity exceeds size by
+// at most 1/8, which is similar to the rounding of Go's allocator.
 func BufferCapacity(size int64) int64 {
 	capacity, _ := sizeClass(size)
 	return capacity

@@ -12,7 +12,7 @@ import (
 )
 
 // evictIdleAfter applies while the connection limit is reached. It is both how long the listener waits for a free slot
-// before it closes idle client connections, and how long those must have been idle.
+// before it closes idle client connections, and how long a connection must have been idle to be closed.
 const evictIdleAfter = time.Second
 
 // limitListener applies backpressure. It accepts a connection only while the proxy has a free connection slot and a
@@ -33,8 +33,8 @@ func (l limitListener) Accept() (net.Conn, error) {
 	return l.Listener.Accept()
 }
 
-// waitForSlot waits until the semaphore has a free slot, without keeping it. It returns false if it times out after
-// evictIdleAfter.
+// waitForSlot waits until the semaphore has a free slot, but does not hold that slot. It returns false if it times out
+// after evictIdleAfter.
 func (l limitListener) waitForSlot(slots chan struct{}) bool {
 	select {
 	case slots <- struct{}{}:

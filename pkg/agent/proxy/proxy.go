@@ -82,8 +82,8 @@ func New(
 		cancelRequests: cancelRequests,
 	}
 
-	// IdleTimeout is deliberately unset. The client must be the one to close an idle connection, or it could lose a
-	// request that it sends just as the proxy closes it.
+	// IdleTimeout is deliberately unset. If the proxy closed an idle connection, a request that the client was sending
+	// at that moment would be lost.
 	p.server = http.Server{
 		Handler:           p,
 		BaseContext:       func(net.Listener) context.Context { return baseCtx },

@@ -51,7 +51,8 @@ type proxiedRequest struct {
 // forward sends the request to the model server and copies the response to the client.
 func (p *proxiedRequest) forward() {
 	if p.inbound.ProtoMajor == 1 {
-		// A model server may respond while it is still reading the request. Only test recorders do not support this.
+		// A model server may respond while it is still reading the request. The call fails only for httptest's
+		// recorder.
 		_ = http.NewResponseController(p.writer).EnableFullDuplex()
 	}
 	if !strings.EqualFold(p.inbound.Header.Get("Upgrade"), "websocket") {
@@ -177,8 +178,8 @@ func (b *requestBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close is called when the transport needs no more of the body. ReverseProxy does not propagate it to the inbound body,
-// because that can block under HTTP/1. Under HTTP/2 it does not block, and it is required: otherwise the exchange would
+// Close is called when the transport needs no more of the body. ReverseProxy does not close the inbound body, because
+// that can block under HTTP/1. Under HTTP/2, closing it does not block and is required: otherwise the exchange would
 // keep waiting for the client after an early response from the model server.
 func (b *requestBody) Close() error {
 	if b.inboundBody != nil {
@@ -224,7 +225,7 @@ func (w *responseWriter) FlushError() error {
 }
 
 // WriteHeader drops the model server's "100 Continue", or the client could receive two. net/http writes its own when
-// the request body is first read, which happens as soon as the transport sees the one from the model server.
+// the request body is first read, which happens as soon as the transport receives the model server's "100 Continue".
 func (w *responseWriter) WriteHeader(statusCode int) {
 	if statusCode == http.StatusContinue {
 		w.sawContinue = true

@@ -64,7 +64,7 @@ func newHTTPTransport() *http.Transport {
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: maxIdleUpstreamConns,
 		IdleConnTimeout:     upstreamIdleTimeout,
-		// Without a timeout, the transport would read the body immediately instead of waiting for the model server's
+		// With a zero timeout, the transport would read the body immediately instead of waiting for the model server's
 		// response to "Expect: 100-continue".
 		ExpectContinueTimeout: time.Second,
 	}

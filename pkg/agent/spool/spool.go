@@ -83,9 +83,9 @@ func Open(directory string, maxBytes int64) (*Spool, error) {
 	return s, nil
 }
 
-// Write stores records in a new segment, and drops the oldest segments if it needs their space. After it returns nil,
-// the records survive a crash of the process. The exception is a segment that is larger than the whole spool: its
-// records are counted as lost.
+// Write stores records in a new segment, and drops the oldest segments to make space for it. After it returns nil, the
+// records survive a crash of the process. The exception is a segment that is larger than the whole spool: its records
+// are counted as lost.
 func (s *Spool) Write(records []Record) error {
 	tempPath := filepath.Join(s.directory, tempFileName)
 	segment, err := writeSegment(tempPath, s.nextSegmentID, records)
@@ -112,7 +112,7 @@ func (s *Spool) Write(records []Record) error {
 }
 
 // Next returns the newest unread segment, or nil if there is none. memoryBytes is an upper bound for the sum of
-// Record.Bytes over its records.
+// Record.Bytes over the segment's records.
 func (s *Spool) Next() (segment *Segment, memoryBytes int64) {
 	for _, segment := range slices.Backward(s.segments) {
 		if !segment.wasRead {

@@ -22,8 +22,8 @@ import (
 const (
 	// backpressureThreshold is the queue length at which senders start to block.
 	backpressureThreshold = 100
-	// maxQueueLength is the queue length at which replies are dropped. A reply cannot block, because the goroutine
-	// that enqueues it may be the one that has to drain the queue. Only a reply loop gets near this limit.
+	// maxQueueLength is the queue length at which replies are dropped. Enqueuing a reply must not block, because the
+	// goroutine that does so might be the one that has to drain the queue. Only a reply loop gets near this limit.
 	maxQueueLength = 10_000
 	// maxEventBytes limits the body of an incoming request.
 	maxEventBytes = 64 << 20
@@ -88,7 +88,8 @@ func New(triggers []Trigger) *Broker {
 	return b
 }
 
-// Run delivers events until ctx is done. Events that are still queued then are counted as lost, so call Drain first.
+// Run delivers events until ctx is done. Any events that are still queued at that point are counted as lost, so call
+// Drain first.
 func (b *Broker) Run(ctx context.Context) {
 	var dispatchers sync.WaitGroup
 	for _, queue := range b.queues {

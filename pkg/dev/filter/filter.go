@@ -13,6 +13,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,7 +49,7 @@ func Compile(filterJSON string) (*Filter, error) {
 // Matches reports whether an event matches the filter.
 func (f *Filter) Matches(event *cloudevents.Event) (matches bool) {
 	// Some CESQL expressions panic, such as SUBSTRING with a negative length. Eventing does not deliver the event in
-	// that case, not even under "not".
+	// that case, even if the expression is inside a "not" filter.
 	defer func() {
 		if recover() != nil {
 			matches = false
@@ -73,25 +74,27 @@ func compileFilter(raw json.RawMessage) (matcher, error) {
 		return nil, errInvalidDialect
 	}
 
-	for dialect, operand := range dialects {
-		switch dialect {
-		case "exact":
-			return compileComparison(operand, func(actual, expected string) bool { return actual == expected })
-		case "prefix":
-			return compileComparison(operand, strings.HasPrefix)
-		case "suffix":
-			return compileComparison(operand, strings.HasSuffix)
-		case "all":
-			return compileAll(operand)
-		case "any":
-			return compileAny(operand)
-		case "not":
-			return compileNot(operand)
-		case "cesql":
-			return compileCESQL(operand)
-		}
+	dialect := slices.Collect(maps.Keys(dialects))[0]
+	operand := dialects[dialect]
+
+	switch dialect {
+	case "exact":
+		return compileComparison(operand, func(actual, expected string) bool { return actual == expected })
+	case "prefix":
+		return compileComparison(operand, strings.HasPrefix)
+	case "suffix":
+		return compileComparison(operand, strings.HasSuffix)
+	case "all":
+		return compileAll(operand)
+	case "any":
+		return compileAny(operand)
+	case "not":
+		return compileNot(operand)
+	case "cesql":
+		return compileCESQL(operand)
+	default:
+		return nil, errInvalidDialect
 	}
-	return nil, errInvalidDialect
 }
 
 // compileComparison compiles a map from attribute names to values. Every entry must match.
@@ -167,21 +170,21 @@ func compileList(raw json.RawMessage) ([]matcher, error) {
 
 // compileCESQL compiles a JSON string that contains a CloudEvents SQL expression.
 func compileCESQL(raw json.RawMessage) (_ matcher, err error) {
-	errInvalid := fmt.Errorf("invalid expression %s: must be CloudEvents SQL, such as team = 'risk'", raw)
+	errInvalidExpression := fmt.Errorf("invalid expression %s: must be CloudEvents SQL, such as team = 'risk'", raw)
 	// The parser panics on some invalid input.
 	defer func() {
 		if recover() != nil {
-			err = errInvalid
+			err = errInvalidExpression
 		}
 	}()
 
 	var source string
 	if err := json.Unmarshal(raw, &source); err != nil {
-		return nil, errInvalid
+		return nil, errInvalidExpression
 	}
 	expression, err := cesql.Parse(source)
 	if err != nil {
-		return nil, errInvalid
+		return nil, errInvalidExpression
 	}
 	return func(event cloudevents.Event) bool {
 		result, err := expression.Evaluate(event)

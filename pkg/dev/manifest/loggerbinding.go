@@ -44,10 +44,10 @@ type labelRequirement struct {
 
 // knativeService is a Knative Service that a LoggerBinding can select.
 type knativeService struct {
-	// model has no logger yet.
+	// model describes the Service. Its Logger is unset until a binding selects it.
 	model  Model
 	labels map[string]string
-	// source is the Knative Service itself, or the KServe InferenceService that it would be created for.
+	// source is the Knative Service itself, or the InferenceService for which KServe would create the Service.
 	source *object
 }
 
@@ -65,7 +65,8 @@ func parseLoggerBinding(obj *object) (*loggerBinding, error) {
 	return binding, nil
 }
 
-// addBoundModels adds a model for each Knative Service that a binding selects. It is an error if there is none.
+// addBoundModels adds a model for each Knative Service that a binding selects. It returns an error if the binding
+// selects none.
 func (m *Manifests) addBoundModels(binding *loggerBinding, services []knativeService) error {
 	hasSubject := false
 	for _, service := range services {

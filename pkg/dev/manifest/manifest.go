@@ -35,7 +35,7 @@ type Model struct {
 	// Name identifies the model to the user: the object's name, with a suffix for a transformer or an explainer.
 	Name      string
 	Namespace string
-	// Service is the name of the Knative Service, which is the source of the events.
+	// Service is the name of the Knative Service, which the events carry in their "source" attribute.
 	Service string
 	// InferenceService and Component are the values of the event attributes inferenceservicename and component.
 	InferenceService string

@@ -131,8 +131,8 @@ func readObjects(paths []string) ([]*object, error) {
 	return objects, errors.Join(errs...)
 }
 
-// listManifestFiles returns the manifests in a directory. It returns any other path as it is, even one that does not
-// exist, because reading it then reports the error.
+// listManifestFiles returns the manifests in a directory. If path is not a directory, it returns path itself. A missing
+// file is reported later, when it is read.
 func listManifestFiles(path string) ([]string, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return []string{path}, nil

@@ -162,7 +162,7 @@ func (s *schema) fieldErrors(obj *object, validationErr *jsonschema.ValidationEr
 	return []error{obj.fieldError(path, errors.New(description))}
 }
 
-// fieldNames returns the sorted names of the fields that the object at path may have.
+// fieldNames returns the sorted names of the fields that are allowed in the object at path.
 func (s *schema) fieldNames(path []string) []string {
 	definition := s.definition
 	for _, element := range path {

@@ -85,7 +85,7 @@ func handleV2ModelMetadata(w http.ResponseWriter, r *http.Request) {
 }
 
 // handleV2Infer reads the instances from the first input, which must be a two-dimensional tensor in JSON or binary
-// form. The output is binary if the request asks for that.
+// form. The output is binary if the request specifies binary output.
 func handleV2Infer(w http.ResponseWriter, r *http.Request) {
 	request, binaryData, err := readInferRequest(r)
 	if err != nil {
