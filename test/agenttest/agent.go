@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// Agent is a running agent, or a queue-proxy that captures exchanges in its place. Its methods fail the test on error.
+// Agent is a running agent, or a queue-proxy with Sidenote's extension. Its methods fail the test on error.
 type Agent struct {
 	// URL is the base URL of the proxy port, without a trailing slash.
 	URL string

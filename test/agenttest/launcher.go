@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// The launchers follow the agent's lifecycle through its log.
+// The launchers detect startup and draining from these messages in the agent's log.
 var startupLogPattern = regexp.MustCompile(`"agent started","address":"([^"]*)","admin":"[^"]*:([0-9]+)"`)
 
 const agentDrainLogMessage = "draining requests"

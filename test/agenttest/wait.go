@@ -29,8 +29,8 @@ func Eventually(t testing.TB, description string, condition func() bool) {
 // EventuallyWithin is like Eventually with a custom timeout.
 //
 // Only the sleeps between polls count towards the timeout, each for at most twice its intended length. On an overloaded
-// machine the agent is starved of CPU just like the test, so that time is not held against it. Regardless of timeout,
-// the wait fails after ten minutes of wall-clock time.
+// machine the agent is starved of CPU just like the test, so time spent waiting for the CPU is not counted. Regardless
+// of timeout, the wait fails after ten minutes of wall-clock time.
 func EventuallyWithin(t testing.TB, timeout time.Duration, description string, condition func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(wallClockTimeout)

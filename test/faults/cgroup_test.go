@@ -88,8 +88,9 @@ func newMemoryCgroup(t *testing.T, limitBytes int64) *memoryCgroup {
 	return c
 }
 
-// findParentCgroup returns the directory in which to create memory cgroups. With cgroup v2 that is the root, the only
-// cgroup that may contain both processes and children with controllers. With v1 it is the test process's own cgroup.
+// findParentCgroup returns the directory in which to create memory cgroups. With cgroup v2 it is the root, because no
+// other cgroup can both contain processes and enable controllers for its children. With v1 it is the test process's own
+// cgroup.
 func findParentCgroup() (string, cgroupFiles, error) {
 	controllers, err := os.ReadFile(filepath.Join(cgroupRoot, "cgroup.controllers"))
 	if err != nil {

@@ -34,21 +34,21 @@ const (
 
 // exchangeSpec describes a request for the load generator to send.
 type exchangeSpec struct {
-	kind          exchangeKind
+	pattern       trafficPattern
 	requestBytes  int
 	responseBytes int
 	http2         bool
 	// path defaults to predictPath.
 	path string
-	// finishRequest, if set, delays the second half of the request body until it is closed.
-	finishRequest <-chan struct{}
-	// readResponse, if set, delays reading the response body until it is closed. Until then the client buffers no more
-	// than its HTTP/2 flow-control window.
-	readResponse <-chan struct{}
+	// If releaseRequest is set, the second half of the request body is sent only after the channel is closed.
+	releaseRequest <-chan struct{}
+	// If releaseResponse is set, the response body is read only after the channel is closed. Until then the client
+	// buffers no more than its HTTP/2 flow-control window.
+	releaseResponse <-chan struct{}
 }
 
 func unary(requestBytes, responseBytes int) exchangeSpec {
-	return exchangeSpec{kind: kindUnary, requestBytes: requestBytes, responseBytes: responseBytes}
+	return exchangeSpec{pattern: patternUnary, requestBytes: requestBytes, responseBytes: responseBytes}
 }
 
 func smallUnary() exchangeSpec {
@@ -56,19 +56,19 @@ func smallUnary() exchangeSpec {
 }
 
 func sseStream() exchangeSpec {
-	return exchangeSpec{kind: kindSSE, requestBytes: 100, responseBytes: 1000}
+	return exchangeSpec{pattern: patternSSE, requestBytes: 100, responseBytes: 1000}
 }
 
 func idleSSEStream() exchangeSpec {
-	return exchangeSpec{kind: kindIdleSSE, requestBytes: 100, responseBytes: 1000}
+	return exchangeSpec{pattern: patternIdleSSE, requestBytes: 100, responseBytes: 1000}
 }
 
 func grpcStream() exchangeSpec {
-	return exchangeSpec{kind: kindGRPC, requestBytes: 300, responseBytes: 600, http2: true}
+	return exchangeSpec{pattern: patternGRPC, requestBytes: 300, responseBytes: 600, http2: true}
 }
 
 func endlessGRPCStream() exchangeSpec {
-	return exchangeSpec{kind: kindEndlessGRPC, requestBytes: 300, responseBytes: 600, http2: true}
+	return exchangeSpec{pattern: patternEndlessGRPC, requestBytes: 300, responseBytes: 600, http2: true}
 }
 
 func (s exchangeSpec) overHTTP2() exchangeSpec {
@@ -82,12 +82,12 @@ func (s exchangeSpec) withPath(path string) exchangeSpec {
 }
 
 func (s exchangeSpec) stallRequestUntil(release <-chan struct{}) exchangeSpec {
-	s.finishRequest = release
+	s.releaseRequest = release
 	return s
 }
 
 func (s exchangeSpec) stallResponseUntil(release <-chan struct{}) exchangeSpec {
-	s.readResponse = release
+	s.releaseResponse = release
 	return s
 }
 
@@ -158,12 +158,13 @@ func (g *loadGenerator) closeIdleConnections() {
 	g.http2.CloseIdleConnections()
 }
 
-// newPlan allocates the next exchange number. Two generators produce the same IDs for the same sequence of specs.
+// newPlan returns a plan for the given spec, with the next exchange number. Two generators produce the same IDs for the
+// same sequence of specs.
 func (g *loadGenerator) newPlan(spec exchangeSpec) exchangePlan {
 	return exchangePlan{
 		prefix:        "load",
 		number:        g.exchangeCount.Add(1),
-		kind:          spec.kind,
+		pattern:       spec.pattern,
 		requestBytes:  spec.requestBytes,
 		responseBytes: spec.responseBytes,
 	}
@@ -235,9 +236,9 @@ func (g *loadGenerator) roundTrip(plan exchangePlan, spec exchangeSpec) clientRe
 	}
 	defer resp.Body.Close()
 
-	if spec.readResponse != nil {
+	if spec.releaseResponse != nil {
 		select {
-		case <-spec.readResponse:
+		case <-spec.releaseResponse:
 		case <-ctx.Done():
 		}
 	}
@@ -260,19 +261,19 @@ func verifyResponse(resp *http.Response, plan exchangePlan) clientResult {
 
 // newRequestBody returns the planned request body. A blocked read returns when ctx is done.
 func newRequestBody(ctx context.Context, plan exchangePlan, spec exchangeSpec) io.Reader {
-	if plan.kind == kindEndlessGRPC {
+	if plan.pattern == patternEndlessGRPC {
 		message := plan.chunks(requestDirection)[0]
 		return &repeatingReader{ctx: ctx, message: message, unread: message}
 	}
 
 	body := plan.body(requestDirection)
-	if spec.finishRequest == nil {
+	if spec.releaseRequest == nil {
 		return bytes.NewReader(body)
 	}
 	half := len(body) / 2
 	return io.MultiReader(
 		bytes.NewReader(body[:half]),
-		blockingReader{ctx: ctx, release: spec.finishRequest},
+		blockingReader{ctx: ctx, release: spec.releaseRequest},
 		bytes.NewReader(body[half:]),
 	)
 }

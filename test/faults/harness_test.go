@@ -181,7 +181,7 @@ func (h *harness) restartAgent() {
 	h.exchangesBeforeRestart = h.clients.exchangeCount.Load()
 }
 
-// fullStatus returns all fields of /status, unlike agenttest.Agent.Status.
+// fullStatus returns all fields of /status. agenttest.Agent.Status returns only a subset.
 func (h *harness) fullStatus() admin.Status {
 	h.t.Helper()
 	var status admin.Status

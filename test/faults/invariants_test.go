@@ -39,11 +39,15 @@ type invariant func(observations) error
 // Each set of invariants includes the previous one.
 var (
 	// eventInvariants do not need the agent's statistics, so they hold even after it was killed.
-	eventInvariants = []invariant{eventsAreGenuine, duplicatesAreIdentical}
+	eventInvariants = []invariant{eventDataIsValid, eventsMatchExchanges, duplicatesAreIdentical}
 	// runningInvariants hold for a single agent process whenever no request is in flight.
 	runningInvariants = slices.Concat(eventInvariants, []invariant{statsAddUp, allRequestsSucceeded})
 	// idleInvariants hold when no event is pending either.
-	idleInvariants = slices.Concat(runningInvariants, []invariant{lossesMatchSequenceGaps})
+	idleInvariants = slices.Concat(runningInvariants, []invariant{
+		eventsFormOneSequence,
+		lossesMatchSequenceGaps,
+		sinksHaveCountedEvents,
+	})
 	// losslessInvariants hold for an idle agent in scenarios that must not lose any event.
 	losslessInvariants = slices.Concat(idleInvariants, []invariant{allEventsDelivered})
 )
@@ -66,7 +70,8 @@ func totalLost(stats delivery.Stats) uint64 {
 	return total
 }
 
-// statsAddUp checks that every event is counted as sent, dead-lettered, lost or pending.
+// statsAddUp checks that every event is counted as sent, dead-lettered, lost or pending. The total consists of the
+// events that this process created (Numbered) and those that an earlier process left in the spool (Recovered).
 func statsAddUp(obs observations) error {
 	stats := obs.stats
 	got := stats.Sent + stats.DeadLettered + totalLost(stats) + stats.Pending
@@ -77,12 +82,20 @@ func statsAddUp(obs observations) error {
 	return nil
 }
 
-// eventsAreGenuine checks that every event has valid data and belongs to an exchange that really happened.
-func eventsAreGenuine(obs observations) error {
+// eventDataIsValid checks that the data of every event matches the expected body. See hasValidData.
+func eventDataIsValid(obs observations) error {
 	for _, event := range obs.allEvents() {
 		if !event.validData {
 			return fmt.Errorf("event data does not match the body: %+v", event)
 		}
+	}
+	return nil
+}
+
+// eventsMatchExchanges checks that every event describes a request that a client sent, or a response that the model
+// sent. Reports are exempt, because they belong to no exchange.
+func eventsMatchExchanges(obs observations) error {
+	for _, event := range obs.allEvents() {
 		if event.kind == "report" {
 			continue
 		}
@@ -96,32 +109,32 @@ func eventsAreGenuine(obs observations) error {
 	return nil
 }
 
-// exchangeHalf identifies the request or the response of an exchange.
-type exchangeHalf struct {
+// exchangeDirection identifies the request or the response of an exchange.
+type exchangeDirection struct {
 	exchangeID string
 	direction  direction
 }
 
 // duplicatesAreIdentical checks that two events are identical if they have the same source and ID, or if they describe
-// the same half of an exchange.
+// the same direction of the same exchange.
 func duplicatesAreIdentical(obs observations) error {
 	byID := make(map[string]receivedEvent)
-	byHalf := make(map[exchangeHalf]receivedEvent)
+	byDirection := make(map[exchangeDirection]receivedEvent)
 
 	for _, event := range obs.allEvents() {
 		id := event.source + event.id
-		half := exchangeHalf{event.exchangeID, event.direction()}
+		key := exchangeDirection{event.exchangeID, event.direction()}
 
 		if event.kind != "report" {
 			if previous, ok := byID[id]; ok && previous != event {
 				return fmt.Errorf("different events have the same source and ID: %+v and %+v", previous, event)
 			}
-			if previous, ok := byHalf[half]; ok && previous != event {
-				return fmt.Errorf("different events describe the same %s: %+v and %+v", half.direction, previous, event)
+			if previous, ok := byDirection[key]; ok && previous != event {
+				return fmt.Errorf("different events describe the same %s: %+v and %+v", key.direction, previous, event)
 			}
 		}
 		byID[id] = event
-		byHalf[half] = event
+		byDirection[key] = event
 	}
 	return nil
 }
@@ -131,7 +144,7 @@ func duplicatesAreIdentical(obs observations) error {
 func allRequestsSucceeded(obs observations) error {
 	for id, result := range obs.clientResults {
 		plan, _ := parseExchangeID(id)
-		if plan.kind == kindEndlessGRPC || plan.kind == kindAbandoned {
+		if plan.pattern == patternEndlessGRPC || plan.pattern == patternAbandoned {
 			continue
 		}
 		if !result.succeeded {
@@ -145,31 +158,49 @@ func allRequestsSucceeded(obs observations) error {
 	return nil
 }
 
+// eventsFormOneSequence checks that all events come from one agent process, and that none has sequence number 0.
+func eventsFormOneSequence(obs observations) error {
+	instances := make(map[string]bool)
+	for _, event := range obs.allEvents() {
+		if event.sequenceNumber == 0 {
+			return errors.New("got sequence number 0, want numbers starting at 1")
+		}
+		instances[event.agentInstance] = true
+	}
+	if len(instances) > 1 {
+		return fmt.Errorf("got %d agentinstance values, want 1", len(instances))
+	}
+	return nil
+}
+
 // lossesMatchSequenceGaps checks that the number of missing sequence numbers equals the number of events counted as
-// lost, and that the sinks have all events counted as delivered. It requires that no event is pending.
+// lost. It requires that no event is pending.
 func lossesMatchSequenceGaps(obs observations) error {
 	stats := obs.stats
 	sequenceNumbers := make(map[uint64]bool)
-	instances := make(map[string]bool)
-	// For queue-proxy, Numbered is only the sum of the other counters, so it would miss an uncounted loss.
+	// Numbered is normally the highest sequence number. For queue-proxy, agenttest computes it as the sum of the other
+	// counters, which would hide an uncounted loss, so the received events are considered too.
 	highest := stats.Numbered
 	for _, event := range obs.allEvents() {
 		sequenceNumbers[event.sequenceNumber] = true
-		instances[event.agentInstance] = true
 		highest = max(highest, event.sequenceNumber)
 	}
-	gaps := highest - uint64(len(sequenceNumbers))
 
-	switch {
-	case len(instances) > 1:
-		return fmt.Errorf("got %d agentinstance values, want 1", len(instances))
-	case sequenceNumbers[0]:
-		return errors.New("got sequence number 0, want numbers starting at 1")
-	case gaps != totalLost(stats):
+	gaps := highest - uint64(len(sequenceNumbers))
+	if gaps != totalLost(stats) {
 		return fmt.Errorf("got %d missing sequence numbers, want %d: %+v", gaps, totalLost(stats), stats)
-	case uint64(len(obs.sinkEvents)) < stats.Sent:
+	}
+	return nil
+}
+
+// sinksHaveCountedEvents checks that each sink has accepted at least as many events as the agent counts as delivered
+// to it. A sink can have more, because of duplicates.
+func sinksHaveCountedEvents(obs observations) error {
+	stats := obs.stats
+	if uint64(len(obs.sinkEvents)) < stats.Sent {
 		return fmt.Errorf("got %d events at the sink, want at least %d: %+v", len(obs.sinkEvents), stats.Sent, stats)
-	case uint64(len(obs.deadLetters)) < stats.DeadLettered:
+	}
+	if uint64(len(obs.deadLetters)) < stats.DeadLettered {
 		return fmt.Errorf("got %d dead letters, want at least %d: %+v", len(obs.deadLetters), stats.DeadLettered, stats)
 	}
 	return nil
@@ -177,14 +208,14 @@ func lossesMatchSequenceGaps(obs observations) error {
 
 // allEventsDelivered checks that both events of every exchange reached the sink or the dead letter sink.
 func allEventsDelivered(obs observations) error {
-	isDelivered := make(map[exchangeHalf]bool)
+	isDelivered := make(map[exchangeDirection]bool)
 	for _, event := range obs.allEvents() {
-		isDelivered[exchangeHalf{event.exchangeID, event.direction()}] = true
+		isDelivered[exchangeDirection{event.exchangeID, event.direction()}] = true
 	}
 
 	for id := range obs.clientResults {
 		for _, dir := range []direction{requestDirection, responseDirection} {
-			if !isDelivered[exchangeHalf{id, dir}] {
+			if !isDelivered[exchangeDirection{id, dir}] {
 				return fmt.Errorf("exchange %s: no event for the %s was delivered: %+v", id, dir, obs.stats)
 			}
 		}
@@ -192,8 +223,8 @@ func allEventsDelivered(obs observations) error {
 	return nil
 }
 
-// validObservations satisfies idleInvariants. It has five exchanges. The tenth event was lost and counted, and a
-// duplicate of the fourth takes its place in sinkEvents.
+// validObservations returns observations of five exchanges that satisfy idleInvariants. The tenth event was lost and
+// counted, and a duplicate of the fourth takes its place in sinkEvents.
 func validObservations() observations {
 	obs := observations{
 		clientResults: make(map[string]clientResult),
@@ -201,7 +232,7 @@ func validObservations() observations {
 		stats:         delivery.Stats{Numbered: 10, Sent: 9, Lost: map[string]uint64{"memory": 1}},
 	}
 	for number := range uint64(5) {
-		id := exchangePlan{prefix: "valid", number: number, kind: kindUnary}.id()
+		id := exchangePlan{prefix: "valid", number: number, pattern: patternUnary}.id()
 		obs.clientResults[id] = clientResult{succeeded: true, statusCode: http.StatusOK}
 		obs.modelResults[id] = modelResult{requestIntact: true, responded: true}
 
@@ -277,7 +308,7 @@ func TestInvariantsDetectViolations(t *testing.T) {
 		name:   "model received a wrong body",
 		mutate: func(o *observations) { o.modelResults[firstID] = modelResult{responded: true} },
 	}, {
-		name:   "missing sequence number",
+		name:   "sequence number 0",
 		mutate: func(o *observations) { o.sinkEvents[0].sequenceNumber = 0 },
 	}, {
 		name:   "two agent instances",

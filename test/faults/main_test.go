@@ -97,7 +97,7 @@ func runParallel(t *testing.T, scenario func(t *testing.T, rng *rand.Rand)) {
 	runRounds(t, scenario)
 }
 
-// binaryOptions has the harness option that selects each of the two binaries that capture exchanges.
+// binaryOptions maps the name of each binary under test to the harness option that selects it.
 var binaryOptions = map[string]option{
 	"agent":       func(*harnessConfig) {},
 	"queue-proxy": withQueueProxy,

@@ -87,7 +87,8 @@ func testMemoryScenario(t *testing.T, rng *rand.Rand, scenario memoryScenario, l
 	checkInvariants(t, h.observeAfterRequests(), runningInvariants...)
 	h.network.setMode(networkHealthy)
 
-	// Each workload saturates the machine, so the workloads run one at a time. The rest is mostly waiting.
+	// Each workload saturates the machine, so the workloads run one at a time. The rest of the test mostly waits, and
+	// can run in parallel.
 	t.Parallel()
 
 	h.WaitIdle()
@@ -200,7 +201,7 @@ func sendEchoBatch(h *harness, clients, requestsPerClient int, contentEncoding s
 	for range clients {
 		wg.Go(func() {
 			for range requestsPerClient {
-				id := h.clients.newPlan(exchangeSpec{kind: kindEcho}).id()
+				id := h.clients.newPlan(exchangeSpec{pattern: patternEcho}).id()
 				h.clients.results.set(id, sendEcho(h, id, contentEncoding, body))
 			}
 		})
@@ -253,8 +254,8 @@ func openStalledRequests(h *harness, _ *rand.Rand) {
 	exceedRequestLimit(h, unary(120_000, 300).stallRequestUntil(release), func() { close(release) })
 }
 
-// exceedRequestLimit starts more concurrent exchanges than the agent admits, and checks that the excess has to wait.
-// The exchanges must block until unblock is called.
+// exceedRequestLimit starts more concurrent exchanges than the agent admits, and checks that the additional ones have
+// to wait. The exchanges must block until unblock is called.
 func exceedRequestLimit(h *harness, spec exchangeSpec, unblock func()) {
 	h.t.Helper()
 	const (
@@ -287,7 +288,7 @@ func openSlowlorisConnections(h *harness, _ *rand.Rand) {
 	const connections = 300
 	var conns []net.Conn
 	for i := range connections {
-		id := exchangePlan{prefix: "slowloris", number: uint64(i), kind: kindAbandoned}.id()
+		id := exchangePlan{prefix: "slowloris", number: uint64(i), pattern: patternAbandoned}.id()
 		h.clients.results.set(id, clientResult{})
 
 		partialHeader := "POST " + predictPath + " HTTP/1.1\r\nHost: m\r\nX-Request-Id: " + id + "\r\n"

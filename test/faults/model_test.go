@@ -29,8 +29,8 @@ type modelResult struct {
 	responded bool
 }
 
-// verifyingModel is a fake model server. It checks each request body against the plan in the exchange ID, records the
-// result, and sends the planned response.
+// verifyingModel is a fake model server. It checks each request body against the exchangePlan that the exchange ID
+// encodes, records the result, and sends the response that the plan specifies.
 type verifyingModel struct {
 	results resultMap[modelResult]
 	resume  chan struct{}
@@ -40,7 +40,7 @@ func newVerifyingModel() *verifyingModel {
 	return &verifyingModel{resume: make(chan struct{})}
 }
 
-// resumeIdleStreams lets all current and future kindIdleSSE responses finish. It must be called at most once.
+// resumeIdleStreams lets all current and future patternIdleSSE responses finish. It must be called at most once.
 func (m *verifyingModel) resumeIdleStreams() {
 	close(m.resume)
 }
@@ -48,19 +48,19 @@ func (m *verifyingModel) resumeIdleStreams() {
 func (m *verifyingModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	plan, ok := parseExchangeID(r.Header.Get(requestIDHeader))
 	if !ok {
-		// A request without a plan, such as one from h2spec, gets an empty response and is not recorded.
+		// A request without a valid exchange ID, such as one from h2spec, gets an empty response and is not recorded.
 		_, _ = io.Copy(io.Discard, r.Body)
 		return
 	}
 
-	switch plan.kind {
-	case kindWebSocket:
+	switch plan.pattern {
+	case patternWebSocket:
 		m.results.set(plan.id(), modelResult{requestIntact: true, responded: true})
 		agenttest.EchoTunnel(w, r)
-	case kindEcho:
+	case patternEcho:
 		m.results.set(plan.id(), modelResult{requestIntact: true, responded: true})
 		agenttest.Echo("Content-Encoding").ServeHTTP(w, r)
-	case kindEndlessGRPC:
+	case patternEndlessGRPC:
 		m.results.set(plan.id(), modelResult{responded: true})
 		serveEndlessStream(w, r, plan)
 	default:
@@ -73,12 +73,12 @@ func (m *verifyingModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (m *verifyingModel) writeResponse(w http.ResponseWriter, r *http.Request, plan exchangePlan) {
 	w.Header().Set("Content-Type", plan.contentType(responseDirection))
-	if plan.kind == kindUnary {
+	if plan.pattern == patternUnary {
 		_, _ = w.Write(plan.body(responseDirection))
 		return
 	}
 
-	if plan.kind == kindGRPC {
+	if plan.pattern == patternGRPC {
 		w.Header().Set("Trailer", "Grpc-Status")
 	}
 	for _, chunk := range plan.chunks(responseDirection) {
@@ -89,14 +89,14 @@ func (m *verifyingModel) writeResponse(w http.ResponseWriter, r *http.Request, p
 			return
 		}
 	}
-	if plan.kind == kindGRPC {
+	if plan.pattern == patternGRPC {
 		w.Header().Set("Grpc-Status", "0")
 	}
 }
 
 // pauseStream waits until the next chunk is due. It returns false if the request was canceled.
 func (m *verifyingModel) pauseStream(r *http.Request, plan exchangePlan) bool {
-	if plan.kind != kindIdleSSE {
+	if plan.pattern != patternIdleSSE {
 		return sleep(r.Context(), streamInterval)
 	}
 	select {

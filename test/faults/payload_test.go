@@ -22,29 +22,30 @@ import (
 
 const mebibyte = 1 << 20
 
-// exchangeKind selects the protocol of an exchange and how both sides behave.
-type exchangeKind string
+// trafficPattern selects the protocol of an exchange and how both sides behave.
+type trafficPattern string
 
 const (
-	// kindUnary has one request body and one response body.
-	kindUnary exchangeKind = "unary"
-	// kindSSE responds with server-sent events, and flushes each one.
-	kindSSE exchangeKind = "sse"
-	// kindIdleSSE is like kindSSE, but pauses after the first event until the test calls resumeIdleStreams.
-	kindIdleSSE exchangeKind = "idle-sse"
-	// kindGRPC has several gRPC messages in each direction, over HTTP/2.
-	kindGRPC exchangeKind = "grpc"
-	// kindEndlessGRPC is a bidirectional gRPC stream that neither side closes.
-	kindEndlessGRPC exchangeKind = "endless-grpc"
-	// kindWebSocket is a connection upgrade. Its traffic is not derived from the ID.
-	kindWebSocket exchangeKind = "websocket"
-	// kindEcho has a request body that the test chooses and the model sends back. It is not derived from the ID.
-	kindEcho exchangeKind = "echo"
-	// kindAbandoned is a request that the client never completes.
-	kindAbandoned exchangeKind = "abandoned"
+	// patternUnary has one request body and one response body.
+	patternUnary trafficPattern = "unary"
+	// patternSSE responds with server-sent events, and flushes each one.
+	patternSSE trafficPattern = "sse"
+	// patternIdleSSE is like patternSSE, but pauses after the first event until the test calls resumeIdleStreams.
+	patternIdleSSE trafficPattern = "idle-sse"
+	// patternGRPC has several gRPC messages in each direction, over HTTP/2.
+	patternGRPC trafficPattern = "grpc"
+	// patternEndlessGRPC is a bidirectional gRPC stream that neither side closes.
+	patternEndlessGRPC trafficPattern = "endless-grpc"
+	// patternWebSocket is a connection upgrade. Its traffic is not derived from the ID.
+	patternWebSocket trafficPattern = "websocket"
+	// patternEcho has a request body that the test chooses and the model sends back. The body is not derived from the
+	// ID.
+	patternEcho trafficPattern = "echo"
+	// patternAbandoned is a request that the client never completes.
+	patternAbandoned trafficPattern = "abandoned"
 )
 
-// direction is one half of an exchange.
+// direction selects the request or the response of an exchange.
 type direction string
 
 const (
@@ -55,7 +56,8 @@ const (
 const (
 	eventsPerSSEStream    = 5
 	messagesPerGRPCStream = 3
-	// maxEndlessMessages is more messages than an endless stream sends, at one per streamInterval, in any test.
+	// maxEndlessMessages is an upper bound for the messages that an endless stream sends during any test, at one
+	// message per streamInterval.
 	maxEndlessMessages = 1000
 )
 
@@ -63,9 +65,9 @@ const (
 // travels in the X-Request-Id header, so the client, the model and the sink can each compute the expected bodies.
 type exchangePlan struct {
 	// prefix groups exchanges. It must not contain a dot.
-	prefix string
-	number uint64
-	kind   exchangeKind
+	prefix  string
+	number  uint64
+	pattern trafficPattern
 	// requestBytes and responseBytes are the amounts of pseudorandom data, before any encoding or framing.
 	requestBytes  int
 	responseBytes int
@@ -73,7 +75,7 @@ type exchangePlan struct {
 
 // id returns the exchange ID.
 func (p exchangePlan) id() string {
-	return fmt.Sprintf("%s.%d.%s.%d.%d", p.prefix, p.number, p.kind, p.requestBytes, p.responseBytes)
+	return fmt.Sprintf("%s.%d.%s.%d.%d", p.prefix, p.number, p.pattern, p.requestBytes, p.responseBytes)
 }
 
 // parseExchangeID is the inverse of exchangePlan.id. It reports whether id is well-formed.
@@ -97,18 +99,18 @@ func parseExchangeID(id string) (exchangePlan, bool) {
 	return exchangePlan{
 		prefix:        parts[0],
 		number:        number,
-		kind:          exchangeKind(parts[2]),
+		pattern:       trafficPattern(parts[2]),
 		requestBytes:  requestBytes,
 		responseBytes: responseBytes,
 	}, true
 }
 
 func (p exchangePlan) isSSE() bool {
-	return p.kind == kindSSE || p.kind == kindIdleSSE
+	return p.pattern == patternSSE || p.pattern == patternIdleSSE
 }
 
 func (p exchangePlan) isGRPC() bool {
-	return p.kind == kindGRPC || p.kind == kindEndlessGRPC
+	return p.pattern == patternGRPC || p.pattern == patternEndlessGRPC
 }
 
 // contentType returns the Content-Type of the body in one direction.
@@ -152,7 +154,7 @@ func (p exchangePlan) chunks(dir direction) [][]byte {
 // is a prefix of the result.
 func (p exchangePlan) body(dir direction) []byte {
 	chunks := p.chunks(dir)
-	if p.kind == kindEndlessGRPC {
+	if p.pattern == patternEndlessGRPC {
 		return bytes.Repeat(chunks[0], maxEndlessMessages)
 	}
 	if len(chunks) == 1 {
@@ -186,7 +188,7 @@ func grpcFrame(message []byte) []byte {
 	return append(frame, message...)
 }
 
-// checksum lets results identify a body without retaining it.
+// checksum returns the SHA-256 hash of a body, so that bodies can be compared without keeping them in memory.
 func checksum(body []byte) string {
 	hash := sha256.Sum256(body)
 	return hex.EncodeToString(hash[:])

@@ -52,8 +52,8 @@ const (
 	// minH2specCases guards against a full run that silently skips most cases.
 	minH2specCases = 100
 
-	// racyH2specCase depends on how quickly the server responds, with or without the agent. It opens streams one by one
-	// to exceed the concurrency limit, while the earlier streams are already completing.
+	// racyH2specCase depends on how quickly the server responds, with or without the agent. The case opens streams one
+	// by one to exceed the concurrency limit, while the earlier streams are already completing.
 	racyH2specCase = "http2/5.1.2 Sends HEADERS frames that causes their advertised " +
 		"concurrent stream limit to be exceeded"
 )
@@ -102,7 +102,7 @@ type junitReport struct {
 	} `xml:"testsuite"`
 }
 
-// failures maps "<section> <description>" of each failed case to its message. It also returns the number of all cases.
+// failures maps "<section> <description>" of each failed case to its message. It also returns the total case count.
 func (r junitReport) failures() (failures map[string]string, caseCount int) {
 	failures = make(map[string]string)
 	for _, suite := range r.Suites {
@@ -119,7 +119,7 @@ func (r junitReport) failures() (failures map[string]string, caseCount int) {
 }
 
 // runH2spec runs the given sections, or all of them, against address and returns the failures. timeout applies to each
-// case. It may be called from any goroutine.
+// case. runH2spec can be called from any goroutine.
 func runH2spec(t *testing.T, h2spec, address string, timeout time.Duration, sections ...string) map[string]string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -178,9 +178,10 @@ var grpcInteropCases = []string{
 	"unimplemented_service",
 }
 
-// In grpcDeadlineCase the deadlines of the client and the server expire at the same time. If the server is first, it
-// resets the stream with CANCEL. Neither the agent nor queue-proxy can forward that code, because net/http resets
-// streams only with INTERNAL_ERROR. The test therefore tolerates grpcInternalReset in this case.
+// In grpcDeadlineCase the deadlines of the client and the server expire at the same time. If the server's deadline
+// fires first, the server resets the stream with CANCEL. Neither the agent nor queue-proxy can forward that code,
+// because net/http resets streams only with INTERNAL_ERROR. The test therefore tolerates grpcInternalReset in this
+// case.
 const (
 	grpcDeadlineCase  = "timeout_on_sleeping_server"
 	grpcInternalReset = "RST_STREAM with error code: INTERNAL_ERROR"

@@ -118,7 +118,7 @@ func TestQueueProxyToleratesBadConfig(t *testing.T) {
 	}
 }
 
-// TestQueueProxyWaitsForHTTP1Stream checks that shutdown waits for an HTTP/1.1 stream without a timeout.
+// TestQueueProxyWaitsForHTTP1Stream checks that shutdown waits indefinitely for an HTTP/1.1 stream.
 func TestQueueProxyWaitsForHTTP1Stream(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, withQueueProxy)
@@ -151,7 +151,15 @@ func TestQueueProxyAbortsEndlessHTTP2Stream(t *testing.T) {
 	stream.Wait()
 
 	obs := h.observeAfterShutdown()
-	checkInvariants(t, obs, statsAddUp, lossesMatchSequenceGaps, eventsAreGenuine, allEventsDelivered)
+	checkInvariants(t, obs,
+		eventDataIsValid,
+		eventsMatchExchanges,
+		statsAddUp,
+		eventsFormOneSequence,
+		lossesMatchSequenceGaps,
+		sinksHaveCountedEvents,
+		allEventsDelivered,
+	)
 	if obs.stats.Sent != 3 {
 		t.Errorf("got %d sent events, want 3 (request, failure and report): %+v", obs.stats.Sent, obs.stats)
 	}

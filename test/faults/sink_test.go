@@ -28,7 +28,8 @@ const sinkResponseCanary = "canary-of-the-sink"
 type receivedEvent struct {
 	source string
 	id     string
-	// kind is "request", "response", "failure" or "report".
+	// kind is "request", "response", "failure" or "report". A report carries the agent's delivery statistics, and
+	// belongs to no exchange.
 	kind           string
 	exchangeID     string
 	agentInstance  string
@@ -37,7 +38,7 @@ type receivedEvent struct {
 	validData bool
 }
 
-// direction returns the half of the exchange that the event describes.
+// direction returns whether the event describes the request or the response. A failure counts as a response.
 func (e receivedEvent) direction() direction {
 	if e.kind == "request" {
 		return requestDirection
@@ -45,7 +46,8 @@ func (e receivedEvent) direction() direction {
 	return responseDirection
 }
 
-// verifyingSink checks the data of each accepted event against the plan in its exchange ID, and records a summary.
+// verifyingSink checks the data of each accepted event against the expected body, which the exchange ID encodes. It
+// records a summary of the event.
 type verifyingSink struct {
 	*agenttest.Sink
 	t *testing.T
@@ -113,19 +115,19 @@ func hasValidData(event agenttest.Event, plan exchangePlan, dir direction) bool 
 	isFailure := event.Kind() == "failure"
 
 	switch {
-	case plan.kind == kindEcho:
+	case plan.pattern == patternEcho:
 		// The body cannot be derived from the ID.
 		return true
 	case event.Attribute("omitted") != "":
 		return len(data) == 0
-	case plan.kind == kindEndlessGRPC:
-		// A stream that is closed between two messages may not be marked as partial.
+	case plan.pattern == patternEndlessGRPC:
+		// A stream that is closed between two messages might not be marked as partial.
 		return bytes.HasPrefix(body, data)
 	case event.Attribute("partial") != "":
 		return isFailure && event.DataContentType() == "application/octet-stream" && bytes.HasPrefix(body, data)
 	case event.Kind() == "report":
 		return true
-	case len(data) == 0 && (isFailure || plan.kind == kindWebSocket):
+	case len(data) == 0 && (isFailure || plan.pattern == patternWebSocket):
 		return true
 	default:
 		return bytes.Equal(data, body)

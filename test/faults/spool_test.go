@@ -141,8 +141,8 @@ func spoolOnTmpfs(t *testing.T, mountOptions string) []option {
 	dir := t.TempDir()
 	mountAndExec := []string{"/bin/sh", "-c", script, mountOptions, dir}
 
-	probe := exec.Command("unshare", slices.Concat([]string{"--mount", "--"}, mountAndExec, []string{"true"})...)
-	if output, err := probe.CombinedOutput(); err != nil {
+	dryRun := exec.Command("unshare", slices.Concat([]string{"--mount", "--"}, mountAndExec, []string{"true"})...)
+	if output, err := dryRun.CombinedOutput(); err != nil {
 		t.Skipf("cannot mount a tmpfs: %v\n%s", err, output)
 	}
 	return []option{withSpool(dir), withMountNamespace, withCommandPrefix(mountAndExec...)}
@@ -158,8 +158,8 @@ func spoolWithWriteErrors(t *testing.T) []option {
 		"-e", "inject=pwrite64:error=EIO:when=10+7",
 	}
 
-	probe := exec.Command(strace[0], slices.Concat(strace[1:], []string{"true"})...)
-	if output, err := probe.CombinedOutput(); err != nil {
+	dryRun := exec.Command(strace[0], slices.Concat(strace[1:], []string{"true"})...)
+	if output, err := dryRun.CombinedOutput(); err != nil {
 		t.Skipf("cannot inject faults with strace: %v\n%s", err, output)
 	}
 	return []option{withSpool(t.TempDir()), withCommandPrefix(strace...)}

@@ -131,8 +131,8 @@ func kserveFormat(plan exchangePlan, start time.Time) (request, response eventAt
 	return newAttributes("request"), newAttributes("response")
 }
 
-// validEvents generates exchanges of one user, each in one of the given formats, and expects the table to contain them
-// from now on. It returns their events in random order, with about half of the request events duplicated.
+// validEvents generates exchanges of one user, each in one of the given formats, and adds them to the expected
+// exchanges in h.exchanges. It returns their events in random order, with about half of the request events duplicated.
 func (h *tableHarness) validEvents(userID string, exchangeCount int, formats ...eventFormat) []tableEvent {
 	var events []tableEvent
 	for range exchangeCount {
@@ -140,7 +140,7 @@ func (h *tableHarness) validEvents(userID string, exchangeCount int, formats ...
 		plan := exchangePlan{
 			prefix:        userID,
 			number:        h.exchangeCount,
-			kind:          pickOne(h.rng, kindUnary, kindSSE),
+			pattern:       pickOne(h.rng, patternUnary, patternSSE),
 			responseBytes: h.rng.IntN(2000),
 		}
 		// Without random bytes, the request body is plain text rather than binary.
@@ -206,7 +206,7 @@ func (h *tableHarness) maliciousEvents(count int, attributeNames ...string) []ta
 		plan := exchangePlan{
 			prefix:        "malicious",
 			number:        h.exchangeCount,
-			kind:          kindUnary,
+			pattern:       patternUnary,
 			responseBytes: h.rng.IntN(100),
 		}
 

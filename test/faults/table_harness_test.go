@@ -46,7 +46,7 @@ const (
 // keeps its files small, and has no flush timer: it flushes only on POST /flush?skew=DURATION, which also sets the
 // offset of its clock.
 func runTableServer(dir string) {
-	// The parent owns the listener, so the address survives restarts and new connections queue up in between.
+	// The parent owns the listener, so the address survives restarts and new connections wait during a restart.
 	listener, err := net.FileListener(os.NewFile(listenerFD, "listener"))
 	if err != nil {
 		panic(err)
@@ -256,8 +256,8 @@ func (h *tableHarness) doOnce(method, path string, header http.Header, body []by
 	for name, values := range header {
 		req.Header[name] = values
 	}
-	// An Idempotency-Key without values is not sent, but it lets net/http retry when a pooled connection belonged to a
-	// killed process.
+	// net/http does not send an Idempotency-Key header that has no values, but its presence lets net/http retry when a
+	// pooled connection belonged to a killed process.
 	req.Header["Idempotency-Key"] = []string{}
 
 	resp, err := h.client.Do(req)

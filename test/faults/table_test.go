@@ -89,8 +89,8 @@ func TestTableSurvivesMaliciousEvents(t *testing.T) {
 	})
 }
 
-// TestTableSurvivesClockSkew briefly sets the clock off by a year while exchanges are waiting for their second event.
-// The server may also start with that clock, as on a machine that has not synchronized its time yet.
+// TestTableSurvivesClockSkew briefly skews the clock by a year while exchanges are waiting for their second event. The
+// server may also start with a skewed clock, as on a machine that has not synchronized its time yet.
 func TestTableSurvivesClockSkew(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -122,10 +122,10 @@ func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
 		pageBefore := h.get("/complete").body
 
 		futureEvents := h.validEvents(userID, 50, sidenoteFormat)
-		genuineEvents := slices.Concat(pastEvents, futureEvents)
+		agentEvents := slices.Concat(pastEvents, futureEvents)
 		forgedEvents := h.validEvents(userID, 100, sidenoteFormat)
 		for i, event := range forgedEvents {
-			event.attributes["agentsequence"] = genuineEvents[i%len(genuineEvents)].attributes["agentsequence"]
+			event.attributes["agentsequence"] = agentEvents[i%len(agentEvents)].attributes["agentsequence"]
 		}
 		h.deliver(forgedEvents)
 		h.deliver(futureEvents)
@@ -149,7 +149,7 @@ func runKillScenario(h *tableHarness) {
 }
 
 // runClockSkewScenario skews the server's clock for one flush cycle, halfway through a batch of events.
-// If restart is true, that is the first flush cycle of a new process.
+// If restart is true, the server is restarted first, so that its very first flush uses the skewed clock.
 func runClockSkewScenario(h *tableHarness, skew time.Duration, restart bool) {
 	const userID = "clock-test-user"
 	events := h.validEvents(userID, 100, sidenoteFormat, kserveFormat)

@@ -26,7 +26,7 @@ type webSocketClient struct {
 // dialWebSocket opens a WebSocket connection through the agent, and records it as a successful exchange.
 func (h *harness) dialWebSocket() *webSocketClient {
 	h.t.Helper()
-	id := h.clients.newPlan(exchangeSpec{kind: kindWebSocket}).id()
+	id := h.clients.newPlan(exchangeSpec{pattern: patternWebSocket}).id()
 	h.clients.results.set(id, clientResult{succeeded: true})
 
 	req, err := http.NewRequest(http.MethodGet, h.URL+"/v1/models/m:chat", nil)
