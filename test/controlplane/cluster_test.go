@@ -40,7 +40,7 @@ const (
 	systemNamespace  = "sidenote-system"
 	servingNamespace = "knative-serving"
 
-	// clusterAdmin is the user name that disables impersonation.
+	// clusterAdmin is the empty user name. It disables impersonation, so requests run as the cluster administrator.
 	clusterAdmin = ""
 	// maxKubectlErrorBytes is how much of kubectl's output an error includes.
 	maxKubectlErrorBytes = 500
@@ -61,7 +61,8 @@ var (
 // testCluster is an API server with Sidenote and Knative Serving's webhook installed. It has no nodes: the programs of
 // the Deployments run as local processes on loopback.
 type testCluster struct {
-	// t is the top-level test. Processes belong to it, so they outlive the subtest that restarted them.
+	// t is the top-level test. It owns all processes, so a process that a subtest restarts keeps running after that
+	// subtest.
 	t               *testing.T
 	server          *apiserver.Server
 	adminKubeconfig string
@@ -102,7 +103,7 @@ func newTestCluster(t *testing.T) *testCluster {
 	return c
 }
 
-// installManifests installs Sidenote's release manifests, and the parts of Knative that they depend on.
+// installManifests installs Sidenote's release manifests, and the parts of Knative that Sidenote depends on.
 func (c *testCluster) installManifests() {
 	c.t.Helper()
 	servingConfig := apiserver.ModuleDir(c.t, "knative.dev/serving") + "/config/core"
@@ -127,7 +128,7 @@ func (c *testCluster) installManifests() {
 }
 
 // adaptToLoopback rewrites an object so that the API server reaches the webhooks on loopback. It also disables metrics,
-// because all processes would serve them on the same port.
+// because all processes would otherwise use the same metrics port.
 func (c *testCluster) adaptToLoopback(object *unstructured.Unstructured) {
 	switch {
 	case object.GetKind() == "Service":
@@ -227,7 +228,7 @@ func (c *testCluster) killDeployment(key types.NamespacedName) {
 	_ = c.processes[key].Wait() // The error only reports the kill.
 }
 
-// restartWebhook starts Sidenote's webhook after its process has exited, and waits until it serves.
+// restartWebhook starts Sidenote's webhook after its process has exited, and waits until it handles requests.
 func (c *testCluster) restartWebhook() {
 	c.t.Helper()
 	c.startDeployment(sidenoteWebhook)

@@ -6,8 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package controlplane verifies that Sidenote's webhook and controller do not disrupt the cluster they are installed
-// in. They run next to Knative Serving's webhook against a real API server without nodes, with the roles and webhook
-// configurations of the release. In each scenario, a tenant keeps deploying while the cluster changes or fails.
+// in. Both run, together with Knative Serving's webhook, against a real API server without nodes, with the roles and
+// webhook configurations of the release. In each scenario, a tenant keeps deploying while the cluster changes or fails.
 package controlplane
 
 import (
@@ -294,7 +294,7 @@ func testLargeTemplate(t *testing.T, tn *tenant) {
 }
 
 // testClusterBindingTakesPrecedence verifies that a ClusterLoggerBinding overrides a tenant's LoggerBinding, and that
-// the status of both reports it.
+// both bindings report this in their status.
 func testClusterBindingTakesPrecedence(t *testing.T, tn *tenant) {
 	clusterBindingName := "audit-" + tn.namespace
 	tn.optIn()
@@ -329,8 +329,8 @@ spec:
 	})
 }
 
-// testBindingOfRunningServicesBecomesReady verifies that a binding becomes Ready while its services keep running
-// without the agent until their next deployment. Otherwise Flux, which waits for Ready, would block.
+// testBindingOfRunningServicesBecomesReady verifies that a binding becomes Ready even though its running services get
+// the agent only with their next deployment. Otherwise Flux, which waits for Ready, would block.
 func testBindingOfRunningServicesBecomesReady(_ *testing.T, tn *tenant) {
 	tn.optIn()
 	tn.deploy()
@@ -387,8 +387,8 @@ func testBrokerDeleted(t *testing.T, tn *tenant) {
 	})
 }
 
-// testValidationErrors samples the errors that come from the CRD schemas, Sidenote's webhook and Knative Serving's
-// validation rules. Unit tests cover the rest.
+// testValidationErrors checks a few of the errors from each source: the CRD schemas, Sidenote's webhook and Knative
+// Serving's validation rules. Unit tests cover the rest.
 func testValidationErrors(t *testing.T, tn *tenant) {
 	tn.optIn()
 
@@ -484,7 +484,8 @@ func testValidationErrors(t *testing.T, tn *tenant) {
 }
 
 // testQueueProxyImageChanges switches Knative to Sidenote's queue-proxy image, as docs/install/queue-proxy.md
-// describes, and back, as a Knative upgrade does. Running services must not change until their next deployment.
+// describes. It then switches back, as a Knative upgrade would. Running services must not change until their next
+// deployment.
 func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
 	tn.deployWithAgent()
 	tn.markServicesReady()
@@ -514,7 +515,7 @@ func testQueueProxyImageChanges(t *testing.T, tn *tenant) {
 	tn.markServicesReady()
 	tn.waitForSubjects(v1alpha1.SubjectBound, "in queue-proxy")
 
-	// Switch back to Knative's.
+	// Switch back to Knative's queue-proxy.
 	setServingConfig("config-deployment", "queue-sidecar-image", knativeImage)
 	tn.waitForSubjects(v1alpha1.SubjectNotBound, sidenoteImage)
 	tn.assertServices(agentInQueueProxy)
@@ -552,7 +553,7 @@ func testTerminatingWebhookStillAdmits(t *testing.T, tn *tenant) {
 		return checkHasAgent(service)
 	})
 
-	_ = oldWebhook.Wait() // The new process needs its port.
+	_ = oldWebhook.Wait() // The new process listens on the same port.
 	tn.cluster.restartWebhook()
 }
 

@@ -37,7 +37,7 @@ const (
 )
 
 // deployTools maps each deployment tool to the kubectl arguments that reproduce it. kubectl computes a three-way merge
-// on the client. Flux uses server-side apply, and so does Argo CD if it is configured to.
+// on the client. Flux uses server-side apply, which Argo CD can also be configured to use.
 var deployTools = map[string][]string{
 	"kubectl": {"apply", "-f", "-"},
 	"flux":    {"apply", "-f", "-", "--server-side", "--field-manager=kustomize-controller", "--force-conflicts"},
@@ -111,7 +111,7 @@ metadata: {name: default}
 	tn.kubectlAsAdmin("", "patch", "broker", "default", "--subresource=status", "--type=merge", "-p", statusPatch)
 }
 
-// createQuota creates a ResourceQuota with nothing used yet.
+// createQuota creates a ResourceQuota whose usage is zero.
 func (tn *tenant) createQuota(hard corev1.ResourceList) {
 	tn.t.Helper()
 	client := tn.cluster.kubeClient.CoreV1().ResourceQuotas(tn.namespace)
@@ -257,7 +257,7 @@ func (tn *tenant) waitForDeployRejected(wantErr string) {
 	}
 }
 
-// markServicesReady simulates that the latest Revision of every service is running.
+// markServicesReady sets the status of every service as if its latest Revision were running.
 func (tn *tenant) markServicesReady() {
 	tn.t.Helper()
 	for name := range deployTools {

@@ -47,7 +47,7 @@ spec:
 }
 
 // applyLoggerBinding applies the LoggerBinding "payloads", which selects every Knative Service in the namespace.
-// extraSpec is one more field of its spec, or empty.
+// extraSpec is an additional line of YAML for its spec, or empty.
 func (ns *testNamespace) applyLoggerBinding(extraSpec string) {
 	ns.t.Helper()
 	ns.apply(fmt.Sprintf(`
@@ -118,8 +118,8 @@ func TestBoundServices(t *testing.T) {
 }
 
 // TestBindAndUnbind verifies that a binding with "rollout: Now" injects the agent into a running Knative Service. After
-// the binding is deleted, the agent stops sending events, and it is removed with the owner's next Revision. No request
-// may fail in the meantime.
+// the binding is deleted, the agent stops sending events, and is removed when the owner next changes the template. No
+// request may fail in the meantime.
 func TestBindAndUnbind(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
@@ -142,7 +142,7 @@ func TestBindAndUnbind(t *testing.T) {
 	model.predictUntilReceived("all")
 	model.assertRevisionCount(2)
 
-	// Unbinding turns the agent off without a Revision.
+	// Unbinding turns the agent off without creating a Revision.
 	ns.kubectl("delete", "loggerbinding", "payloads")
 	ns.waitFor("the agent to stop sending events", func() error {
 		countBefore := len(ns.receivedEvents("all"))

@@ -18,7 +18,7 @@ import (
 )
 
 // TestEventContract runs the conformance suite through a Broker and a Trigger. It skips the steps that need their own
-// agent settings, which test/conformance covers.
+// agent settings. test/conformance runs those.
 func TestEventContract(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)

@@ -47,7 +47,8 @@ spec: {%s}
 }
 
 // TestKServeComponents binds a custom predictor, a predictor with a model format, and a transformer. It also verifies
-// that KServe's controller and Sidenote do not fight over the template: ten reconciles must not create a Revision.
+// that KServe's controller and Sidenote do not keep overwriting each other's changes to the template: ten reconciles
+// must not create a Revision.
 func TestKServeComponents(t *testing.T) {
 	ns := newTestNamespace(t)
 	ns.createBroker()

@@ -50,7 +50,7 @@ var ingressClient = &http.Client{
 	Transport: &http.Transport{DialContext: dialIngress, DisableCompression: true, MaxIdleConnsPerHost: 16},
 }
 
-// dialIngress dials the host in SIDENOTE_INGRESS instead of address if that variable is set. It is for machines that
+// dialIngress dials address, or the host in SIDENOTE_INGRESS if that variable is set. The variable is for machines that
 // cannot resolve the host names of Knative Services.
 func dialIngress(ctx context.Context, network, address string) (net.Conn, error) {
 	if ingress, err := url.Parse(os.Getenv("SIDENOTE_INGRESS")); err == nil && ingress.Host != "" {
@@ -70,7 +70,7 @@ type testModel struct {
 }
 
 // inferenceServiceOptions fills in the manifest of an InferenceService. Every field except name is a comma-separated
-// list of "key: value" pairs in YAML flow style, which is added to the part of the manifest that it is named after.
+// list of "key: value" pairs in YAML flow style, and is inserted into the manifest section of the same name.
 type inferenceServiceOptions struct {
 	name        string
 	annotations string
@@ -188,9 +188,9 @@ func (m *testModel) predict() string {
 // eventsByKind holds the events of one exchange, keyed by kind: "request", "response" or "failure".
 type eventsByKind map[string]agenttest.Event
 
-// predictUntilReceived sends predictions until the subscriber has received all events of one of them, and returns those
-// events. The kinds default to request and response. One prediction is not enough, because a Trigger drops events for a
-// few seconds after it becomes Ready.
+// predictUntilReceived sends predictions until the subscriber has received an event of each given kind for the same
+// prediction, and returns those events. The kinds default to request and response. One prediction is not enough,
+// because a Trigger drops events for a few seconds after it becomes Ready.
 func (m *testModel) predictUntilReceived(subscriber string, kinds ...string) eventsByKind {
 	m.t.Helper()
 	if len(kinds) == 0 {
@@ -199,7 +199,8 @@ func (m *testModel) predictUntilReceived(subscriber string, kinds ...string) eve
 	return m.sendUntilReceived(subscriber, kinds, m.predict)
 }
 
-// sendUntilReceived is like predictUntilReceived for any request. send makes one request and returns its request ID.
+// sendUntilReceived is like predictUntilReceived, but for any kind of request. send makes one request and returns its
+// request ID.
 func (m *testModel) sendUntilReceived(subscriber string, kinds []string, send func() string) eventsByKind {
 	m.t.Helper()
 	var completeExchange eventsByKind

@@ -42,7 +42,8 @@ const (
 	pollTimeout  = 4 * time.Minute
 )
 
-// testNamespace is a namespace that belongs to one test. Its methods fail that test on error, unless they return one.
+// testNamespace is a namespace that belongs to one test. Its methods fail that test on error, except those that return
+// an error.
 type testNamespace struct {
 	t             *testing.T
 	name          string
@@ -167,7 +168,7 @@ func (ns *testNamespace) waitFor(description string, check func() error) {
 	}
 }
 
-// waitForReady waits for the Ready condition of an object, named as kubectl does: "broker/default".
+// waitForReady waits for the Ready condition of an object. The name is in kubectl's format, such as "broker/default".
 func (ns *testNamespace) waitForReady(object string) {
 	ns.t.Helper()
 	ns.kubectl("wait", object, "--for=condition=Ready", "--timeout=5m")

@@ -33,6 +33,7 @@ func TestInQueueProxy(t *testing.T) {
 		"bound services":  TestBoundServices,
 		"bind and unbind": TestBindAndUnbind,
 	}
+	// This call returns only when all the parallel subtests have finished.
 	t.Run("group", func(t *testing.T) {
 		for name, test := range tests {
 			t.Run(name, test)

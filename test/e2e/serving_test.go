@@ -121,8 +121,8 @@ func TestTriggerFilters(t *testing.T) {
 	}
 }
 
-// TestBrokerCreatedLater verifies that a model serves without its Broker, and that events flow once the Broker exists,
-// without a new Revision.
+// TestBrokerCreatedLater verifies that a model serves without its Broker, and that the same Revision delivers events
+// once the Broker exists.
 func TestBrokerCreatedLater(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
@@ -224,9 +224,9 @@ func TestSpoolSurvivesAgentCrash(t *testing.T) {
 	})
 
 	const predictions = 5
-	pendingRequests := make(map[string]bool)
+	undeliveredIDs := make(map[string]bool)
 	for range predictions {
-		pendingRequests[model.predict()] = true
+		undeliveredIDs[model.predict()] = true
 	}
 
 	ns.waitFor("all events to be spooled", func() error {
@@ -256,10 +256,10 @@ func TestSpoolSurvivesAgentCrash(t *testing.T) {
 	ns.createSubscriber(subscriber)
 	ns.waitFor("the events from before the crash", func() error {
 		for _, event := range ns.receivedEvents(subscriber) {
-			delete(pendingRequests, event.Attribute("clientrequestid"))
+			delete(undeliveredIDs, event.Attribute("clientrequestid"))
 		}
-		if len(pendingRequests) > 0 {
-			return fmt.Errorf("no events for requests %v", pendingRequests)
+		if len(undeliveredIDs) > 0 {
+			return fmt.Errorf("no events for requests %v", undeliveredIDs)
 		}
 		return nil
 	})

@@ -39,7 +39,7 @@ func TestInferenceTable(t *testing.T) {
 	}
 	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
 
-	// A new Trigger drops events at first. Once one exchange has arrived, none may be lost.
+	// A new Trigger drops events at first. After the first exchange has arrived, no later exchange may be lost.
 	ns.waitFor("the first exchange in the table", func() error {
 		model.predict()
 		rows, err := ns.fetchTableRows()
@@ -81,8 +81,8 @@ func TestInferenceTable(t *testing.T) {
 	report := ns.kubectl("exec", tableDeployment, "--", "/ko-app/sidenote-table", "replay",
 		"--where", "service="+model.name, "--to-same-model", "--to", "http://"+model.serviceName+"."+ns.name)
 	noneChanged := strings.Contains(report, " unchanged, 0 changed")
-	noneMatched := strings.Contains(report, " 0 unchanged")
-	if !noneChanged || noneMatched {
+	noneUnchanged := strings.Contains(report, " 0 unchanged")
+	if !noneChanged || noneUnchanged {
 		t.Errorf("replay to the same model: got report %q, want only unchanged responses", report)
 	}
 }
