@@ -53,7 +53,7 @@ func TestSettingsStoreUpdate(t *testing.T) {
 			want: result{failed: true, modelVersion: "1", sink: updatedSink},
 		}, {
 			yaml: "mode: [", // The error is returned only once.
-			want: result{modelmodelVersion: "1", sink: updatedSink},
+			want: result{modelVersion: "1", sink: updatedSink},
 		}, {
 			yaml: "",
 			want: result{changed: true, modelVersion: "1", sink: initialSink},
@@ -63,7 +63,7 @@ func TestSettingsStoreUpdate(t *testing.T) {
 			want: result{changed: true, modelVersion: "1", sink: initialSink},
 		}, {
 			yaml: "payload: None",
-			want: result{modelmodelVersion: "1", sink: initialSink},
+			want: result{modelVersion: "1", sink: initialSink},
 		}},
 		"turned off and on again": {{
 			yaml: "revision: my-model-00001\noff: true",
