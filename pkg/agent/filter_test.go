@@ -276,8 +276,8 @@ func TestEventLoopTerminates(t *testing.T) {
 			subscriberURL.Store(h.URL + predictPath)
 			h.Post(predictPath, "{}")
 
-			// Each call produces two events and each event another call: 1+2+4+8 calls, of which the last 8 are
-			// filtered.
+			// Each call produces two events, and each event causes another call. That makes 1+2+4+8 calls. The events
+			// of the last 8 are filtered.
 			stats := h.WaitIdle().Events
 			if got := modelCalls.Load(); got != 15 {
 				t.Errorf("got %d calls to the model server, want 15", got)

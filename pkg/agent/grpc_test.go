@@ -191,8 +191,8 @@ func grpcFrame(message string) string {
 	return string(header) + message
 }
 
-// wantGRPCData returns the content type and data, as describeEvent formats them, of an event for the given messages. A
-// single message is logged as plain protobuf, and several keep their gRPC framing.
+// wantGRPCData returns the expected content type and data of an event that contains the given messages, in the format
+// of describeEvent. A single message is logged as plain protobuf, and several keep their gRPC framing.
 func wantGRPCData(t *testing.T, messages ...proto.Message) string {
 	t.Helper()
 	if len(messages) == 1 {
@@ -272,11 +272,11 @@ func TestGRPCEvents(t *testing.T) {
 	h := newGRPCHarness(t, insecure.NewCredentials(), insecure.NewCredentials())
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			skip := len(h.Sink.Events())
+			previousCount := len(h.Sink.Events())
 			if err := test.call(t.Context(), h.client); status.Code(err) != test.wantCode {
 				t.Errorf("got error %v, want code %s", err, test.wantCode)
 			}
-			checkEvents(t, waitForNextExchange(h.Sink, skip), test.wantRequest, test.wantResponse)
+			checkEvents(t, waitForNextExchange(h.Sink, previousCount), test.wantRequest, test.wantResponse)
 		})
 	}
 }

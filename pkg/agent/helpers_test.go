@@ -38,7 +38,7 @@ func respondWith(status int, contentType, body string) http.HandlerFunc {
 	return respondEncoded(status, contentType, "", body)
 }
 
-// respondEncoded is respondWith with a Content-Encoding header. It sends body as is.
+// respondEncoded is like respondWith, but also sets a Content-Encoding header. It sends body as is.
 func respondEncoded(status int, contentType, contentEncoding, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -120,9 +120,10 @@ func checkEvents(t *testing.T, events []agenttest.Event, want ...string) {
 	}
 }
 
-// waitForNextExchange waits for the two events that follow the first skip events, and returns them in sequence order.
-func waitForNextExchange(sink *agenttest.Sink, skip int) []agenttest.Event {
-	return sink.WaitForEvents(skip + 2)[skip:]
+// waitForNextExchange waits for two new events, and returns them in sequence order. previousCount is the number of
+// events that the sink had before the exchange.
+func waitForNextExchange(sink *agenttest.Sink, previousCount int) []agenttest.Event {
+	return sink.WaitForEvents(previousCount + 2)[previousCount:]
 }
 
 // eventKinds returns the kinds of the events that the sink has received so far, in sequence order.

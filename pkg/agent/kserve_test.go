@@ -22,8 +22,9 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// rawSink accepts every event and records header names exactly as they were sent. net/http would canonicalize them,
-// but their case matters to the Java version of TrustyAI, whose framework (Quarkus) preserves it.
+// rawSink accepts every event and records header names exactly as they were sent. net/http would canonicalize the
+// names. Their case matters to the Java version of TrustyAI, because its framework (Quarkus) does not canonicalize
+// them.
 type rawSink struct {
 	url string
 
@@ -202,7 +203,8 @@ func TestKServeProfile(t *testing.T) {
 		}
 	}
 
-	// Events that these subscribers cannot read are filtered. That applies to one side of each of these exchanges.
+	// Events that these subscribers cannot read are filtered. In each of the following exchanges, that applies to one
+	// of the two events.
 	for _, path := range []string{"/error", "/stream", "/large"} {
 		h.Do(http.MethodPost, path, header, strings.NewReader(requestBody))
 	}

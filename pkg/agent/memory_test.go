@@ -104,12 +104,12 @@ func TestEventReservesOnlyItsActualSize(t *testing.T) {
 		if test.encoding != "" {
 			encodedBody = compress(t, test.encoding, test.body)
 		}
-		skip := len(h.Sink.Events())
+		previousCount := len(h.Sink.Events())
 		header := http.Header{"Content-Encoding": {test.encoding}}
 		h.Do(http.MethodPost, chatPath, header, strings.NewReader(encodedBody))
 		h.WaitIdle()
 
-		for _, e := range waitForNextExchange(h.Sink, skip) {
+		for _, e := range waitForNextExchange(h.Sink, previousCount) {
 			if got := e.Attribute("omitted"); got != test.wantOmitted {
 				t.Errorf("%s: %s event: got omitted=%q, want %q", test.name, e.Kind(), got, test.wantOmitted)
 			}

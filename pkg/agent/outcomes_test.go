@@ -32,7 +32,8 @@ const (
 	defaultResponseEvent = "response statuscode=200 application/json " + defaultResponseBody
 )
 
-// outcomeCase is one way in which an exchange can go. Unset fields default to a successful JSON prediction.
+// outcomeCase describes an exchange and the two events that it must produce. Unset fields default to a successful JSON
+// prediction.
 type outcomeCase struct {
 	name   string
 	path   string
@@ -134,8 +135,8 @@ func sendEmptyBody(t *testing.T, request clientRequest) {
 	disconnectAfter(0)(t, request)
 }
 
-// sendPartialBody is a client that sends only the start of its request body. Once that has reached the model server,
-// the body fails with bodyErr, or stalls if bodyErr is nil.
+// sendPartialBody is a client that sends only the start of its request body. Once the prefix has reached the model
+// server, the body fails with bodyErr, or stalls if bodyErr is nil.
 func sendPartialBody(prefix string, bodyErr error) clientBehavior {
 	return func(t *testing.T, request clientRequest) {
 		bodyReader, bodyWriter := io.Pipe()
@@ -429,7 +430,7 @@ func TestEveryExchangeProducesTwoEvents(t *testing.T) {
 	for protocol, newClient := range agenttest.Clients {
 		for i, test := range tests {
 			t.Run(protocol+" "+test.name, func(t *testing.T) {
-				skip := len(h.Sink.Events())
+				previousCount := len(h.Sink.Events())
 				test.client(t, clientRequest{
 					client:       newClient(t),
 					url:          h.URL + "/" + strconv.Itoa(i) + test.path,
@@ -438,7 +439,7 @@ func TestEveryExchangeProducesTwoEvents(t *testing.T) {
 					reachedModel: reachedModel[i],
 				})
 
-				events := waitForNextExchange(h.Sink, skip)
+				events := waitForNextExchange(h.Sink, previousCount)
 				checkEvents(t, events, test.wantRequest, test.wantResponse)
 				sameCorrelationID := events[0].Attribute("correlationid") == events[1].Attribute("correlationid")
 				if !sameCorrelationID || events[0].ID() == events[1].ID() {

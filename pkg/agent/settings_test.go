@@ -46,7 +46,7 @@ func (s *fakeSettingsServer) handlePoll(w http.ResponseWriter, r *http.Request) 
 		return
 	}
 
-	// The content is its own ETag, so different settings can never share one.
+	// The ETag is the quoted content, so different settings always have different ETags.
 	etag := strconv.Quote(*settingsYAML)
 	w.Header().Set("ETag", etag)
 	if r.Header.Get("If-None-Match") == etag {
@@ -121,12 +121,12 @@ func TestHeaderAttributes(t *testing.T) {
 		{name: "bearer token", values: []string{"Bearer " + jwt}},
 	}
 	for _, test := range tests {
-		skip := len(h.Sink.Events())
+		previousCount := len(h.Sink.Events())
 		header := http.Header{"X-Tenant": test.values, "X-Caller": {"client"}}
 		h.Do(http.MethodPost, "/", header, strings.NewReader("{}"))
 
 		wantAttributes := map[string]string{"tenant": test.wantTenant, "caller": "owner", "host": h.Address()}
-		for _, e := range waitForNextExchange(h.Sink, skip) {
+		for _, e := range waitForNextExchange(h.Sink, previousCount) {
 			for name, want := range wantAttributes {
 				if got := e.Attribute(name); got != want {
 					t.Errorf("%s: %s event: got %s=%q, want %q", test.name, e.Kind(), name, got, want)
@@ -137,7 +137,7 @@ func TestHeaderAttributes(t *testing.T) {
 }
 
 // A running agent applies dynamic settings and keeps the last valid ones. The tests of agentconfig.SettingsStore
-// cover the other sequences.
+// cover other sequences of updates.
 func TestDynamicSettings(t *testing.T) {
 	server := newFakeSettingsServer(t)
 	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), "--metadata=version=1"))
@@ -146,10 +146,10 @@ func TestDynamicSettings(t *testing.T) {
 	waitForSettings := func(description, wantVersion string, wantBody bool) {
 		t.Helper()
 		agenttest.Eventually(t, description, func() bool {
-			skip := len(h.Sink.Events())
+			previousCount := len(h.Sink.Events())
 			h.Post("/", `{"instances":[]}`)
 			h.WaitIdle()
-			events := h.Sink.Events()[skip:]
+			events := h.Sink.Events()[previousCount:]
 			if len(events) == 0 {
 				return false
 			}
@@ -217,11 +217,11 @@ func TestDynamicSettingsFromConfigMapVolume(t *testing.T) {
 	waitForSettings := func(description, wantSubject, wantOmitted string) {
 		t.Helper()
 		agenttest.Eventually(t, description, func() bool {
-			skip := len(h.Sink.Events())
+			previousCount := len(h.Sink.Events())
 			h.Post(predictPath, "{}")
 			h.Post(inferPath, "{}")
 			h.WaitIdle()
-			events := h.Sink.Events()[skip:]
+			events := h.Sink.Events()[previousCount:]
 			if len(events) == 0 {
 				return false
 			}
@@ -257,7 +257,8 @@ func TestFirstRequestWaitsForDynamicSettings(t *testing.T) {
 }
 
 // When logging is turned off, the agent waits for the in-flight exchange. It then sends the pending events and a final
-// report to the most recent sink. Without that report, the silence would look like lost events.
+// report to the most recent sink. Without that report, a subscriber could not distinguish disabled logging from lost
+// events.
 func TestTurningOffSendsFinalReport(t *testing.T) {
 	dynamicSink := agenttest.NewSink(t, agenttest.StartUnavailable)
 	server := newFakeSettingsServer(t)
@@ -309,7 +310,8 @@ func TestSettingsURLForOtherServiceDisablesLogging(t *testing.T) {
 	}
 }
 
-// With generateName, the agent is injected before the Knative Service has a name. It then takes the name from its pod.
+// With generateName, the agent is injected before the Knative Service has a name. The agent then takes the name from
+// its pod.
 func TestGeneratedServiceName(t *testing.T) {
 	tests := []struct {
 		name            string

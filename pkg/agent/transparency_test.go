@@ -285,8 +285,8 @@ func TestUnescapedPathsAreForwardedVerbatim(t *testing.T) {
 	}
 }
 
-// postStream starts a POST request whose body is read from body, and closes the response when the test finishes.
-func postStream(t *testing.T, client *http.Client, url string, body io.Reader) io.Reader {
+// startPost starts a POST request whose body is read from body, and closes the response when the test finishes.
+func startPost(t *testing.T, client *http.Client, url string, body io.Reader) io.Reader {
 	t.Helper()
 	request, err := http.NewRequest(http.MethodPost, url, body)
 	if err != nil {
@@ -312,7 +312,7 @@ func TestResponseBeforeRequestBody(t *testing.T) {
 			bodyReader, bodyWriter := io.Pipe()
 			defer bodyWriter.Close()
 
-			body, err := io.ReadAll(postStream(t, newClient(t), h.URL+"/", bodyReader))
+			body, err := io.ReadAll(startPost(t, newClient(t), h.URL+"/", bodyReader))
 			if string(body) != "done" || err != nil {
 				t.Errorf("got body %q and error %v, want done and no error", body, err)
 			}
@@ -492,7 +492,7 @@ func TestFullDuplex(t *testing.T) {
 
 			// The response headers arrive only after the first line.
 			go func() { _, _ = io.WriteString(bodyWriter, "0\n") }()
-			reader := bufio.NewReader(postStream(t, newClient(t), h.URL+"/", bodyReader))
+			reader := bufio.NewReader(startPost(t, newClient(t), h.URL+"/", bodyReader))
 			expectLine(t, reader, "echo 0\n")
 			for _, line := range []string{"1\n", "2\n"} {
 				_, _ = io.WriteString(bodyWriter, line)
@@ -557,8 +557,8 @@ func TestUpstreamConnectionIsNotReusedAfterStream(t *testing.T) {
 	}
 }
 
-// The model server rejects a large request and closes the connection with most of it unread, so the kernel resets the
-// connection. The client must still get the response.
+// The model server rejects a large request and closes the connection with most of the body unread, so the kernel resets
+// the connection. The client must still get the response.
 func TestRejectionSurvivesConnectionReset(t *testing.T) {
 	const rejection = "HTTP/1.1 413 Request Entity Too Large\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno"
 	h := newHarness(t, agenttest.WithModel(respondRaw(t, rejection)))

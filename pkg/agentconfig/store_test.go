@@ -129,7 +129,7 @@ func TestSettingsStoreChecksService(t *testing.T) {
 			if (err != nil) != test.wantErr {
 				t.Errorf("NewSettingsStore() error = %v, want error: %t", err, test.wantErr)
 			}
-			// A rejected service also turns logging off.
+			// Logging must be off whenever NewSettingsStore returns an error.
 			wantOff := test.wantErr
 			if got := store.Current().Off; got != wantOff {
 				t.Errorf("got Off = %t, want %t", got, wantOff)

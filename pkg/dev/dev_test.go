@@ -487,7 +487,8 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 	postJSON(t, waitForMatch(t, output, agentURLPattern)+"/v1/models/m:predict", `{"instances":["blue"]}`)
 	waitForMatch(t, output, exchangePattern)
 
-	// While it runs, the table is available at the printed URL. It may get the exchange later than the terminal.
+	// While "sidenote dev" runs, the table is available at the printed URL. The exchange might reach the table after it
+	// has been printed.
 	uiHost := waitForMatch(t, output, `--from http://(\S+)`)
 	agenttest.Eventually(t, "find returns the exchange", func() bool {
 		got := runTableCommand("find", "--from", "http://"+uiHost, "blue")
@@ -500,7 +501,7 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 		t.Errorf("find: got %q, want it to contain %q", got, want)
 	}
 
-	// The saved table knows the model's URL, so replay does not send the requests back to it.
+	// The saved table knows the model's URL, so replay requires --to-same-model to send the requests to that URL.
 	got = runTableCommand("replay", "--from", dir, "--to", model.URL)
 	if want := "--to-same-model"; !strings.Contains(got, want) {
 		t.Errorf("replay: got %q, want it to contain %q", got, want)

@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
-// backlogExchanges produce more events than fit into a queue of the Broker, so that some remain in the agent.
+// backlogExchanges is enough exchanges to fill a queue of the Broker, so that some events remain in the agent.
 const backlogExchanges = 150
 
 // blockedWriter simulates an arbitrarily slow consumer. Its writes block until unblock is closed.
@@ -43,7 +43,8 @@ type backloggedRun struct {
 	result chan error
 }
 
-// shutDownWithBacklog returns once the shutdown has printed something about events. It sets Options.JSON.
+// shutDownWithBacklog starts dev.Run with Options.JSON, sends backlogExchanges predictions, and starts the shutdown. It
+// returns once the shutdown has printed its first progress report.
 func shutDownWithBacklog(t *testing.T, options dev.Options) *backloggedRun {
 	t.Helper()
 	run := &backloggedRun{result: make(chan error, 1)}

@@ -162,7 +162,7 @@ func TestBodiesLeaveMemoryForEvents(t *testing.T) {
 	sender := new(fakeSender)
 	recorder := newRecorder(sender, memory.NewLimiter(16<<20), time.Now)
 
-	// The recorder is never run. Ever smaller bodies fill the memory that the larger ones leave.
+	// The recorder is never run. The bodies get smaller in each round, to fill the memory that is still free.
 	for size := 512 << 10; size >= 4<<10; size /= 2 {
 		for range 24 {
 			response := post(t, recorder, echo, predictPath, strings.NewReader(strings.Repeat("x", size)))
@@ -195,7 +195,7 @@ func TestResponseAfterAbortIsIgnored(t *testing.T) {
 }
 
 // The client disconnects after the complete LLM output, which starts the timer of the grace period. That timer must not
-// keep the body alive after its event.
+// keep the body in memory after its event has been sent.
 func TestBodyIsCollectedAfterEvent(t *testing.T) {
 	const completion = `{"choices":[{"finish_reason":"stop","message":{"content":"yes"}}]}`
 	sender := new(fakeSender)

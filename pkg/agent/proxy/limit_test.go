@@ -148,8 +148,8 @@ func TestShutdownAbortsRequestsAtLimit(t *testing.T) {
 	})
 	agenttest.Eventually(t, "the request limit is reached", func() bool { return p.InFlight() == 1 })
 
-	// The listener may already be inside Accept, so one more connection ensures that it waits for a slot. A probe is
-	// used because it needs no request slot itself.
+	// The listener may already be inside Accept, so open one more connection to make the listener wait for a slot. A
+	// probe is used because it needs no request slot itself.
 	probe, _ := http.NewRequest(http.MethodGet, proxyURL, nil)
 	probe.Header.Set("K-Network-Probe", "queue")
 	client := &http.Client{Timeout: time.Second}

@@ -61,8 +61,8 @@ func writeSegment(t *testing.T, s *spool.Spool, sequences ...uint64) {
 	}
 }
 
-// drain reads, verifies and acknowledges all records, and returns their sequence numbers.
-func drain(t *testing.T, s *spool.Spool) []uint64 {
+// readAllRecords reads, verifies and acknowledges all records, and returns their sequence numbers.
+func readAllRecords(t *testing.T, s *spool.Spool) []uint64 {
 	t.Helper()
 	var sequences []uint64
 	for {
@@ -84,9 +84,9 @@ func drain(t *testing.T, s *spool.Spool) []uint64 {
 	}
 }
 
-func checkDrainOrder(t *testing.T, s *spool.Spool, want ...uint64) {
+func checkReadOrder(t *testing.T, s *spool.Spool, want ...uint64) {
 	t.Helper()
-	if got := drain(t, s); !slices.Equal(got, want) {
+	if got := readAllRecords(t, s); !slices.Equal(got, want) {
 		t.Errorf("got sequence numbers %v, want %v", got, want)
 	}
 }
@@ -106,7 +106,7 @@ func TestNewestSegmentIsReadFirst(t *testing.T) {
 	writeSegment(t, s, 1, 2)
 	writeSegment(t, s, 3, 4)
 
-	checkDrainOrder(t, s, 3, 4, 1, 2)
+	checkReadOrder(t, s, 3, 4, 1, 2)
 
 	if got := listSegmentFiles(t, directory); len(got) > 0 {
 		t.Errorf("got files %v after acknowledging all events, want none", got)
@@ -136,7 +136,7 @@ func TestOpenRecoversUnacknowledgedSegments(t *testing.T) {
 	s = openSpool(t, directory, largeLimit)
 	writeSegment(t, s, 8)
 
-	checkDrainOrder(t, s, 8, 6, 7, 1, 2, 3)
+	checkReadOrder(t, s, 8, 6, 7, 1, 2, 3)
 	if got := s.Stats(); got.Recovered != 5 || got.Lost != 0 {
 		t.Errorf("got %+v, want 5 recovered and 0 lost", got)
 	}
@@ -169,7 +169,7 @@ func TestFullSpoolDropsOldestSegments(t *testing.T) {
 		t.Errorf("got %d lost or unread events, want %d", got, want)
 	}
 
-	sequences := drain(t, s)
+	sequences := readAllRecords(t, s)
 	if len(sequences) == 0 || len(sequences) != int(stats.Unread) {
 		t.Fatalf("got %d events, want %d and at least one", len(sequences), stats.Unread)
 	}
@@ -205,7 +205,7 @@ func TestCorruptSegment(t *testing.T) {
 				corruptRandomSegment(t, directory, corrupt)
 
 				s = openSpool(t, directory, largeLimit)
-				readCount := uint64(len(drain(t, s)))
+				readCount := uint64(len(readAllRecords(t, s)))
 				if readCount < 6 {
 					t.Errorf("got %d events, want at least the 6 of the intact segments", readCount)
 				}
@@ -234,7 +234,7 @@ func TestWriteRecoversFromDiskError(t *testing.T) {
 	directory := filepath.Join(t.TempDir(), "spool")
 	s := openSpool(t, directory, largeLimit)
 	writeSegment(t, s, 1)
-	drain(t, s)
+	readAllRecords(t, s)
 
 	if err := os.RemoveAll(directory); err != nil {
 		t.Fatal(err)
@@ -247,7 +247,7 @@ func TestWriteRecoversFromDiskError(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeSegment(t, s, 3)
-	checkDrainOrder(t, s, 3)
+	checkReadOrder(t, s, 3)
 }
 
 // writerDirectoryEnv makes TestWritesSurviveKill act as the child process, and names its spool directory.
@@ -270,7 +270,7 @@ func TestWritesSurviveKill(t *testing.T) {
 	}
 
 	s := openSpool(t, directory, largeLimit)
-	recoveredSequences := drain(t, s)
+	recoveredSequences := readAllRecords(t, s)
 	if len(recoveredSequences) == 0 {
 		t.Fatal("got no events, want at least one")
 	}

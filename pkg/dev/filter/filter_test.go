@@ -44,7 +44,7 @@ func newResponseEvent() *cloudevents.Event {
 func matchesInEventing(t *testing.T, filterJSON string, event *cloudevents.Event) (matches bool) {
 	t.Helper()
 
-	// Encode and decode the event, as on its way from the Broker's ingress to its filter.
+	// Encode and decode the event, as happens between the Broker's ingress and its filter.
 	request, err := http.NewRequest(http.MethodPost, "http://broker", nil)
 	if err != nil {
 		t.Fatal(err)

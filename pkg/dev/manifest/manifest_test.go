@@ -49,8 +49,8 @@ func writeManifest(t *testing.T, content string) string {
 	return path
 }
 
-// TestReadReportsErrorPosition introduces one error into a valid manifest. Another document precedes it in the file,
-// to check that line numbers are relative to the file.
+// TestReadReportsErrorPosition introduces one error into a valid manifest. Another document precedes the manifest in
+// the file, to check that line numbers are relative to the file.
 func TestReadReportsErrorPosition(t *testing.T) {
 	const firstDocument = "apiVersion: v1\nkind: Namespace\nmetadata: {name: first}\n---\n"
 	tests := map[string]struct {
