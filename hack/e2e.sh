@@ -14,7 +14,7 @@ prepare_cluster
 install_sidenote
 
 log_step 'Running the end-to-end tests'
-# With more tests in parallel, the CPU requests of their pods exceed a two-core node.
+# With more than 10 tests in parallel, their pods request more CPU than a two-core node has.
 go test -tags=e2e -count=1 -parallel=10 -timeout=30m ./test/e2e "$@"
 
 if (($# == 0)); then

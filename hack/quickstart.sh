@@ -99,7 +99,7 @@ subscriber_logs() {
 }
 
 # show_events sends predictions until both the request and the response event arrive. A Trigger that
-# is Ready still drops events for a few seconds, until the Broker has picked it up.
+# is Ready still drops events for a few seconds, until the Broker has loaded the Trigger.
 show_events() {
   log_step "Sending a prediction request: POST $request_body"
   local start_time response events event_count

@@ -12,8 +12,8 @@
 # interrupted, so the script can overrun by several minutes.
 #
 # With a duration under ten minutes it runs only the spool's fault tests, once.
-# make test and make faults cover the rest in short form. Such a run does not
-# fuzz, because a new failing input would block an unrelated change.
+# make test and make faults run shorter versions of the other tests. A short run
+# does not fuzz, because a new failing input would block an unrelated change.
 
 set -o errexit -o nounset -o pipefail
 
@@ -49,9 +49,9 @@ run_fault_tests() {
   (cd test/faults && go test -tags=faults -count=1 -timeout=2h "$@")
 }
 
-# A round of the spool tests takes about 20 s, so this step uses about a sixth of the time.
+# A round of the spool tests takes about 20 s, so this step uses about a sixth of the total duration.
 spool_rounds=$(clamp $((total_seconds / 120 + 1)) 1 20)
-# Time per fuzz target, chosen so that an iteration fits into about a quarter of the time.
+# Time per fuzz target, chosen so that an iteration fits into about a quarter of the total duration.
 fuzz_seconds=$(clamp $((total_seconds / 360)) 2 60)
 
 SECONDS=0

@@ -100,7 +100,8 @@ func (a addon) buildComponent(ctx context.Context, cfg clusterConfig, c componen
 		return err
 	}
 
-	patchedManifest, err := command{args: []string{cfg.binary("kubectl"), "kustomize", kustomizeDir}}.output(ctx)
+	kustomize := command{args: []string{cfg.binary("kubectl"), "kustomize", kustomizeDir}}
+	patchedManifest, err := kustomize.output(ctx)
 	if err != nil {
 		return err
 	}
@@ -207,8 +208,9 @@ func (a addon) applyManifests(ctx context.Context, cfg clusterConfig, suffix, ca
 		}
 		manifest := strings.ReplaceAll(string(data), caBundlePlaceholder, caBundle)
 
-		// After an interrupted installation, webhooks may be registered but not yet serving. kubectl
-		// still applies the resources that they do not intercept, so a later attempt succeeds.
+		// After an interrupted installation, webhooks might be registered but not yet serving.
+		// kubectl still applies the resources that those webhooks do not intercept, so a later attempt
+		// succeeds.
 		err = retryWhileNodeRuns(ctx, cfg.layout, 3*time.Minute, func(ctx context.Context) error {
 			return k.apply(ctx, manifest)
 		})

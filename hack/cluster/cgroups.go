@@ -45,8 +45,9 @@ func createCgroups(name string) error {
 	return nil
 }
 
-// enableCgroupV2Controllers enables the controllers one at a time and ignores errors, so that one
-// that the kernel lacks does not block the others. The kubelet reports any that it is missing.
+// enableCgroupV2Controllers enables the controllers one at a time and ignores errors, so that a
+// controller that the kernel lacks does not block the others. The kubelet reports any required
+// controller that is missing.
 func enableCgroupV2Controllers() {
 	subtreeControl := filepath.Join(cgroupMountPoint, "cgroup.subtree_control")
 	for _, controller := range []string{"cpu", "cpuset", "io", "memory", "pids", "hugetlb"} {

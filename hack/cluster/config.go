@@ -31,11 +31,11 @@ var templateFS embed.FS
 const overlayfsMagic = 0x794c7630
 
 // caBundlePlaceholder stands for the CA certificate in built manifests and is replaced when they
-// are applied. Each new cluster has a new CA, while the built manifests are cached.
+// are applied. The built manifests are cached across clusters, but each cluster has its own CA.
 const caBundlePlaceholder = "AUTHORITY-OF-THE-CLUSTER"
 
 // clusterConfig is the configuration of one checkout's cluster. The templates refer to its exported
-// fields and methods by name, including the promoted ones, so rename them in files/ too.
+// fields and methods by name, including the promoted ones. If you rename one, update files/ too.
 type clusterConfig struct {
 	layout
 	clusterIdentity

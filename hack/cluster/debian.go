@@ -80,7 +80,7 @@ func extractDebianPackages(ctx context.Context, l layout) error {
 }
 
 func aptGet(ctx context.Context, l layout, dir string, args ...string) error {
-	// Another apt process, such as an automatic update, may hold the dpkg lock.
+	// Another apt process, such as an automatic update, might hold the dpkg lock.
 	baseArgs := []string{"apt-get", "-o", "DPkg::Lock::Timeout=120", "-o", "APT::Sandbox::User=root"}
 	return command{
 		args:    append(baseArgs, args...),

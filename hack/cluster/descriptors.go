@@ -13,8 +13,8 @@ import (
 )
 
 // markInheritedFDsCloseOnExec prevents inherited file descriptors from leaking to child processes.
-// The daemons outlive this process. If it runs under flock(1), they would otherwise hold that lock
-// until the cluster is shut down.
+// The daemons outlive this process. If this process runs under flock(1), the daemons would otherwise
+// hold that lock until the cluster is shut down.
 func markInheritedFDsCloseOnExec() error {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

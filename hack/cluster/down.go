@@ -72,8 +72,8 @@ func killNode(ctx context.Context, l layout) error {
 }
 
 // nodeHasExited reports whether the node process is gone or is a zombie with no running threads. Its
-// last thread exits only after all other processes in the PID namespace. It then remains a zombie
-// if the host's init process does not reap orphans.
+// last thread exits only after all other processes in the PID namespace have exited. The process
+// then remains a zombie if the host's init process does not reap orphans.
 func nodeHasExited(pid int) bool {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

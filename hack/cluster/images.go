@@ -19,7 +19,7 @@ import (
 	"testing/fstest"
 )
 
-// Two images are built locally because a public registry may be unreachable:
+// Two images are built locally because a public registry might be unreachable:
 //
 //   - The base image of all ko builds contains only a non-root user and /tmp.
 //   - The pause image holds the namespaces of a pod. It runs catatonit, as Podman does.

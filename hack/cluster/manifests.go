@@ -17,7 +17,8 @@ import (
 type manifestSource struct {
 	module string
 	dir    string
-	// exclude lists the base names of files and subdirectories to skip. Each must match something.
+	// exclude lists the base names of files and subdirectories to skip. A name that matches nothing
+	// is an error.
 	exclude []string
 }
 

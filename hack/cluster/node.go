@@ -152,7 +152,7 @@ func superviseDaemons(cfg clusterConfig) error {
 }
 
 // findNodePID returns the PID of the node process, or errNodeNotRunning. It queries the kernel for
-// the holder of the node lock, so unlike with a PID file the result is never stale.
+// the holder of the node lock, so the result cannot be stale, as a PID file can.
 func findNodePID(l layout) (int, error) {
 	file, err := os.Open(l.nodeLockFile())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -170,7 +170,7 @@ func findNodePID(l layout) (int, error) {
 	if lock.Type == syscall.F_UNLCK {
 		return 0, errNodeNotRunning
 	}
-	// Such a PID must never reach kill(2), where it means init, a process group or all processes.
+	// Never pass a PID of 1 or less to kill(2): it would signal init, a process group or all processes.
 	if lock.Pid <= 1 {
 		return 0, errors.New("the node process is not visible from this PID namespace (is it in another container?)")
 	}

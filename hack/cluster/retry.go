@@ -14,8 +14,8 @@ import (
 
 const retryInterval = 300 * time.Millisecond
 
-// retry calls attempt until it succeeds, it returns a permanentError, or the timeout expires. A
-// timeout error wraps the error of the last attempt.
+// retry calls attempt until it succeeds or returns a permanentError, or until the timeout expires.
+// A timeout error wraps the error of the last attempt.
 func retry(ctx context.Context, timeout time.Duration, attempt func(context.Context) error) error {
 	timeoutCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -42,9 +42,9 @@ func renderBindingFields(out *bytes.Buffer) error {
 	return renderCRD(out, "config/300-clusterloggerbinding.yaml", "spec.logger", "status")
 }
 
-// renderCRD writes a table of the spec and status fields of a CRD. The children of the collapsed paths are omitted,
+// renderCRD writes a table of the spec and status fields of a CRD. The children of collapsedPaths are omitted,
 // because they are documented elsewhere.
-func renderCRD(out *bytes.Buffer, filename string, collapsed ...string) error {
+func renderCRD(out *bytes.Buffer, filename string, collapsedPaths ...string) error {
 	content, err := os.ReadFile(filename)
 	if err != nil {
 		return err
@@ -60,15 +60,15 @@ func renderCRD(out *bytes.Buffer, filename string, collapsed ...string) error {
 	root := crd.Spec.Versions[0].Schema.OpenAPIV3Schema
 	rows := markdownTable{{"Field", "Type", "Description"}}
 	for _, name := range []string{"spec", "status"} {
-		rows = append(rows, fieldRows(name, root.Properties[name], collapsed)...)
+		rows = append(rows, fieldRows(name, root.Properties[name], collapsedPaths)...)
 	}
 	rows.writeTo(out)
 	return nil
 }
 
 // fieldRows returns one row for each field below a schema, depth first and sorted by name.
-func fieldRows(parentPath string, parent apiextensionsv1.JSONSchemaProps, collapsed []string) markdownTable {
-	if slices.Contains(collapsed, parentPath) {
+func fieldRows(parentPath string, parent apiextensionsv1.JSONSchemaProps, collapsedPaths []string) markdownTable {
+	if slices.Contains(collapsedPaths, parentPath) {
 		return nil
 	}
 
@@ -84,12 +84,12 @@ func fieldRows(parentPath string, parent apiextensionsv1.JSONSchemaProps, collap
 			fieldType = "quantity"
 		}
 		rows = append(rows, []string{code(path), fieldType, escapeMarkup(field.Description)})
-		rows = append(rows, fieldRows(path, field, collapsed)...)
+		rows = append(rows, fieldRows(path, field, collapsedPaths)...)
 		if field.Items != nil && field.Items.Schema != nil {
-			rows = append(rows, fieldRows(path+"[]", *field.Items.Schema, collapsed)...)
+			rows = append(rows, fieldRows(path+"[]", *field.Items.Schema, collapsedPaths)...)
 		}
 		if field.AdditionalProperties != nil && field.AdditionalProperties.Schema != nil {
-			rows = append(rows, fieldRows(path+"{}", *field.AdditionalProperties.Schema, collapsed)...)
+			rows = append(rows, fieldRows(path+"{}", *field.AdditionalProperties.Schema, collapsedPaths)...)
 		}
 	}
 	return rows

@@ -23,5 +23,8 @@ if [[ ${PUBLISH:-} != true ]]; then
 fi
 sort -u dist/chart/*.images | grep . | xargs cosign sign --yes $COSIGN_FLAGS
 
-[[ ${PUBLISH:-} == true ]] || snapshot=--snapshot
-goreleaser release ${snapshot:-}
+if [[ ${PUBLISH:-} == true ]]; then
+  goreleaser release
+else
+  goreleaser release --snapshot
+fi

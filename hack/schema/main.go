@@ -41,7 +41,7 @@ var components = []string{"predictor", "transformer", "explainer"}
 var (
 	// unsupportedPodFields are always rejected by Knative Serving. They are dropped from all components.
 	unsupportedPodFields = []string{"ephemeralContainers"}
-	// largePodFields are rarely used in a transformer or an explainer. They are dropped from those two.
+	// largePodFields are rarely used in a transformer or an explainer. They are dropped from those components.
 	largePodFields = []string{"affinity", "initContainers", "volumes"}
 )
 
@@ -172,7 +172,7 @@ func dropFieldSchemas(component schema, names []string) {
 }
 
 // removeDefaultAndListKeys removes the default, which Knative Serving and Kubernetes apply themselves. It also removes
-// the merge keys of a list for server-side apply, because a container may have no name until it is defaulted.
+// the merge keys of a list for server-side apply, because a container might have no name until it is defaulted.
 func removeDefaultAndListKeys(_ string, node schema) {
 	delete(node, "default")
 	if node["x-kubernetes-list-type"] != "map" {

@@ -75,7 +75,7 @@ func mustLookup(t *testing.T, node schema, path ...string) schema {
 // assertDescribed checks that the field at path has a description for kubectl explain.
 func assertDescribed(t *testing.T, path string, node schema) {
 	t.Helper()
-	// A list or map describes its elements, and the API server describes metadata.
+	// The description of a list or map covers its elements, and the API server describes metadata.
 	if strings.HasSuffix(path, "[]") || strings.HasSuffix(path, "{}") || path == ".metadata" {
 		return
 	}
@@ -115,7 +115,7 @@ func TestLoggerBindingCRDSize(t *testing.T) {
 	}
 }
 
-// The webhook reports missing fields instead, and names are defaulted.
+// The webhook reports missing fields with better messages than the API server, and names are defaulted.
 func TestInferenceServiceCRDHasNoRequiredFields(t *testing.T) {
 	_, root := readCRD(t, inferenceServiceCRDFile)
 
