@@ -29,10 +29,11 @@ func main() {
 	webhook.RestrictSecretInformer()
 
 	// Canceling the context stops the informers first and the server later, so requests in between would be admitted
-	// from stale caches. A Knative Service could then miss its sidecar and need a second Revision to get it. Keep both
-	// running after the shutdown signal until another pod has taken over.
+	// from stale caches. A Knative Service could then miss its sidecar and need a second Revision to get it. Keep the
+	// informers and the server running after the shutdown signal until another pod has taken over.
 	ctx, cancel := context.WithCancel(context.Background())
-	context.AfterFunc(signals.NewContext(), func() { time.AfterFunc(shutdownDelay, cancel) })
+	cancelAfterDelay := func() { time.AfterFunc(shutdownDelay, cancel) }
+	context.AfterFunc(signals.NewContext(), cancelAfterDelay)
 
 	ctx = knativewebhook.WithOptions(ctx, knativewebhook.Options{
 		GracePeriod: time.Second,

@@ -30,7 +30,7 @@ const (
 
 // Match is a Knative Service together with the binding that applies to it.
 type Match struct {
-	sidecar.Subject
+	sidecar.LoggedService
 
 	// Binding is the metadata of the binding. Its namespace is empty for a ClusterLoggerBinding.
 	Binding metav1.ObjectMeta
@@ -38,25 +38,25 @@ type Match struct {
 	NeedsTokens bool
 }
 
-// DesiredAgent returns the agent to inject into a new template. The agent records the name of the binding, because
-// the owner of the Service may not be allowed to read ClusterLoggerBindings.
+// DesiredAgent returns the agent to inject into a new template. The agent records the name of the binding, because the
+// owner of the Service might not be allowed to read ClusterLoggerBindings.
 func (m *Match) DesiredAgent(ctx context.Context, cfg *config.Config) *sidecar.Agent {
-	agent := m.Subject.DesiredAgent(ctx, cfg)
+	agent := m.LoggedService.DesiredAgent(ctx, cfg)
 	if m.Binding.Namespace != "" {
 		agent.Binding = "LoggerBinding " + m.Binding.Name
 		return agent
 	}
 
 	agent.Binding = "ClusterLoggerBinding " + m.Binding.Name
-	if m.HasNamespaceLocalSinks(cfg.Logger) {
-		agent.Audience, agent.DeadLetterAudience = m.namespaceLocalAudiences(cfg.Logger)
+	if m.HasSinkRefWithoutNamespace(cfg.Logger) {
+		agent.Audience, agent.DeadLetterAudience = m.perNamespaceAudiences(cfg.Logger)
 	}
 	return agent
 }
 
-// namespaceLocalAudiences derives the token audiences of per-namespace sinks from their references. The webhook does
+// perNamespaceAudiences derives the token audiences of per-namespace sinks from their references. The webhook does
 // not know the resolved addresses of these sinks, yet must inject the same agent as the controller.
-func (m *Match) namespaceLocalAudiences(loggerConfig *config.Logger) (audience, deadLetterAudience string) {
+func (m *Match) perNamespaceAudiences(loggerConfig *config.Logger) (audience, deadLetterAudience string) {
 	if !m.NeedsTokens {
 		return "", ""
 	}
@@ -88,31 +88,31 @@ func IsOwnedByKServe(service *servingv1.Service) bool {
 	return service.Labels[kserveInferenceServiceLabelKey] != ""
 }
 
-// newSubject returns the subject for a Knative Service, with an empty logger. The events of a KServe component carry
+// newLoggedService describes the given Knative Service, with an empty logger. The events of a KServe component carry
 // the names of its InferenceService and component. Any other Service is treated as a predictor under its own name.
-func newSubject(service *servingv1.Service) sidecar.Subject {
-	subject := sidecar.Subject{
+func newLoggedService(service *servingv1.Service) sidecar.LoggedService {
+	loggedService := sidecar.LoggedService{
 		Namespace:        service.Namespace,
 		Service:          service.Name,
 		SettingsService:  settingsService,
 		InferenceService: service.Name,
 		Component:        v1beta1.PredictorComponent,
 		Logger:           new(v1beta1.LoggerSpec),
-		Metadata:         metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
+		MetadataSource:   metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
 	}
 	if !IsOwnedByKServe(service) {
-		return subject
+		return loggedService
 	}
 
-	subject.InferenceService = service.Labels[kserveInferenceServiceLabelKey]
+	loggedService.InferenceService = service.Labels[kserveInferenceServiceLabelKey]
 	component := v1beta1.ComponentType(service.Labels[kserveComponentLabelKey])
 	if component == v1beta1.TransformerComponent || component == v1beta1.ExplainerComponent {
-		subject.Component = component
+		loggedService.Component = component
 	}
 
 	// Read the metadata from the template. KServe copies the annotations and labels of its InferenceService there, and
-	// the dry-run requests with which it detects changes lack the Service's own annotations.
+	// KServe's dry-run requests, which it uses to detect changes, lack the Service's own annotations.
 	template := &service.Spec.Template
-	subject.Metadata = metadata.Object{Annotations: template.Annotations, Labels: template.Labels}
-	return subject
+	loggedService.MetadataSource = metadata.Object{Annotations: template.Annotations, Labels: template.Labels}
+	return loggedService
 }

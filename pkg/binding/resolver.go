@@ -112,8 +112,8 @@ func (r Resolver) NamespaceLimits(namespace string) (sidecar.NamespaceLimits, er
 	return sidecar.NamespaceLimits{Ranges: limitRanges, Quotas: quotas}, nil
 }
 
-// ApplyPayloadPolicy sets logger.Payload to None if a ClusterLoggerBinding with "payload: None" selects object. It is
-// for Sidenote's InferenceServices, which have their own logger but must still obey that restriction.
+// ApplyPayloadPolicy sets logger.Payload to None if a ClusterLoggerBinding with "payload: None" selects the given
+// object. It is for Sidenote's InferenceServices, which have their own logger but must still obey that restriction.
 func (r Resolver) ApplyPayloadPolicy(object metav1.Object, logger *v1beta1.LoggerSpec) error {
 	namespace, err := r.Namespaces.Get(object.GetNamespace())
 	if err != nil {
@@ -175,26 +175,26 @@ func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	}
 	winner := r.candidates[i]
 
-	subject := newSubject(service)
-	subject.Limits = r.limits
-	subject.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
+	loggedService := newLoggedService(service)
+	loggedService.Limits = r.limits
+	loggedService.Limits.HasRunningPods = service.Status.LatestCreatedRevisionName != ""
 
 	if winner.spec.Logger != nil {
-		subject.Logger = winner.spec.Logger.DeepCopy()
+		loggedService.Logger = winner.spec.Logger.DeepCopy()
 	}
-	// The binding may have bypassed the defaulting webhook.
-	subject.Logger.SetDefaults(context.Background())
+	// The binding might have bypassed the defaulting webhook.
+	loggedService.Logger.SetDefaults(context.Background())
 	if forbidsPayload(r.candidates, service) {
-		subject.Logger.Payload = agentconfig.PayloadNone
+		loggedService.Logger.Payload = agentconfig.PayloadNone
 	}
 
-	// A stale status may hold the addresses of sinks that the spec no longer names.
+	// A stale status might hold the addresses of sinks that the spec no longer names.
 	if winner.status.ObservedGeneration == winner.meta.Generation {
-		subject.Sink = winner.status.Sink
-		subject.DeadLetterSink = winner.status.DeadLetterSink
+		loggedService.Sink = winner.status.Sink
+		loggedService.DeadLetterSink = winner.status.DeadLetterSink
 	}
 
-	return &Match{Subject: subject, Binding: *winner.meta, NeedsTokens: winner.status.NeedsTokens}
+	return &Match{LoggedService: loggedService, Binding: *winner.meta, NeedsTokens: winner.status.NeedsTokens}
 }
 
 // ComparePrecedence orders two bindings that apply in the same namespace. It returns a negative number if a takes

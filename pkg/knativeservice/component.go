@@ -36,7 +36,7 @@ type Component struct {
 }
 
 // NewComponent returns a component of an InferenceService. The InferenceService does not have to define the component:
-// the result still provides its names.
+// the result then has an empty spec, and can still be used to derive names.
 func NewComponent(isvc *v1beta1.InferenceService, componentType v1beta1.ComponentType) Component {
 	spec := isvc.Spec.Component(componentType)
 	if spec == nil {
@@ -45,18 +45,18 @@ func NewComponent(isvc *v1beta1.InferenceService, componentType v1beta1.Componen
 	return Component{Type: componentType, InferenceService: isvc, Spec: spec}
 }
 
-// Subject returns the component as a subject for logging. The caller fills in the resolved sinks and the namespace
-// limits.
-func (c Component) Subject() sidecar.Subject {
+// LoggedService returns the component's Knative Service and its logging configuration. The caller fills in the resolved
+// sinks and the namespace limits.
+func (c Component) LoggedService() sidecar.LoggedService {
 	isvc := c.InferenceService
-	return sidecar.Subject{
+	return sidecar.LoggedService{
 		Namespace:        isvc.Namespace,
 		Service:          isvc.ServiceName(c.Type),
 		SettingsService:  settingsService,
 		InferenceService: isvc.Name,
 		Component:        c.Type,
 		Logger:           c.Spec.Logger,
-		Metadata:         isvc.MetadataObject(),
+		MetadataSource:   isvc.MetadataObject(),
 	}
 }
 
@@ -87,7 +87,7 @@ func (c Component) addPredictorHost(pod *corev1.PodSpec) {
 
 	isPredictorHostEnv := func(env corev1.EnvVar) bool { return env.Name == predictorHostEnvName }
 	if !slices.ContainsFunc(container.Env, isPredictorHostEnv) {
-		// Insert it first, because a variable can only refer to those before it.
+		// Insert the variable first, because an environment variable can only refer to earlier ones.
 		container.Env = slices.Insert(container.Env, 0, corev1.EnvVar{Name: predictorHostEnvName, Value: host})
 	}
 }

@@ -32,7 +32,7 @@ func DesiredService(
 
 	// Serving the model takes priority over logging. If the agent would make the template invalid, continue without an
 	// agent, or with the one that is already injected.
-	if err := checkAgentAccepted(ctx, userTemplate, agent); err != nil {
+	if err := checkServingAcceptsAgent(ctx, userTemplate, agent); err != nil {
 		if existing != nil && sidecar.HasAgent(&existing.Spec.Template) {
 			problems.Add(v1beta1.AgentCurrent, "Behind", err.Error())
 		} else {
@@ -50,14 +50,15 @@ func DesiredService(
 	status := c.InferenceService.Status.Components[c.Type]
 	template := &existing.Spec.Template
 
-	// Writes that another client may undo are counted, so that the two do not create Revisions forever.
-	countAttempt := false
+	// Count the writes that another client might revert, so that the controller and that client do not create Revisions
+	// forever.
+	isRolloutAttempt := false
 	if agent != nil && !sidecar.HasAgent(template) {
 		if err := sidecar.CheckRevertLoop(existing, sidecar.Inject(userTemplate, agent), uid); err != nil {
 			problems.Add(v1beta1.LoggerReady, "NoAgent", err.Error())
 			agent = nil
 		} else {
-			countAttempt = true
+			isRolloutAttempt = true
 		}
 	}
 
@@ -73,7 +74,7 @@ func DesiredService(
 			problems.Add(v1beta1.AgentCurrent, "ChangedAgain", err.Error())
 		} else if changedByOtherClient {
 			template = sidecar.ReplaceUserTemplate(template, &record.Template)
-			countAttempt = true
+			isRolloutAttempt = true
 		}
 	}
 
@@ -82,15 +83,15 @@ func DesiredService(
 	rollout, traffic := rollout.splitTraffic(c.Spec.CanaryTrafficPercent, existing, isNewTemplate)
 
 	service := c.makeService(existing, template, traffic)
-	if countAttempt {
+	if isRolloutAttempt {
 		sidecar.RecordRolloutAttempt(service, uid)
 	}
 	return service, rollout
 }
 
-// checkAgentAccepted returns an error if Knative Serving accepts the user's template by itself, but rejects it with
-// the agent injected.
-func checkAgentAccepted(ctx context.Context, userTemplate *sidecar.Template, agent *sidecar.Agent) error {
+// checkServingAcceptsAgent returns an error if Knative Serving accepts the user's template by itself, but rejects it
+// with the agent injected.
+func checkServingAcceptsAgent(ctx context.Context, userTemplate *sidecar.Template, agent *sidecar.Agent) error {
 	agentCanBeAtFault := agent != nil && sidecar.ValidateInjected(ctx, userTemplate) == nil
 	if !agentCanBeAtFault {
 		return nil
@@ -98,8 +99,8 @@ func checkAgentAccepted(ctx context.Context, userTemplate *sidecar.Template, age
 	return sidecar.ValidateInjected(ctx, sidecar.Inject(userTemplate, agent))
 }
 
-// needsNewTemplate reports whether the template with the given record, which may be nil, must be rebuilt. Removing
-// the logger is no reason to do so: the agent stays until the next Revision.
+// needsNewTemplate reports whether the current template must be rebuilt, given its injection record, which may be nil.
+// Removing the logger does not require a new template: the agent stays until the next Revision.
 func needsNewTemplate(
 	ctx context.Context, record *sidecar.InjectionRecord, userTemplate *sidecar.Template, agent *sidecar.Agent,
 ) bool {
@@ -112,7 +113,7 @@ func needsNewTemplate(
 	return record.Agent == nil || !record.Agent.SameUserOptions(&agent.ContainerOptions)
 }
 
-// hasDrifted reports whether a field that is set in the recorded user's template has a different value in template.
+// hasDrifted reports whether a field that is set in the record's template has a different value in the given template.
 // Fields that Knative Serving or a mutating webhook added do not count.
 func hasDrifted(ctx context.Context, template *sidecar.Template, record *sidecar.InjectionRecord) bool {
 	return !equality.Semantic.DeepDerivative(record.Template, *sidecar.ExtractUserTemplate(ctx, nil, template))

@@ -46,7 +46,7 @@ func reconcile(
 	if component.Spec.Logger != nil {
 		cfg := config.FromContextOrDefaults(ctx)
 		cfg.Agent.Image = cmp.Or(cfg.Agent.Image, "agent:v1")
-		agent = component.Subject().DesiredAgent(ctx, cfg)
+		agent = component.LoggedService().DesiredAgent(ctx, cfg)
 	}
 
 	service, _ := DesiredService(ctx, component, existing, agent, problems)
@@ -85,7 +85,8 @@ func withNewAgentImage(ctx context.Context) context.Context {
 	return config.ToContext(ctx, cfg)
 }
 
-// withQueueProxy makes Knative Serving run the given queue-proxy image, and allows agents to run in Sidenote's.
+// withQueueProxy makes Knative Serving run the given queue-proxy image, and allows agents to run in Sidenote's
+// queue-proxy.
 func withQueueProxy(image string) clusterOption {
 	return func(ctx context.Context) context.Context {
 		cfg := config.FromContextOrDefaults(ctx)
@@ -217,7 +218,8 @@ func TestChangesThatCreateRevision(t *testing.T) {
 	}
 }
 
-// A change by another client is reverted three times. After that, the status names the client instead.
+// A change by another client is reverted three times. After that, the status names the client, and the change is no
+// longer reverted.
 func TestExternalChangesAreReverted(t *testing.T) {
 	const maxReverts = 3
 
@@ -270,7 +272,7 @@ func TestModelIsServedWhenAgentIsRejected(t *testing.T) {
 	tests := map[string]struct {
 		loggerPatch     string
 		disabledFeature string
-		// hasAgent creates the Service, with an agent, before loggerPatch is applied.
+		// If hasAgent is true, the Service is created with an agent before loggerPatch is applied.
 		hasAgent      bool
 		wantCondition apis.ConditionType
 	}{

@@ -31,7 +31,7 @@ var (
 // MakeTemplate returns the user's template for a component: its Revision template without the agent. Fields that
 // Sidenote manages are set explicitly instead of being left to Knative Serving's defaults.
 func MakeTemplate(component Component) *sidecar.Template {
-	// The InferenceService may have bypassed the defaulting webhook.
+	// The InferenceService might have bypassed the defaulting webhook.
 	isvc := component.InferenceService.DeepCopy()
 	isvc.SetDefaults(context.Background())
 	component = NewComponent(isvc, component.Type)
@@ -85,8 +85,8 @@ func (c Component) makeService(
 	return service
 }
 
-// syncKeys copies the given keys from src to dst, and deletes from dst those that src does not have. It returns dst,
-// which it allocates if it is nil.
+// syncKeys copies the given keys from src to dst, and deletes from dst the given keys that src lacks. It returns dst,
+// or a new map if dst is nil.
 func syncKeys(dst, src map[string]string, keys []string) map[string]string {
 	if dst == nil {
 		dst = make(map[string]string)

@@ -31,8 +31,8 @@ var revisionAnnotationPrefixes = []string{
 var reservedDomains = []string{"knative.dev", serving.GroupName, "kserve.io", "kubectl.kubernetes.io"}
 
 // EqualIgnoringInformationalMetadata reports whether two user templates differ only in ways that do not justify a new
-// Revision: in labels, or in annotations that Knative does not read. Deployment tools change those with every release,
-// so the pods only get them with the next Revision. ctx must carry Knative Serving's configuration.
+// Revision: in labels, or in annotations that Knative does not read. Deployment tools change such metadata with every
+// release, so it reaches the pods only with the next Revision. ctx must carry Knative Serving's configuration.
 func EqualIgnoringInformationalMetadata(ctx context.Context, a, b *sidecar.Template) bool {
 	return sidecar.TemplatesEqual(ctx, stripInformationalMetadata(a), stripInformationalMetadata(b))
 }

@@ -33,7 +33,8 @@ func (r Rollout) observe(service *servingv1.Service) Rollout {
 		r.Latest = taggedRevision(service.Spec.Traffic, previousTag)
 	}
 
-	// The status may reflect an older spec, so the latest Revision only counts as rolled out if both agree.
+	// The status might reflect an older spec, so the latest Revision counts as rolled out only if both the spec and the
+	// status give it all traffic.
 	if !slices.ContainsFunc(service.Spec.Traffic, sendsAllTrafficToLatest) {
 		return r
 	}
@@ -55,7 +56,8 @@ func (r Rollout) splitTraffic(
 	}
 
 	if !isNewTemplate && sidecar.LatestRevision(service) == r.Latest {
-		// The latest Revision is already rolled out. Roll it back to a canary, with its predecessor as the stable one.
+		// The latest Revision is already rolled out. Turn it into a canary again, and make its predecessor the stable
+		// Revision.
 		if r.Previous == "" {
 			return r, allTrafficToLatest()
 		}

@@ -44,8 +44,8 @@ func Validate(ctx context.Context, isvc *v1beta1.InferenceService) *apis.FieldEr
 		isvc.Name = "name"
 	}
 
-	// Start from a fresh context. On an update, ctx carries the old InferenceService as the baseline, where Serving
-	// expects a Knative Service.
+	// Start from a fresh context. On an update, ctx carries the old InferenceService as the baseline, but Serving
+	// expects the baseline to be a Knative Service.
 	servingCtx := servingconfig.ToContext(context.Background(), servingconfig.FromContextOrDefaults(ctx))
 	servingCtx = apis.WithinCreate(servingCtx)
 

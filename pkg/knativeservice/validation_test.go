@@ -115,7 +115,7 @@ func TestValidateTranslatesServingErrors(t *testing.T) {
 }
 
 func TestValidateAcceptsUpdate(t *testing.T) {
-	// The name null removes the field, as with generateName.
+	// A YAML null removes the name, as in an object that uses generateName.
 	for _, name := range []string{"my-model", "null", strings.Repeat("a", 38)} {
 		isvc := fixture.InferenceService(
 			"metadata: {name: "+name+"}",

@@ -126,7 +126,8 @@ func (p *kserveParser) parseProxyConfig() agentconfig.Config {
 
 // parseSettings builds a logger from the flags and resolves it with the default policy.
 func (p *kserveParser) parseSettings() agentconfig.Settings {
-	// KServe has no field for the profile, so users put it in the URL fragment ("#kserve"), which is never sent.
+	// KServe has no field for the profile, so users put it in the URL fragment ("#kserve"), which is never sent to the
+	// sink.
 	logURL := strings.ReplaceAll(p.flags["log-url"], "{namespace}", p.flags["namespace"])
 	sinkURL, fragment, _ := strings.Cut(logURL, "#")
 	annotations := parseKServeAnnotations(p.flags["metadata-annotations"])
@@ -157,8 +158,8 @@ func (p *kserveParser) parseSettings() agentconfig.Settings {
 	settings.InferenceService = p.flags["inference-service"]
 	settings.Namespace = p.flags["namespace"]
 	settings.Component = p.flags["component"]
-	// The event source is the name that KServe gives the component's Service. KServe's own agent uses the pod name,
-	// but that is still empty when KServe writes the flags.
+	// The event source is the name that KServe gives the component's Service. KServe's own agent uses the pod name, but
+	// the pod has no name yet when KServe writes the flags.
 	settings.Service = strings.Trim(settings.InferenceService+"-"+settings.Component, "-")
 
 	maps.DeleteFunc(annotations, func(key, value string) bool {
@@ -199,7 +200,7 @@ func (p *kserveParser) reportLoggerProblem(problem Problem) {
 
 	message := problem.String()
 	if problem.Reason == AttributeMissing {
-		// The usual remedy may refer to logger.metadata, which KServe's logger does not have.
+		// The usual remedy might refer to logger.metadata, which KServe's logger does not have.
 		message = configMapNameReplacer.Replace(problem.Message) + ": update the list in the model's logger"
 	}
 	p.report(kserveFlagByField[fieldName], errors.New(message))

@@ -150,14 +150,14 @@ func (r *resolver) resolveMetadata() {
 
 	r.addPatternMatches(attributes, patterns)
 
-	// Drop the placeholders of header attributes. The agent gets those through Headers.
+	// Drop the placeholders of header attributes. The agent reads header attributes from Settings.Headers.
 	maps.DeleteFunc(attributes, func(name, _ string) bool { return r.settings.Headers[name] != "" })
 	r.settings.Metadata = attributes
 	r.settings.DeniedValues = deniedValuePatterns(r.policy.DeniedValues)
 }
 
-// deniedValuePatterns encodes a deny list for the agent settings. There an empty list means the default list, so an
-// empty deny list is encoded as a pattern that matches nothing.
+// deniedValuePatterns encodes a deny list for the agent settings. In the settings, an empty list means the default
+// list, so an empty deny list is encoded as a pattern that matches nothing.
 func deniedValuePatterns(denyList metadata.DeniedValues) []string {
 	switch {
 	case denyList.Equal(metadata.DefaultDeniedValues()):
@@ -261,8 +261,8 @@ func (r *resolver) addEntry(attributes metadata.Set, entry metadataEntry) {
 	}
 }
 
-// addHeaderEntry configures an attribute whose value comes from each request. An empty placeholder in attributes
-// makes it count toward the maximum number of attributes.
+// addHeaderEntry configures an attribute whose value comes from each request. An empty placeholder in attributes makes
+// the attribute count toward the maximum number of attributes.
 func (r *resolver) addHeaderEntry(attributes metadata.Set, entry metadataEntry) {
 	if r.settings.Headers == nil {
 		r.settings.Headers = make(map[string]string)
@@ -309,7 +309,7 @@ func (r *resolver) addAttribute(attributes metadata.Set, name, value string) err
 }
 
 // addPatternMatches adds the annotations that the patterns match, in key order. It skips annotations that the logger
-// also lists explicitly. Problems are never blocking, because another tool may have written the annotation.
+// also lists explicitly. Problems are never blocking, because another tool might have written the annotation.
 func (r *resolver) addPatternMatches(attributes metadata.Set, patterns []metadataEntry) {
 	isListed := make(map[string]bool)
 	sourceByAttribute := make(map[string]string)

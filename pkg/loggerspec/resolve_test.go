@@ -299,7 +299,7 @@ metadata:
 			wantErrors:   []string{"logger.metadataAnnotations", "logger.metadata"},
 		},
 
-		// Patterns. A problem with a matched annotation is only a warning, because another tool may have set it.
+		// Patterns. A problem with a matched annotation is only a warning, because another tool might have set it.
 		"pattern": {
 			logger:       `metadataAnnotations: [a.b/*]`,
 			annotations:  `{a.b/Te-Am: a, a.b: b, x.a.b/c: c, team: d}`,

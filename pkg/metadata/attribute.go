@@ -38,9 +38,9 @@ type Object struct {
 	Labels      map[string]string
 }
 
-// DefaultName derives an attribute name from an annotation key or a header name. It lowercases the part after the
-// last slash and drops every character other than a-z and 0-9, so "example.com/Cost-Center" becomes "costcenter".
-// The result may be invalid; check it with ValidateName.
+// DefaultName derives an attribute name from an annotation key or a header name. It lowercases the part after the last
+// slash and drops every character other than a-z and 0-9, so "example.com/Cost-Center" becomes "costcenter". The result
+// might be invalid; check it with ValidateName.
 func DefaultName(key string) string {
 	name := key[strings.LastIndex(key, "/")+1:]
 	return strings.Map(func(r rune) rune {
@@ -69,8 +69,8 @@ func ValidateName(name string) error {
 }
 
 // ValidateValue returns an error if value exceeds MaxValueBytes or is not a valid CloudEvents String. The
-// specification's type system requires Unicode without control characters (including newlines) and noncharacters.
-// The error never contains the value, which may be a secret.
+// specification's type system requires Unicode without control characters (including newlines) and noncharacters. The
+// error never contains the value, which might be a secret.
 func ValidateValue(value string) error {
 	if len(value) > MaxValueBytes {
 		return fmt.Errorf("value is %d bytes long: must be at most %d bytes", len(value), MaxValueBytes)

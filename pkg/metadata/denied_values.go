@@ -89,7 +89,7 @@ func ParseDeniedValue(pattern string) (*regexp.Regexp, error) {
 
 	re, err := regexp.Compile(pattern)
 	if err != nil {
-		// Report only the error code: the full error quotes the pattern, which may not be printable.
+		// Report only the error code: the full error quotes the pattern, which might not be printable.
 		syntaxErr := new(syntax.Error)
 		errors.As(err, &syntaxErr)
 		return nil, fmt.Errorf("invalid RE2 regular expression: %s", syntaxErr.Code)

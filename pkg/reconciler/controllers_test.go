@@ -134,7 +134,7 @@ func createOrUpdate[T kubeObject](ctx context.Context, client objectWriter[T], o
 	return err
 }
 
-// subjects returns status.subjects of the LoggerBinding or ClusterLoggerBinding with this name.
+// subjects returns status.subjects of the LoggerBinding or ClusterLoggerBinding with the given name.
 func (h *controllerHarness) subjects(bindingName string) []v1alpha1.SubjectStatus {
 	// The binding exists as only one of the two kinds. For the other, the fake client returns an empty object.
 	loggerBinding, _ := h.bindingsClient.LoggerBindings(testNamespace).Get(h.ctx, bindingName, metav1.GetOptions{})
@@ -142,7 +142,8 @@ func (h *controllerHarness) subjects(bindingName string) []v1alpha1.SubjectStatu
 	return slices.Concat(loggerBinding.Status.Subjects, clusterBinding.Status.Subjects)
 }
 
-// waitForSubject waits until the first subject of a binding has this state and a message that contains substring.
+// waitForSubject waits until the first subject of a binding has the given state and a message that contains the given
+// substring.
 func (h *controllerHarness) waitForSubject(bindingName string, state v1alpha1.SubjectState, substring string) {
 	h.t.Helper()
 	description := fmt.Sprintf("binding %s reports state %s with %q in the message", bindingName, state, substring)
@@ -205,7 +206,7 @@ func TestLoggerBindingsAreEnqueuedOnDependencyChange(t *testing.T) {
 	h.must(h.bindingsClient.ClusterLoggerBindings().Delete(h.ctx, "audit", metav1.DeleteOptions{}))
 	h.waitForSubject("first", v1alpha1.SubjectWaiting, "")
 
-	// The label is removed. Let the delayed enqueues fire first, or they could mask a missing one.
+	// The label is removed. Let the delayed enqueues fire first, because they could mask a missing enqueue.
 	time.Sleep(2 * time.Second)
 	h.apply(newKnativeService("iris", asUpdate))
 	h.waitForNoSubjects("first")

@@ -154,7 +154,7 @@ func (c *fakeCluster) startReconcilers(
 	sidenoteClient := fakesidenote.NewSimpleClientset()
 	sidenoteClient.PrependReactor("update", "*", c.handleSidenoteUpdate)
 
-	settingsBuilder := settingsserver.NewStatusBuilder(c.ctx, c.tracker)
+	settingsBuilder := settingsserver.NewBuilder(c.ctx, c.tracker)
 	isvcReconciler := &inferenceservice.Reconciler{
 		ServingClient:   servingClient,
 		ServiceLister:   serviceLister,
@@ -186,8 +186,8 @@ func (c *fakeCluster) startReconcilers(
 	}
 }
 
-// startSettingsServer creates one server that stands in for those of both controllers. It checks that at most one of
-// them has settings for any Knative Service.
+// startSettingsServer creates one server that stands in for the settings servers of both controllers. It checks that at
+// most one controller has settings for any Knative Service.
 func (c *fakeCluster) startSettingsServer(
 	serviceLister servingv1listers.ServiceLister, isvcLister v1beta1listers.InferenceServiceLister,
 ) {
@@ -209,7 +209,7 @@ func (c *fakeCluster) startSettingsServer(
 	}
 
 	configMapLister := corev1listers.NewConfigMapLister(c.indexer(new(corev1.ConfigMap)))
-	builder := settingsserver.NewStatusBuilder(c.ctx, new(reconcilertesting.FakeTracker))
+	builder := settingsserver.NewBuilder(c.ctx, new(reconcilertesting.FakeTracker))
 	builder.TrustBundles.Listers = []corev1listers.ConfigMapNamespaceLister{
 		configMapLister.ConfigMaps("knative-eventing"),
 		configMapLister.ConfigMaps("sidenote-system"),
@@ -285,7 +285,7 @@ func updateGeneration(previous, object kubeObject) {
 	}
 }
 
-// getObject returns the object with this name that is in testNamespace or cluster-scoped, whatever its kind.
+// getObject returns the object with the given name that is in testNamespace or cluster-scoped, whatever its kind.
 func (c *fakeCluster) getObject(name string) kubeObject {
 	c.t.Helper()
 	for _, indexer := range c.indexers {
@@ -330,8 +330,8 @@ func (c *fakeCluster) putBroker(name, addressFields string) {
 	))
 }
 
-// reconcileOnce reconciles every object once and lets the agents of every Knative Service poll. It fails the test if
-// that mutates an object in an informer cache.
+// reconcileOnce reconciles every object once and lets the agents of every Knative Service poll. It fails the test if a
+// reconciler or the settings server mutates an object in an informer cache.
 func (c *fakeCluster) reconcileOnce() error {
 	c.t.Helper()
 	c.writes = nil

@@ -146,8 +146,8 @@ func (c *fakeCluster) handleServiceAction(action clienttesting.Action) (bool, ru
 }
 
 // handleDeleteRevisions is the reactor for DeleteCollection on Revisions. A Knative Service has all Revisions up to its
-// latestCreatedRevisionName. They are all labeled active, as Knative Serving does with the latest Revision even before
-// it is ready.
+// latestCreatedRevisionName. All of them are labeled active, because Knative Serving labels the latest Revision active
+// even before it is ready.
 func (c *fakeCluster) handleDeleteRevisions(action clienttesting.Action) (bool, runtime.Object, error) {
 	selectors := action.(clienttesting.DeleteCollectionAction).GetListRestrictions()
 

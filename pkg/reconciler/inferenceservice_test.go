@@ -364,7 +364,7 @@ func TestOutdatedAgentIsReportedWithoutRevision(t *testing.T) {
 func TestAgentResourcesRespectLimitRange(t *testing.T) {
 	steps := []struct{ minCPU, isvcPatch, wantRequest string }{
 		{minCPU: "100m", wantRequest: "100m"},
-		// A change to the LimitRange creates no Revision. It takes effect with the user's next one.
+		// A change to the LimitRange creates no Revision. It takes effect with the user's next Revision.
 		{minCPU: "200m", wantRequest: "100m"},
 		{minCPU: "200m", isvcPatch: withModelV2, wantRequest: "200m"},
 	}
@@ -408,7 +408,7 @@ func TestServiceWriteErrors(t *testing.T) {
 }
 
 // Knative Serving allows a liveness probe on a model behind the agent only with the multi-container-probing feature,
-// which can be disabled later.
+// and that feature can be disabled later.
 func TestDisabledProbeIsReported(t *testing.T) {
 	c := newClusterWithISVC(t, Model("image: model:v1, livenessProbe: {tcpSocket: {}}"))
 	c.servingConfig.Features.MultiContainerProbing = servingconfig.Enabled
@@ -484,7 +484,7 @@ func TestMissingSinkDoesNotBlockServing(t *testing.T) {
 			c.assertCondition(isvcName, v1beta1.SinkResolved, "True")
 			c.assertSinkURL(predictorName, defaultBrokerURL)
 
-			// When it is deleted again, its last known address stays in use.
+			// When the Broker is deleted again, its last known address stays in use.
 			c.deleteObject("default")
 			c.converge()
 			c.assertEvents("Warning NotResolved")
@@ -663,7 +663,8 @@ func newTrustBundle(namespace, name, content string) *corev1.ConfigMap {
 	}
 }
 
-// Trust bundles and the CA of a Broker are rotated regularly, and a new Revision may need a spare GPU.
+// Trust bundles and the CA of a Broker are rotated regularly. That must not create a Revision, which might need a spare
+// GPU.
 func TestCACertsChangeWithoutRevision(t *testing.T) {
 	c := newClusterWithISVC(t)
 	newCert := func() string {
@@ -831,7 +832,7 @@ func TestUnownedServiceIsNotModified(t *testing.T) {
 			c.assertCondition(isvcName, apis.ConditionReady, "False/NotOwned", test.unownedService, "rename")
 
 			c.patchISVC(withoutTransformer)
-			// This still fails if the predictor is the unowned one.
+			// Ignore the error: reconciling still fails if the predictor's Service is the unowned one.
 			_ = c.reconcileOnce()
 			if c.services[test.unownedService] == nil {
 				t.Error("the unowned Knative Service was deleted, want it kept")
@@ -845,7 +846,8 @@ func TestUnownedServiceIsNotModified(t *testing.T) {
 func (c *fakeCluster) rollOutISVC(markResult func(...string), patches ...string) {
 	c.t.Helper()
 	c.updateISVC(patches...)
-	// The first status can make the controller change spec.traffic, which needs a second status.
+	// The first status update can make the controller change spec.traffic, which a second status update must then
+	// reflect.
 	for range 2 {
 		markResult(predictorName)
 		c.converge()

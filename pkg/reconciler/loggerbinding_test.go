@@ -325,7 +325,7 @@ func TestRolloutProceedsInBatches(t *testing.T) {
 	c.put(newLoggerBinding(bindingName, rolloutNow))
 	c.assertConvergeUpdates("b", "c", "d")
 
-	// The next update starts only when one of those becomes ready.
+	// The next update starts only when a Service of the first batch becomes ready.
 	c.assertConvergeUpdatesNothing()
 	c.markReady("c")
 	c.assertConvergeUpdates("e")
@@ -378,7 +378,8 @@ func TestBindingStatus(t *testing.T) {
 		servicePatch string
 		bindingPatch string
 		setUpCluster func(*fakeCluster)
-		// wantState is the state of the only Knative Service, "a". It is empty if that must not be listed.
+		// wantState is the state of the only Knative Service, "a". It is empty if the status must not list that
+		// Service.
 		wantState     v1alpha1.SubjectState
 		conditionType apis.ConditionType
 		wantStatus    string
@@ -511,8 +512,8 @@ func TestBindingStatus(t *testing.T) {
 	}
 }
 
-// Running agents are disabled when the sink is changed to their own Knative Service, so it must not be reported as
-// bound any longer.
+// Running agents are disabled when the sink is changed to their own Knative Service, so that Service must no longer be
+// reported as bound.
 func TestSinkLoopOnBoundServiceIsReported(t *testing.T) {
 	c := newClusterWithBoundServices(t, "a")
 
@@ -543,7 +544,7 @@ func TestBindingReadiness(t *testing.T) {
 	convergeAndCheck("True")
 	c.assertCondition("audit", apis.ConditionReady, "True")
 
-	// So is a binding that waits for the user's next change.
+	// A binding is also ready if it waits for the user's next change.
 	c.createReadyService("a")
 	convergeAndCheck("True")
 
@@ -559,8 +560,8 @@ func TestBindingReadiness(t *testing.T) {
 	c.assertRevisionCount(2, "a")
 }
 
-// Helm and Argo CD create a Knative Service before its binding. Such a Knative Service is injected without
-// rollout: Now, provided that it is new and not serving yet.
+// Helm and Argo CD create a Knative Service before its binding. Such a Knative Service gets the agent without rollout:
+// Now, provided that it is new and not serving yet.
 func TestNewServiceIsInjectedImmediately(t *testing.T) {
 	// A timestamp in the future stays recent however long the test takes.
 	createdRecently := "metadata: {creationTimestamp: " + time.Now().Add(time.Hour).Format(time.RFC3339) + "}"
@@ -581,7 +582,7 @@ func TestNewServiceIsInjectedImmediately(t *testing.T) {
 	c.assertRevisionCount(2, "new")
 }
 
-// Serving the model matters more than logging it.
+// The first Revision is deleted only if a working replacement exists, because serving takes priority over logging.
 func TestFirstRevisionIsKeptWithoutReplacement(t *testing.T) {
 	patches := map[string]string{
 		"Service was copied with its annotations": "{metadata: {generation: 1}, status: {observedGeneration: 1}}",

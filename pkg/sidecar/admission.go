@@ -46,7 +46,7 @@ func Admit(ctx context.Context, stored, incoming *Template, desiredAgent func(*T
 	template := Inject(userTemplate, agent)
 	template.SetDefaults(ctx)
 	if hasSameInjection(template, incoming) {
-		// The webhook was reinvoked because another mutating webhook changed its result. Keep those changes.
+		// The webhook was reinvoked because another mutating webhook changed the injected template. Keep those changes.
 		return incoming.DeepCopy()
 	}
 	return template

@@ -37,9 +37,9 @@ type scenario struct {
 	generator generator
 	// cluster is where the Service was created.
 	cluster testCluster
-	// upgradedCluster is the same cluster later: it has a new agent image, and podInfoFeature may have changed.
+	// upgradedCluster is the same cluster later: it has a new agent image, and podInfoFeature might have changed.
 	upgradedCluster testCluster
-	subject         sidecar.Subject
+	loggedService   sidecar.LoggedService
 
 	// manifest is the Service as the user wrote it.
 	manifest *servingv1.Service
@@ -62,8 +62,8 @@ func newScenario(t *testing.T, seed uint64) scenario {
 
 	s.userService = s.manifest.DeepCopy()
 	s.cluster.setDefaults(s.userService)
-	s.subject = s.generator.subject(s.userService)
-	s.stored = withTemplate(s.userService, s.cluster.admit(nil, s.userService, &s.subject))
+	s.loggedService = s.generator.loggedService(s.userService)
+	s.stored = withTemplate(s.userService, s.cluster.admit(nil, s.userService, &s.loggedService))
 	return s
 }
 
@@ -115,19 +115,19 @@ func TestAdmitKeepsAgentInUnchangedTemplate(t *testing.T) {
 			"change outside of the template": withNonTemplateChanges(s.stored),
 		}
 
-		changedSubject := s.subject
-		changedSubject.Logger = s.subject.Logger.DeepCopy()
-		changedSubject.Logger.Payload = agentconfig.PayloadNone
-		subjects := map[string]*sidecar.Subject{
-			"same binding":    &s.subject,
-			"changed binding": &changedSubject,
+		changedLoggedService := s.loggedService
+		changedLoggedService.Logger = s.loggedService.Logger.DeepCopy()
+		changedLoggedService.Logger.Payload = agentconfig.PayloadNone
+		loggedServices := map[string]*sidecar.LoggedService{
+			"same binding":    &s.loggedService,
+			"changed binding": &changedLoggedService,
 			"no binding":      nil,
 		}
 
 		for updateName, incoming := range updates {
-			for subjectName, subject := range subjects {
-				got := s.upgradedCluster.admit(s.stored, incoming, subject)
-				assertTemplate(t, updateName+", "+subjectName, &s.stored.Spec.Template, got)
+			for bindingName, loggedService := range loggedServices {
+				got := s.upgradedCluster.admit(s.stored, incoming, loggedService)
+				assertTemplate(t, updateName+", "+bindingName, &s.stored.Spec.Template, got)
 			}
 		}
 	})
@@ -136,8 +136,8 @@ func TestAdmitKeepsAgentInUnchangedTemplate(t *testing.T) {
 func TestAdmitDoesNotInjectIntoUnchangedTemplate(t *testing.T) {
 	forEachScenario(t, func(t *testing.T, s scenario) {
 		want := &s.userService.Spec.Template
-		assertTemplate(t, "same template", want, s.cluster.admit(s.userService, s.userService, &s.subject))
-		assertTemplate(t, "client supplies an agent", want, s.cluster.admit(s.userService, s.stored, &s.subject))
+		assertTemplate(t, "same template", want, s.cluster.admit(s.userService, s.userService, &s.loggedService))
+		assertTemplate(t, "client supplies an agent", want, s.cluster.admit(s.userService, s.stored, &s.loggedService))
 	})
 }
 
@@ -174,20 +174,21 @@ func changeModelImage(template *sidecar.Template) {
 func TestAdmitReinjectsAfterUserEdit(t *testing.T) {
 	forEachScenario(t, func(t *testing.T, s scenario) {
 		editName := pick(s.generator, slices.Sorted(maps.Keys(userEdits))...)
-		newUserService := s.userService.DeepCopy()
-		userEdits[editName](&newUserService.Spec.Template)
-		newStored := s.stored.DeepCopy()
-		userEdits[editName](&newStored.Spec.Template)
+		editedUserService := s.userService.DeepCopy()
+		userEdits[editName](&editedUserService.Spec.Template)
+		editedStored := s.stored.DeepCopy()
+		userEdits[editName](&editedStored.Spec.Template)
 
-		revisionName := newUserService.Spec.Template.Name
+		revisionName := editedUserService.Spec.Template.Name
 		if revisionName != "" && revisionName == s.userService.Spec.Template.Name {
 			// Knative Serving rejects a changed template that keeps its Revision name.
 			return
 		}
 
 		// An update must give the same result as creating the edited Service in the upgraded cluster.
-		want := s.upgradedCluster.admit(nil, newUserService, &s.subject)
-		// An agent that ran in queue-proxy may now be absent: if it needs a container, Serving may reject the probes.
+		want := s.upgradedCluster.admit(nil, editedUserService, &s.loggedService)
+		// Only require an agent if the old one had a container. An agent that ran in queue-proxy might need a container
+		// now, and is then not injected if Serving rejects the model's probes.
 		hadContainer := agentContainer(&s.stored.Spec.Template) != nil
 		if hadContainer && !sidecar.HasAgent(want) {
 			t.Fatalf("%s: got no agent, want one", editName)
@@ -197,37 +198,38 @@ func TestAdmitReinjectsAfterUserEdit(t *testing.T) {
 		}
 
 		updates := map[string]*servingv1.Service{
-			"edited manifest":       newUserService,
-			"edited stored Service": newStored,
-			"kubectl apply":         kubectlApply(s.stored, newUserService),
+			"edited manifest":       editedUserService,
+			"edited stored Service": editedStored,
+			"kubectl apply":         kubectlApply(s.stored, editedUserService),
 		}
 		for updateName, incoming := range updates {
 			name := editName + ", " + updateName
-			got := s.upgradedCluster.admit(s.stored, incoming, &s.subject)
+			got := s.upgradedCluster.admit(s.stored, incoming, &s.loggedService)
 			assertTemplate(t, name, want, got)
 
 			// Dry runs and webhook reinvocation pass the result through admission again.
 			result := withTemplate(s.stored, got)
-			assertTemplate(t, name+", reinvoked", got, s.upgradedCluster.admit(s.stored, result, &s.subject))
-			assertTemplate(t, name+", stored and resubmitted", got, s.cluster.admit(result, newUserService, &s.subject))
-			assertTemplate(t, name+", no binding", &newUserService.Spec.Template,
+			assertTemplate(t, name+", reinvoked", got, s.upgradedCluster.admit(s.stored, result, &s.loggedService))
+			afterResubmit := s.cluster.admit(result, editedUserService, &s.loggedService)
+			assertTemplate(t, name+", stored and resubmitted", got, afterResubmit)
+			assertTemplate(t, name+", no binding", &editedUserService.Spec.Template,
 				s.upgradedCluster.admit(s.stored, incoming, nil))
 		}
 	})
 }
 
-// While a namespace is opted out, the webhook is not called. A client that deploys another model in that time leaves a
-// stale injection record behind, because it preserves annotations that it does not know.
+// While a namespace is opted out, the webhook is not called. A client that deploys another model during that time
+// leaves a stale injection record behind, because the client preserves annotations that it does not know.
 func TestAdmitAfterUpdateThatBypassedWebhook(t *testing.T) {
 	forEachScenario(t, func(t *testing.T, s scenario) {
-		newUserService := s.userService.DeepCopy()
-		changeModelImage(&newUserService.Spec.Template)
-		stored := kubectlApply(s.stored, newUserService)
+		editedUserService := s.userService.DeepCopy()
+		changeModelImage(&editedUserService.Spec.Template)
+		stored := kubectlApply(s.stored, editedUserService)
 
-		got := s.upgradedCluster.admit(stored, kubectlApply(stored, newUserService), &s.subject)
+		got := s.upgradedCluster.admit(stored, kubectlApply(stored, editedUserService), &s.loggedService)
 		assertTemplate(t, "same manifest again", &stored.Spec.Template, got)
 
-		got = s.upgradedCluster.admit(stored, kubectlApply(stored, s.userService), &s.subject)
+		got = s.upgradedCluster.admit(stored, kubectlApply(stored, s.userService), &s.loggedService)
 		if got.Name == "" {
 			assertTemplate(t, "rollback", &s.userService.Spec.Template, s.cluster.removeAgent(stored, got))
 		}
@@ -236,7 +238,7 @@ func TestAdmitAfterUpdateThatBypassedWebhook(t *testing.T) {
 
 func TestAdmitCreateWithAgentPresent(t *testing.T) {
 	forEachScenario(t, func(t *testing.T, s scenario) {
-		assertTemplate(t, "reinvoked", &s.stored.Spec.Template, s.cluster.admit(nil, s.stored, &s.subject))
+		assertTemplate(t, "reinvoked", &s.stored.Spec.Template, s.cluster.admit(nil, s.stored, &s.loggedService))
 		assertTemplate(t, "copy without a binding", &s.userService.Spec.Template, s.cluster.admit(nil, s.stored, nil))
 	})
 }
@@ -247,8 +249,8 @@ func TestAdmitWithOtherMutatingWebhook(t *testing.T) {
 	forEachScenario(t, func(t *testing.T, s scenario) {
 		// The API server calls the policy, then Sidenote's webhook, and then reinvokes both.
 		userService := applyPolicy(s.userService)
-		firstPass := withTemplate(userService, s.cluster.admit(nil, userService, &s.subject))
-		stored := withTemplate(userService, s.cluster.admit(nil, applyPolicy(firstPass), &s.subject))
+		firstPass := withTemplate(userService, s.cluster.admit(nil, userService, &s.loggedService))
+		stored := withTemplate(userService, s.cluster.admit(nil, applyPolicy(firstPass), &s.loggedService))
 		assertTemplate(t, "policy changes are kept", &applyPolicy(firstPass).Spec.Template, &stored.Spec.Template)
 		assertTemplate(t, "ExtractUserTemplate", &userService.Spec.Template,
 			s.cluster.removeAgent(stored, &stored.Spec.Template))
@@ -258,7 +260,7 @@ func TestAdmitWithOtherMutatingWebhook(t *testing.T) {
 			"change outside of the template": applyPolicy(withNonTemplateChanges(stored)),
 		}
 		for name, incoming := range updates {
-			assertTemplate(t, name, &stored.Spec.Template, s.upgradedCluster.admit(stored, incoming, &s.subject))
+			assertTemplate(t, name, &stored.Spec.Template, s.upgradedCluster.admit(stored, incoming, &s.loggedService))
 		}
 
 		// The policy is installed after the agent was injected.
@@ -267,7 +269,7 @@ func TestAdmitWithOtherMutatingWebhook(t *testing.T) {
 			"new policy on manifest":       applyPolicy(s.userService),
 		}
 		for name, incoming := range updates {
-			got := s.upgradedCluster.admit(s.stored, incoming, &s.subject)
+			got := s.upgradedCluster.admit(s.stored, incoming, &s.loggedService)
 			assertTemplate(t, name, &applyPolicy(s.userService).Spec.Template, s.cluster.removeAgent(stored, got))
 		}
 	})
@@ -289,7 +291,7 @@ func TestAdmitIgnoresChangedServingDefaults(t *testing.T) {
 		incoming := withNonTemplateChanges(s.stored)
 		incoming.SetDefaults(apis.WithinUpdate(s.upgradedCluster.ctx, s.stored))
 
-		got := s.upgradedCluster.admit(s.stored, incoming, &s.subject)
+		got := s.upgradedCluster.admit(s.stored, incoming, &s.loggedService)
 		assertTemplate(t, "change outside of the template", &s.stored.Spec.Template, got)
 	})
 }

@@ -33,7 +33,7 @@ const (
 	tokenLifetimeSeconds = 3600
 
 	// portEnvName is the environment variable that holds the port that a model must listen on. Knative Serving sets it
-	// on the container that declares a port, and forbids that container to set it itself.
+	// on the container that declares a port, and rejects that container if the user has set the variable.
 	portEnvName = "PORT"
 )
 
@@ -103,7 +103,8 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	}
 	container.Args = escapeArgs(flags.Args())
 
-	// Append the agent last. Validation errors refer to containers by index, so the user's must keep theirs.
+	// Append the agent last. Validation errors refer to containers by index, so the user's containers must keep their
+	// indexes.
 	pod.Containers = append(pod.Containers, container)
 }
 
@@ -128,15 +129,15 @@ func escapeArgs(args []string) []string {
 // the namespace's LimitRanges. If the adjusted resources are too small for an agent, it returns the unadjusted
 // configuration together with an error.
 func (a *Agent) effectiveConfig() (*config.Agent, error) {
-	loggerConfig, err := a.Config.WithResources(a.Resources)
+	requestedConfig, err := a.ClusterDefaults.WithResources(a.Resources)
 	if err != nil {
 		// The logger bypassed the validating webhook. Use the cluster defaults.
-		loggerConfig = a.Config
+		requestedConfig = a.ClusterDefaults
 	}
 
-	adjustedConfig, err := loggerConfig.WithResources(a.Limits.limitRangeOverrides(loggerConfig.Resources))
+	adjustedConfig, err := requestedConfig.WithResources(a.Limits.limitRangeOverrides(requestedConfig.Resources))
 	if err != nil {
-		return loggerConfig, fmt.Errorf("a LimitRange in the namespace is too restrictive for the agent: %s",
+		return requestedConfig, fmt.Errorf("a LimitRange in the namespace is too restrictive for the agent: %s",
 			singleLine(err.Error()))
 	}
 	return adjustedConfig, nil
@@ -159,9 +160,9 @@ func isPortEnv(env corev1.EnvVar) bool {
 	return env.Name == portEnvName
 }
 
-// runtimeEnv sets GOMAXPROCS from the CPU request if there is no CPU limit. The Go runtime derives it from the limit
-// if there is one, and otherwise from the node's CPU count, which would make the agent's memory and CPU usage depend
-// on the node.
+// runtimeEnv sets GOMAXPROCS from the CPU request if there is no CPU limit. The Go runtime derives GOMAXPROCS from the
+// CPU limit if there is one, and otherwise from the node's CPU count, which would make the agent's memory and CPU usage
+// depend on the node.
 func runtimeEnv(resources corev1.ResourceRequirements) []corev1.EnvVar {
 	if _, hasCPULimit := resources.Limits[corev1.ResourceCPU]; hasCPULimit {
 		return nil

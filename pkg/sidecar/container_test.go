@@ -79,7 +79,7 @@ func TestAgentBecomesServingContainer(t *testing.T) {
 				t.Errorf("got model environment %v, want PORT=%s", model.Env, test.wantModelPort)
 			}
 
-			// Knative Serving's errors refer to containers by index, so the user's containers must keep theirs.
+			// Knative Serving's errors refer to containers by index, so the user's containers must keep their indexes.
 			containers := template.Spec.Containers
 			if got := containers[len(containers)-1].Name; got != v1beta1.AgentContainerName {
 				t.Errorf("got last container %s, want %s", got, v1beta1.AgentContainerName)
@@ -142,11 +142,11 @@ func TestLoggerFieldsReachAgent(t *testing.T) {
 	service := cluster.newService(t, minimalTemplate)
 	service.Annotations = map[string]string{"team": teamAnnotation}
 	service.Labels = map[string]string{"tier": "gold"}
-	subject := newSubject(service, logger)
-	subject.Sink = &duckv1.Addressable{URL: apis.HTTPS("broker"), Audience: new("broker")}
-	subject.DeadLetterSink = &duckv1.Addressable{URL: apis.HTTP("dead-letters")}
+	loggedService := newLoggedService(service, logger)
+	loggedService.Sink = &duckv1.Addressable{URL: apis.HTTPS("broker"), Audience: new("broker")}
+	loggedService.DeadLetterSink = &duckv1.Addressable{URL: apis.HTTP("dead-letters")}
 
-	stored := withTemplate(service, cluster.admit(nil, service, &subject))
+	stored := withTemplate(service, cluster.admit(nil, service, &loggedService))
 
 	config := parseAgentArgs(t, stored)
 	if diff := cmp.Diff(want, config.Settings); diff != "" {
@@ -160,7 +160,7 @@ func TestLoggerFieldsReachAgent(t *testing.T) {
 		t.Error("got no spool directory, want one")
 	}
 
-	dynamicSettings, problems := subject.Settings(cluster.config)
+	dynamicSettings, problems := loggedService.Settings(cluster.config)
 	if len(problems) > 0 {
 		t.Errorf("got problems %v, want none", problems)
 	}
@@ -175,7 +175,7 @@ func TestLoggerFieldsReachAgent(t *testing.T) {
 }
 
 // Applying the user's manifest replaces the containers but keeps the volumes, and Knative Serving rejects a volume that
-// no container mounts. So by default, the agent polls its settings instead of mounting them.
+// no container mounts. So by default, the agent polls its settings instead of reading them from a volume.
 func TestAgentNeedsNoVolumeByDefault(t *testing.T) {
 	cluster := newTestCluster(t, "agent", nil)
 

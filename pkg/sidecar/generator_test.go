@@ -218,8 +218,8 @@ func (g generator) probe(portName string, isModel bool) *corev1.Probe {
 	return probe
 }
 
-// subject returns a subject for service with a random logger and sink.
-func (g generator) subject(service *servingv1.Service) sidecar.Subject {
+// loggedService returns a LoggedService for service, with a random logger and sink.
+func (g generator) loggedService(service *servingv1.Service) sidecar.LoggedService {
 	logger := &v1beta1.LoggerSpec{
 		EventSpec: loggerspec.EventSpec{Mode: pick(g, agentconfig.ModeAll, agentconfig.ModeRequest)},
 	}
@@ -233,14 +233,14 @@ func (g generator) subject(service *servingv1.Service) sidecar.Subject {
 		logger.Sink = &duckv1.Destination{URI: apis.HTTP("sink.example")}
 	}
 
-	subject := newSubject(service, logger)
+	loggedService := newLoggedService(service, logger)
 	switch pick(g, "unresolved sink", "sink with audience", "plain sink") {
 	case "unresolved sink":
-		subject.Sink = nil
+		loggedService.Sink = nil
 	case "sink with audience":
-		subject.Sink.Audience = ptr.String("broker")
+		loggedService.Sink.Audience = ptr.String("broker")
 	}
-	return subject
+	return loggedService
 }
 
 // features returns the Knative Serving feature flags that affect injection.

@@ -51,7 +51,8 @@ type testCluster struct {
 }
 
 // newTestCluster returns a cluster with the given agent image and Knative Serving feature flags. Serving runs
-// Sidenote's queue-proxy, but agents only run in it if features allows podInfoFeature, which is disabled by default.
+// Sidenote's queue-proxy, but agents run inside queue-proxy only if the given features allow podInfoFeature, which is
+// disabled by default.
 func newTestCluster(t *testing.T, agentImage string, features map[string]string) testCluster {
 	t.Helper()
 	agentConfig, err := config.NewAgentFromConfigMap(&corev1.ConfigMap{
@@ -79,8 +80,8 @@ func (c testCluster) contextFor(service *servingv1.Service) context.Context {
 	return apis.WithinParent(c.ctx, service.ObjectMeta)
 }
 
-func (c testCluster) desiredAgent(subject sidecar.Subject) *sidecar.Agent {
-	return subject.DesiredAgent(c.ctx, c.config)
+func (c testCluster) desiredAgent(loggedService sidecar.LoggedService) *sidecar.Agent {
+	return loggedService.DesiredAgent(c.ctx, c.config)
 }
 
 // setDefaults applies the defaults that Knative Serving's webhook sets on creation.
@@ -99,19 +100,21 @@ func (c testCluster) newService(t *testing.T, templateYAML string) *servingv1.Se
 	return service
 }
 
-func (c testCluster) checkInjectable(service *servingv1.Service, subject sidecar.Subject) error {
-	return sidecar.CheckInjectable(c.contextFor(service), &service.Spec.Template, c.desiredAgent(subject))
+func (c testCluster) checkInjectable(service *servingv1.Service, loggedService sidecar.LoggedService) error {
+	return sidecar.CheckInjectable(c.contextFor(service), &service.Spec.Template, c.desiredAgent(loggedService))
 }
 
-// admit returns the template that Sidenote's webhook would store. stored is nil on creation, and subject is nil if no
-// binding selects the Service.
-func (c testCluster) admit(stored, incoming *servingv1.Service, subject *sidecar.Subject) *sidecar.Template {
+// admit returns the template that Sidenote's webhook would store. stored is nil on creation, and loggedService is nil
+// if no binding selects the Service.
+func (c testCluster) admit(
+	stored, incoming *servingv1.Service, loggedService *sidecar.LoggedService,
+) *sidecar.Template {
 	ctx := c.contextFor(incoming)
 	desiredAgent := func(userTemplate *sidecar.Template) *sidecar.Agent {
-		if subject == nil {
+		if loggedService == nil {
 			return nil
 		}
-		agent := c.desiredAgent(*subject)
+		agent := c.desiredAgent(*loggedService)
 		if sidecar.CheckInjectable(ctx, userTemplate, agent) != nil {
 			return nil
 		}
@@ -125,15 +128,16 @@ func (c testCluster) admit(stored, incoming *servingv1.Service, subject *sidecar
 	return sidecar.Admit(ctx, storedTemplate, &incoming.Spec.Template, desiredAgent)
 }
 
-// mustInject admits a new Knative Service with a logger and returns it as stored. It must get an agent.
+// mustInject admits a new Knative Service with a logger and returns it as stored. It fails the test if no agent was
+// injected.
 func (c testCluster) mustInject(
 	t *testing.T, service *servingv1.Service, logger *v1beta1.LoggerSpec,
 ) *servingv1.Service {
 	t.Helper()
-	subject := newSubject(service, logger)
-	stored := withTemplate(service, c.admit(nil, service, &subject))
+	loggedService := newLoggedService(service, logger)
+	stored := withTemplate(service, c.admit(nil, service, &loggedService))
 	if !sidecar.HasAgent(&stored.Spec.Template) {
-		t.Fatalf("agent was not injected: %v", c.checkInjectable(service, subject))
+		t.Fatalf("agent was not injected: %v", c.checkInjectable(service, loggedService))
 	}
 	return stored
 }
@@ -143,14 +147,14 @@ func (c testCluster) removeAgent(service *servingv1.Service, template *sidecar.T
 	return sidecar.ExtractUserTemplate(c.contextFor(service), nil, template)
 }
 
-func newSubject(service *servingv1.Service, logger *v1beta1.LoggerSpec) sidecar.Subject {
-	return sidecar.Subject{
+func newLoggedService(service *servingv1.Service, logger *v1beta1.LoggerSpec) sidecar.LoggedService {
+	return sidecar.LoggedService{
 		Namespace:        service.Namespace,
 		Service:          service.Name,
 		InferenceService: service.Name,
 		Component:        v1beta1.PredictorComponent,
 		Logger:           logger,
-		Metadata:         metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
+		MetadataSource:   metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
 		Sink:             &duckv1.Addressable{URL: apis.HTTP("broker-ingress.knative-eventing.svc.cluster.local")},
 	}
 }
@@ -167,7 +171,7 @@ func agentContainer(template *sidecar.Template) *corev1.Container {
 	return findContainer(template, v1beta1.AgentContainerName)
 }
 
-// modelContainer returns a pointer to the model container within template, which may or may not have an agent.
+// modelContainer returns a pointer to the model container within template, whether or not the template has an agent.
 func modelContainer(template *sidecar.Template) *corev1.Container {
 	userTemplate := template
 	if record := sidecar.GetInjectionRecord(template); record != nil {

@@ -42,8 +42,8 @@ type Agent struct {
 	QueueProxyAvailable bool
 	// Limits are the LimitRanges and ResourceQuotas of the namespace.
 	Limits NamespaceLimits
-	// Config is the cluster's agent configuration, which supplies the default resources.
-	Config *config.Agent
+	// ClusterDefaults is the cluster's agent configuration, which supplies the default resources.
+	ClusterDefaults *config.Agent
 	// Settings are the initial settings. They apply until the agent's first successful poll of SettingsURL.
 	Settings agentconfig.Settings
 	// SettingsURL is where the agent polls its dynamic settings.
@@ -90,12 +90,13 @@ func ReplaceUserTemplate(stored, userTemplate *Template) *Template {
 		return Inject(userTemplate, nil)
 	}
 
-	// Inject a placeholder agent to get the changes to the model container, then overwrite the placeholder.
+	// Inject also modifies the model container. Call it with a placeholder agent, then replace the placeholder with the
+	// stored agent.
 	template := Inject(userTemplate, &Agent{
 		ContainerOptions:    *record.Agent,
 		Binding:             stored.Annotations[bindings.BindingAnnotationKey],
 		QueueProxyAvailable: record.Agent.InQueueProxy,
-		Config:              new(config.Agent),
+		ClusterDefaults:     new(config.Agent),
 	})
 	template.Annotations[bindings.RecordAnnotationKey] = recordAnnotation(stored)
 	if record.Agent.InQueueProxy {
@@ -114,9 +115,9 @@ func HasAgent(template *Template) bool {
 	return findAgentContainer(template) != nil || hasQueueProxyAgent(template)
 }
 
-// ReportProblems adds to problems each way in which the injected agent is behind the desired one until the next
-// Revision, and each probe of the model that injection disabled. name identifies the template in the messages. The
-// template must have an injection record with an agent.
+// ReportProblems adds a problem if the injected agent has an outdated image or token audience, which only the next
+// Revision can update, and one for each probe of the model that injection disabled. The given name identifies the
+// template in the messages. The template must have an injection record with an agent.
 func ReportProblems(name string, template *Template, desired *Agent, problems v1beta1.Problems) {
 	current := GetInjectionRecord(template).Agent
 	reportOutdated := func(part string) {
@@ -139,7 +140,7 @@ func ReportProblems(name string, template *Template, desired *Agent, problems v1
 }
 
 // TemplatesEqual reports whether two user templates are semantically equal after applying the defaults that Knative
-// Serving sets on creation, which a client may or may not include. ctx must carry Serving's configuration.
+// Serving sets on creation, which a client might have omitted. ctx must carry Serving's configuration.
 func TemplatesEqual(ctx context.Context, a, b *Template) bool {
 	return equality.Semantic.DeepEqual(withCreateDefaults(ctx, a), withCreateDefaults(ctx, b))
 }

@@ -70,7 +70,7 @@ func copyMissing(dst, src corev1.ResourceList) {
 }
 
 // limitRangeOverrides returns the requests and limits that must be overridden for a container with the given resources
-// to satisfy the LimitRanges. It only considers resources that the container requests.
+// to satisfy the LimitRanges. It ignores a resource, such as CPU, for which the container has no request.
 func (l NamespaceLimits) limitRangeOverrides(resources corev1.ResourceRequirements) *corev1.ResourceRequirements {
 	overrides := &corev1.ResourceRequirements{Requests: make(corev1.ResourceList), Limits: make(corev1.ResourceList)}
 	effective := l.withDefaults(resources)
@@ -108,8 +108,8 @@ func clampToRange(quantity resource.Quantity, name corev1.ResourceName, item cor
 	return quantity
 }
 
-// minRequestForRatio returns the smallest request for which limit/request does not exceed maxRatio. Only CPU may be
-// fractional.
+// minRequestForRatio returns the smallest request for which limit/request does not exceed maxRatio. Requests for
+// resources other than CPU are rounded up to a whole number.
 func minRequestForRatio(name corev1.ResourceName, limit, maxRatio resource.Quantity) resource.Quantity {
 	milliValue := math.Ceil(float64(limit.MilliValue()) / maxRatio.AsApproximateFloat64())
 	request := resource.NewMilliQuantity(int64(milliValue), limit.Format)
@@ -159,7 +159,8 @@ func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template)
 			}
 			check.requireFit(constraint, name, available, replicas)
 			if !l.HasRunningPods {
-				// A rollout runs the next Revision alongside this one, and the quota's usage includes neither yet.
+				// A rollout runs the next Revision alongside this one, and the quota's usage includes the pods of
+				// neither Revision yet.
 				check.requireFit(constraint, name, available, 2*replicas)
 			}
 		}

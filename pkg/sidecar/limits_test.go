@@ -55,14 +55,14 @@ func TestAgentResourcesSatisfyLimitRange(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cluster := newTestCluster(t, "agent", nil)
 			service := cluster.newService(t, minimalTemplate)
-			subject := newSubject(service, &v1beta1.LoggerSpec{})
+			loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
 			limitRange := fixture.FromYAML[corev1.LimitRange](`{spec: {limits: ` + test.limitRangeItems + `}}`)
-			subject.Limits.Ranges = []*corev1.LimitRange{limitRange}
+			loggedService.Limits.Ranges = []*corev1.LimitRange{limitRange}
 
-			agent := agentContainer(cluster.admit(nil, service, &subject))
+			agent := agentContainer(cluster.admit(nil, service, &loggedService))
 
 			if agent == nil {
-				t.Fatalf("agent was not injected: %v", cluster.checkInjectable(service, subject))
+				t.Fatalf("agent was not injected: %v", cluster.checkInjectable(service, loggedService))
 			}
 			want := toJSON(t, fixture.FromYAML[corev1.ResourceRequirements](test.wantResources))
 			if got := toJSON(t, agent.Resources); got != want {
@@ -157,18 +157,18 @@ spec:
 		t.Run(name, func(t *testing.T) {
 			cluster := newTestCluster(t, "agent", nil)
 			service := cluster.newService(t, template)
-			subject := newSubject(service, &v1beta1.LoggerSpec{})
-			subject.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](test.limits)
+			loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
+			loggedService.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](test.limits)
 			wantAgent := test.wantError == ""
 
-			err := cluster.checkInjectable(service, subject)
+			err := cluster.checkInjectable(service, loggedService)
 			if !wantAgent {
 				assertErrorContains(t, err, test.wantError)
 			} else if err != nil {
 				t.Errorf("got error %v, want nil", err)
 			}
 
-			if got := sidecar.HasAgent(cluster.admit(nil, service, &subject)); got != wantAgent {
+			if got := sidecar.HasAgent(cluster.admit(nil, service, &loggedService)); got != wantAgent {
 				t.Errorf("HasAgent: got %t, want %t", got, wantAgent)
 			}
 		})
@@ -182,10 +182,11 @@ func TestCapacityCheckCountsMinScale(t *testing.T) {
 		service := cluster.newService(t, `
 metadata: {annotations: {autoscaling.knative.dev/min-scale: "`+minScale+`"}}
 spec: {containers: [{image: model, resources: {requests: {cpu: 1}}}]}`)
-		subject := newSubject(service, &v1beta1.LoggerSpec{})
-		subject.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](`quotas: [{spec: {hard: {requests.cpu: 4100m}}}]`)
+		loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
+		loggedService.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](
+			`quotas: [{spec: {hard: {requests.cpu: 4100m}}}]`)
 
-		if got := sidecar.HasAgent(cluster.admit(nil, service, &subject)); got != wantAgent {
+		if got := sidecar.HasAgent(cluster.admit(nil, service, &loggedService)); got != wantAgent {
 			t.Errorf("HasAgent with min-scale %s: got %t, want %t", minScale, got, wantAgent)
 		}
 	}

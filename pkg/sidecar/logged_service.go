@@ -21,9 +21,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
-// Subject is a Knative Service whose traffic is logged, together with its logging configuration. The term comes from
-// the subject of a Knative binding, but also covers the components of an InferenceService.
-type Subject struct {
+// LoggedService is a Knative Service whose traffic is logged, together with its logging configuration. It is either
+// selected by a binding or a component of an InferenceService.
+type LoggedService struct {
 	// Namespace is the namespace of the Knative Service.
 	Namespace string
 	// Service is the name of the Knative Service. It is empty during admission of a Service that uses generateName. The
@@ -37,8 +37,8 @@ type Subject struct {
 	Component        v1beta1.ComponentType
 	// Logger is the logger spec, with defaults applied.
 	Logger *v1beta1.LoggerSpec
-	// Metadata supplies the annotations and labels that the logger refers to.
-	Metadata metadata.Object
+	// MetadataSource supplies the annotations and labels that the logger refers to.
+	MetadataSource metadata.Object
 	// Sink is the resolved sink. If it is nil, no events are sent.
 	Sink *duckv1.Addressable
 	// DeadLetterSink is the resolved dead-letter sink, or nil.
@@ -47,9 +47,9 @@ type Subject struct {
 	Limits NamespaceLimits
 }
 
-// DesiredAgent returns the agent to inject into a new template of the subject. If the logger is invalid, the agent
+// DesiredAgent returns the agent to inject into a new template of the Service. If the logger is invalid, the agent
 // starts with logging turned off. ctx must carry Knative Serving's configuration.
-func (s Subject) DesiredAgent(ctx context.Context, cfg *config.Config) *Agent {
+func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Agent {
 	settings, problems := s.Settings(cfg)
 	if settings == nil {
 		settings = &agentconfig.Settings{Off: true}
@@ -68,17 +68,17 @@ func (s Subject) DesiredAgent(ctx context.Context, cfg *config.Config) *Agent {
 		},
 		QueueProxyAvailable: isQueueProxyAvailable(ctx, cfg.Agent),
 		Limits:              s.Limits,
-		Config:              cfg.Agent,
+		ClusterDefaults:     cfg.Agent,
 		Settings:            *settings,
 		SettingsURL:         fmt.Sprintf("http://%s/%s/%s", settingsHost, s.Namespace, s.Service),
 		Problems:            problems,
 	}
 }
 
-// Settings returns the dynamic settings for the subject's agents, and any problems with the logger. The settings are
+// Settings returns the dynamic settings for the Service's agents, and any problems with the logger. The settings are
 // nil if the logger is invalid, in which case running agents should keep their previous settings.
-func (s Subject) Settings(cfg *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
-	settings, problems := s.Logger.Resolve("logger", s.Metadata, cfg)
+func (s LoggedService) Settings(cfg *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
+	settings, problems := s.Logger.Resolve("logger", s.MetadataSource, cfg)
 	if settings == nil {
 		return nil, problems
 	}
@@ -99,27 +99,27 @@ func (s Subject) Settings(cfg *config.Config) (*agentconfig.Settings, []loggersp
 	return settings, problems
 }
 
-// Destinations returns the logger's unresolved sink and dead-letter sink. The sink defaults to the cluster's
-// default sink, and the dead-letter sink may be nil. A ref without a namespace gets the subject's namespace.
-func (s Subject) Destinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
+// Destinations returns the logger's unresolved sink and dead-letter sink. The sink defaults to the cluster's default
+// sink, and the dead-letter sink may be nil. A ref without a namespace gets the Service's namespace.
+func (s LoggedService) Destinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
 	sink, deadLetterSink = s.configuredDestinations(loggerConfig)
 	for _, destination := range []*duckv1.Destination{sink, deadLetterSink} {
-		if isNamespaceLocal(destination) {
+		if isRefWithoutNamespace(destination) {
 			destination.Ref.Namespace = s.Namespace
 		}
 	}
 	return sink, deadLetterSink
 }
 
-// HasNamespaceLocalSinks reports whether the sink or the dead-letter sink is a ref without a namespace, and so
+// HasSinkRefWithoutNamespace reports whether the sink or the dead-letter sink is a ref without a namespace, and so
 // resolves to a different object in each namespace.
-func (s Subject) HasNamespaceLocalSinks(loggerConfig *config.Logger) bool {
+func (s LoggedService) HasSinkRefWithoutNamespace(loggerConfig *config.Logger) bool {
 	sink, deadLetterSink := s.configuredDestinations(loggerConfig)
-	return isNamespaceLocal(sink) || isNamespaceLocal(deadLetterSink)
+	return isRefWithoutNamespace(sink) || isRefWithoutNamespace(deadLetterSink)
 }
 
 // configuredDestinations is like Destinations, but does not default the namespace of refs.
-func (s Subject) configuredDestinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
+func (s LoggedService) configuredDestinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
 	switch {
 	case s.Logger.Sink != nil:
 		sink = s.Logger.Sink.DeepCopy()
@@ -134,12 +134,12 @@ func (s Subject) configuredDestinations(loggerConfig *config.Logger) (sink, dead
 	return sink, deadLetterSink
 }
 
-func isNamespaceLocal(destination *duckv1.Destination) bool {
+func isRefWithoutNamespace(destination *duckv1.Destination) bool {
 	return destination != nil && destination.Ref != nil && destination.Ref.Namespace == ""
 }
 
-// tokenAudience returns the OIDC audience that a sink advertises, or "" if it has none. A token requires a volume, so
-// none is mounted speculatively, even though Knative Eventing's authentication could be enabled later.
+// tokenAudience returns the OIDC audience that a sink advertises, or "" if it has none. A token requires a volume, so a
+// sink without an audience gets no token, even though Knative Eventing's authentication could be enabled later.
 func tokenAudience(address *duckv1.Addressable) string {
 	if address == nil || address.Audience == nil {
 		return ""

@@ -44,9 +44,9 @@ func DisabledProbes(template *Template) []string {
 // moveReadinessProbe removes the model's readiness probe and returns it for use on the agent container. queue-proxy
 // runs the serving container's readiness probe, so a probe of the model's port is redirected to pass through the agent.
 //
-// It returns nil if the model has no readiness probe or an exec probe, which can only run in the model container.
-// queue-proxy then falls back to a TCP check. Liveness and startup probes never move, because their purpose is to make
-// the kubelet restart the model.
+// It returns nil if the model has no readiness probe, or if it is an exec probe, which can only run in the model
+// container. queue-proxy then falls back to a TCP check. Liveness and startup probes never move, because their purpose
+// is to make the kubelet restart the model.
 func moveReadinessProbe(model *corev1.Container, modelPort corev1.ContainerPort) *corev1.Probe {
 	probe := model.ReadinessProbe
 	if probe == nil || probe.Exec != nil {
@@ -70,8 +70,8 @@ func removeProbes(container *corev1.Container) {
 	container.StartupProbe = nil
 }
 
-// resolveProbePorts replaces named and defaulted probe ports with numbers. Neither would refer to the model's port
-// once the model no longer declares it.
+// resolveProbePorts replaces named and defaulted probe ports with numbers. Names and defaults stop resolving to the
+// model's port once the model container no longer declares that port.
 func resolveProbePorts(containers []corev1.Container, model *corev1.Container, modelPort corev1.ContainerPort) {
 	for i := range containers {
 		container := &containers[i]

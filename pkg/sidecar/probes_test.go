@@ -18,8 +18,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// queue-proxy runs the serving container's readiness probe, so that probe moves to the agent and passes through it.
-// Exec probes and liveness probes stay on the model if multi-container-probing allows it, and are removed otherwise.
+// queue-proxy runs the serving container's readiness probe, so that probe moves to the agent, which forwards it to the
+// model. Exec probes and liveness probes stay on the model if multi-container-probing allows it, and are removed
+// otherwise.
 func TestProbePlacement(t *testing.T) {
 	const templateFormat = `
 metadata:
@@ -32,7 +33,7 @@ spec:
     readinessProbe: {%s}
     livenessProbe: {httpGet: {path: /l, port: http1}}`
 
-	// The model's readiness probe, and the resulting readiness probe of the agent.
+	// Each key is the model's readiness probe, and its value is the resulting readiness probe of the agent.
 	tests := map[string]string{
 		`httpGet: {path: /r, port: 8000}`:  `httpGet: {path: /r, port: 9081}`,
 		`httpGet: {path: /r}`:              `httpGet: {path: /r, port: 9081}`,
@@ -84,28 +85,28 @@ func TestRemovingProbesRequiresOptIn(t *testing.T) {
 			cluster := newTestCluster(t, "agent", nil)
 			service := cluster.newService(t,
 				`{spec: {containers: [{image: model, `+probe+`: {exec: {command: ["true"]}}}]}}`)
-			subject := newSubject(service, &v1beta1.LoggerSpec{})
+			loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
 
-			assertTemplate(t, "without opt-in", &service.Spec.Template, cluster.admit(nil, service, &subject))
-			err := cluster.checkInjectable(service, subject)
+			assertTemplate(t, "without opt-in", &service.Spec.Template, cluster.admit(nil, service, &loggedService))
+			err := cluster.checkInjectable(service, loggedService)
 			assertErrorContains(t, err, probe)
 			assertErrorContains(t, err, "multi-container-probing")
 			assertErrorContains(t, err, bindings.WithoutProbesAnnotationKey)
 
 			withOptIn := service.DeepCopy()
 			withOptIn.Spec.Template.Annotations = map[string]string{bindings.WithoutProbesAnnotationKey: "true"}
-			if !sidecar.HasAgent(cluster.admit(service, withOptIn, &subject)) {
+			if !sidecar.HasAgent(cluster.admit(service, withOptIn, &loggedService)) {
 				t.Error("with opt-in: got no agent, want one")
 			}
 
 			// An earlier version of Sidenote injected without the opt-in. Such a template is kept, to avoid creating a
 			// Revision, until the user's next change restores the probe.
-			stored := withTemplate(service, sidecar.Inject(&service.Spec.Template, cluster.desiredAgent(subject)))
-			assertTemplate(t, "already injected", &stored.Spec.Template, cluster.admit(stored, service, &subject))
+			stored := withTemplate(service, sidecar.Inject(&service.Spec.Template, cluster.desiredAgent(loggedService)))
+			assertTemplate(t, "already injected", &stored.Spec.Template, cluster.admit(stored, service, &loggedService))
 
 			incoming := service.DeepCopy()
 			incoming.Spec.Template.Spec.Containers[0].Image = "model:v2"
-			got := cluster.admit(stored, incoming, &subject)
+			got := cluster.admit(stored, incoming, &loggedService)
 			assertTemplate(t, "already injected, new image", &incoming.Spec.Template, got)
 		})
 	}

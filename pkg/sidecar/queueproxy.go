@@ -69,18 +69,18 @@ func restorePodInfoAnnotation(annotations, userAnnotations map[string]string) {
 	}
 }
 
-// DescribePlacement returns a status message that explains where the agent of a template runs. The message is empty
-// for a container in a cluster without Sidenote's queue-proxy, where that is the only option. The template must have
+// DescribePlacement returns a status message that explains where the agent of a template runs. The message is empty for
+// a container in a cluster without Sidenote's queue-proxy, where a container is the only option. The template must have
 // an injection record with an agent.
 //
-// It returns an error if the template relies on Sidenote's queue-proxy and that is no longer available.
+// It returns an error if the template relies on Sidenote's queue-proxy and that image is no longer available.
 func DescribePlacement(template *Template, desired *Agent) (string, error) {
 	inQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
 	switch {
 	case inQueueProxy && !desired.QueueProxyAvailable:
 		return "", fmt.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy: "+
 			"set queue-sidecar-image: %s in its ConfigMap config-deployment, "+
-			"and queueproxy.mount-podinfo: allowed in config-features", desired.Config.QueueProxyImage)
+			"and queueproxy.mount-podinfo: allowed in config-features", desired.ClusterDefaults.QueueProxyImage)
 	case inQueueProxy:
 		return "in queue-proxy, because Knative Serving runs Sidenote's queue-proxy image", nil
 	case !desired.QueueProxyAvailable:

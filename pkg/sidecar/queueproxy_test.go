@@ -80,13 +80,13 @@ func TestAgentPlacement(t *testing.T) {
 			cluster.ctx = knativeconfig.WithQueueProxyImage(cluster.ctx, test.queueProxyImage)
 			service := cluster.newService(t,
 				`{spec: {containers: [{image: model, readinessProbe: {httpGet: {path: /ready}}}]}}`)
-			subject := newSubject(service, &test.logger)
-			subject.Sink.Audience = test.sinkAudience
+			loggedService := newLoggedService(service, &test.logger)
+			loggedService.Sink.Audience = test.sinkAudience
 
-			template := cluster.admit(nil, service, &subject)
+			template := cluster.admit(nil, service, &loggedService)
 
 			if !sidecar.HasAgent(template) {
-				t.Fatalf("agent was not injected: %v", cluster.checkInjectable(service, subject))
+				t.Fatalf("agent was not injected: %v", cluster.checkInjectable(service, loggedService))
 			}
 			inQueueProxy := agentContainer(template) == nil
 			if inQueueProxy != test.wantInQueueProxy {
@@ -99,7 +99,7 @@ func TestAgentPlacement(t *testing.T) {
 			if want := service.Spec.Template.Spec; !equality.Semantic.DeepEqual(want, template.Spec) {
 				t.Errorf("unexpected pod spec (-want, +got):\n%s", cmp.Diff(want, template.Spec))
 			}
-			wantSettings, _ := subject.Settings(cluster.config)
+			wantSettings, _ := loggedService.Settings(cluster.config)
 			assertQueueProxyAnnotations(t, template, *wantSettings)
 		})
 	}
@@ -128,14 +128,14 @@ func assertQueueProxyAnnotations(t *testing.T, template *sidecar.Template, wantS
 	}
 }
 
-// Upgrading Knative restores the upstream queue-proxy image, which stops the agents that ran in Sidenote's.
+// Upgrading Knative restores the upstream queue-proxy image, which stops the agents that ran in Sidenote's queue-proxy.
 func TestDescribePlacementReportsMissingQueueProxy(t *testing.T) {
 	sidenoteCluster := newTestCluster(t, "agent", map[string]string{podInfoFeature: "allowed"})
 	upstreamCluster := sidenoteCluster
 	upstreamCluster.ctx = knativeconfig.WithQueueProxyImage(sidenoteCluster.ctx, upstreamQueueProxy)
 
 	service := sidenoteCluster.newService(t, minimalTemplate)
-	subject := newSubject(service, &v1beta1.LoggerSpec{})
+	loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
 
 	tests := map[string]struct {
 		atInjection testCluster
@@ -149,9 +149,9 @@ func TestDescribePlacementReportsMissingQueueProxy(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			template := test.atInjection.admit(nil, service, &subject)
+			template := test.atInjection.admit(nil, service, &loggedService)
 
-			_, err := sidecar.DescribePlacement(template, test.current.desiredAgent(subject))
+			_, err := sidecar.DescribePlacement(template, test.current.desiredAgent(loggedService))
 
 			if test.wantError {
 				assertErrorContains(t, err, sidenoteCluster.config.Agent.QueueProxyImage)

@@ -36,7 +36,7 @@ type ContainerOptions struct {
 	Image string `json:"image,omitempty"`
 	// Audience is the OIDC audience of the service account token for the sink. Empty means no token.
 	Audience string `json:"audience,omitempty"`
-	// DeadLetterAudience is the same for the dead-letter sink.
+	// DeadLetterAudience is the OIDC audience of the token for the dead-letter sink. Empty means no token.
 	DeadLetterAudience string `json:"deadLetterAudience,omitempty"`
 	// MultiContainerProbing is true if Knative Serving's multi-container-probing feature is enabled, which lets the
 	// model container keep its probes after injection.
@@ -78,7 +78,8 @@ func parseRecord(template *Template) *InjectionRecord {
 	if err := json.Unmarshal([]byte(recordAnnotation(template)), record); err != nil {
 		return nil
 	}
-	// Any client can write the annotation, so check what the rest of the package relies on.
+	// Any client can write the annotation, so check that it has a serving container, which the rest of the package
+	// relies on.
 	if model, _ := ServingContainer(record.Template.Spec.Containers); model == nil {
 		return nil
 	}

@@ -24,8 +24,8 @@ import (
 // template that incoming replaces, or nil. ctx must carry Knative Serving's configuration.
 //
 // Most clients submit the user's template itself. Others read the stored template, which includes the agent, modify it
-// and write it back. For those, it does a three-way merge that applies their edits to the recorded user's template.
-// Edits to the agent container, which other mutating webhooks also make, are discarded.
+// and write it back. In that case, a three-way merge applies the client's edits to the recorded user's template. Edits
+// to the agent container, which other mutating webhooks also make, are discarded.
 func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Template {
 	record := parseRecord(incoming)
 	if record == nil && stored != nil {
@@ -47,8 +47,8 @@ func ExtractUserTemplate(ctx context.Context, stored, incoming *Template) *Templ
 		return userTemplate
 	}
 
-	// Default both sides of the diff. Serving's defaults may have changed since injection, and they depend on the
-	// number of containers.
+	// Apply Serving's defaults to both sides of the diff. The defaults might have changed since injection, and they
+	// depend on the number of containers.
 	merge := templateMerge{
 		original: &record.Template,
 		base:     withCreateDefaults(ctx, mergeBase(stored, incoming, record)),
@@ -80,8 +80,8 @@ func isAgentContainer(container corev1.Container) bool {
 }
 
 // hasInjectedPortEnv reports whether the model container has the $PORT variable that Inject adds. Knative Serving
-// forbids users to set it there, so it shows that the containers were copied from an injected template. The user's own
-// sidecars may set it and are skipped.
+// forbids users to set the variable there, so its presence shows that the containers were copied from an injected
+// template. The user's own sidecars may set it and are skipped.
 func hasInjectedPortEnv(containers []corev1.Container, record *InjectionRecord) bool {
 	model, _ := ServingContainer(record.Template.Spec.Containers)
 	return slices.ContainsFunc(containers, func(container corev1.Container) bool {
@@ -100,7 +100,8 @@ func mergeBase(stored, incoming *Template, record *InjectionRecord) *Template {
 	if isEditOfStored {
 		base = stored.DeepCopy()
 	} else {
-		// The agent was injected into another object, or earlier in this admission request. Reconstruct the result.
+		// The agent was injected into another object, or earlier in this admission request. Reconstruct the template
+		// that this injection produced.
 		base = ReplaceUserTemplate(incoming, &record.Template)
 	}
 
@@ -120,8 +121,9 @@ type templateMerge struct {
 	incoming *Template
 }
 
-// mergeContainer returns the user's version of the named incoming container, which has the given index among the
-// user's containers. It returns nil if the container is new, and so needs no merge.
+// mergeContainer returns the named container of the user's template, with the client's edits applied. index is its
+// position among the user's containers, which identifies it after a rename. It returns nil if the container is new, and
+// so needs no merge.
 func (m templateMerge) mergeContainer(index int, name string) *corev1.Container {
 	base := findContainer(m.base, name)
 	original := findContainer(m.original, name)
@@ -160,8 +162,8 @@ func applyEdits(original, base, incoming *corev1.Container) *corev1.Container {
 		return target
 	}
 
-	// The client never saw the ports and probes that Inject removed. If it sets one, replace the original instead of
-	// merging into it.
+	// The client never saw the ports and probes that Inject removed. If the client sets a port or a probe, replace the
+	// original value instead of merging into it.
 	if len(base.Ports) == 0 && len(incoming.Ports) > 0 {
 		target.Ports = nil
 	}

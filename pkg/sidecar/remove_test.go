@@ -24,7 +24,7 @@ func TestExtractUserTemplateRestoresModelImageAfterKnUpdate(t *testing.T) {
 	cluster := newTestCluster(t, "registry.example:5000/agent:v1", nil)
 	service := cluster.newService(t,
 		`{spec: {containers: [{image: "registry.example:5000/model:v1", ports: [{containerPort: 9000}]}]}}`)
-	subject := newSubject(service, &v1beta1.LoggerSpec{})
+	loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
 	stored := cluster.mustInject(t, service, &v1beta1.LoggerSpec{})
 	newEnv := corev1.EnvVar{Name: "A", Value: "b"}
 
@@ -37,7 +37,7 @@ func TestExtractUserTemplateRestoresModelImageAfterKnUpdate(t *testing.T) {
 	want.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{newEnv}
 	cluster.setDefaults(want)
 
-	got := cluster.removeAgent(want, cluster.admit(stored, incoming, &subject))
+	got := cluster.removeAgent(want, cluster.admit(stored, incoming, &loggedService))
 	assertTemplate(t, "user's template", &want.Spec.Template, got)
 }
 
@@ -46,7 +46,7 @@ func TestEditsToInjectedFieldsAreDiscarded(t *testing.T) {
 	cluster := newTestCluster(t, "agent:v1", nil)
 	service := cluster.newService(t,
 		`{spec: {containers: [{image: "model:v1", env: [{name: A, value: "1"}], ports: [{containerPort: 9000}]}]}}`)
-	subject := newSubject(service, &v1beta1.LoggerSpec{})
+	loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
 	stored := cluster.mustInject(t, service, &v1beta1.LoggerSpec{})
 
 	edits := map[string]func(model, agent *corev1.Container){
@@ -66,7 +66,7 @@ func TestEditsToInjectedFieldsAreDiscarded(t *testing.T) {
 	for name, edit := range edits {
 		incoming := stored.DeepCopy()
 		edit(&incoming.Spec.Template.Spec.Containers[0], agentContainer(&incoming.Spec.Template))
-		assertTemplate(t, name, &stored.Spec.Template, cluster.admit(stored, incoming, &subject))
+		assertTemplate(t, name, &stored.Spec.Template, cluster.admit(stored, incoming, &loggedService))
 	}
 }
 
@@ -82,7 +82,7 @@ spec:
     ports: [{name: http1, containerPort: 9000}]
     livenessProbe: {httpGet: {path: /live, port: http1}}
     readinessProbe: {httpGet: {path: /ready}}`)
-	subject := newSubject(service, &v1beta1.LoggerSpec{})
+	loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
 	stored := cluster.mustInject(t, service, &v1beta1.LoggerSpec{})
 
 	tests := map[string]struct {
@@ -127,7 +127,7 @@ spec:
 			cluster.setDefaults(want)
 
 			assertTemplate(t, "without a binding", &want.Spec.Template, cluster.admit(stored, incoming, nil))
-			got := cluster.removeAgent(want, cluster.admit(stored, incoming, &subject))
+			got := cluster.removeAgent(want, cluster.admit(stored, incoming, &loggedService))
 			assertTemplate(t, "with a binding", &want.Spec.Template, got)
 		})
 	}

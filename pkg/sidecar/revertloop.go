@@ -35,9 +35,9 @@ func RecordRolloutAttempt(service *servingv1.Service, requester types.UID) {
 	metav1.SetMetaDataAnnotation(&service.ObjectMeta, bindings.AttemptsAnnotationKey, value)
 }
 
-// IsRolledOut reports whether the controller injected the agent into the Knative Service on behalf of requester, and
-// the user has not changed the template since.
-func IsRolledOut(service *servingv1.Service, requester types.UID) bool {
+// WasInjectedByController reports whether the controller injected the agent into the Knative Service on behalf of
+// requester, and the user has not changed the template since.
+func WasInjectedByController(service *servingv1.Service, requester types.UID) bool {
 	template := &service.Spec.Template
 	return HasAgent(template) && rolloutAttempts(service, template, requester) > 0
 }

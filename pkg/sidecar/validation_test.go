@@ -60,10 +60,10 @@ func TestCheckInjectableRejects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cluster := newTestCluster(t, "agent", nil)
 			service := cluster.newService(t, test.template)
-			subject := newSubject(service, &v1beta1.LoggerSpec{})
+			loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
 
-			assertErrorContains(t, cluster.checkInjectable(service, subject), test.wantError)
-			assertTemplate(t, "no agent injected", &service.Spec.Template, cluster.admit(nil, service, &subject))
+			assertErrorContains(t, cluster.checkInjectable(service, loggedService), test.wantError)
+			assertTemplate(t, "no agent injected", &service.Spec.Template, cluster.admit(nil, service, &loggedService))
 		})
 	}
 }

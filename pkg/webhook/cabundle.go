@@ -61,7 +61,7 @@ func newCABundleReconciler(ctx context.Context, webhookConfigName string) *caBun
 }
 
 // newController creates the controller for an admission controller that embeds r. Knative discovers admission
-// controllers by inspecting the reconciler of each controller, so the outer type has to be registered, not r.
+// controllers by inspecting the reconciler of each controller, so the embedding type has to be registered instead of r.
 func (r *caBundleReconciler) newController(ctx context.Context, admission controller.Reconciler) *controller.Impl {
 	impl := controller.NewContext(ctx, admission, controller.ControllerOptions{
 		WorkQueueName: workQueueName,

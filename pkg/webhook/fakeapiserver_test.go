@@ -83,7 +83,7 @@ func (s *fakeAPIServer) forSubtest(t *testing.T) *fakeAPIServer {
 	return &fakeAPIServer{t: t, ctx: s.ctx, webhook: s.webhook}
 }
 
-// setOptInLabel creates or replaces a namespace, with this value for the label that opts it in to bindings.
+// setOptInLabel creates or replaces a namespace, with the given value for the label that opts it in to bindings.
 func (s *fakeAPIServer) setOptInLabel(namespaceName, value string) {
 	s.t.Helper()
 	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
@@ -105,7 +105,7 @@ func (s *fakeAPIServer) update(oldObject, object *unstructured.Unstructured) *un
 	return s.mustAdmit(newRequest(s.t, oldObject, object))
 }
 
-// dryRun is a create if oldObject is nil, and an update otherwise.
+// dryRun sends a dry-run request: a create if oldObject is nil, and an update otherwise.
 func (s *fakeAPIServer) dryRun(oldObject, object *unstructured.Unstructured) *unstructured.Unstructured {
 	s.t.Helper()
 	request := newRequest(s.t, oldObject, object)

@@ -198,7 +198,7 @@ func (s *sidecarInjector) desiredTemplate(oldService, service *servingv1.Service
 }
 
 // desiredAgent returns the agent to inject into userTemplate, or nil if no binding applies or injection is not
-// possible. The controller reports the latter in the status of the binding.
+// possible. If injection is not possible, the controller reports the reason in the status of the binding.
 func (s *sidecarInjector) desiredAgent(
 	ctx context.Context, service *servingv1.Service, userTemplate *sidecar.Template,
 ) (*sidecar.Agent, error) {
@@ -224,8 +224,9 @@ func (s *sidecarInjector) desiredAgent(
 // rolloutTemplate returns the template to store for an update by the controller: the stored template with the agent
 // that the bindings specify now.
 //
-// The submitted template is discarded: it is reset to the stored one in service and in rawSpec. Only its injection
-// record is checked against the result. The controller's credentials therefore cannot be used to change a model.
+// The submitted template is discarded: service and rawSpec are both reset to the stored template. The only use of the
+// submitted template is to check that its injection record matches that of the result. The controller's credentials
+// therefore cannot be used to change a model.
 func (s *sidecarInjector) rolloutTemplate(
 	request *admissionv1.AdmissionRequest, oldService, service *servingv1.Service, rawSpec map[string]any,
 ) (*sidecar.Template, error) {
@@ -240,7 +241,8 @@ func (s *sidecarInjector) rolloutTemplate(
 	rawSpec["template"] = rawOldService.Spec["template"]
 	service.Spec.Template = *oldService.Spec.Template.DeepCopy()
 
-	// With the old object, the unchanged template would be preserved instead of injected.
+	// Pass no old object: desiredTemplate would see an unchanged template, and would keep it without injecting the
+	// agent.
 	template, err := s.desiredTemplate(nil, service)
 	if err != nil {
 		return nil, err
@@ -261,7 +263,7 @@ func isFromController(request *admissionv1.AdmissionRequest) bool {
 
 // restoreLastModifier resets the lastModifier annotation after an update that leaves the spec unchanged. Knative
 // Serving's defaulting saw the template without the agent, took that for a change and recorded the requesting user.
-// Its validation rejects a new lastModifier if the spec has not changed.
+// Serving's validation rejects a new lastModifier if the spec has not changed.
 func restoreLastModifier(rawService map[string]any, oldService *servingv1.Service) {
 	metadata, _ := rawService["metadata"].(map[string]any)
 	annotations, _ := metadata["annotations"].(map[string]any)

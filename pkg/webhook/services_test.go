@@ -115,7 +115,8 @@ func TestAdmitInjectsAgent(t *testing.T) {
 	assertEqualObjects(t, "reinvocation result", server.create(stored), stored)
 }
 
-// The name is not known yet at admission. Adding it later would create a second Revision, which may need a spare GPU.
+// The name is not known yet at admission. The agent must be injected anyway: injecting it later would create a second
+// Revision, which might need a spare GPU.
 func TestAdmitInjectsAgentWithGenerateName(t *testing.T) {
 	server := newFakeAPIServer(t, "agent:v1", newBinding())
 	stored := server.create(replaceInJSON(t, newPredictor(t), `"name":"iris-predictor"`, `"generateName":"iris-"`))
@@ -127,8 +128,8 @@ func TestAdmitInjectsAgentWithGenerateName(t *testing.T) {
 	assertEqualObjects(t, "result of a no-op update", server.update(stored, stored), stored)
 }
 
-// After a namespace opts out, the next template change removes the agent. It also removes the agent's volumes, which
-// merging a manifest without volumes leaves in place.
+// After a namespace opts out, the next template change removes the agent. The webhook also removes the agent's volumes,
+// which would otherwise survive the merge of a manifest without volumes.
 func TestAdmitRemovesAgentAfterOptOut(t *testing.T) {
 	server := newFakeAPIServer(t, "agent:v1", newBinding(withAgentVolumes))
 	// A merge patch would drop the null value.
@@ -287,8 +288,8 @@ func newKServeUpdate(stored, dryRunResult *unstructured.Unstructured) *unstructu
 	return update
 }
 
-// Knative Serving's defaulting sees the manifest without the agent and records the user as lastModifier. Its validation
-// would then reject the update if the spec turns out to be unchanged.
+// Knative Serving's defaulting sees the manifest without the agent and records the user as lastModifier. Serving's
+// validation would then reject the update if the spec turns out to be unchanged.
 func TestAdmitRestoresLastModifier(t *testing.T) {
 	server := newFakeAPIServer(t, "agent:v1", newBinding())
 	manifest := newPredictor(t)

@@ -113,8 +113,8 @@ func TestReviewSink(t *testing.T) {
 	}
 }
 
-// newAccessReviewClient returns a client that checks the spec of each SubjectAccessReview and responds with allowed and
-// err.
+// newAccessReviewClient returns a client that checks the spec of each SubjectAccessReview and responds with the given
+// decision and error.
 func newAccessReviewClient(t *testing.T, allowed bool, err error) *fakekube.Clientset {
 	wantSpec := authorizationv1.SubjectAccessReviewSpec{
 		User:   "developer",

@@ -229,7 +229,7 @@ func (c *testCluster) createServices(namespace string, count int) {
 // createService creates a ready Knative Service with the agent already injected, as the webhook would have done.
 func (c *testCluster) createService(namespace, name string, userTemplate *sidecar.Template) error {
 	ctx := c.t.Context()
-	subject := sidecar.Subject{
+	loggedService := sidecar.LoggedService{
 		Namespace:        namespace,
 		Service:          name,
 		InferenceService: name,
@@ -248,7 +248,8 @@ func (c *testCluster) createService(namespace, name string, userTemplate *sideca
 			},
 		},
 	}
-	service.Spec.Template = *sidecar.Inject(userTemplate, subject.DesiredAgent(ctx, config.FromContextOrDefaults(ctx)))
+	agent := loggedService.DesiredAgent(ctx, config.FromContextOrDefaults(ctx))
+	service.Spec.Template = *sidecar.Inject(userTemplate, agent)
 
 	client := c.servingClient.ServingV1().Services(namespace)
 	if _, err := client.Create(ctx, service, metav1.CreateOptions{}); err != nil {

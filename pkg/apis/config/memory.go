@@ -21,14 +21,14 @@ const (
 	minMemoryLimit = 32 * mebibyte
 )
 
-// PayloadBytesLimit returns the size of the largest body that fits the agent's memory limit. It is half of the
-// memory for events, because a growing buffer briefly exists twice and the spool uses part of that memory too.
+// PayloadBytesLimit returns the size of the largest body that fits the agent's memory limit. It is half of the memory
+// for events, because a growing buffer briefly exists twice and the spool uses part of that memory too.
 func (a *Agent) PayloadBytesLimit() int64 {
 	runtimeLimit := agentconfig.RuntimeMemoryLimit(a.Resources.Limits.Memory().Value())
 	return agentconfig.EventMemoryLimit(runtimeLimit) / 2
 }
 
-// capMemoryRequest lowers the memory request to the memory limit if it exceeds it.
+// capMemoryRequest lowers the memory request so that it does not exceed the memory limit.
 func (a *Agent) capMemoryRequest() {
 	request := a.Resources.Requests[corev1.ResourceMemory]
 	limit := a.Resources.Limits[corev1.ResourceMemory]

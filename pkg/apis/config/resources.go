@@ -26,7 +26,7 @@ var supportedResources = []corev1.ResourceName{
 var maxMemory = resource.MustParse("1Ti")
 
 // WithResources returns the agent configuration with a logger's resource overrides applied. It does not modify the
-// receiver, and returns it if overrides is nil.
+// receiver. If overrides is nil, it returns the receiver itself.
 //
 // Each override replaces the cluster default of the same name. A default request that exceeds the resulting limit is
 // lowered to that limit. The field paths of errors are relative to overrides, as in "limits.memory".

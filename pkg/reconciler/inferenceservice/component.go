@@ -77,31 +77,31 @@ func (r *componentReconciler) reconcileLogger(ctx context.Context) (*sidecar.Age
 		return nil, nil
 	}
 
-	subject, settings, err := resolveLogger(ctx, r.Component, r.BindingResolver, r.SettingsBuilder, r.problems)
+	loggedService, settings, err := resolveLogger(ctx, r.Component, r.BindingResolver, r.SettingsBuilder, r.problems)
 	if err != nil {
 		return nil, err
 	}
 
 	status := &v1beta1.LoggerStatus{
 		Mode:           r.Spec.Logger.Mode,
-		Sink:           subject.Sink,
-		DeadLetterSink: subject.DeadLetterSink,
+		Sink:           loggedService.Sink,
+		DeadLetterSink: loggedService.DeadLetterSink,
 	}
 	if settings != nil {
 		status.Attributes = slices.Sorted(maps.Keys(settings.Metadata))
 		status.HeaderAttributes = slices.Sorted(maps.Keys(settings.Headers))
 	}
 	isvc.Status.SetLogger(r.Type, status)
-	if subject.Sink == nil {
+	if loggedService.Sink == nil {
 		r.problems.Add(v1beta1.LoggerReady, "NoSink",
 			"the sink is not resolved: the model is served, but no events are sent")
 	}
 
-	subject.Limits, err = r.BindingResolver.NamespaceLimits(isvc.Namespace)
+	loggedService.Limits, err = r.BindingResolver.NamespaceLimits(isvc.Namespace)
 	if err != nil {
 		return nil, fmt.Errorf("get resource limits of namespace %q: %w", isvc.Namespace, err)
 	}
-	agent := subject.DesiredAgent(ctx, config.FromContext(ctx))
+	agent := loggedService.DesiredAgent(ctx, config.FromContext(ctx))
 
 	// An agent that runs inside queue-proxy does not listen on the ports of the agent container.
 	if err := sidecar.CheckPortConflict(r.Spec.Containers); err != nil && !agent.FitsQueueProxy() {
@@ -132,7 +132,8 @@ func (r *componentReconciler) applyService(
 		recorder.Eventf(isvc, corev1.EventTypeNormal, "Created", "Created Knative Service %q", desired.Name)
 
 	case !equality.Semantic.DeepEqual(existing, desired):
-		// The cached managedFields are trimmed. If an update omits them, the API server keeps the stored ones.
+		// The cached managedFields are trimmed. Omit them from the update, so that the API server keeps the stored
+		// ones.
 		desired.ManagedFields = nil
 		service, err = client.Update(ctx, desired, metav1.UpdateOptions{})
 		if err != nil {
@@ -168,8 +169,9 @@ func (r *componentReconciler) updateAgentStatus(service *servingv1.Service, desi
 }
 
 // withValidationErrors appends the InferenceService's current validation errors, if any, to the API error for its
-// Knative Service. Unlike the API error, they name fields of the InferenceService and a remedy. A stored object can be
-// invalid if Knative Serving's configuration changed after admission, or if it bypassed the webhook.
+// Knative Service. Unlike the API error, the validation errors name fields of the InferenceService and a remedy. A
+// stored object can be invalid if Knative Serving's configuration changed after admission, or if it bypassed the
+// webhook.
 func withValidationErrors(ctx context.Context, isvc *v1beta1.InferenceService, apiErr error) error {
 	if fieldErrs := knativeservice.Validate(ctx, isvc).Filter(apis.ErrorLevel); fieldErrs != nil {
 		return fmt.Errorf("%w; %w", apiErr, fieldErrs)

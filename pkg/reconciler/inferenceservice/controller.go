@@ -37,7 +37,7 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 		resync := func() { impl.GlobalResync(isvcInformer.Informer()) }
 		return controller.Options{ConfigStore: knativeconfig.NewStore(ctx, watcher, resync)}
 	})
-	r.SettingsBuilder = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
+	r.SettingsBuilder = settingsserver.NewBuilder(ctx, impl.Tracker)
 
 	isvcInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	serviceInformer.Informer().AddEventHandler(cache.FilteringResourceEventHandler{
@@ -46,6 +46,7 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 	})
 
 	settingsFunc := NewSettingsFunc(isvcInformer.Lister(), r.BindingResolver)
-	settingsserver.New(ctx, watcher, settingsFunc, isvcInformer.Informer()).Start(ctx)
+	settingsServer := settingsserver.New(ctx, watcher, settingsFunc, isvcInformer.Informer())
+	settingsServer.Start(ctx)
 	return impl
 }

@@ -89,7 +89,8 @@ func mergeProblems(dst, src v1beta1.Problems, componentType v1beta1.ComponentTyp
 }
 
 // getService returns the Knative Service of a component, or nil if it does not exist. Acting on a stale object could
-// shift traffic, so it falls back to the API server if the cached generation is older than the one in the status.
+// shift traffic, so getService falls back to the API server if the cached generation is older than the one in the
+// status.
 func (r *Reconciler) getService(
 	ctx context.Context, isvc *v1beta1.InferenceService, componentType v1beta1.ComponentType,
 ) (*servingv1.Service, error) {

@@ -49,7 +49,8 @@ func NewSettingsFunc(
 
 		component, found := findComponent(isvc, service.Name)
 		if !found || component.Spec.Logger == nil {
-			// Removing a logger does not create a Revision. The agents stay, disabled, until the user's next one.
+			// Removing a logger does not create a Revision. The agents stay in the pods, disabled, until the user next
+			// changes the template.
 			return &agentconfig.Settings{Off: true}, nil
 		}
 
@@ -78,40 +79,41 @@ func isTemplateCurrent(ctx context.Context, service *servingv1.Service, componen
 	if record == nil {
 		return false
 	}
-	return knativeservice.EqualIgnoringInformationalMetadata(ctx, &record.Template, knativeservice.MakeTemplate(component))
+	desired := knativeservice.MakeTemplate(component)
+	return knativeservice.EqualIgnoringInformationalMetadata(ctx, &record.Template, desired)
 }
 
 // resolveLogger applies the cluster's payload policy to a component's logger and resolves its sinks. It returns the
-// component as a subject with those sinks, and its dynamic settings. The settings are nil if running agents should keep
-// their current ones.
+// component's LoggedService with the resolved sinks, and its dynamic settings. The settings are nil if running agents
+// should keep their current ones.
 func resolveLogger(
 	ctx context.Context,
 	component knativeservice.Component,
 	resolver binding.Resolver,
 	builder *settingsserver.Builder,
 	problems v1beta1.Problems,
-) (sidecar.Subject, *agentconfig.Settings, error) {
+) (sidecar.LoggedService, *agentconfig.Settings, error) {
 	isvc := component.InferenceService
 	clusterConfig := config.FromContext(ctx)
 
-	subject := component.Subject()
-	subject.Logger = subject.Logger.DeepCopy()
-	if err := resolver.ApplyPayloadPolicy(isvc, subject.Logger); err != nil {
-		return subject, nil, fmt.Errorf("apply payload policy: %w", err)
+	loggedService := component.LoggedService()
+	loggedService.Logger = loggedService.Logger.DeepCopy()
+	if err := resolver.ApplyPayloadPolicy(isvc, loggedService.Logger); err != nil {
+		return loggedService, nil, fmt.Errorf("apply payload policy: %w", err)
 	}
 
-	// The addresses in the status are the fallback for sinks that cannot be resolved now. Those of an older generation
-	// may belong to different sinks.
+	// The addresses in the status are the fallback for sinks that cannot be resolved now. Ignore the status of an older
+	// generation, whose addresses might belong to different sinks.
 	status := isvc.Status.GetLogger(component.Type)
 	if status != nil && isvc.Status.ObservedGeneration == isvc.Generation {
-		subject.Sink = status.Sink
-		subject.DeadLetterSink = status.DeadLetterSink
+		loggedService.Sink = status.Sink
+		loggedService.DeadLetterSink = status.DeadLetterSink
 	}
-	isSelf := func(url *apis.URL) bool { return targetsAnyComponent(isvc, url) }
-	builder.ResolveSinks(ctx, isvc, &subject, isSelf, clusterConfig.Logger, problems)
+	isSinkLoop := func(url *apis.URL) bool { return targetsAnyComponent(isvc, url) }
+	builder.ResolveSinks(ctx, isvc, &loggedService, isSinkLoop, clusterConfig.Logger, problems)
 
-	settings, err := builder.Build(ctx, subject, clusterConfig, problems)
-	return subject, settings, err
+	settings, err := builder.Build(ctx, loggedService, clusterConfig, problems)
+	return loggedService, settings, err
 }
 
 // targetsAnyComponent reports whether a sink URL points at any component of the InferenceService. Such a sink forms a

@@ -54,7 +54,7 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 	r := newReconciler(ctx)
 	options := resyncOnConfigChange(ctx, watcher, bindingInformer.Informer())
 	impl := loggerbindingreconciler.NewImpl(ctx, &NamespacedReconciler{r}, options)
-	r.SettingsBuilder = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
+	r.SettingsBuilder = settingsserver.NewBuilder(ctx, impl.Tracker)
 
 	bindingInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	watchDependencies(ctx, func(namespace string, service *servingv1.Service) {
@@ -68,7 +68,8 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 		}
 	})
 
-	settingsserver.New(ctx, watcher, NewSettingsFunc(r.BindingResolver)).Start(ctx)
+	settingsServer := settingsserver.New(ctx, watcher, NewSettingsFunc(r.BindingResolver))
+	settingsServer.Start(ctx)
 	return impl
 }
 
@@ -79,7 +80,7 @@ func NewClusterController(ctx context.Context, watcher configmap.Watcher) *contr
 	r := newReconciler(ctx)
 	options := resyncOnConfigChange(ctx, watcher, bindingInformer.Informer())
 	impl := clusterbindingreconciler.NewImpl(ctx, &ClusterReconciler{r}, options)
-	r.SettingsBuilder = settingsserver.NewStatusBuilder(ctx, impl.Tracker)
+	r.SettingsBuilder = settingsserver.NewBuilder(ctx, impl.Tracker)
 
 	bindingInformer.Informer().AddEventHandler(controller.HandleAll(impl.Enqueue))
 	watchDependencies(ctx, func(string, *servingv1.Service) {
@@ -118,8 +119,8 @@ func enqueueDelay(minDelay time.Duration, status *v1alpha1.LoggerBindingStatus) 
 }
 
 // watchDependencies calls onChange whenever an object changes that can affect the status of a binding. namespace is the
-// affected namespace, or "" for all namespaces. service is the changed object if that is a Knative Service, which only
-// affects the bindings that select it. Otherwise it is nil.
+// affected namespace, or "" for all namespaces. If the changed object is a Knative Service, it is passed as service,
+// and affects only the bindings that select it. Otherwise service is nil.
 func watchDependencies(ctx context.Context, onChange func(namespace string, service *servingv1.Service)) {
 	// Bindings affect each other through their precedence.
 	onBindingChange := binding.SelectionChangeHandler(func(b metav1.Object) {

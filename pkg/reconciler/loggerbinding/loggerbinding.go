@@ -116,8 +116,8 @@ func (b bindingView) isClusterScoped() bool {
 	return b.meta.Namespace == ""
 }
 
-// reconcile updates the status of a binding and advances its rollout. services are the Knative Services that it
-// selects. selectionProblem explains why it cannot bind any, or is empty.
+// reconcile updates the status of a binding and advances its rollout. services are the Knative Services that the
+// binding selects. selectionProblem explains why the binding cannot apply to any Service, and is empty if it can.
 func (r *Reconciler) reconcile(
 	ctx context.Context, b bindingView, services []*servingv1.Service, selectionProblem string,
 ) error {
@@ -185,31 +185,31 @@ func (r *Reconciler) matchSubjects(services []*servingv1.Service) ([]*subject, e
 func (r *Reconciler) resolveSinks(ctx context.Context, b bindingView, subjects []*subject, problems v1beta1.Problems) {
 	loggerConfig := config.FromContext(ctx).Logger
 
-	// The addresses in the status are the fallback for sinks that cannot be resolved now. Those of an older generation
-	// may belong to different sinks.
-	base := sidecar.Subject{Logger: cmp.Or(b.spec.Logger, new(v1beta1.LoggerSpec))}
+	// The addresses in the status are the fallback for sinks that cannot be resolved now. Ignore the status of an older
+	// generation, whose addresses might belong to different sinks.
+	base := sidecar.LoggedService{Logger: cmp.Or(b.spec.Logger, new(v1beta1.LoggerSpec))}
 	if b.status.ObservedGeneration == b.meta.Generation {
 		base.Sink = b.status.Sink
 		base.DeadLetterSink = b.status.DeadLetterSink
 	}
-	resolveInNamespace := func(namespace string) sidecar.Subject {
+	resolveInNamespace := func(namespace string) sidecar.LoggedService {
 		result := base
 		result.Namespace = namespace
 		// Sink loops are detected per Knative Service, in subject.evaluate.
-		isSelf := func(*apis.URL) bool { return false }
-		r.SettingsBuilder.ResolveSinks(ctx, b.object, &result, isSelf, loggerConfig, problems)
+		isSinkLoop := func(*apis.URL) bool { return false }
+		r.SettingsBuilder.ResolveSinks(ctx, b.object, &result, isSinkLoop, loggerConfig, problems)
 		return result
 	}
 
-	var sinks sidecar.Subject
-	hasPerNamespaceSinks := b.isClusterScoped() && base.HasNamespaceLocalSinks(loggerConfig)
+	var sinks sidecar.LoggedService
+	hasPerNamespaceSinks := b.isClusterScoped() && base.HasSinkRefWithoutNamespace(loggerConfig)
 	if !hasPerNamespaceSinks {
 		sinks = resolveInNamespace(b.meta.Namespace)
 	}
 	b.status.Sink = sinks.Sink
 	b.status.DeadLetterSink = sinks.DeadLetterSink
 
-	// NeedsTokens is sticky: it stays set while no Knative Service is selected, so that the next one gets its token
+	// NeedsTokens is sticky: it stays set while no Knative Service is selected, so that the next Service gets its token
 	// when it is created.
 	needsTokens := b.status.NeedsTokens
 	for _, s := range subjects {
@@ -237,7 +237,7 @@ func requiresToken(sink *duckv1.Addressable) bool {
 }
 
 // injectAgents injects the agent into a batch of Knative Services, continuing after errors. No requeue is needed for
-// the next batch: their status changes when they become ready, which triggers a reconcile.
+// the next batch: the Services' status changes when they become ready, which triggers a reconcile.
 func (r *Reconciler) injectAgents(ctx context.Context, b bindingView, batch []*subject) error {
 	var errs []error
 	for _, s := range batch {
@@ -274,8 +274,9 @@ func (r *Reconciler) injectAgent(ctx context.Context, s *subject) error {
 }
 
 // deleteFirstRevisions deletes the first Revision of new Knative Services that already have a second one with the
-// agent. The first Revision has never served, but it may hold the GPU that the second one is waiting for: with a
-// min-scale, Knative Serving keeps its pods until they have loaded the model, and for another minute after that.
+// agent. The first Revision has never served, but it might hold the GPU that the second one is waiting for: with a
+// min-scale, Knative Serving keeps the first Revision's pods until they have loaded the model, and for another minute
+// after that.
 func (r *Reconciler) deleteFirstRevisions(ctx context.Context, services []*servingv1.Service) error {
 	var errs []error
 	for _, service := range services {
@@ -291,8 +292,8 @@ func (r *Reconciler) deleteFirstRevisions(ctx context.Context, services []*servi
 				serving.ServiceLabelKey:                 service.Name,
 				serving.ConfigurationGenerationLabelKey: "1",
 			}.String(),
-			// If the Knative Service was copied together with its annotations, the first Revision is the one with the
-			// agent.
+			// If the Knative Service was copied together with its annotations, its first Revision already has the
+			// agent, and must not be deleted.
 			FieldSelector: fields.OneTermNotEqualSelector(metav1.ObjectNameField, latestRevision).String(),
 		}
 		client := r.ServingClient.ServingV1().Revisions(service.Namespace)

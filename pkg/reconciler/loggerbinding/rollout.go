@@ -18,13 +18,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// A rollout starts slowly, so that a bad change breaks only a few Knative Services. It speeds up as they succeed, so
-// that 10,000 take hours instead of days. The upper limit exists because each one needs capacity for a second pod while
-// it is updated.
+// A rollout starts slowly, so that a bad change breaks only a few Knative Services. It speeds up as updates succeed, so
+// that 10,000 Services take hours instead of days. The upper limit exists because each Service needs capacity for a
+// second pod while it is updated.
 const (
 	minConcurrentUpdates = 3
 	maxConcurrentUpdates = 100
-	// boundServicesPerUpdate is the number of bound Knative Services that allow one concurrent update.
+	// boundServicesPerUpdate sets the rate of the speedup: one concurrent update is allowed for this many bound Knative
+	// Services.
 	boundServicesPerUpdate = 10
 )
 
@@ -55,7 +56,7 @@ type rolloutPlan struct {
 // pendingSubject is a subject that is waiting for a rollout.
 type pendingSubject struct {
 	subject *subject
-	// statusIndex is its index in rolloutPlan.statuses.
+	// statusIndex is the subject's index in rolloutPlan.statuses.
 	statusIndex int
 }
 
@@ -93,7 +94,7 @@ func (p *rolloutPlan) addSubject(
 		status.Namespace = service.Namespace
 	}
 
-	injectedByController := sidecar.IsRolledOut(service, b.meta.UID)
+	injectedByController := sidecar.WasInjectedByController(service, b.meta.UID)
 	switch {
 	case result.canInject && isNew:
 		p.newSubjects = append(p.newSubjects, s)
@@ -120,7 +121,8 @@ func (p *rolloutPlan) addSubject(
 	p.statuses = append(p.statuses, status)
 }
 
-// markPendingRollingOut sets the status of the pending subjects to the progress of the rollout.
+// markPendingRollingOut sets the state of the pending subjects to RollingOut, with a message that reports whether the
+// rollout is running or halted.
 func (p *rolloutPlan) markPendingRollingOut() {
 	message := fmt.Sprintf("queued for the rollout, which updates %d Knative Services at a time", p.concurrency())
 	if p.failedService != "" {

@@ -35,14 +35,15 @@ func NewSettingsFunc(resolver binding.Resolver) settingsserver.SettingsFunc {
 			return nil, fmt.Errorf("resolve binding: %w", err)
 		}
 		if match == nil {
-			// Removing a binding does not create a Revision. The agents stay, disabled, until the user's next one.
+			// Removing a binding does not create a Revision. The agents stay in the pods, disabled, until the user next
+			// changes the template.
 			return &agentconfig.Settings{Off: true}, nil
 		}
 
 		clusterConfig := config.FromContext(ctx)
-		isSelf := func(url *apis.URL) bool { return targetsService(url, service) }
-		builder.ResolveSinks(ctx, service, &match.Subject, isSelf, clusterConfig.Logger, problems)
-		return builder.Build(ctx, match.Subject, clusterConfig, problems)
+		isSinkLoop := func(url *apis.URL) bool { return targetsService(url, service) }
+		builder.ResolveSinks(ctx, service, &match.LoggedService, isSinkLoop, clusterConfig.Logger, problems)
+		return builder.Build(ctx, match.LoggedService, clusterConfig, problems)
 	}
 }
 

@@ -29,7 +29,8 @@ const maxNewServiceAge = time.Minute
 // subject is a Knative Service that a binding selects.
 type subject struct {
 	service *servingv1.Service
-	// match is the binding that takes precedence for the Knative Service. It may differ from the one being reconciled.
+	// match is the binding that takes precedence for the Knative Service. It might differ from the one being
+	// reconciled.
 	match *binding.Match
 	// desiredAgent is the agent to inject into the next template. It is set by evaluate.
 	desiredAgent *sidecar.Agent
@@ -63,7 +64,7 @@ func (s *subject) evaluate(ctx context.Context, isNew bool, problems v1beta1.Pro
 	ctx = withServingContext(ctx, service)
 
 	s.desiredAgent = s.match.DesiredAgent(ctx, config.FromContext(ctx))
-	problems.AddResolved(service.Name+": ", s.desiredAgent.Problems)
+	problems.AddLoggerProblems(service.Name+": ", s.desiredAgent.Problems)
 
 	if s.match.IsOwnSink(service) {
 		return notBound("the sink " + v1beta1.SinkLoopMessage)
@@ -153,7 +154,8 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	return evaluation{state: v1alpha1.SubjectWaiting, message: message, canInject: true}
 }
 
-// precedenceMessage explains that the binding winner overrides the binding b for a Knative Service that both select.
+// precedenceMessage explains that the given winner takes precedence over binding b for a Knative Service that both
+// select.
 func precedenceMessage(winner metav1.ObjectMeta, b bindingView) string {
 	winnerIsNamespaced := winner.Namespace != ""
 	switch {
@@ -175,8 +177,8 @@ func isNewService(service *servingv1.Service, now time.Time) bool {
 	return service.Status.LatestReadyRevisionName == "" && age < maxNewServiceAge
 }
 
-// hasLatestRevisionBeenReady reports whether the Revision of the current template has become ready. It may have failed
-// since.
+// hasLatestRevisionBeenReady reports whether the Revision of the current template has become ready. That Revision might
+// have failed since.
 func hasLatestRevisionBeenReady(service *servingv1.Service) bool {
 	latestRevision := sidecar.LatestRevision(service)
 	return latestRevision != "" && latestRevision == service.Status.LatestReadyRevisionName

@@ -42,8 +42,8 @@ var placeholderSpec = servingv1.RevisionSpec{
 }
 
 // Trim is a cache.TransformFunc that shrinks a Knative Service in place. It drops kubectl's last-applied annotation,
-// the field sets in managedFields, and the template spec of a Service that a binding has injected. Other objects are
-// returned unchanged. It never returns an error.
+// the field sets in managedFields, and the template spec of a Service into which a binding has injected the agent.
+// Other objects are returned unchanged. It never returns an error.
 func Trim(object any) (any, error) {
 	service, ok := object.(*servingv1.Service)
 	if !ok {

@@ -24,29 +24,29 @@ type Builder struct {
 	TrustBundles *TrustBundles
 }
 
-// NewStatusBuilder returns a Builder for reconcilers, which only use it to compute a status and therefore need no trust
-// bundles. It registers the sinks that it resolves with sinkTracker.
-func NewStatusBuilder(ctx context.Context, sinkTracker tracker.Interface) *Builder {
+// NewBuilder returns a Builder without trust bundles. That is enough for reconcilers, which use the settings only to
+// compute a status. The Builder registers the sinks that it resolves with sinkTracker.
+func NewBuilder(ctx context.Context, sinkTracker tracker.Interface) *Builder {
 	return &Builder{
 		URIResolver:  resolver.NewURIResolverFromTracker(ctx, sinkTracker),
 		TrustBundles: new(TrustBundles),
 	}
 }
 
-// Build returns the dynamic settings for a subject whose sinks have been resolved, and adds anything wrong with its
-// logger to problems. Unlike the agent's arguments, the settings include CA certificates, which can be too large for a
-// command line.
+// Build returns the dynamic settings for a logged Service whose sinks have been resolved, and adds anything wrong with
+// its logger to problems. Unlike the agent's arguments, the settings include CA certificates, which can be too large
+// for a command line.
 //
 // If the logger is invalid, Build returns nil so that running agents keep their current settings. The exception is a
-// logger with payload None, for which it disables the agents.
+// logger with payload None, for which Build returns settings that disable the agents.
 func (b *Builder) Build(
-	ctx context.Context, subject sidecar.Subject, clusterConfig *config.Config, problems v1beta1.Problems,
+	ctx context.Context, loggedService sidecar.LoggedService, clusterConfig *config.Config, problems v1beta1.Problems,
 ) (*agentconfig.Settings, error) {
-	settings, loggerProblems := subject.Settings(clusterConfig)
-	problems.AddResolved("", loggerProblems)
+	settings, loggerProblems := loggedService.Settings(clusterConfig)
+	problems.AddLoggerProblems("", loggerProblems)
 	if settings == nil {
 		mustOmitBodies := clusterConfig.Logger.Payload == agentconfig.PayloadNone ||
-			subject.Logger.Payload == agentconfig.PayloadNone
+			loggedService.Logger.Payload == agentconfig.PayloadNone
 		if mustOmitBodies {
 			// The agents' current settings might still send bodies.
 			return &agentconfig.Settings{Off: true, Payload: agentconfig.PayloadNone}, nil
@@ -58,9 +58,9 @@ func (b *Builder) Build(
 	if err != nil {
 		return nil, err
 	}
-	settings.Sink.CACerts = sinkCACerts(subject.Sink, bundleCerts)
+	settings.Sink.CACerts = sinkCACerts(loggedService.Sink, bundleCerts)
 	if deadLetterSink := settings.Delivery.DeadLetterSink; deadLetterSink != nil {
-		deadLetterSink.CACerts = sinkCACerts(subject.DeadLetterSink, bundleCerts)
+		deadLetterSink.CACerts = sinkCACerts(loggedService.DeadLetterSink, bundleCerts)
 	}
 	return settings, nil
 }

@@ -51,8 +51,8 @@ const (
 	ioTimeout = 5 * time.Second
 	// maxConcurrentRequests is the limit above which requests are rejected.
 	maxConcurrentRequests = 1000
-	// sinkTrackerLease is effectively infinite. A poll that returns 304 does not resolve sinks, so it would not renew a
-	// shorter lease.
+	// sinkTrackerLease is effectively infinite. A poll that returns 304 does not resolve sinks, so nothing would renew
+	// a shorter lease.
 	sinkTrackerLease = 100 * 365 * 24 * time.Hour
 )
 
@@ -98,7 +98,7 @@ func New(
 		SettingsFunc:  settingsFunc,
 		cacheSynced:   []cache.InformerSynced{serviceInformer.Informer().HasSynced},
 	}
-	// Start from the clock so that the ETags of different replicas do not collide.
+	// Initialize the version from the clock, so that the ETags of different replicas do not collide.
 	s.inputVersion.Store(time.Now().UnixNano())
 	s.ConfigStore = knativeconfig.NewStore(ctx, watcher, s.invalidateETags)
 
@@ -186,8 +186,8 @@ func (s *Server) handlePoll(ctx context.Context, request *fasthttp.RequestCtx) {
 //   - 404 if the Knative Service does not exist or its agents should keep their current settings;
 //   - 503 if building the settings failed.
 //
-// The ETag identifies the inputs of the settings, not their content. A 304 therefore needs no settings to be built or
-// cached.
+// The ETag identifies the inputs of the settings, not their content. The server can therefore respond with 304 without
+// building or caching any settings.
 func (s *Server) Lookup(ctx context.Context, serviceKey, ifNoneMatch string) (status int, etag string, body []byte) {
 	// Load the version before reading any input, so that a concurrent change invalidates the ETag returned here.
 	inputVersion := s.inputVersion.Load()
@@ -215,7 +215,7 @@ func (s *Server) Lookup(ctx context.Context, serviceKey, ifNoneMatch string) (st
 		return http.StatusServiceUnavailable, "", nil
 	case settings == nil:
 		return http.StatusNotFound, "", nil
-	case problems.AreTransient():
+	case problems.HasUnresolvedSink():
 		return http.StatusOK, expiringETag, settings.Marshal()
 	default:
 		return http.StatusOK, stableETag, settings.Marshal()

@@ -24,49 +24,49 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
-// ResolveSinks sets subject.Sink and subject.DeadLetterSink to the addresses of the logger's destinations, and adds any
-// failure to problems. A sink that cannot be resolved at the moment keeps the address that the subject already has.
+// ResolveSinks sets the Sink and DeadLetterSink of loggedService to the addresses of the logger's destinations, and
+// adds any failure to problems. A sink that cannot be resolved at the moment keeps its previous address.
 //
-// The sinks are tracked on behalf of parent, so its controller is notified when they change. isSelf reports whether a
-// URL points back at the service that is being logged.
+// The sinks are tracked on behalf of parent, so its controller is notified when they change. isSinkLoop reports whether
+// a URL points back at the logged Service.
 func (b *Builder) ResolveSinks(
 	ctx context.Context,
 	parent any,
-	subject *sidecar.Subject,
-	isSelf func(*apis.URL) bool,
+	loggedService *sidecar.LoggedService,
+	isSinkLoop func(*apis.URL) bool,
 	loggerConfig *config.Logger,
 	problems v1beta1.Problems,
 ) {
 	r := sinkResolver{
 		uriResolver:  b.URIResolver,
 		parent:       parent,
-		namespace:    subject.Namespace,
-		isSelf:       isSelf,
+		namespace:    loggedService.Namespace,
+		isSinkLoop:   isSinkLoop,
 		loggerConfig: loggerConfig,
 		problems:     problems,
 	}
-	destination, deadLetterDestination := subject.Destinations(loggerConfig)
+	destination, deadLetterDestination := loggedService.Destinations(loggerConfig)
 
 	sink := sinkTarget{
 		role:          "the sink",
 		destination:   *destination,
-		lastAddress:   subject.Sink,
+		lastAddress:   loggedService.Sink,
 		conditionType: v1beta1.SinkResolved,
 	}
-	if subject.Logger.Sink == nil && subject.Logger.URL == nil {
+	if loggedService.Logger.Sink == nil && loggedService.Logger.URL == nil {
 		sink.role = "the cluster's default sink"
 		sink.isClusterDefault = true
 	}
-	subject.Sink = r.resolve(ctx, sink)
+	loggedService.Sink = r.resolve(ctx, sink)
 
 	if deadLetterDestination == nil {
-		subject.DeadLetterSink = nil
+		loggedService.DeadLetterSink = nil
 		return
 	}
-	subject.DeadLetterSink = r.resolve(ctx, sinkTarget{
+	loggedService.DeadLetterSink = r.resolve(ctx, sinkTarget{
 		role:          "the dead letter sink",
 		destination:   *deadLetterDestination,
-		lastAddress:   subject.DeadLetterSink,
+		lastAddress:   loggedService.DeadLetterSink,
 		conditionType: v1beta1.LoggerValid,
 	})
 }
@@ -75,7 +75,7 @@ func (b *Builder) ResolveSinks(
 // The tracker notifies a controller when a sink object appears, but not when its CRD does, for example because Knative
 // Eventing is installed later.
 func RequeueIfUnresolved(problems v1beta1.Problems) error {
-	if problems.AreTransient() {
+	if problems.HasUnresolvedSink() {
 		return controller.NewRequeueAfter(time.Minute)
 	}
 	return nil
@@ -103,12 +103,12 @@ func (t sinkTarget) description() string {
 	return fmt.Sprintf("%s (%s %s/%s)", t.role, ref.Kind, ref.Namespace, ref.Name)
 }
 
-// sinkResolver resolves the sinks of one subject. See Builder.ResolveSinks for its fields.
+// sinkResolver resolves the sinks of one logged Service. See Builder.ResolveSinks for its fields.
 type sinkResolver struct {
 	uriResolver  *resolver.URIResolver
 	parent       any
 	namespace    string
-	isSelf       func(*apis.URL) bool
+	isSinkLoop   func(*apis.URL) bool
 	loggerConfig *config.Logger
 	problems     v1beta1.Problems
 }
@@ -126,7 +126,7 @@ func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) *duckv1.Add
 			"could not be resolved: create it or specify a different sink (%v)", err)
 		return sink.lastAddress
 	}
-	if r.isSelf(address.URL) {
+	if r.isSinkLoop(address.URL) {
 		r.addProblem(sink, "SinkIsSelf", "%s", v1beta1.SinkLoopMessage)
 		return nil
 	}

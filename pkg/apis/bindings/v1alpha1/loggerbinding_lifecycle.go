@@ -50,11 +50,11 @@ func (s SubjectStatus) FullName() string {
 }
 
 // MarkSubjects records the state of the selected Knative Services and sets the SubjectsBound condition. newRevisions
-// names those for which a rollout creates a Revision. If the binding cannot select anything, for example because its
-// namespace has not opted in, selectionError is the message for the user. Otherwise it is empty.
+// names the Services for which a rollout creates a Revision. If the binding cannot select anything, for example because
+// its namespace has not opted in, selectionProblem is the message for the user. Otherwise it is empty.
 //
 // Subjects that wait for their next template change do not block Ready, because deployment tools wait for Ready.
-func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionError string) {
+func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevisions []string, selectionProblem string) {
 	messagesByState := make(map[SubjectState][]string)
 	for _, subject := range subjects {
 		message := subject.FullName() + ": " + subject.Message
@@ -72,8 +72,8 @@ func (s *LoggerBindingStatus) MarkSubjects(subjects []SubjectStatus, newRevision
 
 	manager := conditionSet.Manage(s)
 	switch {
-	case selectionError != "":
-		manager.MarkFalse(SubjectsBound, "NothingSelected", "%s", selectionError)
+	case selectionProblem != "":
+		manager.MarkFalse(SubjectsBound, "NothingSelected", "%s", selectionProblem)
 	case len(notBoundMessages) > 0:
 		manager.MarkFalse(SubjectsBound, "NotBound", "%d of %d Knative Services cannot be bound: %s",
 			len(notBoundMessages), len(subjects), v1beta1.JoinTruncated(notBoundMessages))

@@ -24,10 +24,10 @@ func TestMarkSubjects(t *testing.T) {
 
 	type subjectCounts struct{ bound, waiting, notBound int32 }
 	tests := map[string]struct {
-		subjects       []SubjectStatus
-		selectionError string
-		wantStatus     corev1.ConditionStatus
-		wantCounts     subjectCounts
+		subjects         []SubjectStatus
+		selectionProblem string
+		wantStatus       corev1.ConditionStatus
+		wantCounts       subjectCounts
 	}{
 		"all bound": {
 			subjects:   []SubjectStatus{boundSubject},
@@ -52,16 +52,16 @@ func TestMarkSubjects(t *testing.T) {
 		"no subjects": {
 			wantStatus: corev1.ConditionTrue,
 		},
-		"selection error": {
-			selectionError: "label the namespace",
-			wantStatus:     corev1.ConditionFalse,
+		"selection problem": {
+			selectionProblem: "label the namespace",
+			wantStatus:       corev1.ConditionFalse,
 		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			var status LoggerBindingStatus
 			status.MarkLogger(nil)
-			status.MarkSubjects(test.subjects, nil, test.selectionError)
+			status.MarkSubjects(test.subjects, nil, test.selectionProblem)
 
 			for _, conditionType := range []apis.ConditionType{SubjectsBound, apis.ConditionReady} {
 				if got := status.GetCondition(conditionType); got.Status != test.wantStatus {

@@ -175,7 +175,7 @@ func (s *InferenceServiceStatus) MarkLoggers(problems Problems) {
 func (s *InferenceServiceStatus) ClearLogger() {
 	s.Logger = nil
 	for _, conditionType := range allLoggerConditions {
-		// ClearCondition fails only for conditions that Ready depends on, which logger conditions are not.
+		// ClearCondition fails only for conditions that Ready depends on, and Ready depends on no logger condition.
 		_ = baseConditionSet.Manage(s).ClearCondition(conditionType)
 	}
 }

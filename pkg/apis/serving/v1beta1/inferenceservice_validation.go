@@ -30,7 +30,8 @@ const (
 )
 
 // minRecommendedTimeoutSeconds is the shortest request timeout that leaves the agent time to deliver its events at
-// shutdown. The timeout is also the pod's grace period, and Knative's queue-proxy drains for 30 s of it.
+// shutdown. The timeout is also the pod's grace period, and Knative's queue-proxy spends 30 s of the grace period
+// draining.
 const minRecommendedTimeoutSeconds = 45
 
 // ChildValidation applies Knative Serving's validation to the Knative Services that would be created for an

@@ -32,7 +32,7 @@ const (
 const ReasonNotResolved = "NotResolved"
 
 // SinkLoopMessage completes a condition message about a sink that points to the logged service itself. The caller
-// prepends the subject, such as "the sink ".
+// prepends a description of the sink, such as "the sink ".
 const SinkLoopMessage = "is this service itself, which would cause an infinite loop: use another sink"
 
 // Limits on a condition message. An object can have any number of problems, of any length.
@@ -67,9 +67,9 @@ func (p Problems) Add(conditionType apis.ConditionType, reason, message string) 
 	p[conditionType] = append(p[conditionType], Problem{Reason: reason, Message: message})
 }
 
-// AddResolved records the problems that LoggerSpec.Resolve returned, starting each message with prefix. It skips
+// AddLoggerProblems records the problems that LoggerSpec.Resolve returned, starting each message with prefix. It skips
 // sink problems, which are reported in more detail when the sink's address is resolved.
-func (p Problems) AddResolved(prefix string, problems []loggerspec.Problem) {
+func (p Problems) AddLoggerProblems(prefix string, problems []loggerspec.Problem) {
 	for _, problem := range problems {
 		message := problem.String()
 		switch problem.Reason {
@@ -83,9 +83,9 @@ func (p Problems) AddResolved(prefix string, problems []loggerspec.Problem) {
 	}
 }
 
-// AreTransient reports whether any problem is an unresolved sink. Such a sink can get an address without triggering
-// a reconciliation, so the caller should requeue.
-func (p Problems) AreTransient() bool {
+// HasUnresolvedSink reports whether any problem is an unresolved sink. Such a sink can get an address without
+// triggering a reconciliation, so the caller should requeue.
+func (p Problems) HasUnresolvedSink() bool {
 	for _, problems := range p {
 		for _, problem := range problems {
 			if problem.Reason == ReasonNotResolved {

@@ -54,7 +54,7 @@ func (s *LoggerSpec) Resolve(
 		Payload:                clusterConfig.Logger.Payload,
 		DefaultMaxPayloadBytes: clusterConfig.Agent.MaxPayloadBytes,
 	}
-	// ValidateAt reports invalid resources.
+	// Ignore invalid resources here, because ValidateAt reports them.
 	if agent, errs := clusterConfig.Agent.WithResources(s.Resources); errs == nil {
 		policy.PayloadBytesLimit = agent.PayloadBytesLimit()
 	}
@@ -97,9 +97,9 @@ func convertDelivery(delivery *eventingduckv1.DeliverySpec) *loggerspec.Delivery
 	}
 }
 
-// ValidateAt validates the logger at the field path path. It reports the blocking problems that Resolve finds, and
-// checks what applies only in a cluster: the sink policy, the spool volume and the agent's resources. The errors
-// have absolute field paths.
+// ValidateAt validates the logger at the given field path. It reports the blocking problems that Resolve finds, and
+// checks what applies only in a cluster: the sink policy, the spool volume and the agent's resources. The errors have
+// absolute field paths.
 func (s *LoggerSpec) ValidateAt(ctx context.Context, path string, object metadata.Object) *apis.FieldError {
 	clusterConfig := config.FromContextOrDefaults(ctx)
 
