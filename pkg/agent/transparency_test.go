@@ -292,7 +292,7 @@ func startPost(t *testing.T, client *http.Client, url string, body io.Reader) io
 	if err != nil {
 		t.Fatal(err)
 	}
-	response, err := client.Do(request) //nolint:bodyclose // Closed by the cleanup function.
+	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}

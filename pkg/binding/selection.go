@@ -19,16 +19,16 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 )
 
-// BindingSelects reports whether a LoggerBinding selects a Knative Service, regardless of precedence and of whether
-// the namespace has opted in.
-func BindingSelects(binding *v1alpha1.LoggerBinding, service *servingv1.Service) bool {
+// LoggerBindingSelects reports whether a LoggerBinding selects a Knative Service, regardless of precedence and of
+// whether the namespace has opted in.
+func LoggerBindingSelects(binding *v1alpha1.LoggerBinding, service *servingv1.Service) bool {
 	c, applies := newNamespacedCandidate(binding)
 	return applies && binding.Namespace == service.Namespace && c.selects(service)
 }
 
-// ClusterBindingSelects reports whether a ClusterLoggerBinding selects a Knative Service, regardless of precedence.
-// namespace must be the namespace of the Service.
-func ClusterBindingSelects(
+// ClusterLoggerBindingSelects reports whether a ClusterLoggerBinding selects a Knative Service, regardless of
+// precedence. namespace must be the namespace of the Service.
+func ClusterLoggerBindingSelects(
 	binding *v1alpha1.ClusterLoggerBinding, service *servingv1.Service, namespace *corev1.Namespace,
 ) bool {
 	c, applies := newClusterCandidate(binding, namespace)

@@ -61,7 +61,7 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 		// Listing from the cache does not fail.
 		loggerBindings, _ := bindingInformer.Lister().LoggerBindings(namespace).List(labels.Everything())
 		for _, b := range loggerBindings {
-			if service == nil || binding.BindingSelects(b, service) {
+			if service == nil || binding.LoggerBindingSelects(b, service) {
 				key := types.NamespacedName{Namespace: b.Namespace, Name: b.Name}
 				impl.EnqueueKeyAfter(key, enqueueDelay(minEnqueueDelay, &b.Status))
 			}

@@ -63,7 +63,7 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Log
 		return fmt.Errorf("list Knative Services: %w", err)
 	}
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
-		return !binding.BindingSelects(b, service) || binding.IsOwnedBySidenote(service)
+		return !binding.LoggerBindingSelects(b, service) || binding.IsOwnedBySidenote(service)
 	})
 
 	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
@@ -97,7 +97,7 @@ func (r ClusterReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Cluste
 	}
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
 		namespace, err := r.BindingResolver.Namespaces.Get(service.Namespace)
-		return err != nil || !binding.ClusterBindingSelects(b, service, namespace)
+		return err != nil || !binding.ClusterLoggerBindingSelects(b, service, namespace)
 	})
 
 	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
