@@ -535,6 +535,7 @@ func (r *reader) ReadAt(p []byte, offset int64) (n int, err error) {
 	}
 	if errors.Is(err, fs.ErrNotExist) { // Somebody else has written the file again, so it isn't gone.
 		r.forget()
+		//nolint:errorlint // Wrapping fs.ErrNotExist would make callers treat the replaced file as deleted.
 		return n, fmt.Errorf("%w: %v", table.ErrAway, err)
 	}
 	return n, err
