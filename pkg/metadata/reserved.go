@@ -24,7 +24,7 @@ var reservedNames = toSet(
 	"traceparent", "tracestate",
 	// Attributes that the agent sets (docs/reference/events.md).
 	"agenthops", "agentinstance", "agentsequence",
-	"clientrequestid", "component", "durationms", "grpcstatus",
+	"clientrequestid", "component", "durationms", EncodedAttributes, "grpcstatus",
 	"genaicachedtokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms", "genaiinputtokens",
 	"genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",

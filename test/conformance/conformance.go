@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/google/uuid"
@@ -133,7 +134,12 @@ func (f *Fixture) ExpectAll(events Events, attributes map[string]string) {
 	}
 }
 
+// attributeValue reads an attribute as the contract tells subscribers to: it prefers the copy in encodedattributes.
 func attributeValue(event agenttest.Event, name string) string {
+	if encoded, err := url.ParseQuery(event.Attribute("encodedattributes")); err == nil && encoded.Has(name) {
+		return encoded.Get(name)
+	}
+
 	switch name {
 	case "source":
 		return event.Source()

@@ -43,6 +43,7 @@ var Steps = []Step{
 	{Row: "datacontenttype", Check: checkDataContentType},
 	{Row: "correlationid", Check: checkCorrelationID},
 	{Row: annotationsRow, Check: checkMetadata},
+	{Row: "encodedattributes", Check: checkEncodedAttributes},
 	{Row: "inferenceservicename, namespace, component, revision", Check: checkModelIdentity},
 	{Row: "statuscode, grpcstatus, durationms", Check: checkStatusAndDuration},
 	{Row: "omitted", Check: checkOmitted},
@@ -94,6 +95,10 @@ func abortedExchange(bodyBytes int) Exchange {
 func checkRequestEvent(f *Fixture) {
 	events := f.Call(Exchange{})
 	f.Expect(events["request"], map[string]string{"data": predictRequest, "omitted": "", "partial": ""})
+
+	// A Broker that parsed this JSON and wrote it again would change it.
+	const fragileJSON = " {\"a\": 1.10, \"a\": [1e400, 0.12345678901234567890]}\n"
+	f.ExpectAll(f.Call(echoExchange("/x", fragileJSON)), map[string]string{"data": fragileJSON})
 }
 
 func checkResponseEvent(f *Fixture) {
@@ -168,6 +173,10 @@ func checkCorrelationID(f *Fixture) {
 
 func checkMetadata(f *Fixture) {
 	f.ExpectAll(f.Call(Exchange{}), Metadata)
+}
+
+func checkEncodedAttributes(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"encodedattributes": "region=%E6%9D%B1%E4%BA%AC%2050%25"})
 }
 
 func checkModelIdentity(f *Fixture) {

@@ -169,11 +169,14 @@ func TestEncodeRoundTrip(t *testing.T) {
 		{name: "text", team: "a=b,c", contentType: "text/plain; charset=utf-8", data: "héllo", wantMode: binaryMode},
 		{name: "markup", team: "<a&b>", contentType: "text/plain", data: "<a&b>", wantMode: binaryMode},
 		{name: "large data", team: "a", contentType: jsonType, data: largeJSON, wantMode: binaryMode},
+		{name: "quotes", team: `"a"b\c`, contentType: jsonType, data: `{"a": 1}`, wantMode: binaryMode},
+		{name: "inner spaces", team: "a  b", contentType: jsonType, data: "not JSON", wantMode: binaryMode},
+		{name: "percent sign", team: "50%", wantMode: binaryMode},
 
 		{name: "Unicode", team: "東京 50%", contentType: jsonType, data: `{"a": [1, 2]}`, wantMode: structuredMode},
-		{name: "quotes", team: `a"b\c`, contentType: jsonType, data: `{"a": 1}`, wantMode: structuredMode},
-		{name: "space", team: "a b", contentType: jsonType, data: "not JSON", wantMode: structuredMode},
-		{name: "percent sign", team: "50%", wantMode: structuredMode},
+		{name: "leading space", team: " a", contentType: jsonType, data: " [1.10]\n", wantMode: structuredMode},
+		{name: "trailing space", team: "a ", contentType: jsonType, data: "not JSON", wantMode: structuredMode},
+		{name: "structured without data", team: "é", wantMode: structuredMode},
 		{name: "long value", team: longValue, contentType: jsonType, data: `{}`, wantMode: structuredMode},
 		{name: "structured text", team: "é", contentType: "text/plain", data: "text", wantMode: structuredMode},
 		{name: "structured bytes", team: "é", contentType: binaryType, data: "\x00\xff\x01", wantMode: structuredMode},
@@ -196,6 +199,7 @@ func TestEncodeRoundTrip(t *testing.T) {
 			}
 
 			decoded := wire.decode(t)
+			decoded.SetExtension("encodedattributes", nil)
 			if got := maps.Collect(event.Attributes(decoded)); !maps.Equal(got, wantAttributes) {
 				t.Errorf("got attributes %q, want %q", got, wantAttributes)
 			}
@@ -230,8 +234,7 @@ func FuzzEncodeRoundTrip(f *testing.F) {
 			if got := decoded.Extensions()["team"]; got != team {
 				t.Errorf("%s: got team %q, want %q", contentType, got, team)
 			}
-			// White space around embedded JSON belongs to the enclosing document.
-			if got := decoded.Data(); !bytes.Equal(bytes.TrimSpace(got), bytes.TrimSpace(data)) {
+			if got := decoded.Data(); !bytes.Equal(got, data) {
 				t.Errorf("%s: got data %q, want %q", contentType, got, data)
 			}
 		}
@@ -270,14 +273,14 @@ func TestAttributesAreSentVerbatim(t *testing.T) {
 	}{
 		{attribute: "source", value: "HTTP://Model/a|b#", wantMode: binaryMode},
 		{attribute: "source", value: "1:model", wantMode: binaryMode},
-		{attribute: "source", value: "my model", wantMode: structuredMode},
-		{attribute: "source", value: "50%", wantMode: structuredMode},
+		{attribute: "source", value: "my model", wantMode: binaryMode},
+		{attribute: "source", value: "50%", wantMode: binaryMode},
 		{attribute: "source", value: "東京", wantMode: structuredMode},
 		{attribute: "subject", value: "/v2/models/org|model/infer", wantMode: binaryMode},
 		{attribute: "subject", value: "/v1/models/modèle:predict", wantMode: structuredMode},
-		{attribute: "subject", value: "/a%20b", wantMode: structuredMode},
+		{attribute: "subject", value: "/a%20b", wantMode: binaryMode},
 		{attribute: "subject", value: "/a\u3000", wantMode: structuredMode},
-		{attribute: "subject", value: `/a,"data":null,"data_base64":"`, wantMode: structuredMode},
+		{attribute: "subject", value: `/é,"data":null,"data_base64":"`, wantMode: structuredMode},
 		{attribute: "time", value: "2026-11-22T20:01:02.000000001Z", wantMode: binaryMode},
 		{attribute: "time", value: "2026-11-22T20:01:02Z", wantMode: binaryMode},
 		{attribute: "team", value: "007", wantMode: binaryMode},
@@ -297,6 +300,36 @@ func TestAttributesAreSentVerbatim(t *testing.T) {
 			}
 			if got := parseJSONObject(t, encodeJSONLine(t, e))[test.attribute]; got != test.value {
 				t.Errorf("got %s %q in the JSON line, want %q", test.attribute, got, test.value)
+			}
+		}
+	}
+}
+
+func TestEncodedAttributes(t *testing.T) {
+	tests := map[string]struct {
+		attributes map[string]string
+		want       string
+	}{
+		"safe values":    {attributes: map[string]string{"team": `a "b" 50%`, "subject": "/a%20b"}},
+		"outside ASCII":  {attributes: map[string]string{"team": "東京", "tier": "a b"}, want: "team=%E6%9D%B1%E4%BA%AC"},
+		"Latin-1":        {attributes: map[string]string{"team": "Zürich"}, want: "team=Z%C3%BCrich"},
+		"outer spaces":   {attributes: map[string]string{"b": "x ", "a": " x"}, want: "a=%20x&b=x%20"},
+		"query syntax":   {attributes: map[string]string{"team": "é+&=;%#"}, want: "team=%C3%A9%2B%26%3D%3B%25%23"},
+		"subject":        {attributes: map[string]string{"subject": "/é"}, want: "subject=%2F%C3%A9"},
+		"tab":            {attributes: map[string]string{"revision": "a\tb"}, want: "revision=a%09b"},
+		"invalid UTF-8":  {attributes: map[string]string{"revision": "a\xff"}, want: "revision=a%EF%BF%BD"},
+		"sorted by name": {attributes: map[string]string{"a1": "é", "a": "é"}, want: "a=%C3%A9&a1=%C3%A9"},
+	}
+	for name, test := range tests {
+		for _, eventType := range []string{"x.request", "org.kubeflow.serving.inference.request"} {
+			test.attributes["type"] = eventType
+			e := newEvent(test.attributes, jsonType, "{}")
+
+			if got := transmit(t, e).attribute(t, "encodedattributes"); got != test.want {
+				t.Errorf("%s, %s: got encodedattributes %q, want %q", name, eventType, got, test.want)
+			}
+			if got, found := e.Extensions()["encodedattributes"]; found {
+				t.Errorf("%s, %s: got encodedattributes %q in the original, want it unmodified", name, eventType, got)
 			}
 		}
 	}
@@ -326,7 +359,7 @@ func TestStructuredDataField(t *testing.T) {
 		name        string
 		contentType string
 		data        string
-		// wantLineData is the data field of the JSON line. It is empty if the data must be base64-encoded.
+		// wantLineData is the data field of the JSON line. It is empty if the line must have data_base64.
 		wantLineData string
 	}{
 		{name: "formatted JSON", contentType: jsonType, data: formattedJSON, wantLineData: compactJSON},
@@ -340,10 +373,9 @@ func TestStructuredDataField(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			wantInBody := `,"data":` + test.data + `,"`
+			wantInBody := `,"data_base64":"` + base64.StdEncoding.EncodeToString([]byte(test.data)) + `","`
 			wantInLine := `,"data":` + test.wantLineData + `,"`
 			if test.wantLineData == "" {
-				wantInBody = `,"data_base64":"` + base64.StdEncoding.EncodeToString([]byte(test.data)) + `","`
 				wantInLine = wantInBody
 			}
 

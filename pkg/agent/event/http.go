@@ -17,6 +17,8 @@ import (
 	"github.com/cloudevents/sdk-go/v2/binding"
 	"github.com/cloudevents/sdk-go/v2/binding/spec"
 	"github.com/cloudevents/sdk-go/v2/types"
+
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
 const (
@@ -33,33 +35,29 @@ const (
 	structuredContentType = "application/cloudevents+json; charset=utf-8"
 )
 
-// chooseEncoding returns binary mode, unless the attributes are too large for headers or a value would need
-// percent-encoding. Neither Brokers nor the SDKs decode percent-encoding, so no Trigger would match such a value.
+// chooseEncoding returns the content mode of e, and the values that are not safe in a header, keyed by attribute.
+//
+// It chooses binary mode, unless there is such a value or the attributes are too large for headers. Values are not
+// percent-encoded as the HTTP binding (section 3.1.3.2) asks: Brokers do not decode them, so no Trigger would match.
 // The kserve profile always uses binary mode, as KServe's logger does.
-func chooseEncoding(e *Event) binding.Encoding {
-	if hasKServeProfile(e) {
-		return binding.EncodingBinary
-	}
-
+func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[string]string) {
 	headerBytes := 0
 	for name, value := range Attributes(e) {
 		headerBytes += len(attributeHeaderPrefix) + len(name) + len(": ") + len(value) + len("\r\n")
-		if headerBytes > maxAttributeHeaderBytes || needsPercentEncoding(value) {
-			return binding.EncodingStructured
+		if metadata.IsHeaderSafe(value) {
+			continue
 		}
+		if unsafeValues == nil {
+			unsafeValues = make(map[string]string)
+		}
+		unsafeValues[name] = value
 	}
-	return binding.EncodingBinary
-}
 
-// needsPercentEncoding reports whether the CloudEvents HTTP binding (section 3.1.3.2) requires percent-encoding for
-// a header value.
-func needsPercentEncoding(value string) bool {
-	for i := range len(value) {
-		if c := value[i]; !isPrintableASCII(c) || c == ' ' || c == '"' || c == '%' {
-			return true
-		}
+	fitsInHeaders := len(unsafeValues) == 0 && headerBytes <= maxAttributeHeaderBytes
+	if fitsInHeaders || hasKServeProfile(e) {
+		return binding.EncodingBinary, unsafeValues
 	}
-	return false
+	return binding.EncodingStructured, unsafeValues
 }
 
 func isPrintableASCII(c byte) bool {
@@ -77,11 +75,20 @@ type HTTPMessage struct {
 // EncodeHTTP encodes e in binary or structured mode. It appends the event's headers and Content-Length to
 // headerPrefix, which holds the request line and the caller's own headers. The message uses the spare capacity of
 // headerPrefix, which ideally is SmallMessageBytes. EncodeHTTP does not modify e or copy its data.
+//
+// If a value is not safe in a header, the message also has the encodedattributes extension. Adding it here covers
+// dead letters and events from the spool, and takes no memory while an event is queued.
 func EncodeHTTP(ctx context.Context, headerPrefix []byte, e *Event) (*HTTPMessage, error) {
 	message := &HTTPMessage{header: headerPrefix}
 
+	encoding, unsafeValues := chooseEncoding(e)
+	if len(unsafeValues) > 0 {
+		e = ShallowClone(e)
+		e.SetExtension(metadata.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
+	}
+
 	var err error
-	if chooseEncoding(e) == binding.EncodingBinary {
+	if encoding == binding.EncodingBinary {
 		err = message.setBinary(ctx, e)
 	} else {
 		err = message.setStructured(ctx, e)
@@ -103,7 +110,7 @@ func (m *HTTPMessage) setBinary(ctx context.Context, e *Event) error {
 }
 
 func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
-	body, err := encodeStructured(ctx, e)
+	body, err := encodeStructured(ctx, e, base64Data)
 	if err != nil {
 		return err
 	}

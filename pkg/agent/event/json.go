@@ -66,12 +66,23 @@ func (p *payload) writeData(w io.Writer) error {
 	return encoder.Close()
 }
 
+// dataFormat is how the CloudEvents JSON format carries an event's data.
+type dataFormat int
+
+const (
+	// base64Data uses the data_base64 field, which every receiver passes on byte for byte.
+	base64Data dataFormat = iota
+	// readableData uses the data field if the data is JSON. It must not be sent to a Broker, which may parse the JSON
+	// and write it again: Knative's Kafka Broker turns 1.10 into 1.1, and drops duplicate keys.
+	readableData
+)
+
 // encodeStructured encodes e in the CloudEvents JSON format.
 //
 // The SDK encodes the event with a placeholder for its data, and the real data is written in the placeholder's
 // position. Given the real data, the SDK would remove white space from JSON and escape <, > and &, so subscribers
 // would not get the original bytes. It would also make several copies that the memory limiter does not know about.
-func encodeStructured(ctx context.Context, e *Event) (payload, error) {
+func encodeStructured(ctx context.Context, e *Event, dataFormat dataFormat) (payload, error) {
 	result := payload{data: e.Data()}
 	envelope := Event{Context: e.Context}
 
@@ -79,7 +90,7 @@ func encodeStructured(ctx context.Context, e *Event) (payload, error) {
 	var marker, placeholder string
 	switch {
 	case len(result.data) == 0:
-	case canEmbedAsJSON(e):
+	case dataFormat == readableData && canEmbedAsJSON(e):
 		marker = `,"data":`
 		placeholder = "null"
 		envelope.DataEncoded = []byte(placeholder)
@@ -136,10 +147,10 @@ func (w *documentWriter) SetStructuredEvent(_ context.Context, _ format.Format, 
 	return err
 }
 
-// EncodeJSONLine returns e in the CloudEvents JSON format as a single line that ends in a newline. To fit on one
-// line, JSON data loses the white space between its tokens. The result holds a copy of the data.
+// EncodeJSONLine returns e in the CloudEvents JSON format as a single line that ends in a newline. It is for people
+// and jq: JSON data stays readable, and loses the white space between its tokens. The result holds a copy of the data.
 func EncodeJSONLine(ctx context.Context, e *Event) ([]byte, error) {
-	document, err := encodeStructured(ctx, e)
+	document, err := encodeStructured(ctx, e, readableData)
 	if err != nil {
 		return nil, err
 	}

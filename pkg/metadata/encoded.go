@@ -1,0 +1,45 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package metadata
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// EncodedAttributes is the name of the extension that repeats, in ASCII, the values that are not safe in a header.
+// Knative's Kafka Broker delivers every attribute as a Latin-1 header, so subscribers need this copy.
+const EncodedAttributes = "encodedattributes"
+
+// IsHeaderSafe reports whether value passes through every Broker unchanged as an HTTP header: it is printable ASCII,
+// and neither starts nor ends with a space, which HTTP strips.
+func IsHeaderSafe(value string) bool {
+	for i := range len(value) {
+		if value[i] < ' ' || value[i] > '~' {
+			return false
+		}
+	}
+	return !strings.HasPrefix(value, " ") && !strings.HasSuffix(value, " ")
+}
+
+// EncodeAttributes returns the value of EncodedAttributes: name=value pairs, sorted by name and joined by "&", with
+// percent-encoded values. Invalid UTF-8 becomes U+FFFD, as it does in the CloudEvents JSON format.
+func EncodeAttributes(values map[string]string) string {
+	pairs := make([]string, 0, len(values))
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		pairs = append(pairs, name+"="+percentEncode(values[name]))
+	}
+	return strings.Join(pairs, "&")
+}
+
+// percentEncode escapes everything except the unreserved characters of RFC 3986. A space becomes %20, because only
+// some parsers read "+" as a space.
+func percentEncode(value string) string {
+	validUTF8 := string([]rune(value))
+	return strings.ReplaceAll(url.QueryEscape(validUTF8), "+", "%20")
+}
