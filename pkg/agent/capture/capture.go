@@ -91,8 +91,13 @@ type Capture struct {
 	// hasPolled is true after the first poll, and lastPollOK is true if the most recent poll succeeded.
 	hasPolled  bool
 	lastPollOK bool
+
+	// reportMu guards the next two fields. It is held until a report has its sequence number.
+	reportMu sync.Mutex
 	// reportBuilder builds the report events. It is nil while no reports are sent.
 	reportBuilder *event.Builder
+	// hasSentFinalReport is true from the final report until logging is turned on again.
+	hasSentFinalReport bool
 
 	settingsSynced chan struct{}
 	settingsErrors atomic.Uint64
@@ -190,10 +195,16 @@ func (c *Capture) Drain() {
 // Status returns a snapshot of the event statistics and the memory usage. The fields that describe the proxy (Ready,
 // Model and RequestLimit) are left unset.
 func (c *Capture) Status() admin.Status {
+	stats := c.sender.Stats()
+	omitted := c.recorder.OmittedCounts()
+	if stats.OmittedForSize > 0 {
+		omitted[event.OmittedSize] += stats.OmittedForSize
+	}
+
 	return admin.Status{
 		Revision:       c.env.Revision,
-		Events:         c.sender.Stats(),
-		Omitted:        c.recorder.OmittedCounts(),
+		Events:         stats,
+		Omitted:        omitted,
 		MemoryUsed:     c.limiter.Used(),
 		MemoryLimit:    c.limiter.Limit(),
 		OpenRequests:   int64(c.recorder.InFlight()),
@@ -220,7 +231,7 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 			if c.isOffAndIdle() {
 				// Without a final report, a subscriber could not distinguish disabled logging from lost events.
 				c.withRecovery(c.sendFinalReport)
-				c.reportBuilder = nil
+				c.setReportBuilder(nil)
 			}
 			c.withRecovery(func() { c.pollSettings(ctx) })
 		case <-reportTicker.C:
@@ -310,10 +321,10 @@ func (c *Capture) applySettings() {
 	// and the final report still go to the previous sink.
 	if !settings.Off {
 		c.sender.Configure(c.deliveryConfig())
-		c.reportBuilder = builder
 		if settings.Profile == agentconfig.ProfileKServe {
-			c.reportBuilder = nil // KServe's logger has no report events.
+			builder = nil // KServe's logger has no report events.
 		}
+		c.setReportBuilder(builder)
 	}
 	c.logger.Info("settings applied", zap.Bool("off", settings.Off), zap.String("payload", string(settings.Payload)))
 }
@@ -328,6 +339,7 @@ func (c *Capture) deliveryConfig() delivery.Config {
 		Sink:            settings.Sink,
 		Delivery:        settings.Delivery,
 		MaxConnsPerSink: c.env.MaxConnsPerSink,
+		RequestProbe:    c.sendProbeReport,
 		TokenDir:        c.config.TokenDir,
 		SpoolDir:        c.config.SpoolDir,
 		SpoolBytes:      c.config.SpoolBytes,
@@ -340,8 +352,17 @@ type reportData struct {
 	Final bool `json:"final"`
 }
 
+func (c *Capture) setReportBuilder(builder *event.Builder) {
+	c.reportMu.Lock()
+	defer c.reportMu.Unlock()
+	c.reportBuilder = builder
+	c.hasSentFinalReport = false
+}
+
 // sendPeriodicReport sends the delivery statistics so far. Like any event, the report is lost if memory is exhausted.
 func (c *Capture) sendPeriodicReport() {
+	c.reportMu.Lock()
+	defer c.reportMu.Unlock()
 	if c.reportBuilder == nil {
 		return
 	}
@@ -350,7 +371,7 @@ func (c *Capture) sendPeriodicReport() {
 		c.sender.RecordLost(event.LostMemory)
 		return
 	}
-	c.enqueueReport(reportData{Stats: c.sender.Stats()}, reservation)
+	c.sender.Enqueue(c.newReportLocked(), reservation)
 }
 
 // sendFinalReport tells subscribers that no further sequence numbers follow, unless logging is turned on again. Without
@@ -359,15 +380,31 @@ func (c *Capture) sendPeriodicReport() {
 // The report is queued even if memory is exhausted, because it is not repeated, and the sink might recover in time to
 // receive it.
 func (c *Capture) sendFinalReport() {
+	c.reportMu.Lock()
+	defer c.reportMu.Unlock()
 	if c.reportBuilder == nil {
 		return
 	}
-	c.enqueueReport(reportData{Stats: c.sender.Stats(), Final: true}, c.limiter.Reserve(reportBytes))
+	c.hasSentFinalReport = true
+	c.sender.Enqueue(c.newReportLocked(), c.limiter.Reserve(reportBytes))
 }
 
-func (c *Capture) enqueueReport(report reportData, reservation *memory.Reservation) {
+// sendProbeReport sends an additional report as the small event that the sender asks for. After the final report, it
+// is final too. It is queued even if memory is exhausted, because the sender holds at most one.
+func (c *Capture) sendProbeReport() {
+	c.reportMu.Lock()
+	defer c.reportMu.Unlock()
+	if c.reportBuilder == nil {
+		return
+	}
+	c.sender.EnqueueProbe(c.newReportLocked(), c.limiter.Reserve(reportBytes))
+}
+
+// newReportLocked returns a report of the current statistics. c.reportMu must be held.
+func (c *Capture) newReportLocked() *event.Event {
+	report := reportData{Stats: c.sender.Stats(), Final: c.hasSentFinalReport}
 	data, _ := json.Marshal(report) // Cannot fail: the report contains only numbers and a boolean.
-	c.sender.Enqueue(c.reportBuilder.Report(data, uuid.NewString(), time.Now()), reservation)
+	return c.reportBuilder.Report(data, uuid.NewString(), time.Now())
 }
 
 // runInBackground calls run in a new goroutine. stop cancels its context and waits for it to return.

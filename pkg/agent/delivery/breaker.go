@@ -95,6 +95,13 @@ func (b *circuitBreaker) recordResult(now time.Time, generation int, result send
 	}
 }
 
+// recordInconclusive records the end of an attempt that says nothing about the destination's health.
+func (b *circuitBreaker) recordInconclusive(generation int) {
+	if generation == b.generation {
+		b.inFlightCount--
+	}
+}
+
 func (b *circuitBreaker) recordSuccess(now time.Time, wasAtLimit bool) {
 	b.consecutiveFailures = 0
 	b.consecutiveTrips = 0

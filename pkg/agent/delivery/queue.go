@@ -15,8 +15,9 @@ const backlogAge = time.Second
 
 // queue holds the events that are waiting for one destination, and selects the next one to send.
 type queue struct {
-	policy  retryPolicy
-	breaker circuitBreaker
+	policy       retryPolicy
+	breaker      circuitBreaker
+	sizeDetector sizeDetector
 
 	// newEntries have not been attempted at this destination. They are ordered from oldest to newest.
 	newEntries []*entry
@@ -59,8 +60,9 @@ func (q *queue) pop(now time.Time) *entry {
 	}
 
 	q.preferNew = !q.preferNew
-	var e *entry
+	e := q.popControl(now)
 	switch {
+	case e != nil:
 	case !hasNew, hasDueRetry && !q.preferNew:
 		e = popFront(&q.retryEntries)
 	case q.preferNew && now.Sub(q.newEntries[0].enqueuedAt) > backlogAge:
@@ -71,6 +73,45 @@ func (q *queue) pop(now time.Time) *entry {
 
 	e.breakerGeneration = q.breaker.recordAttempt(now)
 	return e
+}
+
+// popControl removes a small event that is due, if the destination seems down but has last failed on a large one.
+// Otherwise a backlog of oversized events would keep the circuit breaker open. It returns nil in all other cases.
+func (q *queue) popControl(now time.Time) *entry {
+	if !q.breaker.isTripped() || !q.sizeDetector.needsControl {
+		return nil
+	}
+	controls := q.removeMatching(1, func(e *entry) bool {
+		return e.dataBytes() < minLargeBytes && !e.notBefore.After(now)
+	})
+	if len(controls) == 0 {
+		return nil
+	}
+	return controls[0]
+}
+
+// recordResult passes the result of an attempt to the size detector and the circuit breaker. jitter is a random number
+// in [0, 1).
+func (q *queue) recordResult(now time.Time, e *entry, result sendResult, jitter float64) sizeVerdict {
+	verdict := q.sizeDetector.recordResult(now, e.dataBytes(), &e.sizeTrial, result)
+	if verdict == sizeSuspected && q.breaker.isTripped() {
+		verdict = sizeUnrelated
+	}
+
+	if verdict != sizeUnrelated && result.outcome() == outcomeRetryable {
+		q.breaker.recordInconclusive(e.breakerGeneration)
+	} else {
+		q.breaker.recordResult(now, e.breakerGeneration, result, jitter)
+	}
+	return verdict
+}
+
+// scheduleTrial requeues an event that may be too large. The jitter, a random number in [0, 1), keeps its attempts
+// from falling into step with a destination that fails periodically.
+func (q *queue) scheduleTrial(now time.Time, e *entry, jitter float64) {
+	e.deliveredAtLastFailure = q.deliveredCount
+	e.notBefore = now.Add(time.Duration((0.5 + jitter) * float64(trialBackoff)))
+	q.requeue(e)
 }
 
 // scheduleRetry requeues an event after a retryable failure. It returns false instead if its retries are exhausted.

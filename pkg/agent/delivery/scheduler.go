@@ -23,6 +23,12 @@ const (
 	spillAge = 2 * time.Second
 	// maxSpillEvents is the most events in one spool segment.
 	maxSpillEvents = 64
+
+	// oversizedMaxAge is how long an oversized event waits for the dead letter sink, which may have the same limit as
+	// the sink. It is shorter than the time for which a shutdown delivers events.
+	oversizedMaxAge = 15 * time.Second
+	// oversizedMemoryDivisor limits the oversized events that wait for the dead letter sink to 1/4 of the memory.
+	oversizedMemoryDivisor = 4
 )
 
 // entry is an event in memory with its delivery state.
@@ -49,7 +55,27 @@ type entry struct {
 	// lastSinkResult is the result of the last attempt at the sink. It is attached to a dead letter.
 	lastSinkResult sendResult
 
+	sizeTrial sizeTrial
+	// isOversized is true once the event has been found too large for the sink.
+	isOversized bool
+	// isProbe is true for an event that was added to serve as a control for the sink's sizeDetector.
+	isProbe bool
+
 	isReleased bool
+}
+
+func (e *entry) dataBytes() int {
+	return len(e.event.Data())
+}
+
+// moveTo prepares the entry for a first attempt at the destination of q, and queues it.
+func (e *entry) moveTo(now time.Time, q *queue) {
+	e.queue = q
+	e.enqueuedAt = now
+	e.wasAttempted = false
+	e.failureCount = 0
+	e.sizeTrial = sizeTrial{}
+	q.push(e)
 }
 
 func (e *entry) isOnlyInMemory() bool {
@@ -64,8 +90,13 @@ func (e *entry) isOnlyInMemory() bool {
 //	    spill |  |   +- retry --+  +------> dead letter queue ---> in flight ---> dead-lettered
 //	          v  | restore         |                                  |
 //	          spool                +------> lost <--------------------+
+//
+// An event that is too large for the sink, and that no dead letter sink takes, returns to the sink queue without its
+// data.
 type scheduler struct {
 	stats Stats
+	// memoryLimit is the memory for all events, in bytes.
+	memoryLimit int64
 
 	sinkQueue         queue
 	deadLetterQueue   queue
@@ -82,16 +113,19 @@ type scheduler struct {
 	// pendingAcks has one element per restored event that was released, but is not yet acknowledged to the spool.
 	pendingAcks []*spool.Segment
 
+	// hasProbe is true while a probe is in memory.
+	hasProbe bool
 	isClosed bool
 	// random returns a number in [0, 1) for jitter.
 	random func() float64
 }
 
-func newScheduler(delivery agentconfig.Delivery, random func() float64) *scheduler {
+func newScheduler(delivery agentconfig.Delivery, memoryLimit int64, random func() float64) *scheduler {
 	s := &scheduler{
-		stats:    Stats{Lost: make(map[string]uint64), Filtered: make(map[string]uint64)},
-		inFlight: make(map[*entry]struct{}),
-		random:   random,
+		stats:       Stats{Lost: make(map[string]uint64), Filtered: make(map[string]uint64)},
+		inFlight:    make(map[*entry]struct{}),
+		random:      random,
+		memoryLimit: memoryLimit,
 	}
 	s.configure(delivery)
 	return s
@@ -106,8 +140,10 @@ func (s *scheduler) configure(delivery agentconfig.Delivery) {
 	s.deadLetterQueue.policy = policy
 	s.deadLetterQueue.policy.maxAge = deadLetterMaxAge
 
-	s.sinkQueue.breaker.reset()
-	s.deadLetterQueue.breaker.reset()
+	for _, q := range []*queue{&s.sinkQueue, &s.deadLetterQueue} {
+		q.breaker.reset()
+		q.sizeDetector.forgetSizes()
+	}
 }
 
 // add takes ownership of a new event and assigns its sequence number.
@@ -116,6 +152,7 @@ func (s *scheduler) add(e *entry) {
 	s.inMemoryCount++
 	e.sequence = s.stats.Numbered
 	e.queue = &s.sinkQueue
+	s.hasProbe = s.hasProbe || e.isProbe
 	event.SetSequence(e.event, e.sequence)
 
 	if s.isClosed {
@@ -123,6 +160,11 @@ func (s *scheduler) add(e *entry) {
 		return
 	}
 	s.sinkQueue.push(e)
+}
+
+// needsProbe reports whether only a small event can tell oversized events from an outage, and none has come.
+func (s *scheduler) needsProbe(now time.Time) bool {
+	return !s.isClosed && !s.hasProbe && s.sinkQueue.sizeDetector.hasWaitedForControl(now, probeDelay)
 }
 
 // startAttempt returns the next event to send and marks it as in flight. It returns nil if no event can be sent now.
@@ -157,13 +199,17 @@ func (s *scheduler) finishAttempt(now time.Time, e *entry, result sendResult) {
 	if !s.isDeadLetter(e) {
 		e.lastSinkResult = result
 	}
-	e.queue.breaker.recordResult(now, e.breakerGeneration, result, s.random())
+	verdict := e.queue.recordResult(now, e, result, s.random())
 
 	switch {
 	case result.panicked:
 		s.markLost(e, event.LostPanic)
 	case result.outcome() == outcomeDelivered:
 		s.markDelivered(e)
+	case verdict == sizeSuspected:
+		e.queue.scheduleTrial(now, e, s.random())
+	case verdict == sizeExceeded:
+		s.handleOversized(now, e)
 	case result.outcome() == outcomePermanentFailure:
 		s.deadLetterOrLose(now, e, event.LostRejected)
 	default:
@@ -175,6 +221,8 @@ func (s *scheduler) finishAttempt(now time.Time, e *entry, result sendResult) {
 
 // expire dead-letters or loses the events that have exceeded their maximum age while their destination is down.
 func (s *scheduler) expire(now time.Time) {
+	s.expireOversized(now)
+
 	for _, q := range []*queue{&s.sinkQueue, &s.deadLetterQueue} {
 		if q.policy.maxAge == noMaxAge || !q.breaker.isTripped() {
 			continue
@@ -186,23 +234,70 @@ func (s *scheduler) expire(now time.Time) {
 	}
 }
 
+// expireOversized omits the data of oversized events that have waited too long for the dead letter sink, or that hold
+// too much memory while it fails.
+func (s *scheduler) expireOversized(now time.Time) {
+	var failedBytes int64
+	isDown := s.deadLetterQueue.breaker.isTripped()
+	expired := s.deadLetterQueue.removeMatching(math.MaxInt, func(e *entry) bool {
+		if !e.isOversized || e.dataBytes() == 0 {
+			return false
+		}
+		if isDown || e.wasAttempted {
+			failedBytes += e.reservation.Bytes()
+		}
+		return failedBytes > s.memoryLimit/oversizedMemoryDivisor || now.Sub(e.enqueuedAt) >= oversizedMaxAge
+	})
+	for _, e := range expired {
+		s.omitDataOrLose(now, e, &s.sinkQueue)
+	}
+}
+
+// handleOversized deals with an event that is too large for the destination of its queue.
+func (s *scheduler) handleOversized(now time.Time, e *entry) {
+	if s.isDeadLetter(e) && !e.isOversized {
+		// The sink has failed on the event for another reason, so it remains a dead letter.
+		s.omitDataOrLose(now, e, &s.deadLetterQueue)
+		return
+	}
+	e.isOversized = true
+	s.deadLetterOrLose(now, e, event.LostSize)
+}
+
+// omitDataOrLose queues an event in q without its data. The event is lost if its format cannot express that.
+func (s *scheduler) omitDataOrLose(now time.Time, e *entry, q *queue) {
+	withoutData, ok := event.OmitData(e.event, event.OmittedSize)
+	if !ok {
+		s.markLost(e, event.LostSize)
+		return
+	}
+
+	if reservedBytes := e.reservation.Bytes(); reservedBytes > event.MinOverhead {
+		e.reservation.Resize(max(reservedBytes-int64(cap(e.event.Data())), event.MinOverhead))
+		if !e.isOnlyInMemory() {
+			s.restoredBytes -= reservedBytes - e.reservation.Bytes()
+		}
+	}
+	e.event = withoutData
+	s.stats.OmittedForSize++
+	e.moveTo(now, q)
+}
+
 func (s *scheduler) isDeadLetter(e *entry) bool {
 	return e.queue == &s.deadLetterQueue
 }
 
 // deadLetterOrLose moves an undeliverable event to the dead letter queue. If there is no dead letter sink, or that is
-// what failed, the event is lost for the given reason.
+// what failed, the event is lost for the given reason, unless it is worth sending without its data.
 func (s *scheduler) deadLetterOrLose(now time.Time, e *entry, reason string) {
-	if !s.hasDeadLetterSink || s.isDeadLetter(e) {
+	switch {
+	case s.hasDeadLetterSink && !s.isDeadLetter(e):
+		e.moveTo(now, &s.deadLetterQueue)
+	case e.isOversized && e.dataBytes() > 0:
+		s.omitDataOrLose(now, e, &s.sinkQueue)
+	default:
 		s.markLost(e, reason)
-		return
 	}
-
-	e.queue = &s.deadLetterQueue
-	e.enqueuedAt = now
-	e.wasAttempted = false
-	e.failureCount = 0
-	s.deadLetterQueue.push(e)
 }
 
 func (s *scheduler) markDelivered(e *entry) {
@@ -228,6 +323,7 @@ func (s *scheduler) markLost(e *entry, reason string) {
 func (s *scheduler) release(e *entry) {
 	e.isReleased = true
 	s.inMemoryCount--
+	s.hasProbe = s.hasProbe && !e.isProbe
 	if !e.isOnlyInMemory() {
 		s.restoredCount--
 		s.restoredBytes -= e.reservation.Bytes()
@@ -248,7 +344,9 @@ func (s *scheduler) takePendingAcks() []*spool.Segment {
 //
 // Events are spilled if any has waited for spillAge, if memory is low, or at shutdown. Otherwise the batch is empty.
 func (s *scheduler) startSpill(now time.Time, isMemoryLow bool, maxBytes int64) []*entry {
-	isOverdue := func(e *entry) bool { return e.isOnlyInMemory() && now.Sub(e.enqueuedAt) >= spillAge }
+	// A probe stays in memory. Otherwise an outage would fill the spool with its replacements.
+	canSpill := func(e *entry) bool { return e.isOnlyInMemory() && (!e.isProbe || s.isClosed) }
+	isOverdue := func(e *entry) bool { return canSpill(e) && now.Sub(e.enqueuedAt) >= spillAge }
 	shouldSpill := isMemoryLow || s.isClosed || s.sinkQueue.contains(isOverdue)
 	if !shouldSpill {
 		return nil
@@ -257,7 +355,7 @@ func (s *scheduler) startSpill(now time.Time, isMemoryLow bool, maxBytes int64) 
 	var batchBytes int64
 	return s.sinkQueue.removeMatching(maxSpillEvents, func(e *entry) bool {
 		fitsInBatch := batchBytes == 0 || batchBytes+e.reservation.Bytes() <= maxBytes
-		if !e.isOnlyInMemory() || !fitsInBatch {
+		if !canSpill(e) || !fitsInBatch {
 			return false
 		}
 		batchBytes += e.reservation.Bytes()

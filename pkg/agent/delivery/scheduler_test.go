@@ -24,8 +24,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// TestScheduler runs the scripts in testdata against a scheduler with a simulated clock. Events are identified by
-// their sequence numbers. A status of "none" means no response. The commands are:
+// TestScheduler runs the scripts in testdata/steps against a scheduler with a simulated clock. Events are identified
+// by their sequence numbers. A status of "none" means no response. The commands are:
 //
 //	init [retry=2] [policy=linear] [delay=1s] [dead-letter-sink]
 //	    Create the scheduler with these delivery settings.
@@ -49,7 +49,7 @@ import (
 //
 // Each command prints the attempts that it starts. The invariant of Stats is checked after each command.
 func TestScheduler(t *testing.T) {
-	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+	datadriven.Walk(t, "testdata/steps", func(t *testing.T, path string) {
 		sim := &simulation{now: simulationStart, entries: make(map[uint64]*entry)}
 
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -74,6 +74,7 @@ var simulationStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Each simulated event reserves one byte, so these limits are also numbers of events.
 const (
+	simulatedMemoryBytes    = 32 << 20
 	simulatedSegmentBytes   = 100
 	simulatedReadAheadBytes = 10
 )
@@ -98,7 +99,7 @@ func (s *simulation) runCommand(t *testing.T, d *datadriven.TestData) {
 	switch d.Cmd {
 	case "init":
 		noJitter := func() float64 { return 1 }
-		s.scheduler = newScheduler(scanDelivery(t, d), noJitter)
+		s.scheduler = newScheduler(scanDelivery(t, d), simulatedMemoryBytes, noJitter)
 	case "enqueue":
 		var count int
 		d.ScanArgs(t, "count", &count)

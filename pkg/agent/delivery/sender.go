@@ -36,7 +36,7 @@ const (
 
 	// outageLogThreshold is the number of consecutive circuit breaker trips at which the sink is logged as down.
 	outageLogThreshold = 3
-	// rejectionLogInterval is the minimum time between two log lines about rejected events.
+	// rejectionLogInterval is the minimum time between two log lines about rejected, or about oversized, events.
 	rejectionLogInterval = time.Minute
 
 	defaultSpoolBytes = 1 << 30
@@ -53,6 +53,9 @@ type Config struct {
 	// MaxConnsPerSink limits the connections to the sink and, separately, to the dead letter sink. 0 selects the
 	// default of 128, which is also the maximum.
 	MaxConnsPerSink int
+	// RequestProbe, if set, is called when only large events have been sent and all of them fail. It should pass a small
+	// event to EnqueueProbe, whose result tells oversized events from an outage. It must not block.
+	RequestProbe func()
 
 	// SpoolDir is the spool's directory. If it is empty, events are kept only in memory. Configure ignores it.
 	SpoolDir string
@@ -80,7 +83,9 @@ type Sender struct {
 	sinkClient         protocol.Sender
 	deadLetterClient   protocol.Sender
 	sinkURL            string
+	requestProbe       func()
 	lastRejectionLogAt time.Time
+	lastOversizedLogAt time.Time
 }
 
 // New returns a Sender. It reserves memory from limiter for the events that it loads from the spool.
@@ -89,7 +94,7 @@ func New(config Config, limiter *memory.Limiter, logger *zap.Logger) *Sender {
 		limiter:     limiter,
 		logger:      logger,
 		idleWorkers: make(chan *entry),
-		scheduler:   newScheduler(config.Delivery, rand.Float64),
+		scheduler:   newScheduler(config.Delivery, limiter.Limit(), rand.Float64),
 	}
 	if config.SpoolDir != "" {
 		maxBytes := cmp.Or(config.SpoolBytes, defaultSpoolBytes)
@@ -116,13 +121,22 @@ func (s *Sender) Configure(config Config) {
 	s.sinkClient = sinkClient
 	s.deadLetterClient = deadLetterClient
 	s.sinkURL = config.Sink.URL
+	s.requestProbe = config.RequestProbe
 	s.scheduler.configure(config.Delivery)
 }
 
 // Enqueue queues an event for delivery. It takes ownership of the event and of its memory reservation, which may be
 // nil. That includes the event's data, whose buffer is reused after delivery.
 func (s *Sender) Enqueue(e *event.Event, reservation *memory.Reservation) {
-	newEntry := &entry{event: e, reservation: reservation}
+	s.enqueue(&entry{event: e, reservation: reservation})
+}
+
+// EnqueueProbe is like Enqueue, for the event that Config.RequestProbe asks for.
+func (s *Sender) EnqueueProbe(e *event.Event, reservation *memory.Reservation) {
+	s.enqueue(&entry{event: e, reservation: reservation, isProbe: true})
+}
+
+func (s *Sender) enqueue(newEntry *entry) {
 	s.updateEntry(newEntry, func(now time.Time) {
 		newEntry.enqueuedAt = now
 		s.scheduler.add(newEntry)
@@ -187,12 +201,7 @@ func (s *Sender) runTimers(ctx context.Context) {
 	defer idleTicker.Stop()
 
 	for ctx.Err() == nil {
-		s.runRecovering(func() {
-			s.withLock(func(now time.Time) {
-				s.scheduler.expire(now)
-				s.dispatchLocked(now)
-			})
-		})
+		s.runRecovering(s.tick)
 
 		select {
 		case <-ticker.C:
@@ -200,6 +209,20 @@ func (s *Sender) runTimers(ctx context.Context) {
 			s.stopIdleWorkers()
 		case <-ctx.Done():
 		}
+	}
+}
+
+func (s *Sender) tick() {
+	var requestProbe func()
+	s.withLock(func(now time.Time) {
+		s.scheduler.expire(now)
+		s.dispatchLocked(now)
+		if s.scheduler.needsProbe(now) {
+			requestProbe = s.requestProbe
+		}
+	})
+	if requestProbe != nil {
+		requestProbe()
 	}
 }
 
@@ -282,9 +305,12 @@ func newDeadLetter(original *event.Event, sinkURL string, sinkResult sendResult)
 
 // handleResult passes the result of an attempt to the scheduler, and returns the worker's next event or nil.
 func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
-	var wasDown, isDown, shouldLogRejection bool
+	var wasDown, isDown, shouldLogRejection, shouldLogOversized bool
+	var dataBytes int
 	s.updateEntry(e, func(now time.Time) {
 		wasDown = s.isSinkDownLocked()
+		wasOversized := e.isOversized
+		dataBytes = e.dataBytes()
 		s.scheduler.finishAttempt(now, e, result)
 		isDown = s.isSinkDownLocked()
 
@@ -293,7 +319,12 @@ func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
 			memory.PutBuffer(e.event.Data())
 		}
 
-		isRejected := result.outcome() == outcomePermanentFailure
+		isOversized := e.isOversized && !wasOversized
+		if isOversized && now.Sub(s.lastOversizedLogAt) > rejectionLogInterval {
+			shouldLogOversized = true
+			s.lastOversizedLogAt = now
+		}
+		isRejected := result.outcome() == outcomePermanentFailure && !isOversized
 		if isRejected && now.Sub(s.lastRejectionLogAt) > rejectionLogInterval {
 			shouldLogRejection = true
 			s.lastRejectionLogAt = now
@@ -313,6 +344,11 @@ func (s *Sender) handleResult(e *entry, result sendResult) (next *entry) {
 	}
 	if shouldLogRejection {
 		s.logger.Warn("sink rejected an event", zap.Int("status", result.status))
+	}
+	if shouldLogOversized {
+		s.logger.Warn("event is too large for the sink; lower maxPayloadBytes, or raise the sink's limit "+
+			"(Kafka Broker: the producer's max.request.size and the topic's max.message.bytes)",
+			zap.Int("status", result.status), zap.Int("dataBytes", dataBytes))
 	}
 	return next
 }

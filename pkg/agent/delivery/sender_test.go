@@ -35,7 +35,9 @@ func TestResponseStatusHandling(t *testing.T) {
 		want     counters
 	}{
 		{statuses: []int{200, 202, 204, 299}, want: counters{sent: 1}},
-		{statuses: []int{301, 307, 400, 401, 403, 413, 418}, want: counters{rejected: 1}},
+		{statuses: []int{301, 307, 400, 401, 403, 418}, want: counters{rejected: 1}},
+		// The event is sent again without its data, which is not a retry.
+		{statuses: []int{413}, want: counters{sent: 1}},
 		{statuses: []int{404, 408, 409, 429, 500, 503, 599}, want: counters{sent: 1, retried: 1}},
 	}
 
@@ -81,10 +83,10 @@ func TestResponseStatusHandling(t *testing.T) {
 
 func TestRejectionLogIsRateLimited(t *testing.T) {
 	sink := newFakeSink(t, httptest.NewServer)
-	sink.setStatus(http.StatusRequestEntityTooLarge)
+	sink.setStatus(http.StatusBadRequest)
 	sender := startSender(t, newConfig(sink.URL))
 	logLineCount := func() int {
-		return sender.logs.FilterField(zap.Int("status", http.StatusRequestEntityTooLarge)).Len()
+		return sender.logs.FilterField(zap.Int("status", http.StatusBadRequest)).Len()
 	}
 
 	sender.enqueueMany(3)

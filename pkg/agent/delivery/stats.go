@@ -28,6 +28,8 @@ type Stats struct {
 	Filtered map[string]uint64 `json:"filtered"`
 	// Retried counts the delivery attempts that were not an event's first.
 	Retried uint64 `json:"retried"`
+	// OmittedForSize counts the events whose data was omitted because a destination found them too large.
+	OmittedForSize uint64 `json:"-"`
 	// FailingSeconds is the time since the sink's circuit breaker tripped, or 0 if the sink is healthy.
 	FailingSeconds float64 `json:"failingSeconds"`
 

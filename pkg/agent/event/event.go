@@ -129,6 +129,22 @@ func ShallowClone(e *Event) *Event {
 	return &Event{Context: e.Context.Clone(), DataEncoded: e.DataEncoded}
 }
 
+// OmitData returns a copy of e without its data and the attributes that describe the data. reason is one of the
+// Omitted* reasons. ok is false for the kserve profile, whose subscribers expect every event to have its body.
+func OmitData(e *Event, reason string) (withoutData *Event, ok bool) {
+	if hasKServeProfile(e) {
+		return nil, false
+	}
+
+	attributes := []Attribute{{Name: "omitted", Value: reason}}
+	for name, value := range Attributes(e) {
+		if name != "partial" && name != "inferenceheaderlen" {
+			attributes = append(attributes, Attribute{Name: name, Value: value})
+		}
+	}
+	return New(attributes, "", nil), true
+}
+
 const (
 	// MinOverhead is the memory, in bytes, to reserve for an event with up to baseExtensions extensions, in addition
 	// to its data. It covers the SDK's structs, the extension map, short values and the delivery queue's entry.

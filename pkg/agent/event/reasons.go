@@ -7,7 +7,7 @@ package event
 
 // Reasons why an event has no data. They are the values of the omitted attribute.
 const (
-	OmittedSize       = "size"       // The body exceeds maxPayloadBytes, before or after decompression.
+	OmittedSize       = "size"       // The body exceeds maxPayloadBytes, before or after decompression, or the sink's limit.
 	OmittedMemory     = "memory"     // The memory limit was reached.
 	OmittedEncoding   = "encoding"   // The body's Content-Encoding could not be decoded.
 	OmittedUpgrade    = "upgrade"    // The connection was upgraded, for example to a WebSocket.
@@ -21,6 +21,7 @@ const (
 	LostSpool    = "spool"    // The spool was full, or a segment was corrupt or too large to load.
 	LostRejected = "rejected" // The sink responded with a permanent failure.
 	LostRetries  = "retries"  // Retries were exhausted, and no dead letter sink accepted the event.
+	LostSize     = "size"     // The event was too large for the sink, and the kserve profile cannot omit its body.
 	LostShutdown = "shutdown" // The agent shut down before the event was delivered.
 	LostPanic    = "panic"    // The agent recovered from a panic.
 )

@@ -1,0 +1,291 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
+)
+
+// TestSchedulerUnderLoad runs the scripts in testdata/load against a scheduler with simulated traffic, destinations
+// and time. Sizes are in KiB. The commands are:
+//
+//	init [retry=2] [delay=1s] [dead-letter-sink] [kserve] [memory=32768]
+//	    Create the scheduler. With kserve, events have that profile and there are no probes.
+//	sink [latency=10ms] [status=202] [max-size=1024] [too-large=503] [fail-percent=50] [fail-every=2] [flap=1s]
+//	    Replace the sink's behavior. With flap, it is down and up in turns for that long.
+//	dead-letter-sink ...
+//	    The same for the dead letter sink.
+//	run duration=60s [rate=10 sizes=(2048,1)] [restored]
+//	    Add events of these sizes, rate times a second, and print what happened during that time. With restored, the
+//	    events come from the spool.
+func TestSchedulerUnderLoad(t *testing.T) {
+	datadriven.Walk(t, "testdata/load", func(t *testing.T, path string) {
+		var sim *loadSimulation
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			switch d.Cmd {
+			case "init":
+				sim = newLoadSimulation(t, d)
+			case "sink":
+				sim.sink = scanDestination(t, d)
+			case "dead-letter-sink":
+				sim.deadLetterSink = scanDestination(t, d)
+			case "run":
+				return sim.run(t, d)
+			default:
+				d.Fatalf(t, "unknown command %q", d.Cmd)
+			}
+			return ""
+		})
+	})
+}
+
+const (
+	kibibyte = 1 << 10
+	loadStep = time.Millisecond
+)
+
+// simulatedData backs the data of all simulated events.
+var simulatedData = make([]byte, 4<<20)
+
+// simulatedDestination decides when and how a sink responds. Its fields are the arguments of the sink command.
+type simulatedDestination struct {
+	latency        time.Duration
+	status         int
+	maxKiB         int
+	tooLargeStatus int
+	failPercent    int
+	failEvery      int
+	flap           time.Duration
+
+	requestCount int
+}
+
+func scanDestination(t *testing.T, d *datadriven.TestData) *simulatedDestination {
+	destination := &simulatedDestination{
+		latency:        10 * time.Millisecond,
+		status:         http.StatusAccepted,
+		tooLargeStatus: http.StatusServiceUnavailable,
+	}
+	d.MaybeScanArgs(t, "latency", &destination.latency)
+	d.MaybeScanArgs(t, "max-size", &destination.maxKiB)
+	d.MaybeScanArgs(t, "too-large", &destination.tooLargeStatus)
+	d.MaybeScanArgs(t, "fail-percent", &destination.failPercent)
+	d.MaybeScanArgs(t, "fail-every", &destination.failEvery)
+	d.MaybeScanArgs(t, "flap", &destination.flap)
+	if d.HasArg("status") {
+		destination.status = scanStatus(t, d)
+	}
+	return destination
+}
+
+// respond returns the status and the latency of a request that arrives after the given time since the start.
+func (d *simulatedDestination) respond(elapsed time.Duration, dataBytes int, rng *rand.Rand) (int, time.Duration) {
+	d.requestCount++
+	isUnlucky := rng.IntN(100) < d.failPercent || (d.failEvery > 0 && d.requestCount%d.failEvery == 0)
+	isDown := d.flap > 0 && (elapsed/d.flap)%2 == 0
+
+	switch {
+	case isUnlucky, isDown:
+		return http.StatusServiceUnavailable, d.latency
+	case d.maxKiB > 0 && dataBytes > d.maxKiB*kibibyte:
+		return d.tooLargeStatus, loadStep
+	default:
+		return d.status, d.latency
+	}
+}
+
+type simulatedResponse struct {
+	entry  *entry
+	status int
+}
+
+// loadSimulation stands in for the Recorder, the Sender, the clock and the destinations.
+type loadSimulation struct {
+	scheduler      *scheduler
+	limiter        *memory.Limiter
+	sink           *simulatedDestination
+	deadLetterSink *simulatedDestination
+	isKServe       bool
+	rng            *rand.Rand
+	elapsed        time.Duration
+	// responses is indexed by the value of elapsed at which they arrive.
+	responses map[time.Duration][]simulatedResponse
+
+	// The following fields describe the current run command.
+	outcomes     map[string]int
+	peakBytes    int64
+	peakInFlight int
+	wasDown      bool
+}
+
+func newLoadSimulation(t *testing.T, d *datadriven.TestData) *loadSimulation {
+	memoryKiB := int64(32 << 10)
+	d.MaybeScanArgs(t, "memory", &memoryKiB)
+	limiter := memory.NewLimiter(memoryKiB * kibibyte)
+	rng := rand.New(rand.NewPCG(1, 1))
+
+	return &loadSimulation{
+		scheduler:      newScheduler(scanDelivery(t, d), limiter.Limit(), rng.Float64),
+		limiter:        limiter,
+		sink:           scanDestination(t, d),
+		deadLetterSink: scanDestination(t, d),
+		isKServe:       d.HasArg("kserve"),
+		rng:            rng,
+		responses:      make(map[time.Duration][]simulatedResponse),
+	}
+}
+
+func (s *loadSimulation) now() time.Time {
+	return simulationStart.Add(s.elapsed)
+}
+
+func (s *loadSimulation) run(t *testing.T, d *datadriven.TestData) string {
+	var duration time.Duration
+	var rate int
+	var sizesKiB []int
+	d.ScanArgs(t, "duration", &duration)
+	d.MaybeScanArgs(t, "rate", &rate)
+	d.MaybeScanArgs(t, "sizes", &sizesKiB)
+
+	s.outcomes = make(map[string]int)
+	s.peakBytes = 0
+	s.peakInFlight = 0
+	s.wasDown = false
+	before := s.scheduler.snapshot(s.now())
+
+	exchanges := 0
+	for offset := time.Duration(0); offset < duration; offset += loadStep {
+		for ; time.Duration(exchanges)*time.Second < time.Duration(rate)*(offset+loadStep); exchanges++ {
+			for _, sizeKiB := range sizesKiB {
+				s.addEvent(sizeKiB*kibibyte, d.HasArg("restored"))
+			}
+		}
+		s.step()
+	}
+
+	if s.scheduler.inMemoryCount == 0 && (s.limiter.Used() != 0 || s.scheduler.restoredBytes != 0) {
+		t.Errorf("%s: got %d bytes reserved and %d restored without events, want 0",
+			d.Pos, s.limiter.Used(), s.scheduler.restoredBytes)
+	}
+	return s.summarize(before)
+}
+
+// addEvent adds an event. Like the Recorder, it omits the data or loses the event if memory is short.
+func (s *loadSimulation) addEvent(dataBytes int, isRestored bool) {
+	reservation := s.limiter.Reserve(0)
+	if !reservation.ResizeForBody(int64(dataBytes) + event.MinOverhead) {
+		dataBytes = 0
+		if !reservation.Resize(event.MinOverhead) {
+			s.outcomes["lost (memory)"]++
+			return
+		}
+		s.outcomes["body omitted (memory)"]++
+	}
+
+	var attributes []event.Attribute
+	if s.isKServe {
+		attributes = []event.Attribute{{Name: "type", Value: "org.kubeflow.serving.inference.request"}}
+	}
+	e := &entry{
+		event:       event.New(attributes, "", simulatedData[:dataBytes:dataBytes]),
+		reservation: reservation,
+		enqueuedAt:  s.now(),
+	}
+	if isRestored {
+		e.segment = new(spool.Segment)
+		s.scheduler.restore(e)
+	} else {
+		s.scheduler.add(e)
+	}
+}
+
+func (s *loadSimulation) step() {
+	for _, response := range s.responses[s.elapsed] {
+		s.finishAttempt(response)
+		s.startAttempts()
+	}
+	delete(s.responses, s.elapsed)
+
+	if s.elapsed%tickInterval == 0 {
+		s.scheduler.expire(s.now())
+		s.startAttempts()
+		if s.scheduler.needsProbe(s.now()) && !s.isKServe {
+			s.scheduler.add(&entry{event: event.New(nil, "", nil), isProbe: true, enqueuedAt: s.now()})
+		}
+	}
+	s.startAttempts()
+
+	s.peakBytes = max(s.peakBytes, s.limiter.Used())
+	s.peakInFlight = max(s.peakInFlight, len(s.scheduler.inFlight))
+	s.wasDown = s.wasDown || s.scheduler.sinkQueue.breaker.isTripped()
+	s.elapsed += loadStep
+}
+
+func (s *loadSimulation) startAttempts() {
+	for e := s.scheduler.startAttempt(s.now()); e != nil; e = s.scheduler.startAttempt(s.now()) {
+		destination := s.sink
+		if s.scheduler.isDeadLetter(e) {
+			destination = s.deadLetterSink
+		}
+		status, latency := destination.respond(s.elapsed, e.dataBytes(), s.rng)
+		arrival := s.elapsed + latency.Round(loadStep)
+		s.responses[arrival] = append(s.responses[arrival], simulatedResponse{entry: e, status: status})
+	}
+}
+
+func (s *loadSimulation) finishAttempt(response simulatedResponse) {
+	e := response.entry
+	if response.status == http.StatusAccepted {
+		destination := "sink"
+		if s.scheduler.isDeadLetter(e) {
+			destination = "dead letter sink"
+		}
+		content := fmt.Sprintf("%d KiB", e.dataBytes()/kibibyte)
+		if reason, ok := e.event.Extensions()["omitted"]; ok {
+			content = fmt.Sprint("omitted: ", reason)
+		}
+		if e.isProbe {
+			content = "probe"
+		}
+		s.outcomes[destination+" got "+content]++
+	}
+	s.scheduler.finishAttempt(s.now(), e, sendResult{status: response.status})
+}
+
+func (s *loadSimulation) summarize(before Stats) string {
+	after := s.scheduler.snapshot(s.now())
+	for reason, count := range after.Lost {
+		s.outcomes["lost ("+reason+")"] += int(count - before.Lost[reason])
+	}
+	s.outcomes["body omitted (size)"] = int(after.OmittedForSize - before.OmittedForSize)
+	s.outcomes["pending"] = int(after.Pending)
+	s.outcomes["retries"] = int(after.Retried - before.Retried)
+
+	var summary strings.Builder
+	for _, outcome := range slices.Sorted(maps.Keys(s.outcomes)) {
+		if count := s.outcomes[outcome]; count > 0 {
+			fmt.Fprintf(&summary, "%s: %d\n", outcome, count)
+		}
+	}
+	fmt.Fprintf(&summary, "peak: %d MiB, %d in flight\n", s.peakBytes>>20, s.peakInFlight)
+	if s.wasDown {
+		summary.WriteString("the circuit breaker was open\n")
+	}
+	return summary.String()
+}
