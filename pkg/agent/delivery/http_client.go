@@ -17,6 +17,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"syscall"
 	"time"
 
 	"github.com/cloudevents/sdk-go/v2/protocol"
@@ -200,6 +201,9 @@ func (c *httpClient) tryRoundTrip(startTime time.Time, request *event.HTTPMessag
 	}
 	if err == nil {
 		err = readFinalResponse(reader, response)
+	} else if hasEarlyFailure(err, reader, response) {
+		c.pool.CloseConn(pooledConn)
+		return nil
 	}
 
 	// Bytes after the response would be mistaken for the response to the next event.
@@ -210,6 +214,14 @@ func (c *httpClient) tryRoundTrip(startTime time.Time, request *event.HTTPMessag
 		c.pool.CloseConn(pooledConn)
 	}
 	return err
+}
+
+// hasEarlyFailure reports whether the server responded with an error status before it closed the connection during the
+// write of a request, as many do with one that is too large. If so, response is that response.
+func hasEarlyFailure(writeErr error, reader *bufio.Reader, response *fasthttp.Response) bool {
+	wasClosedByServer := errors.Is(writeErr, syscall.EPIPE) || errors.Is(writeErr, syscall.ECONNRESET)
+	return wasClosedByServer && readFinalResponse(reader, response) == nil &&
+		response.StatusCode() >= http.StatusBadRequest
 }
 
 // readFinalResponse reads the first response whose status is not 1xx.

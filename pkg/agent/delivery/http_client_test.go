@@ -365,3 +365,38 @@ func TestUnsolicitedResponseOnIdleConnection(t *testing.T) {
 		t.Errorf("got %+v, want 10 rejected and 0 retried", stats)
 	}
 }
+
+// A server may respond to a request that is too large without reading it, and close the connection.
+func TestResponseBeforeEndOfRequest(t *testing.T) {
+	// This is more than the socket buffers hold, so the write fails.
+	const bodyBytes = 32 << 20
+
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			response := "HTTP/1.1 413 Content Too Large\r\nContent-Length: 0\r\n\r\n"
+			if request, err := http.ReadRequest(bufio.NewReader(conn)); err == nil && request.ContentLength == 0 {
+				response = acceptedResponse
+			}
+			_, _ = io.WriteString(conn, response)
+			conn.Close()
+		}
+	}()
+
+	config := newConfig("http://" + listener.Addr().String())
+	config.Delivery.Retry = new(0)
+	sender := startSender(t, config)
+	sender.Enqueue(newEvent("a", make([]byte, bodyBytes)), nil)
+
+	if stats := sender.waitUntilDrained(); stats.OmittedForSize != 1 || stats.Sent != 1 {
+		t.Errorf("got %+v, want 1 event sent without its data", stats)
+	}
+}
