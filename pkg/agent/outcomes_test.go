@@ -469,3 +469,16 @@ func TestInvalidStatusCodeProducesFailureEvent(t *testing.T) {
 	}
 	h.WaitIdle()
 }
+
+func TestOmittedAttributesAreCounted(t *testing.T) {
+	h := newHarness(t)
+	h.Post("/", "{}")
+	h.Post("/"+strings.Repeat("x", 1<<10), "{}")
+	h.Sink.WaitForEvents(4)
+
+	// Both events of the second exchange lack their subject.
+	const want = "\nsidenote_attributes_omitted_total 2\n"
+	if got := h.AdminBody("/metrics"); !strings.Contains(got, want) {
+		t.Errorf("got metrics\n%s\nwant them to contain %q", got, want)
+	}
+}

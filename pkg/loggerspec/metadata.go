@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
@@ -305,7 +306,23 @@ func (r *resolver) addAttribute(attributes metadata.Set, name, value string) err
 	if denyPattern, isDenied := r.policy.DeniedValues.Match(value); isDenied {
 		return fmt.Errorf("value is denied by the pattern %q in %s", denyPattern, deniedValuesSetting)
 	}
-	return attributes.Add(name, value)
+	if err := attributes.Add(name, value); err != nil {
+		return err
+	}
+	if r.spec.Profile != agentconfig.ProfileKServe {
+		return nil
+	}
+
+	totalBytes := 0
+	for name, value := range attributes {
+		totalBytes += metadata.KServeSize(name, value)
+	}
+	if totalBytes > metadata.MaxTotalBytes {
+		delete(attributes, name)
+		return fmt.Errorf("attribute %q brings the total size of attributes to %d bytes: must be at most %d bytes "+
+			"(the kserve profile repeats each value as JSON)", name, totalBytes, metadata.MaxTotalBytes)
+	}
+	return nil
 }
 
 // addPatternMatches adds the annotations that the patterns match, in key order. It skips annotations that the logger

@@ -288,6 +288,18 @@ metadata:
 			wantSettings: fmt.Sprintf(`metadata: {a: %[1]s, b: %[1]s, c: %[1]s}`, maxValue),
 			wantErrors:   []string{"metadata.annotations[d]", "logger.metadataAnnotations[3]"},
 		},
+		"values outside ASCII count with their encoded copy": {
+			logger:       `metadataAnnotations: [a, b]`,
+			annotations:  fmt.Sprintf(`{a: %[1]s, b: %[1]s}`, strings.Repeat("東", 171)),
+			wantSettings: fmt.Sprintf(`metadata: {a: %s}`, strings.Repeat("東", 171)),
+			wantErrors:   []string{"metadata.annotations[b]", "logger.metadataAnnotations[1]"},
+		},
+		"the kserve profile counts each value twice": {
+			logger:       `{profile: kserve, metadataAnnotations: [a, b]}`,
+			annotations:  fmt.Sprintf(`{a: %[1]s, b: %[1]s}`, maxValue),
+			wantSettings: fmt.Sprintf(`{profile: kserve, metadata: {a: %s}}`, maxValue),
+			wantErrors:   []string{"metadata.annotations[b]", "logger.metadataAnnotations[1]"},
+		},
 		"maximum number of attributes": {
 			logger: `metadata: [` + repeatEntry(31, "{attribute: a%d, value: x}") +
 				`, {attribute: b, header: b}]`,

@@ -25,10 +25,13 @@ const (
 	MaxAttributes = 32
 	// MaxValueBytes is the maximum size of one value.
 	MaxValueBytes = 1 << 10
-	// MaxTotalBytes is the maximum combined size of all names and values. Attributes are sent as HTTP headers,
-	// which proxies commonly limit to about 8 KiB in total.
+	// MaxTotalBytes is the maximum combined Size of the metadata attributes.
 	MaxTotalBytes = 4 << 10
 )
+
+// MaxHeaderBytes limits the HTTP headers that carry all attributes of an event, the agent's own included. Servers
+// commonly accept 8 KiB of headers, which must also hold a bearer token and the attributes that a Broker adds.
+const MaxHeaderBytes = 6 << 10
 
 var namePattern = regexp.MustCompile(fmt.Sprintf(`^[a-z][a-z0-9]{0,%d}$`, MaxNameLength-1))
 
@@ -114,9 +117,9 @@ func (s Set) Add(name, value string) error {
 	if len(s) == MaxAttributes {
 		return fmt.Errorf("attribute %q exceeds the limit of %d attributes per event", name, MaxAttributes)
 	}
-	if totalBytes := s.size() + attributeSize(name, value); totalBytes > MaxTotalBytes {
-		return fmt.Errorf("attribute %q brings the total size of attributes to %d bytes: must be at most %d bytes",
-			name, totalBytes, MaxTotalBytes)
+	if totalBytes := s.size() + Size(name, value); totalBytes > MaxTotalBytes {
+		return fmt.Errorf("attribute %q brings the total size of attributes to %d bytes: must be at most %d bytes%s",
+			name, totalBytes, MaxTotalBytes, s.sizeHint(value))
 	}
 
 	s[name] = value
@@ -136,15 +139,33 @@ func (s Set) AddArgument(argument string) error {
 func (s Set) size() int {
 	total := 0
 	for name, value := range s {
-		total += attributeSize(name, value)
+		total += Size(name, value)
 	}
 	return total
 }
 
-// attributeSize returns the number of bytes that an attribute adds to an event. Empty attributes are not sent.
-func attributeSize(name, value string) int {
-	if value == "" {
-		return 0
+// sizeHint explains why the set with one more value is larger than it looks, or returns an empty string if it is not.
+func (s Set) sizeHint(newValue string) string {
+	isSafe := IsHeaderSafe(newValue)
+	for _, value := range s {
+		isSafe = isSafe && IsHeaderSafe(value)
 	}
-	return len(name) + len(value)
+	if isSafe {
+		return ""
+	}
+	return " (a value with characters outside ASCII, or with a space at either end, counts up to four times)"
+}
+
+// Size returns the number of bytes that an attribute adds to an event: its name and value, and its pair in
+// EncodedAttributes if it has one. Empty attributes are not sent.
+func Size(name, value string) int {
+	switch {
+	case value == "":
+		return 0
+	case IsHeaderSafe(value):
+		return len(name) + len(value)
+	default:
+		pairBytes := len("&") + len(name) + len("=") + len(percentEncode(value))
+		return len(name) + len(toValidUTF8(value)) + pairBytes
+	}
 }

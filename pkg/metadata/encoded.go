@@ -20,11 +20,15 @@ const EncodedAttributes = "encodedattributes"
 // and neither starts nor ends with a space, which HTTP strips.
 func IsHeaderSafe(value string) bool {
 	for i := range len(value) {
-		if value[i] < ' ' || value[i] > '~' {
+		if !isPrintableASCII(value[i]) {
 			return false
 		}
 	}
 	return !strings.HasPrefix(value, " ") && !strings.HasSuffix(value, " ")
+}
+
+func isPrintableASCII(c byte) bool {
+	return c >= ' ' && c <= '~'
 }
 
 // EncodeAttributes returns the value of EncodedAttributes: name=value pairs, sorted by name and joined by "&", with
@@ -40,6 +44,10 @@ func EncodeAttributes(values map[string]string) string {
 // percentEncode escapes everything except the unreserved characters of RFC 3986. A space becomes %20, because only
 // some parsers read "+" as a space.
 func percentEncode(value string) string {
-	validUTF8 := string([]rune(value))
-	return strings.ReplaceAll(url.QueryEscape(validUTF8), "+", "%20")
+	return strings.ReplaceAll(url.QueryEscape(toValidUTF8(value)), "+", "%20")
+}
+
+// toValidUTF8 replaces each invalid byte with U+FFFD. strings.ToValidUTF8 would replace a whole run of them with one.
+func toValidUTF8(value string) string {
+	return string([]rune(value))
 }

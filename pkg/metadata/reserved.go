@@ -11,6 +11,9 @@ import "strings"
 // knativeerrorcode.
 const reservedPrefix = "knative"
 
+// OmittedAttributes is the name of the extension that lists the attributes that the agent could not add to an event.
+const OmittedAttributes = "omittedattributes"
+
 var reservedNames = toSet(
 	// CloudEvents 1.0 context attributes, and the data field of the JSON format.
 	"id", "source", "specversion", "type", "datacontenttype", "dataschema", "subject", "time", "data",
@@ -29,7 +32,7 @@ var reservedNames = toSet(
 	"genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",
 	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "namespace",
-	"omitted", "partial", "revision", "statuscode", "urlquery",
+	"omitted", OmittedAttributes, "partial", "revision", "statuscode", "urlquery",
 	// Attributes that other payload loggers set. Reusing them would confuse a subscriber that receives both.
 	"annotations", "endpoint", "metadata", "modelid", "protocol", "requestid",
 )

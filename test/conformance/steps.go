@@ -47,6 +47,7 @@ var Steps = []Step{
 	{Row: "inferenceservicename, namespace, component, revision", Check: checkModelIdentity},
 	{Row: "statuscode, grpcstatus, durationms", Check: checkStatusAndDuration},
 	{Row: "omitted", Check: checkOmitted},
+	{Row: "omittedattributes", Check: checkOmittedAttributes},
 	{Row: "partial", Check: checkPartial},
 	{Row: "genairequestmodel", Check: checkGenAIRequest},
 	{
@@ -202,6 +203,17 @@ func checkOmitted(f *Fixture) {
 
 	oversized := Exchange{Path: predictPath, Body: strings.Repeat(" ", 800_000) + predictRequest}
 	f.Expect(f.Call(oversized)["request"], map[string]string{"omitted": "size", "data": ""})
+}
+
+func checkOmittedAttributes(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"omittedattributes": ""})
+
+	longestPath := "/" + strings.Repeat("x", 1023)
+	events := f.Call(echoExchange(longestPath, "{}"))
+	f.ExpectAll(events, map[string]string{"omittedattributes": "", "subject": longestPath})
+
+	events = f.Call(echoExchange(longestPath+"x", "{}"))
+	f.ExpectAll(events, map[string]string{"omittedattributes": "subject", "subject": "", "data": "{}"})
 }
 
 func checkPartial(f *Fixture) {

@@ -45,6 +45,8 @@ type Status struct {
 	Events delivery.Stats `json:"events"`
 	// Omitted counts the events whose body was omitted, keyed by the value of their "omitted" attribute.
 	Omitted map[string]uint64 `json:"omitted"`
+	// OmittedAttributes counts the attributes that were omitted from events because they were invalid or too large.
+	OmittedAttributes uint64 `json:"omittedAttributes"`
 	// MemoryUsed is the memory reserved for events, in bytes.
 	MemoryUsed int64 `json:"memoryUsed"`
 	// MemoryLimit is the upper bound of MemoryUsed.

@@ -66,6 +66,12 @@ var Metrics = []Metric{
 		Read:  func(s Status) map[string]float64 { return labeledSamples(s.Omitted) },
 	},
 	{
+		Name: "sidenote_attributes_omitted_total",
+		Type: TypeCounter,
+		Help: "Total number of attributes that were omitted from events because they were invalid or too large.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.OmittedAttributes) },
+	},
+	{
 		Name: "sidenote_events_pending",
 		Type: TypeGauge,
 		Help: "Current number of events that are queued or being delivered, including those in the spool.",

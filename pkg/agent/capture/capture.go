@@ -202,13 +202,14 @@ func (c *Capture) Status() admin.Status {
 	}
 
 	return admin.Status{
-		Revision:       c.env.Revision,
-		Events:         stats,
-		Omitted:        omitted,
-		MemoryUsed:     c.limiter.Used(),
-		MemoryLimit:    c.limiter.Limit(),
-		OpenRequests:   int64(c.recorder.InFlight()),
-		SettingsErrors: c.settingsErrors.Load(),
+		Revision:          c.env.Revision,
+		Events:            stats,
+		Omitted:           omitted,
+		OmittedAttributes: c.recorder.OmittedAttributes(),
+		MemoryUsed:        c.limiter.Used(),
+		MemoryLimit:       c.limiter.Limit(),
+		OpenRequests:      int64(c.recorder.InFlight()),
+		SettingsErrors:    c.settingsErrors.Load(),
 	}
 }
 

@@ -297,8 +297,11 @@ func newDeadLetter(original *event.Event, sinkURL string, sinkResult sendResult)
 	deadLetter := event.ShallowClone(original)
 	deadLetter.SetExtension("knativeerrordest", sinkURL)
 	deadLetter.SetExtension("knativeerrorcode", strconv.Itoa(errorCode))
-	if len(sinkResult.body) > 0 {
-		deadLetter.SetExtension("knativeerrordata", base64.StdEncoding.EncodeToString(sinkResult.body))
+
+	// The dead letter sink may be a Broker, so the sink's response gets only the space that the attributes leave.
+	maxErrorBytes := base64.StdEncoding.DecodedLen(event.FreeHeaderBytes(deadLetter, "knativeerrordata"))
+	if errorData := sinkResult.body[:min(len(sinkResult.body), maxErrorBytes)]; len(errorData) > 0 {
+		deadLetter.SetExtension("knativeerrordata", base64.StdEncoding.EncodeToString(errorData))
 	}
 	return deadLetter
 }

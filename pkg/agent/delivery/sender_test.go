@@ -199,6 +199,39 @@ func TestDeadLetterAttributes(t *testing.T) {
 	}
 }
 
+// The dead letter sink may be a Broker, which accepts no more headers than it does as the sink.
+func TestDeadLetterFitsInHeaders(t *testing.T) {
+	errorDetails := strings.Repeat("e", 700)
+	sink := newFakeSink(t, httptest.NewServer)
+	sink.setHandler(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, errorDetails, http.StatusBadRequest)
+	})
+	deadLetterSink := newFakeSink(t, httptest.NewServer)
+	config := newConfig(sink.URL)
+	config.Delivery.DeadLetterSink = &agentconfig.Destination{URL: deadLetterSink.URL}
+	sender := startSender(t, config)
+
+	original := newEvent("a", []byte("body of a"))
+	original.SetExtension("large", strings.Repeat("x", 5500))
+	sender.Enqueue(original, sender.limiter.Reserve(1<<10))
+	sender.waitUntilDrained()
+
+	header := deadLetterSink.singleEvent(t).header
+	errorData, err := base64.StdEncoding.DecodeString(header.Get("Ce-Knativeerrordata"))
+	if err != nil || len(errorData) == 0 || !strings.HasPrefix(errorDetails, string(errorData)) {
+		t.Errorf("got knativeerrordata %q and error %v, want a prefix of the sink's response", errorData, err)
+	}
+	headerBytes := 0
+	for name := range header {
+		if strings.HasPrefix(name, "Ce-") {
+			headerBytes += len(name + ": " + header.Get(name) + "\r\n")
+		}
+	}
+	if headerBytes > 6<<10 {
+		t.Errorf("got %d bytes of headers, want at most 6 KiB", headerBytes)
+	}
+}
+
 func TestStdoutSink(t *testing.T) {
 	reader, writer, err := os.Pipe()
 	if err != nil {

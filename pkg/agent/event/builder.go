@@ -86,7 +86,7 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 			continue
 		}
 		b.metadataAttributes = appendAttribute(b.metadataAttributes, name, value)
-		b.maxHeaderAttributeBytes -= len(name) + len(value)
+		b.maxHeaderAttributeBytes -= metadata.Size(name, value)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(settings.Headers)) {
@@ -197,9 +197,17 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 		Attribute{Name: "id", Value: id},
 		Attribute{Name: "source", Value: b.settings.Service},
 		Attribute{Name: "type", Value: eventType},
-		Attribute{Name: "subject", Value: exchange.Path},
 		Attribute{Name: "time", Value: timestamp},
 		Attribute{Name: "correlationid", Value: exchange.ID})
+	omittedAttributes := exchange.omittedHeaderAttributes
+	if exchange.isPathTruncated {
+		omittedAttributes = append(slices.Clip(omittedAttributes), "subject")
+	} else {
+		attributes = appendAttribute(attributes, "subject", exchange.Path)
+	}
+	if exchange.isQueryTooLong && kind == kindRequest && !b.usesKServeProfile() {
+		omittedAttributes = append(slices.Clip(omittedAttributes), "urlquery")
+	}
 	attributes = append(attributes, exchange.headerAttributes...)
 	attributes = append(attributes, b.identityAttributes...)
 	attributes = append(attributes, b.metadataAttributes...)
@@ -213,7 +221,7 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 		attributes = b.appendKServeAttributes(attributes, exchange, timestamp)
 	}
 	if len(c.data) == 0 {
-		return New(attributes, "", nil)
+		return New(b.limitAttributes(attributes, omittedAttributes, ""), "", nil)
 	}
 
 	contentType := normalizeContentType(c.contentType)
@@ -225,7 +233,7 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 			contentType = contentTypeOctetStream
 		}
 	}
-	return New(attributes, contentType, c.data)
+	return New(b.limitAttributes(attributes, omittedAttributes, contentType), contentType, c.data)
 }
 
 // Report builds the report event, whose data is the agent's event counters as JSON. It omits the user's metadata:

@@ -38,7 +38,7 @@ var (
 type Exchange struct {
 	// ID is a random UUID that the agent generates.
 	ID string
-	// Path is the request path as the client sent it, without the query.
+	// Path is the request path as the client sent it, without the query, truncated to metadata.MaxValueBytes.
 	Path string
 	// Method is the request's HTTP method.
 	Method string
@@ -51,12 +51,16 @@ type Exchange struct {
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
 
-	// rawQuery is the request's query, or empty if that is longer than metadata.MaxValueBytes.
-	rawQuery string
+	isPathTruncated bool
+	// rawQuery is the request's query. It is not kept if it is longer than metadata.MaxValueBytes.
+	rawQuery       string
+	isQueryTooLong bool
 	// clientEventID is the request's Ce-Id header, if it is valid.
 	clientEventID string
 	// headerAttributes are the attributes whose values come from request headers.
 	headerAttributes []Attribute
+	// omittedHeaderAttributes names the attributes whose request header was invalid or too large.
+	omittedHeaderAttributes []string
 	// mcpAttributes describe an MCP call. Builder.Request sets them, and Builder.Response repeats them.
 	mcpAttributes []Attribute
 	// maxExtensions is an upper bound for the number of extensions of each event.
@@ -78,14 +82,17 @@ type Response struct {
 
 // NewExchange extracts what events need from the request line and the headers of a request.
 func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.Time) *Exchange {
+	path := requestPath(request)
 	exchange := &Exchange{
-		ID:               id,
-		Path:             strings.Clone(requestPath(request)),
-		Method:           strings.Clone(request.Method),
-		ReceivedAt:       receivedAt,
-		headerAttributes: b.extractHeaderAttributes(request),
+		ID:              id,
+		Path:            strings.Clone(path[:min(len(path), metadata.MaxValueBytes)]),
+		Method:          strings.Clone(request.Method),
+		ReceivedAt:      receivedAt,
+		isPathTruncated: len(path) > metadata.MaxValueBytes,
+		isQueryTooLong:  len(request.URL.RawQuery) > metadata.MaxValueBytes,
 	}
-	if len(request.URL.RawQuery) <= metadata.MaxValueBytes {
+	exchange.headerAttributes, exchange.omittedHeaderAttributes = b.extractHeaderAttributes(request)
+	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
 	}
 	if eventID := request.Header.Get("Ce-Id"); isValidClientID(eventID) {
@@ -93,6 +100,8 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	}
 
 	exchange.maxExtensions = baseExtensions + len(b.metadataAttributes) + len(exchange.headerAttributes)
+	// The name in omittedattributes takes less memory than the attribute would.
+	exchange.maxExtensions += len(exchange.omittedHeaderAttributes)
 	if DecodesBodies(exchange.Path) {
 		exchange.maxExtensions += maxLLMExtensions
 	}
@@ -103,9 +112,8 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 }
 
 // extractHeaderAttributes returns the attributes for the tracing headers and for the headers that the settings name.
-// It skips values that are invalid, denied, or too large for the remaining metadata size limit.
-func (b *Builder) extractHeaderAttributes(request *http.Request) []Attribute {
-	var attributes []Attribute
+// It skips denied values. omitted names those that are invalid, or too large for the remaining metadata size limit.
+func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []Attribute, omitted []string) {
 	if requestID := request.Header.Get("X-Request-Id"); isValidClientID(requestID) {
 		attributes = appendAttribute(attributes, "clientrequestid", requestID)
 	}
@@ -116,18 +124,26 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) []Attribute {
 	remainingBytes := b.maxHeaderAttributeBytes
 	for _, mapping := range b.headerMappings {
 		value := headerValue(request, mapping.header)
-		size := len(mapping.attribute) + len(value)
-		if value == "" || size > remainingBytes || metadata.ValidateValue(value) != nil {
+		if value == "" {
+			continue
+		}
+		if metadata.ValidateValue(value) != nil {
+			omitted = append(omitted, mapping.attribute)
 			continue
 		}
 		if _, isDenied := b.deniedValues.Match(value); isDenied {
+			continue
+		}
+		size := metadata.Size(mapping.attribute, value)
+		if size > remainingBytes {
+			omitted = append(omitted, mapping.attribute)
 			continue
 		}
 
 		remainingBytes -= size
 		attributes = appendAttribute(attributes, mapping.attribute, strings.Clone(value))
 	}
-	return attributes
+	return attributes, omitted
 }
 
 // headerValue returns the comma-separated values of a header, given its canonical name.
@@ -144,13 +160,13 @@ func isValidClientID(id string) bool {
 }
 
 // requestPath returns the path as the client sent it, because net/http may escape it differently. If that is not a
-// valid attribute value, it returns the escaped path, truncated to metadata.MaxValueBytes.
+// valid attribute value, it returns the escaped path.
 func requestPath(request *http.Request) string {
 	path, _, _ := strings.Cut(request.RequestURI, "?")
 	if !strings.HasPrefix(path, "/") || metadata.ValidateValue(path) != nil {
-		path = request.URL.EscapedPath()
+		return request.URL.EscapedPath()
 	}
-	return path[:min(len(path), metadata.MaxValueBytes)]
+	return path
 }
 
 // filterQuery removes the parameters that do not match allowedQueryPattern.

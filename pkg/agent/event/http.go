@@ -26,7 +26,8 @@ const (
 	SmallMessageBytes = 4 << 10
 
 	// maxAttributeHeaderBytes limits the headers that carry attributes in binary mode. It leaves space for the other
-	// headers within the 8 KiB that servers commonly accept.
+	// headers within the 8 KiB that servers commonly accept. An event exceeds it only through values that are never
+	// omitted, such as a source of several KiB.
 	maxAttributeHeaderBytes = 7 << 10
 	// base64BufferBytes is the size of the writes of large base64-encoded data.
 	base64BufferBytes = 32 << 10
@@ -41,9 +42,9 @@ const (
 // percent-encoded as the HTTP binding (section 3.1.3.2) asks: Brokers do not decode them, so no Trigger would match.
 // The kserve profile always uses binary mode, as KServe's logger does.
 func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[string]string) {
-	headerBytes := 0
+	totalBytes := 0
 	for name, value := range Attributes(e) {
-		headerBytes += len(attributeHeaderPrefix) + len(name) + len(": ") + len(value) + len("\r\n")
+		totalBytes += headerFramingBytes + len(name) + len(value)
 		if metadata.IsHeaderSafe(value) {
 			continue
 		}
@@ -53,7 +54,7 @@ func chooseEncoding(e *Event) (encoding binding.Encoding, unsafeValues map[strin
 		unsafeValues[name] = value
 	}
 
-	fitsInHeaders := len(unsafeValues) == 0 && headerBytes <= maxAttributeHeaderBytes
+	fitsInHeaders := len(unsafeValues) == 0 && totalBytes <= maxAttributeHeaderBytes
 	if fitsInHeaders || hasKServeProfile(e) {
 		return binding.EncodingBinary, unsafeValues
 	}

@@ -6,13 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
-	"encoding/json"
-	"fmt"
 	"strings"
-	"unicode"
-	"unicode/utf16"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
 )
 
 // The kserve profile produces events that existing subscribers of KServe's logger can read unchanged. They have
@@ -46,7 +43,7 @@ func (b *Builder) appendKServeAttributes(attributes []Attribute, exchange *Excha
 	}
 
 	attributes = appendAttribute(attributes, "recordedtime", timestamp)
-	attributes = appendAttribute(attributes, "metadata", marshalASCIIJSON(headers))
+	attributes = appendAttribute(attributes, "metadata", metadata.MarshalASCIIJSON(headers))
 	return appendAttribute(attributes, "annotations", b.kserveAnnotations)
 }
 
@@ -59,24 +56,5 @@ func formatKServeAnnotations(settings agentconfig.Settings) string {
 	if len(annotations) == 0 {
 		return ""
 	}
-	return marshalASCIIJSON(annotations)
-}
-
-// marshalASCIIJSON encodes a map as JSON, with \u escapes for everything outside printable ASCII. The result can be a
-// header value without percent-encoding, which subscribers of KServe's logger do not decode.
-func marshalASCIIJSON[V string | []string](values map[string]V) string {
-	// Marshaling strings cannot fail.
-	encoded, _ := json.Marshal(values)
-
-	var result strings.Builder
-	for _, r := range string(encoded) {
-		if r < unicode.MaxASCII {
-			result.WriteRune(r)
-			continue
-		}
-		for _, codeUnit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&result, `\u%04x`, codeUnit)
-		}
-	}
-	return result.String()
+	return metadata.MarshalASCIIJSON(annotations)
 }

@@ -45,6 +45,8 @@ type Recorder struct {
 	config  atomic.Pointer[configSnapshot]
 	jobs    chan *eventJob
 
+	omittedAttributes atomic.Uint64
+
 	// mu guards the fields below.
 	mu            sync.Mutex
 	inFlight      map[*exchange]struct{}
@@ -126,6 +128,11 @@ func (r *Recorder) OmittedCounts() map[string]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.omittedCounts)
+}
+
+// OmittedAttributes returns the number of attributes that events have listed in omittedattributes.
+func (r *Recorder) OmittedAttributes() uint64 {
+	return r.omittedAttributes.Load()
 }
 
 // startExchange starts recording a request. It returns nil if the request is filtered, or after a panic.
@@ -241,6 +248,7 @@ func (r *Recorder) process(job *eventJob) {
 	if reason != "" {
 		r.recordOmitted(reason)
 	}
+	r.omittedAttributes.Add(uint64(event.OmittedAttributeCount(e)))
 	job.reservation.Resize(job.eventSize(e.Data()))
 	r.sender.Enqueue(e, job.reservation)
 }

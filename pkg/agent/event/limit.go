@@ -1,0 +1,156 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
+)
+
+const (
+	// headerFramingBytes is the size of an attribute's header without its name and value.
+	headerFramingBytes = len(attributeHeaderPrefix + ": \r\n")
+
+	// laterHeaderBytes is the size of the headers that an event can get after it is built, without its content type
+	// and the values that metadata.Size already counts.
+	laterHeaderBytes = len("Ce-Specversion: 1.0\r\n" + "Ce-Agentsequence: 000000000000\r\n" + "Ce-Omitted: size\r\n" +
+		"Ce-Encodedattributes: \r\n" + "Content-Type: \r\n")
+
+	// maxExpansion is the most bytes of headers that one byte of a name or value can need: an invalid byte becomes
+	// U+FFFD, which takes 3 bytes in the attribute and 9 in encodedattributes.
+	maxExpansion = 12
+)
+
+// attributePriority orders the attributes of an event that is too large for metadata.MaxHeaderBytes. Lower values are
+// kept first, so a client cannot displace metadata with a long path or model name.
+type attributePriority int
+
+const (
+	// priorityRequired attributes identify an event or tell how to read it. They are short, and are never omitted.
+	priorityRequired attributePriority = iota
+	priorityKServeAnnotations
+	priorityMetadata
+	priorityHeaderMetadata
+	// priorityOptional attributes have values that the client or the model chooses.
+	priorityOptional
+)
+
+func (b *Builder) priority(name string) attributePriority {
+	switch name {
+	case "id", "source", "type", "time", "recordedtime", "correlationid", "agentinstance", HopsAttribute,
+		"inferenceservicename", "namespace", "component", "revision",
+		"statuscode", "durationms", "sampledrate", "omitted", "partial", "inferenceheaderlen":
+		return priorityRequired
+	case "annotations":
+		return priorityKServeAnnotations
+	}
+	if _, isMetadata := b.settings.Metadata[name]; isMetadata {
+		return priorityMetadata
+	}
+	if _, isHeader := b.settings.Headers[name]; isHeader {
+		return priorityHeaderMetadata
+	}
+	return priorityOptional
+}
+
+// limitAttributes removes attributes until the event fits in metadata.MaxHeaderBytes of headers. The limit applies in
+// both content modes, because Brokers deliver in binary mode. Values are never truncated, since two could become equal.
+//
+// The names of the removed attributes are listed in omittedattributes, along with alreadyOmitted. limitAttributes may
+// modify attributes.
+func (b *Builder) limitAttributes(attributes []Attribute, alreadyOmitted []string, contentType string) []Attribute {
+	freeBytes := metadata.MaxHeaderBytes - laterHeaderBytes - len(contentType)
+	if len(alreadyOmitted) == 0 && b.fitsInHeaders(attributes, freeBytes) {
+		return attributes
+	}
+
+	// Start as if all attributes that can be omitted were, so that the list of their names always fits.
+	freeBytes -= headerFramingBytes + len(metadata.OmittedAttributes)
+	for _, name := range alreadyOmitted {
+		freeBytes -= listEntryBytes(name)
+	}
+	for _, attribute := range attributes {
+		freeBytes -= listEntryBytes(attribute.Name)
+	}
+
+	slices.SortStableFunc(attributes, func(x, y Attribute) int {
+		return cmp.Or(cmp.Compare(b.priority(x.Name), b.priority(y.Name)), cmp.Compare(len(x.Value), len(y.Value)))
+	})
+	omitted := slices.Clone(alreadyOmitted)
+	kept := attributes[:0]
+	for _, attribute := range attributes {
+		extraBytes := headerBytes(attribute, b.usesKServeProfile()) - listEntryBytes(attribute.Name)
+		if extraBytes > freeBytes && b.priority(attribute.Name) != priorityRequired {
+			omitted = append(omitted, attribute.Name)
+			continue
+		}
+		freeBytes -= extraBytes
+		kept = append(kept, attribute)
+	}
+
+	slices.Sort(omitted)
+	return appendAttribute(kept, metadata.OmittedAttributes, strings.Join(omitted, ","))
+}
+
+func listEntryBytes(name string) int {
+	return len(name) + len(",")
+}
+
+// fitsInHeaders reports whether the headers for attributes need at most maxBytes. For a typical event, the lengths
+// alone prove it, without reading the values.
+func (b *Builder) fitsInHeaders(attributes []Attribute, maxBytes int) bool {
+	upperBound := 0
+	for _, attribute := range attributes {
+		upperBound += headerFramingBytes + 2*listEntryBytes(attribute.Name) + maxExpansion*len(attribute.Value)
+	}
+	if upperBound <= maxBytes {
+		return true
+	}
+
+	totalBytes := 0
+	for _, attribute := range attributes {
+		totalBytes += headerBytes(attribute, b.usesKServeProfile())
+	}
+	return totalBytes <= maxBytes
+}
+
+// headerBytes returns the size of an attribute's header and of its pair in encodedattributes.
+func headerBytes(attribute Attribute, isKServeProfile bool) int {
+	size := headerFramingBytes + metadata.Size(attribute.Name, attribute.Value)
+	if isKServeProfile {
+		size += len(escapeUnprintable(attribute.Value)) - len(attribute.Value)
+	}
+	return size
+}
+
+// FreeHeaderBytes returns the size of the largest header-safe value that the named extension can have if it is added to
+// e, without exceeding metadata.MaxHeaderBytes.
+func FreeHeaderBytes(e *Event, name string) int {
+	freeBytes := metadata.MaxHeaderBytes - laterHeaderBytes - len(e.DataContentType()) - headerFramingBytes - len(name)
+	for name, value := range Attributes(e) {
+		freeBytes -= headerBytes(Attribute{Name: name, Value: value}, hasKServeProfile(e))
+	}
+	return max(freeBytes, 0)
+}
+
+// OmittedAttributeCount returns the number of names in the omittedattributes extension of an event from a Builder.
+func OmittedAttributeCount(e *Event) int {
+	// The SDK's accessors would copy all extensions.
+	eventContext, ok := e.Context.(*cloudevents.EventContextV1)
+	if !ok {
+		return 0
+	}
+	names, found := eventContext.Extensions[metadata.OmittedAttributes].(string)
+	if !found {
+		return 0
+	}
+	return strings.Count(names, ",") + 1
+}
