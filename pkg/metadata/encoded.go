@@ -41,6 +41,34 @@ func EncodeAttributes(values map[string]string) string {
 	return strings.Join(pairs, "&")
 }
 
+// descriptiveNames are the reserved attributes that describe a call and may hold any text. No other reserved attribute
+// is read from EncodedAttributes, so it cannot change an event's identity, origin or position in a sequence.
+var descriptiveNames = toSet(
+	"subject", "mcpmethod",
+	"genaierrortype", "genaifinishreasons", "genairequestmodel", "genairesponsemodel", "genaitool",
+)
+
+// DecodeAttributes parses an untrusted value of EncodedAttributes, and returns the values by name. It returns nothing
+// if encoded exceeds MaxHeaderBytes. It skips pairs that are malformed or that the agent would not send: those whose
+// name is neither metadata nor descriptive, and those whose value is invalid or is safe in a header.
+func DecodeAttributes(encoded string) map[string]string {
+	if encoded == "" || len(encoded) > MaxHeaderBytes {
+		return nil
+	}
+
+	// ParseQuery returns the valid pairs along with an error for the others.
+	query, _ := url.ParseQuery(encoded)
+	values := make(map[string]string, len(query))
+	for name := range query {
+		value := query.Get(name)
+		isAllowedName := descriptiveNames[name] || ValidateName(name) == nil
+		if isAllowedName && ValidateValue(value) == nil && !IsHeaderSafe(value) {
+			values[name] = value
+		}
+	}
+	return values
+}
+
 // percentEncode escapes everything except the unreserved characters of RFC 3986. A space becomes %20, because only
 // some parsers read "+" as a space.
 func percentEncode(value string) string {

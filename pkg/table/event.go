@@ -95,8 +95,13 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 		return nil, false
 	}
 	extensions := e.Extensions() // Each call copies them.
+	encoded, _ := extensions[metadata.EncodedAttributes].(string)
+	decoded := metadata.DecodeAttributes(encoded)
 	attribute := func(name string) string {
-		value := extensions[name]
+		value, isPresent := extensions[name]
+		if decodedValue, isEncoded := decoded[name]; isEncoded && isPresent {
+			return decodedValue
+		}
 		text, is := value.(string)
 		if !is && value != nil { // Most attributes are missing, and each error costs.
 			text, _ = types.Format(value)
@@ -125,7 +130,7 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 	x.Namespace, x.Component, x.Revision = name(attribute("namespace")), attribute("component"), attribute("revision")
 	x.Source = e.Source()
 	x.Service = cmp.Or(name(attribute("inferenceservicename")), name(x.Source))
-	x.Path = e.Subject()
+	x.Path = cmp.Or(decoded["subject"], e.Subject())
 	x.Metadata = metadataOf(extensions, attribute)
 	x.User, x.Session = x.Metadata["userid"], x.Metadata["sessionid"]
 	x.RequestID, x.CorrelationID = attribute("clientrequestid"), attribute("correlationid")
@@ -202,15 +207,16 @@ func textOf(data []byte) (text string, binary []byte) {
 	return "", data
 }
 
-// metadataOf returns the attributes that the model's owner chose, and those of a call of a tool. KServe's logger has
-// them as JSON in one attribute.
+// metadataOf returns the attributes that the model's owner chose, those of a tool call, and the list of omitted
+// attributes. KServe's logger has the owner's attributes as JSON in one attribute.
 func metadataOf(extensions map[string]any, attribute func(string) string) map[string]string {
 	pairs := make(map[string]string)
 	if annotations := attribute("annotations"); annotations != "" {
 		_ = json.Unmarshal([]byte(annotations), &pairs)
 	}
 	for name := range extensions {
-		if !metadata.IsReserved(name) || name == "mcpmethod" || name == "genaitool" {
+		describesToolCall := name == "mcpmethod" || name == "genaitool"
+		if !metadata.IsReserved(name) || describesToolCall || name == metadata.OmittedAttributes {
 			pairs[name] = attribute(name)
 		}
 	}

@@ -172,7 +172,7 @@ type Exchange struct {
 	// Keep this field last: Telegraf misaligns the columns that follow a map.
 
 	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and
-	// genaitool. Never NULL, but empty if there are no such attributes.
+	// genaitool, and omittedattributes if the agent omitted any. Never NULL, but empty if there are no such attributes.
 	Metadata map[string]string `parquet:"metadata" parquet-key:",dict" parquet-value:",dict" json:"metadata,omitempty"`
 }
 
