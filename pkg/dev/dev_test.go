@@ -573,3 +573,34 @@ func countParquetRows(t *testing.T, dir string) int {
 	}
 	return count
 }
+
+// A value outside ASCII makes the agent send data_base64 and encodedattributes.
+func TestOutputWithValuesOutsideASCII(t *testing.T) {
+	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, "not JSON")
+	}))
+	t.Cleanup(model.Close)
+
+	tests := map[string]struct {
+		json bool
+		want []string
+	}{
+		"summary": {want: []string{`input     {"a":1.10}`, "output    not JSON", "metadata  team=東京\n"}},
+		"JSON":    {json: true, want: []string{`"data":{"a":1.10}`, `"data_base64":"bm90IEpTT04="`, `"team":"東京"`}},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			options := dev.Options{Targets: []string{model.URL}, Metadata: []string{"team=東京"}, JSON: test.json}
+			output, stop := startDev(t, options)
+			postJSON(t, waitForMatch(t, output, agentURLPattern)+"/predict", `{"a": 1.10}`)
+			stop()
+
+			for _, want := range test.want {
+				if !strings.Contains(output.String(), want) {
+					t.Errorf("got output without %q", want)
+				}
+			}
+		})
+	}
+}

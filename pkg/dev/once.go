@@ -133,7 +133,7 @@ func formatEvent(event *cloudevents.Event) string {
 // splitEventJSON returns the fields of an event's JSON form as `"name": value` strings. The attributes keep the order
 // in which the SDK writes them. data is empty for an event without data.
 func splitEventJSON(event *cloudevents.Event) (attributes []string, data string) {
-	encoded, _ := json.Marshal(event)
+	encoded, _ := marshalReadable(event)
 	decoder := json.NewDecoder(bytes.NewReader(encoded))
 	_, _ = decoder.Token() // The opening brace.
 	for decoder.More() {

@@ -90,7 +90,7 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 	defer p.mu.Unlock()
 
 	if p.options.JSON {
-		line, err := json.Marshal(event)
+		line, err := marshalReadable(event)
 		if err != nil {
 			return fmt.Errorf("encode event: %w", err)
 		}
@@ -101,6 +101,17 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 		p.joinLocked(event)
 	}
 	return nil
+}
+
+// marshalReadable encodes an event as JSON for people and jq. Whichever content mode the event arrived in, text and
+// JSON are in the data field. Only binary data and malformed JSON are in data_base64.
+func marshalReadable(event *cloudevents.Event) ([]byte, error) {
+	isLabeledJSON := event.DataContentType() == "" || strings.Contains(event.DataMediaType(), "json")
+	isReadable := utf8.Valid(event.Data()) && (!isLabeledJSON || json.Valid(event.Data()))
+
+	readable := *event
+	readable.DataBase64 = !isReadable
+	return json.Marshal(readable)
 }
 
 // joinLocked adds an event to its exchange, and prints the exchange if it is now complete.
@@ -237,10 +248,13 @@ func formatTokenUsage(response *cloudevents.Event) string {
 
 // formatMetadata returns the user-defined attributes of an event as NAME=VALUE pairs, sorted by name.
 func formatMetadata(event *cloudevents.Event) string {
+	// The kserve profile percent-encodes the attributes themselves.
+	decoded := metadata.DecodeAttributes(extension(event, metadata.EncodedAttributes))
+
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(event.Extensions())) {
 		if !metadata.IsReserved(name) {
-			pairs = append(pairs, name+"="+extension(event, name))
+			pairs = append(pairs, name+"="+cmp.Or(decoded[name], extension(event, name)))
 		}
 	}
 	return strings.Join(pairs, ", ")
