@@ -64,6 +64,8 @@ func main() {
 	sidecar := agent.New(config, configErrs, agent.Environment{
 		Logger:       newLogger(config.LogLevel),
 		MaxOpenFiles: maxOpenFiles(),
+		// The kubelet sets this variable in every container, even with enableServiceLinks: false.
+		InPod: os.Getenv("KUBERNETES_SERVICE_HOST") != "",
 		// Knative sets K_REVISION in user containers. KServe copies SERVING_REVISION from queue-proxy's environment.
 		Revision: cmp.Or(os.Getenv("K_REVISION"), os.Getenv("SERVING_REVISION")),
 		Service:  qualifyServiceName(os.Getenv("K_SERVICE"), string(resolvConf)),

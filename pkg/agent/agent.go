@@ -62,6 +62,8 @@ type Environment struct {
 	Logger *zap.Logger
 	// Revision is the Knative Revision of the pod, or empty.
 	Revision string
+	// InPod is true if the agent runs in a Kubernetes pod.
+	InPod bool
 	// MaxOpenFiles is the file descriptor limit of the process. 0 means unlimited.
 	MaxOpenFiles int
 	// Service is the Knative Service of the pod, as "<namespace>/<name>", or "<name>" if the namespace is unknown. It
@@ -142,7 +144,7 @@ func requestLimitForMemory(eventMemoryBytes int64) int {
 // Run runs the agent until it has shut down. Drain starts a graceful shutdown. Canceling ctx aborts in-flight requests
 // and deliveries immediately. Run returns an error only if it cannot listen or accept connections on a port.
 func (a *Agent) Run(ctx context.Context) error {
-	adminListener, err := listenUnlessProvided(a.env.AdminListener, "", a.config.AdminPort)
+	adminListener, err := listenUnlessProvided(a.env.AdminListener, a.config.AdminHost(a.env.InPod), a.config.AdminPort)
 	if err != nil {
 		return err
 	}

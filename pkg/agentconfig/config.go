@@ -44,6 +44,8 @@ type Config struct {
 	Listen string
 	// Port is the port that proxies requests to the model server. 0 picks a free port.
 	Port int
+	// AdminListen is the IP address that AdminPort binds to. If it is empty, AdminHost chooses one.
+	AdminListen string
 	// AdminPort is the port of the health, metrics and status endpoints. 0 picks a free port.
 	AdminPort int
 
@@ -83,6 +85,15 @@ func Default() Config {
 		Port:      DefaultPort,
 		AdminPort: DefaultAdminPort,
 	}
+}
+
+// AdminHost returns the IP address that AdminPort binds to, or an empty string for all interfaces. In a pod, the
+// kubelet and Prometheus connect to the pod's IP address. Anywhere else, the port stays private by default.
+func (c *Config) AdminHost(inPod bool) string {
+	if c.AdminListen != "" || inPod {
+		return c.AdminListen
+	}
+	return "127.0.0.1"
 }
 
 // SetTarget validates the URL of the model server and sets Target to its scheme and host.

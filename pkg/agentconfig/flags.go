@@ -80,8 +80,12 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 		"The `port` that proxies requests to the model server. 0 picks a free port.")
 	flags.StringVar(&c.TLSDir, "tls-dir", c.TLSDir,
 		"A `directory` that contains tls.crt and tls.key. If set, --port serves TLS.")
+	flags.StringVar(&c.AdminListen, "admin-listen", c.AdminListen,
+		"The IP `address` that --admin-port binds to, such as 0.0.0.0. Empty means all interfaces in a Kubernetes pod "+
+			"(where KUBERNETES_SERVICE_HOST is set), and 127.0.0.1 elsewhere.")
 	flags.Var(boundedInt(&c.AdminPort, maxPort), "admin-port",
-		"The `port` that serves /metrics, /healthz, /readyz and /status on all interfaces. 0 picks a free port.")
+		"The `port` that serves /metrics, /healthz, /readyz and /status on the address of --admin-listen. "+
+			"0 picks a free port.")
 
 	flags.StringVar(&c.TokenDir, "token-dir", c.TokenDir,
 		"A `directory` that contains the bearer tokens for the sinks, in files named "+

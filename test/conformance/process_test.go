@@ -46,6 +46,8 @@ func TestContract(t *testing.T) {
 		}))
 	})
 
+	t.Run("admin address", func(t *testing.T) { testAdminAddress(t, agentBinary, modelURL) })
+
 	t.Run("queue-proxy", func(t *testing.T) {
 		binary := filepath.Join(binDir, "queue-proxy")
 		if err := queueproxy.Build(t.Context(), "../..", binary); err != nil {
