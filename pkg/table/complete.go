@@ -150,6 +150,13 @@ func setNumber(numbers *bolt.Bucket, a *arrival) (isNew, conflicts bool, err err
 	return true, false, numbers.Put(key, block)
 }
 
+// ownsSequenceNumber reports whether an event was the first to arrive with its sequence number.
+func ownsSequenceNumber(numbers *bolt.Bucket, a *arrival) bool {
+	block := numbers.Get(blockKey(a.exchange.Agent, a.number))
+	offset := a.number % blockNumbers * idBytes
+	return len(block) == blockNumbers*idBytes && bytes.Equal(block[offset:offset+idBytes], a.id[:idBytes])
+}
+
 // missing counts the numbers of an agent after one and up to another that never came.
 func missing(numbers *bolt.Bucket, agent string, after, upTo uint64) uint64 {
 	came, last := uint64(0), blockKey(agent, upTo)

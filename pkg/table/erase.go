@@ -256,6 +256,9 @@ func (t *Table) tidy(ctx context.Context, first string) error {
 	if err := t.Claim(ctx); err != nil {
 		return err
 	}
+	if err := t.expireOmittedIndex(t.looked.Add(-omittedIndexRetention)); err != nil {
+		return err
+	}
 	if t.RetentionDays > 0 {
 		files, err := t.Files.List(ctx, "day=")
 		if err != nil {

@@ -31,6 +31,11 @@ var (
 		Name: "sidenote_table_events_unauthorized_total",
 		Help: "Total number of events without a valid token from an allowed sender. Exported only with --sender.",
 	}
+	LateBodies = Counter{
+		Name: "sidenote_table_late_bodies_discarded_total",
+		Help: "Total number of bodies that were discarded because the event was already stored without its body, " +
+			"and its row was in a finished file or had been erased.",
+	}
 	SpansLost = Counter{
 		Name: "sidenote_table_spans_lost_total",
 		Help: "Total number of spans that the OTLP endpoint did not accept. Exported only with --otlp.",
@@ -38,7 +43,7 @@ var (
 )
 
 // Counters lists every counter. The metrics reference in the documentation is generated from it.
-var Counters = []Counter{EventsRejected, EventsTruncated, EventsUnauthorized, SpansLost}
+var Counters = []Counter{EventsRejected, EventsTruncated, EventsUnauthorized, LateBodies, SpansLost}
 
 // WriteSample writes the counter with a value in the Prometheus text format.
 func (c Counter) WriteSample(w io.Writer, value uint64) {
@@ -50,6 +55,7 @@ func (t *Table) Metrics(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 	EventsRejected.WriteSample(w, t.refused.Load())
 	EventsTruncated.WriteSample(w, t.cut.Load())
+	LateBodies.WriteSample(w, t.lateBodies.Load())
 	if t.backend != nil {
 		SpansLost.WriteSample(w, t.backend.lost.Load())
 	}

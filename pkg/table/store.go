@@ -28,6 +28,7 @@ var (
 	daysBucket    = []byte("days")    // agent and day -> the numbers of the day
 	agentsBucket  = []byte("agents")  // agent -> what it stands before, and its last report
 	earlierBucket = []byte("earlier") // name of a file whose earlier versions are to be deleted -> nothing
+	omittedBucket = []byte("omitted") // omittedKey of an event that was stored without its body -> time of its row
 	tableBucket   = []byte("table")   // ownerKey -> the name of this table; lookedKey -> what the clock said last; modelsKey -> models
 	recentPrefix  = []byte("recent ") // hour -> (id of an event that its number doesn't tell -> nothing)
 )
@@ -37,8 +38,11 @@ var ownerKey, lookedKey, modelsKey = []byte("owner"), []byte("looked"), []byte("
 // add does the work of Add in a transaction, which may be tried more than once.
 func (t *Table) add(tx *bolt.Tx, a *arrival) error {
 	isNew, err := t.note(tx, a)
-	if err != nil || !isNew || a.kind == report {
+	if err != nil || a.kind == report {
 		return err
+	}
+	if !isNew {
+		return t.backfillBody(tx, a)
 	}
 	waiting, halves := tx.Bucket(waitingBucket), tx.Bucket(halvesBucket)
 	half := &a.exchange
@@ -75,7 +79,7 @@ func (t *Table) add(tx *bolt.Tx, a *arrival) error {
 		return err
 	}
 	at := keyOf(MicrosOf(a.came), sequence)
-	return errors.Join(waiting.Put(at, value), halves.Put(a.key[:], at))
+	return errors.Join(waiting.Put(at, value), halves.Put(a.key[:], at), indexOmittedBodies(tx, half))
 }
 
 // keep makes a row of an exchange: in the file that its day and service have now, or a new one.
@@ -100,7 +104,7 @@ func (t *Table) keep(tx *bolt.Tx, x *Exchange) error {
 	}
 	// Its sequence counts the bytes of its rows.
 	bytes := file.Sequence() + uint64(len(value))
-	return errors.Join(file.SetSequence(bytes), file.Put(keyOf(x.Time, bytes), value))
+	return errors.Join(file.SetSequence(bytes), file.Put(keyOf(x.Time, bytes), value), indexOmittedBodies(tx, x))
 }
 
 // expire makes rows of the halves that came before one time or after another: if the clock was wrong for a moment,

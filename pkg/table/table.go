@@ -106,6 +106,8 @@ type Table struct {
 	erasures atomic.Uint64
 	// refused events couldn't be stored. Of cut ones, some attributes were left out.
 	refused, cut atomic.Uint64
+	// lateBodies counts the bodies that could not be backfilled.
+	lateBodies atomic.Uint64
 	// backend is nil without OTLP.
 	backend *backend
 }
@@ -140,7 +142,15 @@ func Open(o Options) (*Table, error) {
 		begin = db.View
 	}
 	err = begin(func(tx *bolt.Tx) error {
-		for _, name := range [][]byte{waitingBucket, halvesBucket, filesBucket, numbersBucket, daysBucket, agentsBucket, earlierBucket, tableBucket} {
+		buckets := [][]byte{
+			waitingBucket, halvesBucket, filesBucket, numbersBucket,
+			daysBucket, agentsBucket, earlierBucket, tableBucket,
+		}
+		if !o.ReadOnly {
+			// Only writes use it, and a read-only store that predates it cannot create it.
+			buckets = append(buckets, omittedBucket)
+		}
+		for _, name := range buckets {
 			if tx.Bucket(name) != nil {
 				continue
 			}
@@ -233,8 +243,8 @@ func (t *Table) AddModel(namespace, source, address string) error {
 // ModelsOf returns the addresses that the model of an exchange has and had, if it is on this machine.
 func (t *Table) ModelsOf(x *Exchange) []string { return t.models[x.Namespace+"/"+x.Source] }
 
-// Add takes an event, and returns when it is on the disk. An event that came before changes nothing,
-// and neither does one that is not about an exchange.
+// Add stores an event, and returns when it is on disk. It ignores events that are not about an exchange. It also
+// ignores duplicates, except that a duplicate supplies the body of an event that was stored with "omitted: size".
 func (t *Table) Add(e *cloudevents.Event) error {
 	now := t.Now()
 	latest := *t.latest.Load()
