@@ -29,6 +29,19 @@ namespaces: []
 # The name of the Broker to subscribe to in each of those namespaces.
 broker: default
 
+# How the Broker delivers events to the table server. By default, the Trigger retries for over 7
+# minutes and then drops the event. A Trigger's delivery replaces the Broker's as a whole, so the
+# Broker's dead letter sink does not apply.
+delivery:
+  # Where events go when their retries run out, as a Knative Destination, such as
+  # {ref: {apiVersion: v1, kind: Service, name: dead-letters}} or {uri: "http://dead-letters.ops"}.
+  # The namespace of a ref defaults to the release namespace.
+  deadLetterSink: {}
+  # Leave the Trigger's delivery unset, so that the Broker's retries and dead letter sink apply. If
+  # the Broker has neither, events can be lost whenever the table server is down. Mutually
+  # exclusive with deadLetterSink.
+  inheritFromBroker: false
+
 # The size of each table server's persistent volume. It holds the data that has not yet been written
 # to the bucket or catalog, or all data if there is neither.
 storage: 10Gi

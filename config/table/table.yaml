@@ -84,5 +84,11 @@ metadata:
   name: sidenote-table
 spec:
   broker: default
+  # Retry for over 7 minutes, with pauses of up to 30 s, to outlast a restart of the table server. This replaces the
+  # Broker's whole delivery, including its dead letter sink: see docs/install/inference-table.md.
+  delivery:
+    retry: 30
+    backoffPolicy: linear
+    backoffDelay: PT1S
   subscriber:
     ref: {apiVersion: v1, kind: Service, name: sidenote-table}

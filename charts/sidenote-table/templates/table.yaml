@@ -8,6 +8,16 @@ and renders one copy per table server.
 {{- if and .Values.catalog .Values.bucket }}
 {{- fail "bucket and catalog are mutually exclusive: remove bucket, because a catalog has its own storage" }}
 {{- end }}
+{{- $delivery := .Values.delivery | default dict }}
+{{- $deadLetterSink := deepCopy ($delivery.deadLetterSink | default dict) }}
+{{- if and $delivery.inheritFromBroker $deadLetterSink }}
+{{- fail "delivery.inheritFromBroker and delivery.deadLetterSink are mutually exclusive: remove one, because a Trigger's delivery replaces the Broker's as a whole" }}
+{{- end }}
+{{- if and $deadLetterSink (not $deadLetterSink.ref) (not (regexMatch "^https?://[^/]" ($deadLetterSink.uri | default ""))) }}
+{{- fail "delivery.deadLetterSink has no address: set ref, or set uri to an absolute http or https URL" }}
+{{- end }}
+{{- /* Knative would look for the sink in the namespace of each Trigger. */}}
+{{- with $deadLetterSink.ref }}{{ $_ := set . "namespace" (.namespace | default $.Release.Namespace) }}{{ end }}
 {{- $hexDigits := splitList "" "0123456789abcdef" }}
 {{- $args := .Values.args }}
 {{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention }}
@@ -43,6 +53,8 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- with $.Values.secret }}{{ $_ := set $container "envFrom" (list (dict "secretRef" (dict "name" .))) }}{{ end }}
 {{- else if eq $object.kind "Trigger" }}
 {{- $_ := set $object.spec "broker" $.Values.broker }}
+{{- with $deadLetterSink }}{{ $_ := set $object.spec.delivery "deadLetterSink" . }}{{ end }}
+{{- if $delivery.inheritFromBroker }}{{ $_ := unset $object.spec "delivery" }}{{ end }}
 {{- if $prefixFilters }}
 {{- $anyFilter := dict "any" $prefixFilters }}
 {{- $_ := set $object.spec "filters" (list (ternary (dict "not" $anyFilter) $anyFilter (eq $shard 0))) }}
