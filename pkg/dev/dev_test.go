@@ -534,8 +534,8 @@ func TestSavedExchangesSurviveRestart(t *testing.T) {
 		t.Errorf("got %d rows in the Parquet files, want %d", got, len(instances))
 	}
 	completeness, err := openSavedTable(t, dir).Completeness(time.Time{})
-	if err != nil || len(completeness) != 1 || completeness[0].String() != "complete" {
-		t.Errorf("got completeness %v and error %v, want [complete]", completeness, err)
+	if err != nil || len(completeness) != 1 || !strings.HasPrefix(completeness[0].String(), "complete up to ") {
+		t.Errorf("got completeness %v and error %v, want one that is complete", completeness, err)
 	}
 }
 

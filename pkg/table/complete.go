@@ -11,6 +11,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,52 +20,137 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// Completeness says whether the table has every event that the agents of a service made on a day. An
-// agent numbers its events before anything can be lost, so a missing number is a lost event.
+const (
+	oneDay = 24 * time.Hour
+	// silenceTimeout is how long an agent counts as running after its last event. An agent reports every minute.
+	silenceTimeout = 2 * time.Minute
+)
+
+// ProofLimit is the reason why completeness is not proven for the rest of a day.
+type ProofLimit int
+
+// Values of ProofLimit.
+const (
+	// LimitNone means that the whole day is accounted for.
+	LimitNone ProofLimit = iota
+	// LimitStopped means that every known agent has sent its final report.
+	LimitStopped
+	// LimitRunning means that an agent's next report is not overdue yet.
+	LimitRunning
+	// LimitSilent means that an agent sent no final report. It was killed, or its events no longer arrive.
+	LimitSilent
+	// LimitGap means that a gap spans midnight. It is counted on another day, but may belong to this one.
+	LimitGap
+)
+
+// String describes the limit to a user.
+func (l ProofLimit) String() string {
+	switch l {
+	case LimitStopped:
+		return "every known agent has stopped"
+	case LimitRunning:
+		return "waiting for the next report"
+	case LimitSilent:
+		return "an agent went silent without a final report"
+	case LimitGap:
+		return "events that are counted as missing on another day may belong to this one"
+	default:
+		return "none"
+	}
+}
+
+// Completeness says whether the table has every event that the known agents of a service created on one UTC day. An
+// agent assigns a sequence number before an event can be lost, so an event proves how many preceded it. Nothing is
+// known about an agent from which no event and no report has arrived.
 type Completeness struct {
 	Day                time.Time
 	Namespace, Service string
-	// Missing is how many events are known to be missing.
+	// Missing counts the gaps between the sequence numbers that have arrived.
 	Missing uint64
-	// Conflicts is how many events have the number of another one. An agent gives each number once, so one of the two
-	// is false.
+	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
+	// lost, or are older than the table. They may belong to an earlier day.
+	MissingAtStart uint64
+	// Conflicts counts the events that have the sequence number of another event. One of the two is not genuine.
 	Conflicts uint64
-	// Unproven are times of which nobody can tell: before the first event of an agent that had sent
-	// others, and after the last one of an agent that ended without its last report.
-	Unproven []Span
-	// Running says that an agent still runs, and so the verdict holds for the events so far.
-	Running bool
-	// Unnumbered says that some events have no numbers, as those of KServe's logger.
+	// Unnumbered is true if some events have no sequence numbers, like those of KServe's logger.
 	Unnumbered bool
+
+	// ProvenUntil is the time up to which every loss is counted. Later losses may be invisible. It is never after the
+	// end of Day or in the future. It is not after Day if nothing is proven for that day.
+	ProvenUntil time.Time
+	// Limit is the reason why ProvenUntil is not the end of Day.
+	Limit ProofLimit
 }
 
-// Span is a time from one moment to another.
-type Span struct{ From, To time.Time }
+// NeedsAttention reports whether events are missing or conflict, or whether there are signs of an uncounted loss.
+func (c Completeness) NeedsAttention() bool {
+	return c.Missing > 0 || c.MissingAtStart > 0 || c.Conflicts > 0 || c.Limit == LimitSilent || c.Limit == LimitGap
+}
 
-// reportEvery is the time between two reports of an agent.
-const reportEvery = time.Minute
-
-// String returns the verdict in words.
+// String returns the verdict in words, with times in UTC. It says "complete" only for the period that is proven.
 func (c Completeness) String() string {
 	var parts []string
 	if c.Missing > 0 {
 		parts = append(parts, fmt.Sprintf("%d missing", c.Missing))
 	}
+	if c.MissingAtStart > 0 {
+		const format = "%d missing before an agent's first stored event (lost, or older than the table)"
+		parts = append(parts, fmt.Sprintf(format, c.MissingAtStart))
+	}
 	if c.Conflicts > 0 {
-		parts = append(parts, fmt.Sprintf("%d may be false: they have the numbers of other events", c.Conflicts))
+		parts = append(parts, fmt.Sprintf("%d may be forged (conflicting sequence numbers)", c.Conflicts))
 	}
-	for _, span := range c.Unproven {
-		parts = append(parts, fmt.Sprintf("not provable from %s to %s", span.From.Format("15:04"), span.To.Format("15:04")))
-	}
+
+	isClean := len(parts) == 0
+	provenUntil := c.ProvenUntil.UTC().Format(time.TimeOnly)
 	switch {
 	case c.Unnumbered:
-		parts = append(parts, "unknown: KServe's logger doesn't number its events")
-	case len(parts) == 0 && c.Running:
-		return "complete so far"
-	case len(parts) == 0:
-		return "complete"
+		parts = append(parts, "unknown: KServe's logger does not number its events")
+	case c.Limit == LimitNone && isClean:
+		parts = append(parts, "complete")
+	case c.Limit == LimitNone:
+	case !c.ProvenUntil.After(c.Day):
+		parts = append(parts, "unknown for the whole day: "+c.Limit.String())
+	case isClean:
+		parts = append(parts, "complete up to "+provenUntil, "unknown after that: "+c.Limit.String())
+	default:
+		parts = append(parts, "unknown after "+provenUntil+": "+c.Limit.String())
 	}
-	return strings.Join(parts, ", ")
+	return strings.Join(parts, "; ")
+}
+
+// Merge adds the counts and the proof of another verdict to c, for a total over several services or days.
+func (c *Completeness) Merge(other Completeness) {
+	c.Missing = saturatingAdd(c.Missing, other.Missing)
+	c.MissingAtStart = saturatingAdd(c.MissingAtStart, other.MissingAtStart)
+	c.Conflicts += other.Conflicts
+	c.Unnumbered = c.Unnumbered || other.Unnumbered
+	c.addProof(other.ProvenUntil, other.Limit)
+}
+
+// addProof records that one agent's events are accounted for until a time. An agent that may have sent more events
+// caps the proof of the whole service. Otherwise the proof lasts as long as that of any agent.
+func (c *Completeness) addProof(until time.Time, limit ProofLimit) {
+	isCap := func(l ProofLimit) bool { return l != LimitNone && l != LimitStopped }
+
+	var replaces bool
+	switch {
+	case isCap(limit) != isCap(c.Limit):
+		replaces = isCap(limit)
+	case isCap(limit):
+		replaces = until.Before(c.ProvenUntil)
+	default:
+		replaces = until.After(c.ProvenUntil)
+	}
+	if replaces {
+		c.ProvenUntil = until
+		c.Limit = limit
+	}
+}
+
+// saturatingAdd adds two counts. Forged sequence numbers can be high enough to overflow a sum.
+func saturatingAdd(a, b uint64) uint64 {
+	return a + min(b, math.MaxUint64-a)
 }
 
 // agent is one start of an agent, or what stands for all senders of a service without numbers.
@@ -174,27 +260,32 @@ func missing(numbers *bolt.Bucket, agent string, after, upTo uint64) uint64 {
 
 // Completeness returns a verdict for each service and day since a time, the latest day first.
 func (t *Table) Completeness(since time.Time) (verdicts []Completeness, err error) {
-	since = since.UTC().Truncate(24 * time.Hour)
+	now := t.Now().UTC()
+	since = since.UTC().Truncate(oneDay)
 	byDay := make(map[[3]string]*Completeness)
 	err = t.db.View(func(tx *bolt.Tx) error {
 		return tx.Bucket(agentsBucket).ForEach(func(name, value []byte) error {
-			var about agent
-			if err := cbor.Unmarshal(value, &about); err != nil {
-				return err
+			history, err := loadAgentHistory(tx, string(name), value)
+			if err != nil {
+				return fmt.Errorf("read history of agent %q: %w", name, err)
 			}
-			return t.judge(tx, string(name), about, since, func(at Micros) *Completeness {
-				day := at.Time().Truncate(24 * time.Hour)
-				key := [3]string{day.Format(time.DateOnly), about.Namespace, about.Service}
+			history.judge(since, now, func(at time.Time) *Completeness {
+				day := at.Truncate(oneDay)
+				key := [3]string{day.Format(time.DateOnly), history.Namespace, history.Service}
 				if byDay[key] == nil {
-					byDay[key] = &Completeness{Day: day, Namespace: about.Namespace, Service: about.Service}
+					byDay[key] = &Completeness{Day: day, Namespace: history.Namespace, Service: history.Service}
 				}
 				return byDay[key]
 			})
+			return nil
 		})
 	})
 	for _, c := range byDay {
+		if c.ProvenUntil.After(now) { // An agent's clock is ahead.
+			c.ProvenUntil = now
+			c.Limit = LimitRunning
+		}
 		if !c.Day.Before(since) {
-			slices.SortFunc(c.Unproven, func(a, b Span) int { return a.From.Compare(b.From) })
 			verdicts = append(verdicts, *c)
 		}
 	}
@@ -204,55 +295,102 @@ func (t *Table) Completeness(since time.Time) (verdicts []Completeness, err erro
 	return verdicts, err
 }
 
-// judge adds what is known of one agent to the verdicts of its days.
-func (t *Table) judge(tx *bolt.Tx, name string, about agent, since time.Time, verdictOf func(Micros) *Completeness) error {
-	var days []agentDay
+// agentHistory is what has arrived from one agent. It is valid only during the transaction that loaded it.
+type agentHistory struct {
+	agent
+	name string
+	// days is in chronological order, and has only the days with events.
+	days    []agentDay
+	numbers *bolt.Bucket
+}
+
+func loadAgentHistory(tx *bolt.Tx, name string, encodedAgent []byte) (*agentHistory, error) {
+	history := &agentHistory{name: name, numbers: tx.Bucket(numbersBucket)}
+	if err := cbor.Unmarshal(encodedAgent, &history.agent); err != nil {
+		return nil, err
+	}
+
 	cursor := tx.Bucket(daysBucket).Cursor()
 	prefix := []byte(name + "\x00")
 	for key, value := cursor.Seek(prefix); bytes.HasPrefix(key, prefix); key, value = cursor.Next() {
 		var day agentDay
 		if _, err := binary.Decode(value, binary.BigEndian, &day); err != nil {
-			return err
+			return nil, err
 		}
-		days = append(days, day)
+		history.days = append(history.days, day)
 	}
-	if about.Unnumbered {
-		for _, day := range days {
-			verdictOf(day.First).Unnumbered = true
+	return history, nil
+}
+
+// countMissing counts the sequence numbers in (after, upTo] that have not arrived. The range may be empty.
+func (h *agentHistory) countMissing(after, upTo uint64) uint64 {
+	if upTo <= after {
+		return 0
+	}
+	return missing(h.numbers, h.name, after, upTo)
+}
+
+// judge adds the agent's history to the verdicts of its days. Verdicts for the days before since may be incomplete.
+func (h *agentHistory) judge(since, now time.Time, verdictAt func(time.Time) *Completeness) {
+	if h.Unnumbered {
+		for _, day := range h.days {
+			verdictAt(day.First.Time()).Unnumbered = true
 		}
-		return nil
+		return
 	}
-	lowest := slices.MinFunc(days, func(a, b agentDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
-	if lowest.Lowest > 1 {
-		c := verdictOf(lowest.First)
-		c.Unproven = append(c.Unproven, Span{c.Day, lowest.First.Time()})
-	}
-	counted, last := lowest.Lowest-1, about.Reported
-	for _, day := range days {
-		last = max(last, day.Last)
-		if day.Last >= MicrosOf(since) {
-			c := verdictOf(day.First)
-			c.Conflicts += day.Conflicts
-			if day.Highest > counted {
-				// False numbers can be so high that their sum begins again.
-				c.Missing = max(c.Missing, c.Missing+missing(tx.Bucket(numbersBucket), name, counted, day.Highest))
+
+	firstDay := slices.MinFunc(h.days, func(a, b agentDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
+	// counted is the highest sequence number that is accounted for.
+	counted := max(firstDay.Lowest, 1) - 1
+	firstVerdict := verdictAt(firstDay.First.Time())
+	firstVerdict.MissingAtStart = saturatingAdd(firstVerdict.MissingAtStart, counted)
+
+	for i, day := range h.days {
+		countedBefore := counted
+		counted = max(counted, day.Highest)
+		verdict := verdictAt(day.First.Time())
+
+		if !verdict.Day.Before(since) {
+			verdict.Conflicts += day.Conflicts
+			verdict.Missing = saturatingAdd(verdict.Missing, h.countMissing(countedBefore, day.Highest))
+			// The sequence numbers of two days can overlap, because a request is numbered once its body has been
+			// read. Gaps in the overlap were counted on the earlier day.
+			if h.countMissing(day.Lowest, min(countedBefore, day.Highest)) > 0 {
+				verdict.addProof(verdict.Day, LimitGap)
 			}
 		}
-		counted = max(counted, day.Highest)
+
+		if i == len(h.days)-1 {
+			h.judgeTail(day.Last, now, verdictAt)
+			break
+		}
+		nextDay := h.days[i+1]
+		if h.countMissing(counted, nextDay.Lowest) == 0 {
+			verdict.addProof(verdict.Day.Add(oneDay), LimitNone)
+			continue
+		}
+		// The gap is counted on nextDay, but it can begin at any time after this day's last event.
+		date := verdict.Day
+		if date.Before(since) {
+			date = since
+		}
+		for end := nextDay.First.Time().Truncate(oneDay); date.Before(end); date = date.Add(oneDay) {
+			verdictAt(date).addProof(day.Last.Time(), LimitGap)
+		}
 	}
-	if about.Final && last == about.Reported {
-		return nil
+}
+
+// judgeTail ends the proof at the agent's last event or report. An agent that went silent limits only the day of that
+// event. Otherwise a single killed agent would leave every later day unproven.
+func (h *agentHistory) judgeTail(lastEvent Micros, now time.Time, verdictAt func(time.Time) *Completeness) {
+	last := lastEvent.Time()
+	switch {
+	case h.Final && h.Reported == lastEvent:
+		verdictAt(last).addProof(last, LimitStopped)
+	case now.Sub(last) < silenceTimeout:
+		verdictAt(last).addProof(last, LimitRunning)
+		verdictAt(now).addProof(last, LimitRunning) // A new day may have begun.
+	default:
+		verdictAt(last).addProof(last, LimitSilent)
 	}
-	c := verdictOf(last)
-	if t.Now().Sub(last.Time()) < 2*reportEvery {
-		c.Running = true
-		return nil
-	}
-	// It would have sent a report by then.
-	end := about.Reported.Time().Add(reportEvery)
-	if !end.After(last.Time()) {
-		end = last.Time().Add(reportEvery)
-	}
-	c.Unproven = append(c.Unproven, Span{last.Time(), end})
-	return nil
 }

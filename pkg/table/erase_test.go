@@ -227,12 +227,12 @@ func TestKeep(t *testing.T) {
 	var known []string
 	verdicts, err := to.Completeness(time.Time{})
 	for _, verdict := range verdicts {
-		known = append(known, verdict.Day.Format("day=2006-01-02 ")+verdict.String())
+		known = append(known, verdict.ProvenUntil.Format(time.DateTime))
 	}
 	if want := []string{"day=2026-12-24", "day=2026-12-25"}; !slices.Equal(folders, want) {
 		t.Errorf("the table has %v, want %v", folders, want)
 	}
-	if want := []string{"day=2026-12-25 complete", "day=2026-12-24 complete"}; err != nil || !slices.Equal(known, want) {
+	if want := []string{"2026-12-25 12:00:00", "2026-12-24 12:00:00"}; err != nil || !slices.Equal(known, want) {
 		t.Errorf("the table knows agents of %v, want %v, %v", known, want, err)
 	}
 }

@@ -197,7 +197,10 @@ func TestANumberThatComesAgain(t *testing.T) {
 		t.Errorf("%d exchanges", exchanges)
 	}
 	verdicts, err := to.Completeness(noon)
-	if err != nil || len(verdicts) != 1 || verdicts[0].Conflicts != 1 || verdicts[0].Missing != 0 || verdicts[0].String() == "complete" {
-		t.Errorf("%+v, %v", verdicts, err)
+	if err != nil || len(verdicts) != 1 || verdicts[0].Conflicts != 1 || verdicts[0].Missing != 0 {
+		t.Fatalf("%+v, %v", verdicts, err)
+	}
+	if got := verdicts[0].String(); strings.Contains(got, "complete") {
+		t.Errorf("got verdict %q, want no claim of completeness", got)
 	}
 }

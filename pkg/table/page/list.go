@@ -7,7 +7,6 @@ package page
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -113,7 +112,7 @@ func (p *page) list(w http.ResponseWriter, r *http.Request, v view) {
 		content["Older"] = query(older)
 	}
 	if r.Header.Get("Hx-Request") == "" && p.Table.of == nil {
-		content["Complete"] = p.summary(r.Context())
+		content["Complete"] = p.completenessLink()
 	}
 	p.show(w, "list.html", content)
 }
@@ -204,32 +203,4 @@ func (p *page) values(w http.ResponseWriter, r *http.Request, v view) {
 		choices = append(choices, choice)
 	}
 	p.show(w, "values.html", map[string]any{"Choices": choices, "More": max(len(counted)-most, 0), "Recent": v.Filter.From.IsZero(), "Fault": p.faultOf(err)})
-}
-
-// summary says whether the table has everything of today and yesterday.
-func (p *page) summary(context.Context) string {
-	verdicts, err := p.Table.Completeness(time.Now().AddDate(0, 0, -1))
-	if err != nil {
-		return ""
-	}
-	missing, conflicts, unproven, unnumbered := uint64(0), uint64(0), 0, 0
-	for _, c := range verdicts {
-		missing = max(missing, missing+c.Missing) // False numbers can be so high that their sum begins again.
-		conflicts += c.Conflicts
-		unproven += len(c.Unproven)
-		if c.Unnumbered {
-			unnumbered++
-		}
-	}
-	switch {
-	case conflicts > 0:
-		return fmt.Sprintf("%d events since yesterday may be false", conflicts)
-	case missing > 0:
-		return fmt.Sprintf("%d events are missing since yesterday", missing)
-	case unproven > 0:
-		return "Not provably complete since yesterday"
-	case unnumbered > 0 || len(verdicts) == 0:
-		return ""
-	}
-	return "Complete since yesterday"
 }

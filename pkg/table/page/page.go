@@ -63,7 +63,7 @@ func New(o Options) http.Handler {
 	mux := p.reading()
 	mux.HandleFunc("GET /exchange/{which}/again", p.send)
 	mux.HandleFunc("POST /exchange/{which}/again", p.again)
-	mux.HandleFunc("GET /complete", p.complete)
+	mux.HandleFunc("GET /complete", p.completeness)
 	mux.HandleFunc("GET /exchanges.jsonl", p.lines)
 	mux.HandleFunc("GET /count", p.count)
 	mux.HandleFunc("POST /replays", p.addReplay)
@@ -408,15 +408,6 @@ func (p *page) erase(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(erased)
-}
-
-func (p *page) complete(w http.ResponseWriter, _ *http.Request) {
-	verdicts, err := p.Table.Completeness(time.Now().AddDate(0, 0, -30))
-	if err != nil {
-		p.fail(w, http.StatusInternalServerError, err)
-		return
-	}
-	p.show(w, "complete.html", map[string]any{"Verdicts": verdicts})
 }
 
 func (p *page) fail(w http.ResponseWriter, status int, err error) {
