@@ -92,7 +92,14 @@ func echoREST(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(name, value)
 		}
 	}
-	_, _ = io.Copy(w, r.Body)
+
+	// Over HTTP/1.1, net/http closes the request body once the response has started.
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	_, _ = w.Write(body)
 }
 
 // echoGRPC handles any gRPC method by sending each message back.
