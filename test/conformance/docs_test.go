@@ -24,7 +24,7 @@ const (
 var exampleEventPattern = regexp.MustCompile(`(?m)^{"specversion.*}$`)
 
 func TestStepsCoverContract(t *testing.T) {
-	// testReportEvent covers the "report" row.
+	// checkReportEvent covers the "report" row.
 	got := []string{"report"}
 	for _, step := range Steps {
 		got = append(got, step.Row)
