@@ -169,7 +169,7 @@ func (s *Sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
-	event, err := decodeEvent(r, body)
+	event, err := DecodeEvent(r, body)
 	if err != nil {
 		s.t.Errorf("sink received an invalid CloudEvent: %v\n%v\n%.4096s", err, r.Header, body)
 		w.WriteHeader(http.StatusBadRequest)
@@ -205,7 +205,8 @@ func (s *Sink) recordAccepted(event Event) {
 	s.onAccept(event)
 }
 
-func decodeEvent(r *http.Request, body []byte) (Event, error) {
+// DecodeEvent decodes and validates the event in a request, given the request's body.
+func DecodeEvent(r *http.Request, body []byte) (Event, error) {
 	message := cehttp.NewMessage(r.Header, io.NopCloser(bytes.NewReader(body)))
 	event, err := binding.ToEvent(r.Context(), message)
 	if err != nil {

@@ -139,7 +139,11 @@ func attributeValue(event agenttest.Event, name string) string {
 	if encoded, err := url.ParseQuery(event.Attribute("encodedattributes")); err == nil && encoded.Has(name) {
 		return encoded.Get(name)
 	}
+	return rawAttributeValue(event, name)
+}
 
+// rawAttributeValue reads an attribute as a Trigger's filter does: it ignores encodedattributes.
+func rawAttributeValue(event agenttest.Event, name string) string {
 	switch name {
 	case "source":
 		return event.Source()

@@ -47,7 +47,7 @@ func DirectSink(t testing.TB, filters []Filter) Subscribers {
 	sink := agenttest.NewSink(t)
 	receivedBy := func(trigger int) []agenttest.Event {
 		return slices.DeleteFunc(sink.Events(), func(event agenttest.Event) bool {
-			return !filters[trigger].matches(func(name string) string { return attributeValue(event, name) })
+			return !filters[trigger].matches(func(name string) string { return rawAttributeValue(event, name) })
 		})
 	}
 	return Subscribers{SinkURL: sink.URL, ReceivedBy: receivedBy}
@@ -113,6 +113,19 @@ func (l Local) RunSteps(t *testing.T) {
 	})
 
 	t.Run("report", func(t *testing.T) { checkReportEvent(t, sharedEnv) })
+}
+
+// RunRoundTrip runs the RoundTrip property test.
+func (l Local) RunRoundTrip(t *testing.T) {
+	deploy := func(t *testing.T, deployment Deployment) RoutedEnvironment {
+		// JSON is valid YAML.
+		headers, err := json.Marshal(deployment.Headers)
+		if err != nil {
+			t.Fatal("failed to encode the headers setting:", err)
+		}
+		return l.startAgent(t, deployment.Annotations, deployment.Filters, "headers: "+string(headers))
+	}
+	RoundTrip{Rounds: 8, Deploy: deploy, RawPaths: true}.Run(t)
 }
 
 // checkReportEvent shuts the agent down and checks the report that it sends.
@@ -201,7 +214,7 @@ func (l Local) startAgent(
 	return &localEnvironment{agent: harness.Agent, subscribers: subscribers, client: agenttest.HTTP1Client(t)}
 }
 
-// localEnvironment implements Environment for an agent or queue-proxy process on loopback.
+// localEnvironment implements RoutedEnvironment for an agent or queue-proxy process on loopback.
 type localEnvironment struct {
 	agent *agenttest.Agent
 	// The first of the subscribers receives every event.
@@ -212,6 +225,10 @@ type localEnvironment struct {
 func (e *localEnvironment) URL() string                 { return e.agent.URL }
 func (e *localEnvironment) Client() *http.Client        { return e.client }
 func (e *localEnvironment) Received() []agenttest.Event { return e.subscribers.ReceivedBy(0) }
+
+func (e *localEnvironment) ReceivedBy(trigger int) []agenttest.Event {
+	return e.subscribers.ReceivedBy(trigger)
+}
 
 func (e *localEnvironment) Await(t T, description string, check func() error) {
 	agenttest.Eventually(t.(testing.TB), description, func() bool { return check() == nil })

@@ -31,3 +31,8 @@ func TestContract(t *testing.T) {
 		withQueueProxy.RunSteps(t)
 	})
 }
+
+// TestRoundTrip checks that random values and bodies reach a direct sink intact.
+func TestRoundTrip(t *testing.T) {
+	NewLocal(t, DirectSink).RunRoundTrip(t)
+}

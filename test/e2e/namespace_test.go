@@ -99,7 +99,7 @@ func runCommand(stdin, program string, args ...string) (string, error) {
 // directory name.
 var buildTestImages = sync.OnceValues(func() (map[string]string, error) {
 	refs := make(map[string]string)
-	for _, name := range []string{"model", "transformer", "event-display", "crash"} {
+	for _, name := range []string{"model", "transformer", "event-display", "recorder", "crash"} {
 		ref, err := runCommand("", "ko", "build", "--sbom=none", "-B", "./test/test_images/"+name)
 		if err != nil {
 			return nil, err
@@ -122,7 +122,7 @@ func (ns *testNamespace) imageRef(name string) string {
 // apply applies YAML manifests to the namespace, after resolving short image names such as ko://model.
 func (ns *testNamespace) apply(manifests string) {
 	ns.t.Helper()
-	for _, name := range []string{"model", "transformer", "event-display"} {
+	for _, name := range []string{"model", "transformer", "event-display", "recorder"} {
 		manifests = strings.ReplaceAll(manifests, "ko://"+name, ns.imageRef(name))
 	}
 	if _, err := runCommand(manifests, "kubectl", "--namespace="+ns.name, "apply", "-f", "-"); err != nil {
@@ -206,6 +206,12 @@ func (ns *testNamespace) createBroker() {
 // createSubscriber creates a Deployment and a Service that log every event they receive. See receivedEvents.
 func (ns *testNamespace) createSubscriber(name string) {
 	ns.t.Helper()
+	ns.createSubscriberFromImage(name, "event-display")
+}
+
+// createSubscriberFromImage creates a Deployment and a Service for test/test_images/<image>.
+func (ns *testNamespace) createSubscriberFromImage(name, image string) {
+	ns.t.Helper()
 	ns.apply(fmt.Sprintf(`
 apiVersion: apps/v1
 kind: Deployment
@@ -216,15 +222,15 @@ spec:
     metadata: {labels: {app: %[1]s}}
     spec:
       containers:
-      - name: event-display
-        image: "ko://event-display"
+      - name: %[2]s
+        image: "ko://%[2]s"
         readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}
 ---
 apiVersion: v1
 kind: Service
 metadata: {name: %[1]s}
 spec: {selector: {app: %[1]s}, ports: [{port: 80, targetPort: 8080}]}
-`, name))
+`, name, image))
 	ns.kubectl("rollout", "status", "deployment/"+name, "--timeout=4m")
 }
 

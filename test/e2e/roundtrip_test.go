@@ -1,0 +1,143 @@
+//go:build e2e
+
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/conformance"
+)
+
+const (
+	recorderName = "recorder"
+	// warmUpPrefix starts the IDs of requests whose events match every Trigger.
+	warmUpPrefix = "warm-up-"
+)
+
+// TestEventContractRoundTrip checks that random values and bodies pass through the in-memory Broker intact.
+func TestEventContractRoundTrip(t *testing.T) {
+	t.Parallel()
+	// This Broker passes events to its channel in binary mode, and filters them afterwards.
+	conformance.RoundTrip{Rounds: 4, Deploy: deployWithTriggers, TrimsSpaces: true}.Run(t)
+}
+
+// deployWithTriggers creates a namespace with a model, a Broker and Triggers. All Triggers deliver to one recorder,
+// each to a path of its own.
+func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conformance.RoutedEnvironment {
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	ns.createSubscriberFromImage(recorderName, "recorder")
+
+	for i, filter := range deployment.Filters {
+		filters := ""
+		if len(filter) > 0 {
+			const format = "{any: [{exact: {%s}}, {prefix: {clientrequestid: %s}}]}"
+			filters = fmt.Sprintf(format, yamlPairs("", filter), warmUpPrefix)
+		}
+		ns.apply(fmt.Sprintf(`
+apiVersion: eventing.knative.dev/v1
+kind: Trigger
+metadata: {name: trigger-%d}
+spec:
+  broker: default
+  filters: [%s]
+  subscriber: {ref: {apiVersion: v1, kind: Service, name: %s}, uri: %s}
+`, i, filters, recorderName, triggerPath(i)))
+	}
+
+	var headers []string
+	for attribute, header := range deployment.Headers {
+		headers = append(headers, fmt.Sprintf("{attribute: %s, header: %s}", attribute, header))
+	}
+	const predictor = "minReplicas: 1, logger: {metadataAnnotations: ['example.com/*'], metadata: [%s]}"
+	model := ns.deployInferenceService(inferenceServiceOptions{
+		name:        "round-trip",
+		annotations: yamlPairs("example.com/", deployment.Annotations),
+		predictor:   fmt.Sprintf(predictor, strings.Join(headers, ", ")),
+	})
+	env := recordedEnvironment{clusterEnvironment{model: model}}
+
+	// A Trigger drops events for a few seconds after it becomes Ready.
+	ns.waitFor("every Trigger to deliver", func() error {
+		if err := model.sendPrediction(warmUpPrefix + uuid.NewString()); err != nil {
+			return err
+		}
+		for i := range deployment.Filters {
+			if len(env.ReceivedBy(i)) == 0 {
+				return fmt.Errorf("trigger-%d has delivered no event", i)
+			}
+		}
+		return nil
+	})
+	return env
+}
+
+// yamlPairs formats a map as comma-separated "key: value" pairs. YAML understands Go's escape sequences.
+func yamlPairs(keyPrefix string, values map[string]string) string {
+	var pairs []string
+	for key, value := range values {
+		pairs = append(pairs, fmt.Sprintf("%s%s: %+q", keyPrefix, key, value))
+	}
+	return strings.Join(pairs, ", ")
+}
+
+func triggerPath(trigger int) string {
+	return fmt.Sprintf("/trigger-%d", trigger)
+}
+
+// recordedEnvironment implements conformance.RoutedEnvironment with the log of test/test_images/recorder.
+type recordedEnvironment struct {
+	clusterEnvironment
+}
+
+func (r recordedEnvironment) Received() []agenttest.Event {
+	return r.ReceivedBy(0)
+}
+
+func (r recordedEnvironment) ReceivedBy(trigger int) []agenttest.Event {
+	ns := r.model.ns
+	ns.t.Helper()
+
+	var events []agenttest.Event
+	for line := range bytes.Lines(ns.subscriberLog(recorderName)) {
+		if !bytes.HasSuffix(line, []byte("\n")) {
+			break // The last request is still being written.
+		}
+		path, event, err := decodeRecordedRequest(line)
+		if err != nil {
+			ns.t.Fatalf("decode log of the recorder: %v", err)
+		}
+		if path == triggerPath(trigger) {
+			events = append(events, event)
+		}
+	}
+	return events
+}
+
+func decodeRecordedRequest(line []byte) (path string, event agenttest.Event, err error) {
+	req, err := http.ReadRequest(bufio.NewReader(base64.NewDecoder(base64.StdEncoding, bytes.NewReader(line))))
+	if err != nil {
+		return "", event, fmt.Errorf("read request: %w", err)
+	}
+	body, err := io.ReadAll(req.Body)
+	if err != nil {
+		return "", event, fmt.Errorf("read request body: %w", err)
+	}
+	event, err = agenttest.DecodeEvent(req, body)
+	return req.URL.Path, event, err
+}
