@@ -80,8 +80,12 @@ control-plane: ## Test the webhook and controller on a real API server without n
 	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build
 	go test -tags=e2e -count=1 ./test/controlplane
 
+.PHONY: kafka
+kafka: ## Test the event contract through Kafka and the CloudEvents Java SDK. Needs a JDK and Maven.
+	go test -vet=off -tags=kafka -count=1 -timeout=30m ./test/kafka
+
 .PHONY: neighbours
-neighbours: ## Test with real model servers, query engines and trace backends. Installs 10 GB.
+neighbours: kafka ## Test with real model servers, query engines and trace backends. Installs 10 GB.
 	@./test/neighbours/install.sh bin/neighbours
 	go test -tags=neighbours -count=1 -timeout=1h ./test/neighbours -installed=$(CURDIR)/bin/neighbours
 

@@ -38,12 +38,14 @@ var (
 	// jsonScalars change if they are parsed and written again.
 	jsonScalars = []string{
 		"1.10", "1.0", "-0", "-0.0", "1e400", "1E-400", "1e2", "0.1234567890123456789012345", "9007199254740993",
-		"123456789012345678901234567890", `"\u00fc"`, `"\/"`, `"\ud83d\ude00"`, `"\ud800"`, `"東京 <&>"`, "null", "true",
+		"123456789012345678901234567890", `"\u00fc"`, `"\/"`, `"\ud83d\ude00"`, `"\ud800"`, `"東京 <&>"`,
+		"null", "true",
 	}
 	// jsonKeys are few, so that objects often have duplicates.
 	jsonKeys       = []string{`"a"`, `"b"`, `""`, `"data"`}
 	jsonWhitespace = []string{"", "", " ", "\n\t", "\r\n"}
-	invalidJSON    = []string{`{"a":NaN}`, `[Infinity]`, `{"a":`, `{'a':1}`, `[1,]`, "{}{}", "\ufeff{}", " ", "\"\xff\""}
+
+	invalidJSON = []string{`{"a":NaN}`, `[Infinity]`, `{"a":`, `{'a':1}`, `[1,]`, "{}{}", "\ufeff{}", " ", "\"\xff\""}
 
 	contentTypes = []string{
 		"application/json", "application/json", "application/json", "application/json; charset=utf-8", "text/json",
