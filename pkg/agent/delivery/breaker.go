@@ -8,15 +8,11 @@ package delivery
 import "time"
 
 const (
-	initialConcurrency = 8
-	maxConcurrency     = 64
-	// rampUpInterval is the minimum time between two increments of the concurrency limit.
-	rampUpInterval = 100 * time.Millisecond
 	// stallTimeout is the time after the latest attempt at which another may start despite the concurrency limit.
 	// This detects that a hanging destination has recovered before the stalled attempts time out.
 	stallTimeout = 10 * time.Second
 
-	minFailuresToTrip = 3
+	minFailuresToTrip = 8
 	initialCooldown   = 200 * time.Millisecond
 	maxCooldown       = 10 * time.Second
 	// maxCooldownDoublings prevents an overflow during a long outage.
@@ -26,18 +22,20 @@ const (
 // circuitBreaker limits the concurrent attempts to one destination, and stops them during an outage.
 //
 // It trips when the number of consecutive retryable failures reaches both the concurrency limit and
-// minFailuresToTrip, or when a response has a Retry-After header. It then allows no attempt during a cooldown, and
-// afterwards one probe at a time. Each failed probe doubles the cooldown. A probe that is delivered or rejected closes
-// the breaker. The concurrency limit then grows by one per rampUpInterval, so that a Broker that has just recovered
-// is not overloaded.
+// minFailuresToTrip, and nothing has succeeded for twice the usual latency. It also trips when a response has a
+// Retry-After header. It then allows no attempt during a cooldown, and afterwards one probe at a time. Each failed
+// probe doubles the cooldown. A probe that is delivered or rejected closes the breaker. The concurrency limit then
+// grows from 1, so that a Broker that has just recovered is not overloaded.
 //
 // Call reset before the first use.
 type circuitBreaker struct {
-	concurrencyLimit int
-	inFlightCount    int
-	lastAttemptAt    time.Time
-	lastRampUpAt     time.Time
+	concurrency   concurrencyLimiter
+	inFlightCount int
+	lastAttemptAt time.Time
+	// isStalled is true if the latest attempt started only because of stallTimeout.
+	isStalled bool
 
+	lastSuccessAt       time.Time
 	consecutiveFailures int
 	// consecutiveTrips is the number of cooldowns since the breaker was last closed.
 	consecutiveTrips int
@@ -49,9 +47,9 @@ type circuitBreaker struct {
 	generation int
 }
 
-// reset returns the breaker to its initial state, for a new destination.
-func (b *circuitBreaker) reset() {
-	*b = circuitBreaker{concurrencyLimit: initialConcurrency, generation: b.generation + 1}
+// reset returns the breaker to its initial state, with at most maxLimit concurrent attempts.
+func (b *circuitBreaker) reset(maxLimit int) {
+	*b = circuitBreaker{concurrency: newConcurrencyLimiter(initialConcurrency, maxLimit), generation: b.generation + 1}
 }
 
 // isTripped reports whether the destination is considered down.
@@ -59,38 +57,49 @@ func (b *circuitBreaker) isTripped() bool {
 	return b.consecutiveTrips > 0
 }
 
-// allowsAttempt reports whether an attempt may start now.
-func (b *circuitBreaker) allowsAttempt(now time.Time) bool {
+// allowsAttempt reports whether an attempt may start now. hasMemory is false if there is no memory for another one.
+func (b *circuitBreaker) allowsAttempt(now time.Time, hasMemory bool) bool {
 	if now.Before(b.cooldownUntil) {
 		return false
 	}
-	return b.inFlightCount < b.concurrencyLimit || now.Sub(b.lastAttemptAt) >= stallTimeout
+	// A few attempts are always possible, even if those to another destination hang.
+	hasMemory = hasMemory || b.inFlightCount < initialConcurrency
+	return (hasMemory && b.inFlightCount < b.concurrency.limit) || now.Sub(b.lastAttemptAt) >= stallTimeout
 }
 
 // recordAttempt records the start of an attempt, and returns the generation to pass to recordResult.
 func (b *circuitBreaker) recordAttempt(now time.Time) (generation int) {
+	pause := now.Sub(b.lastAttemptAt)
+	if b.inFlightCount == 0 && pause >= idleRestartTimeout && b.concurrency.limit > initialConcurrency {
+		b.concurrency = newConcurrencyLimiter(initialConcurrency, b.concurrency.maxLimit)
+	}
+	b.isStalled = pause >= stallTimeout && b.inFlightCount >= min(b.concurrency.limit, baseConcurrency)
+
 	b.inFlightCount++
 	b.lastAttemptAt = now
+	b.concurrency.recordAttempt(now, b.inFlightCount)
 	return b.generation
 }
 
-// recordResult records the end of an attempt. jitter is a random number in [0, 1).
-func (b *circuitBreaker) recordResult(now time.Time, generation int, result sendResult, jitter float64) {
-	if generation != b.generation {
+// recordResult records the end of the attempt to send e. jitter is a random number in [0, 1).
+func (b *circuitBreaker) recordResult(now time.Time, e *entry, result sendResult, jitter float64) {
+	if e.breakerGeneration != b.generation {
 		return
 	}
-	wasAtLimit := b.inFlightCount >= b.concurrencyLimit
 	b.inFlightCount--
+	b.concurrency.recordResult(now, e.attemptedAt, result)
 
 	// A permanent failure also shows that the destination is up.
 	if result.outcome() != outcomeRetryable {
-		b.recordSuccess(now, wasAtLimit)
+		b.recordSuccess(now, e.attemptedAt)
 		return
 	}
 
 	b.consecutiveFailures++
-	hasTooManyFailures := b.consecutiveFailures >= max(b.concurrencyLimit, minFailuresToTrip)
-	if hasTooManyFailures || b.isTripped() || result.retryAfter != 0 {
+	hasTooManyFailures := b.consecutiveFailures >= max(b.concurrency.limit, minFailuresToTrip)
+	// An overloaded destination refuses many requests in the time that it takes to accept one.
+	isStillAccepting := now.Sub(b.lastSuccessAt) < toleratedLatencyRatio*b.concurrency.baseLatency
+	if (hasTooManyFailures && !isStillAccepting) || b.isTripped() || result.retryAfter != 0 {
 		b.trip(now, result.retryAfter, jitter)
 	}
 }
@@ -102,17 +111,16 @@ func (b *circuitBreaker) recordInconclusive(generation int) {
 	}
 }
 
-func (b *circuitBreaker) recordSuccess(now time.Time, wasAtLimit bool) {
+func (b *circuitBreaker) recordSuccess(now, attemptedAt time.Time) {
+	b.lastSuccessAt = now
 	b.consecutiveFailures = 0
 	b.consecutiveTrips = 0
 
-	// Keep one slot free, so that stalled attempts do not block the others.
-	b.concurrencyLimit = max(b.concurrencyLimit, b.inFlightCount+1)
-
-	canRampUp := b.concurrencyLimit < maxConcurrency && now.Sub(b.lastRampUpAt) >= rampUpInterval
-	if wasAtLimit && canRampUp {
-		b.concurrencyLimit++
-		b.lastRampUpAt = now
+	hasOvertakenStalledAttempts := b.isStalled && attemptedAt.Equal(b.lastAttemptAt) &&
+		now.Sub(attemptedAt) < stallTimeout
+	if hasOvertakenStalledAttempts {
+		// The destination has recovered. The stalled attempts must not block the others until they time out.
+		b.reset(b.concurrency.maxLimit)
 	}
 }
 
@@ -127,7 +135,7 @@ func (b *circuitBreaker) trip(now time.Time, retryAfter time.Duration, jitter fl
 	cooldown = time.Duration((1 + jitter) / 2 * float64(cooldown))
 
 	*b = circuitBreaker{
-		concurrencyLimit: 1,
+		concurrency:      newConcurrencyLimiter(1, b.concurrency.maxLimit),
 		consecutiveTrips: b.consecutiveTrips + 1,
 		trippedAt:        b.trippedAt,
 		cooldownUntil:    now.Add(max(cooldown, retryAfter)),

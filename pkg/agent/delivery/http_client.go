@@ -81,8 +81,10 @@ func newHTTPClient(sinkURL *url.URL, destination agentconfig.Destination, config
 				return egress.Dial(context.Background(), "tcp", address)
 			},
 			IsTLS:              useTLS,
-			MaxConns:           min(cmp.Or(config.MaxConnsPerSink, maxConnections), maxConnections),
+			MaxConns:           config.maxConnections(),
 			MaxConnWaitTimeout: timeout,
+			// Reusing the most recent connection lets the others expire after a burst.
+			ConnPoolStrategy: fasthttp.LIFO,
 			// The pool uses WriteTimeout for the TLS handshake.
 			WriteTimeout:   timeout,
 			ReadBufferSize: maxResponseHeaderBytes,

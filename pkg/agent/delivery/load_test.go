@@ -25,10 +25,12 @@ import (
 // TestSchedulerUnderLoad runs the scripts in testdata/load against a scheduler with simulated traffic, destinations
 // and time. Sizes are in KiB. The commands are:
 //
-//	init [retry=2] [delay=1s] [dead-letter-sink] [kserve] [memory=32768]
+//	init [retry=2] [delay=1s] [dead-letter-sink] [kserve] [memory=32768] [max-connections=64]
 //	    Create the scheduler. With kserve, events have that profile and there are no probes.
 //	sink [latency=10ms] [status=202] [max-size=1024] [too-large=503] [fail-percent=50] [fail-every=2] [flap=1s]
-//	    Replace the sink's behavior. With flap, it is down and up in turns for that long.
+//	     [jitter] [workers=20] [max-requests=20]
+//	    Replace the sink's behavior. With flap, it is down and up in turns for that long. With jitter, the latency is
+//	    exponentially distributed. Requests wait for one of the workers. Beyond max-requests, they get too-many=429.
 //	dead-letter-sink ...
 //	    The same for the dead letter sink.
 //	run duration=60s [rate=10 sizes=(2048,1)] [restored]
@@ -73,7 +75,14 @@ type simulatedDestination struct {
 	failEvery      int
 	flap           time.Duration
 
+	hasJitter     bool
+	maxRequests   int
+	tooManyStatus int
+
 	requestCount int
+	// workersBusyUntil has one element per worker, and requestEnds one per accepted request that is still open.
+	workersBusyUntil []time.Duration
+	requestEnds      []time.Duration
 }
 
 func scanDestination(t *testing.T, d *datadriven.TestData) *simulatedDestination {
@@ -81,7 +90,14 @@ func scanDestination(t *testing.T, d *datadriven.TestData) *simulatedDestination
 		latency:        10 * time.Millisecond,
 		status:         http.StatusAccepted,
 		tooLargeStatus: http.StatusServiceUnavailable,
+		tooManyStatus:  http.StatusTooManyRequests,
+		hasJitter:      d.HasArg("jitter"),
 	}
+	var workers int
+	d.MaybeScanArgs(t, "workers", &workers)
+	destination.workersBusyUntil = make([]time.Duration, workers)
+	d.MaybeScanArgs(t, "max-requests", &destination.maxRequests)
+	d.MaybeScanArgs(t, "too-many", &destination.tooManyStatus)
 	d.MaybeScanArgs(t, "latency", &destination.latency)
 	d.MaybeScanArgs(t, "max-size", &destination.maxKiB)
 	d.MaybeScanArgs(t, "too-large", &destination.tooLargeStatus)
@@ -100,14 +116,37 @@ func (d *simulatedDestination) respond(elapsed time.Duration, dataBytes int, rng
 	isUnlucky := rng.IntN(100) < d.failPercent || (d.failEvery > 0 && d.requestCount%d.failEvery == 0)
 	isDown := d.flap > 0 && (elapsed/d.flap)%2 == 0
 
+	d.requestEnds = slices.DeleteFunc(d.requestEnds, func(end time.Duration) bool { return end <= elapsed })
+
 	switch {
+	case d.maxRequests > 0 && len(d.requestEnds) >= d.maxRequests:
+		return d.tooManyStatus, 5 * loadStep
 	case isUnlucky, isDown:
 		return http.StatusServiceUnavailable, d.latency
 	case d.maxKiB > 0 && dataBytes > d.maxKiB*kibibyte:
 		return d.tooLargeStatus, loadStep
 	default:
-		return d.status, d.latency
+		return d.status, d.serve(elapsed, rng)
 	}
+}
+
+// serve returns the latency of an accepted request, including its wait for a worker.
+func (d *simulatedDestination) serve(elapsed time.Duration, rng *rand.Rand) time.Duration {
+	latency := d.latency
+	if d.hasJitter {
+		latency = max(time.Duration(rng.ExpFloat64()*float64(latency)), loadStep)
+	}
+
+	end := elapsed + latency
+	if len(d.workersBusyUntil) > 0 {
+		worker := slices.Index(d.workersBusyUntil, slices.Min(d.workersBusyUntil))
+		end = max(d.workersBusyUntil[worker], elapsed) + latency
+		d.workersBusyUntil[worker] = end
+	}
+	if d.maxRequests > 0 {
+		d.requestEnds = append(d.requestEnds, end)
+	}
+	return end - elapsed
 }
 
 type simulatedResponse struct {
@@ -138,10 +177,12 @@ func newLoadSimulation(t *testing.T, d *datadriven.TestData) *loadSimulation {
 	memoryKiB := int64(32 << 10)
 	d.MaybeScanArgs(t, "memory", &memoryKiB)
 	limiter := memory.NewLimiter(memoryKiB * kibibyte)
+	config := Config{Delivery: scanDelivery(t, d)}
+	d.MaybeScanArgs(t, "max-connections", &config.MaxConnsPerSink)
 	rng := rand.New(rand.NewPCG(1, 1))
 
 	return &loadSimulation{
-		scheduler:      newScheduler(scanDelivery(t, d), limiter.Limit(), rng.Float64),
+		scheduler:      newScheduler(config, limiter, rng.Float64),
 		limiter:        limiter,
 		sink:           scanDestination(t, d),
 		deadLetterSink: scanDestination(t, d),
@@ -189,7 +230,7 @@ func (s *loadSimulation) run(t *testing.T, d *datadriven.TestData) string {
 // addEvent adds an event. Like the Recorder, it omits the data or loses the event if memory is short.
 func (s *loadSimulation) addEvent(dataBytes int, isRestored bool) {
 	reservation := s.limiter.Reserve(0)
-	if !reservation.ResizeForBody(int64(dataBytes) + event.MinOverhead) {
+	if !reservation.ResizeWithHeadroom(int64(dataBytes) + event.MinOverhead) {
 		dataBytes = 0
 		if !reservation.Resize(event.MinOverhead) {
 			s.outcomes["lost (memory)"]++

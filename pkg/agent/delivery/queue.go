@@ -49,13 +49,13 @@ func (q *queue) requeue(e *entry) {
 //
 // Retries and new events alternate. New events are sent oldest first, but with a backlog every second pop returns the
 // newest one.
-func (q *queue) pop(now time.Time) *entry {
+func (q *queue) pop(now time.Time, hasMemory bool) *entry {
 	hasDueRetry := len(q.retryEntries) > 0 && !q.retryEntries[0].notBefore.After(now)
 	hasNew := len(q.newEntries) > 0
 	if !hasDueRetry && !hasNew {
 		return nil
 	}
-	if !q.breaker.allowsAttempt(now) {
+	if !q.breaker.allowsAttempt(now, hasMemory) {
 		return nil
 	}
 
@@ -71,6 +71,7 @@ func (q *queue) pop(now time.Time) *entry {
 		e = popFront(&q.newEntries)
 	}
 
+	e.attemptedAt = now
 	e.breakerGeneration = q.breaker.recordAttempt(now)
 	return e
 }
@@ -101,7 +102,7 @@ func (q *queue) recordResult(now time.Time, e *entry, result sendResult, jitter 
 	if verdict != sizeUnrelated && result.outcome() == outcomeRetryable {
 		q.breaker.recordInconclusive(e.breakerGeneration)
 	} else {
-		q.breaker.recordResult(now, e.breakerGeneration, result, jitter)
+		q.breaker.recordResult(now, e, result, jitter)
 	}
 	return verdict
 }

@@ -54,6 +54,17 @@ func (r *sendResult) outcome() outcome {
 	}
 }
 
+// isOverload reports whether fewer concurrent attempts might have avoided the result.
+func (r *sendResult) isOverload() bool {
+	switch r.status {
+	case statusNoResponse, http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusServiceUnavailable,
+		http.StatusGatewayTimeout:
+		return true
+	default:
+		return false
+	}
+}
+
 // Error implements protocol.Result.
 func (r *sendResult) Error() string {
 	return "HTTP status " + strconv.Itoa(r.status)

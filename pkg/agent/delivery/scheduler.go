@@ -13,7 +13,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
 const (
@@ -29,6 +28,12 @@ const (
 	oversizedMaxAge = 15 * time.Second
 	// oversizedMemoryDivisor limits the oversized events that wait for the dead letter sink to 1/4 of the memory.
 	oversizedMemoryDivisor = 4
+
+	// attemptBytes is the memory for the goroutine, the connection and the buffers of one attempt. It is reserved for
+	// each attempt beyond baseConcurrency.
+	attemptBytes = 32 << 10
+	// attemptMemoryDivisor limits the attempts to one destination to half of the memory.
+	attemptMemoryDivisor = 2
 )
 
 // entry is an event in memory with its delivery state.
@@ -46,6 +51,8 @@ type entry struct {
 	notBefore time.Time
 
 	wasAttempted bool
+	// attemptedAt is the start of the last attempt.
+	attemptedAt time.Time
 	// failureCount is the number of failed attempts that count toward the retry limit.
 	failureCount int
 	// deliveredAtLastFailure is the value of queue.deliveredCount at the event's last failure.
@@ -94,9 +101,10 @@ func (e *entry) isOnlyInMemory() bool {
 // An event that is too large for the sink, and that no dead letter sink takes, returns to the sink queue without its
 // data.
 type scheduler struct {
-	stats Stats
-	// memoryLimit is the memory for all events, in bytes.
-	memoryLimit int64
+	stats   Stats
+	limiter *memory.Limiter
+	// attemptReservation is the memory for the attempts in flight.
+	attemptReservation *memory.Reservation
 
 	sinkQueue         queue
 	deadLetterQueue   queue
@@ -120,19 +128,21 @@ type scheduler struct {
 	random func() float64
 }
 
-func newScheduler(delivery agentconfig.Delivery, memoryLimit int64, random func() float64) *scheduler {
+func newScheduler(config Config, limiter *memory.Limiter, random func() float64) *scheduler {
 	s := &scheduler{
-		stats:       Stats{Lost: make(map[string]uint64), Filtered: make(map[string]uint64)},
-		inFlight:    make(map[*entry]struct{}),
-		random:      random,
-		memoryLimit: memoryLimit,
+		stats:              Stats{Lost: make(map[string]uint64), Filtered: make(map[string]uint64)},
+		inFlight:           make(map[*entry]struct{}),
+		random:             random,
+		limiter:            limiter,
+		attemptReservation: limiter.Reserve(0),
 	}
-	s.configure(delivery)
+	s.configure(config)
 	return s
 }
 
 // configure applies new settings. It resets the circuit breakers, because the destinations may have changed.
-func (s *scheduler) configure(delivery agentconfig.Delivery) {
+func (s *scheduler) configure(config Config) {
+	delivery := config.Delivery
 	s.hasDeadLetterSink = delivery.DeadLetterSink != nil
 
 	policy := newRetryPolicy(delivery)
@@ -140,8 +150,10 @@ func (s *scheduler) configure(delivery agentconfig.Delivery) {
 	s.deadLetterQueue.policy = policy
 	s.deadLetterQueue.policy.maxAge = deadLetterMaxAge
 
+	affordableAttempts := baseConcurrency + s.limiter.Limit()/attemptMemoryDivisor/attemptBytes
+	maxLimit := min(int(min(affordableAttempts, maxConcurrency)), config.maxConnections())
 	for _, q := range []*queue{&s.sinkQueue, &s.deadLetterQueue} {
-		q.breaker.reset()
+		q.breaker.reset(maxLimit)
 		q.sizeDetector.forgetSizes()
 	}
 }
@@ -172,11 +184,15 @@ func (s *scheduler) startAttempt(now time.Time) *entry {
 	if s.isClosed {
 		return nil
 	}
-	e := s.sinkQueue.pop(now)
+	hasMemory := s.reserveForAttempts(len(s.inFlight) + 1)
+	e := s.sinkQueue.pop(now, hasMemory)
 	if e == nil {
-		e = s.deadLetterQueue.pop(now)
+		e = s.deadLetterQueue.pop(now, hasMemory)
 	}
 	if e == nil {
+		if hasMemory {
+			s.reserveForAttempts(len(s.inFlight))
+		}
 		return nil
 	}
 
@@ -186,6 +202,19 @@ func (s *scheduler) startAttempt(now time.Time) *entry {
 	e.wasAttempted = true
 	s.inFlight[e] = struct{}{}
 	return e
+}
+
+// reserveForAttempts resizes the reservation to what count attempts need, and reports whether it succeeded. If not, it
+// takes the memory that is free. Delivered events then pay for more concurrency before new events can fill their
+// place, so a full buffer does not keep the concurrency too low to drain it.
+func (s *scheduler) reserveForAttempts(count int) bool {
+	size := int64(max(count-baseConcurrency, 0)) * attemptBytes
+	if size == s.attemptReservation.Bytes() || s.attemptReservation.Resize(size) {
+		return true
+	}
+	freeBytes := s.limiter.Limit() - s.limiter.Used()
+	s.attemptReservation.Resize(min(s.attemptReservation.Bytes()+freeBytes, size))
+	return false
 }
 
 // finishAttempt records the result of an attempt, and releases, requeues or dead-letters the event.
@@ -246,7 +275,7 @@ func (s *scheduler) expireOversized(now time.Time) {
 		if isDown || e.wasAttempted {
 			failedBytes += e.reservation.Bytes()
 		}
-		return failedBytes > s.memoryLimit/oversizedMemoryDivisor || now.Sub(e.enqueuedAt) >= oversizedMaxAge
+		return failedBytes > s.limiter.Limit()/oversizedMemoryDivisor || now.Sub(e.enqueuedAt) >= oversizedMaxAge
 	})
 	for _, e := range expired {
 		s.omitDataOrLose(now, e, &s.sinkQueue)
@@ -413,6 +442,7 @@ func (s *scheduler) close() {
 		e.queue.requeue(e)
 	}
 	clear(s.inFlight)
+	s.attemptReservation.Release()
 }
 
 // discardUnspooled counts all queued events that are not on disk as lost. It is the last step of a shutdown.

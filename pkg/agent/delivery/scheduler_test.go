@@ -99,7 +99,8 @@ func (s *simulation) runCommand(t *testing.T, d *datadriven.TestData) {
 	switch d.Cmd {
 	case "init":
 		noJitter := func() float64 { return 1 }
-		s.scheduler = newScheduler(scanDelivery(t, d), simulatedMemoryBytes, noJitter)
+		config := Config{Delivery: scanDelivery(t, d)}
+		s.scheduler = newScheduler(config, memory.NewLimiter(simulatedMemoryBytes), noJitter)
 	case "enqueue":
 		var count int
 		d.ScanArgs(t, "count", &count)

@@ -51,7 +51,7 @@ type Config struct {
 	// TokenDir is the directory that contains agentconfig.TokenFile and agentconfig.DeadLetterTokenFile.
 	TokenDir string
 	// MaxConnsPerSink limits the connections to the sink and, separately, to the dead letter sink. 0 selects the
-	// default of 128, which is also the maximum.
+	// default of 2048, which is also the maximum.
 	MaxConnsPerSink int
 	// RequestProbe, if set, is called when only large events have been sent and all of them fail. It should pass a small
 	// event to EnqueueProbe, whose result tells oversized events from an outage. It must not block.
@@ -61,6 +61,10 @@ type Config struct {
 	SpoolDir string
 	// SpoolBytes is the spool's size limit. 0 selects 1 GiB. Configure ignores it.
 	SpoolBytes int64
+}
+
+func (c Config) maxConnections() int {
+	return min(cmp.Or(c.MaxConnsPerSink, maxConnections), maxConnections)
 }
 
 // Sender delivers events to a sink, and undeliverable events to the dead letter sink. It assigns each event a
@@ -94,7 +98,7 @@ func New(config Config, limiter *memory.Limiter, logger *zap.Logger) *Sender {
 		limiter:     limiter,
 		logger:      logger,
 		idleWorkers: make(chan *entry),
-		scheduler:   newScheduler(config.Delivery, limiter.Limit(), rand.Float64),
+		scheduler:   newScheduler(config, limiter, rand.Float64),
 	}
 	if config.SpoolDir != "" {
 		maxBytes := cmp.Or(config.SpoolBytes, defaultSpoolBytes)
@@ -122,7 +126,7 @@ func (s *Sender) Configure(config Config) {
 	s.deadLetterClient = deadLetterClient
 	s.sinkURL = config.Sink.URL
 	s.requestProbe = config.RequestProbe
-	s.scheduler.configure(config.Delivery)
+	s.scheduler.configure(config)
 }
 
 // Enqueue queues an event for delivery. It takes ownership of the event and of its memory reservation, which may be

@@ -7,7 +7,7 @@ package event
 
 // Reasons why an event has no data. They are the values of the omitted attribute.
 const (
-	OmittedSize       = "size"       // The body exceeds maxPayloadBytes, before or after decompression, or the sink's limit.
+	OmittedSize       = "size"       // The body, compressed or not, exceeds maxPayloadBytes or the sink's limit.
 	OmittedMemory     = "memory"     // The memory limit was reached.
 	OmittedEncoding   = "encoding"   // The body's Content-Encoding could not be decoded.
 	OmittedUpgrade    = "upgrade"    // The connection was upgraded, for example to a WebSocket.

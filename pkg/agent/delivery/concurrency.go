@@ -1,0 +1,196 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package delivery
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	initialConcurrency = 8
+	// baseConcurrency is the number of attempts that are part of the agent's fixed memory cost.
+	baseConcurrency = 64
+	// maxConcurrency applies however much memory and however many file descriptors there are.
+	maxConcurrency = 1024
+	// maxEventsPerSecond is more than an agent produces. By Little's law, it bounds the concurrency that is useful
+	// at a given latency.
+	maxEventsPerSecond = 10_000
+
+	// minRoundDuration is the minimum time between two increases of the limit.
+	minRoundDuration = 100 * time.Millisecond
+	// If traffic has dropped, a round ends after maxRoundDuration, or after maxRoundLatencies times the latency if
+	// that is longer.
+	maxRoundDuration  = time.Second
+	maxRoundLatencies = 4
+	// idleRestartTimeout is the time without any attempt after which a high limit is no longer trusted.
+	idleRestartTimeout = 10 * time.Second
+
+	// toleratedOverloadShare is the share of a round's attempts that may fail without an effect on the limit.
+	toleratedOverloadShare = 0.05
+	// toleratedLatencyRatio is the multiple of the base latency above which requests are presumably queuing.
+	toleratedLatencyRatio = 2
+	// slowStartLatencyRatio is the multiple up to which the limit may double.
+	slowStartLatencyRatio = 1.25
+
+	slowStartFactor = 2
+	increaseFactor  = 1.25
+	decreaseFactor  = 2.0 / 3
+	// unchangedLatencyShare is the relative change up to which a decrease had no effect on the latency.
+	unchangedLatencyShare = 0.15
+)
+
+// concurrencyLimiter adapts the number of concurrent attempts to a destination, as TCP's congestion control adapts its
+// window. It decides once per round, which lasts for about one result per concurrent attempt:
+//
+//   - Overload responses and timeouts reduce the limit in proportion to their share, as in DCTCP (RFC 8257).
+//   - A limit that is not reached shrinks to twice what is in use (compare RFC 7661).
+//   - Latency above twice the base latency reduces the limit, as in TCP Vegas, until the latency no longer follows.
+//     What remains is not caused by queuing, and is the new base.
+//   - Otherwise the limit grows: it doubles (slow start), or grows by a quarter near the destination's capacity.
+type concurrencyLimiter struct {
+	// limit is between 1 and maxLimit.
+	limit    int
+	maxLimit int
+
+	// wasOverloaded is true from a round with overload responses until the limit is no longer reached.
+	wasOverloaded bool
+	// baseLatency is a high estimate of the mean latency without queuing, or 0 before the first round.
+	baseLatency time.Duration
+	// isDecreasing is true if the previous round reduced the limit because of its latency, which was previousLatency.
+	isDecreasing    bool
+	previousLatency time.Duration
+
+	round round
+}
+
+// round collects the results of the attempts that have started since the last decision.
+type round struct {
+	startedAt    time.Time
+	peakInFlight int
+
+	results   int
+	overloads int
+	// latencies has the results that are not retryable.
+	latencies latencySummary
+}
+
+// latencySummary accumulates the count, the sum and the sum of squares of latencies in seconds.
+type latencySummary struct {
+	count        int
+	sum          float64
+	sumOfSquares float64
+}
+
+func (s *latencySummary) add(latency time.Duration) {
+	seconds := latency.Seconds()
+	s.count++
+	s.sum += seconds
+	s.sumOfSquares += seconds * seconds
+}
+
+// estimate returns the mean, and two standard errors as its margin. The summary must not be empty.
+func (s *latencySummary) estimate() (mean, margin time.Duration) {
+	count := float64(s.count)
+	meanSeconds := s.sum / count
+	variance := max(s.sumOfSquares/count-meanSeconds*meanSeconds, 0)
+	marginSeconds := 2 * math.Sqrt(variance/count)
+	return time.Duration(meanSeconds * float64(time.Second)), time.Duration(marginSeconds * float64(time.Second))
+}
+
+func newConcurrencyLimiter(limit, maxLimit int) concurrencyLimiter {
+	return concurrencyLimiter{limit: min(limit, maxLimit), maxLimit: maxLimit}
+}
+
+// recordAttempt records the start of an attempt. inFlight includes it.
+func (c *concurrencyLimiter) recordAttempt(now time.Time, inFlight int) {
+	if c.round.startedAt.IsZero() {
+		c.round.startedAt = now
+	}
+	c.round.peakInFlight = max(c.round.peakInFlight, inFlight)
+}
+
+// recordResult records the end of an attempt, and adjusts the limit if that completes a round.
+func (c *concurrencyLimiter) recordResult(now, attemptedAt time.Time, result sendResult) {
+	r := &c.round
+	if attemptedAt.Before(r.startedAt) {
+		// The attempt started under the previous limit.
+		return
+	}
+
+	r.results++
+	if result.isOverload() {
+		r.overloads++
+	}
+	if result.outcome() != outcomeRetryable {
+		r.latencies.add(now.Sub(attemptedAt))
+	}
+	isOverdue := now.Sub(r.startedAt) >= max(maxRoundDuration, maxRoundLatencies*now.Sub(attemptedAt))
+	if r.results < r.peakInFlight && !isOverdue {
+		return
+	}
+
+	overloadShare := float64(r.overloads) / float64(r.results)
+	switch {
+	case overloadShare > toleratedOverloadShare:
+		c.adjustToOverload(overloadShare)
+	case r.latencies.count > 0 && now.Sub(r.startedAt) >= minRoundDuration:
+		c.adjustToLatency(r.latencies.estimate())
+	default:
+		return
+	}
+	c.round = round{startedAt: now}
+}
+
+// adjustToOverload balances the decrease with a small increase. A destination that fails a fixed share of all attempts
+// therefore keeps a limit of 4/share², rather than 1.
+func (c *concurrencyLimiter) adjustToOverload(share float64) {
+	limit := float64(c.limit)
+	newLimit := limit*(1-share/2) + math.Sqrt(limit)
+	if !c.wasLimitReached() {
+		newLimit = min(newLimit, limit)
+	}
+	c.setLimit(newLimit)
+	c.wasOverloaded = true
+	c.isDecreasing = false
+}
+
+func (c *concurrencyLimiter) adjustToLatency(latency, margin time.Duration) {
+	noise := max(margin, time.Duration(unchangedLatencyShare*float64(c.previousLatency)))
+	hasBottomedOut := c.isDecreasing && (latency-c.previousLatency).Abs() <= noise
+	isNewMinimum := c.round.latencies.count >= initialConcurrency && latency+margin < c.baseLatency
+	if hasBottomedOut || isNewMinimum || c.limit <= initialConcurrency {
+		c.baseLatency = latency + margin
+		c.isDecreasing = c.isDecreasing && !hasBottomedOut && c.limit > initialConcurrency
+	}
+	c.previousLatency = latency
+
+	limit := float64(c.limit)
+	switch {
+	case !c.wasLimitReached():
+		c.setLimit(min(limit, float64(max(2*c.round.peakInFlight, initialConcurrency))))
+		c.wasOverloaded = false
+		c.isDecreasing = false
+	case c.isDecreasing, latency-margin > toleratedLatencyRatio*c.baseLatency:
+		c.setLimit(limit * decreaseFactor)
+		c.isDecreasing = true
+	default:
+		factor := increaseFactor
+		if !c.wasOverloaded && float64(latency-margin) <= slowStartLatencyRatio*float64(c.baseLatency) {
+			factor = slowStartFactor
+		}
+		usefulLimit := max(c.baseLatency.Seconds()*maxEventsPerSecond, baseConcurrency)
+		c.setLimit(min(math.Ceil(limit*factor), usefulLimit))
+	}
+}
+
+func (c *concurrencyLimiter) wasLimitReached() bool {
+	return c.round.peakInFlight >= c.limit
+}
+
+func (c *concurrencyLimiter) setLimit(limit float64) {
+	c.limit = min(max(int(math.Round(limit)), 1), c.maxLimit)
+}
