@@ -163,8 +163,8 @@ down: ## Stop that cluster. Its binaries are kept.
 ##@ Benchmarks (run them on an idle machine)
 
 .PHONY: bench
-bench: ## Measure CPU, latency and memory against queue-proxy alone and KServe's agent.
-	@go run ./test/compare -cost
+bench: ## Measure throughput to a slow sink, and CPU, latency and memory against KServe's agent.
+	@go run ./test/compare -throughput -cost
 
 .PHONY: compare-kserve
 compare-kserve: ## Compare the agent with KServe's during a sink outage.

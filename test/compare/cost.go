@@ -301,7 +301,7 @@ func generateLoad(
 	ctx context.Context, client *http.Client, url string, load workload, duration time.Duration,
 ) []time.Duration {
 	body := bytes.Repeat([]byte("x"), load.bodyBytes)
-	interval := time.Second / time.Duration(load.requestsPerSecond)
+	rate := time.Duration(load.requestsPerSecond)
 
 	var (
 		wg        sync.WaitGroup
@@ -323,7 +323,8 @@ func generateLoad(
 	}
 
 	loadStart := time.Now()
-	for offset := time.Duration(0); offset < duration; offset += interval {
+	for i := range duration * rate / time.Second {
+		offset := i * time.Second / rate
 		if sleep(ctx, time.Until(loadStart.Add(offset))) != nil {
 			break
 		}

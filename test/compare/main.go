@@ -6,7 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 // Compare benchmarks Sidenote's agent against KServe's, with the same model and the same command-line arguments.
 //
 // By default it stops the sink for ten seconds under load, and reports how many events each agent delivered or lost.
-// With -cost it reports CPU time, latency and memory relative to a queue-proxy without logging.
+// With -cost it reports CPU time, latency and memory relative to a queue-proxy without logging. With -throughput it
+// reports the highest rate that Sidenote's agent delivers to a slow sink. The two flags can be combined.
 //
 // Run it from the repository root. It reads /proc, so it requires Linux.
 package main
@@ -36,10 +37,23 @@ type binaries struct {
 	queueProxy string
 }
 
+// options holds the command-line flags.
+type options struct {
+	sidenoteAgent     string
+	kserveAgent       string
+	measureCost       bool
+	measureThroughput bool
+}
+
 func main() {
 	log.SetFlags(0)
-	kserveAgent := flag.String("kserve-agent", "", "path of KServe's agent binary (default: build it from source)")
-	measureCost := flag.Bool("cost", false, "measure CPU time, latency and memory; requires an idle machine")
+	var opts options
+	flag.StringVar(&opts.sidenoteAgent, "agent", "", "path of Sidenote's agent binary (default: build it from source)")
+	flag.StringVar(&opts.kserveAgent, "kserve-agent", "",
+		"path of KServe's agent binary (default: build it from source)")
+	flag.BoolVar(&opts.measureCost, "cost", false, "measure CPU time, latency and memory; requires an idle machine")
+	flag.BoolVar(&opts.measureThroughput, "throughput", false,
+		"find the highest rate without loss for a sink with 100 ms of latency; requires an idle machine")
 	sinkAddress := flag.String("sink", "", "internal: run as the sink process of -cost, on this host:port")
 	flag.Parse()
 
@@ -49,22 +63,35 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *kserveAgent, *measureCost); err != nil {
+	if err := run(ctx, opts); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, kserveAgent string, measureCost bool) error {
+func run(ctx context.Context, opts options) error {
 	binDir, err := os.MkdirTemp("", "sidenote-compare-")
 	if err != nil {
 		return fmt.Errorf("create directory for binaries: %w", err)
 	}
 	defer os.RemoveAll(binDir)
 
-	bins := binaries{sidenoteAgent: filepath.Join(binDir, "sidenote"), kserveAgent: kserveAgent}
-	if err := goBuild(ctx, ".", "./cmd/agent", bins.sidenoteAgent); err != nil {
-		return err
+	bins := binaries{sidenoteAgent: opts.sidenoteAgent, kserveAgent: opts.kserveAgent}
+	if bins.sidenoteAgent == "" {
+		bins.sidenoteAgent = filepath.Join(binDir, "sidenote")
+		if err := goBuild(ctx, ".", "./cmd/agent", bins.sidenoteAgent); err != nil {
+			return err
+		}
 	}
+	if opts.measureThroughput {
+		if err := measureThroughput(ctx, bins.sidenoteAgent); err != nil {
+			return err
+		}
+		if !opts.measureCost {
+			return nil
+		}
+		fmt.Println()
+	}
+
 	if bins.kserveAgent == "" {
 		bins.kserveAgent = filepath.Join(binDir, "kserve")
 		log.Print("building KServe's agent from source; the first build takes several minutes")
@@ -73,7 +100,7 @@ func run(ctx context.Context, kserveAgent string, measureCost bool) error {
 		}
 	}
 
-	if !measureCost {
+	if !opts.measureCost {
 		return compareOutage(ctx, bins)
 	}
 

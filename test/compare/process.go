@@ -39,8 +39,8 @@ func startProcess(cmd *exec.Cmd, address string) (*process, error) {
 	return &process{cmd: cmd, address: address}, nil
 }
 
-// startAgent starts Sidenote's or KServe's agent in front of a model.
-func startAgent(binary string, modelPort int, sinkAddress string) (*process, error) {
+// startAgent starts Sidenote's or KServe's agent in front of a model. env has additional NAME=value pairs.
+func startAgent(binary string, modelPort int, sinkAddress string, env ...string) (*process, error) {
 	address, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -49,6 +49,7 @@ func startAgent(binary string, modelPort int, sinkAddress string) (*process, err
 
 	cmd := exec.Command(binary, agentArgs(parsePort(address), modelPort, sinkAddress)...)
 	cmd.Env = append(os.Environ(), "SERVING_READINESS_PROBE="+readinessProbe)
+	cmd.Env = append(cmd.Env, env...)
 	return startProcess(cmd, address)
 }
 
