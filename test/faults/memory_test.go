@@ -19,6 +19,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +38,7 @@ type memoryScenario struct {
 	name string
 	// networkMode is the state of the network to the sink when the workload starts.
 	networkMode networkMode
+	useSinkTLS  bool
 	workload    func(h *harness, rng *rand.Rand)
 }
 
@@ -45,6 +47,8 @@ var memoryScenarios = []memoryScenario{
 	{name: "large bodies, sink unreachable", networkMode: networkRefuse, workload: sendLargeBodies},
 	{name: "large bodies, sink hangs", networkMode: networkBlackhole, workload: sendLargeBodies},
 	{name: "large bodies, sink starts to hang", networkMode: networkHealthy, workload: hangSinkUnderLoad},
+	{name: "slow sink", networkMode: networkHealthy, workload: saturateSlowSink},
+	{name: "slow sink with TLS", networkMode: networkHealthy, useSinkTLS: true, workload: saturateSlowSink},
 	{name: "long URLs", networkMode: networkBlackhole, workload: sendLongURLs},
 	{name: "gzip bodies", networkMode: networkBlackhole, workload: sendGzipBodies},
 	{name: "decompression bombs", networkMode: networkHealthy, workload: sendDecompressionBombs},
@@ -73,7 +77,11 @@ func TestMemoryLimit(t *testing.T) {
 func testMemoryScenario(t *testing.T, rng *rand.Rand, scenario memoryScenario, limitBytes int64, baseGoroutines int) {
 	cgroup := newMemoryCgroup(t, limitBytes)
 	// A non-ASCII attribute forces structured mode, which needs more memory: events are JSON with base64 bodies.
-	h := newHarness(t, withCgroup(cgroup), withArgs("--metadata=team=東京"))
+	opts := []option{withCgroup(cgroup), withArgs("--metadata=team=東京")}
+	if scenario.useSinkTLS {
+		opts = append(opts, withSinkTLS(agenttest.NewCertificate(t, time.Now().Add(time.Hour))))
+	}
+	h := newHarness(t, opts...)
 	h.verifyDeliveryWorks()
 	baseOpenFiles := h.openFileCount()
 
@@ -145,6 +153,29 @@ func hangSinkUnderLoad(h *harness, _ *rand.Rand) {
 	h.network.setMode(networkBlackhole)
 	h.waitForMoreExchanges(100)
 	stopLoad()
+}
+
+// saturateSlowSink loads a slow sink until the agent has hundreds of connections to it, and then adds large bodies.
+func saturateSlowSink(h *harness, rng *rand.Rand) {
+	const (
+		sinkLatency     = time.Second
+		wantConcurrency = 400
+	)
+	var concurrency atomic.Int64
+	var isSaturated atomic.Bool
+	h.sink.SetResponder(func(agenttest.Attempt, http.ResponseWriter, *http.Request) {
+		if concurrency.Add(1) >= wantConcurrency {
+			isSaturated.Store(true)
+		}
+		time.Sleep(sinkLatency)
+		concurrency.Add(-1)
+	})
+
+	stopLoad := h.clients.startBackgroundLoad(8, unary(5000, 5000))
+	agenttest.EventuallyWithin(h.t, 2*time.Minute, "the sink has hundreds of concurrent requests", isSaturated.Load)
+	sendLargeBodies(h, rng)
+	stopLoad()
+	h.sink.setStatus(http.StatusAccepted)
 }
 
 func sendLongURLs(h *harness, _ *rand.Rand) {
