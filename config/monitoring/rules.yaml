@@ -29,7 +29,7 @@ spec:
           About {{ $value | printf "%.0f" }} events were lost in the last 10 minutes (reason: {{ $labels.reason }}).
           The model is not affected.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenoteeventslost
-    - alert: SidenoteSinkFails
+    - alert: SidenoteSinkFailing
       expr: max by (namespace, service) (sidenote_sink_failing_seconds) > 300
       labels: {severity: warning}
       annotations:
@@ -37,8 +37,8 @@ spec:
         description: >-
           The sink has not accepted any events for {{ $value | humanizeDuration }}. Events are buffered, and will be
           lost when the agent's memory or spool is full.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfails
-    - alert: SidenoteDown
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesinkfailing
+    - alert: SidenoteControlPlaneDown
       # Only components that were seen in the last day count, because not every cluster runs all of
       # them.
       expr: |
@@ -52,8 +52,8 @@ spec:
         description: >-
           No replica can be scraped. Models keep serving and sending events. Changes to loggers and models are
           delayed while a controller is down, and rejected while the webhook is down.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotedown
-    - alert: SidenoteReconcilesFail
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotecontrolplanedown
+    - alert: SidenoteReconcileErrors
       # A failed reconciliation is retried with a backoff of up to 17 minutes.
       expr: |
         sum by (namespace, component) (increase(sidenote_reconcile_errors_total[20m])) > 0
@@ -64,4 +64,4 @@ spec:
       annotations:
         summary: Sidenote's {{ $labels.component }} is failing to reconcile.
         description: Reconciliation has been failing or stuck for 30 minutes. Agents keep their last settings.
-        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcilesfail
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcileerrors

@@ -203,8 +203,8 @@ func TestKServeProfile(t *testing.T) {
 		}
 	}
 
-	// Events that these subscribers cannot read are filtered. In each of the following exchanges, that applies to one
-	// of the two events.
+	// Events that these subscribers cannot read are filtered. Each request below has one of its two events
+	// filtered.
 	for _, path := range []string{"/error", "/stream", "/large"} {
 		h.Do(http.MethodPost, path, header, strings.NewReader(requestBody))
 	}
@@ -261,6 +261,7 @@ func TestKServeLoggerCompatibility(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			sink := newRawSink(t)
 			model := agenttest.Serve(t, respondWith(test.modelStatus, contentTypeJSON, responseBody))
+			// The URL fragment #kserve selects the event format of KServe's logger.
 			args := []string{
 				"--log-url", cmp.Or(test.logURL, sink.url+"#kserve"),
 				"--log-mode", "all",
@@ -270,7 +271,8 @@ func TestKServeLoggerCompatibility(t *testing.T) {
 				"--component", "default",
 				"--component-port", model.Port(),
 			}
-			agent := agenttest.InProcess(newAgent)(t, append(args, test.extraArgs...))
+			startAgent := agenttest.InProcess(newAgent)
+			agent := startAgent(t, append(args, test.extraArgs...))
 
 			header := http.Header{"Foo": {"bar"}, "Fizz": {"buzz"}}
 			response, body := agent.Do(http.MethodPost, "/", header, strings.NewReader(requestBody))

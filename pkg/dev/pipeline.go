@@ -126,6 +126,9 @@ func (p *pipeline) run(ctx context.Context) error {
 		return p.sendSamplePredictions(ctx)
 	}
 
+	if err := p.recordModelURLs(); err != nil {
+		return err
+	}
 	uiURL, err := p.startUI()
 	if err != nil {
 		return err

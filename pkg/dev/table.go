@@ -59,12 +59,15 @@ func openTable(options Options) (*localTable, error) {
 	return t, nil
 }
 
-// close flushes and closes the table. Canceling ctx ends the wait for the OTLP endpoint, but never skips the flush.
+// close flushes and closes the table. Canceling ctx ends the wait for the OTLP endpoint, but does not
+// interrupt the flush.
 func (t *localTable) close(ctx context.Context) error {
 	var errs []error
 	// The flush also creates the spans of exchanges that have only one event.
 	if !t.temporary || t.OTLP != "" {
-		errs = append(errs, t.Write(context.WithoutCancel(ctx), true))
+		const includeIncomplete = true
+		flushErr := t.Write(context.WithoutCancel(ctx), includeIncomplete)
+		errs = append(errs, flushErr)
 	}
 	waitWhileProgressing(ctx, func() uint64 { return t.SpanStats().Pending() })
 
@@ -92,18 +95,22 @@ func waitWhileProgressing(ctx context.Context, pending func() uint64) {
 	})
 }
 
-// startUI serves the table's web UI until workersCtx is done, and returns its URL, which includes the access token.
-func (p *pipeline) startUI() (string, error) {
-	// Record the model servers' URLs, so that "sidenote replay" can tell when it would send requests back to them.
+// recordModelURLs stores the model servers' URLs in the table, so that "sidenote replay" can tell when it would send
+// requests back to them.
+func (p *pipeline) recordModelURLs() error {
 	for _, m := range p.topology.models {
 		if m.isSample {
 			continue
 		}
 		if err := p.table.AddModel(m.Namespace, m.Service, m.targetURL); err != nil {
-			return "", fmt.Errorf("record the URL of model %s: %w", m.Name, err)
+			return fmt.Errorf("record the URL of model %s: %w", m.Name, err)
 		}
 	}
+	return nil
+}
 
+// startUI serves the table's web UI until workersCtx is done, and returns its URL, which includes the access token.
+func (p *pipeline) startUI() (string, error) {
 	listener, err := listenLoopback(p.options.UIPort)
 	if err != nil {
 		return "", err
@@ -119,14 +126,14 @@ func (p *pipeline) startUI() (string, error) {
 		Table:   p.table.Table,
 		Token:   token,
 		Logger:  p.table.Logger,
-		Address: p.modelURL,
+		Address: p.resendURL,
 	}))
 	return uiURL, nil
 }
 
-// modelURL returns the URL that the web UI shows for resending the request of the given exchange. It returns a
+// resendURL returns the URL that the web UI shows for resending the request of the given exchange. It returns a
 // placeholder for an exchange that an earlier run saved for a different model.
-func (p *pipeline) modelURL(exchange *table.Exchange) string {
+func (p *pipeline) resendURL(exchange *table.Exchange) string {
 	if m := p.topology.findModel(exchange.Namespace, exchange.Source); m != nil {
 		return m.agentURL
 	}

@@ -26,7 +26,8 @@ func TestCheckRevertLoop(t *testing.T) {
 		{Manager: "other-operator", Time: &metav1.Time{Time: time.Unix(2, 0)}},
 		{Manager: "controller", Subresource: "status", Time: &metav1.Time{Time: time.Unix(3, 0)}},
 	}
-	desired := &cluster.mustInject(t, service, &v1beta1.LoggerSpec{}).Spec.Template
+	injected := cluster.mustInject(t, service, &v1beta1.LoggerSpec{})
+	desired := &injected.Spec.Template
 
 	for attempt := 1; attempt <= 3; attempt++ {
 		if err := sidecar.CheckRevertLoop(service, desired, bindingUID); err != nil {
@@ -45,7 +46,8 @@ func TestCheckRevertLoop(t *testing.T) {
 
 	newService := service.DeepCopy()
 	newService.Spec.Template.Spec.Containers[0].Image = "v2"
-	newTemplate := &cluster.mustInject(t, newService, &v1beta1.LoggerSpec{}).Spec.Template
+	newInjected := cluster.mustInject(t, newService, &v1beta1.LoggerSpec{})
+	newTemplate := &newInjected.Spec.Template
 	if err := sidecar.CheckRevertLoop(service, newTemplate, bindingUID); err != nil {
 		t.Errorf("different template: got error %v, want nil", err)
 	}

@@ -30,8 +30,8 @@ func QueueProxy(binary, service string) Launcher {
 			Directory:   t.TempDir(),
 			Service:     service,
 			Revision:    Revision,
-			Port:        targetPort(args),
-			Annotations: queueproxy.CaptureAnnotations(args),
+			UserPort:    targetPort(args),
+			Annotations: queueproxy.AgentAnnotations(args),
 		})
 	}
 }

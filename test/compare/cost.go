@@ -169,10 +169,10 @@ func (b *costBenchmark) startVariant(ctx context.Context, v *variant) error {
 		Directory: filepath.Dir(b.bins.queueProxy),
 		Service:   "default/iris",
 		Revision:  "iris-00001",
-		Port:      b.modelPort,
+		UserPort:  b.modelPort,
 	}
 	if v.logInQueueProxy {
-		pod.Annotations = queueproxy.CaptureAnnotations(agentArgs(0, b.modelPort, b.sink.address))
+		pod.Annotations = queueproxy.AgentAnnotations(agentArgs(0, b.modelPort, b.sink.address))
 	}
 
 	start := time.Now()
@@ -185,7 +185,7 @@ func (b *costBenchmark) startVariant(ctx context.Context, v *variant) error {
 		if err := agent.waitUntilServing(ctx, "/"); err != nil {
 			return err
 		}
-		pod.Port = parsePort(agent.address)
+		pod.UserPort = parsePort(agent.address)
 	}
 
 	cmd, address, _, err := pod.Command(b.bins.queueProxy)

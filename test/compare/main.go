@@ -101,7 +101,7 @@ func run(ctx context.Context, opts options) error {
 	}
 
 	if !opts.measureCost {
-		return compareOutage(ctx, bins)
+		return compareSinkFailures(ctx, bins)
 	}
 
 	bins.queueProxy = filepath.Join(binDir, "queue-proxy")

@@ -39,8 +39,8 @@ const (
 	largeRequestBytes = 500_000
 )
 
-// outageResult holds the measurements for one agent.
-type outageResult struct {
+// sinkFailureResult holds the measurements for one agent.
+type sinkFailureResult struct {
 	deliveredEvents int
 	// reportedLosses is the number of events that the agent itself counts as lost.
 	reportedLosses  int
@@ -51,8 +51,8 @@ type outageResult struct {
 	hangingSinkMemoryBytes int64
 }
 
-// compareOutage runs both agents against a sink with an outage and a sink that hangs, and prints a table.
-func compareOutage(ctx context.Context, bins binaries) error {
+// compareSinkFailures runs both agents against a sink with an outage and a sink that hangs, and prints a table.
+func compareSinkFailures(ctx context.Context, bins binaries) error {
 	model, err := startServer(anyLoopbackPort, samplemodel.New())
 	if err != nil {
 		return fmt.Errorf("start model: %w", err)
@@ -71,70 +71,70 @@ func compareOutage(ctx context.Context, bins binaries) error {
 	return printOutageTable(kserve, sidenote)
 }
 
-func printOutageTable(kserve, sidenote outageResult) error {
+func printOutageTable(kserve, sidenote sinkFailureResult) error {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', tabwriter.AlignRight)
-	printRow := func(label string, format func(outageResult) string) {
+	printRow := func(label string, format func(sinkFailureResult) string) {
 		fmt.Fprintf(table, "%s\t%s\t%s\t\n", label, format(kserve), format(sidenote))
 	}
 
 	fmt.Fprint(table, "\tKServe\tSidenote\t\n")
-	printRow(fmt.Sprintf("events delivered (of %d)", eventCount), func(r outageResult) string {
+	printRow(fmt.Sprintf("events delivered (of %d)", eventCount), func(r sinkFailureResult) string {
 		return strconv.Itoa(r.deliveredEvents)
 	})
-	printRow("events lost silently", func(r outageResult) string {
+	printRow("events lost silently", func(r sinkFailureResult) string {
 		return strconv.Itoa(eventCount - r.deliveredEvents - r.reportedLosses)
 	})
-	printRow("events lost and reported", func(r outageResult) string {
+	printRow("events lost and reported", func(r sinkFailureResult) string {
 		return strconv.Itoa(r.reportedLosses)
 	})
-	printRow("CPU time", func(r outageResult) string {
+	printRow("CPU time", func(r sinkFailureResult) string {
 		return r.cpuTime.String()
 	})
-	printRow("peak memory", func(r outageResult) string {
+	printRow("peak memory", func(r sinkFailureResult) string {
 		return fmt.Sprintf("%d MiB", r.peakMemoryBytes>>20)
 	})
-	printRow("peak memory, hanging sink", func(r outageResult) string {
+	printRow("peak memory, hanging sink", func(r sinkFailureResult) string {
 		return fmt.Sprintf("%d MiB", r.hangingSinkMemoryBytes>>20)
 	})
-	printRow("max request latency", func(r outageResult) string {
+	printRow("max request latency", func(r sinkFailureResult) string {
 		return r.maxLatency.Round(100 * time.Microsecond).String()
 	})
 	return table.Flush()
 }
 
 // measureAgent runs both scenarios, each with a new agent process.
-func measureAgent(ctx context.Context, name, binary string, modelPort int) (outageResult, error) {
+func measureAgent(ctx context.Context, name, binary string, modelPort int) (sinkFailureResult, error) {
 	log.Printf("%s: %d requests in %s, with a sink outage of %s",
 		name, requestCount, requestCount*requestInterval, outageDuration)
 	result, err := measureOutage(ctx, binary, modelPort)
 	if err != nil {
-		return outageResult{}, fmt.Errorf("sink outage: %w", err)
+		return sinkFailureResult{}, fmt.Errorf("sink outage: %w", err)
 	}
 
 	log.Printf("%s: %d requests of %d kB, with a hanging sink", name, requestCount, largeRequestBytes/1000)
 	result.hangingSinkMemoryBytes, err = measureHangingSink(ctx, binary, modelPort)
 	if err != nil {
-		return outageResult{}, fmt.Errorf("hanging sink: %w", err)
+		return sinkFailureResult{}, fmt.Errorf("hanging sink: %w", err)
 	}
 	return result, nil
 }
 
 // measureOutage sends requests at a fixed interval, and stops the sink for outageDuration along the way.
-func measureOutage(ctx context.Context, binary string, modelPort int) (outageResult, error) {
+func measureOutage(ctx context.Context, binary string, modelPort int) (sinkFailureResult, error) {
 	counter := newEventCounter()
 	sink, err := startServer(anyLoopbackPort, counter)
 	if err != nil {
-		return outageResult{}, fmt.Errorf("start sink: %w", err)
+		return sinkFailureResult{}, fmt.Errorf("start sink: %w", err)
 	}
 	defer sink.Close()
 
 	agent, err := startAgent(binary, modelPort, sink.address)
 	if err != nil {
-		return outageResult{}, err
+		return sinkFailureResult{}, err
 	}
 	defer agent.kill()
 	if err := agent.waitUntilServing(ctx, modelPath); err != nil {
-		return outageResult{}, err
+		return sinkFailureResult{}, err
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -148,22 +148,22 @@ func measureOutage(ctx context.Context, binary string, modelPort int) (outageRes
 		}
 		latency, err := predict(agent, samplemodel.Request)
 		if err != nil {
-			return outageResult{}, err
+			return sinkFailureResult{}, err
 		}
 		maxLatency = max(maxLatency, latency)
 		if err := sleep(ctx, requestInterval-latency); err != nil {
-			return outageResult{}, err
+			return sinkFailureResult{}, err
 		}
 	}
 
 	deadline := time.Now().Add(drainTimeout)
 	for counter.count() < eventCount && time.Now().Before(deadline) {
 		if err := sleep(ctx, 50*time.Millisecond); err != nil {
-			return outageResult{}, err
+			return sinkFailureResult{}, err
 		}
 	}
 
-	return outageResult{
+	return sinkFailureResult{
 		deliveredEvents: counter.count(),
 		reportedLosses:  fetchReportedLosses(),
 		maxLatency:      maxLatency,

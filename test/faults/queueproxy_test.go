@@ -79,7 +79,7 @@ func TestQueueProxyToleratesBadConfig(t *testing.T) {
 		wantSettingsErrors: 1,
 	}, {
 		name: "sink and settings server hang",
-		annotations: queueproxy.CaptureAnnotations([]string{
+		annotations: queueproxy.AgentAnnotations([]string{
 			"--sink=" + hangingServer.URL,
 			"--settings-url=" + hangingServer.URL + "/models/" + agenttest.Source,
 		}),
@@ -91,7 +91,7 @@ func TestQueueProxyToleratesBadConfig(t *testing.T) {
 				Directory:   t.TempDir(),
 				Service:     "models/" + agenttest.Source,
 				Revision:    agenttest.Revision,
-				Port:        modelPort,
+				UserPort:    modelPort,
 				Annotations: tt.annotations,
 			})
 

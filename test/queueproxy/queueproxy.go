@@ -30,15 +30,15 @@ type Pod struct {
 	Service string
 	// Revision is the name of the model's Revision.
 	Revision string
-	// Port is the loopback port that queue-proxy forwards requests to.
-	Port int
+	// UserPort is the loopback port that queue-proxy forwards requests to.
+	UserPort int
 	// Annotations are the pod's annotations.
 	Annotations map[string]string
 }
 
-// CaptureAnnotations returns the pod annotations that make queue-proxy capture exchanges like an agent started with
+// AgentAnnotations returns the pod annotations that make queue-proxy log requests like an agent started with
 // the given command-line arguments.
-func CaptureAnnotations(args []string) map[string]string {
+func AgentAnnotations(args []string) map[string]string {
 	value, _ := json.Marshal(args) // Marshaling strings cannot fail.
 	return map[string]string{bindings.AgentAnnotationKey: string(value)}
 }
@@ -65,7 +65,7 @@ func (p Pod) Command(binary string) (cmd *exec.Cmd, servingAddress, metricsAddre
 		"CONTAINER_CONCURRENCY=0",
 		"QUEUE_SERVING_PORT="+servingPort,
 		"QUEUE_SERVING_TLS_PORT=0",
-		"USER_PORT="+strconv.Itoa(p.Port),
+		"USER_PORT="+strconv.Itoa(p.UserPort),
 		// Without full duplex, Knative's own proxy aborts about one stream in 200 on a busy machine.
 		"ENABLE_HTTP_FULL_DUPLEX=true",
 		"REVISION_TIMEOUT_SECONDS=300",

@@ -84,7 +84,7 @@ func (s *fakeSink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(w, response.Body)
 }
 
-// setHandler sets the handler for all further requests. It is called after the request body has been read.
+// setHandler sets the handler for all further requests. The handler runs after the request body has been read.
 func (s *fakeSink) setHandler(handler http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,8 +194,8 @@ func (s *testSender) waitFor(description string, condition func(delivery.Stats) 
 	}
 }
 
-// waitUntilDrained waits until no events are pending, and checks that all memory has been released.
-func (s *testSender) waitUntilDrained() delivery.Stats {
+// drainAndCheckMemory waits until no events are pending, and checks that all memory has been released.
+func (s *testSender) drainAndCheckMemory() delivery.Stats {
 	s.t.Helper()
 	stats := s.waitFor("no pending events", func(stats delivery.Stats) bool { return stats.Pending == 0 })
 	if got := s.limiter.Used(); got != 0 {

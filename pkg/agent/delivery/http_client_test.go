@@ -80,7 +80,7 @@ func TestRequestURLAndBody(t *testing.T) {
 	for i := range 16 {
 		body := strings.Repeat("x", i*500)
 		sender.Enqueue(newEvent("a", []byte(body)), nil)
-		sender.waitUntilDrained()
+		sender.drainAndCheckMemory()
 
 		events := sink.acceptedEvents()
 		if len(events) != i+1 {
@@ -106,7 +106,7 @@ func TestTLSCertificateVerification(t *testing.T) {
 
 	config.Sink.CACerts = sink.certificatePEM()
 	sender.Configure(config)
-	sender.waitUntilDrained()
+	sender.drainAndCheckMemory()
 }
 
 func TestBearerToken(t *testing.T) {
@@ -138,7 +138,7 @@ func TestBearerToken(t *testing.T) {
 			sender := startSender(t, config)
 
 			sender.enqueue("a")
-			sender.waitUntilDrained()
+			sender.drainAndCheckMemory()
 
 			if got := sink.singleEvent(t).header.Get("Authorization"); got != test.want {
 				t.Errorf("got Authorization %q, want %q", got, test.want)
@@ -159,7 +159,7 @@ func TestConnectionIsReused(t *testing.T) {
 
 			for i := range 10 {
 				sender.enqueue(fmt.Sprint(i))
-				sender.waitUntilDrained()
+				sender.drainAndCheckMemory()
 			}
 
 			if got := len(sink.acceptedEvents()); got != 10 {
@@ -181,14 +181,14 @@ func TestTimeoutOnReusedConnection(t *testing.T) {
 			config.Delivery.Timeout = time.Second
 			sender := startSender(t, config)
 			sender.enqueue("a")
-			retriesBefore := sender.waitUntilDrained().Retried
+			retriesBefore := sender.drainAndCheckMemory().Retried
 
 			sink.setHandler(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 			sender.enqueue("b")
 			sender.waitFor("a retry", func(stats delivery.Stats) bool { return stats.Retried > retriesBefore })
 
 			sink.setStatus(http.StatusAccepted)
-			sender.waitUntilDrained()
+			sender.drainAndCheckMemory()
 		})
 	}
 }
@@ -199,7 +199,7 @@ func TestClosedIdleConnectionCausesNoRetry(t *testing.T) {
 
 	for i := range 10 {
 		sender.enqueue(fmt.Sprint(i))
-		sender.waitUntilDrained()
+		sender.drainAndCheckMemory()
 		sink.CloseClientConnections()
 	}
 
@@ -218,7 +218,7 @@ func TestConnectionClosedDuringRequestCausesNoRetry(t *testing.T) {
 
 	sender.enqueue("a")
 
-	if stats := sender.waitUntilDrained(); stats.Sent != 1 || stats.Retried != 0 {
+	if stats := sender.drainAndCheckMemory(); stats.Sent != 1 || stats.Retried != 0 {
 		t.Errorf("got %+v, want 1 sent and 0 retried", stats)
 	}
 }
@@ -251,7 +251,7 @@ func TestTLSCloseNotifyCausesNoRetry(t *testing.T) {
 
 	for i := range 2 {
 		sender.enqueue(fmt.Sprint(i))
-		if got := sender.waitUntilDrained().Retried; got != 0 {
+		if got := sender.drainAndCheckMemory().Retried; got != 0 {
 			t.Errorf("got %d retries, want 0", got)
 		}
 	}
@@ -340,7 +340,7 @@ func TestResponsesAreMatchedToTheirEvents(t *testing.T) {
 				sender.enqueue(fmt.Sprint("reject", i))
 			}
 
-			if stats := sender.waitUntilDrained(); stats.Sent != 200 || stats.Lost[event.LostRejected] != 200 {
+			if stats := sender.drainAndCheckMemory(); stats.Sent != 200 || stats.Lost[event.LostRejected] != 200 {
 				t.Errorf("got %+v, want 200 sent and 200 rejected", stats)
 			}
 		})
@@ -357,7 +357,7 @@ func TestUnsolicitedResponseOnIdleConnection(t *testing.T) {
 
 	for i := range 10 {
 		sender.enqueue(fmt.Sprint(i))
-		sender.waitUntilDrained()
+		sender.drainAndCheckMemory()
 		fmt.Fprint(lastConn, acceptedResponse)
 	}
 
@@ -396,7 +396,7 @@ func TestResponseBeforeEndOfRequest(t *testing.T) {
 	sender := startSender(t, config)
 	sender.Enqueue(newEvent("a", make([]byte, bodyBytes)), nil)
 
-	if stats := sender.waitUntilDrained(); stats.OmittedForSize != 1 || stats.Sent != 1 {
+	if stats := sender.drainAndCheckMemory(); stats.OmittedForSize != 1 || stats.Sent != 1 {
 		t.Errorf("got %+v, want 1 event sent without its data", stats)
 	}
 }

@@ -63,7 +63,7 @@ func TestResponseStatusHandling(t *testing.T) {
 			sender := startSender(t, newConfig(sink.URL))
 			startTime := time.Now()
 			sender.enqueue("a")
-			stats := sender.waitUntilDrained()
+			stats := sender.drainAndCheckMemory()
 
 			got := counters{sent: stats.Sent, rejected: stats.Lost[event.LostRejected], retried: stats.Retried}
 			if got != test.want {
@@ -90,7 +90,7 @@ func TestRejectionLogIsRateLimited(t *testing.T) {
 	}
 
 	sender.enqueueMany(3)
-	sender.waitUntilDrained()
+	sender.drainAndCheckMemory()
 	// The line is logged after the counters are updated.
 	sender.waitFor("a log line", func(delivery.Stats) bool { return logLineCount() > 0 })
 
@@ -148,7 +148,7 @@ func TestStatsInvariant(t *testing.T) {
 		})
 	}
 	group.Wait()
-	stats := sender.waitUntilDrained()
+	stats := sender.drainAndCheckMemory()
 	checkInvariant(stats)
 
 	if want := uint64(producers * (eventsPerProducer + eventsPerProducer/lossInterval)); stats.Numbered != want {
@@ -176,7 +176,7 @@ func TestDeadLetterAttributes(t *testing.T) {
 
 	original := newEvent("a", []byte("body of a"))
 	sender.Enqueue(original, sender.limiter.Reserve(1<<10))
-	sender.waitUntilDrained()
+	sender.drainAndCheckMemory()
 
 	deadLetter := deadLetterSink.singleEvent(t)
 	wantHeaders := map[string]string{
@@ -214,7 +214,7 @@ func TestDeadLetterFitsInHeaders(t *testing.T) {
 	original := newEvent("a", []byte("body of a"))
 	original.SetExtension("large", strings.Repeat("x", 5500))
 	sender.Enqueue(original, sender.limiter.Reserve(1<<10))
-	sender.waitUntilDrained()
+	sender.drainAndCheckMemory()
 
 	header := deadLetterSink.singleEvent(t).header
 	errorData, err := base64.StdEncoding.DecodeString(header.Get("Ce-Knativeerrordata"))
@@ -253,7 +253,7 @@ func TestStdoutSink(t *testing.T) {
 			t.Errorf("got line %q, want it to contain %s", line, want)
 		}
 	}
-	sender.waitUntilDrained()
+	sender.drainAndCheckMemory()
 }
 
 func TestPanicLosesOnlyOneEvent(t *testing.T) {
@@ -269,7 +269,7 @@ func TestPanicLosesOnlyOneEvent(t *testing.T) {
 			sender.Enqueue(invalidEvent, nil)
 			sender.enqueue("a")
 
-			if stats := sender.waitUntilDrained(); stats.Lost[event.LostPanic] != 1 || stats.Sent != 1 {
+			if stats := sender.drainAndCheckMemory(); stats.Lost[event.LostPanic] != 1 || stats.Sent != 1 {
 				t.Errorf("got %+v, want 1 event lost to a panic and 1 sent", stats)
 			}
 		})
@@ -283,7 +283,7 @@ func TestQueuedEventsGoToReconfiguredSink(t *testing.T) {
 	sink := newFakeSink(t, httptest.NewServer)
 	sender.Configure(newConfig(sink.URL))
 
-	if stats := sender.waitUntilDrained(); stats.Sent != 10 {
+	if stats := sender.drainAndCheckMemory(); stats.Sent != 10 {
 		t.Errorf("got %+v, want 10 sent", stats)
 	}
 }
@@ -307,7 +307,7 @@ func TestSpooledEventsSurviveRestart(t *testing.T) {
 	secondSender := startSender(t, config)
 	secondSender.enqueue("new")
 	secondSender.waitFor("the spool to be recovered", func(stats delivery.Stats) bool { return stats.Recovered == 100 })
-	secondSender.waitUntilDrained()
+	secondSender.drainAndCheckMemory()
 
 	eventsByID := make(map[string]receivedEvent)
 	for _, e := range sink.acceptedEvents() {
@@ -342,7 +342,7 @@ func TestSegmentLargerThanMemoryLimitIsDropped(t *testing.T) {
 	sender := startSender(t, config)
 	sender.waitFor("the spool to be recovered", func(stats delivery.Stats) bool { return stats.Recovered == 2 })
 
-	if stats := sender.waitUntilDrained(); stats.Sent != 1 || stats.Lost[event.LostSpool] != 1 {
+	if stats := sender.drainAndCheckMemory(); stats.Sent != 1 || stats.Lost[event.LostSpool] != 1 {
 		t.Errorf("got %+v, want 1 sent and 1 lost in the spool", stats)
 	}
 }
@@ -358,7 +358,7 @@ func TestShutdownWithoutSpoolCountsLostEvents(t *testing.T) {
 	sender.shutdown()
 	sender.enqueue("late")
 
-	if stats := sender.waitUntilDrained(); stats.Lost[event.LostShutdown] != 101 {
+	if stats := sender.drainAndCheckMemory(); stats.Lost[event.LostShutdown] != 101 {
 		t.Errorf("got %+v, want 101 events lost at shutdown", stats)
 	}
 }

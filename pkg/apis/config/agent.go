@@ -21,7 +21,7 @@ import (
 const AgentConfigName = "config-agent"
 
 // Agent holds the cluster-wide defaults for the agent sidecar. The image and resources are applied when a user
-// creates or changes a template. Changing them does not by itself update existing templates.
+// creates or changes a Revision template. Editing the ConfigMap does not update existing Knative Services.
 type Agent struct {
 	// Image is the agent's container image.
 	Image string `json:"image"`

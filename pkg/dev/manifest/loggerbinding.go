@@ -20,10 +20,10 @@ const (
 	componentLabel        = "component"
 )
 
-// loggerBinding is a LoggerBinding with the fields of its spec.
+// loggerBinding is the parsed spec of a LoggerBinding.
 type loggerBinding struct {
-	source  *object
-	Subject struct {
+	manifest *object
+	Subject  struct {
 		Name     string         `json:"name"`
 		Selector *labelSelector `json:"selector"`
 	} `json:"subject"`
@@ -47,15 +47,15 @@ type knativeService struct {
 	// model describes the Service. Its Logger is unset until a binding selects it.
 	model  Model
 	labels map[string]string
-	// source is the Knative Service itself, or the InferenceService for which KServe would create the Service.
-	source *object
+	// manifest is the Knative Service itself, or the InferenceService for which KServe would create the Service.
+	manifest *object
 }
 
 func parseLoggerBinding(obj *object) (*loggerBinding, error) {
 	if err := loggerBindingSchema().validate(obj); err != nil {
 		return nil, err
 	}
-	binding := &loggerBinding{source: obj}
+	binding := &loggerBinding{manifest: obj}
 	if err := json.Unmarshal(obj.Spec, binding); err != nil {
 		return nil, obj.fieldError([]string{"spec"}, err)
 	}
@@ -68,29 +68,29 @@ func parseLoggerBinding(obj *object) (*loggerBinding, error) {
 // addBoundModels adds a model for each Knative Service that a binding selects. It returns an error if the binding
 // selects none.
 func (m *Manifests) addBoundModels(binding *loggerBinding, services []knativeService) error {
-	hasSubject := false
+	matchedAny := false
 	for _, service := range services {
 		if !binding.selects(service) {
 			continue
 		}
-		hasSubject = true
+		matchedAny = true
 
 		model := service.model
 		model.Logger = binding.Logger
-		if err := model.resolveLogger(binding.source, "spec.logger", service.source); err != nil {
+		if err := model.resolveLogger(binding.manifest, "spec.logger", service.manifest); err != nil {
 			return err
 		}
 		m.Models = append(m.Models, model)
 	}
-	if !hasSubject {
+	if !matchedAny {
 		err := errors.New("matches nothing in the manifests: add the Knative Service or the KServe InferenceService")
-		return binding.source.fieldError([]string{"spec", "subject"}, err)
+		return binding.manifest.fieldError([]string{"spec", "subject"}, err)
 	}
 	return nil
 }
 
 func (b *loggerBinding) selects(service knativeService) bool {
-	if service.model.Namespace != b.source.Metadata.Namespace {
+	if service.model.Namespace != b.manifest.Metadata.Namespace {
 		return false
 	}
 	if b.Subject.Name != "" {
@@ -138,7 +138,7 @@ func newKnativeService(obj *object) knativeService {
 		InferenceService: obj.Metadata.Name,
 		Component:        predictorComponent,
 	}
-	return knativeService{model: model, labels: obj.Metadata.Labels, source: obj}
+	return knativeService{model: model, labels: obj.Metadata.Labels, manifest: obj}
 }
 
 // kserveComponentServices returns the Knative Services that KServe would create for an InferenceService.
@@ -155,7 +155,7 @@ func kserveComponentServices(obj *object) []knativeService {
 		labels := map[string]string{inferenceServiceLabel: obj.Metadata.Name, componentLabel: component}
 		maps.Copy(labels, obj.Metadata.Labels)
 		model := newComponentModel(obj, component)
-		services = append(services, knativeService{model: model, labels: labels, source: obj})
+		services = append(services, knativeService{model: model, labels: labels, manifest: obj})
 	}
 	return services
 }
