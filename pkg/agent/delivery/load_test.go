@@ -28,9 +28,10 @@ import (
 //	init [retry=2] [delay=1s] [dead-letter-sink] [kserve] [memory=32768] [max-connections=64]
 //	    Create the scheduler. With kserve, events have that profile and there are no probes.
 //	sink [latency=10ms] [status=202] [max-size=1024] [too-large=503] [fail-percent=50] [fail-every=2] [flap=1s]
-//	     [jitter] [workers=20] [max-requests=20]
+//	     [jitter] [workers=20] [max-requests=20] [probe-status=202]
 //	    Replace the sink's behavior. With flap, it is down and up in turns for that long. With jitter, the latency is
 //	    exponentially distributed. Requests wait for one of the workers. Beyond max-requests, they get too-many=429.
+//	    With probe-status, probes get that status whatever happens to the other events.
 //	dead-letter-sink ...
 //	    The same for the dead letter sink.
 //	run duration=60s [rate=10 sizes=(2048,1)] [restored]
@@ -74,6 +75,7 @@ type simulatedDestination struct {
 	failPercent    int
 	failEvery      int
 	flap           time.Duration
+	probeStatus    int
 
 	hasJitter     bool
 	maxRequests   int
@@ -104,6 +106,7 @@ func scanDestination(t *testing.T, d *datadriven.TestData) *simulatedDestination
 	d.MaybeScanArgs(t, "fail-percent", &destination.failPercent)
 	d.MaybeScanArgs(t, "fail-every", &destination.failEvery)
 	d.MaybeScanArgs(t, "flap", &destination.flap)
+	d.MaybeScanArgs(t, "probe-status", &destination.probeStatus)
 	if d.HasArg("status") {
 		destination.status = scanStatus(t, d)
 	}
@@ -285,6 +288,9 @@ func (s *loadSimulation) startAttempts() {
 			destination = s.deadLetterSink
 		}
 		status, latency := destination.respond(s.elapsed, e.dataBytes(), s.rng)
+		if e.isProbe && destination.probeStatus != 0 {
+			status = destination.probeStatus
+		}
 		arrival := s.elapsed + latency.Round(loadStep)
 		s.responses[arrival] = append(s.responses[arrival], simulatedResponse{entry: e, status: status})
 	}

@@ -94,6 +94,13 @@ func (q *queue) popControl(now time.Time) *entry {
 // recordResult passes the result of an attempt to the size detector and the circuit breaker. jitter is a random number
 // in [0, 1).
 func (q *queue) recordResult(now time.Time, e *entry, result sendResult, jitter float64) sizeVerdict {
+	switch {
+	case e.isProbe && result.outcome() == outcomePermanentFailure:
+		q.sizeDetector.areProbesUseless = true
+	case !e.isProbe && result.outcome() == outcomeDelivered:
+		q.sizeDetector.areProbesUseless = false
+	}
+
 	verdict := q.sizeDetector.recordResult(now, e.dataBytes(), &e.sizeTrial, result)
 	if verdict == sizeSuspected && q.breaker.isTripped() {
 		verdict = sizeUnrelated

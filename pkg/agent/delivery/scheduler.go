@@ -176,7 +176,7 @@ func (s *scheduler) add(e *entry) {
 
 // needsProbe reports whether only a small event can tell oversized events from an outage, and none has come.
 func (s *scheduler) needsProbe(now time.Time) bool {
-	return !s.isClosed && !s.hasProbe && s.sinkQueue.sizeDetector.hasWaitedForControl(now, probeDelay)
+	return !s.isClosed && !s.hasProbe && s.sinkQueue.sizeDetector.needsProbe(now)
 }
 
 // startAttempt returns the next event to send and marks it as in flight. It returns nil if no event can be sent now.

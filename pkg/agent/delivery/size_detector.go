@@ -62,6 +62,9 @@ type sizeDetector struct {
 	// needsControl is true if a large event has failed since the last result of a control, first at needsControlSince.
 	needsControl      bool
 	needsControlSince time.Time
+	// areProbesUseless is true if the destination does not treat probes like other events. The next delivery of another
+	// event resets it.
+	areProbesUseless bool
 
 	// accepted is the largest size that was delivered recently, and rejected the smallest that failed its trial.
 	accepted observedSize
@@ -93,6 +96,7 @@ func (d *sizeDetector) forgetSizes() {
 	d.accepted = observedSize{}
 	d.rejected = observedSize{}
 	d.needsControl = false
+	d.areProbesUseless = false
 }
 
 // recordResult records the result of an attempt to send size bytes of data, and updates the event's trial.
@@ -176,6 +180,11 @@ func (d *sizeDetector) isConclusive(trial *sizeTrial, isKnownSize bool) bool {
 		return trial.failures >= minKnownSizeFailures && pValue <= maxKnownSizePValue
 	}
 	return trial.failures >= minTrialFailures && pValue <= maxTrialPValue
+}
+
+// needsProbe reports whether a trial is waiting for a control that a probe can supply.
+func (d *sizeDetector) needsProbe(now time.Time) bool {
+	return !d.areProbesUseless && d.hasWaitedForControl(now, probeDelay)
 }
 
 // hasWaitedForControl reports whether only large events have had results for at least the given time.
