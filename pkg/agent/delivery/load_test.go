@@ -304,7 +304,7 @@ func (s *loadSimulation) finishAttempt(response simulatedResponse) {
 			destination = "dead letter sink"
 		}
 		content := fmt.Sprintf("%d KiB", e.dataBytes()/kibibyte)
-		if reason, ok := e.event.Extensions()["omitted"]; ok {
+		if reason, ok := e.outgoingEvent().Extensions()["omitted"]; ok {
 			content = fmt.Sprint("omitted: ", reason)
 		}
 		if e.isProbe {

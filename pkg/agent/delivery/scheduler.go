@@ -65,14 +65,24 @@ type entry struct {
 	sizeTrial sizeTrial
 	// isOversized is true once the event has been found too large for the sink.
 	isOversized bool
+	// withoutData, if not nil, is sent instead of event for one attempt. event is kept in case that fails too.
+	withoutData *event.Event
 	// isProbe is true for an event that was added to serve as a control for the sink's sizeDetector.
 	isProbe bool
 
 	isReleased bool
 }
 
+// outgoingEvent returns the event for the next attempt, or for the one in flight.
+func (e *entry) outgoingEvent() *event.Event {
+	if e.withoutData != nil {
+		return e.withoutData
+	}
+	return e.event
+}
+
 func (e *entry) dataBytes() int {
-	return len(e.event.Data())
+	return len(e.outgoingEvent().Data())
 }
 
 // moveTo prepares the entry for a first attempt at the destination of q, and queues it.
@@ -229,6 +239,9 @@ func (s *scheduler) finishAttempt(now time.Time, e *entry, result sendResult) {
 		e.lastSinkResult = result
 	}
 	verdict := e.queue.recordResult(now, e, result, s.random())
+	if e.withoutData != nil {
+		s.finishAttemptWithoutData(e, result)
+	}
 
 	switch {
 	case result.panicked:
@@ -238,7 +251,7 @@ func (s *scheduler) finishAttempt(now time.Time, e *entry, result sendResult) {
 	case verdict == sizeSuspected:
 		e.queue.scheduleTrial(now, e, s.random())
 	case verdict == sizeExceeded:
-		s.handleOversized(now, e)
+		s.handleOversized(now, e, result)
 	case result.outcome() == outcomePermanentFailure:
 		s.deadLetterOrLose(now, e, event.LostRejected)
 	default:
@@ -283,14 +296,42 @@ func (s *scheduler) expireOversized(now time.Time) {
 }
 
 // handleOversized deals with an event that is too large for the destination of its queue.
-func (s *scheduler) handleOversized(now time.Time, e *entry) {
+func (s *scheduler) handleOversized(now time.Time, e *entry, result sendResult) {
 	if s.isDeadLetter(e) && !e.isOversized {
 		// The sink has failed on the event for another reason, so it remains a dead letter.
 		s.omitDataOrLose(now, e, &s.deadLetterQueue)
 		return
 	}
 	e.isOversized = true
+
+	// Unlike a 413 status, the verdict of a trial can be wrong.
+	isInferred := result.outcome() == outcomeRetryable
+	if isInferred && !s.hasDeadLetterSink {
+		if withoutData, ok := event.OmitData(e.event, event.OmittedSize); ok {
+			e.withoutData = withoutData
+			e.wasAttempted = false
+			e.sizeTrial = sizeTrial{}
+			e.queue.push(e)
+			return
+		}
+	}
 	s.deadLetterOrLose(now, e, event.LostSize)
+}
+
+// finishAttemptWithoutData settles the verdict of a trial. If the event also fails without its data, size may not be
+// the cause: a subscriber can acknowledge probes without storing them while its database is down. The event then keeps
+// its data, as do those that still wait for this attempt.
+func (s *scheduler) finishAttemptWithoutData(e *entry, result sendResult) {
+	e.withoutData = nil
+	if result.outcome() == outcomeDelivered {
+		s.stats.OmittedForSize++
+		return
+	}
+
+	e.queue.sizeDetector.retractVerdicts()
+	for _, waiting := range e.queue.newEntries {
+		waiting.withoutData = nil
+	}
 }
 
 // omitDataOrLose queues an event in q without its data. The event is lost if its format cannot express that.
@@ -319,6 +360,7 @@ func (s *scheduler) isDeadLetter(e *entry) bool {
 // deadLetterOrLose moves an undeliverable event to the dead letter queue. If there is no dead letter sink, or that is
 // what failed, the event is lost for the given reason, unless it is worth sending without its data.
 func (s *scheduler) deadLetterOrLose(now time.Time, e *entry, reason string) {
+	e.withoutData = nil
 	switch {
 	case s.hasDeadLetterSink && !s.isDeadLetter(e):
 		e.moveTo(now, &s.deadLetterQueue)

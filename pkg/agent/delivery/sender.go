@@ -277,7 +277,7 @@ func (s *Sender) send(e *entry) sendResult {
 	}
 	s.mu.Unlock()
 
-	outgoingEvent := e.event
+	outgoingEvent := e.outgoingEvent()
 	if isDeadLetter {
 		outgoingEvent = newDeadLetter(e.event, sinkURL, e.lastSinkResult)
 	}

@@ -182,6 +182,12 @@ func (d *sizeDetector) isConclusive(trial *sizeTrial, isKnownSize bool) bool {
 	return trial.failures >= minTrialFailures && pValue <= maxTrialPValue
 }
 
+// retractVerdicts records that an event that was found too large has also failed without its data.
+func (d *sizeDetector) retractVerdicts() {
+	d.rejected = observedSize{}
+	d.areProbesUseless = true
+}
+
 // needsProbe reports whether a trial is waiting for a control that a probe can supply.
 func (d *sizeDetector) needsProbe(now time.Time) bool {
 	return !d.areProbesUseless && d.hasWaitedForControl(now, probeDelay)
