@@ -22,8 +22,10 @@ import (
 
 const (
 	oneDay = 24 * time.Hour
-	// silenceTimeout is how long an agent counts as running after its last event. An agent reports every minute.
-	silenceTimeout = 2 * time.Minute
+	// reportInterval is how often an agent sends a report.
+	reportInterval = time.Minute
+	// silenceTimeout is how long an agent counts as running after its last event.
+	silenceTimeout = 2 * reportInterval
 )
 
 // ProofLimit is the reason why completeness is not proven for the rest of a day.
@@ -263,6 +265,7 @@ func (t *Table) Completeness(since time.Time) (verdicts []Completeness, err erro
 	now := t.Now().UTC()
 	since = since.UTC().Truncate(oneDay)
 	byDay := make(map[[3]string]*Completeness)
+	var lostStarts []lostStart
 	err = t.db.View(func(tx *bolt.Tx) error {
 		return tx.Bucket(agentsBucket).ForEach(func(name, value []byte) error {
 			history, err := loadAgentHistory(tx, string(name), value)
@@ -277,9 +280,20 @@ func (t *Table) Completeness(since time.Time) (verdicts []Completeness, err erro
 				}
 				return byDay[key]
 			})
+			if start, isLost := history.lostStart(since); isLost {
+				lostStarts = append(lostStarts, start)
+			}
 			return nil
 		})
 	})
+	for _, start := range lostStarts {
+		// A day without a verdict gets none, because it may be older than the table.
+		for day := start.earliest.Truncate(oneDay); day.Before(start.countedOn); day = day.Add(oneDay) {
+			if c := byDay[[3]string{day.Format(time.DateOnly), start.namespace, start.service}]; c != nil {
+				c.addProof(start.earliest, LimitGap)
+			}
+		}
+	}
 	for _, c := range byDay {
 		if c.ProvenUntil.After(now) { // An agent's clock is ahead.
 			c.ProvenUntil = now
@@ -330,6 +344,37 @@ func (h *agentHistory) countMissing(after, upTo uint64) uint64 {
 	return missing(h.numbers, h.name, after, upTo)
 }
 
+// firstDay returns the day that has the agent's lowest sequence number.
+func (h *agentHistory) firstDay() agentDay {
+	return slices.MinFunc(h.days, func(a, b agentDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
+}
+
+// lostStart is the period of the events that are missing before an agent's first stored event.
+type lostStart struct {
+	namespace string
+	service   string
+	// earliest is the earliest time that these events can have.
+	earliest time.Time
+	// countedOn is the day whose verdict counts them.
+	countedOn time.Time
+}
+
+// lostStart returns the period, since a time, in which the agent's first events may have been lost. Each report takes
+// a sequence number, so the lowest number that has arrived bounds how long the agent had been running.
+func (h *agentHistory) lostStart(since time.Time) (start lostStart, isLost bool) {
+	day := h.firstDay()
+	first := day.First.Time()
+	if day.Lowest <= 1 || first.Before(since) {
+		return lostStart{}, false
+	}
+
+	start = lostStart{namespace: h.Namespace, service: h.Service, earliest: since, countedOn: first.Truncate(oneDay)}
+	if day.Lowest <= uint64(first.Sub(since)/reportInterval) {
+		start.earliest = first.Add(-time.Duration(day.Lowest) * reportInterval)
+	}
+	return start, true
+}
+
 // judge adds the agent's history to the verdicts of its days. Verdicts for the days before since may be incomplete.
 func (h *agentHistory) judge(since, now time.Time, verdictAt func(time.Time) *Completeness) {
 	if h.Unnumbered {
@@ -339,7 +384,7 @@ func (h *agentHistory) judge(since, now time.Time, verdictAt func(time.Time) *Co
 		return
 	}
 
-	firstDay := slices.MinFunc(h.days, func(a, b agentDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
+	firstDay := h.firstDay()
 	// counted is the highest sequence number that is accounted for.
 	counted := max(firstDay.Lowest, 1) - 1
 	firstVerdict := verdictAt(firstDay.First.Time())

@@ -145,6 +145,19 @@ func TestCompleteness(t *testing.T) {
 			now:    time.Hour,
 			want:   []string{"21: 7 missing; unknown after 12:00:00" + stopped, "20: unknown for the whole day" + gap},
 		},
+		"an agent's first events may have been lost before midnight": {
+			events: []string{"a 1 0s", "a 2 12h5m last report", "b 10 12h3m last report"},
+			now:    13 * time.Hour,
+			want: []string{
+				"22: 9" + atStart + "; unknown after 00:05:00" + stopped,
+				"21: complete up to 23:53:00; unknown after that" + gap,
+			},
+		},
+		"an agent's first events were lost long after midnight": {
+			events: []string{"a 1 0s", "a 2 12h5m last report", "b 10 13h last report"},
+			now:    14 * time.Hour,
+			want:   []string{"22: 9" + atStart + "; unknown after 01:00:00" + stopped, "21: complete"},
+		},
 		"a gap where two days overlap": {
 			events: []string{"a 1 12h1s", "a 3 11h59m59s", "a 4 12h1m last report"},
 			now:    13 * time.Hour,
