@@ -25,10 +25,13 @@ const (
 	// defaultRuntimeLimit is the GOMEMLIMIT of an agent whose container has the default memory limit of 128 MiB.
 	defaultRuntimeLimit = "96MiB"
 
-	trialDuration = 10 * time.Second
-	// maxTrialLag is how long after trialDuration the last event may arrive. A longer wait means that the buffer was
-	// filling up, so the rate would lose events in the long run.
-	maxTrialLag = 300 * time.Millisecond
+	trialDuration = 12 * time.Second
+	// In the last steadyDuration of a trial, the sink must accept minSteadyShare of the rate. Otherwise the buffer is
+	// filling up, and the rate would lose events in the long run.
+	steadyDuration = 5 * time.Second
+	minSteadyShare = 0.98
+	// maxDrainDuration limits the wait for the remaining events.
+	maxDrainDuration = 10 * time.Second
 	// maxClientConns is below the number of requests that the agent accepts with the default memory limit.
 	maxClientConns = 256
 
@@ -41,8 +44,10 @@ const (
 // trialResult holds the measurements of one agent process at one rate of exchanges per second.
 type trialResult struct {
 	rate int
-	// missingEvents is the number of events that did not arrive in time with their whole body.
-	missingEvents   int
+	// missingEvents is the number of events that did not arrive with their whole body.
+	missingEvents int
+	// steadyShare is the rate at which the sink accepted events in the steady state, relative to the offered rate.
+	steadyShare     float64
 	peakConcurrency int
 	cpuTime         time.Duration
 	peakMemoryBytes int64
@@ -57,7 +62,7 @@ func measureThroughput(ctx context.Context, agentBinary string) error {
 	}
 	defer model.Close()
 
-	log.Printf("measuring the throughput to a sink with %s of latency; this takes about two minutes", slowSinkLatency)
+	log.Printf("measuring the throughput to a sink with %s of latency; this takes about three minutes", slowSinkLatency)
 	var best trialResult
 	failedRate := 2 * maxTrialRate
 	for rate := minTrialRate; rate <= maxTrialRate && failedRate-best.rate > best.rate/rateResolution; {
@@ -65,11 +70,11 @@ func measureThroughput(ctx context.Context, agentBinary string) error {
 		if err != nil {
 			return fmt.Errorf("measure %d exchanges/s: %w", rate, err)
 		}
-		log.Printf("%d exchanges/s: %d events late, lost or without body; up to %d in flight",
-			rate, result.missingEvents, result.peakConcurrency)
+		log.Printf("%d exchanges/s: %d events lost or without body, steady at %.0f%% of the rate, up to %d in flight",
+			rate, result.missingEvents, 100*result.steadyShare, result.peakConcurrency)
 
 		switch {
-		case result.missingEvents == 0:
+		case result.missingEvents == 0 && result.steadyShare >= minSteadyShare:
 			best = result
 		case rate == minTrialRate:
 			return fmt.Errorf("the agent does not sustain %d exchanges/s", rate)
@@ -104,7 +109,7 @@ func trialExchanges(rate int) int {
 
 // runTrial starts a new agent and applies the full rate at once, so the agent's ramp-up is part of the trial.
 func runTrial(ctx context.Context, agentBinary string, modelPort, rate int) (trialResult, error) {
-	handler := &slowSink{eventIDs: make(map[string]bool)}
+	handler := &slowSink{acceptedAt: make(map[string]time.Time)}
 	sink, err := startServer(anyLoopbackPort, handler)
 	if err != nil {
 		return trialResult{}, fmt.Errorf("start sink: %w", err)
@@ -124,19 +129,23 @@ func runTrial(ctx context.Context, agentBinary string, modelPort, rate int) (tri
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: trialDuration}
 
-	deadline := time.Now().Add(trialDuration + maxTrialLag)
-	handler.setDeadline(deadline)
+	loadEnd := time.Now().Add(trialDuration)
 	load := workload{requestsPerSecond: rate, bodyBytes: throughputBodyBytes}
 	generateLoad(ctx, client, agent.url(predictPath), load, trialDuration)
-	if err := sleep(ctx, time.Until(deadline)); err != nil {
-		return trialResult{}, err
+
+	wantEvents := 2 * trialExchanges(rate)
+	for handler.count() < wantEvents && time.Since(loadEnd) < maxDrainDuration {
+		if err := sleep(ctx, slowSinkLatency); err != nil {
+			return trialResult{}, err
+		}
 	}
 
-	intactEvents, peakConcurrency := handler.results()
+	steadyEvents := handler.countBetween(loadEnd.Add(-steadyDuration), loadEnd)
 	return trialResult{
 		rate:            rate,
-		missingEvents:   2*trialExchanges(rate) - intactEvents,
-		peakConcurrency: peakConcurrency,
+		missingEvents:   wantEvents - handler.count(),
+		steadyShare:     float64(steadyEvents) / (2 * float64(rate) * steadyDuration.Seconds()),
+		peakConcurrency: handler.peak(),
 		cpuTime:         agent.cpuTime(),
 		peakMemoryBytes: agent.peakMemoryBytes(),
 	}, nil
@@ -144,10 +153,9 @@ func runTrial(ctx context.Context, agentBinary string, modelPort, rate int) (tri
 
 // slowSink responds to each event after slowSinkLatency.
 type slowSink struct {
-	mu       sync.Mutex
-	deadline time.Time
-	// eventIDs is the set of events that arrived with their whole body, and were accepted before the deadline.
-	eventIDs        map[string]bool
+	mu sync.Mutex
+	// acceptedAt has the events that arrived with their whole body, keyed by ID.
+	acceptedAt      map[string]time.Time
 	concurrency     int
 	peakConcurrency int
 }
@@ -164,19 +172,31 @@ func (s *slowSink) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.concurrency--
-	if bodyBytes == throughputBodyBytes && time.Now().Before(s.deadline) {
-		s.eventIDs[r.Header.Get("Ce-Id")] = true
+	if bodyBytes == throughputBodyBytes {
+		s.acceptedAt[r.Header.Get("Ce-Id")] = time.Now()
 	}
 }
 
-func (s *slowSink) setDeadline(deadline time.Time) {
+func (s *slowSink) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.deadline = deadline
+	return len(s.acceptedAt)
 }
 
-func (s *slowSink) results() (intactEvents, peakConcurrency int) {
+func (s *slowSink) countBetween(start, end time.Time) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.eventIDs), s.peakConcurrency
+	count := 0
+	for _, acceptedAt := range s.acceptedAt {
+		if acceptedAt.After(start) && acceptedAt.Before(end) {
+			count++
+		}
+	}
+	return count
+}
+
+func (s *slowSink) peak() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.peakConcurrency
 }
