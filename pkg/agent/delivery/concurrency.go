@@ -36,9 +36,12 @@ const (
 	// slowStartLatencyRatio is the multiple up to which the limit may double.
 	slowStartLatencyRatio = 1.25
 
-	slowStartFactor = 2
-	increaseFactor  = 1.25
-	decreaseFactor  = 2.0 / 3
+	// earlySlowStartFactor applies from initialConcurrency to baseConcurrency, where the backlog grows fastest and
+	// attempts cost no additional memory.
+	earlySlowStartFactor = 4
+	slowStartFactor      = 2
+	increaseFactor       = 1.25
+	decreaseFactor       = 2.0 / 3
 	// unchangedLatencyShare is the relative change up to which a decrease had no effect on the latency.
 	unchangedLatencyShare = 0.15
 )
@@ -181,6 +184,9 @@ func (c *concurrencyLimiter) adjustToLatency(latency, margin time.Duration) {
 		factor := increaseFactor
 		if !c.wasOverloaded && float64(latency-margin) <= slowStartLatencyRatio*float64(c.baseLatency) {
 			factor = slowStartFactor
+			if c.limit >= initialConcurrency && c.limit < baseConcurrency {
+				factor = earlySlowStartFactor
+			}
 		}
 		usefulLimit := max(c.baseLatency.Seconds()*maxEventsPerSecond, baseConcurrency)
 		c.setLimit(min(math.Ceil(limit*factor), usefulLimit))
