@@ -23,7 +23,8 @@ func TestEventContract(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
 	ns.createBroker()
-	ns.subscribe("all", "")
+	// The steps compare bodies byte for byte, and event-display reformats JSON.
+	ns.createRecorder([]string{""})
 
 	var annotationKeys, annotations []string
 	for name, value := range conformance.Metadata {
@@ -36,9 +37,9 @@ func TestEventContract(t *testing.T) {
 		annotations: strings.Join(annotations, ", "),
 		predictor:   "minReplicas: 1, logger: {metadataAnnotations: [" + strings.Join(annotationKeys, ", ") + "]}",
 	})
-	model.predictUntilReceived("all")
+	env := clusterEnvironment{model: model}
+	env.waitForTriggers(1)
 
-	env := clusterEnvironment{model: model, subscriber: "all"}
 	for _, step := range conformance.Steps {
 		if step.Settings != nil {
 			continue
@@ -49,10 +50,9 @@ func TestEventContract(t *testing.T) {
 	}
 }
 
-// clusterEnvironment implements conformance.Environment for a model and a subscriber on the cluster.
+// clusterEnvironment implements conformance.Environment for a model on the cluster whose events reach the recorder.
 type clusterEnvironment struct {
-	model      *testModel
-	subscriber string
+	model *testModel
 }
 
 func (c clusterEnvironment) URL() string {
@@ -64,7 +64,7 @@ func (c clusterEnvironment) Client() *http.Client {
 }
 
 func (c clusterEnvironment) Received() []agenttest.Event {
-	return c.model.ns.receivedEvents(c.subscriber)
+	return c.ReceivedBy(0)
 }
 
 func (c clusterEnvironment) Await(_ conformance.T, description string, check func() error) {

@@ -36,29 +36,21 @@ func TestEventContractRoundTrip(t *testing.T) {
 	conformance.RoundTrip{Rounds: 4, Deploy: deployWithTriggers, TrimsSpaces: true}.Run(t)
 }
 
-// deployWithTriggers creates a namespace with a model, a Broker and Triggers. All Triggers deliver to one recorder,
-// each to a path of its own.
+// deployWithTriggers creates a namespace with a model, a Broker and Triggers.
 func deployWithTriggers(t *testing.T, deployment conformance.Deployment) conformance.RoutedEnvironment {
 	ns := newTestNamespace(t)
 	ns.createBroker()
-	ns.createSubscriberFromImage(recorderName, "recorder")
 
-	for i, filter := range deployment.Filters {
-		filters := ""
-		if len(filter) > 0 {
+	var filters []string
+	for _, attributes := range deployment.Filters {
+		filter := ""
+		if len(attributes) > 0 {
 			const format = "{any: [{exact: {%s}}, {prefix: {clientrequestid: %s}}]}"
-			filters = fmt.Sprintf(format, yamlPairs("", filter), warmUpPrefix)
+			filter = fmt.Sprintf(format, yamlPairs("", attributes), warmUpPrefix)
 		}
-		ns.apply(fmt.Sprintf(`
-apiVersion: eventing.knative.dev/v1
-kind: Trigger
-metadata: {name: trigger-%d}
-spec:
-  broker: default
-  filters: [%s]
-  subscriber: {ref: {apiVersion: v1, kind: Service, name: %s}, uri: %s}
-`, i, filters, recorderName, triggerPath(i)))
+		filters = append(filters, filter)
 	}
+	ns.createRecorder(filters)
 
 	var headers []string
 	for attribute, header := range deployment.Headers {
@@ -70,20 +62,8 @@ spec:
 		annotations: yamlPairs("example.com/", deployment.Annotations),
 		predictor:   fmt.Sprintf(predictor, strings.Join(headers, ", ")),
 	})
-	env := recordedEnvironment{clusterEnvironment{model: model}}
-
-	// A Trigger drops events for a few seconds after it becomes Ready.
-	ns.waitFor("every Trigger to deliver", func() error {
-		if err := model.sendPrediction(warmUpPrefix + uuid.NewString()); err != nil {
-			return err
-		}
-		for i := range deployment.Filters {
-			if len(env.ReceivedBy(i)) == 0 {
-				return fmt.Errorf("trigger-%d has delivered no event", i)
-			}
-		}
-		return nil
-	})
+	env := clusterEnvironment{model: model}
+	env.waitForTriggers(len(filters))
 	return env
 }
 
@@ -100,17 +80,43 @@ func triggerPath(trigger int) string {
 	return fmt.Sprintf("/trigger-%d", trigger)
 }
 
-// recordedEnvironment implements conformance.RoutedEnvironment with the log of test/test_images/recorder.
-type recordedEnvironment struct {
-	clusterEnvironment
+// createRecorder creates the recorder, and one Trigger for each YAML filter. An empty filter matches every event.
+// Each Trigger delivers to a path of its own.
+func (ns *testNamespace) createRecorder(filters []string) {
+	ns.t.Helper()
+	ns.createSubscriberFromImage(recorderName, "recorder")
+	for i, filter := range filters {
+		ns.apply(fmt.Sprintf(`
+apiVersion: eventing.knative.dev/v1
+kind: Trigger
+metadata: {name: trigger-%d}
+spec:
+  broker: default
+  filters: [%s]
+  subscriber: {ref: {apiVersion: v1, kind: Service, name: %s}, uri: %s}
+`, i, filter, recorderName, triggerPath(i)))
+	}
 }
 
-func (r recordedEnvironment) Received() []agenttest.Event {
-	return r.ReceivedBy(0)
+// waitForTriggers sends predictions until the given number of Triggers have each delivered an event. A Trigger drops
+// events for a few seconds after it becomes Ready.
+func (c clusterEnvironment) waitForTriggers(count int) {
+	c.model.ns.waitFor("every Trigger to deliver", func() error {
+		if err := c.model.sendPrediction(warmUpPrefix + uuid.NewString()); err != nil {
+			return err
+		}
+		for i := range count {
+			if len(c.ReceivedBy(i)) == 0 {
+				return fmt.Errorf("trigger-%d has delivered no event", i)
+			}
+		}
+		return nil
+	})
 }
 
-func (r recordedEnvironment) ReceivedBy(trigger int) []agenttest.Event {
-	ns := r.model.ns
+// ReceivedBy returns the events that a Trigger has delivered, from the log of test/test_images/recorder.
+func (c clusterEnvironment) ReceivedBy(trigger int) []agenttest.Event {
+	ns := c.model.ns
 	ns.t.Helper()
 
 	var events []agenttest.Event

@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -368,6 +369,9 @@ func TestStreamSurvivesPodTermination(t *testing.T) {
 	}
 	if err := stream.CloseSend(); err != nil {
 		t.Fatalf("close stream: %v", err)
+	}
+	if err := stream.RecvMsg(new(wrapperspb.StringValue)); !errors.Is(err, io.EOF) {
+		t.Fatalf("got final status %v, want OK", err)
 	}
 
 	ns.waitFor("the response event of the stream", func() error {
