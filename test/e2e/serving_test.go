@@ -354,8 +354,9 @@ func TestStreamSurvivesPodTermination(t *testing.T) {
 		t.Fatalf("open stream: %v", err)
 	}
 
-	// queue-proxy drains for 30 seconds before the agent receives SIGTERM. The stream must last well beyond that.
-	const streamSeconds = 90
+	// queue-proxy drains for 30 seconds before the agent receives SIGTERM. The stream must last well beyond that,
+	// but finish before queue-proxy aborts it 60 seconds later (hijackDrainDuration in Knative 1.23).
+	const streamSeconds = 65
 	for second := range streamSeconds {
 		if second == 1 {
 			ns.kubectl("delete", "pod", model.podName(), "--wait=false")
