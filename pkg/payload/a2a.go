@@ -1,0 +1,160 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// a2a decodes the Agent2Agent protocol in versions 0.3 and 1.0, as JSON-RPC and as plain JSON.
+type a2a struct {
+	jsonRPC
+}
+
+var a2aTraits = traits{
+	name:   ProtocolA2A,
+	family: FamilyAgent,
+	// These are the places of a push notification configuration.
+	credentials: expandPatterns(
+		[]string{
+			"params.configuration.pushNotificationConfig", "params.configuration.taskPushNotificationConfig",
+			"configuration.pushNotificationConfig", "configuration.taskPushNotificationConfig",
+			"params.pushNotificationConfig", "result.pushNotificationConfig", "result.*.pushNotificationConfig",
+			"result.configs.*",
+		},
+		[]string{"token", "authentication.credentials"},
+		"params.authentication.credentials", "result.authentication.credentials",
+	),
+	inputRepeats:   []string{"result.history", "result.task.history", "task.history"},
+	outputRepeats:  []string{"result.history", "result.task.history", "task.history"},
+	volatileFields: []string{"id"},
+}
+
+// expandPatterns returns each parent with each child, and the extra patterns.
+func expandPatterns(parents, children []string, extra ...string) []string {
+	for _, parent := range parents {
+		for _, child := range children {
+			extra = append(extra, parent+"."+child)
+		}
+	}
+	return extra
+}
+
+var a2aMethods = []string{
+	"SendMessage", "SendStreamingMessage", "GetTask", "ListTasks", "CancelTask", "SubscribeToTask",
+	"GetExtendedAgentCard", "message/send", "message/stream", "tasks/resubscribe",
+}
+
+func (a2a) traits() *traits { return &a2aTraits }
+
+func (a2a) matchPath(path string) (Operation, bool) {
+	return OperationNone, hasAnySuffix(path, "/message:send", "/message:stream")
+}
+
+func (a2a) matchRequest(request Request) (Operation, bool) {
+	if request.Header.Get("A2a-Version") != "" {
+		return OperationNone, true
+	}
+	method := rpcMethod(request.Body.Data)
+	if method == "tasks/get" || method == "tasks/cancel" {
+		// MCP has the same methods, with a taskId.
+		return OperationNone, parseView(request.Body.Data).Get("params.id").Exists()
+	}
+	return OperationNone, slices.Contains(a2aMethods, method) || strings.Contains(method, "ushNotificationConfig")
+}
+
+func (a2a) matchResponse(frame gjson.Result) bool {
+	return hasAnyField(a2aEvent(frame), "contextId", "messageId")
+}
+
+// a2aEvent returns the task, message or update in a response.
+func a2aEvent(frame gjson.Result) gjson.Result {
+	if result := frame.Get("result"); result.Exists() {
+		frame = result
+	}
+	if event := firstField(frame, "task", "statusUpdate", "artifactUpdate", "message"); event.IsObject() {
+		return event
+	}
+	return frame
+}
+
+func (a2a) observe(frame gjson.Result, s *summary) {
+	observeRPCError(frame, s)
+	event := a2aEvent(frame)
+	if event.Get("parts").Exists() || event.Get("final").Type == gjson.True {
+		s.hasFinalEvent = true
+	}
+
+	// Version 1.0 has TASK_STATE_INPUT_REQUIRED, and version 0.3 has input-required.
+	state := strings.TrimPrefix(event.Get("status.state").Str, "TASK_STATE_")
+	state = strings.ToLower(strings.ReplaceAll(state, "-", "_"))
+	switch state {
+	case "failed", "rejected":
+		s.setError(strings.Clone(state))
+		s.observeChoice(0, state)
+	case "completed", "canceled", "cancelled", "auth_required", FinishReasonInputRequired:
+		s.observeChoice(0, state)
+	}
+}
+
+func (a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
+	message := firstField(parseCopy(body.Data), "params.message", "message")
+	p.Session = label(message.Get("contextId"))
+	c := collector{isStream: true}
+	collectA2AParts(&c, position{}, message)
+	c.flushMessage(RoleUser, p)
+}
+
+func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
+	c := collector{isStream: true}
+	// items numbers the artifacts by their IDs. Item 0 has the messages.
+	items := map[string]int{}
+	collectArtifact := func(artifact gjson.Result) {
+		id := artifact.Get("artifactId").Str
+		if items[id] == 0 && len(items) < maxFragments {
+			items[id] = len(items) + 1
+		}
+		collectA2AParts(&c, position{item: items[id]}, artifact)
+	}
+
+	for frame := range jsonFrames(terminated(body.Data)) {
+		decodeRPCError(frame, p)
+		event := a2aEvent(frame)
+		setLabel(&p.Session, event.Get("contextId"))
+		collectA2AParts(&c, position{}, event)
+		// Some agents stream their answer as status messages, so these form one text too.
+		collectA2AParts(&c, position{}, event.Get("status.message"))
+		if artifact := event.Get("artifact"); artifact.Exists() {
+			collectArtifact(artifact)
+		}
+		for _, artifact := range elements(event.Get("artifacts")) {
+			collectArtifact(artifact)
+		}
+	}
+	c.flushMessage(RoleAssistant, p)
+}
+
+// collectA2AParts reads the parts of a message or an artifact. Its text parts form one text, because the SDK keeps
+// each streamed chunk as a part, even inside a word.
+func collectA2AParts(c *collector, at position, holder gjson.Result) {
+	at.field = "text"
+	for _, part := range elements(holder.Get("parts")) {
+		if text := part.Get("text"); text.Exists() {
+			c.addText(at, text.Str)
+			continue
+		}
+		ownAt := at
+		ownAt.part = len(c.fragments) + 1
+		if data := part.Get("data"); data.Exists() {
+			c.addText(ownAt, compact(data.Raw))
+		} else {
+			c.addText(ownAt, firstField(part, "filename", "url", "file.name", "file.uri").Str)
+		}
+	}
+}

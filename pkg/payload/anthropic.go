@@ -1,0 +1,170 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// anthropic decodes Anthropic's Messages API.
+type anthropic struct {
+	llmProtocol
+}
+
+var anthropicTraits = traits{
+	name:           ProtocolAnthropic,
+	family:         FamilyLLM,
+	credentials:    []string{"mcp_servers.*.authorization_token"},
+	inputRepeats:   []string{"content.*.citations.*.cited_text", "delta.citation.cited_text"},
+	volatileFields: []string{"id", "model", "usage"},
+}
+
+func (anthropic) traits() *traits { return &anthropicTraits }
+
+func (anthropic) matchPath(path string) (Operation, bool) {
+	return OperationChat, strings.HasSuffix(path, "/v1/messages")
+}
+
+// matchRequest recognises the API behind a gateway, on Vertex AI and on Bedrock.
+func (anthropic) matchRequest(request Request) (Operation, bool) {
+	if hasAnySuffix(request.Path, "/count_tokens", "/count-tokens:rawPredict", "/batches", "-response-stream") {
+		return OperationNone, false
+	}
+	hasHeader := request.Header.Get("Anthropic-Version") != ""
+	if hasHeader && strings.HasSuffix(request.Path, "/messages") {
+		return OperationChat, true
+	}
+
+	switch firstKey(request.Body.Data) {
+	case "anthropic_version", "max_tokens", "messages", "model", "system", "stream":
+	default:
+		if !hasHeader {
+			return OperationNone, false
+		}
+	}
+	body := parseView(request.Body.Data)
+	if !body.Get("messages").IsArray() {
+		return OperationNone, false
+	}
+	isMessagesPath := strings.HasSuffix(request.Path, "/messages") && body.Get("max_tokens").Exists()
+	return OperationChat, hasHeader || isMessagesPath || body.Get("anthropic_version").Exists()
+}
+
+func (anthropic) matchResponse(frame gjson.Result) bool {
+	frameType := frame.Get("type").Str
+	isMessage := frameType == "message" && frame.Get("content").IsArray()
+	return isMessage || hasAnyPrefix(frameType, "message_start", "message_delta", "message_stop", "content_block_")
+}
+
+func (anthropic) observe(frame gjson.Result, s *summary) {
+	switch frame.Get("type").Str {
+	case "content_block_start", "content_block_delta", "content_block_stop", "ping":
+	case "message_start":
+		observeAnthropicMessage(frame.Get("message"), s)
+	case "message_delta":
+		observeAnthropicMessage(frame.Get("delta"), s)
+		observeAnthropicMessage(frame, s)
+	case "message_stop":
+		s.hasFinalEvent = true
+	case "error":
+		s.observeError(frame.Get("error"))
+		s.setError()
+	case "message":
+		s.observeChoice(0, "")
+		observeAnthropicMessage(frame, s)
+	default:
+		observeAnthropicMessage(frame, s)
+	}
+}
+
+func observeAnthropicMessage(message gjson.Result, s *summary) {
+	for name, value := range fields(message) {
+		if name == "stop_reason" && value.Str != "" {
+			s.observeChoice(0, value.Str)
+		}
+		s.observeCommon(name, value)
+	}
+}
+
+func (anthropic) merge(frame gjson.Result, m *merger) {
+	switch frame.Get("type").Str {
+	case "content_block_delta":
+		block := contentBlock(m, frame)
+		for name, value := range fields(frame.Get("delta")) {
+			switch name {
+			case "type":
+			case "citation":
+				m.appendRaw(m.array(block, "citations"), value.Raw)
+			default:
+				m.mergeField(block, name, value, true, maxDepth)
+			}
+		}
+	case "content_block_start":
+		// A block is whole at its start, except for the strings and citations that deltas extend.
+		block := m.appendItem(m.array(m.root, "content"), nodeObject, "", parseIndex(frame.Get("index")))
+		for name, value := range fields(frame.Get("content_block")) {
+			if name == "citations" || value.Type == gjson.String {
+				m.mergeField(block, name, value, true, maxDepth)
+			} else if m.checkLimits() {
+				m.set(block, name, nodeRaw, value.Raw)
+			}
+		}
+	case "message_start":
+		// Older versions of vLLM omit these two.
+		m.set(m.root, "type", nodeString, "message")
+		m.set(m.root, "role", nodeString, RoleAssistant)
+		m.mergeFrame(frame.Get("message"))
+	case "message_delta":
+		if frame.Get("usage.cache_read_input_tokens").Num > 0 {
+			m.remove(m.root.field("usage"), "input_tokens") // At first, vLLM includes the cached tokens in it.
+		}
+		m.mergeFrame(frame.Get("delta"))
+		for name, value := range fields(frame) {
+			if name != "type" && name != "delta" {
+				m.mergeField(m.root, name, value, false, maxDepth)
+			}
+		}
+	case "content_block_stop", "message_stop", "ping":
+	default:
+		m.fail(ErrNotMergeable)
+	}
+}
+
+// contentBlock returns the block that a delta continues.
+func contentBlock(m *merger, frame gjson.Result) *node {
+	content := m.array(m.root, "content")
+	key := itemKey{index: max(parseIndex(frame.Get("index")), 0)}
+	if block := key.find(content); block != nil {
+		return block
+	}
+	return m.appendItem(content, nodeObject, "", key.index)
+}
+
+func (anthropic) finishMerge(m *merger, _ *summary) {
+	for _, block := range m.root.field("content").sortedObjects() {
+		input := block.field("partial_json").text()
+		m.remove(block, "partial_json")
+		switch {
+		case input == "":
+		case isValidJSON(input):
+			m.set(block, "input", nodeRaw, input)
+		default:
+			m.fail(ErrNotMergeable)
+		}
+	}
+}
+
+func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
+	if !isEmpty(request.Get("mcp_servers")) {
+		return ReplayAgentCall
+	}
+	if container := request.Get("container"); container.Str != "" || container.Get("id").Str != "" {
+		return ReplayServerState
+	}
+	return ReplaySafe
+}

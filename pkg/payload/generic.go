@@ -1,0 +1,271 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"bytes"
+	"encoding/json"
+	"hash/maphash"
+	"io"
+	"iter"
+	"mime/multipart"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+)
+
+const (
+	// maxTextBytes limits Payload.Text.
+	maxTextBytes = 64 << 10
+	// maxFormFields limits the parsed fields of a form, and maxBoundaryBytes is the limit of RFC 2046.
+	maxFormFields    = 100
+	maxBoundaryBytes = 70
+	// minEmbeddedStringBytes is the length from which a run of printable characters in binary data is a string.
+	minEmbeddedStringBytes = 4
+)
+
+// generic is the fallback for an unknown protocol. All its work is done by decodeGeneric.
+type generic struct {
+	baseProtocol
+}
+
+var genericTraits = traits{name: ProtocolGeneric, family: FamilyGeneric}
+
+func (generic) traits() *traits { return &genericTraits }
+
+// decodeGeneric sets the texts of a body in which the protocol's decoder found none.
+func decodeGeneric(body Body, isStream bool, p *Payload) {
+	switch {
+	case isForm(body.Data):
+		p.SearchText = formText(body.Data)
+		p.setText(p.SearchText)
+		if p.SearchText != "" {
+			return
+		}
+	case isStream || isJSONLines(body.Data):
+		p.Text = JoinFrames(body.Data)
+		if p.Text != "" {
+			return
+		}
+	}
+	if !isText(body.Data) {
+		p.SearchText = embeddedStrings(body.Data)
+		return
+	}
+	p.Truncated = p.Truncated || len(body.Data) > maxTextBytes
+	p.setText(unescapeJSON(string(body.Data[:min(len(body.Data), maxTextBytes)])))
+}
+
+func (p *Payload) setText(text string) {
+	p.Truncated = p.Truncated || len(text) > maxTextBytes
+	p.Text = strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], "")
+}
+
+// letterEscapes also matches an escaped backslash, so that the letter after it is not taken for an escape.
+var letterEscapes = regexp.MustCompile(`\\\\|(\\u[0-9a-fA-F]{4}|\\/)+`)
+
+// unescapeJSON replaces the escapes that some JSON encoders write for ordinary characters.
+func unescapeJSON(text string) string {
+	if !strings.Contains(text, `\u`) && !strings.Contains(text, `\/`) {
+		return text
+	}
+	return letterEscapes.ReplaceAllStringFunc(text, func(escaped string) string {
+		var letters string
+		if escaped == `\\` || json.Unmarshal([]byte(`"`+escaped+`"`), &letters) != nil {
+			return escaped
+		}
+		return letters
+	})
+}
+
+// isJSONLines reports whether one JSON object is followed by another.
+func isJSONLines(data []byte) bool {
+	if firstKey(data) == "" {
+		return false
+	}
+	var scanner valueScanner
+	n, _ := scanner.scan(view(data))
+	return firstKey(data[n:]) != ""
+}
+
+// JoinFrames returns the strings in the frames of a stream of any API, one text per line. Strings at the same place in
+// each frame form one text, so it has the names that are split over frames. Data that is not JSON forms one text too.
+func JoinFrames(data []byte) string {
+	joiner := frameJoiner{collector: collector{isStream: true}, seed: maphash.MakeSeed()}
+	text := string(data)
+	for frame := range jsonFrames(text + `"`) {
+		joiner.add(0, frame, maxDepth)
+	}
+	if !startsWithJSON(text) {
+		for line := range strings.Lines(text) {
+			joiner.addTextEvent(line)
+		}
+	}
+
+	lines := make([]string, len(joiner.fragments))
+	for i, f := range joiner.fragments {
+		lines[i] = string(f.text)
+		if isConstant := strings.Count(lines[i], f.id)*len(f.id) == len(f.text); isConstant {
+			lines[i] = f.id
+		}
+	}
+	return validUTF8(strings.Join(lines, "\n"))
+}
+
+// frameJoiner joins strings by the hash of their JSON path. The ID of a fragment is its first string.
+type frameJoiner struct {
+	collector
+	seed maphash.Seed
+}
+
+func (j *frameJoiner) add(pathHash int, value gjson.Result, depth int) {
+	if value.Type != gjson.JSON {
+		j.addString(pathHash, value.Str)
+		return
+	}
+	if depth == 0 {
+		j.addString(pathHash, value.Raw)
+		return
+	}
+	type pathElement struct {
+		parent, position, index int
+		name                    string
+	}
+	// The frames of several choices are interleaved, and differ only in their index.
+	index := 0
+	if value.IsObject() && depth < maxDepth {
+		index = int(value.Get("index").Int())
+	}
+	for key, child := range value.ForEach {
+		element := pathElement{parent: pathHash, position: int(key.Num), index: index, name: key.Str}
+		j.add(int(maphash.Comparable(j.seed, element)), child, depth-1)
+	}
+}
+
+// addTextEvent adds a server-sent event whose data is a JSON string or plain text.
+func (j *frameJoiner) addTextEvent(line string) {
+	data, isData := strings.CutPrefix(strings.TrimRight(line, "\r\n"), "data:")
+	trimmed := strings.TrimSpace(data)
+	switch {
+	case !isData, trimmed == "[DONE]", strings.HasPrefix(trimmed, "{"):
+	case hasAnyPrefix(trimmed, `"`, "[") && isValidJSON(trimmed):
+		j.add(0, gjson.Parse(trimmed), maxDepth)
+	default:
+		j.addString(0, strings.TrimPrefix(data, " "))
+	}
+}
+
+func (j *frameJoiner) addString(pathHash int, text string) {
+	if text == "" {
+		return
+	}
+	f := j.fragmentAt(position{item: pathHash})
+	if f.id == "" {
+		f.id = text
+	}
+	f.text = append(f.text, text...)
+}
+
+// embeddedStrings returns the runs of printable characters in binary data, one per line, as strings(1) does.
+func embeddedStrings(data []byte) string {
+	var result strings.Builder
+	isSeparator := func(r rune) bool { return r == utf8.RuneError || !unicode.IsGraphic(r) }
+	for run := range bytes.FieldsFuncSeq(data, isSeparator) {
+		if len(run) < minEmbeddedStringBytes {
+			continue
+		}
+		if result.Len() > 0 {
+			result.WriteByte('\n')
+		}
+		result.Write(run)
+	}
+	return result.String()
+}
+
+func isForm(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("--"))
+}
+
+// formField is a field of a multipart form. The text of a file is its name.
+type formField struct {
+	name, text string
+	// file reads the content of a file until the next field is yielded. It is nil for other fields.
+	file io.Reader
+}
+
+// formFields yields the fields of a multipart form. The boundary is taken from the body, so no header is needed.
+func formFields(form []byte) iter.Seq[formField] {
+	return func(yield func(formField) bool) {
+		firstLine, _, found := bytes.Cut(form[:min(len(form), len("--\r\n")+maxBoundaryBytes)], []byte("\r\n"))
+		if !found {
+			return
+		}
+		reader := multipart.NewReader(bytes.NewReader(form), string(firstLine[len("--"):]))
+		for range maxFormFields {
+			part, err := reader.NextPart()
+			if err != nil {
+				return
+			}
+			field := formField{name: validUTF8(part.FormName()), text: validUTF8(part.FileName()), file: part}
+			if field.text == "" {
+				field.text, field.file = readText(part), nil
+			}
+			if !yield(field) {
+				return
+			}
+		}
+	}
+}
+
+// readText returns what is available of a part: its text, or the strings within binary data.
+func readText(part io.Reader) string {
+	content, _ := io.ReadAll(part) // A truncated part is still worth reading.
+	if !isText(content) {
+		return embeddedStrings(content)
+	}
+	return validUTF8(string(content))
+}
+
+// formText returns a line "name: text" per field. The content of a file follows if it is text.
+func formText(form []byte) string {
+	var lines []string
+	for field := range formFields(form) {
+		lines = append(lines, field.name+": "+readable(field.text))
+		if field.file == nil {
+			continue
+		}
+		content, _ := io.ReadAll(field.file) // A truncated part is still worth reading.
+		if len(content) > 0 && isText(content) {
+			lines = append(lines, readable(string(content)))
+		}
+	}
+	if len(lines) >= maxFormFields {
+		lines = append(lines, embeddedStrings(form)) // The form may have more fields.
+	}
+	return strings.Join(lines, "\n")
+}
+
+// decodeValue implements Decoder.ResponseValue.
+func decodeValue(d Decoder, body Body) any {
+	if body.JSONBytes > 0 || d.Protocol() == ProtocolOpenInference {
+		if value, ok := binaryTensorsValue(body); ok {
+			return value
+		}
+	}
+	text := string(body.Data)
+	if value, ok := JSONValue(text); ok {
+		return value
+	}
+	if isCSV(body) {
+		if value, ok := csvValue(body.Data); ok {
+			return value
+		}
+	}
+	return text
+}

@@ -1,0 +1,72 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+
+	"github.com/tidwall/gjson"
+)
+
+// jsonRPC decodes JSON-RPC 2.0, on which MCP and A2A are built.
+type jsonRPC struct {
+	baseProtocol
+}
+
+var jsonRPCTraits = traits{name: ProtocolJSONRPC, family: FamilyAgent, volatileFields: []string{"id"}}
+
+func (jsonRPC) traits() *traits { return &jsonRPCTraits }
+
+func (jsonRPC) matchRequest(request Request) (Operation, bool) {
+	return OperationNone, rpcMethod(request.Body.Data) != ""
+}
+
+func (jsonRPC) matchResponse(frame gjson.Result) bool {
+	return frame.Get("jsonrpc").Str == "2.0"
+}
+
+// rpcMethod returns a view of the method of a JSON-RPC request, or of the first one in a batch. It rejects most other
+// bodies by their first field.
+func rpcMethod(data []byte) string {
+	request := parseView(data)
+	if request.IsArray() {
+		data = data[request.Index+1:]
+	}
+	switch firstKey(data) {
+	case "jsonrpc", "id", "method", "params":
+	default:
+		return ""
+	}
+	request = parseView(data)
+	method := request.Get("method").Str
+	if method == "" || request.Get("jsonrpc").Str != "2.0" {
+		return ""
+	}
+	return method
+}
+
+func (jsonRPC) observe(frame gjson.Result, s *summary) {
+	observeRPCError(frame, s)
+	s.hasFinalEvent = s.hasFinalEvent || frame.Get("result").Exists()
+}
+
+func observeRPCError(frame gjson.Result, s *summary) {
+	if rpcError := frame.Get("error"); !isEmpty(rpcError) {
+		s.hasFinalEvent = true
+		s.setError(errorCode(rpcError.Get("code")))
+	}
+}
+
+func (jsonRPC) decodeResponse(_ Decoder, body Body, p *Payload) {
+	for frame := range jsonFrames(terminated(body.Data)) {
+		decodeRPCError(frame, p)
+	}
+}
+
+func decodeRPCError(frame gjson.Result, p *Payload) {
+	rpcError := frame.Get("error")
+	p.ErrorMessage = cmp.Or(p.ErrorMessage, validUTF8(cmp.Or(rpcError.Get("message").Str, rpcError.Str)))
+}

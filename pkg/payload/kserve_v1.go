@@ -1,0 +1,60 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// kserveV1 decodes KServe's V1 protocol, which is TensorFlow Serving's REST API.
+type kserveV1 struct {
+	baseProtocol
+}
+
+var kserveV1Traits = traits{name: ProtocolKServeV1, family: FamilyPredictive}
+
+func (kserveV1) traits() *traits { return &kserveV1Traits }
+
+func (kserveV1) matchPath(path string) (Operation, bool) {
+	return OperationNone, hasAnySuffix(path, ":predict", ":explain") && strings.Contains(path, "/models/")
+}
+
+func (kserveV1) matchRequest(request Request) (Operation, bool) {
+	return OperationNone, request.Path == "" && firstKey(request.Body.Data) == "instances"
+}
+
+func (kserveV1) matchResponse(frame gjson.Result) bool {
+	return frame.Get("predictions").Exists()
+}
+
+func (kserveV1) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
+	metadata.RequestModel = modelFromPath(d.path)
+}
+
+func (kserveV1) decodeRequest(_ Decoder, body Body, p *Payload) {
+	decodeTensorFields(body, p, "instances", "inputs")
+}
+
+func (kserveV1) decodeResponse(_ Decoder, body Body, p *Payload) {
+	decodeTensorFields(body, p, "predictions", "outputs")
+}
+
+// decodeTensorFields reads the tensors in the named top-level fields, or the columns of a CSV body.
+func decodeTensorFields(body Body, p *Payload, names ...string) {
+	if isCSV(body) {
+		decodeCSV(body, p)
+		return
+	}
+	document := parseCopy(body.Data)
+	if !document.IsObject() {
+		return
+	}
+	for _, name := range names {
+		p.addJSONTensors(name, document.Get(name))
+	}
+}

@@ -1,0 +1,92 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import "github.com/tidwall/gjson"
+
+// llamaCpp decodes the native API of llama.cpp's server.
+type llamaCpp struct {
+	llmProtocol
+}
+
+var llamaCppTraits = traits{
+	name:           ProtocolLlamaCpp,
+	family:         FamilyLLM,
+	inputRepeats:   []string{"prompt"},
+	outputRepeats:  []string{"tokens", "completion_probabilities"},
+	volatileFields: []string{"model", "id_slot", "timings", "tokens_cached", "generation_settings"},
+}
+
+func (llamaCpp) traits() *traits { return &llamaCppTraits }
+
+func (llamaCpp) matchPath(path string) (Operation, bool) {
+	if hasAnySuffix(path, "/completion", "/infill") {
+		return OperationTextCompletion, true
+	}
+	return OperationEmbeddings, path == "/embedding"
+}
+
+func (llamaCpp) matchResponse(frame gjson.Result) bool {
+	return frame.Get("stop").IsBool() && frame.Get("content").Type == gjson.String
+}
+
+func (llamaCpp) observe(frame gjson.Result, s *summary) {
+	var usage Usage
+	var index int64
+	var stopType string
+	hasStopped := false
+	for name, value := range fields(frame) {
+		switch name {
+		case "index":
+			index = value.Int()
+		case "stop":
+			hasStopped = value.Type == gjson.True
+			s.expectsMore = !hasStopped
+		case "stop_type":
+			stopType = value.Str
+		case "tokens_evaluated":
+			usage.InputTokens = tokenCount(value)
+		case "tokens_predicted":
+			usage.OutputTokens = tokenCount(value)
+		case "timings":
+			usage.CachedTokens = parseTimings(value).CachedTokens
+		default:
+			s.observeCommon(name, value)
+		}
+	}
+	s.setUsage(usage)
+	if !hasStopped {
+		if s.expectsMore {
+			s.observeChoice(index, "")
+		}
+		return
+	}
+	if stopType == "" {
+		stopType = "stop" // Versions before 2025 have no stop_type.
+	}
+	s.observeChoice(index, stopType)
+	if usage.OutputTokens > 0 {
+		s.addChoiceOutput()
+	}
+}
+
+// parseTimings reads the token counts that llama.cpp adds to the responses of all its APIs.
+func parseTimings(timings gjson.Result) Usage {
+	cached := tokenCount(timings.Get("cache_n"))
+	return Usage{
+		InputTokens:  cached + tokenCount(timings.Get("prompt_n")),
+		CachedTokens: cached,
+		OutputTokens: tokenCount(timings.Get("predicted_n")),
+	}
+}
+
+func (llamaCpp) merge(frame gjson.Result, m *merger) {
+	if frame.Get("index").Int() != 0 {
+		m.fail(ErrNotMergeable) // Several completions have no common object.
+		return
+	}
+	m.mergeFrame(frame)
+}

@@ -1,0 +1,184 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+const (
+	maxTools      = 1000
+	maxParameters = 200
+)
+
+// llmProtocol has what most LLM APIs share. Servers mix the fields of these APIs, so all are read for each.
+type llmProtocol struct {
+	baseProtocol
+}
+
+func (llmProtocol) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
+	if request := parseView(body.Data); request.IsObject() {
+		metadata.RequestModel = label(request.Get("model"))
+	}
+}
+
+func (llmProtocol) observe(frame gjson.Result, s *summary) {
+	for name, value := range fields(frame) {
+		s.observeCommon(name, value)
+	}
+}
+
+type promptField struct{ name, role string }
+
+// promptFields are the request fields that a model reads, in its order.
+var promptFields = [...]promptField{
+	{"system", RoleSystem}, {"instructions", RoleSystem},
+	{"tools", "tools"}, {"functions", "tools"},
+	{"documents", "documents"}, {"texts", "documents"}, {"input_extra", "documents"},
+	{"prediction", "prediction"}, {"suffix", "suffix"}, {"input_suffix", "suffix"},
+	{"messages", RoleUser}, {"input_prefix", RoleUser}, {"prompt", RoleUser}, {"input", RoleUser},
+	{"content", RoleUser}, {"query", RoleUser},
+}
+
+func (llmProtocol) decodeRequest(_ Decoder, body Body, p *Payload) {
+	var values [len(promptFields)]gjson.Result
+	var user, safetyIdentifier, metadata gjson.Result
+	for name, value := range fields(parseCopy(body.Data)) {
+		switch name {
+		case "model":
+			continue
+		case "user":
+			user = value
+		case "safety_identifier":
+			safetyIdentifier = value
+		case "metadata":
+			metadata = value
+		case "previous_response_id":
+			p.PreviousResponseID = label(value)
+		case "tools", "functions":
+			p.addTools(value)
+		}
+		i := slices.IndexFunc(promptFields[:], func(field promptField) bool { return field.name == name })
+		if i >= 0 {
+			values[i] = value
+		} else {
+			p.addParameter(name, value)
+		}
+	}
+	p.sortParameters()
+	p.User = cmp.Or(label(user), label(safetyIdentifier), label(metadata.Get("user_id")))
+
+	var c collector
+	for i, value := range values {
+		role := promptFields[i].role
+		if role != RoleUser || !value.IsArray() || !value.Get("0").IsObject() {
+			c.read(position{}, value)
+			c.flushMessage(role, p)
+			continue
+		}
+		for _, message := range elements(value) {
+			c.resultID = label(message.Get("tool_call_id"))
+			c.read(position{}, message)
+			c.flushMessage(messageRole(message), p)
+		}
+	}
+}
+
+// messageRole returns the role of a message, or of an input item of the Responses API.
+func messageRole(message gjson.Result) string {
+	if role := label(message.Get("role")); role != "" {
+		return role
+	}
+	switch itemType := message.Get("type").Str; {
+	case itemType == "":
+		return RoleUser
+	case strings.HasSuffix(itemType, "_output"):
+		return RoleTool
+	default:
+		return RoleAssistant
+	}
+}
+
+func (p *Payload) addTools(tools gjson.Result) {
+	for _, tool := range elements(tools) {
+		if len(p.Tools) == maxTools {
+			p.Truncated = true
+			return
+		}
+		p.Tools = append(p.Tools, Tool{
+			Name:        label(firstField(tool, "function.name", "name", "type")),
+			Description: validUTF8(firstField(tool, "function.description", "description").Str),
+			Definition:  validUTF8(compact(tool.Raw)),
+		})
+	}
+}
+
+func (p *Payload) addParameter(name string, value gjson.Result) {
+	if len(p.Parameters) == maxParameters {
+		p.Truncated = true
+		return
+	}
+	text := value.Str
+	if value.Type != gjson.String {
+		text = compact(value.Raw)
+	}
+	p.Parameters = append(p.Parameters, Parameter{Name: validUTF8(name), Value: validUTF8(text)})
+}
+
+func (p *Payload) sortParameters() {
+	slices.SortStableFunc(p.Parameters, func(a, b Parameter) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+func (llmProtocol) decodeResponse(_ Decoder, body Body, p *Payload) {
+	collectResponse(body, p, collectFrame)
+}
+
+// collectResponse decodes a response by calling collect for each frame.
+func collectResponse(body Body, p *Payload, collect func(c *collector, frame gjson.Result)) {
+	c := collector{isStream: p.IsStream}
+	for frame := range jsonFrames(terminated(body.Data)) {
+		collect(&c, frame)
+	}
+	c.flushResponse(p)
+}
+
+// collectFrame reads the fields in which the LLM APIs have their output and their errors.
+func collectFrame(c *collector, frame gjson.Result) {
+	var at position
+	if index := frame.Get("index"); index.Exists() {
+		at.item, at.hasItem = int(index.Int()), true
+	}
+	for name, value := range fields(frame) {
+		switch name {
+		case "choices":
+			collectChoices(c, value)
+		case "output":
+			if value.Get("0").Exists() { // Some servers send the output only in the events of its items.
+				c.replace(position{}, value)
+			}
+		case "error", "detail":
+			c.read(position{choice: errorChoice}, value)
+		case "message", "response", "content", "text", "thinking", "results", "content_block", "delta", "stop_details":
+			at.field = name
+			c.read(at, value)
+		}
+	}
+}
+
+// ErrorMessage returns the text of an error response of any server, or "" if it has none in the usual fields. A body
+// that is plain text is returned as it is.
+func ErrorMessage(body []byte) string {
+	p := Payload{}
+	collectResponse(Body{Data: body}, &p, collectFrame)
+	if message := p.Output(); message != "" || startsWithJSON(view(body)) || !isText(body) {
+		return message
+	}
+	return validUTF8(string(body))
+}

@@ -1,0 +1,108 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// mcp decodes the Model Context Protocol over HTTP, with sessions (until 2025-11-25) and without (2026-07-28).
+type mcp struct {
+	jsonRPC
+}
+
+var mcpTraits = traits{
+	name:           ProtocolMCP,
+	family:         FamilyAgent,
+	outputRepeats:  []string{"result.structuredContent"},
+	volatileFields: []string{"id"},
+}
+
+func (mcp) traits() *traits { return &mcpTraits }
+
+func (mcp) matchPath(path string) (Operation, bool) {
+	return OperationNone, hasAnySuffix(path, "/mcp", "/mcp/")
+}
+
+func (mcp) matchRequest(request Request) (Operation, bool) {
+	for _, name := range [...]string{"Mcp-Method", "Mcp-Protocol-Version", "Mcp-Session-Id"} {
+		if request.Header.Get(name) != "" {
+			return OperationNone, true
+		}
+	}
+	method := rpcMethod(request.Body.Data)
+	return OperationNone, method == "initialize" || method == "ping" || hasAnyPrefix(method,
+		"tools/", "resources/", "prompts/", "notifications/", "completion/", "logging/", "server/", "subscriptions/",
+		"tasks/")
+}
+
+func (m mcp) matchResponse(frame gjson.Result) bool {
+	return m.jsonRPC.matchResponse(frame) && hasAnyField(frame, "result", "method")
+}
+
+func (mcp) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
+	request := parseView(body.Data)
+	metadata.MCPMethod = label(request.Get("method"))
+	// With other methods, params.name is the name of a prompt.
+	if metadata.MCPMethod == "tools/call" {
+		metadata.ToolName = label(request.Get("params.name"))
+	}
+}
+
+func (m mcp) observe(frame gjson.Result, s *summary) {
+	m.jsonRPC.observe(frame, s)
+	result := frame.Get("result")
+	switch {
+	case result.Get("isError").Type == gjson.True:
+		s.setError(ErrorTypeTool)
+	case result.Get("resultType").Str == "input_required":
+		s.observeChoice(0, FinishReasonInputRequired)
+	case frame.Get("method").Str == "notifications/subscriptions/acknowledged":
+		s.isSubscription = true
+	}
+}
+
+func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
+	params := parseCopy(body.Data).Get("params")
+	p.TraceID = parseTraceID(params.Get("_meta.traceparent").Str)
+	if p.ToolName != "" {
+		p.addMessage(RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
+	}
+}
+
+var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}`)
+
+// parseTraceID returns the trace ID of a W3C traceparent, or "" if that is invalid.
+func parseTraceID(value string) string {
+	match := traceParent.FindStringSubmatch(value)
+	if match == nil || strings.Trim(match[1], "0") == "" {
+		return ""
+	}
+	return strings.Clone(match[1])
+}
+
+func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
+	var c collector
+	for frame := range jsonFrames(terminated(body.Data)) {
+		decodeRPCError(frame, p)
+		result := frame.Get("result")
+		c.read(position{}, firstField(result, "content", "contents", "messages"))
+		for _, request := range fields(result.Get("inputRequests")) {
+			c.read(position{}, request.Get("params.message"))
+		}
+		if structured := result.Get("structuredContent"); len(c.fragments) == 0 && !isEmpty(structured) {
+			c.addText(position{}, compact(structured.Raw))
+		}
+	}
+	var parts []Part
+	for _, f := range c.fragments {
+		parts = append(parts, Part{Text: readable(string(f.text))})
+	}
+	p.addMessage(RoleTool, parts...)
+}

@@ -1,0 +1,438 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+)
+
+const (
+	// maxMergedItems limits an array whose items are continued, because an item is found by a linear search.
+	maxMergedItems = 1000
+	// nodeBytes is an upper bound for a node with its entry in its parent, and mapBytes for a small map.
+	nodeBytes = 192
+	mapBytes  = 320
+	// maxOverheadBytes limits the memory of the nodes of any merged form.
+	maxOverheadBytes = 8 << 20
+
+	noIndex = -1
+)
+
+type nodeKind int
+
+const (
+	// nodeRaw is compact JSON. As an item of an array, it may be several values separated by commas.
+	nodeRaw nodeKind = iota
+	nodeString
+	nodeObject
+	nodeArray
+)
+
+// node is a JSON value of the merged form. The methods that read it accept nil.
+type node struct {
+	kind nodeKind
+	// index is the index by which frames refer to an item of an array, or noIndex.
+	index  int64
+	data   []byte
+	fields map[string]*node
+	items  []*node
+}
+
+func (n *node) field(name string) *node {
+	if n == nil {
+		return nil
+	}
+	return n.fields[name]
+}
+
+func (n *node) is(kind nodeKind) bool {
+	return n != nil && n.kind == kind
+}
+
+// text returns a view of a string or of raw JSON.
+func (n *node) text() string {
+	if n == nil {
+		return ""
+	}
+	return view(n.data)
+}
+
+func (n *node) isNull() bool {
+	return n == nil || n.kind == nodeRaw && n.text() == "null"
+}
+
+// sortedObjects sorts an array by index, and returns those of its items that are objects.
+func (n *node) sortedObjects() []*node {
+	if n == nil {
+		return nil
+	}
+	slices.SortStableFunc(n.items, func(a, b *node) int { return cmp.Compare(a.index, b.index) })
+	return slices.DeleteFunc(slices.Clone(n.items), func(item *node) bool { return item.kind != nodeObject })
+}
+
+// merger builds the merged form of a stream. Within a delta field, strings are concatenated and arrays are extended.
+// Array items with the same index are merged. Every other value replaces the previous one, unless it is empty.
+type merger struct {
+	maxBytes int64
+	root     *node
+	// contentBytes is the size of all names and values, so it is a lower bound for the encoded size. overheadBytes
+	// is the memory of the nodes.
+	contentBytes, overheadBytes int64
+	isFinished                  bool
+	// err is the first reason why there is no merged form.
+	err error
+}
+
+// isDeltaField reports whether a field arrives in fragments, with everything in it.
+func isDeltaField(name string) bool {
+	switch name {
+	case "delta", "message", "content", "text", "logprobs", "token_ids",
+		"response", "thinking", "tool_calls", // Ollama
+		"tokens", "completion_probabilities": // llama.cpp
+		return true
+	}
+	return false
+}
+
+// isWholeString reports whether a string within a delta field is repeated rather than continued.
+func isWholeString(name string) bool {
+	switch name {
+	case "id", "type", "role", "name", "format", "thoughtSignature":
+		return true
+	}
+	return false
+}
+
+func (m *merger) fail(err error) {
+	if m.err == nil {
+		m.err = err
+	}
+	m.root = nil
+}
+
+// accepts reports whether a frame is to be merged.
+func (m *merger) accepts(frame string) bool {
+	if m.err != nil {
+		return false
+	}
+	if !utf8.ValidString(frame) {
+		m.fail(ErrNotMergeable)
+		return false
+	}
+	if m.root == nil {
+		m.root = m.newNode(nodeObject, "")
+	}
+	return true
+}
+
+func (m *merger) memoryBytes() int64 {
+	if m.root == nil {
+		return 0
+	}
+	return 2*m.contentBytes + m.overheadBytes // A growing buffer is at least half full.
+}
+
+// checkLimits reports whether merging can go on.
+func (m *merger) checkLimits() bool {
+	maxOverhead := min(4*m.maxBytes+256<<10, maxOverheadBytes)
+	if m.contentBytes > m.maxBytes || m.overheadBytes > maxOverhead {
+		m.fail(ErrTooLarge)
+	}
+	return m.err == nil
+}
+
+func (m *merger) newNode(kind nodeKind, data string) *node {
+	n := &node{kind: kind, index: noIndex}
+	switch kind {
+	case nodeObject:
+		n.fields = map[string]*node{}
+		m.overheadBytes += mapBytes
+	case nodeString:
+		n.data = []byte(data)
+	case nodeRaw:
+		n.data = appendCompact(nil, data)
+	}
+	m.overheadBytes += nodeBytes
+	m.contentBytes += int64(len(n.data))
+	return n
+}
+
+// release subtracts a node that is no longer part of the merged form.
+func (m *merger) release(n *node) {
+	m.overheadBytes -= nodeBytes
+	m.contentBytes -= int64(len(n.data))
+	if n.kind == nodeObject {
+		m.overheadBytes -= mapBytes
+	}
+	for name, field := range n.fields {
+		m.contentBytes -= int64(len(name))
+		m.release(field)
+	}
+	for _, item := range n.items {
+		m.release(item)
+	}
+}
+
+// set gives an object a new field, or replaces one.
+func (m *merger) set(object *node, name string, kind nodeKind, data string) *node {
+	m.remove(object, name)
+	n := m.newNode(kind, data)
+	object.fields[strings.Clone(name)] = n
+	m.contentBytes += int64(len(name))
+	return n
+}
+
+func (m *merger) remove(object *node, name string) {
+	if field := object.field(name); field != nil {
+		m.contentBytes -= int64(len(name))
+		m.release(field)
+		delete(object.fields, name)
+	}
+}
+
+// mergeFrame merges the fields of an object into the top level.
+func (m *merger) mergeFrame(frame gjson.Result) {
+	m.mergeObject(m.root, frame, false, maxDepth)
+}
+
+func (m *merger) mergeObject(target *node, object gjson.Result, isDelta bool, depth int) {
+	for name, value := range fields(object) {
+		if !m.checkLimits() {
+			return
+		}
+		m.mergeField(target, name, value, isDelta, depth)
+	}
+}
+
+func (m *merger) mergeField(target *node, name string, value gjson.Result, isDelta bool, depth int) {
+	if m.err != nil {
+		return
+	}
+	previous := target.fields[name]
+	isZero := value.Raw == `""` || value.Raw == "0"
+	if previous != nil && value.Type == gjson.Null || isZero && !previous.isNull() {
+		return
+	}
+	isDelta = isDelta || isDeltaField(name)
+
+	switch {
+	case value.Type == gjson.String:
+		m.mergeString(target, name, value, isDelta && !isWholeString(name), depth)
+	case value.Type != gjson.JSON:
+		if !previous.is(nodeRaw) || previous.text() != value.Raw {
+			m.set(target, name, nodeRaw, value.Raw)
+		}
+	case depth <= 0:
+		m.fail(ErrNotMergeable)
+	case value.IsObject():
+		if !previous.is(nodeObject) {
+			previous = m.set(target, name, nodeObject, "")
+		}
+		m.mergeObject(previous, value, isDelta, depth-1)
+	default:
+		m.mergeArray(target, name, value, isDelta, depth-1)
+	}
+}
+
+func (m *merger) mergeString(target *node, name string, value gjson.Result, isFragment bool, depth int) {
+	// Half of a surrogate pair cannot be decoded. The other half is in the next frame.
+	hasReplacement := strings.Contains(value.Str, "\uFFFD")
+	if hasReplacement && (strings.Contains(value.Raw, `\ud`) || strings.Contains(value.Raw, `\uD`)) {
+		m.fail(ErrNotMergeable)
+		return
+	}
+
+	previous := target.fields[name]
+	switch {
+	case !isFragment || previous.isNull():
+		if !previous.is(nodeString) || previous.text() != value.Str {
+			m.set(target, name, nodeString, value.Str)
+		}
+	case previous.kind == nodeString:
+		previous.data = append(previous.data, value.Str...)
+		m.contentBytes += int64(len(value.Str))
+	case previous.kind == nodeArray && depth > 0:
+		// Mistral's content is a list of blocks during the reasoning, and then a string.
+		m.mergeArray(target, name, gjson.Parse(`[{"type":"text","text":`+value.Raw+`}]`), true, depth-1)
+	default:
+		m.fail(ErrNotMergeable)
+	}
+}
+
+// array returns the array in a field, and creates it if necessary.
+func (m *merger) array(target *node, name string) *node {
+	previous := target.fields[name]
+	if previous.is(nodeArray) {
+		return previous
+	}
+	if isEmptyString := previous.is(nodeString) && previous.text() == ""; !previous.isNull() && !isEmptyString {
+		m.fail(ErrNotMergeable)
+	}
+	return m.set(target, name, nodeArray, "")
+}
+
+func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDelta bool, depth int) {
+	array := m.array(target, name)
+	isChoices := name == "choices" || name == "candidates"
+	for _, element := range elements(value) {
+		if !m.checkLimits() {
+			return
+		}
+		key := parseItemKey(element, isDelta)
+		key.isChoice = isChoices && element.IsObject()
+		item := key.find(array)
+		switch {
+		case item != nil:
+			m.mergeObject(item, element, isDelta, depth)
+		case key.index != noIndex || key.isChoice || key.isText:
+			m.mergeObject(m.appendItem(array, nodeObject, "", key.index), element, isDelta, depth)
+		case isDelta:
+			m.appendRaw(array, element.Raw)
+		default:
+			m.appendRaw(m.set(target, name, nodeArray, ""), value.Raw[1:len(value.Raw)-1])
+			return
+		}
+	}
+}
+
+func (m *merger) appendItem(array *node, kind nodeKind, data string, index int64) *node {
+	item := m.newNode(kind, data)
+	item.index = index
+	array.items = append(array.items, item)
+	if len(array.items) > maxMergedItems {
+		m.fail(ErrNotMergeable)
+	}
+	return item
+}
+
+// appendRaw appends an item that no frame continues, such as a log probability. Consecutive ones share a node.
+func (m *merger) appendRaw(array *node, raw string) {
+	if len(array.items) == 0 || array.items[len(array.items)-1].kind != nodeRaw {
+		m.appendItem(array, nodeRaw, raw, noIndex)
+		return
+	}
+	last := array.items[len(array.items)-1]
+	previousBytes := len(last.data)
+	last.data = appendCompact(append(last.data, ','), raw)
+	m.contentBytes += int64(len(last.data) - previousBytes)
+}
+
+// itemKey has what decides whether an element of an array continues an earlier item.
+type itemKey struct {
+	index      int64
+	id, kind   string
+	hasEmptyID bool
+	// A choice, and a text within a delta field, continue the last item even without an index.
+	isChoice, isText, isThought bool
+}
+
+func parseItemKey(element gjson.Result, isDelta bool) itemKey {
+	key := itemKey{index: noIndex}
+	for name, value := range fields(element) {
+		switch name {
+		case "index":
+			key.index = parseIndex(value)
+		case "id":
+			key.id = value.Str
+			key.hasEmptyID = value.Raw == `""`
+		case "type":
+			key.kind = value.Str
+		case "text", "thinking":
+			key.isText = key.isText || isDelta && value.Type != gjson.Null
+		case "thought":
+			key.isThought = value.Type == gjson.True
+		}
+	}
+	return key
+}
+
+func parseIndex(value gjson.Result) int64 {
+	if value.Type != gjson.Number {
+		return noIndex
+	}
+	return max(value.Int(), noIndex)
+}
+
+// find returns the item that the element continues, or nil if it begins a new one.
+func (k itemKey) find(array *node) *node {
+	for _, item := range slices.Backward(array.items) {
+		// Gemini omits an index of 0.
+		isFirstChoice := k.isChoice && max(k.index, 0) == max(item.index, 0)
+		if (k.index != noIndex || k.isChoice) && k.index != item.index && !isFirstChoice {
+			continue
+		}
+		// Some servers give every tool call the index 0, or none.
+		previousID := item.field("id").text()
+		isOtherID := k.id != "" && previousID != "" && k.id != previousID
+		if item.kind != nodeObject || isOtherID {
+			return nil
+		}
+		if k.index != noIndex || k.isChoice || k.hasEmptyID || k.isText && k.continuesText(item) {
+			return item
+		}
+		return nil
+	}
+	return nil
+}
+
+func (k itemKey) continuesText(item *node) bool {
+	wasThought := item.field("thought").text() == "true"
+	return k.kind == item.field("type").text() && k.isThought == wasThought && item.field("thoughtSignature") == nil
+}
+
+func (m *merger) setCount(object *node, name string, count int64) {
+	if object.is(nodeObject) {
+		m.set(object, name, nodeRaw, strconv.FormatInt(count, 10))
+	}
+}
+
+// encode returns the merged form, with sorted field names.
+func (m *merger) encode() ([]byte, error) {
+	if m.err != nil {
+		return nil, m.err
+	}
+	encoded := appendNode(make([]byte, 0, m.contentBytes+m.contentBytes/16+m.overheadBytes/32), m.root)
+	if int64(len(encoded)) > m.maxBytes {
+		m.fail(ErrTooLarge)
+		return nil, m.err
+	}
+	return encoded, nil
+}
+
+func appendNode(target []byte, n *node) []byte {
+	switch n.kind {
+	case nodeString:
+		return appendQuoted(target, n.text())
+	case nodeArray:
+		target = append(target, '[')
+		for i, item := range n.items {
+			if i > 0 {
+				target = append(target, ',')
+			}
+			target = appendNode(target, item)
+		}
+		return append(target, ']')
+	case nodeObject:
+		target = append(target, '{')
+		for i, name := range slices.Sorted(maps.Keys(n.fields)) {
+			if i > 0 {
+				target = append(target, ',')
+			}
+			target = append(appendQuoted(target, name), ':')
+			target = appendNode(target, n.fields[name])
+		}
+		return append(target, '}')
+	default:
+		return append(target, n.data...)
+	}
+}

@@ -1,0 +1,93 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// openAIAudio decodes OpenAI's transcriptions, translations and speech. OpenTelemetry has no operation for speech.
+type openAIAudio struct {
+	llmProtocol
+}
+
+var openAIAudioTraits = traits{
+	name:           ProtocolOpenAIAudio,
+	family:         FamilyLLM,
+	outputRepeats:  []string{"segments", "words", "logprobs"},
+	volatileFields: []string{"usage"},
+}
+
+func (openAIAudio) traits() *traits { return &openAIAudioTraits }
+
+func (openAIAudio) matchPath(path string) (Operation, bool) {
+	if hasAnySuffix(path, "/audio/transcriptions", "/audio/translations") {
+		return OperationTranscription, true
+	}
+	return OperationNone, strings.HasSuffix(path, "/audio/speech")
+}
+
+func (openAIAudio) matchResponse(frame gjson.Result) bool {
+	return hasAnyPrefix(frame.Get("type").Str, "transcript.text.", "speech.audio.")
+}
+
+func (a openAIAudio) readRequestMetadata(d Decoder, body Body, metadata *Metadata) {
+	if !isForm(body.Data) {
+		a.llmProtocol.readRequestMetadata(d, body, metadata)
+		return
+	}
+	for field := range formFields(body.Data) {
+		if field.name == "model" && len(field.text) <= maxLabelBytes {
+			metadata.RequestModel = field.text
+			return
+		}
+	}
+}
+
+func (a openAIAudio) observe(frame gjson.Result, s *summary) {
+	a.llmProtocol.observe(frame, s)
+	if eventType := frame.Get("type").Str; eventType == "transcript.text.done" || eventType == "speech.audio.done" {
+		s.hasFinalEvent = true
+	}
+}
+
+func (a openAIAudio) decodeRequest(d Decoder, body Body, p *Payload) {
+	if !isForm(body.Data) {
+		a.llmProtocol.decodeRequest(d, body, p)
+		return
+	}
+	var parts []Part
+	for field := range formFields(body.Data) {
+		switch field.name {
+		case "file", "prompt", "keywords[]", "known_speaker_names[]":
+			if field.text != "" {
+				parts = append(parts, Part{Text: field.text})
+			}
+		}
+	}
+	p.addMessage(RoleUser, parts...)
+	p.SearchText = formText(body.Data)
+}
+
+func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
+	collectResponse(body, p, func(c *collector, frame gjson.Result) {
+		switch frame.Get("type").Str {
+		case "transcript.text.delta":
+			c.read(position{field: "text"}, frame.Get("delta"))
+		case "transcript.text.done":
+			c.replace(position{}, frame.Get("text"))
+		default:
+			collectFrame(c, frame)
+		}
+	})
+	// The formats text, srt and vtt.
+	isPlainText := !p.IsStream && len(body.Data) > 0 && isText(body.Data) && !isValidJSON(view(body.Data))
+	if isPlainText && len(p.Messages) == 0 && p.ErrorMessage == "" {
+		p.addMessage(RoleAssistant, Part{Text: validUTF8(string(body.Data))})
+	}
+}

@@ -1,0 +1,187 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// openAIChat decodes OpenAI's chat completions and completions, as the many compatible servers implement them.
+type openAIChat struct {
+	llmProtocol
+}
+
+var openAIChatTraits = traits{
+	name:   ProtocolOpenAIChat,
+	family: FamilyLLM,
+	credentials: []string{
+		// Azure OpenAI
+		"data_sources.*.parameters.authentication.key",
+		"data_sources.*.parameters.authentication.connection_string",
+		"data_sources.*.parameters.authentication.access_token",
+		"data_sources.*.parameters.authentication.encoded_api_key",
+		"data_sources.*.parameters.embedding_dependency.authentication.key",
+		// LiteLLM
+		"api_key", "aws_secret_access_key", "aws_session_token", "vertex_credentials",
+	},
+	inputRepeats: []string{
+		"prompt_token_ids", "prompt_logprobs", "choices.*.prompt_token_ids", "choices.*.prompt_logprobs",
+		"choices.*.logprobs.tokens", "choices.*.logprobs.top_logprobs", "__verbose",
+	},
+	outputRepeats:  []string{"choices.*.logprobs", "choices.*.token_ids", "choices.*.message.audio.data", "__verbose"},
+	volatileFields: []string{"id", "model", "created", "system_fingerprint", "usage", "timings"},
+}
+
+func (openAIChat) traits() *traits { return &openAIChatTraits }
+
+func (openAIChat) matchPath(path string) (Operation, bool) {
+	if strings.HasSuffix(path, "/chat/completions") {
+		return OperationChat, true
+	}
+	return OperationTextCompletion, strings.HasSuffix(path, "/completions")
+}
+
+// matchRequest accepts the request of any LLM API if the path is unknown. The response then tells which API it is.
+func (openAIChat) matchRequest(request Request) (Operation, bool) {
+	if request.Path != "" {
+		return OperationNone, false
+	}
+	body := parseView(request.Body.Data)
+	switch {
+	case !body.IsObject():
+		return OperationNone, false
+	case body.Get("messages").Exists():
+		return OperationChat, true
+	case !body.Get("model").Exists():
+		return OperationNone, false
+	case body.Get("prompt").Exists():
+		return OperationTextCompletion, true
+	}
+	return OperationNone, hasAnyField(body, "input", "query")
+}
+
+func (openAIChat) matchResponse(frame gjson.Result) bool {
+	return frame.Get("choices").IsArray()
+}
+
+func (openAIChat) observe(frame gjson.Result, s *summary) {
+	var usage, timings gjson.Result
+	isRunning := false
+	for name, value := range fields(frame) {
+		switch name {
+		case "choices":
+			isRunning = observeChoices(value, s)
+		case "usage":
+			usage = value
+		case "timings":
+			timings = value
+		case "x_groq":
+			s.observeUsage(value.Get("usage"))
+		default:
+			s.observeCommon(name, value)
+		}
+	}
+	s.observeUsage(usage)
+	if !timings.IsObject() {
+		return
+	}
+
+	// llama.cpp has usage only on request, and reports each choice separately.
+	reported := parseTimings(timings)
+	if !usage.IsObject() {
+		s.setUsage(reported)
+	}
+	if !isRunning && reported.OutputTokens > 0 {
+		s.addChoiceOutput()
+	}
+}
+
+// observeChoices reports whether one of the choices is unfinished.
+func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
+	for i, choice := range elements(choices) {
+		if i == maxChoices {
+			break
+		}
+		index, reason := int64(i), ""
+		for name, value := range fields(choice) {
+			switch name {
+			case "index":
+				index = max(parseIndex(value), 0)
+			case "finish_reason":
+				reason = value.Str
+			case "usage":
+				s.observeUsage(value) // Moonshot
+			}
+		}
+		s.observeChoice(index, reason)
+		isRunning = isRunning || reason == ""
+	}
+	return isRunning
+}
+
+func (openAIChat) merge(frame gjson.Result, m *merger) {
+	m.mergeFrame(frame)
+}
+
+func (openAIChat) finishMerge(m *merger, s *summary) {
+	root := m.root
+	m.remove(root, "obfuscation") // Padding that hides the length of a frame.
+	m.remove(root, "p")           // Mistral's padding.
+	if root.field("object").text() == "chat.completion.chunk" {
+		m.set(root, "object", nodeString, "chat.completion")
+	}
+
+	choices := root.field("choices").sortedObjects()
+	for _, choice := range choices {
+		finishChoice(m, choice)
+	}
+	for _, holder := range append(choices, root.field("x_groq")) {
+		if usage := holder.field("usage"); usage != nil {
+			if root.field("usage").isNull() {
+				root.fields["usage"] = usage
+			}
+			delete(holder.fields, "usage")
+		}
+	}
+	if s.perChoice.earlierTokens > 0 {
+		m.setCount(root.field("usage"), "completion_tokens", s.usage.OutputTokens)
+		m.setCount(root.field("usage"), "total_tokens", s.usage.InputTokens+s.usage.OutputTokens)
+		m.setCount(root.field("timings"), "predicted_n", s.usage.OutputTokens)
+	}
+}
+
+// finishChoice turns the delta of a choice into its message.
+func finishChoice(m *merger, choice *node) {
+	message := choice.field("delta")
+	if !message.is(nodeObject) {
+		return
+	}
+	if call := message.field("tool_calls"); call.is(nodeObject) { // TGI
+		message.fields["tool_calls"] = &node{kind: nodeArray, items: []*node{call}}
+	}
+	for _, call := range message.field("tool_calls").sortedObjects() {
+		m.remove(call, "index")
+	}
+	if message.field("content") == nil {
+		m.set(message, "content", nodeRaw, "null")
+	}
+	choice.fields["message"] = message
+	delete(choice.fields, "delta")
+}
+
+func collectChoices(c *collector, choices gjson.Result) {
+	for i, choice := range elements(choices) {
+		at := position{choice: i, field: "text"}
+		if index := choice.Get("index"); index.Exists() {
+			at.choice = int(index.Int())
+		}
+		for _, name := range [...]string{"message", "delta", "text"} {
+			c.read(at, choice.Get(name))
+		}
+	}
+}

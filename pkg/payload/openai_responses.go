@@ -1,0 +1,187 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// openAIResponses decodes OpenAI's Responses API.
+type openAIResponses struct {
+	llmProtocol
+}
+
+var openAIResponsesTraits = traits{
+	name:   ProtocolOpenAIResponses,
+	family: FamilyLLM,
+	// A response repeats the tools of its request.
+	credentials: []string{
+		"tools.*.authorization", "tools.*.headers.*", "response.tools.*.authorization", "response.tools.*.headers.*",
+		"tools.*.*.network_policy.domain_secrets.*.value", "response.tools.*.*.network_policy.domain_secrets.*.value",
+	},
+	inputRepeats: []string{"input_messages", "response.input_messages"},
+	outputRepeats: []string{
+		"output.*.content.*.logprobs", "response.output.*.content.*.logprobs", "item.content.*.logprobs",
+		"part.logprobs", "logprobs", "output_messages", "response.output_messages",
+	},
+	volatileFields: []string{"id", "model", "created_at", "completed_at", "usage"},
+}
+
+func (openAIResponses) traits() *traits { return &openAIResponsesTraits }
+
+func (openAIResponses) matchPath(path string) (Operation, bool) {
+	return OperationChat, hasAnySuffix(path, "/responses", "/responses/compact") || isStoredResponsePath(path)
+}
+
+// isStoredResponsePath reports whether a path fetches a response that was generated earlier.
+func isStoredResponsePath(path string) bool {
+	last := strings.LastIndexByte(path, '/') + 1
+	return strings.HasPrefix(path[last:], "resp_") && strings.HasSuffix(path[:last], "/responses/")
+}
+
+func (openAIResponses) matchResponse(frame gjson.Result) bool {
+	isEvent := strings.HasPrefix(frame.Get("type").Str, "response.")
+	return isEvent || strings.HasPrefix(frame.Get("object").Str, "response")
+}
+
+func (openAIResponses) observe(frame gjson.Result, s *summary) {
+	switch eventType := frame.Get("type").Str; eventType {
+	case "":
+		observeResponseObject(frame, s)
+	case "error":
+		s.observeError(frame.Get("error"))
+		s.setError(errorCode(frame.Get("code")))
+	case "response.completed", "response.incomplete", "response.failed":
+		s.hasFinalEvent = true
+		observeResponseObject(frame.Get("response"), s)
+		if eventType == "response.failed" {
+			s.setError("failed")
+		}
+	default:
+		if !strings.HasSuffix(eventType, ".delta") {
+			observeResponseObject(frame.Get("response"), s)
+		}
+	}
+}
+
+func observeResponseObject(response gjson.Result, s *summary) {
+	var id gjson.Result
+	var status, incompleteReason string
+	isBackground := false
+	for name, value := range fields(response) {
+		switch name {
+		case "id":
+			id = value
+		case "status":
+			status = value.Str
+		case "incomplete_details":
+			incompleteReason = value.Get("reason").Str
+		case "background":
+			isBackground = value.Type == gjson.True
+		default:
+			s.observeCommon(name, value)
+		}
+	}
+	if isBackground {
+		setLabel(&s.backgroundID, id)
+	}
+	if status == "completed" || status == "incomplete" || status == "failed" {
+		s.observeChoice(0, cmp.Or(incompleteReason, status))
+	}
+}
+
+// merge ignores the deltas, because the events that end an item and the response repeat them.
+func (openAIResponses) merge(frame gjson.Result, m *merger) {
+	switch eventType := frame.Get("type").Str; {
+	case eventType == "response.output_item.done":
+		item := frame.Get("item")
+		if !item.IsObject() {
+			return
+		}
+		output := m.array(m.root, "output")
+		added := m.appendItem(output, nodeRaw, item.Raw, parseIndex(frame.Get("output_index")))
+		isRepeated := slices.ContainsFunc(output.items[:len(output.items)-1], func(earlier *node) bool {
+			return earlier.index == added.index && earlier.text() == added.text()
+		})
+		if isRepeated {
+			m.release(added)
+			output.items = output.items[:len(output.items)-1]
+		}
+	case eventType == "response.completed", eventType == "response.incomplete":
+		m.mergeFrame(frame.Get("response"))
+	case !strings.HasPrefix(eventType, "response."), eventType == "response.failed":
+		if eventType != "keepalive" && eventType != "ping" {
+			m.fail(ErrNotMergeable)
+		}
+	}
+}
+
+func (openAIResponses) finishMerge(m *merger, s *summary) {
+	output := m.root.field("output")
+	if !s.hasFinalEvent || output == nil || len(output.items) == 0 {
+		m.fail(ErrNotMergeable)
+		return
+	}
+	output.sortedObjects()
+}
+
+func (openAIResponses) decodeResponse(_ Decoder, body Body, p *Payload) {
+	collectResponse(body, p, func(c *collector, frame gjson.Result) {
+		eventType := frame.Get("type").Str
+		if !strings.HasPrefix(eventType, "response.") {
+			setLabel(&p.ResponseID, frame.Get("id"))
+			collectFrame(c, frame)
+			return
+		}
+		at := position{item: int(frame.Get("output_index").Int()), hasItem: true}
+		switch {
+		case strings.HasPrefix(eventType, "response.output_item."):
+			c.replace(at, frame.Get("item"))
+		case strings.HasSuffix(eventType, ".delta"):
+			collectResponseDelta(c, eventType, at, frame.Get("delta"))
+		default:
+			response := frame.Get("response")
+			setLabel(&p.ResponseID, response.Get("id"))
+			collectFrame(c, response)
+		}
+	})
+}
+
+func collectResponseDelta(c *collector, eventType string, at position, delta gjson.Result) {
+	switch {
+	case strings.HasSuffix(eventType, "audio.delta"):
+	case strings.Contains(eventType, "arguments"), strings.Contains(eventType, "_input"):
+		at.isCall = true
+		c.addArguments(at, delta)
+	default:
+		at.field = "text"
+		at.isAside = strings.Contains(eventType, "reasoning") || strings.Contains(eventType, "call")
+		c.read(at, delta)
+	}
+}
+
+func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
+	// A background request only returns an ID, and leaves a job running.
+	if firstField(request, "previous_response_id", "conversation").Exists() || request.Get("background").Bool() {
+		return ReplayServerState
+	}
+	for _, item := range elements(request.Get("input")) {
+		if item.Get("type").Str == "item_reference" {
+			return ReplayServerState
+		}
+	}
+	// The server would call the tools of a remote MCP server again.
+	for _, tool := range elements(request.Get("tools")) {
+		if tool.Get("type").Str == "mcp" {
+			return ReplayAgentCall
+		}
+	}
+	return ReplaySafe
+}

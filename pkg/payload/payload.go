@@ -1,0 +1,318 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Protocol names a decoder, and its directory in testdata.
+type Protocol string
+
+// The protocols that are decoded.
+const (
+	// ProtocolOpenAIChat is OpenAI's chat completions and completions.
+	ProtocolOpenAIChat      Protocol = "openai-chat"
+	ProtocolOpenAIResponses Protocol = "openai-responses"
+	// ProtocolOpenAIEmbeddings is embeddings and reranking.
+	ProtocolOpenAIEmbeddings Protocol = "openai-embeddings"
+	ProtocolOpenAIAudio      Protocol = "openai-audio"
+	ProtocolAnthropic        Protocol = "anthropic"
+	ProtocolGemini           Protocol = "gemini"
+	ProtocolOllama           Protocol = "ollama"
+	ProtocolLlamaCpp         Protocol = "llamacpp"
+	ProtocolMCP              Protocol = "mcp"
+	ProtocolA2A              Protocol = "a2a"
+	// ProtocolJSONRPC is JSON-RPC that is neither MCP nor A2A.
+	ProtocolJSONRPC  Protocol = "jsonrpc"
+	ProtocolKServeV1 Protocol = "kserve-v1"
+	// ProtocolOpenInference is the Open Inference Protocol as JSON, with binary tensors, or over gRPC.
+	ProtocolOpenInference Protocol = "open-inference"
+	ProtocolMLflow        Protocol = "mlflow"
+	ProtocolCSV           Protocol = "csv"
+	// ProtocolGeneric is the fallback. Each body is JSON, JSON lines, server-sent events, a form or plain bytes.
+	ProtocolGeneric Protocol = "generic"
+)
+
+// Family is a group of protocols.
+type Family int
+
+// The families of protocols.
+const (
+	FamilyGeneric Family = iota
+	FamilyLLM
+	FamilyAgent
+	FamilyPredictive
+)
+
+// Operation is a value of OpenTelemetry's gen_ai.operation.name.
+type Operation string
+
+// The operations of language models.
+const (
+	OperationNone           Operation = ""
+	OperationChat           Operation = "chat"
+	OperationTextCompletion Operation = "text_completion"
+	OperationEmbeddings     Operation = "embeddings"
+	OperationRerank         Operation = "rerank"
+	OperationTranscription  Operation = "transcription"
+)
+
+// Completion says whether a response reached the end that its protocol defines.
+type Completion int
+
+const (
+	// CompletionUnknown means that the body does not tell, so HTTP alone decides.
+	CompletionUnknown Completion = iota
+	// Complete means that the whole output is there, even if the connection broke afterwards. Usage may still follow.
+	Complete
+	// Incomplete means that a stream has neither a finish reason nor its final event, or that the server abandoned
+	// the answer.
+	Incomplete
+)
+
+// Error types and finish reasons that do not come from a server.
+const (
+	// ErrorTypeOther is OpenTelemetry's error.type for an error without a type or code.
+	ErrorTypeOther = "_OTHER"
+	// ErrorTypeIncomplete is the failure of an Incomplete response that reports no error.
+	ErrorTypeIncomplete = "incomplete"
+	// ErrorTypeTool is an MCP result with isError.
+	ErrorTypeTool = "tool_error"
+	// FinishReasonInputRequired is an MCP call or an A2A task that waits for input.
+	FinishReasonInputRequired = "input_required"
+)
+
+// Usage has token counts with the same meaning for every server. A count is 0 if it was not reported.
+type Usage struct {
+	// InputTokens includes CachedTokens, which were read from a cache, and CacheWriteTokens.
+	InputTokens, CachedTokens, CacheWriteTokens int64
+	// OutputTokens includes ReasoningTokens.
+	OutputTokens, ReasoningTokens int64
+}
+
+// Metadata is what a body says about itself. It has no content and no identity. A field is zero if the body does not
+// have it. Strings are at most 1 KiB, and are otherwise not validated.
+type Metadata struct {
+	Protocol  Protocol
+	Operation Operation
+	// RequestModel is the model that the body or the path asks for. ResponseModel is the one that answered.
+	RequestModel, ResponseModel string
+	// MCPMethod is the method of an MCP request, and ToolName the tool of a tools/call.
+	MCPMethod, ToolName string
+
+	Usage Usage
+	// FinishReasons has one entry per finished choice. In an Incomplete response, an unfinished choice has "error".
+	FinishReasons []string
+	// ErrorType is the type or code of an error in the body. The HTTP status may still be 200.
+	ErrorType  string
+	Completion Completion
+	// IsStream reports whether the response consists of frames.
+	IsStream bool
+	// BackgroundID identifies a response that was generated in the background. Every poll repeats its usage.
+	BackgroundID string
+}
+
+// Failure returns the error type of a response that failed according to its body, or "". Call it when the server has
+// ended the body: a stream that is still running, or that the client left, is Incomplete too.
+func (m Metadata) Failure() string {
+	if m.ErrorType == "" && m.Completion == Incomplete {
+		return ErrorTypeIncomplete
+	}
+	return m.ErrorType
+}
+
+// Attributes yields the names and values of the event attributes that are set. The models and the error type are
+// attributes only if there is an Operation.
+func (m Metadata) Attributes() iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		isLLM := m.Operation != OperationNone
+		attributes := [...]struct {
+			name, value string
+			applies     bool
+		}{
+			{"genaioperation", string(m.Operation), isLLM},
+			{"genairequestmodel", m.RequestModel, isLLM},
+			{"genairesponsemodel", m.ResponseModel, isLLM},
+			{"genaifinishreasons", strings.Join(m.FinishReasons, ","), true},
+			{"genaiinputtokens", formatCount(m.Usage.InputTokens), isLLM},
+			{"genaicachedtokens", formatCount(m.Usage.CachedTokens), isLLM},
+			{"genaicachewritetokens", formatCount(m.Usage.CacheWriteTokens), isLLM},
+			{"genaioutputtokens", formatCount(m.Usage.OutputTokens), isLLM},
+			{"genaireasoningtokens", formatCount(m.Usage.ReasoningTokens), isLLM},
+			{"genaierrortype", m.ErrorType, isLLM},
+			{"mcpmethod", m.MCPMethod, true},
+			{"genaitool", m.ToolName, true},
+		}
+		for _, attribute := range attributes {
+			if attribute.applies && attribute.value != "" && !yield(attribute.name, attribute.value) {
+				return
+			}
+		}
+	}
+}
+
+func formatCount(count int64) string {
+	if count == 0 {
+		return ""
+	}
+	return strconv.FormatInt(count, 10)
+}
+
+// Identity is what a body claims about its origin. It must never decide access. Each value is at most 1 KiB.
+type Identity struct {
+	User, Session string
+	// TraceID is 32 lower-case hex digits.
+	TraceID string
+}
+
+// SessionHeaders returns the request headers in which coding agents name their session, in order of precedence.
+func SessionHeaders() []string {
+	return []string{"X-Claude-Code-Session-Id", "Session-Id"}
+}
+
+// Payload is a decoded request or response. Its texts are valid UTF-8.
+type Payload struct {
+	Metadata
+	Identity
+	// ResponseID is the ID of a response. PreviousResponseID is the response that a request continues.
+	ResponseID, PreviousResponseID string
+
+	// Messages is what the model reads, in order, or one message per choice of a response.
+	Messages []Message
+	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAgent.
+	ErrorMessage string
+	// Tools are the tools that a request offers, and Parameters its other settings, sorted by name.
+	Tools      []Tool
+	Parameters []Parameter
+
+	// Tensors are the inputs or outputs of a predictive model.
+	Tensors []Tensor
+	// Text is the readable form of a body without messages. Binary tensors are shown as JSON. Except for the joined
+	// frames of a stream, it has at most 64 KiB.
+	Text string
+	// SearchText has the strings that a search of the raw body can miss, in full, one per line: the elements of
+	// binary BYTES tensors, the fields of a form, and the strings within other binary data.
+	SearchText string
+	// Truncated reports whether messages, tensors, elements or Text were cut to a limit of this package.
+	Truncated bool
+}
+
+// Input returns the last user message of a request, or Text if there are no messages.
+func (p Payload) Input() string {
+	for _, message := range slices.Backward(p.Messages) {
+		if message.Role == RoleUser {
+			return message.Text()
+		}
+	}
+	return p.Text
+}
+
+// Output returns the texts, the tool calls and the error message of a response, one per line, or Text if there are
+// no messages.
+func (p Payload) Output() string {
+	lines := p.partLines(PartText, PartToolCall)
+	if p.ErrorMessage != "" {
+		lines = append(lines, p.ErrorMessage)
+	}
+	return cmp.Or(strings.Join(lines, "\n"), p.Text)
+}
+
+// Reasoning returns how the model arrived at a response: its thoughts, sources, and results of server-side tools.
+func (p Payload) Reasoning() string {
+	return strings.Join(p.partLines(PartReasoning, PartToolResult), "\n")
+}
+
+func (p Payload) partLines(kinds ...PartKind) []string {
+	var lines []string
+	for _, message := range p.Messages {
+		for _, part := range message.Parts {
+			if slices.Contains(kinds, part.Kind) {
+				lines = append(lines, part.String())
+			}
+		}
+	}
+	return lines
+}
+
+// The common roles. A request may name any other. The texts of a request outside its messages have the roles "tools",
+// "documents", "prediction" and "suffix".
+const (
+	RoleSystem    = "system"
+	RoleUser      = "user"
+	RoleAssistant = "assistant"
+	RoleTool      = "tool"
+)
+
+// Message is one turn of a conversation. It has at least one part. Of a file it has the name or URL.
+type Message struct {
+	Role  string
+	Parts []Part
+}
+
+// Text returns all parts, one per line.
+func (m Message) Text() string {
+	lines := make([]string, len(m.Parts))
+	for i, part := range m.Parts {
+		lines[i] = part.String()
+	}
+	return strings.Join(lines, "\n")
+}
+
+// PartKind is the kind of a Part.
+type PartKind int
+
+// The kinds of parts.
+const (
+	PartText PartKind = iota
+	PartReasoning
+	PartToolCall
+	PartToolResult
+)
+
+// Part is a part of a message.
+type Part struct {
+	Kind PartKind
+	// Text is the content. For a tool call it is the arguments, without spaces if they are JSON.
+	Text string
+	// ToolName is set for a tool call, and ToolCallID for a call or a result if the API has one.
+	ToolName, ToolCallID string
+}
+
+// String returns the text, or name(arguments) for a tool call.
+func (p Part) String() string {
+	if p.Kind == PartToolCall {
+		return p.ToolName + "(" + p.Text + ")"
+	}
+	return p.Text
+}
+
+// Tool is a tool that a model may call.
+type Tool struct {
+	Name, Description string
+	// Definition is the tool as JSON, in the form of its API.
+	Definition string
+}
+
+// Parameter is a setting of a request, such as the temperature. Value is a string as it is, or else compact JSON.
+type Parameter struct {
+	Name, Value string
+}
+
+// Tensor is a tensor, or a column of a table. A payload has at most 100.
+type Tensor struct {
+	Name string `json:"name"`
+	// Datatype is that of the Open Inference Protocol, or empty for a protocol without types.
+	Datatype string  `json:"datatype"`
+	Shape    []int64 `json:"shape"`
+	// Data has the first 1000 elements in row-major order. Each is nil, or a bool, int64, uint64, float32, float64 or
+	// string. NaN and the infinities are strings, because JSON lacks them.
+	Data []any `json:"data"`
+}

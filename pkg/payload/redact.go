@@ -1,0 +1,155 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// Span is the position of a JSON value in a body: data[Start:End], including the quotes of a string.
+type Span struct {
+	Start, End int
+}
+
+// Replace returns a copy of data in which each span is replaced. The spans must be in order and must not overlap, as
+// this package returns them. The replacement is JSON, such as `"***"`.
+func Replace(data []byte, spans []Span, replacement string) []byte {
+	result := make([]byte, 0, len(data))
+	copied := 0
+	for _, span := range spans {
+		result = append(result, data[copied:span.Start]...)
+		result = append(result, replacement...)
+		copied = span.End
+	}
+	return append(result, data[copied:]...)
+}
+
+// Credentials returns the non-empty values of the fields that an API defines as secrets, such as the key of a remote
+// MCP server. data is a request or a response, and may be a stream or truncated. The fields of all protocols are
+// searched, because related endpoints, such as those that count tokens, accept the same fields.
+func Credentials(data []byte) []Span {
+	return findFields(data, func(t *traits) []string { return t.credentials })
+}
+
+// InputRepeats returns the values in a response that repeat the request in a form in which redaction cannot recognise
+// it, such as token IDs. Replace them if a text of the request was redacted.
+func (d Decoder) InputRepeats(response []byte) []Span {
+	return d.findRepeats(response, func(t *traits) []string { return t.inputRepeats })
+}
+
+// OutputRepeats returns the values in a response that repeat its output in another form, such as log probabilities or
+// the words of a transcript. Replace them if a text of the response was redacted.
+func (d Decoder) OutputRepeats(response []byte) []Span {
+	return d.findRepeats(response, func(t *traits) []string { return t.outputRepeats })
+}
+
+// findRepeats searches the fields of the whole family, because a server may answer in the shape of a related API.
+func (d Decoder) findRepeats(response []byte, patterns func(*traits) []string) []Span {
+	return findFields(response, func(t *traits) []string {
+		if t.family == d.Family() || d.Family() == FamilyGeneric && d.path == "" {
+			return patterns(t)
+		}
+		return nil
+	})
+}
+
+// SplitText is a text that an SDK has split over consecutive parts of a message.
+type SplitText struct {
+	Text string
+	// Spans are the strings that form Text. There are at least two.
+	Spans []Span
+}
+
+// SplitTexts returns the texts that are split over the parts of a message, as in A2A and Gemini. A name may be divided
+// between two parts, so redaction must check the joined text. For texts that are split over frames, see JoinFrames.
+func SplitTexts(data []byte) []SplitText {
+	var texts []SplitText
+	for frame := range jsonFrames(view(data)) {
+		texts = appendSplitTexts(texts, frame, maxDepth)
+	}
+	return texts
+}
+
+func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitText {
+	if value.Type != gjson.JSON || depth == 0 {
+		return texts
+	}
+	for key, child := range value.ForEach {
+		if key.Str != "parts" || !child.IsArray() {
+			texts = appendSplitTexts(texts, child, depth-1)
+			continue
+		}
+		var joined strings.Builder
+		var spans []Span
+		for _, part := range child.ForEach {
+			if text := part.Get("text"); text.Type == gjson.String {
+				joined.WriteString(text.Str)
+				spans = append(spans, spanOfValue(text))
+			}
+		}
+		if len(spans) > 1 {
+			texts = append(texts, SplitText{Text: joined.String(), Spans: spans})
+		}
+	}
+	return texts
+}
+
+// findFields returns the non-empty values that match the patterns of any protocol.
+func findFields(data []byte, selectPatterns func(*traits) []string) []Span {
+	var patterns []string
+	for _, candidate := range protocols {
+		patterns = append(patterns, selectPatterns(candidate.traits())...)
+	}
+	if len(patterns) == 0 {
+		return nil
+	}
+	var spans []Span
+	for frame := range jsonFrames(terminated(data)) {
+		spans = appendMatches(spans, frame, patterns)
+	}
+	for i := range spans {
+		spans[i].End = min(spans[i].End, len(data))
+	}
+	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.Start, b.Start) })
+	return spans
+}
+
+// appendMatches visits every field, so it also finds a field that occurs twice or has an escaped name.
+func appendMatches(spans []Span, value gjson.Result, patterns []string) []Span {
+	if value.Type != gjson.JSON {
+		return spans
+	}
+	var remainders []string
+	for key, child := range value.ForEach {
+		remainders = remainders[:0]
+		isMatch := false
+		for _, pattern := range patterns {
+			name, remainder, hasMore := strings.Cut(pattern, ".")
+			switch {
+			case name != "*" && name != key.Str:
+			case hasMore:
+				remainders = append(remainders, remainder)
+			default:
+				isMatch = true
+			}
+		}
+		switch {
+		case isMatch && !isEmpty(child):
+			spans = append(spans, spanOfValue(child))
+		case len(remainders) > 0:
+			spans = appendMatches(spans, child, remainders)
+		}
+	}
+	return spans
+}
+
+func spanOfValue(value gjson.Result) Span {
+	return Span{Start: value.Index, End: value.Index + len(value.Raw)}
+}

@@ -1,0 +1,150 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// ReplayBlocker is the reason why a request must not be sent again. Its value is a phrase for a report.
+type ReplayBlocker string
+
+// The reasons not to replay a request.
+const (
+	ReplaySafe        ReplayBlocker = ""
+	ReplayManagement  ReplayBlocker = "management call"
+	ReplayAgentCall   ReplayBlocker = "MCP or A2A call"
+	ReplayServerState ReplayBlocker = "depends on server state"
+)
+
+// statefulResources are the collections of the LLM APIs in which requests store or change something.
+var statefulResources = []string{
+	"/v1/files", "/v1/uploads", "/v1/batches", "/v1/messages/batches", "/v1/conversations", "/v1/vector_stores",
+	"/v1/fine_tuning", "/v1/assistants", "/v1/threads", "/v1beta/cachedContents", "/v1beta/files",
+}
+
+// ReplayBlocker reports whether a request has side effects or depends on the state of the server. The Decoder must
+// have been detected with the method and the body. Whether the query was recorded is for the caller to check.
+func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
+	switch {
+	case d.Family() == FamilyAgent:
+		return ReplayAgentCall
+	case d.method == http.MethodDelete, d.isManagementCall():
+		return ReplayManagement
+	case strings.Contains(d.path, "/responses/resp_"):
+		return ReplayServerState
+	}
+	return d.protocol.replayBlocker(d, parseView(request.Data))
+}
+
+// isManagementCall also accepts a prefix before a known route, such as that of a gateway.
+func (d Decoder) isManagementCall() bool {
+	if d.Family() != FamilyGeneric {
+		return false
+	}
+	for _, resource := range statefulResources {
+		if strings.Contains(d.path+"/", resource+"/") {
+			return true
+		}
+	}
+	method := d.method
+	if method == "" {
+		method = http.MethodPost
+	}
+	suffix := strings.TrimSuffix(d.path, "/")
+	for suffix != "" {
+		if ClassifyRoute(method, suffix) == RouteManagement {
+			return true
+		}
+		next := strings.IndexByte(suffix[1:], '/')
+		if next < 0 {
+			break
+		}
+		suffix = suffix[next+1:]
+	}
+	return false
+}
+
+var modelInPath = regexp.MustCompile(`/(models|deployments)/[^/:]+`)
+
+// WithModel returns the path and the body of a request that asks for another model. All other bytes are unchanged.
+func WithModel(path string, body []byte, model string) (string, []byte) {
+	segment := strings.ReplaceAll(url.PathEscape(model), "$", "$$")
+	path = modelInPath.ReplaceAllString(path, "/$1/"+segment)
+	field := parseView(body).Get("model")
+	if !field.Exists() || !isValidJSON(view(body)) {
+		return path, body
+	}
+	return path, Replace(body, []Span{spanOfValue(field)}, string(appendQuoted(nil, model)))
+}
+
+// ResponseValue returns a response as a tree for comparison, without the fields that differ between equal answers,
+// such as IDs and durations. JSON becomes map[string]any, []any, json.Number, string, bool and nil. A json.Number may
+// be NaN or Infinity. Binary tensors become the data of their outputs, with float64 for floating-point types. CSV
+// becomes a list of rows. Anything else is one string.
+//
+// Unlike a Payload, the tree is not truncated, and can take 50 times the size of the body.
+func (d Decoder) ResponseValue(body Body) any {
+	value := decodeValue(d, body)
+	if fields, isObject := value.(map[string]any); isObject {
+		for _, name := range d.protocol.traits().volatileFields {
+			delete(fields, name)
+		}
+	}
+	return value
+}
+
+// JSONValue parses JSON, such as the arguments of a tool call, into the tree that ResponseValue describes.
+func JSONValue(data string) (value any, ok bool) {
+	if !isValidJSON(data) && !isValidJSON(replaceNonFinite(data)) {
+		return nil, false
+	}
+	return buildValue(gjson.Parse(data), maxDepth), true
+}
+
+// nonFinite matches what Python writes for numbers that JSON lacks, and strings, which may contain the same letters.
+var nonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(?:NaN|Infinity)\b`)
+
+func replaceNonFinite(data string) string {
+	if !strings.Contains(data, "NaN") && !strings.Contains(data, "Infinity") {
+		return data
+	}
+	return nonFinite.ReplaceAllStringFunc(data, func(match string) string {
+		if match[0] == '"' {
+			return match
+		}
+		return "0"
+	})
+}
+
+func buildValue(value gjson.Result, depth int) any {
+	switch {
+	case value.Type == gjson.Number:
+		return json.Number(strings.TrimSpace(value.Raw))
+	case value.Type != gjson.JSON:
+		return value.Value()
+	case depth == 0:
+		return value.Raw
+	case value.IsArray():
+		items := []any{}
+		for _, item := range value.ForEach {
+			items = append(items, buildValue(item, depth-1))
+		}
+		return slices.Clip(items)
+	}
+	fields := map[string]any{}
+	for key, field := range value.ForEach {
+		fields[key.Str] = buildValue(field, depth-1)
+	}
+	return fields
+}

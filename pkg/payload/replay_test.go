@@ -1,0 +1,88 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload_test
+
+import (
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+func TestRoutes(t *testing.T) {
+	for _, test := range []struct {
+		request string
+		kind    payload.RouteKind
+		blocker payload.ReplayBlocker
+	}{
+		{"POST /api/copy", payload.RouteManagement, payload.ReplayManagement},
+		{"POST /gateway/api/copy", payload.RouteInference, payload.ReplayManagement},
+		{"POST /v2/repository/models/m/unload", payload.RouteManagement, payload.ReplayManagement},
+		{"POST /v1/files", payload.RouteInference, payload.ReplayManagement},
+		{"DELETE /anything", payload.RouteInference, payload.ReplayManagement},
+		{"POST /v1/responses/resp_1/cancel", payload.RouteInference, payload.ReplayServerState},
+		{"POST /mcp", payload.RouteInference, payload.ReplayAgentCall},
+		{"HEAD /api/tags", payload.RouteDiscovery, payload.ReplaySafe},
+		{"GET /assets/js/app.js", payload.RouteStatic, payload.ReplaySafe},
+		{"POST /assets/app.js", payload.RouteInference, payload.ReplaySafe},
+		{"GET /assets/../predict", payload.RouteInference, payload.ReplaySafe},
+		{"POST /api/blobs/../chat", payload.RouteInference, payload.ReplaySafe},
+		{"POST /v1/chat/completions", payload.RouteInference, payload.ReplaySafe},
+	} {
+		method, path, _ := strings.Cut(test.request, " ")
+		if got := payload.ClassifyRoute(method, path); got != test.kind {
+			t.Errorf("%s: got route %q, want %q", test.request, got, test.kind)
+		}
+		decoder := payload.Detect(payload.Request{Method: method, Path: path})
+		if got := decoder.ReplayBlocker(payload.Body{}); got != test.blocker {
+			t.Errorf("%s: got blocker %q, want %q", test.request, got, test.blocker)
+		}
+	}
+}
+
+func TestWithModel(t *testing.T) {
+	path, body := payload.WithModel("/v1/models/a:predict", []byte(` {"x":{"model":"a"}, "model": "a"}`), "b$1")
+	if path != "/v1/models/b$1:predict" || string(body) != ` {"x":{"model":"a"}, "model": "b$1"}` {
+		t.Errorf("got %s and %s", path, body)
+	}
+}
+
+func TestResponseValue(t *testing.T) {
+	type object = map[string]any
+	const header = `{"id":"1","outputs":[{"datatype":"FP32","parameters":{"binary_data_size":4}}]}`
+	for _, test := range []struct {
+		path string
+		body payload.Body
+		want any
+	}{
+		{"/invocations", textBody(`[NaN, -Infinity, "NaN"]`), []any{json.Number("NaN"), json.Number("-Infinity"), "NaN"}},
+		{"/api/embed", textBody(`{"total_duration":5,"embeddings":[1]}`), object{"embeddings": []any{json.Number("1")}}},
+		{"/predict", payload.Body{ContentType: "text/csv", Data: []byte("a,1")}, []any{[]any{"a", json.Number("1")}}},
+		{"/predict", textBody("{} and text"), "{} and text"},
+		{
+			"/v2/models/m/infer", payload.Body{JSONBytes: int64(len(header)), Data: []byte(header + "\x00\x00\x00\x3f")},
+			object{"outputs": []any{object{"datatype": "FP32", "parameters": object{}, "data": []any{0.5}}}},
+		},
+	} {
+		if got := payload.ForPath(test.path).ResponseValue(test.body); !reflect.DeepEqual(got, test.want) {
+			t.Errorf("%q: got %#v, want %#v", test.body.Data, got, test.want)
+		}
+	}
+}
+
+func TestErrorMessage(t *testing.T) {
+	for body, want := range map[string]string{
+		`{"detail":"Not Found"}`: "Not Found",
+		`{"predictions":[1]}`:    "",
+		"upstream connect error": "upstream connect error",
+	} {
+		if got := payload.ErrorMessage([]byte(body)); got != want {
+			t.Errorf("%s: got %q, want %q", body, got, want)
+		}
+	}
+}

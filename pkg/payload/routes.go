@@ -1,0 +1,122 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+)
+
+// RouteKind is the purpose of a request.
+type RouteKind string
+
+// The kinds of routes.
+const (
+	// RouteInference is every request that is not in Routes.
+	RouteInference  RouteKind = "inference"
+	RouteManagement RouteKind = "management"
+	RouteStatic     RouteKind = "static"
+	RouteDiscovery  RouteKind = "discovery"
+)
+
+// Route is a set of requests of a known server that are not inference.
+type Route struct {
+	Server string
+	Kind   RouteKind
+	// Method is an HTTP method. GET includes HEAD.
+	Method string
+	// Paths are whole paths. A * matches one segment, and a final ** matches one or more.
+	Paths []string
+}
+
+var routes = []Route{
+	{"Ollama", RouteManagement, http.MethodPost, []string{
+		"/api/copy", "/api/create", "/api/pull", "/api/push", "/api/blobs/*", "/api/signout",
+	}},
+	{"Ollama", RouteManagement, http.MethodDelete, []string{"/api/delete"}},
+	{"Ollama", RouteDiscovery, http.MethodGet, []string{
+		"/api/tags", "/api/ps", "/api/version", "/api/status", "/api/blobs/*",
+	}},
+	{"Ollama", RouteDiscovery, http.MethodPost, []string{"/api/show", "/api/me"}},
+	{"llama.cpp", RouteManagement, http.MethodPost, []string{
+		"/props", "/slots/*", "/lora-adapters", "/models/load", "/models/unload",
+	}},
+	{"llama.cpp", RouteDiscovery, http.MethodGet, []string{
+		"/props", "/slots", "/lora-adapters", "/models", "/tools", "/cors-proxy",
+	}},
+	{"llama.cpp", RouteStatic, http.MethodGet, []string{"/bundle.js", "/bundle.css", "/loading.html", "/_app/**"}},
+	{"vLLM", RouteManagement, http.MethodPost, []string{
+		"/v1/load_lora_adapter", "/v1/unload_lora_adapter", "/sleep", "/wake_up", "/reset_prefix_cache",
+		"/start_profile", "/stop_profile",
+	}},
+	{"vLLM", RouteDiscovery, http.MethodGet, []string{"/load", "/is_sleeping", "/server_info", "/tokenizer_info"}},
+	{"LiteLLM", RouteManagement, http.MethodPost, []string{
+		"/key/generate", "/key/update", "/key/delete", "/model/new", "/model/update", "/model/delete",
+	}},
+	{"LiteLLM", RouteDiscovery, http.MethodGet, []string{"/model/info", "/v1/model/info", "/model_group/info"}},
+	{"Open Inference Protocol", RouteManagement, http.MethodPost, []string{
+		"/v2/repository/models/*/load", "/v2/repository/models/*/unload",
+		"/inference.GRPCInferenceService/RepositoryModelLoad", "/inference.GRPCInferenceService/RepositoryModelUnload",
+	}},
+	{"Open Inference Protocol", RouteDiscovery, http.MethodPost, []string{
+		"/v2/repository/index", "/inference.GRPCInferenceService/RepositoryIndex",
+	}},
+	{"Gemini", RouteDiscovery, http.MethodGet, []string{"/v1beta/models", "/v1beta/models/*"}},
+	{"A2A", RouteDiscovery, http.MethodGet, []string{"/.well-known/agent-card.json", "/.well-known/agent.json"}},
+	{"MCP", RouteDiscovery, http.MethodGet, []string{
+		"/.well-known/oauth-protected-resource", "/.well-known/oauth-protected-resource/**",
+		"/.well-known/oauth-authorization-server", "/.well-known/oauth-authorization-server/**",
+		"/.well-known/openid-configuration",
+	}},
+	{"FastAPI, BentoML, LitServe", RouteDiscovery, http.MethodGet, []string{
+		"/docs", "/redoc", "/openapi.json", "/docs.json", "/schema.json", "/info",
+	}},
+	{"Web UIs", RouteStatic, http.MethodGet, []string{
+		"/index.html", "/favicon.ico", "/favicon.svg", "/robots.txt", "/manifest.json", "/static/**", "/assets/**",
+	}},
+}
+
+// Routes returns the fixed list of management, static and discovery routes. Health checks are not in it. The caller
+// must not modify the paths.
+func Routes() []Route {
+	return slices.Clone(routes)
+}
+
+// ClassifyRoute looks a request up in Routes. Neither a header nor the body can affect the result.
+func ClassifyRoute(method, requestPath string) RouteKind {
+	if method == http.MethodHead {
+		method = http.MethodGet
+	}
+	for _, route := range routes {
+		if route.Method != method {
+			continue
+		}
+		for _, pattern := range route.Paths {
+			if matchRoute(pattern, requestPath) {
+				return route.Kind
+			}
+		}
+	}
+	return RouteInference
+}
+
+func matchRoute(pattern, requestPath string) bool {
+	prefix, _, hasWildcard := strings.Cut(pattern, "*")
+	if !hasWildcard || !strings.HasPrefix(requestPath, prefix) {
+		return pattern == requestPath
+	}
+	// A server may resolve /static/../predict to another route.
+	if path.Clean(requestPath) != requestPath || strings.ContainsAny(requestPath, `\%;`) {
+		return false
+	}
+	if strings.HasSuffix(pattern, "**") {
+		return true
+	}
+	matches, _ := path.Match(pattern, requestPath) // The patterns are constant and valid.
+	return matches
+}

@@ -1,0 +1,345 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import "strings"
+
+// frameState says how a frame was received.
+type frameState int
+
+const (
+	frameWhole frameState = iota
+	// frameUnterminated is the rest of a body after its last delimiter. It may be whole or truncated.
+	frameUnterminated
+	// frameAbridged exceeded the frame limit, and has lost its long strings and arrays.
+	frameAbridged
+)
+
+type frameConsumer interface {
+	// consumeFrame receives the data of a frame, which is only valid during the call.
+	consumeFrame(data string, state frameState)
+}
+
+// framing is how the frames of a body are delimited. The first byte decides, because content types are unreliable.
+type framing int
+
+const (
+	framingUndecided framing = iota
+	// framingLines is server-sent events. Each data line is a frame, because some servers omit the blank line.
+	framingLines
+	// framingValues is JSON objects, one after the other or in an array.
+	framingValues
+	framingIgnored
+)
+
+// maxIdleBufferBytes is the largest buffer that is kept from one frame to the next.
+const maxIdleBufferBytes = 8 << 10
+
+// splitter splits chunks into frames. It copies only a frame that spans chunks.
+type splitter struct {
+	consumer frameConsumer
+	// eventsOnly ignores a body that is not server-sent events.
+	eventsOnly    bool
+	maxFrameBytes int
+
+	framing framing
+	scanner valueScanner
+	// pending has the beginning of the current frame. Once that exceeds maxFrameBytes, abridger has it instead.
+	pending  []byte
+	abridger *abridger
+
+	// What the body had besides frames.
+	hasEvents, hasRetry, hasOtherText bool
+	isArray, isArrayOpen              bool
+}
+
+func (s *splitter) write(chunk []byte, isLast bool) {
+	text := view(chunk)
+	if s.framing == framingUndecided {
+		text = s.decideFraming(text)
+	}
+	switch s.framing {
+	case framingLines:
+		text = s.splitLines(text)
+	case framingValues:
+		text = s.splitValues(text)
+	default:
+		return
+	}
+
+	hasRest := text != "" || len(s.pending) > 0 || s.abridger != nil
+	if isLast && hasRest {
+		s.endFrame(text, frameUnterminated)
+	} else {
+		s.buffer(text)
+	}
+}
+
+func (s *splitter) decideFraming(text string) (rest string) {
+	for text != "" && strings.IndexByte(leadingSpace, text[0]) >= 0 {
+		text = text[1:]
+	}
+	if text == "" {
+		return ""
+	}
+	const eventInitials = "deir:" // data, event or error, id, retry, and a comment.
+	switch {
+	case s.eventsOnly && strings.IndexByte(eventInitials, text[0]) < 0:
+		s.framing = framingIgnored
+	case text[0] == '[':
+		s.framing = framingValues
+		s.isArray, s.isArrayOpen = true, true
+		return text[1:]
+	case text[0] == '{':
+		s.framing = framingValues
+	default:
+		s.framing = framingLines
+	}
+	return text
+}
+
+func (s *splitter) splitLines(text string) (rest string) {
+	for {
+		line, rest, found := strings.Cut(text, "\n")
+		if !found {
+			return text
+		}
+		s.endFrame(line, frameWhole)
+		text = rest
+	}
+}
+
+func (s *splitter) splitValues(text string) (rest string) {
+	for text != "" {
+		if s.scanner.depth == 0 && text[0] != '{' {
+			s.skipDelimiter(text[0])
+			text = text[1:]
+			continue
+		}
+		n, hasEnded := s.scanner.scan(text)
+		if !hasEnded {
+			return text
+		}
+		s.endFrame(text[:n], frameWhole)
+		text = text[n:]
+	}
+	return ""
+}
+
+func (s *splitter) skipDelimiter(c byte) {
+	switch {
+	case c <= ' ', c == ',':
+	case c == ']' && s.isArrayOpen:
+		s.isArrayOpen = false
+	case !s.hasOtherText:
+		s.hasOtherText = true
+		s.consumer.consumeFrame("", frameWhole)
+	}
+}
+
+func (s *splitter) buffer(text string) {
+	if s.abridger == nil && len(text) > s.maxFrameBytes-len(s.pending) {
+		s.abridger = &abridger{}
+		s.abridger.write(view(s.pending))
+		s.pending = nil
+	}
+	if s.abridger != nil {
+		s.abridger.write(text)
+	} else {
+		s.pending = append(s.pending, text...)
+	}
+}
+
+// lowerLimit applies a lower maxFrameBytes, also to the current frame.
+func (s *splitter) lowerLimit(maxFrameBytes int) {
+	s.maxFrameBytes = maxFrameBytes
+	s.buffer("")
+}
+
+// endFrame delivers the current frame, whose last bytes are text.
+func (s *splitter) endFrame(text string, state frameState) {
+	if len(s.pending) > 0 || s.abridger != nil || len(text) > s.maxFrameBytes {
+		s.buffer(text)
+		text = view(s.pending)
+	}
+	if s.abridger != nil {
+		text, state = view(s.abridger.output), frameAbridged
+	}
+
+	if s.framing == framingLines {
+		s.deliverLine(text, state)
+	} else {
+		s.consumer.consumeFrame(text, state)
+	}
+
+	s.abridger = nil
+	s.pending = s.pending[:0]
+	if cap(s.pending) > maxIdleBufferBytes {
+		s.pending = nil
+	}
+}
+
+func (s *splitter) deliverLine(line string, state frameState) {
+	kind, data := parseLine(line)
+	switch kind {
+	case lineData:
+		s.hasEvents = true
+	case lineError:
+		s.hasEvents = true
+		data = errorPrefix + data + "}"
+	case lineRetry:
+		s.hasRetry = true
+	case lineOther:
+		s.hasOtherText = s.hasOtherText || state != frameUnterminated
+	}
+	if data != "" {
+		s.consumer.consumeFrame(data, state)
+	}
+}
+
+func (s *splitter) memoryBytes() int64 {
+	size := cap(s.pending)
+	if s.abridger != nil {
+		size += cap(s.abridger.output) + abridgerBytes
+	}
+	return int64(size)
+}
+
+type lineKind int
+
+const (
+	lineOther lineKind = iota
+	lineData
+	// lineError is how llama.cpp reported errors until late 2025.
+	lineError
+	lineJSON
+	lineRetry
+	// lineIgnored is a blank line, a comment, or the name or ID of an event.
+	lineIgnored
+)
+
+// errorPrefix turns the data of a lineError into the usual error frame.
+const errorPrefix = `{"error":`
+
+// parseLine parses a line of server-sent events. data is empty unless the line is a frame.
+func parseLine(line string) (kind lineKind, data string) {
+	line = strings.TrimPrefix(line, byteOrderMark)
+	if strings.HasPrefix(line, "{") {
+		return lineJSON, strings.TrimSpace(line)
+	}
+	name, value, _ := strings.Cut(line, ":")
+	value = strings.TrimSpace(value)
+	switch strings.TrimRight(name, "\r\n") {
+	case "data":
+		return lineData, value
+	case "error":
+		if strings.HasPrefix(value, "{") {
+			return lineError, value
+		}
+	case "retry":
+		return lineRetry, ""
+	case "", "event", "id":
+		return lineIgnored, ""
+	}
+	return lineOther, ""
+}
+
+const (
+	maxAbridgedStringBytes = 256
+	// maxAbridgedArrayBytes limits a nested array. maxAbridgedObjectBytes limits an object below the second level,
+	// and an array on the second level, such as the choices.
+	maxAbridgedArrayBytes  = 4 << 10
+	maxAbridgedObjectBytes = 32 << 10
+	// maxAbridgedBytes limits the result. A frame that exceeds it is lost.
+	maxAbridgedBytes = 128 << 10
+	// abridgerBytes is an upper bound for the size of an abridger without its output.
+	abridgerBytes = 1 << 10
+)
+
+// abridger shortens JSON of any size as it arrives, so that its metadata can still be read. It replaces long strings
+// with "...", and empties long arrays and objects.
+type abridger struct {
+	output  []byte
+	scanner stringScanner
+	depth   int
+	// starts has the position in output of each open container, and stringStart that of the current string.
+	starts      [maxDepth]int
+	stringStart int
+	// isSkippingString and skippedDepth are set while the rest of a string or of a container is dropped.
+	isSkippingString bool
+	skippedDepth     int
+}
+
+func (a *abridger) write(text string) {
+	for i := 0; i < len(text) && len(a.output) < maxAbridgedBytes; i++ {
+		c := text[i]
+		wasInString := a.scanner.inString
+		switch {
+		case !a.scanner.step(c):
+			a.writeStructure(c)
+		case a.skippedDepth == 0:
+			a.writeString(c, !wasInString)
+		}
+	}
+}
+
+func (a *abridger) writeString(c byte, isFirst bool) {
+	if isFirst {
+		a.stringStart = len(a.output)
+		a.isSkippingString = false
+	}
+	if a.isSkippingString {
+		return
+	}
+	a.output = append(a.output, c)
+	if len(a.output)-a.stringStart > maxAbridgedStringBytes {
+		a.output = append(a.output[:a.stringStart], `"..."`...)
+		a.isSkippingString = true
+	}
+}
+
+func (a *abridger) writeStructure(c byte) {
+	switch c {
+	case ' ', '\t', '\r', '\n':
+		return
+	case '{', '[':
+		a.depth++
+		if a.skippedDepth == 0 {
+			a.starts[a.depth-1] = len(a.output)
+			a.output = append(a.output, c)
+			if a.depth == maxDepth {
+				a.skippedDepth = a.depth
+			}
+		}
+		return
+	case '}', ']':
+		if a.depth == a.skippedDepth {
+			a.skippedDepth = 0
+		}
+		a.depth = max(a.depth-1, 0)
+	case ',':
+		if a.skippedDepth == 0 && a.isContainerTooLong() {
+			a.output = a.output[:a.starts[a.depth-1]+1]
+			a.skippedDepth = a.depth
+		}
+	}
+	if a.skippedDepth == 0 {
+		a.output = append(a.output, c)
+	}
+}
+
+func (a *abridger) isContainerTooLong() bool {
+	if a.depth < 2 {
+		return false
+	}
+	start := a.starts[a.depth-1]
+	size := len(a.output) - start
+	isArray := a.output[start] == '['
+	if a.depth == 2 {
+		return isArray && size > maxAbridgedObjectBytes
+	}
+	return size > maxAbridgedObjectBytes || isArray && size > maxAbridgedArrayBytes
+}

@@ -1,0 +1,268 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"errors"
+	"math"
+	"net/http"
+
+	"github.com/tidwall/gjson"
+)
+
+// The reasons why a stream has no merged form.
+var (
+	// ErrNotMergeable means that the stream is incomplete, has an error, or would lose more than padding.
+	ErrNotMergeable = errors.New("stream cannot be merged")
+	// ErrTooLarge means that the merged form exceeds StreamOptions.MaxMergedBytes.
+	ErrTooLarge = errors.New("merged stream exceeds the size limit")
+	// ErrDiscarded means that merging was not requested, or that DiscardMerged was called.
+	ErrDiscarded = errors.New("merged stream was discarded")
+)
+
+const (
+	// baseFrameBytes is the size up to which a frame is buffered whole if the stream is not being merged.
+	baseFrameBytes = 64 << 10
+	// maxWholeMergeBytes is the limit of Decoder.Merge.
+	maxWholeMergeBytes = 64 << 20
+	// streamBytes is an upper bound for the size of a Stream with its model and error type.
+	streamBytes = 4 << 10
+)
+
+// StreamOptions configures a Stream.
+type StreamOptions struct {
+	// ContentType is that of the response. It only matters for a body whose shape is ambiguous, such as an empty one.
+	ContentType string
+	// MaxMergedBytes limits the merged form. If it is 0, the Stream only collects metadata.
+	MaxMergedBytes int64
+}
+
+// Stream decodes a response as it arrives: server-sent events, JSON lines, or a single JSON document. It keeps the
+// metadata, the merged form and the current frame. The metadata is right at any length of the stream or of a frame.
+// No result depends on how the body is split into chunks.
+//
+// A Stream is not safe for concurrent use.
+type Stream struct {
+	decoder     Decoder
+	contentType string
+	// protocol starts as the decoder's. It changes if the first frames have the shape of a related protocol.
+	protocol protocol
+	// isRecognized reports whether a frame had the shape of protocol.
+	isRecognized bool
+
+	splitter splitter
+	summary  summary
+	merger   merger
+
+	frameCount int
+	// hasForeignFrame reports whether a frame was not JSON, although it was not truncated.
+	hasForeignFrame bool
+	isClosed        bool
+}
+
+// NewStream returns a Stream for the response. It is cheap for any protocol, and for a body that is not a stream.
+func (d Decoder) NewStream(options StreamOptions) *Stream {
+	s := &Stream{decoder: d, protocol: d.protocol, contentType: options.ContentType}
+	s.merger.maxBytes = min(options.MaxMergedBytes, math.MaxInt32/8)
+	s.splitter.consumer = s
+	s.splitter.eventsOnly = !s.hasDefinedEnd() && !s.hasUnknownPath()
+	s.splitter.maxFrameBytes = baseFrameBytes
+
+	switch {
+	case options.MaxMergedBytes <= 0:
+		s.merger.fail(ErrDiscarded)
+	case d.Family() != FamilyLLM && !s.hasUnknownPath():
+		s.merger.fail(ErrNotMergeable)
+	default:
+		// The last frame of a Responses stream has the whole output, and escapes can triple its size.
+		s.splitter.maxFrameBytes += 3 * int(s.merger.maxBytes)
+	}
+	return s
+}
+
+// readStream reads a whole body without copying it.
+func (d Decoder) readStream(body Body, maxMergedBytes int64) *Stream {
+	s := d.NewStream(StreamOptions{ContentType: body.ContentType, MaxMergedBytes: maxMergedBytes})
+	s.splitter.maxFrameBytes = math.MaxInt
+	s.splitter.write(body.Data, true)
+	s.isClosed = true
+	return s
+}
+
+// Write decodes the next chunk, which it does not retain. It has no effect after Close.
+func (s *Stream) Write(chunk []byte) {
+	if !s.isClosed {
+		s.splitter.write(chunk, false)
+	}
+}
+
+// Close decodes a last frame that lacks its line break. Call it when the body has ended, for whatever reason.
+func (s *Stream) Close() {
+	if !s.isClosed {
+		s.splitter.write(nil, true)
+		s.isClosed = true
+	}
+}
+
+// MemoryBytes returns an upper estimate of the memory that the Stream holds. It takes constant time. For text it is
+// about twice the merged form plus the current frame. It never exceeds 12 times MaxMergedBytes plus 512 KiB, and is
+// at most 256 KiB after DiscardMerged. Merged allocates its result in addition.
+func (s *Stream) MemoryBytes() int64 {
+	return streamBytes + s.summary.memoryBytes() + s.splitter.memoryBytes() + s.merger.memoryBytes()
+}
+
+// DiscardMerged releases the merged form and stops merging. The Stream still collects metadata.
+func (s *Stream) DiscardMerged() {
+	s.merger.fail(ErrDiscarded)
+	s.splitter.lowerLimit(baseFrameBytes)
+}
+
+// Merged closes the Stream and returns the JSON response that the API gives without streaming. The error is
+// ErrNotMergeable, ErrTooLarge or ErrDiscarded. Only the streams of FamilyLLM have a merged form.
+func (s *Stream) Merged() ([]byte, error) {
+	s.Close()
+	metadata := s.Metadata()
+	isWhole := metadata.IsStream && metadata.Completion == Complete && metadata.ErrorType == ""
+	if !isWhole || !s.isRecognized {
+		s.merger.fail(ErrNotMergeable)
+	}
+	if s.merger.err == nil && !s.merger.isFinished {
+		s.merger.isFinished = true
+		s.protocol.finishMerge(&s.merger, &s.summary)
+	}
+	return s.merger.encode()
+}
+
+// Metadata returns the metadata of the frames so far.
+func (s *Stream) Metadata() Metadata {
+	metadata := Metadata{
+		Protocol:  s.protocol.traits().name,
+		Operation: s.decoder.operation,
+		ErrorType: s.summary.errorType,
+		IsStream:  s.isStream(),
+	}
+	metadata.Completion = s.completion(metadata.IsStream)
+	if !s.hasDefinedEnd() {
+		return metadata
+	}
+
+	metadata.ResponseModel = s.summary.model
+	metadata.BackgroundID = s.summary.backgroundID
+	metadata.FinishReasons = s.summary.listFinishReasons(metadata.Completion)
+	// A client that fetches a stored response has already received its usage, unless it ran in the background.
+	if metadata.BackgroundID != "" || !isStoredResponsePath(s.decoder.path) {
+		metadata.Usage = s.summary.usage
+	}
+	return metadata
+}
+
+// hasDefinedEnd reports whether the protocol says how a response ends.
+func (s *Stream) hasDefinedEnd() bool {
+	family := s.protocol.traits().family
+	return family == FamilyLLM || family == FamilyAgent
+}
+
+func (s *Stream) hasUnknownPath() bool {
+	return s.decoder.path == ""
+}
+
+func (s *Stream) isStream() bool {
+	switch {
+	case s.splitter.hasEvents:
+		return true
+	case s.splitter.isArray:
+		return s.protocol.traits().name == ProtocolGemini
+	case s.frameCount > 1:
+		return true
+	case s.frameCount == 1 && !s.summary.expectsMore:
+		return false
+	}
+	return hasMediaType(s.contentType, "text/event-stream", "application/x-ndjson", "application/jsonl")
+}
+
+func (s *Stream) completion(isStream bool) Completion {
+	switch {
+	case !s.hasDefinedEnd():
+		if s.summary.hasEnded() {
+			return Complete
+		}
+		return CompletionUnknown
+	case s.summary.isAbandoned():
+		return Incomplete
+	case s.summary.hasEnded():
+		return Complete
+	case !isStream && s.summary.expectsMore:
+		return Incomplete
+	case !isStream && s.frameCount > 0 && !s.splitter.isArrayOpen:
+		return Complete
+	case !isStream:
+		return CompletionUnknown
+	}
+
+	// An agent protocol lets a client listen with GET, and lets a server end a stream that the client is to resume.
+	isOpenEnded := s.decoder.method == http.MethodGet || s.splitter.hasRetry || s.summary.isSubscription
+	if isOpenEnded && s.protocol.traits().family == FamilyAgent {
+		return CompletionUnknown
+	}
+	// An application may stream its own format at a path such as /api/chat.
+	isEmpty := s.frameCount == 0 && !s.hasForeignFrame && !s.splitter.hasOtherText
+	if s.isRecognized || isEmpty || s.summary.errorType != "" {
+		return Incomplete
+	}
+	return CompletionUnknown
+}
+
+// consumeFrame implements frameConsumer.
+func (s *Stream) consumeFrame(data string, state frameState) {
+	if data == "[DONE]" {
+		s.summary.hasFinalEvent = true
+		return
+	}
+	if state == frameAbridged {
+		s.merger.fail(ErrTooLarge)
+	}
+	if data == "" || data[0] != '{' || !isValidJSON(data) {
+		s.hasForeignFrame = s.hasForeignFrame || state != frameUnterminated
+		s.merger.fail(ErrNotMergeable)
+		return
+	}
+
+	frame := gjson.Parse(data)
+	s.frameCount++
+	if !s.isRecognized {
+		s.recognize(frame)
+	}
+	s.protocol.observe(frame, &s.summary)
+	if s.merger.accepts(data) {
+		s.protocol.merge(frame, &s.merger)
+		s.merger.checkLimits()
+	}
+	if s.merger.err != nil && s.splitter.maxFrameBytes != math.MaxInt {
+		s.splitter.maxFrameBytes = baseFrameBytes
+	}
+}
+
+// recognize checks the shape of a frame. A server may answer in the shape of another LLM API than the path suggests,
+// as llama.cpp does at /completions.
+func (s *Stream) recognize(frame gjson.Result) {
+	if s.protocol.matchResponse(frame) {
+		s.isRecognized = true
+		return
+	}
+	if s.decoder.operation == OperationEmbeddings {
+		return // These responses are large, and no other API has a shape to look for.
+	}
+	family := s.protocol.traits().family
+	for _, candidate := range protocols {
+		isRelated := family == FamilyLLM && candidate.traits().family == FamilyLLM
+		isUnknown := family == FamilyGeneric && s.hasUnknownPath()
+		if (isRelated || isUnknown) && candidate.matchResponse(frame) {
+			s.protocol = candidate
+			s.isRecognized = true
+			return
+		}
+	}
+}

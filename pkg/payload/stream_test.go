@@ -1,0 +1,265 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+const defaultLimit = 700 << 10
+
+type streamResult struct {
+	Metadata payload.Metadata
+	Merged   string
+	Err      error
+}
+
+// feed writes a body in chunks. It overwrites each chunk afterwards, as a proxy does with its buffer.
+func feed(decoder payload.Decoder, body payload.Body, limit int64, nextSize func() int) streamResult {
+	stream := decoder.NewStream(payload.StreamOptions{ContentType: body.ContentType, MaxMergedBytes: limit})
+	var buffer []byte
+	for rest := body.Data; len(rest) > 0; {
+		n := min(nextSize(), len(rest))
+		buffer = append(buffer[:0], rest[:n]...)
+		stream.Write(buffer)
+		clear(buffer)
+		rest = rest[n:]
+	}
+	merged, err := stream.Merged()
+	return streamResult{Metadata: stream.Metadata(), Merged: string(merged), Err: err}
+}
+
+func fixedSize(size int) func() int { return func() int { return size } }
+
+func TestResultDoesNotDependOnChunks(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	randomSize := func() int { return 1 + random.IntN(300) }
+	for _, s := range loadSamples(t, "*") {
+		decoder := s.decoder()
+		merged, err := decoder.Merge(s.body)
+		want := streamResult{Metadata: decoder.ResponseMetadata(s.body), Merged: string(merged), Err: err}
+		for _, nextSize := range []func() int{fixedSize(1), fixedSize(2), fixedSize(7), randomSize, randomSize} {
+			if got := feed(decoder, s.body, defaultLimit, nextSize); !reflect.DeepEqual(got, want) {
+				t.Fatalf("%s:\ngot  %+v\nwant %+v", s.name, got, want)
+			}
+		}
+	}
+}
+
+func TestMergedFormSaysTheSame(t *testing.T) {
+	mergedCount := 0
+	for _, s := range loadSamples(t, "*") {
+		merged, err := s.decoder().Merge(s.body)
+		if err != nil {
+			continue
+		}
+		mergedCount++
+		want, got := s.decoder().DecodeResponse(s.body), s.decoder().DecodeResponse(payload.Body{Data: merged})
+		want.IsStream = false
+		if !reflect.DeepEqual(got.Metadata, want.Metadata) || got.Output() != want.Output() {
+			t.Errorf("%s:\ngot  %+v\nwant %+v", s.name, got, want)
+		}
+	}
+	if mergedCount < 30 {
+		t.Errorf("merged %d streams, want at least 30", mergedCount)
+	}
+}
+
+// TestTruncatedResponses cuts each response at many places. What is left is never taken for the whole.
+func TestTruncatedResponses(t *testing.T) {
+	for _, s := range loadSamples(t, "servers") {
+		if s.isRequest {
+			continue
+		}
+		decoder := s.decoder()
+		whole := decoder.DecodeResponse(s.body)
+		for n := range s.body.Data {
+			isNearFrameEnd := bytes.IndexByte(s.body.Data[max(n-1, 0):min(n+3, len(s.body.Data))], '\n') >= 0
+			if !isNearFrameEnd && n%17 != 0 {
+				continue
+			}
+			body := payload.Body{Data: s.body.Data[:n]}
+			part := decoder.DecodeResponse(body)
+			isSuccess := part.Completion == payload.Complete && part.ErrorType == "" && whole.ErrorType == ""
+			if isSuccess && len(whole.Messages) > 0 && part.Output() != whole.Output() {
+				t.Fatalf("%s is complete after %q", s.name, body.Data)
+			}
+			for i, count := range tokenCounts(part.Metadata) {
+				if count > tokenCounts(whole.Metadata)[i] {
+					t.Fatalf("%s has too many tokens after %q", s.name, body.Data)
+				}
+			}
+			merged, err := decoder.Merge(body)
+			if err == nil && decoder.DecodeResponse(payload.Body{Data: merged}).Output() != whole.Output() {
+				t.Fatalf("%s: %q was merged into %s", s.name, body.Data, merged)
+			}
+		}
+	}
+}
+
+type longStream struct {
+	name, path string
+	data       []byte
+}
+
+// longStreams returns streams of model "m" with 9 input tokens, in which each output token is " token".
+func longStreams(tokens int) []longStream {
+	text := strings.Repeat(" token", tokens)
+	build := func(first, frame, last string) []byte {
+		last = strings.NewReplacer("TEXT", text, "COUNT", fmt.Sprint(tokens)).Replace(last)
+		return []byte(first + strings.Repeat(frame, tokens) + last)
+	}
+	const chunk = `{"id":"chatcmpl-5e1d","object":"chat.completion.chunk","created":1790000000,"model":"m","choices":`
+	const item = `{"id":"msg_1","type":"message","role":"assistant","content":[{"type":"output_text","text":"TEXT"}]}`
+	return []longStream{
+		{"chat", chatPath, build("",
+			events(chunk+`[{"index":0,"delta":{"content":" token"},"logprobs":null,"finish_reason":null}]}`),
+			events(chunk+`[{"index":0,"delta":{},"finish_reason":"stop"}]}`,
+				chunk+`[],"usage":{"prompt_tokens":9,"completion_tokens":COUNT}}`, "[DONE]"))},
+		{"messages", "/v1/messages", build(
+			events(`{"type":"message_start","message":{"model":"m","content":[],"usage":{"input_tokens":9}}}`,
+				`{"type":"content_block_start","index":0,"content_block":{"type":"text","text":""}}`),
+			"event: content_block_delta\n"+
+				events(`{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":" token"}}`),
+			events(`{"type":"message_delta","delta":{"stop_reason":"end_turn"},"usage":{"output_tokens":COUNT}}`,
+				`{"type":"message_stop"}`))},
+		{"responses", "/v1/responses", build("",
+			"event: response.output_text.delta\n"+events(`{"type":"response.output_text.delta","item_id":"msg_1",`+
+				`"output_index":0,"content_index":0,"delta":" token","sequence_number":9}`),
+			events(`{"type":"response.output_item.done","output_index":0,"item":`+item+`}`,
+				`{"type":"response.completed","response":{"object":"response","output":[`+item+`],"model":"m",`+
+					`"status":"completed","usage":{"input_tokens":9,"output_tokens":COUNT}}}`))},
+		{"ollama", "/api/generate", build("",
+			`{"model":"m","created_at":"2026-11-02T10:00:00.123456Z","response":" token","done":false}`+"\n",
+			`{"model":"m","done":true,"done_reason":"stop","context":[`+strings.Repeat("15164,", tokens)+
+				`7],"prompt_eval_count":9,"eval_count":COUNT}`+"\n")},
+	}
+}
+
+func TestLongStreams(t *testing.T) {
+	const tokens = 16_000 // The last frames of Responses and Ollama exceed the smallest frame limit.
+	for _, s := range longStreams(tokens) {
+		for _, test := range []struct {
+			name           string
+			limit          int64
+			discardAt      int
+			maxMemoryBytes int64
+			wantErr        error
+		}{
+			{"fits", defaultLimit, -1, 600 << 10, nil},
+			{"too large", 4 << 10, -1, 256 << 10, payload.ErrTooLarge},
+			{"metadata only", 0, -1, 256 << 10, payload.ErrDiscarded},
+			{"discarded in the last frame", defaultLimit, (len(s.data) - 8000) / 4096, 600 << 10, payload.ErrDiscarded},
+		} {
+			t.Run(s.name+"/"+test.name, func(t *testing.T) {
+				decoder := payload.ForPath(s.path)
+				stream := decoder.NewStream(payload.StreamOptions{MaxMergedBytes: test.limit})
+				for i, chunk := range slices.Collect(slices.Chunk(s.data, 4096)) {
+					if i == test.discardAt {
+						stream.DiscardMerged()
+					}
+					stream.Write(chunk)
+					if got := stream.MemoryBytes(); got > test.maxMemoryBytes {
+						t.Fatalf("got %d bytes of memory, want at most %d", got, test.maxMemoryBytes)
+					}
+				}
+				merged, err := stream.Merged()
+				if !errors.Is(err, test.wantErr) {
+					t.Errorf("got error %v, want %v", err, test.wantErr)
+				}
+				output := decoder.DecodeResponse(payload.Body{Data: merged}).Output()
+				if err == nil && output != strings.Repeat(" token", tokens) {
+					t.Errorf("got an output of %d bytes: %.100s", len(output), output)
+				}
+				got := stream.Metadata()
+				isRight := tokenCounts(got) == [4]int64{9, 0, tokens} && got.ResponseModel == "m"
+				if !isRight || len(got.FinishReasons) != 1 || got.Completion != payload.Complete {
+					t.Errorf("got %+v", got)
+				}
+			})
+		}
+	}
+}
+
+func TestLargeDocumentKeepsItsUsage(t *testing.T) {
+	vector := `{"object":"embedding","embedding":[` + strings.Repeat("\n 0.0123456,", 700) + `1]}`
+	body := textBody(`{"data":[` + strings.Repeat(vector+",", 60) + vector + `],"usage":{"prompt_tokens":8}}`)
+	got := feed(payload.ForPath("/v1/embeddings"), body, 0, fixedSize(1000)).Metadata
+	if got.Usage.InputTokens != 8 || got.IsStream || got.Completion != payload.Complete {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func heapBytes() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+func TestMemoryBytesCoversTheHeap(t *testing.T) {
+	const noise = 32 << 10
+	for name, delta := range map[string]string{
+		"text":     `{"content":"` + strings.Repeat("a", 500) + `%d"}`,
+		"logprobs": `{"logprobs":[{"token":"%d","bytes":[` + strings.Repeat("97,", 100) + `97]}]}`,
+		"calls":    `{"tool_calls":[{"index":%d,"id":"a","function":{"name":"f","arguments":"{}"}}]}`,
+		"fields":   `{"field%d":{"a":1}}`,
+	} {
+		before := heapBytes()
+		stream := payload.ForPath(chatPath).NewStream(payload.StreamOptions{MaxMergedBytes: defaultLimit})
+		for i := range 900 {
+			stream.Write([]byte(events(`{"choices":[{"index":0,"delta":` + fmt.Sprintf(delta, i) + `}]}`)))
+		}
+		held := heapBytes() - before
+		if reported := stream.MemoryBytes(); held > reported+noise || reported > 4*held {
+			t.Errorf("%s: holds %d bytes and reports %d", name, held, reported)
+		}
+	}
+}
+
+// BenchmarkStream decodes and merges streams of 8000 tokens that arrive one line at a time.
+func BenchmarkStream(b *testing.B) {
+	for _, s := range longStreams(8000) {
+		b.Run(s.name, func(b *testing.B) {
+			b.ReportAllocs()
+			b.SetBytes(int64(len(s.data)))
+			for b.Loop() {
+				stream := payload.ForPath(s.path).NewStream(payload.StreamOptions{MaxMergedBytes: defaultLimit})
+				for line := range bytes.Lines(s.data) {
+					stream.Write(line)
+				}
+				if _, err := stream.Merged(); err != nil || stream.Metadata().Usage.OutputTokens != 8000 {
+					b.Fatalf("got %+v, error %v", stream.Metadata(), err)
+				}
+			}
+		})
+	}
+}
+
+// BenchmarkPredictiveMetadata is what the agent does for a predictive exchange of 1 MB.
+func BenchmarkPredictiveMetadata(b *testing.B) {
+	body := textBody(`{"instances":[` + strings.Repeat("0.123456,", 110_000) + `1]}`)
+	for name, path := range map[string]string{"known path": "/v1/models/m:predict", "unknown path": "/predict"} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				decoder := payload.Detect(payload.Request{Path: path, Body: body})
+				decoder.RequestMetadata(body)
+				decoder.ResponseMetadata(body)
+			}
+		})
+	}
+}

@@ -1,0 +1,284 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+const (
+	// maxChoices is the limit of OpenAI's API.
+	maxChoices           = 128
+	maxFinishReasonBytes = 64
+	// maxUsageBytes and maxUsageDepth limit the usage object that is read.
+	maxUsageBytes = 16 << 10
+	maxUsageDepth = 4
+	// maxTokens keeps sums of counts from overflowing.
+	maxTokens = 1 << 50
+)
+
+// summary accumulates the metadata of the frames of a response.
+type summary struct {
+	model, errorType, backgroundID string
+	// finishReasons is indexed by choice. The entry of an unfinished choice is empty.
+	finishReasons []string
+
+	// counts are the latest counts as the server reported them, and usage is their normalized form.
+	counts   tokenCounts
+	usage    Usage
+	hasUsage bool
+	// perChoice adds up the output of a server that reports each choice separately.
+	perChoice choiceOutput
+
+	hasFinalEvent bool
+	// expectsMore reports whether the latest frame announced another one.
+	expectsMore bool
+	// isSubscription reports whether the stream delivers notifications, and so has no defined end.
+	isSubscription bool
+}
+
+type choiceOutput struct {
+	reportedChoices             int
+	earlierTokens, latestTokens int64
+}
+
+// tokenCounts has the counts of all APIs, by their names there.
+type tokenCounts struct {
+	prompt, completion, input, output, total int64
+	cached, cacheWrite                       int64
+	cacheRead, cacheCreation                 int64
+	reasoning, thinking                      int64
+}
+
+func (c *tokenCounts) lookup(name string) *int64 {
+	switch name {
+	case "prompt_tokens":
+		return &c.prompt
+	case "completion_tokens":
+		return &c.completion
+	case "input_tokens":
+		return &c.input
+	case "output_tokens":
+		return &c.output
+	case "total_tokens":
+		return &c.total
+	case "cached_tokens":
+		return &c.cached
+	case "cache_write_tokens", "cache_creation_tokens":
+		return &c.cacheWrite
+	case "cache_read_input_tokens":
+		return &c.cacheRead
+	case "cache_creation_input_tokens":
+		return &c.cacheCreation
+	case "reasoning_tokens":
+		return &c.reasoning
+	case "thinking_tokens":
+		return &c.thinking
+	}
+	return nil
+}
+
+// read reads a usage object and its details. Counts are running totals, so they replace earlier ones.
+func (c *tokenCounts) read(usage gjson.Result, depth int) {
+	for name, value := range fields(usage) {
+		if count := c.lookup(name); count != nil && value.Type == gjson.Number {
+			*count = tokenCount(value)
+		} else if depth > 1 {
+			c.read(value, depth-1)
+		}
+	}
+}
+
+// readIterations replaces Anthropic's totals, which lack compaction, advisor calls and declined attempts.
+func (c *tokenCounts) readIterations(iterations gjson.Result) {
+	var sums tokenCounts
+	for _, iteration := range elements(iterations) {
+		for name, value := range fields(iteration) {
+			if sum := sums.lookup(name); sum != nil {
+				*sum = min(*sum+tokenCount(value), maxTokens)
+				*c.lookup(name) = *sum
+			}
+		}
+	}
+}
+
+// normalize gives the counts the same meaning for every server. Some leave the cache out of the input, or the reasoning
+// out of the output. The total reveals that, and so does a part that is larger than its whole.
+func (c *tokenCounts) normalize() Usage {
+	usage := Usage{
+		InputTokens:      max(c.prompt, c.input),
+		CachedTokens:     max(c.cached, c.cacheRead),
+		CacheWriteTokens: max(c.cacheWrite, c.cacheCreation),
+		OutputTokens:     max(c.completion, c.output),
+		ReasoningTokens:  max(c.reasoning, c.thinking),
+	}
+	separateInput := c.cacheRead + c.cacheCreation
+	missing := c.total - usage.InputTokens - usage.OutputTokens
+	isAnthropic := c.total == 0 && c.prompt == 0
+	switch {
+	case isAnthropic:
+		usage.InputTokens += separateInput
+	case missing <= 0:
+	case usage.InputTokens == 0, missing == separateInput:
+		usage.InputTokens += missing
+	default:
+		usage.OutputTokens += missing // xAI, and Gemini's compatible API.
+	}
+	if cacheTokens := usage.CachedTokens + usage.CacheWriteTokens; cacheTokens > usage.InputTokens {
+		usage.InputTokens += cacheTokens
+	}
+	usage.OutputTokens = max(usage.OutputTokens, usage.ReasoningTokens)
+	return usage
+}
+
+func tokenCount(value gjson.Result) int64 {
+	if value.Type != gjson.Number || !(value.Num > 0) {
+		return 0
+	}
+	return int64(min(value.Num, maxTokens))
+}
+
+// observeCommon reads a field that has the same meaning in most LLM APIs.
+func (s *summary) observeCommon(name string, value gjson.Result) {
+	switch name {
+	case "model":
+		setLabel(&s.model, value)
+	case "usage":
+		s.observeUsage(value)
+	case "error":
+		s.observeError(value)
+	}
+}
+
+func (s *summary) observeUsage(usage gjson.Result) {
+	if !usage.IsObject() || isEmpty(usage) || len(usage.Raw) > maxUsageBytes {
+		return
+	}
+	s.hasUsage = true
+	s.counts.read(usage, maxUsageDepth)
+	s.counts.readIterations(usage.Get("iterations"))
+	s.setUsage(s.counts.normalize())
+}
+
+// setUsage updates the usage. Zeros, as in Anthropic's last event, mean that nothing has changed.
+func (s *summary) setUsage(usage Usage) {
+	if usage.InputTokens > 0 {
+		s.usage.InputTokens = max(usage.InputTokens, usage.CachedTokens)
+		s.usage.CachedTokens = usage.CachedTokens
+		s.usage.CacheWriteTokens = usage.CacheWriteTokens
+	}
+	if usage.OutputTokens > 0 {
+		s.usage.OutputTokens = usage.OutputTokens
+		s.usage.ReasoningTokens = usage.ReasoningTokens
+	}
+}
+
+// addChoiceOutput treats the current output count as that of one finished choice, and replaces it with the sum. A
+// report without a newly finished choice repeats the previous report.
+func (s *summary) addChoiceOutput() {
+	if s.finishedChoices() > s.perChoice.reportedChoices {
+		s.perChoice.reportedChoices++
+		s.perChoice.earlierTokens += s.perChoice.latestTokens
+	}
+	s.perChoice.latestTokens = s.usage.OutputTokens
+	s.usage.OutputTokens += s.perChoice.earlierTokens
+}
+
+// observeError reads the value of an error field. The first error counts.
+func (s *summary) observeError(value gjson.Result) {
+	if isEmpty(value) || value.Type == gjson.False {
+		return
+	}
+	var errorType, code gjson.Result
+	if value.IsObject() {
+		errorType, code = value.Get("type"), value.Get("code")
+	}
+	s.setError(label(errorType), errorCode(code))
+}
+
+// setError records the first meaningful name as the error type.
+func (s *summary) setError(names ...string) {
+	if s.errorType != "" {
+		return
+	}
+	s.errorType = ErrorTypeOther
+	for _, name := range names {
+		if name != "" && name != "None" && name != "null" && name != "error" {
+			s.errorType = name
+			return
+		}
+	}
+}
+
+// errorCode returns a code that is a string or a number.
+func errorCode(code gjson.Result) string {
+	if code.Type == gjson.Number && len(code.Raw) <= maxLabelBytes {
+		return strings.Clone(code.Raw)
+	}
+	return label(code)
+}
+
+// observeChoice records that a choice exists, and its finish reason unless that is empty.
+func (s *summary) observeChoice(index int64, reason string) {
+	if index < 0 || index >= maxChoices {
+		return
+	}
+	for int64(len(s.finishReasons)) <= index {
+		s.finishReasons = append(s.finishReasons, "")
+	}
+	if reason == "" {
+		return
+	}
+	reason = strings.Clone(strings.ToValidUTF8(reason[:min(len(reason), maxFinishReasonBytes)], ""))
+	s.finishReasons[index] = reason
+	// The stream may still end regularly, as vLLM's does.
+	if s.errorType == "" && (reason == "abort" || reason == "error" || reason == "failed") {
+		s.errorType = reason
+	}
+}
+
+func (s *summary) finishedChoices() int {
+	count := 0
+	for _, reason := range s.finishReasons {
+		if reason != "" {
+			count++
+		}
+	}
+	return count
+}
+
+func (s *summary) hasEnded() bool {
+	return s.hasFinalEvent || len(s.finishReasons) > 0 && !slices.Contains(s.finishReasons, "")
+}
+
+// isAbandoned recognises an answer that Ollama gave up: it has no finish reason, and its usage is all zeros.
+func (s *summary) isAbandoned() bool {
+	return len(s.finishReasons) > 0 && s.finishedChoices() == 0 && s.hasUsage && s.usage == Usage{}
+}
+
+func (s *summary) listFinishReasons(completion Completion) []string {
+	if s.finishedChoices() == 0 {
+		return nil
+	}
+	var reasons []string
+	for _, reason := range s.finishReasons {
+		switch {
+		case reason != "":
+			reasons = append(reasons, reason)
+		case completion == Incomplete:
+			reasons = append(reasons, "error")
+		}
+	}
+	return reasons
+}
+
+func (s *summary) memoryBytes() int64 {
+	const stringHeaderBytes = 16
+	return int64(cap(s.finishReasons) * (stringHeaderBytes + maxFinishReasonBytes))
+}
