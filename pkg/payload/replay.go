@@ -52,6 +52,10 @@ func (d Decoder) isManagementCall() bool {
 	if d.Family() != FamilyGeneric {
 		return false
 	}
+	// llama.cpp runs its built-in tools, such as write_file, at this path. The calls are recorded, like those of MCP.
+	if strings.HasSuffix(d.path, "/tools") {
+		return true
+	}
 	for _, resource := range statefulResources {
 		if strings.Contains(d.path+"/", resource+"/") {
 			return true

@@ -27,6 +27,9 @@ func TestRoutes(t *testing.T) {
 		{"DELETE /anything", payload.RouteInference, payload.ReplayManagement},
 		{"POST /v1/responses/resp_1/cancel", payload.RouteInference, payload.ReplayServerState},
 		{"POST /mcp", payload.RouteInference, payload.ReplayAgentCall},
+		{"DELETE /api/user/keys/abc", payload.RouteManagement, payload.ReplayManagement},
+		{"GET /api/experimental/model-recommendations", payload.RouteDiscovery, payload.ReplaySafe},
+		{"POST /tools", payload.RouteInference, payload.ReplayManagement},
 		{"HEAD /api/tags", payload.RouteDiscovery, payload.ReplaySafe},
 		{"GET /assets/js/app.js", payload.RouteStatic, payload.ReplaySafe},
 		{"POST /assets/app.js", payload.RouteInference, payload.ReplaySafe},
@@ -60,12 +63,19 @@ func TestResponseValue(t *testing.T) {
 		body payload.Body
 		want any
 	}{
-		{"/invocations", textBody(`[NaN, -Infinity, "NaN"]`), []any{json.Number("NaN"), json.Number("-Infinity"), "NaN"}},
-		{"/api/embed", textBody(`{"total_duration":5,"embeddings":[1]}`), object{"embeddings": []any{json.Number("1")}}},
+		{
+			"/invocations", textBody(`[NaN, -Infinity, "NaN"]`),
+			[]any{json.Number("NaN"), json.Number("-Infinity"), "NaN"},
+		},
+		{
+			"/api/embed", textBody(`{"total_duration":5,"embeddings":[1]}`),
+			object{"embeddings": []any{json.Number("1")}},
+		},
 		{"/predict", payload.Body{ContentType: "text/csv", Data: []byte("a,1")}, []any{[]any{"a", json.Number("1")}}},
 		{"/predict", textBody("{} and text"), "{} and text"},
 		{
-			"/v2/models/m/infer", payload.Body{JSONBytes: int64(len(header)), Data: []byte(header + "\x00\x00\x00\x3f")},
+			"/v2/models/m/infer",
+			payload.Body{JSONBytes: int64(len(header)), Data: []byte(header + "\x00\x00\x00\x3f")},
 			object{"outputs": []any{object{"datatype": "FP32", "parameters": object{}, "data": []any{0.5}}}},
 		},
 	} {

@@ -38,9 +38,10 @@ var routes = []Route{
 	{"Ollama", RouteManagement, http.MethodPost, []string{
 		"/api/copy", "/api/create", "/api/pull", "/api/push", "/api/blobs/*", "/api/signout",
 	}},
-	{"Ollama", RouteManagement, http.MethodDelete, []string{"/api/delete"}},
+	{"Ollama", RouteManagement, http.MethodDelete, []string{"/api/delete", "/api/user/keys/*"}},
 	{"Ollama", RouteDiscovery, http.MethodGet, []string{
 		"/api/tags", "/api/ps", "/api/version", "/api/status", "/api/blobs/*",
+		"/api/experimental/model-recommendations",
 	}},
 	{"Ollama", RouteDiscovery, http.MethodPost, []string{"/api/show", "/api/me"}},
 	{"llama.cpp", RouteManagement, http.MethodPost, []string{
