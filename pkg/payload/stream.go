@@ -114,6 +114,11 @@ func (s *Stream) MemoryBytes() int64 {
 	return streamBytes + s.summary.memoryBytes() + s.splitter.memoryBytes() + s.merger.memoryBytes()
 }
 
+// IsMerging reports whether the frames so far have a merged form.
+func (s *Stream) IsMerging() bool {
+	return s.merger.err == nil
+}
+
 // DiscardMerged releases the merged form and stops merging. The Stream still collects metadata.
 func (s *Stream) DiscardMerged() {
 	s.merger.fail(ErrDiscarded)
@@ -196,6 +201,8 @@ func (s *Stream) completion(isStream bool) Completion {
 		return Complete
 	case !isStream && s.summary.expectsMore:
 		return Incomplete
+	case !isStream && hasMediaType(s.contentType, "application/x-ndjson", "application/jsonl"):
+		return CompletionUnknown // More lines may follow.
 	case !isStream && s.frameCount > 0 && !s.splitter.isArrayOpen:
 		return Complete
 	case !isStream:
