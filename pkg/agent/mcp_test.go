@@ -83,7 +83,7 @@ func TestMCPToolCalls(t *testing.T) {
 		name:     "tool error larger than maxPayloadBytes",
 		settings: "maxPayloadBytes: 500",
 		response: strings.Replace(toolError, "in use", strings.Repeat("x", 500), 1),
-		want:     []string{requestEvent, responseEvent},
+		want:     []string{requestEvent, toolErrorEvent},
 	}, {
 		name:     "JSON-RPC error",
 		response: `{"jsonrpc":"2.0","id":2,"error":{"code":-32602,"message":"no such tool"}}`,
@@ -91,7 +91,7 @@ func TestMCPToolCalls(t *testing.T) {
 	}, {
 		name:     "error code too long for an attribute",
 		response: `{"error":{"code":` + strings.Repeat("1", 2000) + `}}`,
-		want:     []string{requestEvent, "failure tools/call delete"},
+		want:     []string{requestEvent, "failure tools/call delete _OTHER"},
 	}, {
 		name:     "method other than tools/call",
 		request:  `{"jsonrpc":"2.0","id":2,"method":"prompts/get","params":{"name":"greet"}}`,

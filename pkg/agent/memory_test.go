@@ -97,7 +97,7 @@ func TestEventReservesOnlyItsActualSize(t *testing.T) {
 		{name: "small zstd body", encoding: "zstd", body: "{}"},
 		{name: "too large to decompress", encoding: "gzip", body: strings.Repeat("0", 12<<20), wantOmitted: "memory"},
 		{name: "large JSON body", body: jsonString(3 << 20)},
-		{name: "stream too large to merge", body: strings.Repeat(frame, 3<<20/len(frame))},
+		{name: "large stream that cannot be merged", body: strings.Repeat(frame, 3<<20/len(frame)) + "data: ?\n\n"},
 	}
 	for _, test := range tests {
 		encodedBody := test.body

@@ -28,11 +28,11 @@ var reservedNames = toSet(
 	// Attributes that the agent sets (docs/reference/events.md).
 	"agenthops", "agentinstance", "agentsequence",
 	"clientrequestid", "component", "durationms", EncodedAttributes, "grpcstatus",
-	"genaicachedtokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms", "genaiinputtokens",
-	"genaioperation", "genaioutputtokens", "genaireasoningtokens",
+	"genaicachedtokens", "genaicachewritetokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms",
+	"genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",
 	"genairequestmodel", "genairesponsemodel", "genaitool",
-	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "namespace",
-	"omitted", OmittedAttributes, "partial", "revision", "statuscode", "urlquery",
+	"httpmethod", "inferenceheaderlen", "inferenceservicename", "mcpmethod", "merged", "namespace",
+	"omitted", OmittedAttributes, "partial", "revision", "statuscode", "urlquery", "urlquerypartial",
 	// Attributes that other payload loggers set. Reusing them would confuse a subscriber that receives both.
 	"annotations", "endpoint", "metadata", "modelid", "protocol", "requestid",
 )

@@ -39,7 +39,7 @@ var Steps = []Step{
 	{Row: "source", Check: checkSource},
 	{Row: "time", Check: checkTime},
 	{Row: "subject", Check: checkSubject},
-	{Row: "httpmethod, urlquery", Check: checkMethodAndQuery},
+	{Row: "httpmethod, urlquery, urlquerypartial", Check: checkMethodAndQuery},
 	{Row: "datacontenttype", Check: checkDataContentType},
 	{Row: "correlationid", Check: checkCorrelationID},
 	{Row: annotationsRow, Check: checkMetadata},
@@ -49,9 +49,10 @@ var Steps = []Step{
 	{Row: "omitted", Check: checkOmitted},
 	{Row: "omittedattributes", Check: checkOmittedAttributes},
 	{Row: "partial", Check: checkPartial},
+	{Row: "merged", Check: checkMerged},
 	{Row: "genairequestmodel", Check: checkGenAIRequest},
 	{
-		Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaioutputtokens, " +
+		Row: "genairesponsemodel, genaiinputtokens, genaicachedtokens, genaicachewritetokens, genaioutputtokens, " +
 			"genaireasoningtokens, genaifinishreasons, genaifirstchunkms, genaierrortype",
 		Check: checkGenAIResponse,
 	},
@@ -154,7 +155,11 @@ func checkMethodAndQuery(f *Fixture) {
 	)
 	events := f.Call(Exchange{Path: predictPath + "?" + fullQuery, Body: predictRequest})
 	f.Expect(events["request"], map[string]string{"httpmethod": "POST", "urlquery": allowedQuery})
-	f.Expect(events["response"], map[string]string{"httpmethod": "", "urlquery": ""})
+	f.Expect(events["request"], map[string]string{"urlquerypartial": "true"})
+	f.Expect(events["response"], map[string]string{"httpmethod": "", "urlquery": "", "urlquerypartial": ""})
+
+	events = f.Call(Exchange{Path: predictPath + "?" + allowedQuery, Body: predictRequest})
+	f.Expect(events["request"], map[string]string{"urlquery": allowedQuery, "urlquerypartial": ""})
 }
 
 func checkDataContentType(f *Fixture) {
@@ -224,6 +229,25 @@ func checkPartial(f *Fixture) {
 		"data":            predictResponsePrefix[:bodyBytes],
 		"datacontenttype": "application/octet-stream",
 	})
+}
+
+func checkMerged(f *Fixture) {
+	const (
+		tokens     = 12_000
+		tokenFrame = `data: {"choices":[{"index":0,"delta":{"content":"a"},"finish_reason":null}]}` + "\n\n"
+		lastFrame  = `data: {"choices":[{"index":0,"delta":{},"finish_reason":"stop"}]}` + "\n\n"
+	)
+	f.ExpectAll(f.Call(echoExchange(chatPath, tokenFrame+lastFrame)), map[string]string{"merged": ""})
+
+	events := f.Call(echoExchange(chatPath, strings.Repeat(tokenFrame, tokens)+lastFrame))
+	f.Expect(events["response"], map[string]string{
+		"merged":          "size",
+		"omitted":         "",
+		"datacontenttype": "application/json",
+	})
+	if data := events["response"].Data(); !strings.Contains(string(data), strings.Repeat("a", tokens)) {
+		f.Errorf("data of the response event: got %d bytes without the whole answer", len(data))
+	}
 }
 
 func checkGenAIRequest(f *Fixture) {

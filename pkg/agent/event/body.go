@@ -16,6 +16,8 @@ import (
 
 	"github.com/andybalholm/brotli"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // maxWindowBytes limits the window of the brotli and zstd decoders. It is the maximum that RFC 9659 allows for zstd.
@@ -41,8 +43,8 @@ type Body struct {
 
 	// Data is the captured body. It is only a prefix if Size is larger than its length.
 	Data []byte
-	// Tail holds the last bytes of a body that was not captured in full.
-	Tail []byte
+	// ScannedMetadata is the metadata of a request that was not captured in full, or nil.
+	ScannedMetadata *payload.Metadata
 	// Size is the number of bytes that passed through the agent.
 	Size int64
 	// Complete is true if the body ended normally, and false if it was interrupted.
@@ -65,6 +67,21 @@ func NewBody(header http.Header) Body {
 	}
 }
 
+// IsCompressed reports whether the body has a content encoding.
+func (b *Body) IsCompressed() bool {
+	return b.ContentEncoding != "" && normalizeEncoding(b.ContentEncoding) != ""
+}
+
+// IsEventStream reports whether the content type is that of server-sent events.
+func (b *Body) IsEventStream() bool {
+	return parseMediaType(b.ContentType) == contentTypeEventStream
+}
+
+// IsJSON reports whether the content type is application/json.
+func (b *Body) IsJSON() bool {
+	return parseMediaType(b.ContentType) == contentTypeJSON
+}
+
 func (b *Body) reserve(size int64) bool {
 	return b.TryReserve == nil || b.TryReserve(size)
 }
@@ -84,20 +101,15 @@ func (b *Body) decode(maxBytes int64) (data []byte, contentType string, err erro
 	return message, grpcMessageContentType(b.ContentType), err
 }
 
-// decompress decompresses data. It returns errBodyTooLarge if the result would exceed maxBytes, and errMemoryLimit if
-// it cannot reserve the memory that it needs.
+// decompress decompresses data. If the result would exceed maxBytes, it returns the beginning with errBodyTooLarge. It
+// returns errMemoryLimit if it cannot reserve the memory that it needs.
 func (b *Body) decompress(data []byte, encoding string, maxBytes int64) ([]byte, error) {
 	encoding = normalizeEncoding(encoding)
 	if encoding == "" || len(data) == 0 {
 		return data, nil
 	}
 
-	windowBytes := int64(maxWindowBytes)
-	if encoding == "gzip" {
-		// The 32 KiB window of gzip is negligible.
-		windowBytes = 0
-	}
-	if !b.reserve(windowBytes) {
+	if !b.reserve(windowBytes(encoding)) {
 		return nil, errMemoryLimit
 	}
 
@@ -107,12 +119,20 @@ func (b *Body) decompress(data []byte, encoding string, maxBytes int64) ([]byte,
 	}
 	defer decompressor.Close()
 
-	reader := &reservingReader{reader: decompressor, body: b, reservedBytes: windowBytes}
+	reader := &reservingReader{reader: decompressor, body: b, reservedBytes: windowBytes(encoding)}
 	decompressed, err := io.ReadAll(io.LimitReader(reader, maxBytes+1))
 	if int64(len(decompressed)) > maxBytes {
-		return nil, errBodyTooLarge
+		return decompressed, errBodyTooLarge
 	}
 	return decompressed, err
+}
+
+// windowBytes returns the memory to reserve for a decompressor.
+func windowBytes(encoding string) int64 {
+	if encoding == "gzip" {
+		return 0 // Its 32 KiB window is negligible.
+	}
+	return maxWindowBytes
 }
 
 // normalizeEncoding returns the canonical name of a content encoding. It returns an empty string for "identity", and
@@ -198,7 +218,7 @@ func (r *reservingReader) Read(p []byte) (int, error) {
 // For a gRPC response, the status reveals a failure.
 func (b *Body) looksComplete(decodedData []byte) bool {
 	switch {
-	case len(b.Tail) > 0 || len(decodedData) == 0:
+	case b.Size > int64(len(b.Data)) || len(decodedData) == 0:
 		return false
 	case isGRPC(b.ContentType):
 		return endsAtGRPCMessageBoundary(b.Data)

@@ -16,8 +16,8 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // An event's type is typePrefix followed by its kind.
@@ -103,7 +103,7 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 // Request builds the request event. If the event is nil, reason is one of the Filtered* reasons. Otherwise it is the
 // Omitted* reason if the body was omitted, and empty if not.
 func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason string) {
-	c := b.decodeRequest(body)
+	c := b.decodeRequest(exchange, body)
 	if b.usesKServeProfile() && c.omittedReason != "" {
 		return nil, FilteredProfile
 	}
@@ -111,12 +111,16 @@ func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason stri
 	var attributes []Attribute
 	if !b.usesKServeProfile() {
 		attributes = appendAttribute(attributes, "httpmethod", exchange.Method)
-		attributes = appendAttribute(attributes, "urlquery", filterQuery(exchange.rawQuery))
+		query, isPartial := filterQuery(exchange.rawQuery)
+		attributes = appendAttribute(attributes, "urlquery", query)
+		if isPartial || exchange.isQueryTooLong {
+			attributes = appendAttribute(attributes, "urlquerypartial", "true")
+		}
 	}
-	attributes = appendLLMAttributes(attributes, llm.ReadRequest(exchange.Path, c.data))
-	if IsMCPPath(exchange.Path) {
-		exchange.mcpAttributes = parseMCPRequest(c.data)
-		attributes = append(attributes, exchange.mcpAttributes...)
+	if exchange.DecodesBodies() {
+		attributes = appendPayloadAttributes(attributes, c.decoded)
+		call := payload.Metadata{MCPMethod: c.decoded.MCPMethod, ToolName: c.decoded.ToolName}
+		exchange.mcpAttributes = appendPayloadAttributes(nil, call)
 	}
 	attributes = appendNonZero(attributes, "sampledrate", exchange.SampledRate)
 
@@ -126,12 +130,12 @@ func (b *Builder) Request(exchange *Exchange, body *Body) (e *Event, reason stri
 
 // Response builds the response event, or the failure event if the exchange failed. The results are as for Request.
 func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, reason string) {
-	c := b.decodeResponse(exchange.Path, &response.Body)
-	b.usageDeduplicator.deduplicate(&c.llmMetadata)
+	c := b.decodeResponse(exchange, response)
+	b.usageDeduplicator.deduplicate(&c.decoded)
 
 	kind := kindResponse
 	sampledRate := exchange.SampledRate
-	isFailure := !c.isComplete || c.llmMetadata.Error != "" || response.hasErrorStatus()
+	isFailure := !c.isComplete || c.decoded.ErrorType != "" || response.hasErrorStatus()
 	switch {
 	case isFailure && b.usesKServeProfile():
 		return nil, FilteredProfile
@@ -146,33 +150,39 @@ func (b *Builder) Response(exchange *Exchange, response *Response) (e *Event, re
 		return nil, FilteredProfile
 	}
 
-	attributes := responseAttributes(exchange, response, c.llmMetadata)
+	attributes := responseAttributes(exchange, response, &c.decoded)
 	attributes = appendNonZero(attributes, "sampledrate", sampledRate)
-	if c.llmMetadata.Stream && !isFailure && c.omittedReason == "" {
-		b.applyStreamFormat(exchange.Path, &response.Body, &c)
+	if c.decoded.IsStream && !isFailure {
+		b.applyStreamFormat(response, &c)
 	}
+	attributes = appendAttribute(attributes, mergedAttribute, c.mergedReason)
 
 	e = b.build(exchange, kind, response.EndedAt, &c, attributes)
 	return e, c.omittedReason
 }
 
 // responseAttributes returns the attributes that describe the outcome of an exchange.
-func responseAttributes(exchange *Exchange, response *Response, llmMetadata llm.Facts) []Attribute {
+func responseAttributes(exchange *Exchange, response *Response, decoded *payload.Metadata) []Attribute {
 	duration := response.EndedAt.Sub(exchange.ReceivedAt)
 	attributes := []Attribute{{Name: "durationms", Value: formatMilliseconds(duration)}}
 	attributes = appendNonZero(attributes, "statuscode", response.Status)
 	attributes = appendAttribute(attributes, "grpcstatus", response.GRPCStatus)
 
-	attributes = appendLLMAttributes(attributes, llmMetadata)
-	isLLMStream := llmMetadata.Operation != "" && llmMetadata.Stream
+	if !exchange.DecodesBodies() {
+		return attributes
+	}
+
+	attributes = appendPayloadAttributes(attributes, *decoded)
+	hasOperation := decoded.Operation != payload.OperationNone
+	isLLMStream := hasOperation && decoded.IsStream
 	if isLLMStream && !response.FirstByteAt.IsZero() {
 		timeToFirstChunk := response.FirstByteAt.Sub(exchange.ReceivedAt)
 		attributes = appendAttribute(attributes, "genaifirstchunkms", formatMilliseconds(timeToFirstChunk))
 	}
 
 	attributes = append(attributes, exchange.mcpAttributes...)
-	if IsMCPPath(exchange.Path) && metadata.ValidateValue(llmMetadata.Error) == nil {
-		attributes = appendAttribute(attributes, "genaierrortype", llmMetadata.Error)
+	if !hasOperation && metadata.ValidateValue(decoded.ErrorType) == nil {
+		attributes = appendAttribute(attributes, "genaierrortype", decoded.ErrorType)
 	}
 	return attributes
 }

@@ -9,7 +9,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // content is a decoded body, and the decision whether the event carries it.
@@ -30,38 +30,36 @@ type content struct {
 	// isComplete is true if the body was not interrupted, or is usable although it was.
 	isComplete bool
 	isStream   bool
-	// llmMetadata is what was parsed from an LLM or MCP response.
-	llmMetadata llm.Facts
+	// decoded is what the body says about itself.
+	decoded payload.Metadata
+	// stream has decoded the response, and may have its merged form. It is nil if the response was decoded in one piece.
+	stream *payload.Stream
+	// mergedReason is OmittedSize or OmittedMemory if data is the merged form because the frames did not fit.
+	mergedReason string
 }
 
 // decodeRequest decodes a request body.
-func (b *Builder) decodeRequest(body *Body) content {
+func (b *Builder) decodeRequest(exchange *Exchange, body *Body) content {
 	data, contentType, err := body.decode(b.settings.MaxPayloadBytes)
 	c := content{data: data, contentType: contentType}
 	c.classify(body, err)
+
+	switch {
+	case body.ScannedMetadata != nil:
+		c.decoded = *body.ScannedMetadata
+	case exchange.DecodesBodies():
+		c.decoded = exchange.decoder.RequestMetadata(payload.Body{ContentType: contentType, Data: data})
+	}
 	return c
 }
 
-// decodeResponse decodes the body of the response to a request for path.
-func (b *Builder) decodeResponse(path string, body *Body) content {
-	data, contentType, err := body.decode(b.settings.MaxPayloadBytes)
+// decodeResponse decodes a response body.
+func (b *Builder) decodeResponse(exchange *Exchange, response *Response) content {
+	data, contentType, err := response.decode(b.settings.MaxPayloadBytes)
 	c := content{data: data, contentType: contentType}
-
-	switch {
-	case path == "":
-		// A request without a path is not an LLM call.
-	case len(body.Tail) > 0:
-		// A stream has its finish reason and token usage at the end.
-		c.llmMetadata = llm.Read(path, body.Tail)
-	default:
-		c.llmMetadata = llm.Read(path, data)
-	}
-	if IsMCPPath(path) {
-		c.llmMetadata.Complete, c.llmMetadata.Error = parseMCPResponse(data)
-	}
-	c.isStream = c.llmMetadata.Stream || parseMediaType(contentType) == contentTypeEventStream
-
-	c.classify(body, err)
+	b.readResponseMetadata(exchange, response, &c, err)
+	c.isStream = c.decoded.IsStream || response.IsEventStream()
+	c.classify(&response.Body, err)
 	return c
 }
 
@@ -70,8 +68,9 @@ func (c *content) classify(body *Body, decodeErr error) {
 	c.inferenceHeaderLength = body.InferenceHeaderLength
 
 	// For an LLM response, valid JSON is not enough: it may be the first line of a stream.
-	isLLMResponse := c.llmMetadata.Operation != ""
-	c.isComplete = body.Complete || c.llmMetadata.Complete || (!isLLMResponse && body.looksComplete(c.data))
+	isLLMResponse := c.decoded.Operation != payload.OperationNone
+	hasWholeOutput := c.decoded.Completion == payload.Complete
+	c.isComplete = body.Complete || hasWholeOutput || (!isLLMResponse && body.looksComplete(c.data))
 	if c.isComplete && !body.Complete && errors.Is(decodeErr, io.ErrUnexpectedEOF) {
 		// Only the trailer of the compression format is missing.
 		decodeErr = nil
@@ -90,6 +89,9 @@ func (c *content) classify(body *Body, decodeErr error) {
 		c.omittedReason = OmittedEncoding
 	}
 
+	if errors.Is(decodeErr, errBodyTooLarge) {
+		c.data = nil
+	}
 	if c.omittedReason != "" {
 		c.partialData = c.data
 		c.data = nil

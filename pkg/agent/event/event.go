@@ -138,7 +138,7 @@ func OmitData(e *Event, reason string) (withoutData *Event, ok bool) {
 
 	attributes := []Attribute{{Name: "omitted", Value: reason}}
 	for name, value := range Attributes(e) {
-		if name != "partial" && name != "inferenceheaderlen" {
+		if name != "partial" && name != "inferenceheaderlen" && name != mergedAttribute {
 			attributes = append(attributes, Attribute{Name: name, Value: value})
 		}
 	}

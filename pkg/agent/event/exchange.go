@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package event
 
 import (
+	"cmp"
 	"net/http"
 	"regexp"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 	maxClientIDBytes = 128
 
 	// maxLLMExtensions is the most extensions that describe an LLM or MCP call on one event.
-	maxLLMExtensions = 10
+	maxLLMExtensions = 12
 )
 
 var (
@@ -51,6 +53,7 @@ type Exchange struct {
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
 
+	decoder         payload.Decoder
 	isPathTruncated bool
 	// rawQuery is the request's query. It is not kept if it is longer than metadata.MaxValueBytes.
 	rawQuery       string
@@ -70,6 +73,8 @@ type Exchange struct {
 // Response is the outcome of an exchange.
 type Response struct {
 	Body
+	// Stream has decoded the whole body as it arrived, or is nil. Its memory is reserved by the caller.
+	Stream *payload.Stream
 	// Status is the HTTP status code, or 0 if the model did not respond.
 	Status int
 	// GRPCStatus is the grpc-status header or trailer, or empty if there was none.
@@ -91,6 +96,7 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 		isPathTruncated: len(path) > metadata.MaxValueBytes,
 		isQueryTooLong:  len(request.URL.RawQuery) > metadata.MaxValueBytes,
 	}
+	exchange.detect(request.Header, nil)
 	exchange.headerAttributes, exchange.omittedHeaderAttributes = b.extractHeaderAttributes(request)
 	if !exchange.isQueryTooLong {
 		exchange.rawQuery = strings.Clone(request.URL.RawQuery)
@@ -102,13 +108,41 @@ func (b *Builder) NewExchange(request *http.Request, id string, receivedAt time.
 	exchange.maxExtensions = baseExtensions + len(b.metadataAttributes) + len(exchange.headerAttributes)
 	// The name in omittedattributes takes less memory than the attribute would.
 	exchange.maxExtensions += len(exchange.omittedHeaderAttributes)
-	if DecodesBodies(exchange.Path) {
-		exchange.maxExtensions += maxLLMExtensions
+	if request.URL.RawQuery != "" {
+		exchange.maxExtensions++ // urlquerypartial
 	}
 	if b.usesKServeProfile() {
 		exchange.maxExtensions += maxKServeExtensions
 	}
 	return exchange
+}
+
+func (x *Exchange) detect(header http.Header, body []byte) {
+	x.decoder = payload.Detect(payload.Request{
+		Method: x.Method,
+		Path:   cmp.Or(x.Path, "/"), // An empty path would mean that it is unknown.
+		Header: header,
+		Body:   payload.Body{Data: body},
+	})
+}
+
+// DetectByBody recognises the protocol by the request body, which may be truncated, if the path and the headers did
+// not tell. It must not be called once an event of the exchange is being built.
+func (x *Exchange) DetectByBody(header http.Header, body []byte) {
+	if len(body) > 0 && x.decoder.Family() == payload.FamilyGeneric {
+		x.detect(header, body)
+	}
+}
+
+// Decoder returns the decoder for the protocol of the exchange.
+func (x *Exchange) Decoder() payload.Decoder {
+	return x.decoder
+}
+
+// DecodesBodies reports whether the bodies are parsed for attributes, which is the case for LLM and agent protocols.
+func (x *Exchange) DecodesBodies() bool {
+	family := x.decoder.Family()
+	return family == payload.FamilyLLM || family == payload.FamilyAgent
 }
 
 // extractHeaderAttributes returns the attributes for the tracing headers and for the headers that the settings name.
@@ -169,12 +203,17 @@ func requestPath(request *http.Request) string {
 	return path
 }
 
-// filterQuery removes the parameters that do not match allowedQueryPattern.
-func filterQuery(rawQuery string) string {
+// filterQuery removes the parameters that do not match allowedQueryPattern. isPartial reports whether there were any.
+func filterQuery(rawQuery string) (query string, isPartial bool) {
+	if rawQuery == "" {
+		return "", false
+	}
 	parameters := slices.DeleteFunc(strings.Split(rawQuery, "&"), func(parameter string) bool {
-		return !allowedQueryPattern.MatchString(parameter)
+		isAllowed := allowedQueryPattern.MatchString(parameter)
+		isPartial = isPartial || !isAllowed && parameter != ""
+		return !isAllowed
 	})
-	return strings.Join(parameters, "&")
+	return strings.Join(parameters, "&"), isPartial
 }
 
 // EventOverhead returns the memory, in bytes, to reserve for one event of the exchange, in addition to its data.
@@ -183,13 +222,17 @@ func (x *Exchange) EventOverhead() int64 {
 	for _, attribute := range x.headerAttributes {
 		stringBytes += len(attribute.Value)
 	}
-	return Overhead(x.maxExtensions) + int64(stringBytes)
+	extensions := x.maxExtensions
+	if x.DecodesBodies() {
+		extensions += maxLLMExtensions
+	}
+	return Overhead(extensions) + int64(stringBytes)
 }
 
 // HasSuccessStatus reports whether the response is known to be a success without parsing its body. It is false for
-// LLM and MCP paths and for event streams, whose bodies can contain an error despite a 2xx status.
-func (r *Response) HasSuccessStatus(path string) bool {
-	bodyMayContainError := DecodesBodies(path) || parseMediaType(r.ContentType) == contentTypeEventStream
+// LLM and agent protocols and for event streams, whose bodies can contain an error despite a 2xx status.
+func (r *Response) HasSuccessStatus(exchange *Exchange) bool {
+	bodyMayContainError := exchange.DecodesBodies() || r.IsEventStream()
 	return r.Complete && !r.hasErrorStatus() && !bodyMayContainError
 }
 

@@ -70,7 +70,7 @@ func isPrintableASCII(c byte) bool {
 type HTTPMessage struct {
 	// header includes the empty line that ends it.
 	header []byte
-	body   payload
+	body   wireData
 }
 
 // EncodeHTTP encodes e in binary or structured mode. It appends the event's headers and Content-Length to

@@ -21,9 +21,9 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 )
 
-// payload is an event's data with the bytes that surround it on the wire. In binary mode, prefix and suffix are
+// wireData is an event's data with the bytes that surround it on the wire. In binary mode, prefix and suffix are
 // empty. In structured mode, they are the JSON document before and after the data.
-type payload struct {
+type wireData struct {
 	prefix []byte
 	// data is the event's own slice, not a copy.
 	data   []byte
@@ -33,7 +33,7 @@ type payload struct {
 }
 
 // size returns the number of bytes that writeTo writes.
-func (p *payload) size() int {
+func (p *wireData) size() int {
 	dataSize := len(p.data)
 	if p.base64 {
 		dataSize = base64.StdEncoding.EncodedLen(dataSize)
@@ -42,7 +42,7 @@ func (p *payload) size() int {
 }
 
 // writeTo writes the payload in many small writes, so w should be buffered.
-func (p *payload) writeTo(w io.Writer) error {
+func (p *wireData) writeTo(w io.Writer) error {
 	if _, err := w.Write(p.prefix); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (p *payload) writeTo(w io.Writer) error {
 	return err
 }
 
-func (p *payload) writeData(w io.Writer) error {
+func (p *wireData) writeData(w io.Writer) error {
 	if !p.base64 {
 		_, err := w.Write(p.data)
 		return err
@@ -82,8 +82,8 @@ const (
 // The SDK encodes the event with a placeholder for its data, and the real data is written in the placeholder's
 // position. Given the real data, the SDK would remove white space from JSON and escape <, > and &, so subscribers
 // would not get the original bytes. It would also make several copies that the memory limiter does not know about.
-func encodeStructured(ctx context.Context, e *Event, dataFormat dataFormat) (payload, error) {
-	result := payload{data: e.Data()}
+func encodeStructured(ctx context.Context, e *Event, dataFormat dataFormat) (wireData, error) {
+	result := wireData{data: e.Data()}
 	envelope := Event{Context: e.Context}
 
 	// In the SDK's output, the data starts after marker. Quotes in values are escaped, so no value can contain it.
@@ -103,13 +103,13 @@ func encodeStructured(ctx context.Context, e *Event, dataFormat dataFormat) (pay
 
 	var writer documentWriter
 	if _, err := binding.Write(ctx, binding.ToMessage(&envelope), &writer, nil); err != nil {
-		return payload{}, fmt.Errorf("encode event in structured mode: %w", err)
+		return wireData{}, fmt.Errorf("encode event in structured mode: %w", err)
 	}
 	document := replaceInvalidUTF8(writer.document.Bytes())
 
 	markerStart := bytes.Index(document, []byte(marker+placeholder))
 	if markerStart < 0 {
-		return payload{}, errors.New("encode event in structured mode: data field not found")
+		return wireData{}, errors.New("encode event in structured mode: data field not found")
 	}
 	dataStart := markerStart + len(marker)
 	result.prefix = document[:dataStart]

@@ -47,7 +47,8 @@ func (b *Builder) priority(name string) attributePriority {
 	switch name {
 	case "id", "source", "type", "time", "recordedtime", "correlationid", "agentinstance", HopsAttribute,
 		"inferenceservicename", "namespace", "component", "revision",
-		"statuscode", "durationms", "sampledrate", "omitted", "partial", "inferenceheaderlen":
+		"statuscode", "durationms", "sampledrate", "omitted", "partial", "inferenceheaderlen", mergedAttribute,
+		"urlquerypartial":
 		return priorityRequired
 	case "annotations":
 		return priorityKServeAnnotations

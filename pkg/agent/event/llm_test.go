@@ -16,12 +16,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 )
 
-// buildResponseEvent builds the event for a 200 response in a sampled exchange.
-func buildResponseEvent(builder *event.Builder, method, path string, body event.Body) *event.Event {
+// buildResponseEvent builds the event for a 200 response in a sampled exchange. overflow is the part of the body
+// that was not captured.
+func buildResponseEvent(builder *event.Builder, method, path, overflow string, body event.Body) *event.Event {
 	exchange := builder.NewExchange(httptest.NewRequest(method, path, nil), "x", time.Now())
 	exchange.Sampled = true
-	body.Size = int64(len(body.Data) + len(body.Tail))
-	e, _ := builder.Response(exchange, &event.Response{Status: http.StatusOK, Body: body})
+	body.Size = int64(len(body.Data) + len(overflow))
+	response := &event.Response{Status: http.StatusOK, Body: body}
+	if overflow != "" {
+		response.Stream = builder.NewStream(exchange, body.ContentType)
+		response.Stream.Write(body.Data)
+		response.Stream.Write([]byte(overflow))
+	}
+	e, _ := builder.Response(exchange, response)
 	return e
 }
 
@@ -44,7 +51,7 @@ func TestStreamedLLMResponse(t *testing.T) {
 		name        string
 		contentType string
 		body        string
-		tail        string
+		overflow    string
 		interrupted bool
 		streams     agentconfig.Streams
 
@@ -119,9 +126,9 @@ func TestStreamedLLMResponse(t *testing.T) {
 		wantKind:        "response",
 		wantContentType: eventStreamType,
 	}, {
-		name:           "too large",
+		name:           "too large and not mergeable",
 		body:           contentFrame,
-		tail:           finishFrame + usageFrame + doneFrame,
+		overflow:       "data: ?\n\n" + finishFrame + usageFrame + doneFrame,
 		wantKind:       "response",
 		wantExtensions: map[string]string{"omitted": "size", "genaiinputtokens": "40", "genaioutputtokens": "3"},
 	}, {
@@ -141,10 +148,9 @@ func TestStreamedLLMResponse(t *testing.T) {
 				Streams:         test.streams,
 			}, "m-00001", "instance")
 
-			e := buildResponseEvent(builder, http.MethodPost, "/v1/chat/completions", event.Body{
+			e := buildResponseEvent(builder, http.MethodPost, "/v1/chat/completions", test.overflow, event.Body{
 				ContentType: test.contentType,
 				Data:        []byte(test.body),
-				Tail:        []byte(test.tail),
 				Complete:    !test.interrupted,
 			})
 
@@ -185,7 +191,7 @@ func TestBackgroundResponseUsageIsCountedOnce(t *testing.T) {
 		data := fmt.Appendf(nil, `{"id":%q,"background":true,"usage":%s}`, poll.responseID, poll.usage)
 		path := "/v1/responses/" + poll.responseID
 
-		e := buildResponseEvent(builder, http.MethodGet, path, event.Body{Data: data, Complete: true})
+		e := buildResponseEvent(builder, http.MethodGet, path, "", event.Body{Data: data, Complete: true})
 		if got := e.Extensions()["genaioutputtokens"] == "3"; got != poll.wantTokens {
 			t.Errorf("poll %d: got output tokens %t, want %t; extensions: %v", i, got, poll.wantTokens, e.Extensions())
 		}

@@ -18,12 +18,9 @@ const (
 	minBufferBytes = 4 << 10
 	// maxPreallocBytes limits how much is allocated up front because of a Content-Length, which might be wrong.
 	maxPreallocBytes = 64 << 10
-	// tailBytes is enough for the last frame of an LLM stream, which contains the token usage.
-	tailBytes = 2 << 10
 )
 
-// bodyBuffer accumulates a copy of a request or response body, as far as the settings and the memory limit allow. Once
-// the body no longer fits, it keeps the last tailBytes of the overflow in Tail.
+// bodyBuffer accumulates a copy of a request or response body, as far as the settings and the memory limit allow.
 type bodyBuffer struct {
 	event.Body
 	// reservation accounts for the capacity of Data.
@@ -40,20 +37,20 @@ func (b *bodyBuffer) write(chunk []byte) {
 
 	buffered := int64(len(b.Data))
 	n := min(int64(len(chunk)), b.maxBytes-buffered)
-	if n > 0 {
-		if b.tryGrow(buffered + n) {
-			b.Data = append(b.Data, chunk[:n]...)
-			if n == int64(len(chunk)) {
-				return
-			}
-		} else {
-			b.discard()
-			b.Omitted = event.OmittedMemory
-		}
+	switch {
+	case n <= 0:
+	case b.tryGrow(buffered + n):
+		b.Data = append(b.Data, chunk[:n]...)
+	default:
+		b.discard()
+		b.Omitted = event.OmittedMemory
 	}
+}
 
-	b.Tail = append(b.Tail, lastBytes(chunk, tailBytes)...)
-	b.Tail = append(b.Tail[:0], lastBytes(b.Tail, tailBytes)...)
+// makeRoom grows Data for size more bytes, and reports whether the next write captures all of them.
+func (b *bodyBuffer) makeRoom(size int) bool {
+	total := int64(len(b.Data) + size)
+	return total <= b.maxBytes && b.tryGrow(total)
 }
 
 // tryGrow ensures that Data has a capacity of at least minCapacity. It returns false and changes nothing if the memory
@@ -94,9 +91,4 @@ func (b *bodyBuffer) discard() {
 	b.reservation.Release()
 	b.Data = nil
 	b.maxBytes = 0
-}
-
-// lastBytes returns the last n bytes of data, or all of it if it is shorter.
-func lastBytes(data []byte, n int) []byte {
-	return data[max(0, len(data)-n):]
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // usageGracePeriod is how long the agent keeps reading an LLM's response after the client has received the complete
@@ -40,6 +40,11 @@ type exchange struct {
 	mu           sync.Mutex
 	requestBody  bodyBuffer
 	responseBody bodyBuffer
+	// requestHeader is kept until isProtocolFinal.
+	requestHeader   http.Header
+	isProtocolFinal bool
+	requestScanner  requestScanner
+	responseDecoder responseDecoder
 	// response holds the status and timing of the response. Its Body field is unused.
 	response event.Response
 	// requestDone and responseDone are true once the corresponding event has been queued, filtered or lost.
@@ -70,11 +75,12 @@ func (x *exchange) hasCompleteLLMOutput() bool {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
 
-	tail := x.responseBody.Tail
-	if len(tail) == 0 {
-		tail = lastBytes(x.responseBody.Data, tailBytes)
+	x.decodePendingLocked()
+	if stream := x.responseDecoder.stream; stream != nil {
+		return stream.Metadata().Completion == payload.Complete
 	}
-	return llm.Read(x.info.Path, tail).Complete
+	body := payload.Body{ContentType: x.responseBody.ContentType, Data: x.responseBody.Data}
+	return x.info.Decoder().ResponseMetadata(body).Completion == payload.Complete
 }
 
 // onRequestRead records the result of a Read of the request body.
@@ -85,7 +91,7 @@ func (x *exchange) onRequestRead(chunk []byte, readErr error) {
 		return
 	}
 
-	x.requestBody.write(chunk)
+	x.recordRequestChunkLocked(chunk)
 	x.requestBody.updateComplete(readErr)
 	if x.requestBody.Complete {
 		x.finishRequestLocked()
@@ -100,6 +106,8 @@ func (x *exchange) onResponseHeaders(response *http.Response) {
 		return
 	}
 
+	x.detectProtocolLocked(x.requestBody.Data)
+	x.responseBody.maxBytes = x.config.responseCaptureLimit(x.info)
 	x.response.Status = response.StatusCode
 	x.response.GRPCStatus = response.Header.Get("Grpc-Status")
 	x.responseBody.Body = event.NewBody(response.Header)
@@ -110,19 +118,30 @@ func (x *exchange) onResponseHeaders(response *http.Response) {
 	}
 }
 
-// onResponseRead records the result of a Read of the response body.
-func (x *exchange) onResponseRead(chunk []byte, readErr error) {
+// onResponseRead records the result of a Read of the response body. If it returns true, call onResponseForwarded once
+// the client has the chunk.
+func (x *exchange) onResponseRead(chunk []byte, readErr error) (isChunkPending bool) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
 	if x.responseDone {
-		return
+		return false
 	}
 
-	if len(chunk) > 0 && x.responseBody.Size == 0 {
-		x.response.FirstByteAt = x.recorder.now()
+	if len(chunk) > 0 {
+		if x.responseBody.Size == 0 {
+			x.response.FirstByteAt = x.recorder.now()
+		}
+		x.recordResponseChunkLocked(chunk)
 	}
-	x.responseBody.write(chunk)
 	x.responseBody.updateComplete(readErr)
+	return x.responseDecoder.pending != nil
+}
+
+// onResponseForwarded decodes the last chunk of the response.
+func (x *exchange) onResponseForwarded() {
+	x.mu.Lock()
+	defer x.recoverAndUnlock()
+	x.decodePendingLocked()
 }
 
 // finish queues the events that are still outstanding. A body that is not complete by now counts as aborted. trailer is
@@ -143,6 +162,9 @@ func (x *exchange) finish(trailer http.Header) {
 
 // finishRequestLocked queues or filters the request event. It does not wait for the response.
 func (x *exchange) finishRequestLocked() {
+	x.detectProtocolLocked(x.requestBody.Data)
+	defer x.requestScanner.stop()
+
 	switch {
 	case x.skipIfEmpty && x.requestBody.Size == 0:
 		x.responseDone = true
@@ -154,6 +176,10 @@ func (x *exchange) finishRequestLocked() {
 		x.filterEvent(&x.requestBody, event.FilteredSampling)
 	default:
 		body := x.requestBody.Body
+		if scanner := x.requestScanner.scanner; scanner != nil {
+			scanned := scanner.Metadata()
+			body.ScannedMetadata = &scanned
+		}
 		// Drop the reference, because the exchange can outlive the event by a long time.
 		x.requestBody.Data = nil
 		x.recorder.enqueue(&eventJob{
@@ -172,24 +198,30 @@ func (x *exchange) finishResponseLocked(trailer http.Header) {
 	if status := trailer.Get("Grpc-Status"); status != "" {
 		x.response.GRPCStatus = status
 	}
+	x.finishDecodingLocked()
+	defer x.responseDecoder.stop()
 	response := x.response
+	response.Stream = x.responseDecoder.stream
 	response.Body = x.responseBody.Body
 
 	switch {
 	case x.config.Mode == agentconfig.ModeRequest:
 		x.filterEvent(&x.responseBody, event.FilteredMode)
-	case !x.info.Sampled && response.HasSuccessStatus(x.info.Path): // Sampling does not apply to failures.
+	case !x.info.Sampled && response.HasSuccessStatus(x.info): // Sampling does not apply to failures.
 		x.filterEvent(&x.responseBody, event.FilteredSampling)
 	default:
 		// Drop the reference, because the timer in onClientDisconnect can keep the exchange alive longer than the
 		// event.
 		x.responseBody.Data = nil
+		streamReservation := x.responseDecoder.reservation
+		x.responseDecoder.reservation = nil
 		x.recorder.enqueue(&eventJob{
-			info:        x.info,
-			builder:     x.config.builder,
-			body:        &response.Body,
-			reservation: x.responseBody.reservation,
-			response:    &response,
+			info:              x.info,
+			builder:           x.config.builder,
+			body:              &response.Body,
+			reservation:       x.responseBody.reservation,
+			response:          &response,
+			streamReservation: streamReservation,
 		})
 	}
 	x.responseDone = true
@@ -212,11 +244,13 @@ func (x *exchange) recoverAndUnlock() {
 	if !x.requestDone {
 		x.requestDone = true
 		x.requestBody.discard()
+		x.requestScanner.stop()
 		x.recorder.sender.RecordLost(event.LostPanic)
 	}
 	if !x.responseDone {
 		x.responseDone = true
 		x.responseBody.discard()
+		x.responseDecoder.stop()
 		x.recorder.sender.RecordLost(event.LostPanic)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // maxHops breaks event loops. A Trigger can route a model's events back to the same model, or route the events of two
@@ -90,7 +91,7 @@ func filterRequest(r *http.Request, paths agentconfig.PathFilter) filterDecision
 		return skipRequest
 	}
 
-	if r.Method != http.MethodPost && event.IsMCPPath(r.URL.Path) {
+	if r.Method != http.MethodPost && payload.ForPath(r.URL.Path).Protocol() == payload.ProtocolMCP {
 		// An MCP client uses GET to listen for notifications and DELETE to close its session. Servers may reject both.
 		return logIf(explicit)
 	}

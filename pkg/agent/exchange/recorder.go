@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // maxQueuedJobs caps the queue of events to build, however large the memory limit is.
@@ -67,6 +68,8 @@ type eventJob struct {
 	reservation *memory.Reservation
 	// response is set only for a response or failure event.
 	response *event.Response
+	// streamReservation accounts for response.Stream, and may be nil.
+	streamReservation *memory.Reservation
 }
 
 // NewRecorder returns a Recorder that reserves memory from limiter and takes timestamps from now. Configure must be
@@ -163,22 +166,21 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 	info := config.builder.NewExchange(request, uuid.NewString(), r.now())
 	info.Hops = hops
 	info.Sampled, info.SampledRate = sample(config.Sampling.Percent)
-	maxRequestBytes, maxResponseBytes := config.captureLimits(info)
 
 	x = &exchange{
-		recorder:    r,
-		config:      config,
-		info:        info,
-		skipIfEmpty: decision == logRequestIfNotEmpty,
+		recorder:      r,
+		config:        config,
+		info:          info,
+		requestHeader: request.Header,
+		skipIfEmpty:   decision == logRequestIfNotEmpty,
 		requestBody: bodyBuffer{
 			Body:          event.NewBody(request.Header),
 			reservation:   r.limiter.Reserve(0),
-			maxBytes:      maxRequestBytes,
+			maxBytes:      config.requestCaptureLimit(info),
 			contentLength: request.ContentLength,
 		},
 		responseBody: bodyBuffer{
 			reservation:   r.limiter.Reserve(0),
-			maxBytes:      maxResponseBytes,
 			contentLength: -1,
 		},
 	}
@@ -189,20 +191,35 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 	return x
 }
 
-// captureLimits returns how many bytes of each body to capture for an exchange.
-func (c *configSnapshot) captureLimits(info *event.Exchange) (maxRequestBytes, maxResponseBytes int64) {
-	// With payloads turned off, a body is captured only if attributes are derived from it.
-	if c.Payload != agentconfig.PayloadAll && !event.DecodesBodies(info.Path) {
-		return 0, 0
+func (c *configSnapshot) hasRequestEvent(info *event.Exchange) bool {
+	return c.Mode != agentconfig.ModeResponse && info.Sampled
+}
+
+// needsBodies reports whether events carry the bodies, or attributes that are derived from them.
+func (c *configSnapshot) needsBodies(info *event.Exchange) bool {
+	return c.Payload == agentconfig.PayloadAll || info.DecodesBodies()
+}
+
+// requestCaptureLimit returns how many bytes of the request to capture.
+func (c *configSnapshot) requestCaptureLimit(info *event.Exchange) int64 {
+	switch {
+	case c.hasRequestEvent(info) && c.needsBodies(info):
+		return c.MaxPayloadBytes
+	case info.Decoder().Family() == payload.FamilyGeneric:
+		// The protocol decides whether the response is a failure.
+		return detectionBytes
+	default:
+		return 0
 	}
-	if c.Mode != agentconfig.ModeResponse && info.Sampled {
-		maxRequestBytes = c.MaxPayloadBytes
+}
+
+// responseCaptureLimit returns how many bytes of the response to capture. It is captured even if the exchange is not
+// sampled, because it may turn out to be a failure.
+func (c *configSnapshot) responseCaptureLimit(info *event.Exchange) int64 {
+	if c.Mode == agentconfig.ModeRequest || !c.needsBodies(info) {
+		return 0
 	}
-	// The response is captured even if the exchange is not sampled, because it may turn out to be a failure.
-	if c.Mode != agentconfig.ModeRequest {
-		maxResponseBytes = c.MaxPayloadBytes
-	}
-	return maxRequestBytes, maxResponseBytes
+	return c.MaxPayloadBytes
 }
 
 // recordExchangeFiltered counts both events of an exchange as filtered.
@@ -221,11 +238,13 @@ func (r *Recorder) enqueue(job *eventJob) {
 		}
 	}
 	job.reservation.Release()
+	job.streamReservation.Release()
 	r.sender.RecordLost(event.LostMemory)
 }
 
 // process builds the event of a job and hands it to the Sender. A panic loses only this event.
 func (r *Recorder) process(job *eventJob) {
+	defer job.streamReservation.Release()
 	defer func() {
 		if recover() != nil {
 			job.reservation.Release()
@@ -236,7 +255,8 @@ func (r *Recorder) process(job *eventJob) {
 	// Decompressing or merging a body needs additional memory.
 	reservedBytes := job.reservation.Bytes()
 	job.body.TryReserve = func(extraBytes int64) bool {
-		return job.reservation.ResizeWithHeadroom(reservedBytes + extraBytes)
+		tryReserve := func() bool { return job.reservation.ResizeWithHeadroom(reservedBytes + extraBytes) }
+		return tryReserve() || job.streamReservation != nil && r.reclaimFrames(tryReserve)
 	}
 
 	e, reason := job.buildEvent()

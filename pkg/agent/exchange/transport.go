@@ -15,9 +15,9 @@ import (
 const drainBufferBytes = 4 << 10
 
 // Transport returns a transport that sends requests through next and records them and their responses as they stream.
-// It does not modify, read ahead or delay anything, with one exception: if a client disconnects after an LLM's complete
-// output but before the end of the response, closing the response body blocks for up to a second to record the token
-// usage.
+// It does not modify or read ahead. A chunk of a long stream is decoded after the caller has received it, at the start
+// of the next Read. If a client disconnects after an LLM's complete output but before the end of the response, closing
+// the response body blocks for up to a second to record the token usage.
 func (r *Recorder) Transport(next http.RoundTripper) http.RoundTripper {
 	return recordingTransport{next: next, recorder: r}
 }
@@ -86,11 +86,17 @@ type responseBodyReader struct {
 	onClose  func()
 	// exhausted is true once Read has returned an error, including io.EOF.
 	exhausted bool
+	// hasPendingChunk is true if the last chunk has yet to be decoded.
+	hasPendingChunk bool
 }
 
 func (r *responseBodyReader) Read(p []byte) (int, error) {
+	if r.hasPendingChunk {
+		// The caller has forwarded the previous chunk by now.
+		r.exchange.onResponseForwarded()
+	}
 	n, err := r.ReadCloser.Read(p)
-	r.exchange.onResponseRead(p[:n], err)
+	r.hasPendingChunk = r.exchange.onResponseRead(p[:n], err)
 	if err != nil {
 		r.exhausted = true
 	}

@@ -1,0 +1,182 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package event
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+const (
+	// mergedAttribute says why an event has the merged form of a stream instead of its frames.
+	mergedAttribute = "merged"
+
+	// streamChunkBytes is how much is decoded between two checks of the memory limit.
+	streamChunkBytes = 16 << 10
+	// maxCompressionRatio limits how much of a compressed response is decoded, as a multiple of maxPayloadBytes.
+	// Frames that are flushed one by one shrink to about a tenth.
+	maxCompressionRatio = 32
+)
+
+// NewStream returns a decoder for a response that is still arriving. It merges the frames if the event could carry
+// the merged form.
+func (b *Builder) NewStream(exchange *Exchange, contentType string) *payload.Stream {
+	options := payload.StreamOptions{ContentType: contentType}
+	if b.canMerge(exchange) {
+		options.MaxMergedBytes = b.settings.MaxPayloadBytes
+	}
+	return exchange.decoder.NewStream(options)
+}
+
+// canMerge reports whether the response event may have a merged stream. An exchange that is not sampled has an event
+// only if it fails, and failures are not merged.
+func (b *Builder) canMerge(exchange *Exchange) bool {
+	operation := exchange.decoder.Operation()
+	canStream := operation != payload.OperationEmbeddings && operation != payload.OperationRerank
+	sendsBody := exchange.Sampled && b.settings.Payload == agentconfig.PayloadAll && !b.usesKServeProfile()
+	return exchange.decoder.Family() == payload.FamilyLLM && canStream && sendsBody
+}
+
+// readResponseMetadata sets c.decoded, and c.stream if the response may be merged. decodeErr is the error from
+// Body.decode.
+func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c *content, decodeErr error) {
+	body := &response.Body
+	isCapturedInFull := body.Size == int64(len(body.Data))
+	isDecodedInFull := isCapturedInFull && decodeErr == nil
+	outgrewLimit := errors.Is(decodeErr, errBodyTooLarge) || errors.Is(decodeErr, errMemoryLimit)
+	isJSON := bytes.HasPrefix(c.data, []byte("{")) || bytes.HasPrefix(c.data, []byte("["))
+
+	switch {
+	case response.Stream != nil:
+		c.stream = response.Stream
+		isDecodedInFull = true
+	case !exchange.DecodesBodies() && (isJSON || len(c.data) == 0):
+		return // Of other protocols, only server-sent events can report an error.
+	case outgrewLimit && exchange.DecodesBodies():
+		c.data = nil
+		c.stream = b.NewStream(exchange, c.contentType)
+		isDecodedInFull = b.decompressInto(c.stream, body) && isCapturedInFull
+	case b.settings.Streams == agentconfig.StreamMerged && b.canMerge(exchange) && isCapturedInFull:
+		c.stream = b.NewStream(exchange, c.contentType)
+		err := copyToStream(c.stream, bytes.NewReader(c.data), body, c.decompressedBytes(body))
+		if err != nil {
+			c.stream = nil
+		}
+	}
+
+	if c.stream != nil {
+		c.stream.Close()
+		c.decoded = c.stream.Metadata()
+	} else {
+		c.decoded = exchange.decoder.ResponseMetadata(payload.Body{ContentType: c.contentType, Data: c.data})
+	}
+
+	// A missing end is the server's failure only if the agent has seen all that the server meant to send.
+	hasEnded := body.Complete && isDecodedInFull && response.Status == http.StatusOK
+	switch {
+	case hasEnded:
+		c.decoded.ErrorType = c.decoded.Failure()
+	case c.decoded.Completion == payload.Incomplete && c.decoded.ErrorType == "":
+		c.decoded.FinishReasons = nil
+	}
+	if body.Complete && !isDecodedInFull && c.stream != nil {
+		c.stream.DiscardMerged()
+	}
+}
+
+// decompressInto decodes a compressed body without holding its decompressed form. It reports whether it read all that
+// was captured.
+func (b *Builder) decompressInto(stream *payload.Stream, body *Body) bool {
+	encoding := normalizeEncoding(body.ContentEncoding)
+	if !body.reserve(windowBytes(encoding)) {
+		return false
+	}
+	decompressor, err := newDecompressor(body.Data, encoding)
+	if err != nil {
+		return false
+	}
+	defer decompressor.Close()
+
+	reader := &io.LimitedReader{R: decompressor, N: maxCompressionRatio * b.settings.MaxPayloadBytes}
+	return copyToStream(stream, reader, body, windowBytes(encoding)) == nil && reader.N > 0
+}
+
+// copyToStream writes all of reader to stream. It reserves the stream's memory in addition to heldBytes, and gives up
+// the merged form before it fails with errMemoryLimit.
+func copyToStream(stream *payload.Stream, reader io.Reader, body *Body, heldBytes int64) error {
+	chunk := make([]byte, streamChunkBytes)
+	for {
+		n, err := reader.Read(chunk)
+		stream.Write(chunk[:n])
+		if !body.reserve(heldBytes + stream.MemoryBytes()) {
+			stream.DiscardMerged()
+			if !body.reserve(heldBytes + stream.MemoryBytes()) {
+				return errMemoryLimit
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// applyStreamFormat decides in which form the event carries a stream that succeeded. It is the merged form if the
+// streams setting requests that, or if the frames do not fit. Otherwise it is the frames.
+func (b *Builder) applyStreamFormat(response *Response, c *content) {
+	isRequested := b.settings.Streams == agentconfig.StreamMerged
+	framesDoNotFit := c.omittedReason == OmittedSize || c.omittedReason == OmittedMemory
+	if framesDoNotFit || isRequested && c.omittedReason == "" {
+		if merged, ok := c.merge(response); ok {
+			if !isRequested {
+				c.mergedReason = c.omittedReason
+			}
+			c.data = merged
+			c.contentType = contentTypeJSON
+			c.omittedReason = ""
+			return
+		}
+	}
+
+	// Some servers label server-sent events as JSON, or send no content type.
+	isJSON := bytes.HasPrefix(c.data, []byte("{")) || bytes.HasPrefix(c.data, []byte("["))
+	if !isJSON && parseMediaType(c.contentType) != contentTypeEventStream {
+		c.contentType = contentTypeEventStream
+	}
+}
+
+// merge returns the merged form of the stream, if there is one and the memory limit allows it.
+func (c *content) merge(response *Response) (merged []byte, ok bool) {
+	if c.stream == nil || !c.stream.IsMerging() {
+		return nil, false
+	}
+
+	heldBytes := c.decompressedBytes(&response.Body)
+	if response.Stream == nil {
+		heldBytes += c.stream.MemoryBytes()
+	}
+	// The result is smaller than the stream, unless most characters need escapes.
+	if !response.reserve(heldBytes + c.stream.MemoryBytes()) {
+		return nil, false
+	}
+	merged, err := c.stream.Merged()
+	return merged, err == nil && response.reserve(heldBytes+int64(cap(merged)))
+}
+
+// decompressedBytes returns the memory that c.data takes in addition to the captured body.
+func (c *content) decompressedBytes(body *Body) int64 {
+	if !body.IsCompressed() {
+		return 0
+	}
+	return int64(cap(c.data))
+}

@@ -1,0 +1,64 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange
+
+import (
+	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// detectionBytes is how much of a request is captured only to recognise its protocol.
+const detectionBytes = 4 << 10
+
+// requestScanner finds the model of a request that is not captured in full.
+type requestScanner struct {
+	// scanner is nil until the request stops fitting, and if there is no memory for it.
+	scanner     *payload.RequestScanner
+	hasStarted  bool
+	reservation *memory.Reservation
+}
+
+func (s *requestScanner) stop() {
+	s.reservation.Release()
+	*s = requestScanner{hasStarted: true}
+}
+
+// recordRequestChunkLocked captures a chunk of the request. Once the request no longer fits, it scans it instead.
+func (x *exchange) recordRequestChunkLocked(chunk []byte) {
+	body, scan := &x.requestBody, &x.requestScanner
+	if !scan.hasStarted && body.maxBytes > 0 && !body.makeRoom(len(chunk)) {
+		scan.hasStarted = true
+		if len(body.Data) > 0 {
+			x.detectProtocolLocked(body.Data)
+		} else {
+			x.detectProtocolLocked(chunk)
+		}
+		if x.info.DecodesBodies() && x.config.hasRequestEvent(x.info) && !body.IsCompressed() {
+			scan.reservation = x.recorder.limiter.Reserve(0)
+			scan.scanner = x.info.Decoder().NewRequestScanner(body.ContentType)
+			scan.scanner.Write(body.Data)
+		}
+	}
+	body.write(chunk)
+
+	if scan.scanner != nil {
+		scan.scanner.Write(chunk)
+		if !scan.reservation.Resize(scan.scanner.MemoryBytes()) {
+			scan.stop()
+		}
+	}
+}
+
+// detectProtocolLocked recognises the protocol by the start of the request body. Only the first call has an effect, so
+// the protocol does not change once an event has been queued or the response has begun.
+func (x *exchange) detectProtocolLocked(data []byte) {
+	if x.isProtocolFinal {
+		return
+	}
+	x.isProtocolFinal = true
+	x.info.DetectByBody(x.requestHeader, data)
+	x.requestHeader = nil
+}

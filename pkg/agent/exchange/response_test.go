@@ -1,0 +1,73 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package exchange_test
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+)
+
+// answerCounter counts the events that contain an answer.
+type answerCounter struct {
+	fakeSender
+	answer string
+	count  int
+}
+
+func (c *answerCounter) Enqueue(e *event.Event, reservation *memory.Reservation) {
+	reservation.Release()
+	if strings.Contains(string(e.Data()), c.answer) {
+		c.count++
+	}
+}
+
+// Streams that pause while their frames fill the memory must not cost another stream its answer.
+func TestPausedStreamsGiveUpTheirFrames(t *testing.T) {
+	stream := agenttest.ChatStream(8000)
+	body := stream.Body()
+	model := func(*http.Request) (*http.Response, error) {
+		return &http.Response{
+			StatusCode:    http.StatusOK,
+			Body:          io.NopCloser(strings.NewReader(body)),
+			ContentLength: -1,
+		}, nil
+	}
+	sender := &answerCounter{answer: stream.Answer}
+	limiter := memory.NewLimiter(1 << 20)
+	recorder := newRecorder(sender, limiter, time.Now)
+
+	var responses []*http.Response
+	for _, size := range []int64{250_000, 250_000, 120_000, 60_000, 60_000, 30_000, 30_000} {
+		response := post(t, recorder, model, stream.Path, nil)
+		defer response.Body.Close()
+		if _, err := io.CopyN(io.Discard, response.Body, size); err != nil {
+			t.Fatal(err)
+		}
+		responses = append(responses, response)
+	}
+	for i := range responses {
+		response := responses[len(responses)-1-i]
+		if _, err := io.Copy(io.Discard, response.Body); err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		buildQueuedEvents(recorder)
+	}
+
+	if sender.count != len(responses) {
+		t.Errorf("got %d answers, want %d", sender.count, len(responses))
+	}
+	if got := limiter.Used(); got != 0 {
+		t.Errorf("got %d reserved bytes, want 0", got)
+	}
+}

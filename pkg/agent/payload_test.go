@@ -1,0 +1,222 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package agent_test
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+)
+
+// checkAttributes compares attributes of an event with want, in which "" means absent.
+func checkAttributes(t *testing.T, e agenttest.Event, want map[string]string) {
+	t.Helper()
+	for name, wantValue := range want {
+		if got := e.Attribute(name); got != wantValue {
+			t.Errorf("%s event: got %s %q, want %q", e.Kind(), name, got, wantValue)
+		}
+	}
+}
+
+// A stream that does not fit is merged if it can be, and keeps its metadata in any case.
+func TestLongStreams(t *testing.T) {
+	const foreignFrame = "data: ?\n\n"
+	chat, responses := agenttest.ChatStream(4000), agenttest.ResponsesStream(6000)
+	fitting := agenttest.ChatStream(2000)
+	unfinished := strings.Join(chat.Frames[:4000], "")
+
+	tests := []struct {
+		name     string
+		stream   agenttest.LLMStream
+		body     string // Defaults to that of the stream.
+		encoding string
+		settings string
+		args     []string
+
+		wantKind string // Defaults to response.
+		// wantData is "merged", "frames", "prefix", or "" for none.
+		wantData                              string
+		wantMerged, wantOmitted, wantOutCount string
+	}{
+		{name: "fits", stream: fitting, wantData: "frames", wantOutCount: "2000"},
+		{name: "chat", stream: chat, wantData: "merged", wantMerged: "size", wantOutCount: "4000"},
+		{name: "responses", stream: responses, wantData: "merged", wantMerged: "size", wantOutCount: "6000"},
+		{name: "gzip", stream: chat, encoding: "gzip", wantData: "merged", wantMerged: "size", wantOutCount: "4000"},
+		{name: "zstd", stream: chat, encoding: "zstd", wantData: "merged", wantMerged: "size", wantOutCount: "4000"},
+		{
+			name: "low memory", stream: fitting, args: []string{"--buffer-bytes=300000"},
+			wantData: "merged", wantMerged: "memory", wantOutCount: "2000",
+		},
+		{
+			name: "low memory and above the limit", stream: chat, args: []string{"--buffer-bytes=300000"},
+			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+		},
+		{name: "streams merged", stream: chat, settings: "streams: merged", wantData: "merged", wantOutCount: "4000"},
+		{name: "payload None", stream: chat, settings: "payload: None", wantOmitted: "policy", wantOutCount: "4000"},
+		{
+			name: "merged form above the limit", stream: responses, settings: "maxPayloadBytes: 1000",
+			wantOmitted: "size", wantOutCount: "6000",
+		},
+		{name: "not mergeable", stream: chat, body: foreignFrame + chat.Body(), wantOmitted: "size", wantOutCount: "4000"},
+		{
+			name: "not mergeable but fits", stream: fitting, body: foreignFrame + fitting.Body(),
+			settings: "streams: merged", wantData: "frames", wantOutCount: "2000",
+		},
+		{name: "unfinished", stream: chat, body: unfinished, wantKind: "failure", wantData: "prefix"},
+		{
+			name: "unfinished and not sampled", stream: chat, body: unfinished, settings: "sampling: {percent: 0.0001}",
+			wantKind: "failure", wantData: "prefix",
+		},
+		{
+			name: "compressed above the limit is judged by HTTP", stream: chat, encoding: "gzip",
+			settings: "maxPayloadBytes: 1000", wantOmitted: "size",
+		},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			body := cmp.Or(test.body, test.stream.Body())
+			sent := body
+			if test.encoding != "" {
+				sent = compress(t, test.encoding, body)
+			}
+			h := newHarness(t,
+				agenttest.WithModel(respondEncoded(http.StatusOK, contentTypeSSE, test.encoding, sent)),
+				agenttest.WithSettings(test.settings),
+				agenttest.WithArgs(test.args...))
+
+			if _, got := h.Post(test.stream.Path, "{}"); got != sent {
+				t.Errorf("the client got %d bytes, want the %d that the model sent", len(got), len(sent))
+			}
+			h.WaitIdle()
+
+			events := h.Sink.WaitForEvents(1)
+			e := events[len(events)-1]
+			if want := cmp.Or(test.wantKind, "response"); e.Kind() != want {
+				t.Fatalf("got a %s event, want %s", e.Kind(), want)
+			}
+			checkAttributes(t, e, map[string]string{
+				"merged": test.wantMerged, "omitted": test.wantOmitted, "genaioutputtokens": test.wantOutCount,
+			})
+
+			gotData := "something else"
+			switch data := string(e.Data()); {
+			case data == "":
+				gotData = ""
+			case data == body && e.DataContentType() == contentTypeSSE:
+				gotData = "frames"
+			case strings.HasPrefix(body, data) && e.Attribute("partial") == "true":
+				gotData = "prefix"
+			case strings.Contains(data, `"`+test.stream.Answer+`"`) && e.DataContentType() == contentTypeJSON:
+				gotData = "merged"
+			}
+			if gotData != test.wantData {
+				t.Errorf("got data %q, want %q", gotData, test.wantData)
+			}
+		})
+	}
+}
+
+// The outcome of an exchange with status 200 depends on whether its protocol defines how a response ends.
+func TestOutcomeFromBody(t *testing.T) {
+	const (
+		token     = `data: {"choices":[{"index":0,"delta":{"content":"Hi"},"finish_reason":null}]}` + "\n\n"
+		sendTask  = `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{}}`
+		taskState = `{"jsonrpc":"2.0","id":1,"result":{"task":{"contextId":"c","status":{"state":"TASK_STATE_FAILED"}}}}`
+		toolCall  = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"book"}}`
+	)
+	tests := []struct {
+		name, settings, path, request, contentType, encoding, response string
+
+		wantKind string
+		want     map[string]string
+	}{{
+		name: "stream without its end", path: chatPath, contentType: contentTypeSSE, response: token,
+		wantKind: "failure", want: map[string]string{"genaierrortype": "incomplete"},
+	}, {
+		name: "stream of an unknown protocol", path: "/stream", contentType: contentTypeSSE, response: token,
+		wantKind: "response",
+	}, {
+		name: "stream in an unknown encoding", path: chatPath, contentType: contentTypeSSE, encoding: "x", response: "?",
+		wantKind: "response", want: map[string]string{"omitted": "encoding"},
+	}, {
+		name: "abandoned answer", path: "/api/chat", response: `{"model":"m","message":{"content":"a"},"done":false}`,
+		wantKind: "failure", want: map[string]string{"genaierrortype": "incomplete"},
+	}, {
+		name: "failed A2A task", path: "/", request: sendTask, response: taskState,
+		wantKind: "failure", want: map[string]string{"sessionid": ""},
+	}, {
+		name: "failed A2A task with payload None", settings: "payload: None", path: "/", request: sendTask,
+		response: taskState, wantKind: "failure",
+	}, {
+		name: "failed A2A task that is not sampled", settings: "sampling: {percent: 0.0001}", path: "/",
+		request: sendTask, response: taskState, wantKind: "failure",
+	}, {
+		name: "JSON-RPC error", path: "/rpc", request: `{"jsonrpc":"2.0","id":1,"method":"add"}`,
+		response: `{"jsonrpc":"2.0","id":1,"error":{"code":-32601}}`,
+		wantKind: "failure", want: map[string]string{"genaierrortype": "-32601"},
+	}, {
+		name: "MCP call at any path asks for input", path: "/tools", request: toolCall,
+		response: `{"jsonrpc":"2.0","id":1,"result":{"resultType":"input_required"}}`,
+		wantKind: "response", want: map[string]string{"genaifinishreasons": "input_required", "genaitool": "book"},
+	}, {
+		name: "cache writes", path: "/v1/messages",
+		response: `{"type":"message","stop_reason":"end_turn",` +
+			`"usage":{"input_tokens":1,"cache_creation_input_tokens":5,"output_tokens":2}}`,
+		wantKind: "response", want: map[string]string{"genaicachewritetokens": "5", "genaiinputtokens": "6"},
+	}}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			model := respondEncoded(http.StatusOK, cmp.Or(test.contentType, contentTypeJSON), test.encoding, test.response)
+			h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
+
+			h.Post(test.path, cmp.Or(test.request, "{}"))
+			h.WaitIdle()
+
+			events := h.Sink.WaitForEvents(1)
+			e := events[len(events)-1]
+			if e.Kind() != test.wantKind {
+				t.Errorf("got a %s event, want %s", e.Kind(), test.wantKind)
+			}
+			checkAttributes(t, e, test.want)
+		})
+	}
+}
+
+// Many clients send the model after the messages or the file.
+func TestOmittedRequestHasItsModel(t *testing.T) {
+	chat := `{"messages":[{"role":"user","content":` + jsonString(1<<20) + `}],"model":"m"}`
+	form := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.wav\"\r\n\r\n" + jsonString(1<<20) +
+		"\r\n--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\nm\r\n--b--\r\n"
+
+	tests := []struct {
+		name, path, body, wantOmitted string
+		header                        http.Header
+		args                          []string
+	}{
+		{name: "JSON", path: chatPath, body: chat, wantOmitted: "size"},
+		{name: "low memory", path: chatPath, body: chat, args: []string{"--buffer-bytes=200000"}, wantOmitted: "memory"},
+		{name: "form", path: "/v1/audio/transcriptions", body: form, wantOmitted: "size"},
+		{
+			name: "gzip", path: chatPath, header: http.Header{"Content-Encoding": {"gzip"}},
+			body: compress(t, "gzip", `{"model":"m","prompt":`+jsonString(1<<20)+`}`), wantOmitted: "size",
+		},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			model := respondWith(http.StatusOK, contentTypeJSON, "{}")
+			h := newHarness(t, agenttest.WithModel(model), agenttest.WithArgs(test.args...))
+
+			h.Do(http.MethodPost, test.path, test.header, strings.NewReader(test.body))
+			h.WaitIdle()
+
+			want := map[string]string{"genairequestmodel": "m", "omitted": test.wantOmitted}
+			checkAttributes(t, h.Sink.WaitForKind("request"), want)
+		})
+	}
+}
