@@ -35,6 +35,7 @@ func TestFilteredEvents(t *testing.T) {
 		method   string // Defaults to POST.
 		path     string // Defaults to predictPath.
 		header   http.Header
+		hasBody  bool         // A POST always has one.
 		model    http.Handler // Defaults to agenttest.Predictor.
 
 		wantKinds    []string
@@ -140,6 +141,66 @@ func TestFilteredEvents(t *testing.T) {
 		header:       http.Header{"User-Agent": {"kube-probe/1.35"}},
 		wantFiltered: map[string]uint64{"path": 2},
 	}, {
+		name:      "forwarded GET with the user agent of a probe",
+		method:    http.MethodGet,
+		path:      "/v1/x",
+		header:    http.Header{"User-Agent": {"kube-probe/1.35"}, "X-Forwarded-For": {"192.0.2.1"}},
+		wantKinds: bothEvents,
+	}, {
+		name:      "GET with a query and the header of a probe",
+		method:    http.MethodGet,
+		path:      "/generate?prompt=hi",
+		header:    http.Header{"K-Kubelet-Probe": {"1"}},
+		wantKinds: bothEvents,
+	}, {
+		name:      "GET that leaves a health check path",
+		method:    http.MethodGet,
+		path:      "/health/../generate",
+		wantKinds: bothEvents,
+	}, {
+		name:      "OPTIONS with a body",
+		method:    http.MethodOptions,
+		hasBody:   true,
+		wantKinds: bothEvents,
+	}, {
+		name:         "management call",
+		path:         "/api/copy",
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "static file",
+		method:       http.MethodGet,
+		path:         "/assets/js/app.js",
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "discovery request",
+		method:       http.MethodGet,
+		path:         "/api/tags",
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "management call over gRPC",
+		path:         "/inference.GRPCInferenceService/RepositoryModelLoad",
+		header:       http.Header{"Content-Type": {"application/grpc"}},
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:      "explicitly selected management call",
+		settings:  "paths: ['/api/*']",
+		path:      "/api/copy",
+		wantKinds: bothEvents,
+	}, {
+		name:      "listed path with another method",
+		path:      "/api/tags",
+		wantKinds: bothEvents,
+	}, {
+		name:      "path that only ends like a listed one",
+		path:      "/v1/api/copy",
+		wantKinds: bothEvents,
+	}, {
+		name:      "GET with the headers of MCP",
+		method:    http.MethodGet,
+		path:      "/v1/x",
+		header:    http.Header{"Mcp-Session-Id": {"1"}, "Mcp-Method": {"tools/list"}},
+		wantKinds: bothEvents,
+	}, {
 		name:      "POST with the user agent of a probe",
 		header:    http.Header{"User-Agent": {"kube-probe/1.35"}},
 		wantKinds: bothEvents,
@@ -166,7 +227,7 @@ func TestFilteredEvents(t *testing.T) {
 
 			method := cmp.Or(test.method, http.MethodPost)
 			var body io.Reader
-			if method == http.MethodPost {
+			if method == http.MethodPost || test.hasBody {
 				body = strings.NewReader("{}")
 			}
 			h.Do(method, cmp.Or(test.path, predictPath), test.header, body)

@@ -51,7 +51,8 @@ type Settings struct {
 	Off bool `yaml:"off,omitempty"`
 	// Mode selects whether requests, responses or both are logged. Defaults to ModeAll.
 	Mode Mode `yaml:"mode,omitempty"`
-	// Paths selects the requests to log. By default, all requests except health checks and probes are logged.
+	// Paths selects the requests to log. By default, all are logged except health checks, probes and the routes
+	// of payload.Routes.
 	Paths PathFilter `yaml:"paths,omitempty"`
 	// Payload selects whether events include bodies. Defaults to PayloadAll.
 	Payload Payload `yaml:"payload,omitempty"`

@@ -7,11 +7,14 @@ package conformance
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 const (
@@ -61,6 +64,22 @@ func TestExamplesUseDocumentedAttributes(t *testing.T) {
 				t.Errorf("example uses the undocumented attribute %q", name)
 			}
 		}
+	}
+}
+
+func TestDocumentedRoutesMatchCode(t *testing.T) {
+	want := "| Server | Kind | Method | Paths |\n|---|---|---|---|\n"
+	for _, route := range payload.Routes() {
+		paths := strings.Join(route.Paths, "`, `")
+		want += fmt.Sprintf("| %s | %s | %s | `%s` |\n", route.Server, route.Kind, route.Method, paths)
+	}
+
+	page, err := os.ReadFile(contractPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(page), want+"\n") {
+		t.Errorf("%s does not have this table:\n%s", contractPath, want)
 	}
 }
 

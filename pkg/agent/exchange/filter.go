@@ -77,8 +77,8 @@ type filterDecision int
 const (
 	skipRequest filterDecision = iota
 	logRequest
-	// logRequestIfNotEmpty is for a request that looks like a health check but has a body of unknown length. It is a
-	// health check only if the body turns out to be empty.
+	// logRequestIfNotEmpty is for a request that looks like a health check or a CORS preflight but has a body of unknown
+	// length. It is skipped only if the body turns out to be empty.
 	logRequestIfNotEmpty
 )
 
@@ -86,14 +86,14 @@ const (
 // that are not inference requests.
 func filterRequest(r *http.Request, paths agentconfig.PathFilter) filterDecision {
 	selected, explicit := paths.Match(r.URL.Path)
-	isCORSPreflight := r.Method == http.MethodOptions
-	if !selected || isCORSPreflight {
+	if !selected {
 		return skipRequest
 	}
-
-	if r.Method != http.MethodPost && payload.ForPath(r.URL.Path).Protocol() == payload.ProtocolMCP {
-		// An MCP client uses GET to listen for notifications and DELETE to close its session. Servers may reject both.
-		return logIf(explicit)
+	if r.Method == http.MethodOptions {
+		return logIfNotEmpty(r) // A CORS preflight has no body.
+	}
+	if !explicit && isAuxiliaryRoute(r.Method, r.URL.Path) {
+		return skipRequest
 	}
 	if r.Method == http.MethodPost && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
 		isHealthCheck, _ := grpcHealthCheckMethods.Match(r.URL.Path)
@@ -103,10 +103,27 @@ func filterRequest(r *http.Request, paths agentconfig.PathFilter) filterDecision
 	if !looksLikeHealthCheck(r, explicit) {
 		return logRequest
 	}
+	return logIfNotEmpty(r)
+}
+
+// isAuxiliaryRoute reports whether a request is one of a known server that is not inference. It takes neither headers
+// nor the body, so that a client cannot disguise another request as one.
+func isAuxiliaryRoute(method, path string) bool {
+	switch method {
+	case http.MethodGet, http.MethodHead, http.MethodDelete:
+		// An MCP client uses GET to listen for notifications and DELETE to close its session. Servers may reject both.
+		if payload.ForPath(path).Protocol() == payload.ProtocolMCP {
+			return true
+		}
+	}
+	return payload.ClassifyRoute(method, path) != payload.RouteInference
+}
+
+func logIfNotEmpty(r *http.Request) filterDecision {
 	if r.ContentLength < 0 {
 		return logRequestIfNotEmpty
 	}
-	return skipRequest
+	return logIf(r.ContentLength > 0)
 }
 
 func logIf(condition bool) filterDecision {
@@ -117,8 +134,8 @@ func logIf(condition bool) filterDecision {
 }
 
 // looksLikeHealthCheck reports whether the method, path and headers of a request are those of a health check.
-// explicitPath is true if the user's filter includes the path. healthCheckPaths is then ignored, but a request with the
-// headers of a probe still counts as a health check.
+// explicitPath is true if the user's filter includes the path. healthCheckPaths is then ignored, but a probe
+// still counts as a health check.
 func looksLikeHealthCheck(r *http.Request, explicitPath bool) bool {
 	isGetOrHead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	isWebSocket := strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
@@ -129,12 +146,18 @@ func looksLikeHealthCheck(r *http.Request, explicitPath bool) bool {
 		return true
 	}
 	isHealthCheckPath, _ := healthCheckPaths.Match(r.URL.Path)
-	return isHealthCheckPath && !explicitPath
+	// A server may resolve /health/../predict to another route.
+	return isHealthCheckPath && !explicitPath && !strings.Contains(r.URL.Path, "..")
 }
 
-// isProbe reports whether a request identifies itself as a probe from the kubelet or from Knative.
+// isProbe reports whether a request is a probe from the kubelet or from Knative, whose path the model's owner chooses.
+//
+// Anyone can send the headers of a probe. But a probe is sent directly, whereas Knative's proxies mark the requests of
+// clients as forwarded, which a client cannot prevent.
 func isProbe(r *http.Request) bool {
-	return strings.HasPrefix(r.UserAgent(), "kube-probe/") ||
+	hasProbeHeader := strings.HasPrefix(r.UserAgent(), "kube-probe/") ||
 		r.Header.Get("K-Network-Probe") != "" ||
 		r.Header.Get("K-Kubelet-Probe") != ""
+	isForwarded := len(r.Header["X-Forwarded-For"]) > 0 || len(r.Header["Forwarded"]) > 0
+	return hasProbeHeader && !isForwarded && r.URL.RawQuery == ""
 }
