@@ -220,3 +220,39 @@ func TestOmittedRequestHasItsModel(t *testing.T) {
 		})
 	}
 }
+
+func TestSessionHeaders(t *testing.T) {
+	claude := http.Header{"X-Claude-Code-Session-Id": {"claude"}}
+	both := http.Header{"X-Claude-Code-Session-Id": {"claude"}, "Session-Id": {"codex"}}
+
+	tests := []struct {
+		name, settings    string
+		header            http.Header
+		want, wantOmitted string
+	}{
+		{name: "identity in the body only"},
+		{name: "Claude Code", header: claude, want: "claude"},
+		{name: "Codex", header: http.Header{"Session-Id": {"codex"}}, want: "codex"},
+		{name: "both", header: both, want: "claude"},
+		{name: "payload None", settings: "payload: None", header: both},
+		{name: "kserve profile", settings: "profile: kserve", header: both},
+		{name: "denied header", settings: "deniedHeaders: [X-Claude-Code-Session-Id]", header: both, want: "codex"},
+		{name: "denied value", settings: "deniedValues: ['^cl']", header: claude},
+		{name: "too long", header: http.Header{"Session-Id": {strings.Repeat("x", 1025)}}, wantOmitted: "sessionid"},
+		{name: "owner's value", settings: "metadata: {sessionid: own}", header: both, want: "own"},
+		{name: "owner's header is absent", settings: "headers: {sessionid: X-Session}", header: both},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			h := newHarness(t, agenttest.WithSettings(test.settings))
+
+			body := `{"model":"m","user":"ada","metadata":{"user_id":"ada"}}`
+			h.Do(http.MethodPost, chatPath, test.header, strings.NewReader(body))
+
+			want := map[string]string{"sessionid": test.want, "omittedattributes": test.wantOmitted, "userid": ""}
+			for _, e := range h.Sink.WaitForEvents(2) {
+				checkAttributes(t, e, want)
+			}
+		})
+	}
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // The names of the cluster's deny lists, as messages refer to them.
@@ -155,6 +156,13 @@ func (r *resolver) resolveMetadata() {
 	maps.DeleteFunc(attributes, func(name, _ string) bool { return r.settings.Headers[name] != "" })
 	r.settings.Metadata = attributes
 	r.settings.DeniedValues = deniedValuePatterns(r.policy.DeniedValues)
+
+	// The agent reads these headers without being asked to, and does not have the list of denied keys.
+	for _, header := range payload.SessionHeaders() {
+		if _, isDenied := r.policy.DeniedAnnotations.Match(header); isDenied {
+			r.settings.DeniedHeaders = append(r.settings.DeniedHeaders, header)
+		}
+	}
 }
 
 // deniedValuePatterns encodes a deny list for the agent settings. In the settings, an empty list means the default

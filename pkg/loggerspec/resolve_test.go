@@ -408,6 +408,17 @@ metadata:
 	}
 }
 
+func TestResolveDeniesSessionHeaders(t *testing.T) {
+	policy := loggerspec.DefaultPolicy()
+	policy.DeniedAnnotations = metadata.Denylist{"x-claude-*"}
+
+	settings, _ := loggerspec.Resolve(loggerspec.Spec{}, metadata.Object{}, policy)
+
+	if want := []string{"X-Claude-Code-Session-Id"}; !slices.Equal(settings.DeniedHeaders, want) {
+		t.Errorf("got denied headers %q, want %q", settings.DeniedHeaders, want)
+	}
+}
+
 func TestResolveAppliesClusterPolicy(t *testing.T) {
 	policy := loggerspec.Policy{Payload: agentconfig.PayloadNone, DefaultMaxPayloadBytes: 7}
 	spec := loggerspec.Spec{EventSpec: loggerspec.EventSpec{Payload: agentconfig.PayloadAll}}

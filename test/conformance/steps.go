@@ -60,6 +60,7 @@ var Steps = []Step{
 	{Row: "mcpmethod, genaitool", Check: checkMCPToolCall},
 	{Row: "inferenceheaderlen", Check: checkInferenceHeaderLength},
 	{Row: "clientrequestid, traceparent", Check: checkTraceContext},
+	{Row: "sessionid", Check: checkSessionID},
 	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "agenthops", Check: checkAgentHops},
 	{Row: "agentinstance, agentsequence", Check: checkInstanceAndSequence},
@@ -305,6 +306,11 @@ func checkTraceContext(f *Fixture) {
 	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	events := f.Call(Exchange{Header: http.Header{"Traceparent": {traceparent}}})
 	f.ExpectAll(events, map[string]string{"traceparent": traceparent})
+}
+
+func checkSessionID(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"sessionid": ""})
+	f.ExpectAll(f.Call(Exchange{Header: http.Header{"Session-Id": {"s-1"}}}), map[string]string{"sessionid": "s-1"})
 }
 
 func checkSampledRate(f *Fixture) {

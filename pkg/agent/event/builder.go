@@ -30,6 +30,9 @@ const (
 	kindReport   = "report"
 )
 
+// sessionAttribute is ordinary metadata, which the agent sets by itself only if the owner does not.
+const sessionAttribute = "sessionid"
+
 // typicalAttributeCount is a slice capacity that suffices for most events.
 const typicalAttributeCount = 32
 
@@ -44,6 +47,8 @@ type Builder struct {
 	// metadataAttributes hold the user's metadata, such as annotations.
 	metadataAttributes []Attribute
 	headerMappings     []headerMapping
+	// sessionHeaders can provide the session attribute. The first one that a request has is used.
+	sessionHeaders []string
 	// maxHeaderAttributeBytes is the part of metadata.MaxTotalBytes that metadataAttributes leave for headerMappings.
 	maxHeaderAttributeBytes int
 	deniedValues            metadata.DeniedValues
@@ -66,6 +71,7 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 		settings:                settings,
 		maxHeaderAttributeBytes: metadata.MaxTotalBytes,
 		deniedValues:            metadata.DefaultDeniedValues(),
+		sessionHeaders:          sessionHeaders(settings),
 		kserveAnnotations:       formatKServeAnnotations(settings),
 	}
 	if len(settings.DeniedValues) > 0 {
@@ -98,6 +104,22 @@ func NewBuilder(settings agentconfig.Settings, revision, instance string) *Build
 		b.headerMappings = append(b.headerMappings, headerMapping{attribute: name, header: header})
 	}
 	return b
+}
+
+// sessionHeaders returns the headers of coding agents that the settings allow as the source of sessionAttribute.
+func sessionHeaders(settings agentconfig.Settings) []string {
+	_, isMetadata := settings.Metadata[sessionAttribute]
+	_, isHeader := settings.Headers[sessionAttribute]
+	if isMetadata || isHeader {
+		return nil
+	}
+	if settings.Payload != agentconfig.PayloadAll || settings.Profile == agentconfig.ProfileKServe {
+		return nil
+	}
+	return slices.DeleteFunc(payload.SessionHeaders(), func(header string) bool {
+		_, isDenied := metadata.Denylist(settings.DeniedHeaders).Match(header)
+		return isDenied
+	})
 }
 
 // Request builds the request event. If the event is nil, reason is one of the Filtered* reasons. Otherwise it is the

@@ -145,8 +145,9 @@ func (x *Exchange) DecodesBodies() bool {
 	return family == payload.FamilyLLM || family == payload.FamilyAgent
 }
 
-// extractHeaderAttributes returns the attributes for the tracing headers and for the headers that the settings name.
-// It skips denied values. omitted names those that are invalid, or too large for the remaining metadata size limit.
+// extractHeaderAttributes returns the attributes for the tracing and session headers, and for the headers that the
+// settings name. It skips denied values. omitted names those that are invalid, or too large for the remaining metadata
+// size limit.
 func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []Attribute, omitted []string) {
 	if requestID := request.Header.Get("X-Request-Id"); isValidClientID(requestID) {
 		attributes = appendAttribute(attributes, "clientrequestid", requestID)
@@ -155,8 +156,17 @@ func (b *Builder) extractHeaderAttributes(request *http.Request) (attributes []A
 		attributes = appendAttribute(attributes, "traceparent", traceParent)
 	}
 
+	// The session comes last, so that it cannot displace the owner's attributes.
+	mappings := b.headerMappings
+	for _, header := range b.sessionHeaders {
+		if headerValue(request, header) != "" {
+			mappings = append(slices.Clip(mappings), headerMapping{attribute: sessionAttribute, header: header})
+			break
+		}
+	}
+
 	remainingBytes := b.maxHeaderAttributeBytes
-	for _, mapping := range b.headerMappings {
+	for _, mapping := range mappings {
 		value := headerValue(request, mapping.header)
 		if value == "" {
 			continue
