@@ -13,6 +13,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,8 +23,8 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -183,11 +184,13 @@ func (p *eventPrinter) printExchange(x exchange) {
 	}
 
 	fmt.Fprintf(&summary, "\n%s\n", p.formatHeading(x))
+	decoder := payload.ForPath(x.lastEvent().Subject())
 	if x.request != nil {
-		addRow("input", p.formatBody(x.request, llm.Question))
+		decoder = payload.Detect(payload.Request{Path: x.request.Subject(), Body: eventBody(x.request)})
+		addRow("input", p.formatBody(x.request, decoder.DecodeRequest, payload.Payload.Input))
 	}
 	if x.response != nil {
-		addRow("output", p.formatBody(x.response, llm.Answer))
+		addRow("output", p.formatBody(x.response, decoder.DecodeResponse, payload.Payload.Output))
 		addRow("model", formatTokenUsage(x.response))
 	}
 	addRow("metadata", formatMetadata(x.lastEvent()))
@@ -213,10 +216,11 @@ func (p *eventPrinter) formatHeading(x exchange) string {
 	return heading
 }
 
-// formatBody returns a preview of an event's body, or the whole body if Options.Full is set. For a binary body, it
-// returns the size and content type. extractMessage returns the message in an LLM request or response, and "" for any
-// other body.
-func (p *eventPrinter) formatBody(event *cloudevents.Event, extractMessage func(string, []byte) string) string {
+// formatBody returns a preview of an event's body, or the whole body if Options.Full is set. For a binary body that
+// cannot be decoded, it returns the size and content type.
+func (p *eventPrinter) formatBody(
+	event *cloudevents.Event, decode func(payload.Body) payload.Payload, readableText func(payload.Payload) string,
+) string {
 	if reason := extension(event, "omitted"); reason != "" {
 		return "(omitted: " + reason + ")"
 	}
@@ -227,12 +231,23 @@ func (p *eventPrinter) formatBody(event *cloudevents.Event, extractMessage func(
 
 	formatted := string(body)
 	if !p.options.Full {
-		formatted = terminal.Preview(cmp.Or(extractMessage(event.Subject(), body), compactJSON(body)))
+		decoded := decode(eventBody(event))
+		text := readableText(decoded)
+		if len(decoded.Messages) == 0 {
+			text = compactJSON([]byte(text))
+		}
+		formatted = terminal.Preview(cmp.Or(text, compactJSON(body)))
 	}
 	if formatted == "" || !utf8.ValidString(formatted) {
 		return fmt.Sprintf("(%d bytes, %s)", len(body), event.DataContentType())
 	}
 	return formatted
+}
+
+// eventBody returns the body in an event without copying it.
+func eventBody(event *cloudevents.Event) payload.Body {
+	jsonBytes, _ := strconv.ParseInt(extension(event, "inferenceheaderlen"), 10, 64) // It is 0 if absent.
+	return payload.Body{ContentType: event.DataContentType(), JSONBytes: jsonBytes, Data: event.Data()}
 }
 
 // formatTokenUsage returns the model name and token counts of an LLM response, and "" for any other response.

@@ -54,7 +54,7 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 			return
 		}
 	}
-	if !isText(body.Data) {
+	if !isText(body.Data) || hasMediaType(body.ContentType, "application/grpc") {
 		p.SearchText = embeddedStrings(body.Data)
 		return
 	}

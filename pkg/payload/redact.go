@@ -74,6 +74,10 @@ func SplitTexts(data []byte) []SplitText {
 	for frame := range jsonFrames(view(data)) {
 		texts = appendSplitTexts(texts, frame, maxDepth)
 	}
+	for _, text := range texts {
+		last := &text.Spans[len(text.Spans)-1]
+		last.End = min(last.End, len(data)) // A truncated string lacks its closing quote.
+	}
 	return texts
 }
 

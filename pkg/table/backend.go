@@ -33,7 +33,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/pkg/egress"
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // Help texts of the flags that set Options.OTLP and Options.OTLPContent.
@@ -270,7 +270,7 @@ func (b *backend) spanOf(x *Exchange) *trace.ResourceSpans {
 	if traceID, client := parseID(x.TraceID, 16), parseID(x.SpanID, 8); traceID != nil && client != nil {
 		span.TraceId, span.ParentSpanId = traceID, client
 	}
-	if operation := llm.Operation(x.Path); operation != "" {
+	if operation := string(payload.ForPath(x.Path).Operation()); operation != "" {
 		span.Name = strings.TrimSpace(operation + " " + x.RequestModel)
 	}
 	if b.content {
@@ -332,7 +332,7 @@ func textValue(text string) *common.AnyValue {
 // attributesOf names what is known of an exchange as the conventions do. What is Sidenote's own has the name
 // that it has in the events.
 func attributesOf(x *Exchange) (a attributes) {
-	a.text("gen_ai.operation.name", llm.Operation(x.Path))
+	a.text("gen_ai.operation.name", string(payload.ForPath(x.Path).Operation()))
 	a.text("gen_ai.request.model", x.RequestModel)
 	a.number("gen_ai.usage.input_tokens", x.InputTokens)
 	a.number("gen_ai.usage.cache_read.input_tokens", x.CachedTokens)
@@ -357,7 +357,10 @@ func attributesOf(x *Exchange) (a attributes) {
 	switch {
 	case x.Failed == nil:
 	case !*x.Failed:
-		a.text("gen_ai.response.model", x.Model)
+		isPredictive := x.RequestModel == "" && payload.ForPath(x.Path).Family() == payload.FamilyPredictive
+		if !isPredictive {
+			a.text("gen_ai.response.model", x.Model)
+		}
 	case x.Status >= 400:
 		a.text("error.type", cmp.Or(x.ErrorType, strconv.FormatInt(x.Status, 10)))
 	default:
@@ -373,24 +376,26 @@ func attributesOf(x *Exchange) (a attributes) {
 // contentOf returns what was asked and answered. The conventions have names for language models only. Those for
 // others are OpenInference's, which Langfuse and Phoenix read.
 func contentOf(x *Exchange) (a attributes) {
-	asked := x.asked()
-	if len(asked) == 0 {
+	decoder := x.Decoder()
+	asked := decoder.DecodeRequest(x.RequestBody()).Messages
+	if len(asked) == 0 || decoder.Family() == payload.FamilyAgent {
 		a.text("input.value", x.Input)
 		a.text("output.value", x.Output)
 		return a
 	}
 	a.text("gen_ai.input.messages", messagesOf("", asked...))
 	if x.Output != "" {
-		a.text("gen_ai.output.messages", messagesOf(cmp.Or(x.FinishReason, "error"), llm.Message{Role: "assistant", Text: x.Output}))
+		output := payload.Message{Role: payload.RoleAssistant, Parts: []payload.Part{{Text: x.Output}}}
+		a.text("gen_ai.output.messages", messagesOf(cmp.Or(x.FinishReason, "error"), output))
 	}
 	return a
 }
 
 // messagesOf returns messages as the conventions have them. Only an answer has a reason why it ended.
-func messagesOf(finishReason string, messages ...llm.Message) string {
+func messagesOf(finishReason string, messages ...payload.Message) string {
 	var written []map[string]any
 	for _, m := range messages {
-		one := map[string]any{"role": m.Role, "parts": []any{map[string]string{"type": "text", "content": m.Text}}}
+		one := map[string]any{"role": m.Role, "parts": []any{map[string]string{"type": "text", "content": m.Text()}}}
 		if finishReason != "" {
 			one["finish_reason"] = finishReason
 		}

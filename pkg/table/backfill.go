@@ -7,6 +7,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"strconv"
@@ -203,6 +204,7 @@ func withBackfilledBody(encoded []byte, duplicate *arrival) ([]byte, error) {
 		x.RequestOmitted = from.RequestOmitted
 		x.Input = from.Input
 		x.Context = from.Context
+		x.SearchText = joinLines(from.SearchText, x.SearchText)
 	case !isRequest && x.ResponseSequence == from.ResponseSequence && x.lacksResponseBody():
 		x.Response = from.Response
 		x.ResponseBinary = from.ResponseBinary
@@ -213,8 +215,10 @@ func withBackfilledBody(encoded []byte, duplicate *arrival) ([]byte, error) {
 		x.ResponseID = from.ResponseID
 		x.Output = from.Output
 		x.Reasoning = from.Reasoning
+		x.SearchText = joinLines(x.SearchText, from.SearchText)
 	default:
 		return nil, nil
 	}
+	x.Model = cmp.Or(x.Model, from.Model)
 	return encode(x)
 }

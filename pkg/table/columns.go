@@ -254,7 +254,7 @@ func fetch(file *parquet.File, group parquet.RowGroup, rows []int64, without []s
 }
 
 var (
-	bodyColumns = []string{"request", "request_binary", "response", "response_binary"}
+	bodyColumns = []string{"request", "request_binary", "response", "response_binary", "search_text"}
 	textColumns = append([]string{"input", "output", "context", "reasoning"}, bodyColumns...)
 )
 

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
@@ -153,7 +152,6 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 		a.id = hashOf(e.Source(), e.ID(), e.Type(), e.Time().String())
 	}
 
-	text, binary := textOf(e.Data())
 	size := int64(len(e.Data()))
 	switch k {
 	case report:
@@ -165,7 +163,8 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 		x.Method, x.Query, x.RequestJSONBytes = attribute("httpmethod"), attribute("urlquery"), number("inferenceheaderlen")
 		x.RequestModel = attribute("genairequestmodel")
 		x.Model = x.RequestModel
-		x.Request, x.RequestBinary, x.RequestType, x.RequestOmitted = text, binary, e.DataContentType(), attribute("omitted")
+		x.setRequestBody(e.Data())
+		x.RequestType, x.RequestOmitted = e.DataContentType(), attribute("omitted")
 		if x.RequestOmitted == "" {
 			x.RequestBytes = &size
 		}
@@ -188,7 +187,8 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 		x.Model, x.FinishReason, x.ErrorType = attribute("genairesponsemodel"), attribute("genaifinishreasons"), attribute("genaierrortype")
 		x.InputTokens, x.CachedTokens = number("genaiinputtokens"), number("genaicachedtokens")
 		x.OutputTokens, x.ReasoningTokens = number("genaioutputtokens"), number("genaireasoningtokens")
-		x.Response, x.ResponseBinary, x.ResponseType, x.ResponseOmitted = text, binary, e.DataContentType(), attribute("omitted")
+		x.SetResponseBody(e.Data())
+		x.ResponseType, x.ResponseOmitted = e.DataContentType(), attribute("omitted")
 		if x.ResponseOmitted == "" {
 			x.ResponseBytes = &size
 		}
@@ -197,14 +197,6 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 	a.whole = x.clean()
 	a.key = x.key()
 	return a, true
-}
-
-// textOf returns data as a text if it is one, and as bytes otherwise.
-func textOf(data []byte) (text string, binary []byte) {
-	if utf8.Valid(data) {
-		return string(data), nil
-	}
-	return "", data
 }
 
 // metadataOf returns the attributes that the model's owner chose, those of a tool call, and the list of omitted

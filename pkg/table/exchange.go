@@ -6,19 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/fxamacker/cbor/v2"
-
-	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
 // Exchange is one row of the inference table: a request together with its response.
@@ -70,8 +66,8 @@ type Exchange struct {
 	// attribute.
 	Session string `parquet:"session_id,optional,dict" json:"session_id,omitempty"`
 
-	// Model is the LLM named in the response, or the one named in the request if the response names none. NULL for
-	// models that are not LLMs.
+	// Model is the LLM named in the response, or the one named in the request if the response names none. For a
+	// predictive model it is the model_name of the response, or else the name in the path. NULL if there is none.
 	Model string `parquet:"model,optional,dict" json:"model,omitempty"`
 	// RequestModel is the LLM named in the request. NULL if the request names none.
 	RequestModel string `parquet:"request_model,optional,dict" json:"request_model,omitempty"`
@@ -103,11 +99,13 @@ type Exchange struct {
 	Context string `parquet:"context,optional" json:"context,omitempty"`
 	// Reasoning is the reasoning that an LLM returned separately from its output. NULL if there is none.
 	Reasoning string `parquet:"reasoning,optional" json:"reasoning,omitempty"`
+	// SearchText is the strings that a search of the other columns could miss, one per line: those in binary tensors,
+	// multipart forms and other binary bodies, and texts that are split into parts. NULL if there are none.
+	SearchText string `parquet:"search_text,optional" json:"search_text,omitempty"`
 
-	// Request is the request body, decompressed and after redaction. NULL if the body is empty, omitted, or not valid
-	// UTF-8.
+	// Request is the request body, decompressed and after redaction. NULL if the body is empty, omitted or binary.
 	Request string `parquet:"request,optional" json:"request,omitempty"`
-	// RequestBinary is the request body if it is not valid UTF-8. NULL otherwise.
+	// RequestBinary is the request body if it has binary tensors or is not valid UTF-8. NULL otherwise.
 	RequestBinary []byte `parquet:"request_binary,optional" json:"request_binary,omitempty"`
 	// RequestType is the content type of the request body. NULL if the request event has no body.
 	RequestType string `parquet:"request_type,optional,dict" json:"request_type,omitempty"`
@@ -122,9 +120,9 @@ type Exchange struct {
 	RequestJSONBytes *int64 `parquet:"request_json_bytes,optional" json:"request_json_bytes,omitempty"`
 
 	// Response is the response body, decompressed and after redaction. For a failure it may be only the part that
-	// arrived. NULL if the body is empty, omitted, or not valid UTF-8.
+	// arrived. NULL if the body is empty, omitted or binary.
 	Response string `parquet:"response,optional" json:"response,omitempty"`
-	// ResponseBinary is the response body if it is not valid UTF-8. NULL otherwise.
+	// ResponseBinary is the response body if it has binary tensors or is not valid UTF-8. NULL otherwise.
 	ResponseBinary []byte `parquet:"response_binary,optional" json:"response_binary,omitempty"`
 	// ResponseType is the content type of the response body, or application/octet-stream for a partial body. NULL if
 	// the response event has no body.
@@ -144,8 +142,8 @@ type Exchange struct {
 	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which
 	// a client can choose and so may not be unique. Never NULL.
 	CorrelationID string `parquet:"correlation_id,optional" json:"correlation_id,omitempty"`
-	// ResponseID is the first JSON field named id in the first KiB of the response. LLM servers generate this ID, and the
-	// Open Inference Protocol echoes the client's. NULL if there is none.
+	// ResponseID is the ID in the response body, such as its first JSON field named id. LLM servers generate this ID, and
+	// the Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `parquet:"response_id,optional" json:"response_id,omitempty"`
 	// TraceID is the trace ID from the request's W3C traceparent header, in hexadecimal. NULL without that header.
 	TraceID string `parquet:"trace_id,optional" json:"trace_id,omitempty"`
@@ -232,7 +230,7 @@ func (x *Exchange) clean() (whole bool) {
 
 // longTexts are as long as a body.
 func (x *Exchange) longTexts() []*string {
-	return []*string{&x.Input, &x.Output, &x.Context, &x.Reasoning, &x.Request, &x.Response}
+	return []*string{&x.Input, &x.Output, &x.Context, &x.Reasoning, &x.SearchText, &x.Request, &x.Response}
 }
 
 // texts are the fields of an exchange with other texts.
@@ -264,6 +262,7 @@ func encode(x *Exchange) ([]byte, error) {
 	}
 	bodies, err := cbor.Marshal([][]byte{
 		[]byte(x.Request), x.RequestBinary, []byte(x.Response), x.ResponseBinary, []byte(x.Input), []byte(x.Output), []byte(x.Context), []byte(x.Reasoning),
+		[]byte(x.SearchText),
 	})
 	return append(about, bodies...), err
 }
@@ -275,9 +274,10 @@ func decode(value []byte) (x *Exchange, read func() error, err error) {
 	return x, func() error {
 		var bodies [][]byte
 		err := cbor.Unmarshal(rest, &bodies)
-		bodies = append(bodies, make([][]byte, 8)...) // A row may be older than the texts.
+		bodies = append(bodies, make([][]byte, 9)...) // A row may be older than the texts.
 		x.Request, x.RequestBinary, x.Response, x.ResponseBinary = string(bodies[0]), bodies[1], string(bodies[2]), bodies[3]
 		x.Input, x.Output, x.Context, x.Reasoning = string(bodies[4]), string(bodies[5]), string(bodies[6]), string(bodies[7])
+		x.SearchText = string(bodies[8])
 		return err
 	}, err
 }
@@ -313,73 +313,8 @@ func join(request, response *Exchange) *Exchange {
 		}
 	}
 	joined.Time = request.Time
+	joined.SearchText = joinLines(request.SearchText, response.SearchText)
 	return &joined
-}
-
-// firstID finds an id in JSON.
-var firstID = regexp.MustCompile(`"id"\s*:\s*"([^"\\]+)"`)
-
-// ReadTexts makes the texts that a person reads, of what the bodies are now.
-func (x *Exchange) ReadTexts() {
-	x.ReadOutput()
-	x.Input = ""
-	conversation := x.asked()
-	if len(conversation) == 0 {
-		x.Input = plain(cmp.Or(tensorsIn(x.Path, x.Request, x.RequestBinary, true), x.Request))
-	}
-	var context []string
-	for _, m := range slices.Backward(conversation) {
-		if m.Role == "user" && x.Input == "" {
-			x.Input = m.Text
-		} else {
-			context = append(context, m.Role+": "+m.Text)
-		}
-	}
-	slices.Reverse(context)
-	x.Context = strings.Join(context, "\n\n")
-}
-
-// ReadOutput makes the answer that a person reads, of what the response is now.
-func (x *Exchange) ReadOutput() {
-	if text := tensorsIn(x.Path, x.Response, x.ResponseBinary, false); text != "" {
-		x.Output = plain(text)
-		return
-	}
-	if x.Response == "" {
-		return
-	}
-	if x.Output, x.Reasoning = llm.AnswerAndReasoning(x.Path, []byte(x.Response)); x.Output == "" && x.Reasoning == "" {
-		isStream := strings.Contains(strings.ToLower(x.Path), "stream") || strings.HasPrefix(x.ResponseType, "text/event-stream") || strings.HasPrefix(x.Response, "data:")
-		if isStream {
-			x.Output = llm.Frames([]byte(x.Response))
-		}
-		x.Output = cmp.Or(x.Output, plain(x.Response))
-	}
-	if id := firstID.FindStringSubmatch(x.Response[:min(len(x.Response), 1<<10)]); id != nil {
-		x.ResponseID = id[1]
-	}
-}
-
-// plain returns the text of a body that isn't a language model's.
-func plain(body string) string {
-	return strings.ToValidUTF8(unescaped(body[:min(len(body), maxTextBytes)]), "")
-}
-
-// asked returns what a language model was told, and nothing for any other.
-func (x *Exchange) asked() []llm.Message {
-	if x.Request == "" {
-		return llm.Conversation(x.Path, x.RequestBinary) // A form with a recording of speech has texts, too.
-	}
-	return llm.Conversation(x.Path, []byte(x.Request))
-}
-
-// Conversation returns what was said in an exchange with a language model, the answer last, and nothing for any other.
-func (x *Exchange) Conversation() []llm.Message {
-	messages := x.asked()
-	if len(messages) > 0 && x.Output != "" {
-		messages = append(messages, llm.Message{Role: "assistant", Text: x.Output})
-	}
-	return messages
 }
 
 // Lines returns the question and the answer, each on a line that may be cut. Characters that turn a part of a text aren't there:

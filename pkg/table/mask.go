@@ -16,8 +16,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/sidenote-dev/sidenote/pkg/llm"
 )
 
 // RedactHelp describes the flag that sets Options.Redact.
@@ -96,30 +94,30 @@ func (m mask) exchange(x *Exchange) {
 		x.Query = ""
 	}
 	m.stream(x)
-	m.side(&x.Request, &x.RequestBinary, &x.RequestOmitted, &x.RequestBytes)
-	m.side(&x.Response, &x.ResponseBinary, &x.ResponseOmitted, &x.ResponseBytes)
+	m.side(&x.Request, &x.RequestBinary, &x.RequestOmitted, &x.RequestBytes, x.RequestJSONBytes)
+	m.side(&x.Response, &x.ResponseBinary, &x.ResponseOmitted, &x.ResponseBytes, x.ResponseJSONBytes)
 }
 
 // stream masks an answer that came in frames, each with a piece of a text: only the whole answer shows what is in it. A
 // stream without anything to mask stays as it came. One that can't be merged is left out.
 func (m mask) stream(x *Exchange) {
-	stream := []byte(x.Response)
-	if !llm.Read(x.Path, stream).Stream {
+	decoder, stream := x.Decoder(), x.ResponseBody()
+	if !decoder.ResponseMetadata(stream).IsStream {
 		return
 	}
-	whole, merged := llm.Merge(x.Path, stream)
+	whole, err := decoder.Merge(stream)
 	masked, ok := m.json(whole)
 	switch {
-	case !merged || !ok:
+	case err != nil || !ok:
 		x.Response, x.ResponseOmitted, x.ResponseBytes = "", omittedByMask, nil
 	case !bytes.Equal(masked, whole):
 		x.Response, x.ResponseType = string(masked), "application/json"
 	}
 }
 
-func (m mask) side(text *string, binary *[]byte, omitted *string, size **int64) {
+func (m mask) side(text *string, binary *[]byte, omitted *string, size **int64, jsonBytes *int64) {
 	if masked, ok := m.body(append([]byte(*text), *binary...)); ok {
-		*text, *binary = textOf(masked)
+		*text, *binary = textOrBinary(masked, jsonBytes)
 		return
 	}
 	*text, *binary, *omitted, *size = "", nil, omittedByMask, nil

@@ -118,7 +118,7 @@ func (s *searching) whereText(w word) {
 			s.find(found, func(v parquet.Value) bool { return w.in(textIn(v)) }, path...)
 		}
 	}
-	for _, name := range []string{"request", "response"} {
+	for _, name := range []string{"search_text", "request", "response"} {
 		s.find(found, func(v parquet.Value) bool { return w.inJSON(textIn(v)) }, name)
 	}
 	s.keep(found)
@@ -331,6 +331,9 @@ func unescaped(text string) string {
 // has reports whether a word is anywhere in an exchange.
 func (x *Exchange) has(w word) bool {
 	if w.in(x.Input) || w.in(x.Output) || w.in(x.Context) || w.in(x.Reasoning) || w.inJSON(x.Request) || w.inJSON(x.Response) {
+		return true
+	}
+	if w.inJSON(x.SearchText) {
 		return true
 	}
 	fields := reflect.ValueOf(x).Elem()

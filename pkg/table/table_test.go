@@ -179,7 +179,7 @@ func TestAnExchangeIsOneRow(t *testing.T) {
 			}
 			want := []string{
 				"2026-12-21T12:00:00Z", "100", "200", "false", "fraud", "risk",
-				`{"instances":[1]}`, `{"predictions":[2]}`, "1", "2", "NULL", "NULL",
+				`{"instances":[1]}`, `{"predictions":[2]}`, "1", "2", "NULL", "fraud",
 			}
 			if !slices.Equal(got, want) {
 				t.Errorf("got  %q\nwant %q", got, want)

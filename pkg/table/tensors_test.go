@@ -7,7 +7,6 @@ package table
 
 import (
 	"encoding/hex"
-	"strings"
 	"testing"
 )
 
@@ -25,23 +24,20 @@ func TestTensorsOverGRPC(t *testing.T) {
 				`{"name":"k","datatype":"INT32","shape":[2],"data":[-1,2]},{"name":"s","datatype":"BYTES","shape":[2],"data":["ab","c"]},` +
 				`{"name":"h","datatype":"FP16","shape":[1],"data":[1.5]},{"name":"u","datatype":"UINT8","shape":[1],"data":[255]}]}`,
 		},
-		"cut off": {"0a04697269731a01372a190a0178", "0a0469", "", ""},
-		"others":  {"ff", "00", "", ""},
+		"truncated": {
+			"0a04697269731a01372a190a0178", "0a0469",
+			`{"model_name":"iris","id":"7","inputs":[{"name":"x","datatype":"","shape":null,"data":[]}]}`, "",
+		},
+		"others": {"ff", "00", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			request, _ := hex.DecodeString(test.request)
 			response, _ := hex.DecodeString(test.response)
-			x := Exchange{Path: path, RequestType: "application/grpc", RequestBinary: request, ResponseBinary: response}
+			x := Exchange{Path: path, RequestBinary: request, ResponseBinary: response}
+			x.RequestType, x.ResponseType = "application/grpc", "application/grpc"
 			if x.ReadTexts(); x.Input != test.question || x.Output != test.answer {
 				t.Errorf("question %s\nanswer %s", x.Input, x.Output)
 			}
 		})
-	}
-	picture := tensor{}
-	if picture.read("FP32", make([]byte, 4*150528)); len(picture.Data) != mostElements {
-		t.Errorf("a picture has %d elements", len(picture.Data))
-	}
-	if text := tensorsIn("/predict", strings.Repeat("\x0a\x00", 3), nil, true); text != "" {
-		t.Error(text)
 	}
 }

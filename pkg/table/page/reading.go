@@ -6,15 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package page
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/json"
 	"html/template"
-	"maps"
-	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -34,24 +29,16 @@ type reading struct {
 	Cut bool
 	// Earlier are the messages before the answer, but for the question if it is the last one.
 	Earlier    []said
-	Parameters []parameter
-	Tools      []tool
+	Parameters []payload.Parameter
+	Tools      []payload.Tool
 }
-
-// parameter is one of a request, such as its temperature.
-type parameter struct{ Name, Value string }
-
-// tool is one that a model may call.
-type tool struct{ Name, Description string }
 
 // read returns nil for an exchange with any other model.
 func read(x *table.Exchange) *reading {
-	messages := x.Conversation()
+	request := x.Decoder().DecodeRequest(x.RequestBody())
+	messages := request.Messages
 	if len(messages) == 0 {
 		return nil
-	}
-	if x.Output != "" {
-		messages = messages[:len(messages)-1]
 	}
 	r := &reading{Question: said{Text: x.Input}, Title: "Answer", Answer: said{Text: x.Output}, Reasoning: said{Text: x.Reasoning}}
 	switch outcome := outcomeOf(x); {
@@ -60,15 +47,19 @@ func read(x *table.Exchange) *reading {
 	case outcome.Class == "bad":
 		r.Title = "Error"
 	}
-	if last := len(messages) - 1; messages[last].Text == x.Input {
+	if last := len(messages) - 1; messages[last].Text() == x.Input {
 		messages = messages[:last]
 	}
 	for _, message := range messages {
 		if message.Role != "tools" { // The page has a list of them.
-			r.Earlier = append(r.Earlier, said{Role: message.Role, Text: message.Text})
+			r.Earlier = append(r.Earlier, said{Role: message.Role, Text: message.Text()})
 		}
 	}
-	r.Parameters, r.Tools = offered(x.Request)
+	for _, parameter := range request.Parameters {
+		parameter.Value = truncateValue(parameter.Value)
+		r.Parameters = append(r.Parameters, parameter)
+	}
+	r.Tools = request.Tools
 	r.shorten()
 	return r
 }
@@ -101,45 +92,19 @@ func faultOf(x *table.Exchange) string {
 	if x.Failed == nil || !*x.Failed {
 		return ""
 	}
-	return llm.Answer("/chat/completions", []byte(x.Response)) // Servers of other models have errors in the same members.
+	message := payload.ErrorMessage([]byte(x.Response))
+	if message == x.Response {
+		return "" // The page shows the body anyway.
+	}
+	left := room(maxShown)
+	return left.take(message)
 }
 
-// offered returns the parameters of a request, and the tools that it offers.
-func offered(request string) (parameters []parameter, tools []tool) {
-	var members map[string]json.RawMessage
-	var offered []struct {
-		tool
-		Type     string
-		Function tool
+// truncateValue returns as much of a parameter's value as a list has room for.
+func truncateValue(value string) string {
+	const maxBytes = 100
+	if len(value) > maxBytes {
+		return strings.ToValidUTF8(value[:maxBytes], "") + "…"
 	}
-	// What has another form is in the request itself.
-	_ = json.Unmarshal([]byte(request), &members)
-	_ = json.Unmarshal(members["tools"], &offered)
-	for _, t := range offered {
-		tools = append(tools, tool{cmp.Or(t.Function.Name, t.Name, t.Type), cmp.Or(t.Function.Description, t.Description)})
-	}
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if !slices.Contains(texts, name) {
-			parameters = append(parameters, parameter{name, brief(members[name])})
-		}
-	}
-	return parameters, tools
-}
-
-// texts are the members of a request that the page shows elsewhere.
-var texts = []string{"documents", "functions", "input", "instructions", "messages", "model", "prompt", "query", "system", "tools"}
-
-// brief returns a value as a list has room for it.
-func brief(value json.RawMessage) string {
-	const most = 100
-	var text string
-	if json.Unmarshal(value, &text) != nil {
-		var b bytes.Buffer
-		_ = json.Compact(&b, value) // It comes from JSON.
-		text = b.String()
-	}
-	if len(text) > most {
-		text = strings.ToValidUTF8(text[:most], "") + "…"
-	}
-	return text
+	return value
 }

@@ -124,6 +124,12 @@ func sideOf(x *table.Exchange, name, form string) side {
 	if name == "response" {
 		s = side{"response", "Response", address, x.ResponseType, x.Response, x.ResponseOmitted, x.ResponseBytes, len(x.ResponseBinary) > 0, false, picturesIn(x, "response")}
 	}
+	if s.Binary && form != "raw" {
+		s.Text = x.Input
+		if name == "response" {
+			s.Text = x.Output
+		}
+	}
 	if form != "raw" {
 		s.Text = indented(s.Text)
 	}

@@ -18,7 +18,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/egress"
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -72,7 +72,11 @@ func (j *Judge) prefers(ctx context.Context, x *table.Exchange, a, b string) (st
 	if err != nil {
 		return "", err
 	}
-	said := verdict.FindAllString(llm.Answer("/v1/chat/completions", answer), -1)
+	response := payload.ForPath("/v1/chat/completions").DecodeResponse(payload.Body{Data: answer})
+	if len(response.Messages) == 0 {
+		return "TIE", nil
+	}
+	said := verdict.FindAllString(response.Output(), -1)
 	if len(said) == 0 {
 		return "TIE", nil
 	}
@@ -119,7 +123,7 @@ func (j *Judge) call(ctx context.Context, method, path string, body []byte) ([]b
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxVerdict))
 	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("the judge responded with %s: %.200s", response.Status, llm.Answer(path, answer))
+		err = fmt.Errorf("the judge responded with %s: %.200s", response.Status, payload.ErrorMessage(answer))
 	}
 	return answer, err
 }

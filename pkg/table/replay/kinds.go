@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -92,22 +92,18 @@ const masked = "***"
 
 // read returns the values of an answer. What tells one answer or model from another isn't there.
 func read(x *table.Exchange) any {
-	operation := llm.Operation(x.Path)
-	if x.Path == "" && llm.Answer("", responseOf(x)) != "" {
-		operation = "chat" // KServe's logger doesn't tell the path.
-	}
-	if operation == "chat" || operation == "text_completion" {
+	decoder, body := x.Decoder(), x.ResponseBody()
+	// KServe's logger does not report the path.
+	hasMessages := x.Path == "" && len(decoder.DecodeResponse(body).Messages) > 0
+	if hasMessages || generatesText(decoder.Operation()) {
 		text, tools := said(x.Output)
 		return []any{text, tools}
 	}
-	value := decode(x)
-	if members, is := value.(map[string]any); is && (operation != "" || strings.Contains(x.Path, "/v2/models/")) {
-		// Members of language models' APIs and of the Open Inference Protocol.
-		for _, name := range []string{"id", "model", "model_name", "model_version", "created", "created_at", "system_fingerprint", "usage"} {
-			delete(members, name)
-		}
-	}
-	return value
+	return decoder.ResponseValue(body)
+}
+
+func generatesText(operation payload.Operation) bool {
+	return operation == payload.OperationChat || operation == payload.OperationTextCompletion
 }
 
 // calls are calls of tools: the name and the arguments of each.
@@ -119,7 +115,7 @@ func said(answer string) (text string, tools calls) {
 	for line := range strings.Lines(answer) {
 		line = strings.TrimSpace(line)
 		name, arguments, found := strings.Cut(strings.TrimSuffix(line, ")"), "(")
-		if value, err := decodeJSON([]byte(arguments)); found && strings.HasSuffix(line, ")") && err == nil {
+		if value, isJSON := payload.JSONValue(arguments); found && strings.HasSuffix(line, ")") && isJSON {
 			tools = append(tools, []any{name, value})
 		} else {
 			lines = append(lines, line)

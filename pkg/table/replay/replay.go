@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/sidenote-dev/sidenote/pkg/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -108,8 +107,7 @@ func (w *worker) do(ctx context.Context, before *table.Exchange) (a Answer) {
 		a.Now.Outcome = New
 	default:
 		a.Difference = w.Compare(before, a.Now)
-		operation := llm.Operation(before.Path)
-		speaks := operation == "chat" || operation == "text_completion"
+		speaks := generatesText(before.Decoder().Operation())
 		if speaks && w.baseline != nil {
 			a.Difference, a.Chance, a.Problem = w.withoutNoise(ctx, a)
 		}
@@ -271,5 +269,3 @@ func (p *pace) wait(ctx context.Context, x *table.Exchange) error {
 	}
 	return ctx.Err()
 }
-
-func responseOf(x *table.Exchange) []byte { return append([]byte(x.Response), x.ResponseBinary...) }

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -115,7 +115,7 @@ func (r *Report) Add(a Answer) {
 	if r.changed == nil {
 		r.changed = make(map[[3]string]int)
 	}
-	if at := [3]string{a.Before.Namespace, a.Before.Service, llm.Operation(a.Before.Path)}; a.Chance {
+	if at := [3]string{a.Before.Namespace, a.Before.Service, string(payload.ForPath(a.Before.Path).Operation())}; a.Chance {
 		r.changed[at]--
 	} else if a.Changed > 0 {
 		r.changed[at]++

@@ -11,22 +11,19 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/valyala/fasthttp"
 
 	"github.com/sidenote-dev/sidenote/pkg/egress"
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -191,15 +188,11 @@ func pauseOf(response *fasthttp.Response, otherwise time.Duration) (pause time.D
 	return otherwise, true
 }
 
-// modelInPath is the name of a model in the path of a request.
-var modelInPath = regexp.MustCompile(`/(models|deployments)/[^/:]+`)
-
 // fill makes the request that was recorded.
 func (c *caller) fill(request *fasthttp.Request, recorded *table.Exchange) {
 	path, body := recorded.Path, append([]byte(recorded.Request), recorded.RequestBinary...)
 	if c.AsModel != "" {
-		path = modelInPath.ReplaceAllString(path, "/$1/"+url.PathEscape(c.AsModel))
-		body = asModel(body, c.AsModel)
+		path, body = payload.WithModel(path, body, c.AsModel)
 	}
 	// People copy an address with /v1, which the path has, too.
 	to := *c.to
@@ -223,26 +216,6 @@ func (c *caller) fill(request *fasthttp.Request, recorded *table.Exchange) {
 	for name, value := range c.Header {
 		request.Header.Set(name, value)
 	}
-}
-
-// asModel returns a body of JSON that asks for another model. Every other byte stays.
-func asModel(body []byte, name string) []byte {
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	if start, err := decoder.Token(); err != nil || start != json.Delim('{') {
-		return body
-	}
-	for decoder.More() {
-		member, err := decoder.Token()
-		var value json.RawMessage
-		if err != nil || decoder.Decode(&value) != nil {
-			return body
-		}
-		if end := int(decoder.InputOffset()); member == "model" {
-			quoted, _ := json.Marshal(name) // It is a text.
-			return bytes.Join([][]byte{body[:end-len(value)], quoted, body[end:]}, nil)
-		}
-	}
-	return body
 }
 
 // Failure is why a request has no usable answer.
@@ -288,27 +261,29 @@ func (c *caller) result(recorded *table.Exchange, response *fasthttp.Response, s
 	if length, err := strconv.ParseInt(string(response.Header.Peek("Inference-Header-Content-Length")), 10, 64); err == nil {
 		now.ResponseJSONBytes = &length
 	}
-	if utf8.Valid(answer) {
-		now.Response = string(answer)
-	} else {
-		now.ResponseBinary = answer
-	}
+	now.SetResponseBody(answer)
 	now.ReadOutput()
-	facts := llm.Read(recorded.Path, answer)
-	now.Model, now.FinishReason, now.ErrorType = facts.ResponseModel, strings.Join(facts.FinishReasons, ","), facts.Error
+	facts := now.Decoder().ResponseMetadata(now.ResponseBody())
+	now.Model = cmp.Or(facts.ResponseModel, now.Model)
+	now.FinishReason, now.ErrorType = strings.Join(facts.FinishReasons, ","), facts.Failure()
 	for _, count := range []struct {
 		to   **int64
 		from int64
-	}{{&now.InputTokens, facts.InputTokens}, {&now.CachedTokens, facts.CachedTokens}, {&now.OutputTokens, facts.OutputTokens}, {&now.ReasoningTokens, facts.ReasoningTokens}} {
+	}{
+		{&now.InputTokens, facts.Usage.InputTokens},
+		{&now.CachedTokens, facts.Usage.CachedTokens},
+		{&now.OutputTokens, facts.Usage.OutputTokens},
+		{&now.ReasoningTokens, facts.Usage.ReasoningTokens},
+	} {
 		if count.from > 0 {
 			*count.to = &count.from
 		}
 	}
-	if facts.Stream {
+	if facts.IsStream {
 		ms := c.firstChunk.Sub(start).Milliseconds()
 		now.FirstChunkMS = &ms
 	}
-	if failed = now.Status/100 != 2 || facts.Error != ""; failed {
+	if failed = now.Status/100 != 2 || now.ErrorType != ""; failed {
 		_, message := now.Lines()
 		return now, &Failure{strconv.FormatInt(now.Status, 10), message}
 	}

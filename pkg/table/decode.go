@@ -1,0 +1,142 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// Decoder returns the decoder for the protocol of the exchange.
+func (x *Exchange) Decoder() payload.Decoder {
+	return payload.Detect(payload.Request{Method: x.Method, Path: x.Path, Body: x.RequestBody()})
+}
+
+// RequestBody returns a copy of the request body, whichever column holds it.
+func (x *Exchange) RequestBody() payload.Body {
+	return newPayloadBody(x.RequestType, x.RequestJSONBytes, x.Request, x.RequestBinary)
+}
+
+// ResponseBody returns a copy of the response body, whichever column holds it.
+func (x *Exchange) ResponseBody() payload.Body {
+	return newPayloadBody(x.ResponseType, x.ResponseJSONBytes, x.Response, x.ResponseBinary)
+}
+
+func newPayloadBody(contentType string, jsonBytes *int64, text string, binary []byte) payload.Body {
+	body := payload.Body{ContentType: contentType, Data: append([]byte(text), binary...)}
+	if jsonBytes != nil {
+		body.JSONBytes = *jsonBytes
+	}
+	return body
+}
+
+// SetResponseBody stores a body as text or as binary. ResponseJSONBytes must be set before.
+func (x *Exchange) SetResponseBody(data []byte) {
+	x.Response, x.ResponseBinary = textOrBinary(data, x.ResponseJSONBytes)
+}
+
+// setRequestBody stores a body as text or as binary. RequestJSONBytes must be set before.
+func (x *Exchange) setRequestBody(data []byte) {
+	x.Request, x.RequestBinary = textOrBinary(data, x.RequestJSONBytes)
+}
+
+// textOrBinary returns data in one of two forms. Binary tensors are never text, although they can be valid UTF-8.
+func textOrBinary(data []byte, jsonBytes *int64) (text string, binary []byte) {
+	if jsonBytes != nil && hasBinaryTensors(data, *jsonBytes) || !utf8.Valid(data) {
+		return "", data
+	}
+	return string(data), nil
+}
+
+// hasBinaryTensors reports whether binary data follows the first jsonBytes. That length is the sender's claim.
+func hasBinaryTensors(data []byte, jsonBytes int64) bool {
+	return jsonBytes > 0 && jsonBytes < int64(len(data)) && json.Valid(data[:jsonBytes])
+}
+
+// ReadTexts sets the columns that derive from the bodies. Call it after redaction.
+func (x *Exchange) ReadTexts() {
+	decoder := x.Decoder()
+	x.SearchText = ""
+	x.decodeRequest(decoder)
+	x.decodeResponse(decoder)
+}
+
+// ReadOutput sets the columns that derive from the response body, and adds to SearchText.
+func (x *Exchange) ReadOutput() {
+	x.decodeResponse(x.Decoder())
+}
+
+func (x *Exchange) decodeRequest(decoder payload.Decoder) {
+	body := x.RequestBody()
+	request := decoder.DecodeRequest(body)
+	x.Input = request.Input()
+	x.Context = formatContext(request.Messages)
+	x.addSearchText(request.SearchText, body, x.Input)
+	if decoder.Family() == payload.FamilyPredictive {
+		x.Model = cmp.Or(x.Model, request.RequestModel)
+	}
+}
+
+func (x *Exchange) decodeResponse(decoder payload.Decoder) {
+	body := x.ResponseBody()
+	var response payload.Payload
+	if len(body.Data) > 0 {
+		response = decoder.DecodeResponse(body)
+	}
+	x.Output = response.Output()
+	x.Reasoning = response.Reasoning()
+	x.ResponseID = response.ResponseID
+	x.addSearchText(response.SearchText, body, x.Output)
+	if response.Protocol == payload.ProtocolOpenInference {
+		x.Model = cmp.Or(response.ResponseModel, x.Model)
+	}
+}
+
+// formatContext returns all messages except the last one of the user, each as "role: content".
+func formatContext(messages []payload.Message) string {
+	var formatted []string
+	hasInput := false
+	for _, message := range slices.Backward(messages) {
+		if message.Role == payload.RoleUser && !hasInput {
+			hasInput = true
+			continue
+		}
+		formatted = append(formatted, message.Role+": "+message.Text())
+	}
+	slices.Reverse(formatted)
+	return strings.Join(formatted, "\n\n")
+}
+
+// addSearchText adds the strings of a body that a search could miss, unless its readable form has them.
+func (x *Exchange) addSearchText(decoded string, body payload.Body, readable string) {
+	lines := []string{x.SearchText}
+	if decoded != readable {
+		lines = append(lines, decoded)
+	}
+	if hasBinaryTensors(body.Data, body.JSONBytes) {
+		// The JSON before binary tensors can have parameters and other tensors.
+		lines = append(lines, unescaped(strings.ToValidUTF8(string(body.Data[:body.JSONBytes]), "")))
+	}
+	if bytes.Contains(body.Data, []byte(`"parts"`)) {
+		for _, split := range payload.SplitTexts(body.Data) {
+			if split.Text != readable {
+				lines = append(lines, strings.ToValidUTF8(split.Text, ""))
+			}
+		}
+	}
+	x.SearchText = joinLines(lines...)
+}
+
+// joinLines joins the strings that are not empty.
+func joinLines(lines ...string) string {
+	return strings.Join(slices.DeleteFunc(lines, func(line string) bool { return line == "" }), "\n")
+}

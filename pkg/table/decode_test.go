@@ -1,0 +1,123 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table_test
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// exchangeEvents returns the request and response events of an exchange at a path.
+func exchangeEvents(path, request, response string, attributes ...string) []*cloudevents.Event {
+	events := []*cloudevents.Event{
+		event("request", 1, noon, request, attributes...),
+		event("response", 1, noon, response, attributes...),
+	}
+	for _, e := range events {
+		e.SetSubject(path)
+	}
+	return events
+}
+
+// onlyExchange returns the one exchange that matches a filter.
+func onlyExchange(t *testing.T, in *table.Table, filter table.Filter) *table.Exchange {
+	t.Helper()
+	var found []*table.Exchange
+	for x, err := range in.Find(t.Context(), filter) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		found = append(found, x)
+	}
+	if len(found) != 1 {
+		t.Fatalf("found %d exchanges, want 1", len(found))
+	}
+	return found[0]
+}
+
+func TestNamesInEncodedBodiesAreFoundAndErased(t *testing.T) {
+	const name = "Erika Mustermann"
+	// The name comes after more elements and bytes than the readable columns have.
+	elements := strings.Repeat("\x40\x00\x00\x00"+strings.Repeat("x", 64), 1100) + "\x10\x00\x00\x00" + name
+	tensorHeader := func(field string) string {
+		const format = `{%q:[{"name":"t","datatype":"BYTES","parameters":{"binary_data_size":%d}}],"note":"J\u00fcrgen"}`
+		return fmt.Sprintf(format, field, len(elements))
+	}
+	form := "--b\r\nContent-Disposition: form-data; name=\"padding\"\r\n\r\n" + strings.Repeat("x", 70_000) +
+		"\r\n--b\r\nContent-Disposition: form-data; name=\"applicant\"\r\n\r\n" + name +
+		"\r\n--b\r\nContent-Disposition: form-data; name=\"f\"; filename=\"id.jpg\"\r\n\r\n\xff\xd8\r\n--b--\r\n"
+	const parts = `"parts":[{"text":"It is Eri"},{"text":"ka Mustermann"}]`
+	const infer = "/v2/models/m/infer"
+
+	for title, test := range map[string]struct {
+		path, request, response, search string
+		jsonBytes                       int
+	}{
+		"request tensor":      {infer, tensorHeader("inputs") + elements, "", name, len(tensorHeader("inputs"))},
+		"response tensor":     {infer, "", tensorHeader("outputs") + elements, name, len(tensorHeader("outputs"))},
+		"JSON before tensors": {infer, tensorHeader("inputs") + elements, "", "Jürgen", len(tensorHeader("inputs"))},
+		"form":                {"/predict", form, "\xffanother string", name, 0},
+		"parts of an artifact": {
+			"/", `{}`, `{"jsonrpc":"2.0","id":1,"result":{"task":{"artifacts":[{` + parts + `}]}}}`, name, 0,
+		},
+		"parts of a prompt": {"/v1/models/g:generateContent", `{"contents":[{` + parts + `}]}`, `{}`, name, 0},
+		"JSON lines":        {"/predict", `{}`, "{\"a\":\"Eri\"}\n{\"a\":\"ka Mustermann\"}\n", name, 0},
+	} {
+		for _, isFlushed := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/flushed=%t", title, isFlushed), func(t *testing.T) {
+				to, clock := open(t, func(o *table.Options) { o.NoSync = true })
+				jsonBytes := strconv.Itoa(test.jsonBytes)
+				add(t, to, exchangeEvents(test.path, test.request, test.response, "inferenceheaderlen", jsonBytes)...)
+				if isFlushed {
+					clock.Time = clock.Add(48 * time.Hour)
+					if err := pass(t, to); err != nil {
+						t.Fatal(err)
+					}
+				}
+				onlyExchange(t, to, table.Filter{Text: test.search, WithoutBodies: true})
+				erased, err := to.Erase(t.Context(), table.Filter{Text: test.search})
+				if err != nil || erased.Exchanges != 1 {
+					t.Errorf("Erase() = %+v, %v, want one exchange", erased, err)
+				}
+			})
+		}
+	}
+}
+
+func TestPredictiveModelIsNamed(t *testing.T) {
+	for _, test := range []struct{ path, response, want string }{
+		{"/v1/models/cancer:predict", `{"predictions":[1]}`, "cancer"},
+		{"/v2/models/cancer/infer", `{"outputs":[]}`, "cancer"},
+		{"/v2/models/alias/infer", `{"model_name":"cancer","outputs":[]}`, "cancer"},
+		{"/predict", `{"predictions":[1]}`, ""},
+	} {
+		to, _ := open(t, func(o *table.Options) { o.NoSync = true })
+		add(t, to, exchangeEvents(test.path, `{}`, test.response)...)
+		if got := onlyExchange(t, to, table.Filter{}).Model; got != test.want {
+			t.Errorf("%s: model = %q, want %q", test.path, got, test.want)
+		}
+	}
+}
+
+func TestBinaryTensorsAreReadable(t *testing.T) {
+	const header = `{"outputs":[{"name":"y","datatype":"INT32","shape":[1],"parameters":{"binary_data_size":4}}]}`
+	to, _ := open(t, func(o *table.Options) { o.NoSync = true })
+	jsonBytes := strconv.Itoa(len(header))
+	add(t, to, exchangeEvents("/v2/models/m/infer", "", header+"\x07\x00\x00\x00", "inferenceheaderlen", jsonBytes)...)
+
+	x := onlyExchange(t, to, table.Filter{})
+	const want = `{"outputs":[{"name":"y","datatype":"INT32","shape":[1],"data":[7]}]}`
+	if x.Output != want || x.Response != "" || len(x.ResponseBinary) != len(header)+4 {
+		t.Errorf("output = %q, response = %q, response_binary = %q", x.Output, x.Response, x.ResponseBinary)
+	}
+}
