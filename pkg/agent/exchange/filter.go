@@ -58,8 +58,8 @@ func sample(percent float64) (sampled bool, rate int) {
 // healthCheckPaths are the paths on which a GET returns the health, metadata or metrics of a model server. In KServe's
 // V1 protocol and in the Open Inference Protocol, an inference request is always a POST.
 var healthCheckPaths = agentconfig.PathFilter{
-	"/", "/health*", "/readyz", "/livez", "/metrics", "/ping", "/-/healthz", "/-/ready", "/version", "/v1/health/*",
-	"/v1/models", "/v1/models/*", "/v2", "/v2/*",
+	"/", "/health*", "/readyz", "/livez", "/metrics", "/ping", "/-/healthz", "/-/ready", "/version",
+	"/v1/health", "/v1/health/*", "/v1/models", "/v1/models/*", "/v2", "/v2/*",
 }
 
 // grpcHealthCheckMethods are the gRPC equivalent of healthCheckPaths.
