@@ -24,7 +24,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/llm"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
@@ -78,8 +78,9 @@ func freePort(t testing.TB) string {
 	return server.Port()
 }
 
-// process holds the output of a background process.
+// process is a background process and its output.
 type process struct {
+	pid    int
 	stdout agenttest.SyncBuffer
 	stderr agenttest.SyncBuffer
 }
@@ -97,6 +98,7 @@ func startProcess(t testing.TB, program string, args ...string) *process {
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("start %s: %v", program, err)
 	}
+	p.pid = cmd.Process.Pid
 
 	t.Cleanup(func() {
 		_ = cmd.Wait()
@@ -232,7 +234,8 @@ func sendRequest(t *testing.T, baseURL, requestID string, request modelRequest) 
 		t.Fatal(err)
 	}
 	body := agenttest.ReadAll(t, resp)
-	if mergedBody, ok := llm.Merge(request.path, []byte(body)); ok {
+	decoder := payload.ForPath(request.path)
+	if mergedBody, err := decoder.Merge(payload.Body{Data: []byte(body)}); err == nil {
 		body = string(mergedBody)
 	}
 

@@ -4,11 +4,19 @@
 
 # Installs the third-party software that the tests in this directory use.
 #
-# Usage: install.sh DIRECTORY
+# Usage: install.sh DIRECTORY [local-servers]
+#
+# With "local-servers", only Ollama, llama.cpp and one small model are installed.
 #
 # Software that fails to install is reported at the end, and its tests are skipped.
 
 set -o errexit -o nounset -o pipefail
+
+selection=${2:-}
+if [[ $# -lt 1 || $# -gt 2 || (-n ${selection} && ${selection} != local-servers) ]]; then
+  echo "Usage: install.sh DIRECTORY [local-servers]" >&2
+  exit 2
+fi
 
 mkdir -p "$1"
 install_dir=$(realpath "$1")
@@ -79,6 +87,24 @@ install_vllm() {
   "${prefix}/bin/hf" download openai/whisper-tiny "${download_flags[@]}" --local-dir "${prefix}/speech"
 }
 
+# Installs a program from conda-forge into an environment of its own.
+# Usage: install_conda_package SUBDIRECTORY PACKAGE
+install_conda_package() {
+  micromamba create --quiet --yes --prefix "${install_dir}/$1" --channel conda-forge "$2" || discard "$1"
+}
+
+# Installs the CPU builds of Ollama and llama.cpp, and a chat model that both can load.
+install_local_servers() {
+  install_conda_package ollama 'ollama=0.24.0=cpu*'
+  install_conda_package llama.cpp 'llama.cpp=9222=cpu*'
+
+  local venv=${install_dir}/gguf
+  install_venv gguf gguf==0.19.0 huggingface_hub==2.8.0
+  if [[ -d ${venv} ]]; then
+    "${venv}/bin/python" "${script_dir}/convert_to_gguf.py" distilbert/distilgpt2 "${venv}/chat-" Q8_0 || discard gguf
+  fi
+}
+
 # Builds a Go program from a module with replace directives, which "go install" rejects. Optimizations are disabled to
 # shorten the build.
 # Usage: build_go_program BINARY MODULE@VERSION PACKAGE_DIR
@@ -96,6 +122,13 @@ build_go_program() {
   go -C "${module_dir}/${package_dir}" build -gcflags='all=-N -l -dwarf=false' -ldflags=-w \
     -o "${install_dir}/${binary}" .
 }
+
+install_local_servers
+if [[ ${selection} == local-servers ]]; then
+  printf %s "${warnings}" >&2
+  [[ -z ${warnings} ]]
+  exit
+fi
 
 # Query engines.
 install_python_packages duckdb==2.0.1 || record_failure DuckDB
