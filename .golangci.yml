@@ -50,7 +50,7 @@ linters:
             - "**/pkg/egress/**"
             - "**/pkg/wildcard/**"
             - "**/pkg/apis/**"
-            - "**/pkg/llm/**"
+            - "**/pkg/payload/**"
             - "**/pkg/metadata/**"
             - "!$test"
           deny:
@@ -70,7 +70,7 @@ linters:
             - "**/pkg/loggerspec/**"
             - "**/pkg/egress/**"
             - "**/pkg/wildcard/**"
-            - "**/pkg/llm/**"
+            - "**/pkg/payload/**"
             - "**/pkg/metadata/**"
             - "!$test"
           deny:

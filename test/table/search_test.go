@@ -76,7 +76,7 @@ func TestDisplayedWordsAreSearchableAndErasable(t *testing.T) {
 }
 
 // payloadCorpus returns the events of an exchange with empty payloads, of two KServe predictions, and of every response
-// in the test data of pkg/llm, in that order.
+// in the test data of LLM servers in pkg/payload, in that order.
 func payloadCorpus(t *testing.T) []*cloudevents.Event {
 	t.Helper()
 	var events []*cloudevents.Event
@@ -100,7 +100,7 @@ func payloadCorpus(t *testing.T) []*cloudevents.Event {
 		`{"outputs":[{"name":"caption","data":["mountains"]}]}`)
 
 	const minTestDataFiles = 10
-	files, err := filepath.Glob("../../pkg/llm/testdata/*.txt")
+	files, err := filepath.Glob("../../pkg/payload/testdata/servers/*.txt")
 	if err != nil || len(files) < minTestDataFiles {
 		t.Fatalf("got test data files %v and error %v, want at least %d files", files, err, minTestDataFiles)
 	}
@@ -111,7 +111,7 @@ func payloadCorpus(t *testing.T) []*cloudevents.Event {
 			switch testCase.Cmd {
 			case "request":
 				lastRequests[path] = testCase.Input
-			case "answer":
+			case "response":
 				addExchange(path, lastRequests[path], testCase.Input+"\n\n")
 			}
 			return testCase.Expected

@@ -72,7 +72,7 @@ func rendered(source string, left *int) template.HTML {
 	return template.HTML(b.String()) //nolint:gosec // The parsers above know no HTML.
 }
 
-// call is how pkg/llm writes that a model calls a tool.
+// call is how pkg/payload writes that a model calls a tool.
 var call = regexp.MustCompile(`(?m)^([\w.:-]+)\((\{.*\})\)$`)
 
 // withCode makes JSON readable: an answer that is nothing else, and the arguments of tools.
