@@ -121,3 +121,20 @@ func TestBinaryTensorsAreReadable(t *testing.T) {
 		t.Errorf("output = %q, response = %q, response_binary = %q", x.Output, x.Response, x.ResponseBinary)
 	}
 }
+
+func TestPartialQueryIsMarked(t *testing.T) {
+	for name, test := range map[string]struct {
+		attributes []string
+		want       bool
+	}{
+		"recorded":     {[]string{"urlquery", "alt=sse"}, false},
+		"not recorded": {[]string{"urlquerypartial", "true"}, true},
+		"redacted":     {[]string{"urlquery", "api-version=1"}, true},
+	} {
+		to, _ := open(t, func(o *table.Options) { o.Redact = []string{"version"} })
+		add(t, to, exchangeEvents("/predict", `{}`, `{}`, test.attributes...)...)
+		if got := onlyExchange(t, to, table.Filter{}).QueryPartial; got != test.want {
+			t.Errorf("%s: query_partial = %t, want %t", name, got, test.want)
+		}
+	}
+}

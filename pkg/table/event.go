@@ -161,6 +161,7 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 	case request:
 		x.Time = MicrosOf(a.at)
 		x.Method, x.Query, x.RequestJSONBytes = attribute("httpmethod"), attribute("urlquery"), number("inferenceheaderlen")
+		x.QueryPartial = attribute("urlquerypartial") == "true"
 		x.RequestModel = attribute("genairequestmodel")
 		x.Model = x.RequestModel
 		x.setRequestBody(e.Data())

@@ -47,6 +47,8 @@ type Exchange struct {
 	// Query is the part of the request's query string that the agent logs: a fixed list of parameters that cannot be
 	// secrets, such as api-version. NULL if the request has none of them, or if they were redacted.
 	Query string `parquet:"query,optional,dict" json:"query,omitempty"`
+	// QueryPartial is true if the request had query parameters that are not in the column query. NULL otherwise.
+	QueryPartial bool `parquet:"query_partial,optional" json:"query_partial,omitempty"`
 
 	// Namespace is the Kubernetes namespace of the model. NULL if the events do not name one.
 	Namespace string `parquet:"namespace,optional,dict" json:"namespace,omitempty"`

@@ -91,7 +91,7 @@ func (m mask) exchange(x *Exchange) {
 		return
 	}
 	if m.mayBeIn(x.Query) {
-		x.Query = ""
+		x.Query, x.QueryPartial = "", true
 	}
 	m.stream(x)
 	m.side(&x.Request, &x.RequestBinary, &x.RequestOmitted, &x.RequestBytes, x.RequestJSONBytes)

@@ -166,3 +166,25 @@ func TestEverythingSaidIsShown(t *testing.T) {
 		}
 	}
 }
+
+func TestManagementCallIsNotSentAgain(t *testing.T) {
+	model := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the model was called")
+	}))
+	defer model.Close()
+	address, text := open(t, "/api/copy", `{"source":"a","destination":"b"}`, "", `{}`)
+	if strings.Contains(text, "/again") || !strings.Contains(text, "Cannot be replayed: management call") {
+		t.Errorf("the page offers to send the request again, or does not say why not:\n%s", text)
+	}
+	if _, text := get(t, address+"/again", nil); strings.Contains(text, `class="again"`) {
+		t.Errorf("the page has the form:\n%s", text)
+	}
+	status, text := get(t, address+"/again", func(r *http.Request) {
+		r.Method = http.MethodPost
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		r.Body = io.NopCloser(strings.NewReader("request=1&to=" + model.URL))
+	})
+	if status != http.StatusBadRequest || !strings.Contains(text, "management call") {
+		t.Errorf("status %d:\n%s", status, text)
+	}
+}

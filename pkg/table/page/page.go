@@ -185,7 +185,7 @@ func (p *page) exchange(w http.ResponseWriter, r *http.Request, v view) {
 	}
 	p.show(w, "exchange.html", map[string]any{
 		"View": v, "X": x, "Forms": offered, "Said": said, "Fault": faultOf(x), "Query": query(v.Filter.Values()),
-		"Address": addressOf(x), "Repeatable": replay.WhyNot(x) == "",
+		"Address": addressOf(x), "NotReplayable": replay.WhyNot(x),
 	})
 }
 
@@ -195,6 +195,7 @@ func (p *page) send(w http.ResponseWriter, r *http.Request) {
 		p.show(w, "send.html", map[string]any{
 			"Back": link(x, table.Filter{}, ""), "Address": p.address(x), "Text": indented(x.Request), "Binary": len(x.RequestBinary) > 0, "Curl": p.curl(x),
 			"Long": len(x.Request)+len(x.RequestBinary) > maxShown, "Body": addressOf(x) + "/request",
+			"NotReplayable": replay.WhyNot(x),
 		})
 	}
 }

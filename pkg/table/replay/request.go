@@ -42,6 +42,14 @@ func WhyNot(x *table.Exchange) string {
 		return "invalid path"
 	case x.Method == http.MethodDelete:
 		return "DELETE request"
+	case x.Metadata["mcpmethod"] != "":
+		return string(payload.ReplayAgentCall) // The agent also saw the headers.
+	}
+	if blocker := x.Decoder().ReplayBlocker(x.RequestBody()); blocker != payload.ReplaySafe {
+		return string(blocker)
+	}
+	if x.QueryPartial {
+		return "query parameters not recorded"
 	}
 	return ""
 }
