@@ -70,21 +70,24 @@ func (m mcp) observe(frame gjson.Result, s *summary) {
 
 func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
 	params := parseCopy(body.Data).Get("params")
-	p.TraceID = parseTraceID(params.Get("_meta.traceparent").Str)
+	p.TraceID, p.SpanID = parseTraceParent(params.Get("_meta.traceparent").Str)
 	if p.ToolName != "" {
 		p.addMessage(RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
 	}
 }
 
-var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}`)
+var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]([0-9a-f])`)
 
-// parseTraceID returns the trace ID of a W3C traceparent, or "" if that is invalid.
-func parseTraceID(value string) string {
+// parseTraceParent returns the IDs in a W3C traceparent, or none if that is invalid. Only a sampled trace has a spanID.
+func parseTraceParent(value string) (traceID, spanID string) {
 	match := traceParent.FindStringSubmatch(value)
 	if match == nil || strings.Trim(match[1], "0") == "" {
-		return ""
+		return "", ""
 	}
-	return strings.Clone(match[1])
+	if isSampled := strings.Contains("13579bdf", match[3]); isSampled {
+		spanID = strings.Clone(match[2])
+	}
+	return strings.Clone(match[1]), spanID
 }
 
 func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {

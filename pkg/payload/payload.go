@@ -171,6 +171,8 @@ type Identity struct {
 	User, Session string
 	// TraceID is 32 lower-case hex digits.
 	TraceID string
+	// SpanID is the 16 hex digits of the client's span. It is empty if the trace is not sampled.
+	SpanID string
 }
 
 // SessionHeaders returns the request headers in which coding agents name their session, in order of precedence.

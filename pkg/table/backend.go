@@ -336,6 +336,7 @@ func attributesOf(x *Exchange) (a attributes) {
 	a.text("gen_ai.request.model", x.RequestModel)
 	a.number("gen_ai.usage.input_tokens", x.InputTokens)
 	a.number("gen_ai.usage.cache_read.input_tokens", x.CachedTokens)
+	a.number("gen_ai.usage.cache_creation.input_tokens", x.CacheWriteTokens)
 	a.number("gen_ai.usage.output_tokens", x.OutputTokens)
 	a.number("gen_ai.usage.reasoning.output_tokens", x.ReasoningTokens)
 	if x.FinishReason != "" {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	bolt "go.etcd.io/bbolt"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // If a sink keeps refusing a large event, the agent sends it again without its body, under the same ID and sequence
@@ -219,6 +221,7 @@ func withBackfilledBody(encoded []byte, duplicate *arrival) ([]byte, error) {
 	default:
 		return nil, nil
 	}
+	x.fillIdentity(payload.Identity{User: from.User, Session: from.Session, TraceID: from.TraceID, SpanID: from.SpanID})
 	x.Model = cmp.Or(x.Model, from.Model)
 	return encode(x)
 }

@@ -98,5 +98,5 @@ var roles = []string{"user: ", "assistant: ", "tool: ", "system: ", "developer: 
 // follows reports whether an exchange was told another one.
 func (t *turn) follows(older *turn) bool {
 	return t.told[older.answer] && (t.question == older.question || t.told[older.question]) && t.Session == "" && older.Session == "" &&
-		t.Namespace == older.Namespace && t.Service == older.Service && maps.Equal(t.Metadata, older.Metadata)
+		t.User == older.User && t.Namespace == older.Namespace && t.Service == older.Service && maps.Equal(t.Metadata, older.Metadata)
 }

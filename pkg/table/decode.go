@@ -80,6 +80,7 @@ func (x *Exchange) decodeRequest(decoder payload.Decoder) {
 	request := decoder.DecodeRequest(body)
 	x.Input = request.Input()
 	x.Context = formatContext(request.Messages)
+	x.fillIdentity(request.Identity)
 	x.addSearchText(request.SearchText, body, x.Input)
 	if decoder.Family() == payload.FamilyPredictive {
 		x.Model = cmp.Or(x.Model, request.RequestModel)
@@ -95,9 +96,24 @@ func (x *Exchange) decodeResponse(decoder payload.Decoder) {
 	x.Output = response.Output()
 	x.Reasoning = response.Reasoning()
 	x.ResponseID = response.ResponseID
+	x.fillIdentity(response.Identity)
 	x.addSearchText(response.SearchText, body, x.Output)
 	if response.Protocol == payload.ProtocolOpenInference {
 		x.Model = cmp.Or(response.ResponseModel, x.Model)
+	}
+}
+
+// fillIdentity sets the identity columns that no attribute has set. The values are the client's claim, so they never
+// become Metadata, which decides the team.
+func (x *Exchange) fillIdentity(claimed payload.Identity) {
+	if x.User == "" && claimed.User != redactedValue {
+		x.User = claimed.User
+	}
+	if x.Session == "" && claimed.Session != redactedValue {
+		x.Session = claimed.Session
+	}
+	if x.TraceID == "" {
+		x.TraceID, x.SpanID = claimed.TraceID, claimed.SpanID
 	}
 }
 

@@ -138,3 +138,73 @@ func TestPartialQueryIsMarked(t *testing.T) {
 		}
 	}
 }
+
+func TestIdentityComesFromTheBodyIfNoAttributeHasIt(t *testing.T) {
+	const chat, traceID, spanID = "/v1/chat/completions", "aa4148e9cc651050305149022643e945", "1123566d87cbc270"
+	const otherTraceID = "bb4148e9cc651050305149022643e945"
+	mcpCall := func(flags string) string {
+		traceParent := "00-" + traceID + "-" + spanID + "-" + flags
+		return `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"_meta":{"traceparent":"` + traceParent + `"}}}`
+	}
+	type identity struct{ user, session, traceID, spanID string }
+	for name, test := range map[string]struct {
+		path, request, response string
+		attributes, redact      []string
+		want                    identity
+	}{
+		"user":              {path: chat, request: `{"user":"ada"}`, want: identity{user: "ada"}},
+		"safety_identifier": {path: "/v1/responses", request: `{"safety_identifier":"ada"}`, want: identity{user: "ada"}},
+		"metadata.user_id":  {path: "/v1/messages", request: `{"metadata":{"user_id":"ada"}}`, want: identity{user: "ada"}},
+		"redacted user":     {path: chat, request: `{"user":"ada"}`, redact: []string{"user"}},
+		"unknown API":       {path: "/predict", request: `{"user":"ada"}`},
+		"userid attribute": {
+			path: chat, request: `{"user":"ada"}`, attributes: []string{"userid", "bob"}, want: identity{user: "bob"},
+		},
+		"contextId of a request": {
+			path: "/", request: `{"jsonrpc":"2.0","method":"SendMessage","params":{"message":{"contextId":"c"}}}`,
+			want: identity{session: "c"},
+		},
+		"contextId of a response": {
+			path: "/", request: `{"jsonrpc":"2.0","method":"SendMessage","params":{"message":{}}}`,
+			response: `{"jsonrpc":"2.0","result":{"task":{"contextId":"c","status":{"state":"TASK_STATE_COMPLETED"}}}}`,
+			want:     identity{session: "c"},
+		},
+		"sampled trace":   {path: "/mcp", request: mcpCall("03"), want: identity{traceID: traceID, spanID: spanID}},
+		"unsampled trace": {path: "/mcp", request: mcpCall("02"), want: identity{traceID: traceID}},
+		"traceparent attribute": {
+			path: "/mcp", request: mcpCall("01"), want: identity{traceID: otherTraceID},
+			attributes: []string{"traceparent", "00-" + otherTraceID + "-" + spanID + "-00"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to, _ := open(t, func(o *table.Options) { o.NoSync, o.Redact = true, test.redact })
+			add(t, to, exchangeEvents(test.path, test.request, test.response, test.attributes...)...)
+			x := onlyExchange(t, to, table.Filter{})
+			if got := (identity{x.User, x.Session, x.TraceID, x.SpanID}); got != test.want {
+				t.Errorf("identity = %+v, want %+v", got, test.want)
+			}
+		})
+	}
+}
+
+func TestClaimedUserDoesNotDecideTheTeam(t *testing.T) {
+	to, _ := open(t, func(o *table.Options) { o.TeamBy = "userid" })
+	add(t, to, exchangeEvents("/v1/chat/completions", `{"user":"ada"}`, `{}`)...)
+	onlyExchange(t, to, table.Filter{Where: map[string]string{"user_id": "ada"}})
+	count, _, err := to.Count(t.Context(), table.Filter{Of: &table.Teams{By: "userid", Names: []string{"ada"}}})
+	if err != nil || count != 0 {
+		t.Errorf("the team has %d exchanges, %v", count, err)
+	}
+}
+
+func TestCacheWriteTokensAreStored(t *testing.T) {
+	to, clock := open(t, nil)
+	add(t, to, exchangeEvents("/v1/messages", `{}`, `{}`, "genaicachewritetokens", "300")...)
+	clock.Time = clock.Add(48 * time.Hour)
+	if err := pass(t, to); err != nil {
+		t.Fatal(err)
+	}
+	if got := onlyExchange(t, to, table.Filter{}).CacheWriteTokens; got == nil || *got != 300 {
+		t.Errorf("cache_write_tokens = %v, want 300", got)
+	}
+}

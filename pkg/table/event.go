@@ -187,6 +187,7 @@ func read(e *cloudevents.Event, now, latest time.Time) (*arrival, bool) {
 		}
 		x.Model, x.FinishReason, x.ErrorType = attribute("genairesponsemodel"), attribute("genaifinishreasons"), attribute("genaierrortype")
 		x.InputTokens, x.CachedTokens = number("genaiinputtokens"), number("genaicachedtokens")
+		x.CacheWriteTokens = number("genaicachewritetokens")
 		x.OutputTokens, x.ReasoningTokens = number("genaioutputtokens"), number("genaireasoningtokens")
 		x.SetResponseBody(e.Data())
 		x.ResponseType, x.ResponseOmitted = e.DataContentType(), attribute("omitted")

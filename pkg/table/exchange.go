@@ -62,10 +62,11 @@ type Exchange struct {
 	Component string `parquet:"component,optional,dict" json:"component,omitempty"`
 	// Revision is the Knative Revision that served the request. NULL outside Knative Serving, and for KServe's logger.
 	Revision string `parquet:"revision,optional,dict" json:"revision,omitempty"`
-	// User is the end user's ID, copied from the metadata attribute userid. NULL without that attribute.
+	// User is the end user's ID, from the metadata attribute userid, or else from the field user, safety_identifier or
+	// metadata.user_id of an LLM request. A value from the body is the client's claim. NULL if there is none.
 	User string `parquet:"user_id,optional,dict" json:"user_id,omitempty"`
-	// Session is the ID of the user's session, copied from the metadata attribute sessionid. NULL without that
-	// attribute.
+	// Session is the ID of the user's session, from the metadata attribute sessionid, or else from A2A's contextId. A
+	// value from the body is the client's claim. NULL if there is none.
 	Session string `parquet:"session_id,optional,dict" json:"session_id,omitempty"`
 
 	// Model is the LLM named in the response, or the one named in the request if the response names none. For a
@@ -77,6 +78,8 @@ type Exchange struct {
 	InputTokens *int64 `parquet:"input_tokens,optional" json:"input_tokens,omitempty"`
 	// CachedTokens is the number of prompt tokens that were read from a cache. NULL if the response reports none.
 	CachedTokens *int64 `parquet:"cached_tokens,optional" json:"cached_tokens,omitempty"`
+	// CacheWriteTokens is the number of prompt tokens that were written to a cache. NULL if the response reports none.
+	CacheWriteTokens *int64 `parquet:"cache_write_tokens,optional" json:"cache_write_tokens,omitempty"`
 	// OutputTokens is the number of generated tokens, including reasoning tokens. NULL if the response does not report
 	// it.
 	OutputTokens *int64 `parquet:"output_tokens,optional" json:"output_tokens,omitempty"`
@@ -147,9 +150,10 @@ type Exchange struct {
 	// ResponseID is the ID in the response body, such as its first JSON field named id. LLM servers generate this ID, and
 	// the Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `parquet:"response_id,optional" json:"response_id,omitempty"`
-	// TraceID is the trace ID from the request's W3C traceparent header, in hexadecimal. NULL without that header.
+	// TraceID is the trace ID from the request's W3C traceparent header, or else from the trace context in an MCP
+	// request, in hexadecimal. NULL if there is none.
 	TraceID string `parquet:"trace_id,optional" json:"trace_id,omitempty"`
-	// SpanID is the ID of the client's span from the traceparent header, in hexadecimal. NULL without that header, and
+	// SpanID is the ID of the client's span from the same traceparent, in hexadecimal. NULL without a trace ID, and
 	// if the trace is not sampled.
 	SpanID string `parquet:"span_id,optional" json:"span_id,omitempty"`
 	// SampledRate is the number of exchanges that this row represents, to be used as a weight in totals. It is 1 for

@@ -27,6 +27,8 @@ const RedactHelp = "comma-separated JSON field `names` whose values are redacted
 type mask [][]string
 
 const (
+	// redactedValue is the string that replaces a redacted value.
+	redactedValue = "***"
 	// omittedByMask says that a body was left out: it isn't JSON, and may have such a name.
 	omittedByMask = "redaction"
 	// longestName is how long a text may be to be taken for the name of what is beside it.

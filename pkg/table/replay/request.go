@@ -280,6 +280,7 @@ func (c *caller) result(recorded *table.Exchange, response *fasthttp.Response, s
 	}{
 		{&now.InputTokens, facts.Usage.InputTokens},
 		{&now.CachedTokens, facts.Usage.CachedTokens},
+		{&now.CacheWriteTokens, facts.Usage.CacheWriteTokens},
 		{&now.OutputTokens, facts.Usage.OutputTokens},
 		{&now.ReasoningTokens, facts.Usage.ReasoningTokens},
 	} {
