@@ -126,9 +126,9 @@ func (t *Table) backfillBody(tx *bolt.Tx, duplicate *arrival) error {
 	}
 	rowTime := decodeRowTime(indexValue)
 
-	isApplied, err := backfillPendingEvent(tx, duplicate)
+	isApplied, err := t.backfillPendingEvent(tx, duplicate)
 	if err == nil && !isApplied {
-		isApplied, err = backfillRow(tx, duplicate, rowTime)
+		isApplied, err = t.backfillRow(tx, duplicate, rowTime)
 	}
 	if err != nil {
 		return fmt.Errorf("backfill body: %w", err)
@@ -140,13 +140,13 @@ func (t *Table) backfillBody(tx *bolt.Tx, duplicate *arrival) error {
 }
 
 // backfillPendingEvent adds the body to an event that waits to be joined, and reports whether there was one.
-func backfillPendingEvent(tx *bolt.Tx, duplicate *arrival) (bool, error) {
+func (t *Table) backfillPendingEvent(tx *bolt.Tx, duplicate *arrival) (bool, error) {
 	pendingKey := tx.Bucket(halvesBucket).Get(duplicate.key[:])
 	if pendingKey == nil {
 		return false, nil
 	}
 	pending := tx.Bucket(waitingBucket)
-	updated, err := withBackfilledBody(pending.Get(pendingKey), duplicate)
+	updated, err := t.withBackfilledBody(pending.Get(pendingKey), duplicate)
 	if err != nil || updated == nil {
 		return false, err
 	}
@@ -154,7 +154,7 @@ func backfillPendingEvent(tx *bolt.Tx, duplicate *arrival) (bool, error) {
 }
 
 // backfillRow adds the body to a row of an unfinished file, and reports whether there was one.
-func backfillRow(tx *bolt.Tx, duplicate *arrival, rowTime Micros) (bool, error) {
+func (t *Table) backfillRow(tx *bolt.Tx, duplicate *arrival, rowTime Micros) (bool, error) {
 	files := tx.Bucket(filesBucket)
 	day := []byte(dayPrefix(rowTime.Time()))
 	// The key of a row is its time, followed by a number that makes it unique.
@@ -165,7 +165,7 @@ func backfillRow(tx *bolt.Tx, duplicate *arrival, rowTime Micros) (bool, error) 
 		file := files.Bucket(name)
 		rows := file.Cursor()
 		for key, stored := rows.Seek(timePrefix); bytes.HasPrefix(key, timePrefix); key, stored = rows.Next() {
-			updated, err := withBackfilledBody(stored, duplicate)
+			updated, err := t.withBackfilledBody(stored, duplicate)
 			if err != nil {
 				return false, err
 			}
@@ -187,7 +187,7 @@ func backfillRow(tx *bolt.Tx, duplicate *arrival, rowTime Micros) (bool, error) 
 
 // withBackfilledBody returns an encoded exchange with the duplicate's body and the columns that derive from it. All
 // other columns keep their values. It returns nil unless the exchange contains the same event without a body.
-func withBackfilledBody(encoded []byte, duplicate *arrival) ([]byte, error) {
+func (t *Table) withBackfilledBody(encoded []byte, duplicate *arrival) ([]byte, error) {
 	from := &duplicate.exchange
 	x, readBodies, err := decode(encoded)
 	isSameExchange := err == nil && x.Agent == from.Agent && x.key() == duplicate.key
@@ -223,5 +223,7 @@ func withBackfilledBody(encoded []byte, duplicate *arrival) ([]byte, error) {
 	}
 	x.fillIdentity(payload.Identity{User: from.User, Session: from.Session, TraceID: from.TraceID, SpanID: from.SpanID})
 	x.Model = cmp.Or(x.Model, from.Model)
+	x.Redacted = x.Redacted || from.Redacted
+	t.mask.redactInputRepeats(x)
 	return encode(x)
 }

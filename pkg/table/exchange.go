@@ -142,6 +142,10 @@ type Exchange struct {
 	// Protocol response, from the header Inference-Header-Content-Length. NULL without that header.
 	ResponseJSONBytes *int64 `parquet:"response_json_bytes,optional" json:"response_json_bytes,omitempty"`
 
+	// Redacted is true if a value or a body was removed at ingest, because of --redact or because it is a credential.
+	// NULL otherwise.
+	Redacted bool `parquet:"redacted,optional" json:"redacted,omitempty"`
+
 	// RequestID is the client's X-Request-Id header. NULL if the client sent no valid one.
 	RequestID string `parquet:"request_id,optional" json:"request_id,omitempty"`
 	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which

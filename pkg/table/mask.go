@@ -27,8 +27,6 @@ const RedactHelp = "comma-separated JSON field `names` whose values are redacted
 type mask [][]string
 
 const (
-	// redactedValue is the string that replaces a redacted value.
-	redactedValue = "***"
 	// omittedByMask says that a body was left out: it isn't JSON, and may have such a name.
 	omittedByMask = "redaction"
 	// longestName is how long a text may be to be taken for the name of what is beside it.
@@ -37,12 +35,12 @@ const (
 	deepest = 10_000
 )
 
-// humps are where a word begins within a name, as in cardNumber.
-var humps = regexp.MustCompile(`(\p{Ll})(\p{Lu})`)
+// humps are where a word begins within a name, as in cardNumber and DBPassword.
+var humps = regexp.MustCompile(`(\p{Ll})(\p{Lu})|(\p{Lu})(\p{Lu}\p{Ll}{2})`)
 
 func maskOf(names []string) (m mask, err error) {
 	for _, name := range names {
-		words := strings.FieldsFunc(humps.ReplaceAllString(name, "$1 $2"), isSign)
+		words := strings.FieldsFunc(humps.ReplaceAllString(name, "$1$3 $2$4"), isSign)
 		if len(words) == 0 {
 			return nil, fmt.Errorf("invalid --redact name %q: must contain a letter or digit, as in password,card_number", name)
 		}
@@ -53,76 +51,78 @@ func maskOf(names []string) (m mask, err error) {
 
 func isSign(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 
-// isIn reports whether a text has a name as words of its own, whatever the case of their letters and the signs between
-// them: card_number is in newCardNumber, and pin isn't in shipping.
+// isIn reports whether a text has a name or its plural, whatever the case of the letters and the signs between the
+// words: card_number is in newCardNumbers, and pin isn't in shipping. Capitals hide where a word begins, so pin is in
+// SIMPIN. A long name may follow any prefix, as in dbpassword.
 func (m mask) isIn(text string) bool {
 	before := ' '
 	for i, r := range text {
 		// Before it may be \n in JSON, or %5B in a form.
-		begins := !sameWord(before, r) || i > 1 && text[i-2] == '\\' || i > 2 && text[i-3] == '%'
-		if begins && !isSign(r) && slices.ContainsFunc(m, func(words []string) bool { return beginsWith(text[i:], words) }) {
-			return true
-		}
+		followsEscape := i > 1 && text[i-2] == '\\' || i > 2 && text[i-3] == '%'
+		mayBeginWord := !sameWord(before, r) || unicode.IsUpper(r) || followsEscape
 		before = r
+		if isSign(r) {
+			continue
+		}
+		for _, words := range m {
+			if (mayBeginWord || isLongName(words)) && beginsWith(text[i:], words) {
+				return true
+			}
+		}
 	}
 	return false
 }
 
-func beginsWith(text string, words []string) bool {
-	last := ' '
+// isLongName reports whether a name is unlikely to be the end of an unrelated word.
+func isLongName(words []string) bool {
+	const minBytes = 6
+	size := 0
 	for _, word := range words {
-		text = strings.TrimLeftFunc(text, isSign)
-		if len(text) < len(word) || !strings.EqualFold(text[:len(word)], word) {
+		size += len(word)
+	}
+	return size >= minBytes
+}
+
+// beginsWith reports whether a text begins with the words of a name, the last of which may be in the plural.
+func beginsWith(text string, words []string) bool {
+	last := words[len(words)-1]
+	for _, word := range words[:len(words)-1] {
+		if !hasPrefixFold(text, word) {
 			return false
 		}
-		last, _ = utf8.DecodeLastRuneInString(text[:len(word)])
-		text = text[len(word):]
+		text = strings.TrimLeftFunc(text[len(word):], isSign)
 	}
-	next, _ := utf8.DecodeRuneInString(text)
-	return !sameWord(last, next)
+
+	stem, endings := last, []string{"", "s"}
+	switch last[len(last)-1] {
+	case 'y', 'Y':
+		stem, endings = last[:len(last)-1], []string{"y", "ys", "ies"}
+	case 's', 'S', 'x', 'X', 'z', 'Z', 'h', 'H':
+		endings = []string{"", "s", "es"}
+	}
+	if !hasPrefixFold(text, stem) {
+		return false
+	}
+	return slices.ContainsFunc(endings, func(ending string) bool {
+		return hasPrefixFold(text[len(stem):], ending) && endsWord(text, len(stem)+len(ending))
+	})
+}
+
+func hasPrefixFold(text, prefix string) bool {
+	return len(text) >= len(prefix) && strings.EqualFold(text[:len(prefix)], prefix)
+}
+
+// endsWord reports whether a word ends before text[i]. An acronym ends where a capitalised word begins, as in PINCode.
+func endsWord(text string, i int) bool {
+	last, _ := utf8.DecodeLastRuneInString(text[:i])
+	next, size := utf8.DecodeRuneInString(text[i:])
+	afterNext, _ := utf8.DecodeRuneInString(text[i+size:])
+	return !sameWord(last, next) || unicode.IsUpper(next) && unicode.IsLower(afterNext)
 }
 
 // sameWord reports whether a word goes on from one letter to the next. Chinese has no signs between words.
 func sameWord(a, b rune) bool {
 	return unicode.IsLetter(a) && unicode.IsLetter(b) && !(unicode.IsLower(a) && unicode.IsUpper(b)) && !unicode.Is(unicode.Lo, a) && !unicode.Is(unicode.Lo, b)
-}
-
-// exchange masks both bodies of an exchange.
-func (m mask) exchange(x *Exchange) {
-	if len(m) == 0 {
-		return
-	}
-	if m.mayBeIn(x.Query) {
-		x.Query, x.QueryPartial = "", true
-	}
-	m.stream(x)
-	m.side(&x.Request, &x.RequestBinary, &x.RequestOmitted, &x.RequestBytes, x.RequestJSONBytes)
-	m.side(&x.Response, &x.ResponseBinary, &x.ResponseOmitted, &x.ResponseBytes, x.ResponseJSONBytes)
-}
-
-// stream masks an answer that came in frames, each with a piece of a text: only the whole answer shows what is in it. A
-// stream without anything to mask stays as it came. One that can't be merged is left out.
-func (m mask) stream(x *Exchange) {
-	decoder, stream := x.Decoder(), x.ResponseBody()
-	if !decoder.ResponseMetadata(stream).IsStream {
-		return
-	}
-	whole, err := decoder.Merge(stream)
-	masked, ok := m.json(whole)
-	switch {
-	case err != nil || !ok:
-		x.Response, x.ResponseOmitted, x.ResponseBytes = "", omittedByMask, nil
-	case !bytes.Equal(masked, whole):
-		x.Response, x.ResponseType = string(masked), "application/json"
-	}
-}
-
-func (m mask) side(text *string, binary *[]byte, omitted *string, size **int64, jsonBytes *int64) {
-	if masked, ok := m.body(append([]byte(*text), *binary...)); ok {
-		*text, *binary = textOrBinary(masked, jsonBytes)
-		return
-	}
-	*text, *binary, *omitted, *size = "", nil, omittedByMask, nil
 }
 
 // body masks JSON, lines of JSON and server-sent events, whatever their content type is. It returns false for a
@@ -198,7 +198,7 @@ func (m mask) json(data []byte) (masked []byte, ok bool) {
 			levels = levels[:last]
 			switch {
 			case closed.hidden && closed.kind == '{':
-				masked, copied = append(masked[:closed.start], `"***"`...), int(after)
+				masked, copied = append(masked[:closed.start], redactedJSON...), int(after)
 			case closed.hidden && last == 0:
 				return nil, false
 			case closed.hidden:
@@ -208,7 +208,7 @@ func (m mask) json(data []byte) (masked []byte, ok bool) {
 			if err := decoder.Decode(new(json.RawMessage)); err != nil {
 				return nil, false
 			}
-			replace(after, `"***"`)
+			replace(after, redactedJSON)
 		case isName:
 			isName = false
 			continue
@@ -216,7 +216,7 @@ func (m mask) json(data []byte) (masked []byte, ok bool) {
 			inner, named := m.text(text)
 			switch {
 			case named && len(text) > longestName:
-				replace(before, `"***"`)
+				replace(before, redactedJSON)
 			case named && last < 0:
 				return nil, false
 			case named:

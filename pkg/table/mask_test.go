@@ -29,9 +29,21 @@ func TestMask(t *testing.T) {
 		"escaped name":  {`{"p\u0061ssword":"SECRET"}`, `{"p\u0061ssword":"***"}`},
 		"every kind":    {`{"password":{"x":["SECRET"]},"pin":12345678 ,"a":null}`, `{"password":"***","pin":"***" ,"a":null}`},
 		"twice":         {`{"pin":"SECRET","pin":"SECRET"}`, `{"pin":"***","pin":"***"}`},
-		"no name":       {`{"a":"passwords","b":["opinion","SPINNING pinned"],"n":1e999}`, `{"a":"passwords","b":["opinion","SPINNING pinned"],"n":1e999}`},
+		"no name":       {`{"a":"passwordless","b":["opinion","SPINNING pinned","spin","pines"],"n":1e999}`, `{"a":"passwordless","b":["opinion","SPINNING pinned","spin","pines"],"n":1e999}`},
 		"a longer name": {`{"new_password":"SECRET","cardPin":"SECRET","user.password":"SECRET","shipping":1}`, `{"new_password":"***","cardPin":"***","user.password":"***","shipping":1}`},
 		"other signs":   {`{"cardNumber":"SECRET","card-number":"SECRET","Card Number":"SECRET","CARDNUMBER":"SECRET"}`, `{"cardNumber":"***","card-number":"***","Card Number":"***","CARDNUMBER":"***"}`},
+		"capitals": {
+			`{"DBPassword":"SECRET","PGPASSWORD":"SECRET","dbpassword":"SECRET","SIMPin":"SECRET","PINCode":"SECRET"}`,
+			`{"DBPassword":"***","PGPASSWORD":"***","dbpassword":"***","SIMPin":"***","PINCode":"***"}`,
+		},
+		"plurals": {
+			`{"passwords":["SECRET"],"PINs":"SECRET","CARD_NUMBERS":"SECRET","identities":"SECRET","hashes":"SECRET"}`,
+			`{"passwords":"***","PINs":"***","CARD_NUMBERS":"***","identities":"***","hashes":"***"}`,
+		},
+		"a text in parts": {
+			`{"parts":[{"text":"The pass"},{"text":"word is"},{"text":" SECRET"}]}`,
+			`{"parts":[{"text":"***"},{"text":"***"},{"text":"***"}]}`,
+		},
 		"a tensor": {
 			`{"inputs":[{"name":"age","data":[42]},{"name":"password","datatype":"BYTES","data":["SECRET"]}]}`,
 			`{"inputs":[{"name":"age","data":[42]},"***"]}`,
@@ -69,7 +81,7 @@ func TestMask(t *testing.T) {
 		"very deep in a value":          {`{"password":` + strings.Repeat(`[`, 1e5) + `"SECRET"`, none},
 	} {
 		t.Run(name, func(t *testing.T) {
-			to, _ := open(t, func(o *table.Options) { o.Redact = []string{"password", "pin", "card_number"} })
+			to, _ := open(t, func(o *table.Options) { o.Redact = []string{"password", "pin", "card_number", "identity", "hash"} })
 			request, response := event("request", 1, noon, test[0]), event("response", 1, noon, test[0])
 			add(t, to, request, response)
 			write(t, to)
@@ -107,7 +119,7 @@ func TestMaskPieces(t *testing.T) {
 		{stream(`{"pass`, `word":"SECRET"`), "NULL"},
 		{"{\"message\":{\"content\":\"{\\\"pass\"},\"done\":false}\n{\"message\":{\"content\":\"word\\\":\\\"SECRET\"},\"done\":false}\n", "NULL"},
 		{stream(`{"na`, `me":"x"}`) + end, stream(`{"na`, `me":"x"}`) + end},
-		{stream(`a text`, ` that breaks off`), "NULL"},
+		{stream(`a text`, ` that breaks off`), stream(`a text`, ` that breaks off`)},
 		{stream(`The pass`, `word is SECRET`) + end, `{"choices":[{"finish_reason":"tool_calls","index":0,"message":{"content":null,"tool_calls":[{"function":"***"}]}}]}`},
 		{`{"choices":[{"message":{"content":"\"data:\""}}]}`, `{"choices":[{"message":{"content":"\"data:\""}}]}`},
 	} {

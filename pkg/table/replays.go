@@ -46,9 +46,8 @@ func (t *Table) AddReplay(ctx context.Context, to string, answers iter.Seq2[*Exc
 		for x, err := range answers {
 			if err == nil {
 				x.clean()
-				if t.mask.exchange(x); len(t.mask) > 0 {
-					t.readTexts(x)
-				}
+				t.redactAndDecode(x)
+				t.mask.redactInputRepeats(x)
 			}
 			if !yield(x, err) {
 				return

@@ -84,6 +84,7 @@ func (t *Table) add(tx *bolt.Tx, a *arrival) error {
 
 // keep makes a row of an exchange: in the file that its day and service have now, or a new one.
 func (t *Table) keep(tx *bolt.Tx, x *Exchange) error {
+	t.mask.redactInputRepeats(x)
 	files := tx.Bucket(filesBucket)
 	prefix := filePrefix(x, t.TeamBy)
 	name := lastWith(files, []byte(prefix))

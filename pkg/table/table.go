@@ -258,8 +258,7 @@ func (t *Table) Add(e *cloudevents.Event) error {
 	if !a.whole {
 		t.cut.Add(1)
 	}
-	t.mask.exchange(&a.exchange)
-	t.readTexts(&a.exchange)
+	t.redactAndDecode(&a.exchange)
 	commit := t.db.Batch // Those that come together wait for the disk once.
 	if t.NoSync {
 		commit = t.db.Update
@@ -267,13 +266,14 @@ func (t *Table) Add(e *cloudevents.Event) error {
 	return commit(func(tx *bolt.Tx) error { return t.add(tx, a) })
 }
 
-// readTexts reads large bodies one after the other: in memory, each takes a multiple of its size.
-func (t *Table) readTexts(x *Exchange) {
+// redactAndDecode handles large bodies one after the other: in memory, each takes a multiple of its size.
+func (t *Table) redactAndDecode(x *Exchange) {
 	const large = 1 << 20
 	if len(x.Request)+len(x.Response)+len(x.RequestBinary)+len(x.ResponseBinary) > large {
 		t.readingLarge.Lock()
 		defer t.readingLarge.Unlock()
 	}
+	t.mask.exchange(x)
 	x.ReadTexts()
 }
 

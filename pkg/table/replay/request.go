@@ -255,6 +255,7 @@ func (c *caller) result(recorded *table.Exchange, response *fasthttp.Response, s
 		Method: recorded.Method, Path: recorded.Path, Query: recorded.Query, RequestModel: recorded.RequestModel,
 		Input: recorded.Input, Context: recorded.Context, Request: recorded.Request, RequestBinary: recorded.RequestBinary,
 		RequestType: recorded.RequestType, RequestBytes: recorded.RequestBytes, RequestJSONBytes: recorded.RequestJSONBytes,
+		Redacted: recorded.Redacted,
 	}
 	duration := time.Since(start).Milliseconds()
 	now.DurationMS = &duration
