@@ -188,3 +188,19 @@ func TestManagementCallIsNotSentAgain(t *testing.T) {
 		t.Errorf("status %d:\n%s", status, text)
 	}
 }
+
+func TestOmittedBodySaysHowToRaiseTheLimit(t *testing.T) {
+	for reason, wantHint := range map[string]bool{"size": true, "policy": false} {
+		for _, kind := range []string{"request", "response"} {
+			server, to := serve(t, nil)
+			if err := to.Add(event(kind, map[string]string{"omitted": reason}, "", nil)); err != nil {
+				t.Fatal(err)
+			}
+			_, list := get(t, server.URL, nil)
+			_, text := get(t, server.URL+regexp.MustCompile(`/exchange/[^"]+`).FindString(list), nil)
+			if strings.Contains(text, "maxPayloadBytes") != wantHint {
+				t.Errorf("%s omitted for %s: want hint %t:\n%s", kind, reason, wantHint, text)
+			}
+		}
+	}
+}
