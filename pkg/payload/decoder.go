@@ -75,6 +75,21 @@ func ForPath(path string) Decoder {
 	return Detect(Request{Path: path})
 }
 
+// ForResponse is for a caller that has a response without its request. If the protocol is still unknown, it recognises
+// A2A, which is served at any path, by the first frame.
+func (d Decoder) ForResponse(body Body) Decoder {
+	if d.Family() != FamilyGeneric {
+		return d
+	}
+	for frame := range jsonFrames(view(body.Data)) {
+		if (jsonRPC{}).matchResponse(frame) && (a2a{}).matchResponse(frame) {
+			d.protocol = a2a{}
+		}
+		break
+	}
+	return d
+}
+
 // Protocol returns the protocol of the request.
 func (d Decoder) Protocol() Protocol {
 	return d.protocol.traits().name

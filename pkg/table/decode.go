@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"net/http"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -16,9 +17,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// Decoder returns the decoder for the protocol of the exchange.
+// Decoder returns the decoder for the protocol of the exchange, which may consist of one event.
 func (x *Exchange) Decoder() payload.Decoder {
-	return payload.Detect(payload.Request{Method: x.Method, Path: x.Path, Body: x.RequestBody()})
+	request := payload.Request{Method: x.Method, Path: x.Path, Body: x.RequestBody()}
+	if method := x.Metadata["mcpmethod"]; method != "" {
+		request.Header = http.Header{"Mcp-Method": {method}}
+	}
+	decoder := payload.Detect(request)
+	if len(request.Body.Data) == 0 && decoder.Family() == payload.FamilyGeneric {
+		return decoder.ForResponse(x.ResponseBody())
+	}
+	return decoder
 }
 
 // RequestBody returns a copy of the request body, whichever column holds it.

@@ -208,3 +208,22 @@ func TestCacheWriteTokensAreStored(t *testing.T) {
 		t.Errorf("cache_write_tokens = %v, want 300", got)
 	}
 }
+
+func TestAgentResponsesAreDecodedAtAnyPath(t *testing.T) {
+	for name, test := range map[string]struct {
+		response   string
+		attributes []string
+	}{
+		"A2A": {response: `{"result":{"message":{"messageId":"1","parts":[{"text":"Do"},{"text":"ne"}]}},"jsonrpc":"2.0"}`},
+		"MCP": {
+			response:   `{"jsonrpc":"2.0","id":1,"result":{"content":[{"type":"text","text":"Done"}]}}`,
+			attributes: []string{"mcpmethod", "tools/call"},
+		},
+	} {
+		to, _ := open(t, func(o *table.Options) { o.NoSync = true })
+		add(t, to, exchangeEvents("/shop", "", test.response, test.attributes...)...)
+		if got := onlyExchange(t, to, table.Filter{}).Output; got != "Done" {
+			t.Errorf("%s: output = %q, want Done", name, got)
+		}
+	}
+}
