@@ -261,7 +261,9 @@ func (m recordedMessage) parse() (http.Header, payload.Body) {
 }
 
 // recordedCase is an exchange with a real server, and the row that is expected in the inference table.
+// The tests of pkg/cli play the same cases end to end.
 type recordedCase struct {
+	Redact    string
 	Exchanges []struct{ Request, Response recordedMessage }
 	Expect    struct {
 		Columns       map[string]any
@@ -294,8 +296,8 @@ func loadRecordedCase(t testing.TB, file string) recordedCase {
 // TestRecordedCases decodes each case with the request headers, as the agent does, and without, as the table does.
 func TestRecordedCases(t *testing.T) {
 	files := glob(t, "*/*.json")
-	if len(files) < 22 {
-		t.Fatalf("got %d cases, want at least 22", len(files))
+	if len(files) < 23 {
+		t.Fatalf("got %d cases, want at least 23", len(files))
 	}
 	for _, file := range files {
 		t.Run(file, func(t *testing.T) {
@@ -341,6 +343,9 @@ func (c recordedCase) check(t *testing.T, protocol string) {
 		}
 	}
 	for _, secret := range c.Expect.Absent {
+		if c.Redact != "" {
+			break // The table matches the names of --redact.
+		}
 		data := c.request.Body.Data
 		redacted := payload.Replace(data, payload.Credentials(data), `"***"`)
 		if want := strings.Replace(string(data), secret, "***", 1); string(redacted) != want {
