@@ -7,12 +7,14 @@ package table_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/parquet-go/parquet-go"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -225,5 +227,39 @@ func TestAgentResponsesAreDecodedAtAnyPath(t *testing.T) {
 		if got := onlyExchange(t, to, table.Filter{}).Output; got != "Done" {
 			t.Errorf("%s: output = %q, want Done", name, got)
 		}
+	}
+}
+
+func TestUnsetFlagsAreNullAndOlderFilesAreReadable(t *testing.T) {
+	to, clock := open(t, nil)
+	add(t, to, exchangeEvents("/predict", `{"name":"Erika"}`, `{}`)...)
+	clock.Time = clock.Add(48 * time.Hour)
+	if err := pass(t, to); err != nil {
+		t.Fatal(err)
+	}
+	files, err := filepath.Glob(filepath.Join(to.Dir, "day=*", "*.parquet"))
+	if err != nil || len(files) != 1 {
+		t.Fatalf("files = %q, %v, want one", files, err)
+	}
+
+	type flags struct {
+		Redacted     *bool `parquet:"redacted"`
+		QueryPartial *bool `parquet:"query_partial"`
+	}
+	rows, err := parquet.ReadFile[flags](files[0])
+	if err != nil || len(rows) != 1 || rows[0] != (flags{}) {
+		t.Errorf("rows = %+v, %v, want one with NULLs", rows, err)
+	}
+
+	type olderRow struct {
+		Time    int64  `parquet:"time,timestamp(microsecond)"`
+		Request string `parquet:"request,optional"`
+	}
+	if err := parquet.WriteFile(files[0], []olderRow{{Time: noon.UnixMicro(), Request: "Max"}}); err != nil {
+		t.Fatal(err)
+	}
+	x := onlyExchange(t, to, table.Filter{Text: "Max"})
+	if x.CacheWriteTokens != nil || x.Redacted || x.QueryPartial || x.SearchText != "" {
+		t.Errorf("exchange = %+v, want the newer columns unset", x)
 	}
 }
