@@ -23,6 +23,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// notReplayableNotice is the web UI's own text on the page of a retrieved response.
+const notReplayableNotice = "Cannot be replayed: depends on server state"
+
 // wordPattern matches words of at least five letters.
 var wordPattern = regexp.MustCompile(`\pL{5,}`)
 
@@ -135,6 +138,7 @@ func assertDisplayedWordsSearchable(
 			b.navigate(server.exchangeURL(row) + view)
 			b.expandDetails()
 			pageText := evaluate[string](b, `document.querySelector("main").innerText`)
+			pageText = strings.Replace(pageText, notReplayableNotice, "", 1)
 			words = append(words, wordPattern.FindAllString(pageText, -1)...)
 		}
 		return words
