@@ -63,7 +63,10 @@ func TestLongStreams(t *testing.T) {
 			name: "merged form above the limit", stream: responses, settings: "maxPayloadBytes: 1000",
 			wantOmitted: "size", wantOutCount: "6000",
 		},
-		{name: "not mergeable", stream: chat, body: foreignFrame + chat.Body(), wantOmitted: "size", wantOutCount: "4000"},
+		{
+			name: "not mergeable", stream: chat, body: foreignFrame + chat.Body(),
+			wantOmitted: "size", wantOutCount: "4000",
+		},
 		{
 			name: "not mergeable but fits", stream: fitting, body: foreignFrame + fitting.Body(),
 			settings: "streams: merged", wantData: "frames", wantOutCount: "2000",
@@ -127,8 +130,9 @@ func TestOutcomeFromBody(t *testing.T) {
 	const (
 		token     = `data: {"choices":[{"index":0,"delta":{"content":"Hi"},"finish_reason":null}]}` + "\n\n"
 		sendTask  = `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":{}}`
-		taskState = `{"jsonrpc":"2.0","id":1,"result":{"task":{"contextId":"c","status":{"state":"TASK_STATE_FAILED"}}}}`
-		toolCall  = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"book"}}`
+		taskState = `{"jsonrpc":"2.0","id":1,` +
+			`"result":{"task":{"contextId":"c","status":{"state":"TASK_STATE_FAILED"}}}}`
+		toolCall = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"book"}}`
 	)
 	tests := []struct {
 		name, settings, path, request, contentType, encoding, response string
@@ -142,7 +146,7 @@ func TestOutcomeFromBody(t *testing.T) {
 		name: "stream of an unknown protocol", path: "/stream", contentType: contentTypeSSE, response: token,
 		wantKind: "response",
 	}, {
-		name: "stream in an unknown encoding", path: chatPath, contentType: contentTypeSSE, encoding: "x", response: "?",
+		name: "unknown encoding", path: chatPath, contentType: contentTypeSSE, encoding: "x", response: "?",
 		wantKind: "response", want: map[string]string{"omitted": "encoding"},
 	}, {
 		name: "abandoned answer", path: "/api/chat", response: `{"model":"m","message":{"content":"a"},"done":false}`,
@@ -172,7 +176,8 @@ func TestOutcomeFromBody(t *testing.T) {
 	}}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			model := respondEncoded(http.StatusOK, cmp.Or(test.contentType, contentTypeJSON), test.encoding, test.response)
+			contentType := cmp.Or(test.contentType, contentTypeJSON)
+			model := respondEncoded(http.StatusOK, contentType, test.encoding, test.response)
 			h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
 
 			h.Post(test.path, cmp.Or(test.request, "{}"))
@@ -200,7 +205,10 @@ func TestOmittedRequestHasItsModel(t *testing.T) {
 		args                          []string
 	}{
 		{name: "JSON", path: chatPath, body: chat, wantOmitted: "size"},
-		{name: "low memory", path: chatPath, body: chat, args: []string{"--buffer-bytes=200000"}, wantOmitted: "memory"},
+		{
+			name: "low memory", path: chatPath, body: chat,
+			args: []string{"--buffer-bytes=200000"}, wantOmitted: "memory",
+		},
 		{name: "form", path: "/v1/audio/transcriptions", body: form, wantOmitted: "size"},
 		{
 			name: "gzip", path: chatPath, header: http.Header{"Content-Encoding": {"gzip"}},

@@ -32,7 +32,7 @@ type content struct {
 	isStream   bool
 	// decoded is what the body says about itself.
 	decoded payload.Metadata
-	// stream has decoded the response, and may have its merged form. It is nil if the response was decoded in one piece.
+	// stream has decoded the response, and may have its merged form. It is nil if that was done in one piece.
 	stream *payload.Stream
 	// mergedReason is OmittedSize or OmittedMemory if data is the merged form because the frames did not fit.
 	mergedReason string

@@ -77,8 +77,8 @@ type filterDecision int
 const (
 	skipRequest filterDecision = iota
 	logRequest
-	// logRequestIfNotEmpty is for a request that looks like a health check or a CORS preflight but has a body of unknown
-	// length. It is skipped only if the body turns out to be empty.
+	// logRequestIfNotEmpty is for a request that looks like a health check or a CORS preflight but has a body of
+	// unknown length. It is skipped only if the body turns out to be empty.
 	logRequestIfNotEmpty
 )
 
