@@ -218,7 +218,10 @@ func (baseProtocol) observe(frame gjson.Result, s *summary) {
 			return
 		}
 	}
-	s.observeError(frame.Get("error"))
+	// A number is more likely to be a prediction, such as the error of an estimate.
+	if value := frame.Get("error"); value.Type != gjson.Number {
+		s.observeError(value)
+	}
 }
 
 func hasAnySuffix(s string, suffixes ...string) bool {

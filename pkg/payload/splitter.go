@@ -193,11 +193,22 @@ func (s *splitter) deliverLine(line string, state frameState) {
 	case lineRetry:
 		s.hasRetry = true
 	case lineOther:
-		s.hasOtherText = s.hasOtherText || state != frameUnterminated
+		isTruncatedField := state == frameUnterminated && isFieldNamePrefix(line)
+		s.hasOtherText = s.hasOtherText || !isTruncatedField
 	}
 	if data != "" {
 		s.consumer.consumeFrame(data, state)
 	}
+}
+
+// isFieldNamePrefix reports whether text is the beginning of the name of a field in server-sent events.
+func isFieldNamePrefix(text string) bool {
+	for _, name := range [...]string{"data", "event", "error", "id", "retry"} {
+		if strings.HasPrefix(name, text) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *splitter) memoryBytes() int64 {

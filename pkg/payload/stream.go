@@ -199,7 +199,7 @@ func (s *Stream) completion(isStream bool) Completion {
 		return Incomplete
 	case s.summary.hasEnded():
 		return Complete
-	case !isStream && s.summary.expectsMore:
+	case !isStream && s.summary.expectsMore && s.isRecognized:
 		return Incomplete
 	case !isStream && hasMediaType(s.contentType, "application/x-ndjson", "application/jsonl"):
 		return CompletionUnknown // More lines may follow.

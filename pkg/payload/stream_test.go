@@ -263,3 +263,28 @@ func BenchmarkPredictiveMetadata(b *testing.B) {
 		})
 	}
 }
+
+// An application may use the paths and the field names of an LLM API for its own format.
+func TestFailureOfUnknownFormats(t *testing.T) {
+	const events = "text/event-stream"
+	for _, test := range []struct {
+		path, contentType, body string
+		isFailure               bool
+	}{
+		{"/api/chat", events, "Hello there.", false},
+		{"/api/chat", "application/x-ndjson", "Hello there.", false},
+		{"/api/chat", events, "", true},
+		{"/api/chat", events, "dat", true},
+		{"/predict", events, `data: {"y":1,"error":0.03}` + "\n\n", false},
+		{"/predict", events, `data: {"error":"out of memory"}` + "\n\n", true},
+		{"/api/generate", "application/json", `{"error":0,"text":"Hi"}`, false},
+		{"/api/generate", "application/json", `{"job":1,"done":false}`, false},
+		{"/api/generate", "application/json", `{"model":"m","done":false}`, true},
+	} {
+		body := payload.Body{ContentType: test.contentType, Data: []byte(test.body)}
+		metadata := payload.ForPath(test.path).ResponseMetadata(body)
+		if got := metadata.Failure(); (got != "") != test.isFailure {
+			t.Errorf("%s %q: got failure %q, want one: %t", test.path, test.body, got, test.isFailure)
+		}
+	}
+}
