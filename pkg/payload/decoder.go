@@ -20,6 +20,7 @@ package payload
 
 import (
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -28,7 +29,8 @@ import (
 // Request is what Detect knows about a request. Every field is optional.
 type Request struct {
 	Method string
-	// Path has no query. It is empty if it is unknown, as with KServe's logger. Then the bodies alone decide.
+	// Path is as the client sent it, without the query. It is empty if it is unknown, as with KServe's logger. Then
+	// the bodies alone decide.
 	Path string
 	// Header is not retained. Without it, protocols at unusual paths are recognised by the body.
 	Header http.Header
@@ -48,13 +50,18 @@ type Decoder struct {
 	protocol  protocol
 	operation Operation
 	method    string
-	path      string
+	// path is rawPath without its escapes, which is what a server routes by.
+	path, rawPath string
 }
 
 // Detect recognises the protocol of a request: by its path, or else by its headers or the shape of its body. So a
 // client cannot change how a known path is decoded. The result for an unknown protocol is ProtocolGeneric.
 func Detect(request Request) Decoder {
-	d := Decoder{protocol: generic{}, method: request.Method, path: request.Path}
+	d := Decoder{protocol: generic{}, method: request.Method, rawPath: request.Path}
+	if unescaped, err := url.PathUnescape(request.Path); err == nil {
+		request.Path = unescaped
+	}
+	d.path = request.Path
 	for _, candidate := range protocols {
 		if operation, ok := candidate.matchPath(request.Path); ok {
 			d.protocol, d.operation = candidate, operation

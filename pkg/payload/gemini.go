@@ -48,7 +48,7 @@ func (gemini) matchResponse(frame gjson.Result) bool {
 }
 
 func (gemini) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
-	metadata.RequestModel = modelFromPath(d.path)
+	metadata.RequestModel = modelFromPath(d.rawPath)
 }
 
 func (gemini) observe(frame gjson.Result, s *summary) {

@@ -33,7 +33,7 @@ func (kserveV1) matchResponse(frame gjson.Result) bool {
 }
 
 func (kserveV1) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
-	metadata.RequestModel = modelFromPath(d.path)
+	metadata.RequestModel = modelFromPath(d.rawPath)
 }
 
 func (kserveV1) decodeRequest(_ Decoder, body Body, p *Payload) {

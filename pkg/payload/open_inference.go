@@ -51,7 +51,7 @@ func (openInference) matchResponse(frame gjson.Result) bool {
 }
 
 func (openInference) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
-	metadata.RequestModel = modelFromPath(d.path)
+	metadata.RequestModel = modelFromPath(d.rawPath)
 }
 
 func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {

@@ -36,6 +36,9 @@ func TestRoutes(t *testing.T) {
 		{"GET /assets/../predict", payload.RouteInference, payload.ReplaySafe},
 		{"POST /api/blobs/../chat", payload.RouteInference, payload.ReplaySafe},
 		{"POST /v1/chat/completions", payload.RouteInference, payload.ReplaySafe},
+		{"POST /api%2Fcopy", payload.RouteInference, payload.ReplayManagement},
+		{"POST /v1/%66iles", payload.RouteInference, payload.ReplayManagement},
+		{"POST /%6dcp", payload.RouteInference, payload.ReplayAgentCall},
 	} {
 		method, path, _ := strings.Cut(test.request, " ")
 		if got := payload.ClassifyRoute(method, path); got != test.kind {
@@ -44,6 +47,25 @@ func TestRoutes(t *testing.T) {
 		decoder := payload.Detect(payload.Request{Method: method, Path: path})
 		if got := decoder.ReplayBlocker(payload.Body{}); got != test.blocker {
 			t.Errorf("%s: got blocker %q, want %q", test.request, got, test.blocker)
+		}
+	}
+}
+
+func TestEscapedPaths(t *testing.T) {
+	for _, test := range []struct {
+		path     string
+		protocol payload.Protocol
+		model    string
+	}{
+		{"/v1/chat/%63ompletions", payload.ProtocolOpenAIChat, ""},
+		{"/v1beta/models/g%3AgenerateContent", payload.ProtocolGemini, "g"},
+		{"/v2/models/org%2Fm/infer", payload.ProtocolOpenInference, "org%2Fm"},
+		{"/100%/chat/completions", payload.ProtocolOpenAIChat, ""},
+	} {
+		got := payload.ForPath(test.path).RequestMetadata(payload.Body{})
+		if got.Protocol != test.protocol || got.RequestModel != test.model {
+			t.Errorf("%s: got %q and %q, want %q and %q",
+				test.path, got.Protocol, got.RequestModel, test.protocol, test.model)
 		}
 	}
 }

@@ -145,6 +145,7 @@ func (p *Payload) addCell(column int, cell func() any) {
 // modelFromPath returns the name in a path such as /v1/models/NAME:predict or /v2/models/NAME/infer.
 func modelFromPath(path string) string {
 	_, name, _ := strings.Cut(path, "/models/")
+	name = strings.ReplaceAll(name, "%3A", ":")
 	if end := strings.IndexAny(name, "/:"); end >= 0 {
 		name = name[:end]
 	}
