@@ -195,6 +195,15 @@ func TestFilteredEvents(t *testing.T) {
 		path:      "/v1/api/copy",
 		wantKinds: bothEvents,
 	}, {
+		name:      "parameter that ends like the path of MCP",
+		method:    http.MethodGet,
+		path:      "/generate/hello%2Fmcp",
+		wantKinds: bothEvents,
+	}, {
+		name:      "parameter that looks like a management call",
+		path:      "/slots%2fhello",
+		wantKinds: bothEvents,
+	}, {
 		name:      "GET with the headers of MCP",
 		method:    http.MethodGet,
 		path:      "/v1/x",

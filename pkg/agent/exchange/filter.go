@@ -92,7 +92,9 @@ func filterRequest(r *http.Request, paths agentconfig.PathFilter) filterDecision
 	if r.Method == http.MethodOptions {
 		return logIfNotEmpty(r) // A CORS preflight has no body.
 	}
-	if !explicit && isAuxiliaryRoute(r.Method, r.URL.Path) {
+	// Many routers keep an escaped slash within its segment, so the decoded path may name another route.
+	hasEscapedSlash := strings.Contains(r.URL.RawPath, "%2F") || strings.Contains(r.URL.RawPath, "%2f")
+	if !explicit && !hasEscapedSlash && isAuxiliaryRoute(r.Method, r.URL.Path) {
 		return skipRequest
 	}
 	if r.Method == http.MethodPost && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
