@@ -185,3 +185,8 @@ func collectChoices(c *collector, choices gjson.Result) {
 		}
 	}
 }
+
+// replayBlocker covers LiteLLM, which accepts the MCP tools of the Responses API here too.
+func (openAIChat) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
+	return remoteToolsBlocker(request)
+}

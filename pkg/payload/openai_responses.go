@@ -177,7 +177,11 @@ func (openAIResponses) replayBlocker(_ Decoder, request gjson.Result) ReplayBloc
 			return ReplayServerState
 		}
 	}
-	// The server would call the tools of a remote MCP server again.
+	return remoteToolsBlocker(request)
+}
+
+// remoteToolsBlocker recognises a request for which the server would call the tools of a remote MCP server again.
+func remoteToolsBlocker(request gjson.Result) ReplayBlocker {
 	for _, tool := range elements(request.Get("tools")) {
 		if tool.Get("type").Str == "mcp" {
 			return ReplayAgentCall

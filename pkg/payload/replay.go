@@ -37,7 +37,7 @@ var statefulResources = []string{
 // have been detected with the method and the body. Whether the query was recorded is for the caller to check.
 func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 	switch {
-	case d.Family() == FamilyAgent:
+	case d.Family() == FamilyAgent, isA2ATaskPath(d.path):
 		return ReplayAgentCall
 	case d.method == http.MethodDelete, d.isManagementCall():
 		return ReplayManagement

@@ -36,6 +36,9 @@ func TestRoutes(t *testing.T) {
 		{"GET /assets/../predict", payload.RouteInference, payload.ReplaySafe},
 		{"POST /api/blobs/../chat", payload.RouteInference, payload.ReplaySafe},
 		{"POST /v1/chat/completions", payload.RouteInference, payload.ReplaySafe},
+		{"POST /v1/tasks/1:cancel", payload.RouteInference, payload.ReplayAgentCall},
+		{"POST /tasks/1/pushNotificationConfigs", payload.RouteInference, payload.ReplayAgentCall},
+		{"POST /tasks/summarize", payload.RouteInference, payload.ReplaySafe},
 		{"POST /api%2Fcopy", payload.RouteInference, payload.ReplayManagement},
 		{"POST /v1/%66iles", payload.RouteInference, payload.ReplayManagement},
 		{"POST /%6dcp", payload.RouteInference, payload.ReplayAgentCall},
@@ -66,6 +69,15 @@ func TestEscapedPaths(t *testing.T) {
 		if got.Protocol != test.protocol || got.RequestModel != test.model {
 			t.Errorf("%s: got %q and %q, want %q and %q",
 				test.path, got.Protocol, got.RequestModel, test.protocol, test.model)
+		}
+	}
+}
+
+func TestRemoteToolsAreNotReplayed(t *testing.T) {
+	body := textBody(`{"tools":[{"type":"mcp","server_url":"litellm_proxy"}]}`)
+	for _, path := range []string{"/v1/chat/completions", "/v1/responses"} {
+		if got := payload.ForPath(path).ReplayBlocker(body); got != payload.ReplayAgentCall {
+			t.Errorf("%s: got blocker %q, want %q", path, got, payload.ReplayAgentCall)
 		}
 	}
 }
