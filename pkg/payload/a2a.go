@@ -26,7 +26,7 @@ var a2aTraits = traits{
 			"params.configuration.pushNotificationConfig", "params.configuration.taskPushNotificationConfig",
 			"configuration.pushNotificationConfig", "configuration.taskPushNotificationConfig",
 			"params.pushNotificationConfig", "result.pushNotificationConfig", "result.*.pushNotificationConfig",
-			"result.configs.*",
+			"result.configs.*", "pushNotificationConfig", "config.pushNotificationConfig",
 		},
 		[]string{"token", "authentication.credentials"},
 		"params.authentication.credentials", "result.authentication.credentials",

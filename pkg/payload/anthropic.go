@@ -17,9 +17,11 @@ type anthropic struct {
 }
 
 var anthropicTraits = traits{
-	name:           ProtocolAnthropic,
-	family:         FamilyLLM,
-	credentials:    []string{"mcp_servers.*.authorization_token"},
+	name:   ProtocolAnthropic,
+	family: FamilyLLM,
+	credentials: []string{
+		"mcp_servers.*.authorization_token", "requests.*.params.mcp_servers.*.authorization_token",
+	},
 	inputRepeats:   []string{"content.*.citations.*.cited_text", "delta.citation.cited_text"},
 	volatileFields: []string{"id", "model", "usage"},
 }

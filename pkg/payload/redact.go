@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tidwall/gjson"
 )
@@ -35,8 +36,17 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 // MCP server. data is a request or a response, and may be a stream or truncated. The fields of all protocols are
 // searched, because related endpoints, such as those that count tokens, accept the same fields.
 func Credentials(data []byte) []Span {
-	return findFields(data, func(t *traits) []string { return t.credentials })
+	return findPatterns(data, credentialPatterns())
 }
+
+var credentialPatterns = sync.OnceValue(func() []string {
+	var patterns []string
+	for _, candidate := range protocols {
+		patterns = append(patterns, candidate.traits().credentials...)
+	}
+	// FastAPI repeats a request that lacks a field in its validation error.
+	return expandPatterns([]string{"detail.*.input"}, patterns, slices.Clone(patterns)...)
+})
 
 // InputRepeats returns the values in a response that repeat the request in a form in which redaction cannot recognise
 // it, such as token IDs. Replace them if a text of the request was redacted.
@@ -111,6 +121,11 @@ func findFields(data []byte, selectPatterns func(*traits) []string) []Span {
 	for _, candidate := range protocols {
 		patterns = append(patterns, selectPatterns(candidate.traits())...)
 	}
+	return findPatterns(data, patterns)
+}
+
+// findPatterns returns the non-empty values that match the patterns.
+func findPatterns(data []byte, patterns []string) []Span {
 	if len(patterns) == 0 {
 		return nil
 	}

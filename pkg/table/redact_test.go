@@ -23,6 +23,15 @@ func TestCredentialsAreRedactedByDefault(t *testing.T) {
 		"stream":           {"/v1/responses", `{}`, stream},
 		"Anthropic":        {"/v1/messages", `{"mcp_servers":[{"authorization_token":"SECRET"}]}`, `{}`},
 		"without a secret": {"/v1/responses", `{"input":"authorization"}`, `{}`},
+		"validation error": {"/v1/responses", `{}`, `{"detail":[{"type":"missing","input":{` + tools + `}}]}`},
+		"Anthropic batch": {
+			"/v1/messages/batches", `{"requests":[{"params":{"mcp_servers":[{"authorization_token":"SECRET"}]}}]}`,
+			`{}`,
+		},
+		"A2A over REST": {
+			"/tasks/1/pushNotificationConfigs", `{"config":{"pushNotificationConfig":{"token":"SECRET"}}}`,
+			`{"pushNotificationConfig":{"authentication":{"credentials":"SECRET"}}}`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to, _ := open(t, func(o *table.Options) { o.NoSync = true })
