@@ -96,22 +96,48 @@ func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitT
 		return texts
 	}
 	for key, child := range value.ForEach {
-		if key.Str != "parts" || !child.IsArray() {
-			texts = appendSplitTexts(texts, child, depth-1)
-			continue
-		}
-		var joined strings.Builder
-		var spans []Span
-		for _, part := range child.ForEach {
-			if text := part.Get("text"); text.Type == gjson.String {
-				joined.WriteString(text.Str)
-				spans = append(spans, spanOfValue(text))
+		var joiner partJoiner
+		switch {
+		case key.Str == "parts" && child.IsArray():
+			joiner.add(child)
+		case key.Str == "contents" && child.IsArray():
+			// Gemini's SDK resends each streamed chunk as a turn of the model.
+			for _, turn := range child.ForEach {
+				if turn.Get("role").Str == "model" {
+					joiner.add(turn.Get("parts"))
+					continue
+				}
+				texts = appendSplitTexts(joiner.flush(texts), turn, depth-1)
 			}
+		default:
+			texts = appendSplitTexts(texts, child, depth-1)
 		}
-		if len(spans) > 1 {
-			texts = append(texts, SplitText{Text: joined.String(), Spans: spans})
+		texts = joiner.flush(texts)
+	}
+	return texts
+}
+
+// partJoiner joins the texts of consecutive parts.
+type partJoiner struct {
+	text  []byte
+	spans []Span
+}
+
+func (j *partJoiner) add(parts gjson.Result) {
+	for _, part := range elements(parts) {
+		if text := part.Get("text"); text.Type == gjson.String {
+			j.text = append(j.text, text.Str...)
+			j.spans = append(j.spans, spanOfValue(text))
 		}
 	}
+}
+
+// flush appends the text to texts if it has several parts, and begins a new one.
+func (j *partJoiner) flush(texts []SplitText) []SplitText {
+	if len(j.spans) > 1 {
+		texts = append(texts, SplitText{Text: string(j.text), Spans: j.spans})
+	}
+	*j = partJoiner{}
 	return texts
 }
 

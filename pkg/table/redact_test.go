@@ -107,6 +107,20 @@ func TestRedactionOfResponses(t *testing.T) {
 	}
 }
 
+func TestRedactionOfSplitTurns(t *testing.T) {
+	const request = `{"contents":[{"role":"user","parts":[{"text":"Hi"}]},` +
+		`{"role":"model","parts":[{"text":"The password"}]},{"role":"model","parts":[{"text":" is SECRET"}]},` +
+		`{"role":"user","parts":[{"text":"Thanks"}]}]}`
+	to, _ := open(t, func(o *table.Options) { o.NoSync, o.Redact = true, []string{"password"} })
+	add(t, to, exchangeEvents("/v1beta/models/g:generateContent", request, `{}`)...)
+
+	x := onlyExchange(t, to, table.Filter{})
+	if want := strings.NewReplacer("The password", "***", " is SECRET", "***").Replace(request); x.Request != want {
+		t.Errorf("request = %s, want %s", x.Request, want)
+	}
+	checkNoSecret(t, x)
+}
+
 func checkNoSecret(t *testing.T, x *table.Exchange) {
 	t.Helper()
 	row, err := json.Marshal(x)
