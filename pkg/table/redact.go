@@ -35,16 +35,24 @@ func (m mask) exchange(x *Exchange) {
 
 // redactCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
 func redactCredentials(x *Exchange) {
-	request := x.RequestBody().Data
-	if spans := payload.Credentials(request); len(spans) > 0 {
-		x.setRequestBody(payload.Replace(request, spans, redactedJSON))
+	request := x.RequestBody()
+	if spans := findCredentials(request); len(spans) > 0 {
+		x.setRequestBody(payload.Replace(request.Data, spans, redactedJSON))
 		x.Redacted = true
 	}
-	response := x.ResponseBody().Data
-	if spans := payload.Credentials(response); len(spans) > 0 {
-		x.SetResponseBody(payload.Replace(response, spans, redactedJSON))
+	response := x.ResponseBody()
+	if spans := findCredentials(response); len(spans) > 0 {
+		x.SetResponseBody(payload.Replace(response.Data, spans, redactedJSON))
 		x.Redacted = true
 	}
+}
+
+// findCredentials skips binary tensors. They are the model's data, and each element is preceded by its length.
+func findCredentials(body payload.Body) []payload.Span {
+	if hasBinaryTensors(body.Data, body.JSONBytes) {
+		return payload.Credentials(body.Data[:body.JSONBytes])
+	}
+	return payload.Credentials(body.Data)
 }
 
 func (m mask) redactRequest(x *Exchange) {

@@ -121,6 +121,19 @@ func TestRedactionOfSplitTurns(t *testing.T) {
 	checkNoSecret(t, x)
 }
 
+func TestBinaryTensorsKeepTheirLength(t *testing.T) {
+	const header = `{"inputs":[{"name":"a","datatype":"BYTES","parameters":{"binary_data_size":24}}]}`
+	const request = header + "\x14\x00\x00\x00" + `{"api_key":"sample"}`
+	events := exchangeEvents("/v2/models/m/infer", request, `{}`)
+	events[0].SetExtension("inferenceheaderlen", len(header))
+	to, _ := open(t, func(o *table.Options) { o.NoSync = true })
+	add(t, to, events...)
+
+	if x := onlyExchange(t, to, table.Filter{}); string(x.RequestBinary) != request {
+		t.Errorf("request = %q, want %q", x.RequestBinary, request)
+	}
+}
+
 func checkNoSecret(t *testing.T, x *table.Exchange) {
 	t.Helper()
 	row, err := json.Marshal(x)
