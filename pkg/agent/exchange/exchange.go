@@ -169,6 +169,7 @@ func (x *exchange) finishRequestLocked() {
 	case x.skipIfEmpty && x.requestBody.Size == 0:
 		x.responseDone = true
 		x.responseBody.discard()
+		x.responseDecoder.stop()
 		x.recorder.recordExchangeFiltered(event.FilteredPath)
 	case x.config.Mode == agentconfig.ModeResponse:
 		x.filterEvent(&x.requestBody, event.FilteredMode)

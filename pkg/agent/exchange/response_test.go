@@ -71,3 +71,33 @@ func TestPausedStreamsGiveUpTheirFrames(t *testing.T) {
 		t.Errorf("got %d reserved bytes, want 0", got)
 	}
 }
+
+// A request of unknown length may turn out to be a preflight after its response has begun.
+func TestSkippedExchangeReleasesItsDecoder(t *testing.T) {
+	stream := agenttest.ChatStream(1000)
+	model := func(*http.Request) (*http.Response, error) {
+		body := io.NopCloser(strings.NewReader(stream.Body()))
+		return &http.Response{StatusCode: http.StatusOK, Body: body, ContentLength: -1}, nil
+	}
+	limiter := memory.NewLimiter(8 << 20)
+	recorder := newRecorder(&fakeSender{}, limiter, time.Now)
+	request, err := http.NewRequest(http.MethodOptions, "http://model"+stream.Path, io.MultiReader())
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.ContentLength = -1
+
+	response, err := recorder.Transport(roundTripperFunc(model)).RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.Copy(io.Discard, response.Body); err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
+	buildQueuedEvents(recorder)
+
+	if got := limiter.Used(); got != 0 {
+		t.Errorf("got %d reserved bytes, want 0", got)
+	}
+}
