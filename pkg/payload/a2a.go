@@ -36,6 +36,18 @@ var a2aTraits = traits{
 	volatileFields: []string{"id"},
 }
 
+// flatPushCredentials have names that other APIs use too, so they only apply if hasFlatPushConfig.
+var flatPushCredentials = []string{"token", "authentication.credentials", "params.token", "result.token"}
+
+// hasFlatPushConfig reports whether a body, its parameters or its result is a push notification configuration, as in
+// version 1.0.
+func hasFlatPushConfig(body gjson.Result) bool {
+	if inner := firstField(body, "params", "result"); inner.IsObject() {
+		body = inner
+	}
+	return body.Get("url").Exists() && hasAnyField(body, "taskId", "task_id")
+}
+
 // expandPatterns returns each parent with each child, and the extra patterns.
 func expandPatterns(parents, children []string, extra ...string) []string {
 	for _, parent := range parents {

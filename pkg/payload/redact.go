@@ -36,7 +36,11 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 // MCP server. data is a request or a response, and may be a stream or truncated. The fields of all protocols are
 // searched, because related endpoints, such as those that count tokens, accept the same fields.
 func Credentials(data []byte) []Span {
-	return findPatterns(data, credentialPatterns())
+	patterns := credentialPatterns()
+	if hasFlatPushConfig(parseView(data)) {
+		patterns = slices.Concat(patterns, flatPushCredentials)
+	}
+	return findPatterns(data, patterns)
 }
 
 var credentialPatterns = sync.OnceValue(func() []string {

@@ -28,6 +28,11 @@ func TestCredentialsAreRedactedByDefault(t *testing.T) {
 			"/v1/messages/batches", `{"requests":[{"params":{"mcp_servers":[{"authorization_token":"SECRET"}]}}]}`,
 			`{}`,
 		},
+		"A2A 1.0": {
+			"/a2a", `{"jsonrpc":"2.0","params":{"taskId":"1","url":"u","token":"SECRET"}}`,
+			`{"jsonrpc":"2.0","result":{"taskId":"1","url":"u","token":"SECRET"}}`,
+		},
+		"another token": {"/predict", `{"params":{"token":"Hi"}}`, `{"token":"Hi"}`},
 		"A2A over REST": {
 			"/tasks/1/pushNotificationConfigs", `{"config":{"pushNotificationConfig":{"token":"SECRET"}}}`,
 			`{"pushNotificationConfig":{"authentication":{"credentials":"SECRET"}}}`,
