@@ -146,6 +146,8 @@ func assertDisplayedWordsSearchable(
 
 	// These labels only appear if there is a payload.
 	uiWords := append(displayedWords(emptyRow), "Question", "Answer", "Reasoning", "earlier", "Parameters")
+	// This label replaces "Send again".
+	uiWords = append(uiWords, wordPattern.FindAllString("Cannot be replayed: depends on server state", -1)...)
 
 	checkedWords := make(map[string]bool)
 	for _, row := range rows {
