@@ -81,8 +81,9 @@ type SplitText struct {
 	Spans []Span
 }
 
-// SplitTexts returns the texts that are split over the parts of a message, as in A2A and Gemini. A name may be divided
-// between two parts, so redaction must check the joined text. For texts that are split over frames, see JoinFrames.
+// SplitTexts returns the texts that are split over the parts of a message, in any API. A name may be divided between two
+// parts, so redaction must check the joined text. The spans of different texts never overlap, but may be interleaved.
+// For texts that are split over frames, see JoinFrames.
 func SplitTexts(data []byte) []SplitText {
 	var texts []SplitText
 	for frame := range jsonFrames(view(data)) {
@@ -104,6 +105,10 @@ func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitT
 		switch {
 		case key.Str == "parts" && child.IsArray():
 			joiner.add(child)
+		case (key.Str == "content" || key.Str == "system" || key.Str == "output") && child.IsArray():
+			// A part can have parts of its own, as the result of a tool does.
+			joiner.add(child)
+			texts = appendSplitTexts(texts, child, depth-1)
 		case key.Str == "contents" && child.IsArray():
 			// Gemini's SDK resends each streamed chunk as a turn of the model.
 			for _, turn := range child.ForEach {

@@ -7,7 +7,9 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -124,6 +126,7 @@ func (m mask) redactBody(body []byte) ([]byte, bool) {
 		}
 	}
 	if len(spans) > 0 {
+		slices.SortFunc(spans, func(a, b payload.Span) int { return cmp.Compare(a.Start, b.Start) })
 		body = payload.Replace(body, spans, redactedJSON)
 	}
 	return m.body(body)

@@ -126,6 +126,31 @@ func TestRedactionOfSplitTurns(t *testing.T) {
 	checkNoSecret(t, x)
 }
 
+func TestRedactionOfContentParts(t *testing.T) {
+	const first, second = `{"type":"text","text":"My password"}`, `{"type":"text","text":" is SECRET"}`
+	const parts = first + "," + second
+	for name, test := range map[string]struct{ path, request string }{
+		"chat":        {"/v1/chat/completions", `{"messages":[{"role":"user","content":[` + parts + `]}]}`},
+		"tool output": {"/v1/responses", `{"input":[{"type":"function_call_output","output":[` + parts + `]}]}`},
+		"system":      {"/v1/messages", `{"system":[` + parts + `]}`},
+		"nested": {
+			"/v1/messages", `{"messages":[{"content":[` + first + `,{"content":[` + parts + `]},` + second + `]}]}`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			to, _ := open(t, func(o *table.Options) { o.NoSync, o.Redact = true, []string{"password"} })
+			add(t, to, exchangeEvents(test.path, test.request, `{}`)...)
+
+			x := onlyExchange(t, to, table.Filter{})
+			want := strings.NewReplacer("My password", "***", " is SECRET", "***").Replace(test.request)
+			if x.Request != want {
+				t.Errorf("request = %s, want %s", x.Request, want)
+			}
+			checkNoSecret(t, x)
+		})
+	}
+}
+
 func TestBinaryTensorsKeepTheirLength(t *testing.T) {
 	const header = `{"inputs":[{"name":"a","datatype":"BYTES","parameters":{"binary_data_size":24}}]}`
 	const request = header + "\x14\x00\x00\x00" + `{"api_key":"sample"}`
