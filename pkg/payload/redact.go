@@ -64,6 +64,17 @@ func (d Decoder) OutputRepeats(response []byte) []Span {
 	return d.findRepeats(response, func(t *traits) []string { return t.outputRepeats })
 }
 
+// EncodedHistory returns the values in a request that repeat earlier exchanges as token IDs, which is Ollama's context.
+// The request does not show whether a text of those exchanges was redacted.
+func (d Decoder) EncodedHistory(request []byte) []Span {
+	mayBeOllama := d.Protocol() == ProtocolOllama || d.Family() == FamilyLLM && d.path == ""
+	if !mayBeOllama {
+		return nil
+	}
+	isNotList := func(span Span) bool { return request[span.Start] != '[' }
+	return slices.DeleteFunc(findPatterns(request, []string{"context"}), isNotList)
+}
+
 // findRepeats searches the fields of the whole family, because a server may answer in the shape of a related API.
 func (d Decoder) findRepeats(response []byte, patterns func(*traits) []string) []Span {
 	return findFields(response, func(t *traits) []string {

@@ -31,7 +31,7 @@ func (m mask) exchange(x *Exchange) {
 		x.Query, x.QueryPartial, x.Redacted = "", true, true
 	}
 	decoder := x.Decoder() // Redaction can remove what identifies the protocol.
-	m.redactRequest(x)
+	m.redactRequest(x, decoder)
 	m.redactResponse(x, decoder)
 }
 
@@ -57,9 +57,13 @@ func findCredentials(body payload.Body) []payload.Span {
 	return payload.Credentials(body.Data)
 }
 
-func (m mask) redactRequest(x *Exchange) {
+func (m mask) redactRequest(x *Exchange, decoder payload.Decoder) {
 	original := x.RequestBody().Data
 	redacted, ok := m.redactBody(original)
+	// The row then counts as redacted, so redactInputRepeats removes the history from the response too.
+	if spans := decoder.EncodedHistory(redacted); len(spans) > 0 {
+		redacted = payload.Replace(redacted, spans, redactedJSON)
+	}
 	switch {
 	case !ok:
 		x.setRequestBody(nil)

@@ -151,6 +151,37 @@ func TestRedactionOfContentParts(t *testing.T) {
 	}
 }
 
+func TestRedactionOfOllamaContext(t *testing.T) {
+	const request = `{"model":"m","prompt":"Go on","context":[1,2]}`
+	const response = `{"response":"OK","done":true,"context":[1,2,3]}`
+	redacted := strings.NewReplacer("[1,2]", `"***"`, "[1,2,3]", `"***"`).Replace
+	for name, test := range map[string]struct {
+		path                      string
+		names                     []string
+		wantRequest, wantResponse string
+	}{
+		"follow-up":     {"/api/generate", []string{"password"}, redacted(request), redacted(response)},
+		"without names": {"/api/generate", nil, request, response},
+		"another API":   {"/predict", []string{"password"}, request, response},
+	} {
+		for _, order := range []string{"request first", "response first"} {
+			t.Run(name+"/"+order, func(t *testing.T) {
+				to, _ := open(t, func(o *table.Options) { o.NoSync, o.Redact = true, test.names })
+				events := exchangeEvents(test.path, request, response)
+				if order == "response first" {
+					slices.Reverse(events)
+				}
+				add(t, to, events...)
+
+				x := onlyExchange(t, to, table.Filter{})
+				if x.Request != test.wantRequest || x.Response != test.wantResponse {
+					t.Errorf("request = %s\nresponse = %s", x.Request, x.Response)
+				}
+			})
+		}
+	}
+}
+
 func TestBinaryTensorsKeepTheirLength(t *testing.T) {
 	const header = `{"inputs":[{"name":"a","datatype":"BYTES","parameters":{"binary_data_size":24}}]}`
 	const request = header + "\x14\x00\x00\x00" + `{"api_key":"sample"}`
