@@ -7,6 +7,7 @@ package payload
 
 import (
 	"cmp"
+	"mime"
 	"slices"
 	"strings"
 	"sync"
@@ -41,6 +42,40 @@ func Credentials(data []byte) []Span {
 		patterns = slices.Concat(patterns, flatPushCredentials)
 	}
 	return findPatterns(data, patterns)
+}
+
+// FormCredentials is Credentials for a multipart form, which may be truncated. The spans are the contents of fields,
+// so their replacement is not JSON.
+func FormCredentials(data []byte) []Span {
+	form := strings.TrimLeft(view(data), "\r\n")
+	firstLine, rest, found := strings.Cut(form, "\r\n")
+	if !found || !strings.HasPrefix(firstLine, "--") {
+		return nil
+	}
+	delimiter := "\r\n" + strings.TrimRight(firstLine, " \t")
+	var spans []Span
+	start := len(data) - len(rest)
+	for part := range strings.SplitSeq(rest, delimiter) {
+		end := start + len(part)
+		header, content, _ := strings.Cut(part, "\r\n\r\n")
+		if content != "" && slices.Contains(credentialPatterns(), formFieldName(header)) {
+			spans = append(spans, Span{Start: end - len(content), End: end})
+		}
+		start = end + len(delimiter)
+	}
+	return spans
+}
+
+// formFieldName returns the name in the header of a part, or "" if it has none.
+func formFieldName(header string) string {
+	for line := range strings.Lines(header) {
+		key, value, _ := strings.Cut(line, ":")
+		if strings.EqualFold(key, "Content-Disposition") {
+			_, parameters, _ := mime.ParseMediaType(value) // An invalid header has no parameters.
+			return parameters["name"]
+		}
+	}
+	return ""
 }
 
 var credentialPatterns = sync.OnceValue(func() []string {

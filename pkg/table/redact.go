@@ -37,6 +37,11 @@ func (m mask) exchange(x *Exchange) {
 
 // redactCredentials replaces the values of the fields that an API defines as secrets. All other bytes are unchanged.
 func redactCredentials(x *Exchange) {
+	form := x.RequestBody().Data
+	if spans := payload.FormCredentials(form); len(spans) > 0 {
+		x.setRequestBody(payload.Replace(form, spans, redactedValue))
+		x.Redacted = true
+	}
 	request := x.RequestBody()
 	if spans := findCredentials(request); len(spans) > 0 {
 		x.setRequestBody(payload.Replace(request.Data, spans, redactedJSON))

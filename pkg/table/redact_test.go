@@ -17,7 +17,11 @@ import (
 func TestCredentialsAreRedactedByDefault(t *testing.T) {
 	const tools = `"tools": [{"type":"mcp", "authorization": "SECRET", "headers":{"X-Key":"SECRET"}}]`
 	const stream = "event: response.created\ndata: {\"type\":\"response.created\",\"response\":{" + tools + "}}\n\n"
+	const form = "--b\r\nContent-Disposition: form-data; name=\"prompt\"\r\n\r\napi_key\r\n" +
+		"--b\r\ncontent-disposition: form-data; name=\"api_key\"\r\n\r\nSECRET"
 	for name, test := range map[string]struct{ path, request, response string }{
+		"form":             {"/v1/audio/transcriptions", form + "\r\n--b--\r\n", `{}`},
+		"truncated form":   {"/v1/audio/transcriptions", form, `{}`},
 		"request":          {"/v1/responses", `{"input":"Hi", ` + tools + `}`, `{}`},
 		"response":         {"/v1/responses", `{}`, `{` + tools + `}`},
 		"stream":           {"/v1/responses", `{}`, stream},
