@@ -33,6 +33,26 @@ var statefulResources = []string{
 	"/v1/fine_tuning", "/v1/assistants", "/v1/threads", "/v1beta/cachedContents", "/v1beta/files",
 }
 
+// recordedManagementPaths are management calls that are not in Routes, so they stay in the log. The patterns are those
+// of Route.Paths.
+var recordedManagementPaths = []string{
+	// LiteLLM. Bedrock's /model/*/invoke is inference, and a gateway may route by /team/*.
+	"/key/**", "/user/*", "/team/*", "/team/*/callback", "/team/*/disable_logging", "/model/*", "/model/*/update",
+	// Triton
+	"/v2/systemsharedmemory/**", "/v2/cudasharedmemory/**", "/v2/logging", "/v2/trace/setting",
+	"/v2/models/*/trace/setting",
+}
+
+// isRecordedManagementCall looks up the path that follows a prefix.
+func isRecordedManagementCall(method, prefix, path string) bool {
+	isRead := method == http.MethodGet || method == http.MethodHead
+	beginsWithModelName := strings.HasSuffix(prefix, "/models") // As in /v2/models/model/generate.
+	if isRead || beginsWithModelName {
+		return false
+	}
+	return slices.ContainsFunc(recordedManagementPaths, func(pattern string) bool { return matchRoute(pattern, path) })
+}
+
 // ReplayBlocker reports whether a request has side effects or depends on the state of the server. The Decoder must
 // have been detected with the method and the body. Whether the query was recorded is for the caller to check.
 func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
@@ -65,9 +85,11 @@ func (d Decoder) isManagementCall() bool {
 	if method == "" {
 		method = http.MethodPost
 	}
-	suffix := strings.TrimSuffix(d.path, "/")
+	path := strings.TrimSuffix(d.path, "/")
+	suffix := path
 	for suffix != "" {
-		if ClassifyRoute(method, suffix) == RouteManagement {
+		prefix := strings.TrimSuffix(path, suffix)
+		if ClassifyRoute(method, suffix) == RouteManagement || isRecordedManagementCall(method, prefix, suffix) {
 			return true
 		}
 		next := strings.IndexByte(suffix[1:], '/')
