@@ -217,13 +217,22 @@ func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
 func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
 func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
 
-// observe reads the events of an unknown API. Many imitate an LLM API, so an error or a final event is understood.
-func (baseProtocol) observe(frame gjson.Result, s *summary) {
+// observeLLMFrame reports whether a frame has the shape of an LLM API, which many other APIs imitate, and reads it.
+func observeLLMFrame(frame gjson.Result, s *summary) bool {
 	for _, candidate := range protocols {
 		if candidate.traits().family == FamilyLLM && candidate.matchResponse(frame) {
 			candidate.observe(frame, s)
-			return
+			s.hasLLMFrame = true
+			return true
 		}
+	}
+	return false
+}
+
+// observe understands an error, and the final event of an LLM API.
+func (baseProtocol) observe(frame gjson.Result, s *summary) {
+	if observeLLMFrame(frame, s) {
+		return
 	}
 	// A number is more likely to be a prediction, such as the error of an estimate.
 	if value := frame.Get("error"); value.Type != gjson.Number {

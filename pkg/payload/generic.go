@@ -30,7 +30,7 @@ const (
 	minEmbeddedStringBytes = 4
 )
 
-// generic is the fallback for an unknown protocol. All its work is done by decodeGeneric.
+// generic is the fallback for an unknown protocol. Its bodies are decoded by decodeGeneric.
 type generic struct {
 	baseProtocol
 }
@@ -38,6 +38,13 @@ type generic struct {
 var genericTraits = traits{name: ProtocolGeneric, family: FamilyGeneric}
 
 func (generic) traits() *traits { return &genericTraits }
+
+// observe ignores a field named error, whose meaning is unknown, unless the stream has the frames of an LLM API.
+func (generic) observe(frame gjson.Result, s *summary) {
+	if !observeLLMFrame(frame, s) && s.hasLLMFrame {
+		s.observeError(frame.Get("error"))
+	}
+}
 
 // decodeGeneric sets the texts of a body in which the protocol's decoder found none.
 func decodeGeneric(body Body, isStream bool, p *Payload) {

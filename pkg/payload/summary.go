@@ -26,6 +26,8 @@ const (
 // summary accumulates the metadata of the frames of a response.
 type summary struct {
 	model, errorType, backgroundID string
+	// hasLLMFrame is set if a frame of another API had the shape of an LLM API.
+	hasLLMFrame bool
 	// finishReasons is indexed by choice. The entry of an unfinished choice is empty.
 	finishReasons []string
 
