@@ -16,7 +16,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
 // The names of the cluster's deny lists, as messages refer to them.
@@ -158,7 +157,7 @@ func (r *resolver) resolveMetadata() {
 	r.settings.DeniedValues = deniedValuePatterns(r.policy.DeniedValues)
 
 	// The agent reads these headers without being asked to, and does not have the list of denied keys.
-	for _, header := range payload.SessionHeaders() {
+	for _, header := range metadata.SessionHeaders() {
 		if _, isDenied := r.policy.DeniedAnnotations.Match(header); isDenied {
 			r.settings.DeniedHeaders = append(r.settings.DeniedHeaders, header)
 		}

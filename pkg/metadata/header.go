@@ -37,3 +37,8 @@ func isToken(s string) bool {
 	}
 	return s != ""
 }
+
+// SessionHeaders returns the request headers in which coding agents name their session, in order of precedence.
+func SessionHeaders() []string {
+	return []string{"X-Claude-Code-Session-Id", "Session-Id"}
+}

@@ -13,9 +13,7 @@ import (
 )
 
 // gemini decodes Google's Gemini API. A stream is server-sent events or a JSON array. Requests may use snake case.
-type gemini struct {
-	llmProtocol
-}
+type gemini struct{}
 
 var geminiTraits = traits{
 	name:   ProtocolGemini,

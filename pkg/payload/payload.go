@@ -175,11 +175,6 @@ type Identity struct {
 	SpanID string
 }
 
-// SessionHeaders returns the request headers in which coding agents name their session, in order of precedence.
-func SessionHeaders() []string {
-	return []string{"X-Claude-Code-Session-Id", "Session-Id"}
-}
-
 // Payload is a decoded request or response. Its texts are valid UTF-8.
 type Payload struct {
 	Metadata

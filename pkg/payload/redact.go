@@ -127,9 +127,9 @@ type SplitText struct {
 	Spans []Span
 }
 
-// SplitTexts returns the texts that are split over the parts of a message, in any API. A name may be divided between two
-// parts, so redaction must check the joined text. The spans of different texts never overlap, but may be interleaved.
-// For texts that are split over frames, see JoinFrames.
+// SplitTexts returns the texts that are split over the parts of a message, in any API. A name may be divided between
+// two parts, so redaction must check the joined text. The spans of different texts never overlap, but may be
+// interleaved. For texts that are split over frames, see JoinFrames.
 func SplitTexts(data []byte) []SplitText {
 	var texts []SplitText
 	for frame := range jsonFrames(view(data)) {

@@ -116,7 +116,7 @@ func sessionHeaders(settings agentconfig.Settings) []string {
 	if settings.Payload != agentconfig.PayloadAll || settings.Profile == agentconfig.ProfileKServe {
 		return nil
 	}
-	return slices.DeleteFunc(payload.SessionHeaders(), func(header string) bool {
+	return slices.DeleteFunc(metadata.SessionHeaders(), func(header string) bool {
 		_, isDenied := metadata.Denylist(settings.DeniedHeaders).Match(header)
 		return isDenied
 	})
