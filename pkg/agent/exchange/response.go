@@ -108,6 +108,11 @@ func (x *exchange) decodePendingLocked() {
 // reserveForDecoderLocked accounts for the decoder's memory. If memory is low, it gives up the frames of this and of
 // other streams, then the merged form, and the metadata last.
 func (x *exchange) reserveForDecoderLocked() {
+	// Release frames before memory runs out. reclaimFrames has to skip the streams that are busy at that moment.
+	if x.recorder.limiter.IsUnderPressure() {
+		x.releaseFramesLocked()
+	}
+
 	decoder := &x.responseDecoder
 	tryReserve := func() bool { return decoder.reservation.ResizeWithHeadroom(decoder.memoryBytes()) }
 	if tryReserve() {

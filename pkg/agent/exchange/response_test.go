@@ -72,6 +72,39 @@ func TestPausedStreamsGiveUpTheirFrames(t *testing.T) {
 	}
 }
 
+// The frames of a busy stream cannot be reclaimed by others, so it has to release them before memory runs out.
+func TestActiveStreamReleasesFramesUnderPressure(t *testing.T) {
+	const limit, frameBytes = 8 << 20, 250_000
+	stream := agenttest.ChatStream(8000)
+	model := func(*http.Request) (*http.Response, error) {
+		body := io.NopCloser(strings.NewReader(stream.Body()))
+		return &http.Response{StatusCode: http.StatusOK, Body: body, ContentLength: -1}, nil
+	}
+	for _, test := range []struct {
+		name       string
+		otherBytes int64
+		wantFrames bool
+	}{
+		{name: "half of the memory in use", otherBytes: limit / 2, wantFrames: true},
+		{name: "three quarters in use", otherBytes: limit / 4 * 3, wantFrames: false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			limiter := memory.NewLimiter(limit)
+			limiter.Reserve(test.otherBytes)
+			response := post(t, newRecorder(&fakeSender{}, limiter, time.Now), model, stream.Path, nil)
+			defer response.Body.Close()
+			if _, err := io.CopyN(io.Discard, response.Body, frameBytes); err != nil {
+				t.Fatal(err)
+			}
+
+			heldBytes := limiter.Used() - test.otherBytes
+			if hasFrames := heldBytes >= frameBytes; hasFrames != test.wantFrames {
+				t.Errorf("the stream holds %d bytes, want its frames to be kept: %t", heldBytes, test.wantFrames)
+			}
+		})
+	}
+}
+
 // A request of unknown length may turn out to be a preflight after its response has begun.
 func TestSkippedExchangeReleasesItsDecoder(t *testing.T) {
 	stream := agenttest.ChatStream(1000)

@@ -34,6 +34,11 @@ func (l *Limiter) Limit() int64 {
 	return l.limit
 }
 
+// IsUnderPressure reports whether more than three quarters of the limit are reserved.
+func (l *Limiter) IsUnderPressure() bool {
+	return l.Used() > l.limit/4*3
+}
+
 // Reserve reserves size bytes. It returns nil if that would exceed the limit.
 func (l *Limiter) Reserve(size int64) *Reservation {
 	reservation := &Reservation{limiter: l}
