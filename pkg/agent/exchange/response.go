@@ -62,7 +62,9 @@ func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 		return
 	}
 	capacity := memory.BufferCapacity(max(int64(len(chunk)), minChunkBytes))
-	if decoder.reservation.ResizeWithHeadroom(decoder.memoryBytes() + capacity) {
+	// Decoding later needs a copy of the chunk. When memory is low, the answers need that space.
+	mayDecodeLater := !x.recorder.limiter.IsUnderPressure()
+	if mayDecodeLater && decoder.reservation.ResizeWithHeadroom(decoder.memoryBytes()+capacity) {
 		decoder.pending = append(memory.GetBuffer(capacity), chunk...)
 		return
 	}

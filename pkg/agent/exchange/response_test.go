@@ -72,6 +72,47 @@ func TestPausedStreamsGiveUpTheirFrames(t *testing.T) {
 	}
 }
 
+// This is the documented capacity, 256 streams in 32 MiB, scaled down. Reading the streams in lockstep is the worst
+// case, because they all reach their peak memory together.
+func TestStreamsInLockstepKeepTheirAnswers(t *testing.T) {
+	const streamCount, limit = 32, 4 << 20
+	stream := agenttest.ChatStream(8000)
+	body := stream.Body()
+	model := func(*http.Request) (*http.Response, error) {
+		reader := io.NopCloser(strings.NewReader(body))
+		return &http.Response{StatusCode: http.StatusOK, Body: reader, ContentLength: -1}, nil
+	}
+	sender := &answerCounter{answer: stream.Answer}
+	limiter := memory.NewLimiter(limit)
+	limiter.Reserve(limit / 100 * 22) // Other events and their connections, waiting for a slow sink.
+	recorder := newRecorder(sender, limiter, time.Now)
+
+	var responses []*http.Response
+	for range streamCount {
+		responses = append(responses, post(t, recorder, model, stream.Path, nil))
+	}
+	chunk := make([]byte, 32<<10)
+	for range len(body) / len(chunk) {
+		for _, response := range responses {
+			if _, err := response.Body.Read(chunk); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	// Each event is built while the remaining streams are paused just before their end.
+	for _, response := range responses {
+		if _, err := io.Copy(io.Discard, response.Body); err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+		buildQueuedEvents(recorder)
+	}
+
+	if sender.count != streamCount {
+		t.Errorf("got %d answers, want %d", sender.count, streamCount)
+	}
+}
+
 // The frames of a busy stream cannot be reclaimed by others, so it has to release them before memory runs out.
 func TestActiveStreamReleasesFramesUnderPressure(t *testing.T) {
 	const limit, frameBytes = 8 << 20, 250_000
