@@ -185,7 +185,7 @@ func TestFilters(t *testing.T) {
 
 	// The suggestions are the existing values with their counts.
 	b.run(chromedp.Click(`//summary[text()="team"]`))
-	b.waitVisible(`//a[starts-with(text(), "search")]`)
+	b.waitVisible(`//*[@open]//ul//a[starts-with(text(), "search")]`)
 	got := evaluate[string](b, `document.querySelector("[open] ul").innerText.replace(/\s+/g, " ")`)
 	if want := "any risk 2 search 1"; got != want {
 		t.Errorf("got suggestions %q, want %q", got, want)
