@@ -113,6 +113,10 @@ func serveEndlessStream(w http.ResponseWriter, r *http.Request, plan exchangePla
 	responseMessage := plan.chunks(responseDirection)[0]
 	requestBuf := make([]byte, len(plan.chunks(requestDirection)[0]))
 
+	// Send the headers before the first message arrives.
+	if err := http.NewResponseController(w).Flush(); err != nil {
+		return
+	}
 	for {
 		if _, err := io.ReadFull(r.Body, requestBuf); err != nil {
 			return

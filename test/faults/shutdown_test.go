@@ -8,7 +8,12 @@ SPDX-License-Identifier: Apache-2.0
 package faults
 
 import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
 	"sync"
 	"syscall"
 	"testing"
@@ -95,6 +100,45 @@ func TestSecondSignalForcesShutdown(t *testing.T) {
 		webSocket.waitForRemoteClose()
 		checkInvariants(t, h.observeAfterShutdown(), runningInvariants...)
 	})
+}
+
+// TestAbortedGRPCStream aborts a stream at each of the points at which a forced shutdown may find it, depending on the
+// speed of the machine. The events of a stream with one message have another format than those of a longer one.
+func TestAbortedGRPCStream(t *testing.T) {
+	t.Parallel()
+	for messages := range 3 {
+		t.Run(fmt.Sprintf("after %d messages", messages), func(t *testing.T) {
+			h := newHarness(t)
+			plan := h.clients.newPlan(endlessGRPCStream())
+			h.clients.results.set(plan.id(), clientResult{})
+
+			ctx, abort := context.WithCancel(t.Context())
+			defer abort()
+			body := io.MultiReader(
+				bytes.NewReader(bytes.Repeat(plan.chunks(requestDirection)[0], messages)),
+				blockingReader{ctx: ctx},
+			)
+			req, err := http.NewRequestWithContext(ctx, http.MethodPost, h.URL+predictPath, body)
+			if err != nil {
+				t.Fatal("failed to create request:", err)
+			}
+			req.Header.Set(requestIDHeader, plan.id())
+			req.Header.Set("Content-Type", plan.contentType(requestDirection))
+
+			resp, err := h.clients.http2.RoundTrip(req)
+			if err != nil {
+				t.Fatal("request failed:", err)
+			}
+			defer resp.Body.Close()
+			responseBytes := messages * len(plan.chunks(responseDirection)[0])
+			if _, err := io.CopyN(io.Discard, resp.Body, int64(responseBytes)); err != nil {
+				t.Fatal("failed to read the response messages:", err)
+			}
+			abort()
+
+			checkInvariants(t, h.observeWhenIdle(), losslessInvariants...)
+		})
+	}
 }
 
 // TestKillLeavesNoInvalidEvents sends SIGKILL at a random moment under load.
