@@ -32,6 +32,7 @@ func TestFilteredEvents(t *testing.T) {
 	tests := []struct {
 		name     string
 		settings string
+		args     []string
 		method   string // Defaults to POST.
 		path     string // Defaults to predictPath.
 		header   http.Header
@@ -135,22 +136,58 @@ func TestFilteredEvents(t *testing.T) {
 		header:       http.Header{"Access-Control-Request-Method": {"POST"}},
 		wantFiltered: map[string]uint64{"path": 2},
 	}, {
-		name:         "kubelet probe",
+		name:         "probe on the probe path",
+		args:         []string{"--probe-path=/v1/x"},
 		method:       http.MethodGet,
 		path:         "/v1/x",
 		header:       http.Header{"User-Agent": {"kube-probe/1.35"}},
 		wantFiltered: map[string]uint64{"path": 2},
 	}, {
+		name:         "probe with a query on a selected path",
+		settings:     "paths: ['*']",
+		args:         []string{"--probe-path=/v1/x?deep=1"},
+		method:       http.MethodGet,
+		path:         "/v1/x?deep=1",
+		header:       http.Header{"User-Agent": {"kube-probe/1.35"}},
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:         "probe on a selected health check path",
+		settings:     "paths: ['*']",
+		method:       http.MethodGet,
+		path:         healthPath,
+		header:       http.Header{"User-Agent": {"kube-probe/1.35"}},
+		wantFiltered: map[string]uint64{"path": 2},
+	}, {
+		name:      "headers of a probe without a probe path",
+		method:    http.MethodGet,
+		path:      "/v1/x",
+		header:    http.Header{"User-Agent": {"kube-probe/1.35"}, "K-Network-Probe": {"probe"}},
+		wantKinds: bothEvents,
+	}, {
+		name:      "headers of a probe on another path",
+		args:      []string{"--probe-path=/v1/x"},
+		method:    http.MethodGet,
+		path:      "/v1/x/y",
+		header:    http.Header{"User-Agent": {"kube-probe/1.35"}},
+		wantKinds: bothEvents,
+	}, {
 		name:      "forwarded GET with the user agent of a probe",
+		args:      []string{"--probe-path=/v1/x"},
 		method:    http.MethodGet,
 		path:      "/v1/x",
 		header:    http.Header{"User-Agent": {"kube-probe/1.35"}, "X-Forwarded-For": {"192.0.2.1"}},
 		wantKinds: bothEvents,
 	}, {
 		name:      "GET with a query and the header of a probe",
+		args:      []string{"--probe-path=/generate"},
 		method:    http.MethodGet,
 		path:      "/generate?prompt=hi",
 		header:    http.Header{"K-Kubelet-Probe": {"1"}},
+		wantKinds: bothEvents,
+	}, {
+		name:      "gRPC content type on a path that leaves the health service",
+		path:      "/grpc.health.v1.Health/../generate",
+		header:    http.Header{"Content-Type": {"application/grpc"}},
 		wantKinds: bothEvents,
 	}, {
 		name:      "GET that leaves a health check path",
@@ -232,7 +269,10 @@ func TestFilteredEvents(t *testing.T) {
 			if model == nil {
 				model = agenttest.Predictor()
 			}
-			h := newHarness(t, agenttest.WithModel(model), agenttest.WithSettings(test.settings))
+			h := newHarness(t,
+				agenttest.WithModel(model),
+				agenttest.WithSettings(test.settings),
+				agenttest.WithArgs(test.args...))
 
 			method := cmp.Or(test.method, http.MethodPost)
 			var body io.Reader

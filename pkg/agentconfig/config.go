@@ -48,6 +48,9 @@ type Config struct {
 	AdminListen string
 	// AdminPort is the port of the health, metrics and status endpoints. 0 picks a free port.
 	AdminPort int
+	// ProbePath is the path of a readiness probe that passes through Port, with its query if it has one. Such probes
+	// are not logged. It starts with a slash, or is empty.
+	ProbePath string
 
 	// TLSDir is a directory with the files tls.crt and tls.key, which may be rotated while the agent runs. If it is
 	// set, Port serves TLS.
@@ -138,6 +141,7 @@ func (c Config) SettingsFor(revision string, dynamic *Settings) Settings {
 		}
 	}
 
+	settings.ProbePath = c.ProbePath
 	settings.Service = cmp.Or(settings.Service, c.Settings.Service, defaultEventSource)
 	settings.InferenceService = cmp.Or(settings.InferenceService, c.Settings.InferenceService)
 	settings.Namespace = cmp.Or(settings.Namespace, c.Settings.Namespace)

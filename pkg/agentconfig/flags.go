@@ -78,6 +78,9 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 		"The IP `address` that --port binds to. Empty means all interfaces.")
 	flags.Var(boundedInt(&c.Port, maxPort), "port",
 		"The `port` that proxies requests to the model server. 0 picks a free port.")
+	flags.StringVar(&c.ProbePath, "probe-path", c.ProbePath,
+		"The `path` of a readiness probe that passes through --port, such as /ready. "+
+			"The probes of the kubelet and of Knative on this path are not logged.")
 	flags.StringVar(&c.TLSDir, "tls-dir", c.TLSDir,
 		"A `directory` that contains tls.crt and tls.key. If set, --port serves TLS.")
 	flags.StringVar(&c.AdminListen, "admin-listen", c.AdminListen,

@@ -56,6 +56,8 @@ type Settings struct {
 	// Paths selects the requests to log. By default, all are logged except health checks, probes and the routes
 	// of payload.Routes.
 	Paths PathFilter `yaml:"paths,omitempty"`
+	// ProbePath is Config.ProbePath. It belongs to the pod, so dynamic settings cannot change it.
+	ProbePath string `yaml:"-"`
 	// Payload selects whether events include bodies. Defaults to PayloadAll.
 	Payload Payload `yaml:"payload,omitempty"`
 	// MaxPayloadBytes is the maximum size of a body in an event. Defaults to DefaultMaxPayloadBytes.

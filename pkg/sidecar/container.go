@@ -90,6 +90,7 @@ func (a *Agent) addContainer(pod *corev1.PodSpec) {
 	flags := a.baseFlags()
 	modelAddress := net.JoinHostPort("127.0.0.1", strconv.Itoa(int(modelPort.ContainerPort)))
 	flags.Target = &url.URL{Scheme: "http", Host: modelAddress}
+	flags.ProbePath = forwardedProbePath(readinessProbe)
 	if tokens := a.tokenProjections(); len(tokens) > 0 {
 		mountTokens(pod, &container, tokens)
 		flags.TokenDir = tokensMountPath

@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package sidecar
 
 import (
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
@@ -62,6 +64,15 @@ func moveReadinessProbe(model *corev1.Container, modelPort corev1.ContainerPort)
 		probe.GRPC.Port = v1beta1.AgentPort
 	}
 	return probe
+}
+
+// forwardedProbePath returns the path that queue-proxy requests for an HTTP probe of the agent's port. It is empty for
+// any other probe, and for nil.
+func forwardedProbePath(probe *corev1.Probe) string {
+	if probe == nil || probe.HTTPGet == nil || probe.HTTPGet.Port.IntVal != v1beta1.AgentPort {
+		return ""
+	}
+	return "/" + strings.TrimPrefix(probe.HTTPGet.Path, "/")
 }
 
 func removeProbes(container *corev1.Container) {

@@ -7,6 +7,7 @@ package sidecar_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,6 +37,7 @@ spec:
 	// Each key is the model's readiness probe, and its value is the resulting readiness probe of the agent.
 	tests := map[string]string{
 		`httpGet: {path: /r, port: 8000}`:  `httpGet: {path: /r, port: 9081}`,
+		`httpGet: {path: r, port: 8000}`:   `httpGet: {path: r, port: 9081}`,
 		`httpGet: {path: /r}`:              `httpGet: {path: /r, port: 9081}`,
 		`httpGet: {path: /r, port: http1}`: `httpGet: {path: /r, port: 9081}`,
 		`httpGet: {path: /r, port: 8081}`:  `httpGet: {path: /r, port: 8081}`,
@@ -57,6 +59,12 @@ spec:
 				wantHandler := wantService.Spec.Template.Spec.Containers[0].ReadinessProbe.ProbeHandler
 				if diff := cmp.Diff(wantHandler, agentContainer(template).ReadinessProbe.ProbeHandler); diff != "" {
 					t.Errorf("unexpected agent readiness probe (-want, +got):\n%s", diff)
+				}
+
+				args := agentContainer(template).Args
+				isForwarded := strings.HasPrefix(wantProbe, "httpGet") && strings.Contains(wantProbe, "9081")
+				if slices.Contains(args, "--probe-path=/r") != isForwarded {
+					t.Errorf("got arguments %q, want them to name the probe's path: %t", args, isForwarded)
 				}
 
 				model := modelContainer(template)

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -84,8 +85,8 @@ const (
 
 // filterRequest decides whether to log a request, based on the user's path filter and the built-in rules for requests
 // that are not inference requests.
-func filterRequest(r *http.Request, paths agentconfig.PathFilter) filterDecision {
-	selected, explicit := paths.Match(r.URL.Path)
+func filterRequest(r *http.Request, settings *agentconfig.Settings) filterDecision {
+	selected, explicit := settings.Paths.Match(r.URL.Path)
 	if !selected {
 		return skipRequest
 	}
@@ -98,11 +99,10 @@ func filterRequest(r *http.Request, paths agentconfig.PathFilter) filterDecision
 		return skipRequest
 	}
 	if r.Method == http.MethodPost && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
-		isHealthCheck, _ := grpcHealthCheckMethods.Match(r.URL.Path)
-		return logIf(explicit || !isHealthCheck)
+		return logIf(explicit || !matchesRoute(grpcHealthCheckMethods, r.URL.Path))
 	}
 
-	if !looksLikeHealthCheck(r, explicit) {
+	if !looksLikeHealthCheck(r, explicit, settings.ProbePath) {
 		return logRequest
 	}
 	return logIfNotEmpty(r)
@@ -136,30 +136,42 @@ func logIf(condition bool) filterDecision {
 }
 
 // looksLikeHealthCheck reports whether the method, path and headers of a request are those of a health check.
-// explicitPath is true if the user's filter includes the path. healthCheckPaths is then ignored, but a probe
-// still counts as a health check.
-func looksLikeHealthCheck(r *http.Request, explicitPath bool) bool {
+// explicitPath is true if the user's filter includes the path. Only a probe then counts as a health check.
+func looksLikeHealthCheck(r *http.Request, explicitPath bool, probePath string) bool {
 	isGetOrHead := r.Method == http.MethodGet || r.Method == http.MethodHead
 	isWebSocket := strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
 	if !isGetOrHead || r.ContentLength > 0 || isWebSocket {
 		return false
 	}
-	if isProbe(r) {
+	if isProbePath(r.URL, probePath) && hasProbeHeaders(r) {
 		return true
 	}
-	isHealthCheckPath, _ := healthCheckPaths.Match(r.URL.Path)
-	// A server may resolve /health/../predict to another route.
-	return isHealthCheckPath && !explicitPath && !strings.Contains(r.URL.Path, "..")
+	if !matchesRoute(healthCheckPaths, r.URL.Path) {
+		return false
+	}
+	return !explicitPath || hasProbeHeaders(r) && r.URL.RawQuery == ""
 }
 
-// isProbe reports whether a request is a probe from the kubelet or from Knative, whose path the model's owner chooses.
-//
-// Anyone can send the headers of a probe. But a probe is sent directly, whereas Knative's proxies mark the requests of
-// clients as forwarded, which a client cannot prevent.
-func isProbe(r *http.Request) bool {
+// matchesRoute reports whether a path matches one of the patterns. A path such as /health/../predict does not, because
+// a server may resolve it to another route.
+func matchesRoute(patterns agentconfig.PathFilter, path string) bool {
+	matches, _ := patterns.Match(path)
+	return matches && !strings.Contains(path, "..")
+}
+
+// isProbePath reports whether a request has the path and the query of the model's readiness probe.
+func isProbePath(requestURL *url.URL, probePath string) bool {
+	probeURL, err := url.ParseRequestURI(probePath)
+	return err == nil && requestURL.Path == probeURL.Path && requestURL.RawQuery == probeURL.RawQuery
+}
+
+// hasProbeHeaders reports whether a request has the headers of a probe from the kubelet or from Knative. A client that
+// connects directly can imitate them, so they count only on the paths of probes. Knative's proxies mark the requests of
+// all other clients as forwarded.
+func hasProbeHeaders(r *http.Request) bool {
 	hasProbeHeader := strings.HasPrefix(r.UserAgent(), "kube-probe/") ||
 		r.Header.Get("K-Network-Probe") != "" ||
 		r.Header.Get("K-Kubelet-Probe") != ""
 	isForwarded := len(r.Header["X-Forwarded-For"]) > 0 || len(r.Header["Forwarded"]) > 0
-	return hasProbeHeader && !isForwarded && r.URL.RawQuery == ""
+	return hasProbeHeader && !isForwarded
 }

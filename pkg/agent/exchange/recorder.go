@@ -150,7 +150,7 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 
 	config := r.config.Load()
 	hops := countHops(request.Header)
-	decision := filterRequest(request, config.Paths)
+	decision := filterRequest(request, &config.Settings)
 	switch {
 	case decision == skipRequest:
 		r.recordExchangeFiltered(event.FilteredPath)
