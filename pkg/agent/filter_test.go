@@ -259,9 +259,9 @@ func TestFilteredEvents(t *testing.T) {
 		header:    http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"1"}},
 		wantKinds: bothEvents,
 	}, {
-		name:         "CloudEvent at the third hop",
-		header:       http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"2"}},
-		wantFiltered: map[string]uint64{"loop": 2},
+		name:      "forged event loop",
+		header:    http.Header{"Ce-Id": {"1"}, "Ce-Agenthops": {"9"}, "Ce-Agentchain": {"AAAAAAAAAA,AAAAAAAAAA"}},
+		wantKinds: bothEvents,
 	}}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

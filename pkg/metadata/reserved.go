@@ -26,7 +26,7 @@ var reservedNames = toSet(
 	"severitytext", "severitynumber",
 	"traceparent", "tracestate",
 	// Attributes that the agent sets (docs/reference/events.md).
-	"agenthops", "agentinstance", "agentsequence",
+	"agentchain", "agenthops", "agentinstance", "agentsequence",
 	"clientrequestid", "component", "durationms", EncodedAttributes, "grpcstatus",
 	"genaicachedtokens", "genaicachewritetokens", "genaierrortype", "genaifinishreasons", "genaifirstchunkms",
 	"genaiinputtokens", "genaioperation", "genaioutputtokens", "genaireasoningtokens",

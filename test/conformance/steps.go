@@ -63,6 +63,7 @@ var Steps = []Step{
 	{Row: "sessionid", Check: checkSessionID},
 	{Row: "sampledrate", Settings: []string{"sampling: {percent: 100}"}, Check: checkSampledRate},
 	{Row: "agenthops", Check: checkAgentHops},
+	{Row: "agentchain", Check: checkAgentChain},
 	{Row: "agentinstance, agentsequence", Check: checkInstanceAndSequence},
 }
 
@@ -334,6 +335,28 @@ func checkAgentHops(f *Fixture) {
 		},
 	})
 	f.ExpectAll(events, map[string]string{"agenthops": "2"})
+}
+
+func checkAgentChain(f *Fixture) {
+	f.ExpectAll(f.Call(Exchange{}), map[string]string{"agentchain": ""})
+
+	// A client that claims to be a loop is logged, and the agent adds its token to the chain.
+	const foreignToken = "AAAAAAAAAA"
+	events := f.Call(Exchange{
+		Path: "/x",
+		Body: "{}",
+		Header: http.Header{
+			"Ce-Specversion": {"1.0"},
+			"Ce-Id":          {"1"},
+			"Ce-Source":      {"x"},
+			"Ce-Type":        {"x"},
+			"Ce-Agenthops":   {"9"},
+			"Ce-Agentchain":  {foreignToken},
+			"X-Model-Echo":   {"true"},
+		},
+	})
+	token := strings.TrimPrefix(events["request"].Attribute("agentchain"), foreignToken+",")
+	f.ExpectAll(events, map[string]string{"agenthops": "3", "agentchain": foreignToken + "," + token})
 }
 
 func checkInstanceAndSequence(f *Fixture) {

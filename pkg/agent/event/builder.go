@@ -245,6 +245,7 @@ func (b *Builder) build(exchange *Exchange, kind string, eventTime time.Time, c 
 	attributes = append(attributes, b.metadataAttributes...)
 	attributes = append(attributes, specific...)
 	attributes = appendNonZero(attributes, HopsAttribute, exchange.Hops)
+	attributes = appendAttribute(attributes, ChainAttribute, exchange.Chain)
 	attributes = appendAttribute(attributes, "omitted", c.omittedReason)
 	if c.isPartial {
 		attributes = appendAttribute(attributes, "partial", "true")

@@ -32,6 +32,10 @@ const (
 	HopsAttribute = "agenthops"
 	// HopsHeader is the HTTP header for HopsAttribute. It is sent in both content modes.
 	HopsHeader = "Ce-Agenthops"
+	// ChainAttribute is the extension that lists a token for each agent in that chain. It detects event loops.
+	ChainAttribute = "agentchain"
+	// ChainHeader is the HTTP header for ChainAttribute. It is sent in both content modes.
+	ChainHeader = "Ce-Agentchain"
 
 	sequenceAttribute = "agentsequence"
 	// sequencePadding pads sequence numbers to 12 digits.

@@ -126,6 +126,7 @@ func TestEventOverheadCoversHeapUsage(t *testing.T) {
 			exchange.Sampled = true
 			exchange.SampledRate = 10
 			exchange.Hops = 1
+			exchange.Chain = "AAAAAAAAAA"
 			response := &event.Response{Status: http.StatusOK, EndedAt: time.Now(), Body: body}
 
 			got := queueEntryBytes + heapBytesPerEvent(func() *event.Event {

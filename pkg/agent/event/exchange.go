@@ -52,6 +52,8 @@ type Exchange struct {
 	SampledRate int
 	// Hops is the length of the chain of events that caused the exchange.
 	Hops int
+	// Chain is the value of ChainAttribute. It is empty if Hops is 0.
+	Chain string
 
 	decoder         payload.Decoder
 	isPathTruncated bool
@@ -228,11 +230,14 @@ func filterQuery(rawQuery string) (query string, isPartial bool) {
 
 // EventOverhead returns the memory, in bytes, to reserve for one event of the exchange, in addition to its data.
 func (x *Exchange) EventOverhead() int64 {
-	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID)
+	stringBytes := len(x.Path) + len(x.Method) + len(x.rawQuery) + len(x.clientEventID) + len(x.Chain)
 	for _, attribute := range x.headerAttributes {
 		stringBytes += len(attribute.Value)
 	}
 	extensions := x.maxExtensions
+	if x.Chain != "" {
+		extensions++
+	}
 	if x.DecodesBodies() {
 		extensions += maxLLMExtensions
 	}

@@ -118,9 +118,12 @@ func (m *HTTPMessage) setStructured(ctx context.Context, e *Event) error {
 	m.body = body
 	m.addHeader("Content-Type", structuredContentType)
 
-	// If the receiver is another model, its agent has to see the hop count without parsing the body.
+	// If the receiver is another model, its agent has to detect a loop without parsing the body.
 	if hops, ok := e.Extensions()[HopsAttribute].(string); ok {
 		m.addHeader(HopsHeader, hops)
+	}
+	if chain, ok := e.Extensions()[ChainAttribute].(string); ok {
+		m.addHeader(ChainHeader, chain)
 	}
 	return nil
 }

@@ -101,6 +101,7 @@ func TestHeadersFitEveryBroker(t *testing.T) {
 			builder := event.NewBuilder(settings, longestName, strings.Repeat("i", 36))
 			exchange := builder.NewExchange(request, strings.Repeat("x", 36), time.Now())
 			exchange.Hops = 2
+			exchange.Chain = strings.Repeat("AAAAAAAAAA,", 16)
 			exchange.SampledRate = 1000
 			if exchange.Path != path {
 				// The path is too long to be recognized as an LLM call.

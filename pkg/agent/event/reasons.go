@@ -32,7 +32,7 @@ const (
 	FilteredSampling = "sampling" // The exchange was not sampled.
 	FilteredMode     = "mode"     // logger.mode selects only requests or only responses.
 	FilteredPath     = "path"     // The request is not an inference request, or logger.paths excludes it.
-	FilteredLoop     = "loop"     // The exchange was caused by a chain of three or more events.
+	FilteredLoop     = "loop"     // An event loop caused the exchange.
 	FilteredProfile  = "profile"  // The kserve profile has no such event.
 	FilteredOff      = "off"      // The logger is disabled.
 )

@@ -10,29 +10,11 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
-
-// maxHops breaks event loops. A Trigger can route a model's events back to the same model, or route the events of two
-// models to each other. A request is not logged if it was caused by a chain of more than maxHops events.
-const maxHops = 2
-
-// countHops returns the length of the chain of events that caused a request, up to maxHops+1. It is 0 if the request is
-// not a CloudEvent.
-func countHops(header http.Header) int {
-	isBinaryEvent := header.Get("Ce-Id") != ""
-	isStructuredEvent := strings.HasPrefix(header.Get("Content-Type"), "application/cloudevents")
-	if !isBinaryEvent && !isStructuredEvent {
-		return 0
-	}
-	previousHops, _ := strconv.Atoi(header.Get(event.HopsHeader)) // A missing or invalid header counts as 0.
-	return min(max(previousHops, 0), maxHops) + 1
-}
 
 // sample decides at random whether to log an exchange. rate is the number of exchanges that a sampled one represents,
 // so the sum of the rates is an unbiased estimate of the total. A percent of 0 disables sampling and returns rate 0.

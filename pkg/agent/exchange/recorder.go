@@ -45,6 +45,7 @@ type Recorder struct {
 	now     func() time.Time
 	config  atomic.Pointer[configSnapshot]
 	jobs    chan *eventJob
+	loops   *loopDetector
 
 	omittedAttributes atomic.Uint64
 
@@ -82,6 +83,7 @@ func NewRecorder(sender Sender, limiter *memory.Limiter, now func() time.Time) *
 		limiter:       limiter,
 		now:           now,
 		jobs:          make(chan *eventJob, queueSize),
+		loops:         newLoopDetector(),
 		inFlight:      make(map[*exchange]struct{}),
 		omittedCounts: make(map[string]uint64),
 	}
@@ -149,7 +151,6 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 	}()
 
 	config := r.config.Load()
-	hops := countHops(request.Header)
 	decision := filterRequest(request, &config.Settings)
 	switch {
 	case decision == skipRequest:
@@ -158,13 +159,18 @@ func (r *Recorder) startExchange(request *http.Request) (x *exchange) {
 	case config.Off:
 		r.recordExchangeFiltered(event.FilteredOff)
 		return nil
-	case hops > maxHops:
-		r.recordExchangeFiltered(event.FilteredLoop)
-		return nil
 	}
 
 	info := config.builder.NewExchange(request, uuid.NewString(), r.now())
-	info.Hops = hops
+	info.Hops = countHops(request.Header)
+	if info.Hops > 0 {
+		chain, isLoop := r.loops.observe(request.Header, info.Hops, info.ReceivedAt)
+		if isLoop {
+			r.recordExchangeFiltered(event.FilteredLoop)
+			return nil
+		}
+		info.Chain = chain
+	}
 	info.Sampled, info.SampledRate = sample(config.Sampling.Percent)
 
 	x = &exchange{
