@@ -122,6 +122,9 @@ func (c *harnessConfig) launcher() agenttest.Launcher {
 		argv := slices.Concat(c.commandPrefix, []string{agentBinary}, args)
 		cmd := exec.Command(argv[0], argv[1:]...)
 		cmd.Env = []string{"K_REVISION=" + agenttest.Revision}
+		if *agentProcs > 0 {
+			cmd.Env = append(cmd.Env, fmt.Sprintf("GOMAXPROCS=%d", *agentProcs))
+		}
 		if c.newMountNamespace {
 			cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 		}

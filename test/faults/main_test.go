@@ -26,6 +26,9 @@ import (
 var (
 	seed   = flag.Uint64("faults.seed", 0, "seed for all random choices (default: a random seed)")
 	rounds = flag.Int("faults.rounds", 1, "number of times to run each scenario, with different random choices")
+
+	// On two cores the agent uses a single thread, which hides races that a larger machine shows.
+	agentProcs = flag.Int("faults.procs", 0, "GOMAXPROCS of the agent (default: the agent's own choice)")
 )
 
 // Paths of the binaries under test, which TestMain builds once.
