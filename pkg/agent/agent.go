@@ -230,10 +230,11 @@ func (a *Agent) StopServing() {
 
 // Status returns a snapshot of the agent's request and event statistics.
 func (a *Agent) Status() admin.Status {
+	openRequests := a.proxy.InFlight() // Read before the later stages: see capture.Capture.Status.
 	status := a.capture.Status()
 	status.Ready = a.ready.Load()
 	status.Model = a.config.Target.Host
-	status.OpenRequests = int64(a.proxy.InFlight())
+	status.OpenRequests = int64(openRequests)
 	status.RequestLimit = int64(a.proxy.MaxInFlight())
 	return status
 }

@@ -75,12 +75,12 @@ func (a *Agent) Status() Status {
 // It returns the status at that point.
 func (a *Agent) WaitIdle() Status {
 	a.t.Helper()
+	var status Status
 	Eventually(a.t, "the agent is idle", func() bool {
-		status := a.Status()
+		status = a.Status()
 		return status.OpenRequests == 0 && status.Events.Pending == 0 && status.MemoryUsed == 0
 	})
-	// /status is not an atomic snapshot: the counters of the last poll may be older than its gauges.
-	return a.Status()
+	return status
 }
 
 // Address returns the host:port of the proxy port.

@@ -220,8 +220,13 @@ func (h *harness) observeAfterRequests() observations {
 // observations.
 func (h *harness) observeWhenIdle() observations {
 	h.t.Helper()
-	h.WaitIdle()
-	return h.observe(h.fullStatus().Events)
+	// The statistics must be those of the idle moment. A periodic report may be pending right after it.
+	var status admin.Status
+	agenttest.Eventually(h.t, "the agent is idle", func() bool {
+		status = h.fullStatus()
+		return status.OpenRequests == 0 && status.Events.Pending == 0 && status.MemoryUsed == 0
+	})
+	return h.observe(status.Events)
 }
 
 // observeAfterKill returns the observations without statistics, which a killed agent cannot report.

@@ -194,7 +194,13 @@ func (c *Capture) Drain() {
 
 // Status returns a snapshot of the event statistics and the memory usage. The fields that describe the proxy (Ready,
 // Model and RequestLimit) are left unset.
+//
+// The snapshot is not atomic. It reads the stages in the order in which events pass through them, so an event that
+// moves on in the meantime is still seen. If no request is open, no memory is used and no event is pending, the
+// counters therefore include all earlier requests.
 func (c *Capture) Status() admin.Status {
+	openRequests := c.recorder.InFlight()
+	memoryUsed := c.limiter.Used()
 	stats := c.sender.Stats()
 	omitted := c.recorder.OmittedCounts()
 	if stats.OmittedForSize > 0 {
@@ -206,9 +212,9 @@ func (c *Capture) Status() admin.Status {
 		Events:            stats,
 		Omitted:           omitted,
 		OmittedAttributes: c.recorder.OmittedAttributes(),
-		MemoryUsed:        c.limiter.Used(),
+		MemoryUsed:        memoryUsed,
 		MemoryLimit:       c.limiter.Limit(),
-		OpenRequests:      int64(c.recorder.InFlight()),
+		OpenRequests:      int64(openRequests),
 		SettingsErrors:    c.settingsErrors.Load(),
 	}
 }
