@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 // getInBackground sends a GET request in a goroutine. The channel receives the status code, or 0 if the request fails.
@@ -83,12 +84,12 @@ func TestForcedShutdownCountsLostEvents(t *testing.T) {
 
 // The agent serves only once the model server is up, so a probe of the agent reflects the model server's state.
 func TestAgentWaitsForModelServer(t *testing.T) {
-	// Find a free address for the model server, which starts later.
-	stoppedModel := agenttest.Serve(t, http.NotFoundHandler())
-	stoppedModel.Close()
-	modelAddress := stoppedModel.Address
+	modelAddress, err := freeport.Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
 
-	h := newHarness(t, agenttest.WithArgs("--target="+stoppedModel.URL))
+	h := newHarness(t, agenttest.WithArgs("--target=http://"+modelAddress))
 	earlyRequestStatus := getInBackground(t, h.URL+"/v1/x")
 	status, body := h.AdminGet("/readyz")
 	if status != http.StatusServiceUnavailable || !strings.Contains(body, modelAddress) {

@@ -30,6 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/command"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 const (
@@ -245,9 +246,12 @@ func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
 	}))
 	defer model.Close()
 
-	// Release the port, so that the model server is down at startup.
-	modelAddress := model.Listener.Addr().String()
+	// The model server is down at startup.
 	model.Listener.Close()
+	modelAddress, err := freeport.Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
 	targetURL := "http://" + modelAddress
 	output, _ := startDev(t, dev.Options{Targets: []string{targetURL}, Metadata: []string{"team=risk, and=others"}})
 	waitForMatch(t, output, "Waiting for the model server at "+regexp.QuoteMeta(targetURL))

@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 // Pod describes the pod that a queue-proxy runs in.
@@ -50,13 +51,15 @@ func (p Pod) Command(binary string) (cmd *exec.Cmd, servingAddress, metricsAddre
 		return nil, "", "", fmt.Errorf("write pod annotations: %w", err)
 	}
 
-	ports, err := freePorts(2)
+	servingAddress, err = freeport.Reserve()
 	if err != nil {
-		return nil, "", "", fmt.Errorf("find free ports: %w", err)
+		return nil, "", "", fmt.Errorf("reserve the serving port: %w", err)
 	}
-	servingPort := ports[0]
-	servingAddress = "127.0.0.1:" + servingPort
-	metricsAddress = "127.0.0.1:" + ports[1]
+	metricsAddress, err = freeport.Reserve()
+	if err != nil {
+		return nil, "", "", fmt.Errorf("reserve the metrics port: %w", err)
+	}
+	_, servingPort, _ := net.SplitHostPort(servingAddress)
 
 	namespace, service, _ := strings.Cut(p.Service, "/")
 	cmd = exec.Command(binary)
@@ -95,19 +98,4 @@ func (p Pod) writeAnnotations() error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, "annotations"), []byte(content.String()), 0o600)
-}
-
-// freePorts returns n distinct loopback ports that are currently unused.
-func freePorts(n int) ([]string, error) {
-	ports := make([]string, n)
-	for i := range ports {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		// Stay bound until the function returns, so that the kernel cannot pick the same port twice.
-		defer listener.Close()
-		_, ports[i], _ = net.SplitHostPort(listener.Addr().String())
-	}
-	return ports, nil
 }

@@ -1,0 +1,43 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package freeport finds ports for servers that start later.
+package freeport
+
+import (
+	"fmt"
+	"io"
+	"net"
+)
+
+// Reserve returns a loopback host:port that refuses connections until a server listens on it.
+//
+// A port that was merely closed could be given to any other test. Reserve leaves it in TIME_WAIT instead, so Linux
+// does not assign it for a minute. A server can still request it with SO_REUSEADDR, which Go's listeners set.
+func Reserve() (string, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", fmt.Errorf("listen on a free port: %w", err)
+	}
+	defer listener.Close()
+	address := listener.Addr().String()
+
+	client, err := net.Dial("tcp", address)
+	if err != nil {
+		return "", fmt.Errorf("connect to %s: %w", address, err)
+	}
+	defer client.Close()
+	server, err := listener.Accept()
+	if err != nil {
+		return "", fmt.Errorf("accept on %s: %w", address, err)
+	}
+
+	// The side that closes first enters TIME_WAIT.
+	server.Close()
+	if _, err := io.Copy(io.Discard, client); err != nil {
+		return "", fmt.Errorf("wait for %s to close the connection: %w", address, err)
+	}
+	return address, nil
+}
