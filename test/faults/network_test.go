@@ -60,6 +60,8 @@ type faultyNetwork struct {
 	// connCtx is the context of the connections accepted in the current mode. closeConns cancels it.
 	connCtx    context.Context
 	closeConns context.CancelFunc
+	// conns are those connections. Canceling connCtx alone would close them only after setMode has returned.
+	conns []net.Conn
 }
 
 // newFaultyNetwork starts a healthy proxy to the upstream host:port. It runs until the test finishes.
@@ -125,6 +127,10 @@ func (n *faultyNetwork) setMode(mode networkMode) {
 
 	n.mode = mode
 	n.closeConns()
+	for _, conn := range n.conns {
+		conn.Close()
+	}
+	n.conns = nil
 	n.connCtx, n.closeConns = context.WithCancel(context.Background())
 
 	switch {
@@ -160,6 +166,7 @@ func (n *faultyNetwork) acceptLoop(listener net.Listener) {
 		ctx := n.connCtx
 		mode := n.mode
 		upstream := n.upstream
+		n.conns = append(n.conns, conn)
 		n.mu.Unlock()
 
 		n.wg.Go(func() { handleConn(ctx, mode, conn.(*net.TCPConn), upstream) })
@@ -169,8 +176,6 @@ func (n *faultyNetwork) acceptLoop(listener net.Listener) {
 // handleConn applies mode to one connection, until it closes or ctx is canceled.
 func handleConn(ctx context.Context, mode networkMode, agentConn *net.TCPConn, upstream string) {
 	defer agentConn.Close()
-	stop := context.AfterFunc(ctx, func() { agentConn.Close() })
-	defer stop()
 
 	switch mode {
 	case networkReset:

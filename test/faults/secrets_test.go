@@ -201,6 +201,7 @@ func sendCanaryRequest(h *harness, secrets canaries, contentType string) {
 		requestIDHeader:       {"invalid ID: " + secrets.headerValue},
 	}
 
+	h.clients.exchangeCount.Add(1) // waitUntilSpooled waits for the events of the counted exchanges.
 	if resp, err := h.clients.http1.RoundTrip(req); err == nil {
 		_, _ = io.Copy(io.Discard, resp.Body)
 		resp.Body.Close()
