@@ -321,10 +321,11 @@ func (h *harness) openFileCount() int {
 }
 
 // quitAndCountGoroutines sends SIGQUIT, on which the Go runtime dumps all goroutine stacks and exits.
-// It returns the number of stacks.
+// It returns the number of stacks, without the garbage collector's workers. The first collection starts one per core.
 func (h *harness) quitAndCountGoroutines() int {
 	h.t.Helper()
 	h.Signal(syscall.SIGQUIT)
 	h.Wait()
-	return strings.Count(h.Logs.String(), "\ngoroutine ")
+	logs := h.Logs.String()
+	return strings.Count(logs, "\ngoroutine ") - strings.Count(logs, "\ncreated by runtime.gcBgMarkStartWorkers")
 }

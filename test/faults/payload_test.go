@@ -56,9 +56,8 @@ const (
 const (
 	eventsPerSSEStream    = 5
 	messagesPerGRPCStream = 3
-	// maxEndlessMessages is an upper bound for the messages that an endless stream sends during any test, at one
-	// message per streamInterval.
-	maxEndlessMessages = 1000
+	// maxEndlessMessages is the most messages that an endless stream can send before its client gives up.
+	maxEndlessMessages = int(exchangeTimeout/streamInterval) + 1
 )
 
 // exchangePlan determines the request and response bodies of an exchange. It is encoded in the exchange ID, which
