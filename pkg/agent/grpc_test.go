@@ -41,7 +41,8 @@ const (
 // grpcModel is a model server that echoes the payloads of unary, server-streaming and bidirectional calls.
 type grpcModel struct {
 	testpb.UnimplementedTestServiceServer
-	// canceled is closed when a call with hangUntilCanceled is canceled.
+	// hanging is closed when a call with hangUntilCanceled arrives, and canceled when that call is canceled.
+	hanging  chan struct{}
 	canceled chan struct{}
 }
 
@@ -50,6 +51,7 @@ func (m *grpcModel) UnaryCall(ctx context.Context, request *testpb.SimpleRequest
 		return nil, status.Error(codes.Code(code), "requested error")
 	}
 	if request.GetResponseSize() == hangUntilCanceled {
+		close(m.hanging)
 		<-ctx.Done()
 		close(m.canceled)
 		return nil, ctx.Err()
@@ -107,7 +109,7 @@ func newGRPCHarness(
 	if err != nil {
 		t.Fatal(err)
 	}
-	model := &grpcModel{canceled: make(chan struct{})}
+	model := &grpcModel{hanging: make(chan struct{}), canceled: make(chan struct{})}
 	server := grpc.NewServer(grpc.Creds(serverCreds))
 	testpb.RegisterTestServiceServer(server, model)
 
@@ -281,17 +283,33 @@ func TestGRPCEvents(t *testing.T) {
 	}
 }
 
+// expiringContext is a context whose deadline expires when expired is closed, however long that takes.
+type expiringContext struct {
+	context.Context
+	expired <-chan struct{}
+}
+
+func (c expiringContext) Deadline() (time.Time, bool) { return time.Now().Add(time.Hour), true }
+
+func (c expiringContext) Done() <-chan struct{} { return c.expired }
+
+func (c expiringContext) Err() error {
+	select {
+	case <-c.expired:
+		return context.DeadlineExceeded
+	default:
+		return nil
+	}
+}
+
 func TestGRPCDeadlineCancelsModelCall(t *testing.T) {
 	h := newGRPCHarness(t, insecure.NewCredentials(), insecure.NewCredentials())
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
+	ctx := expiringContext{Context: context.Background(), expired: h.model.hanging}
 
 	_, err := h.client.UnaryCall(ctx, &testpb.SimpleRequest{ResponseSize: hangUntilCanceled})
 
-	// The code is Internal if the deadline expires at the model server first, because net/http always resets a stream
-	// with INTERNAL_ERROR.
-	if code := status.Code(err); code != codes.DeadlineExceeded && code != codes.Internal {
-		t.Errorf("got error %v, want DeadlineExceeded or Internal", err)
+	if status.Code(err) != codes.DeadlineExceeded {
+		t.Fatalf("got error %v, want DeadlineExceeded", err)
 	}
 	<-h.model.canceled
 	h.Sink.WaitForKind("failure")

@@ -365,8 +365,14 @@ func streamCases(t *testing.T) []outcomeCase {
 			wantResponse: fmt.Sprintf("failure statuscode=200 text/event-stream %d bytes", len(errorStream)),
 		},
 		chatDisconnectCase("client disconnects after the LLM output", chatStream, finishFrameEnd, completeChatEvent),
-		chatDisconnectCase("client disconnects during the LLM output", chatStream, finishFrameStart,
-			fmt.Sprintf("failure statuscode=200 partial=true application/octet-stream %d bytes", finishFrameStart)),
+		{
+			name:   "client disconnects during the LLM output",
+			path:   chatPath,
+			model:  respondPartially(contentTypeSSE, chatStream[:finishFrameStart], waitForCancellation),
+			client: disconnectAfter(finishFrameStart),
+			wantResponse: fmt.Sprintf("failure statuscode=200 partial=true application/octet-stream %d bytes",
+				finishFrameStart),
+		},
 		{
 			name:         "stream mislabeled as JSON",
 			path:         chatPath,
@@ -384,7 +390,7 @@ func chatDisconnectCase(name, stream string, offset int, wantResponse string) ou
 		<-disconnected
 		select {
 		case <-r.Context().Done():
-		case <-time.After(500 * time.Millisecond): // Half of the agent's grace period for the token usage.
+		case <-time.After(100 * time.Millisecond): // A tenth of the agent's grace period for the token usage.
 		}
 		_, _ = io.WriteString(w, stream[offset:])
 	}

@@ -44,7 +44,7 @@ func TestLogsAndAdminPortOmitSensitiveData(t *testing.T) {
 		conn := h.Dial()
 		_, _ = io.WriteString(conn, rawRequest)
 		_ = conn.CloseWrite()
-		_ = conn.SetReadDeadline(time.Now().Add(5 * time.Second))
+		_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // Fail instead of hanging if there is no response.
 		_, _ = io.ReadAll(conn)
 		conn.Close()
 	}

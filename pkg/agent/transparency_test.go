@@ -410,7 +410,12 @@ func TestAbortedResponseReachesClient(t *testing.T) {
 
 // queue-proxy would also return 502 without the agent.
 func TestUnreachableModelReturnsBadGateway(t *testing.T) {
-	h := newHarness(t)
+	// The agent must not keep the connection. It could reuse it before it notices that the model server has closed it.
+	model := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Connection", "close")
+		agenttest.Predictor().ServeHTTP(w, r)
+	})
+	h := newHarness(t, agenttest.WithModel(model))
 	h.Post("/", `{}`)
 	h.Model.Close()
 

@@ -198,9 +198,8 @@ func (s *testSender) waitFor(description string, condition func(delivery.Stats) 
 func (s *testSender) drainAndCheckMemory() delivery.Stats {
 	s.t.Helper()
 	stats := s.waitFor("no pending events", func(stats delivery.Stats) bool { return stats.Pending == 0 })
-	if got := s.limiter.Used(); got != 0 {
-		s.t.Errorf("got %d reserved bytes without pending events, want 0", got)
-	}
+	// The spooler releases the rest of its reservation for a segment after it has dispatched the events.
+	s.waitFor("all memory to be released", func(delivery.Stats) bool { return s.limiter.Used() == 0 })
 	return stats
 }
 
