@@ -9,6 +9,7 @@ import (
 	"context"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -35,6 +36,8 @@ type exchange struct {
 	skipIfEmpty bool
 	// cancelUpstream cancels the request to the model server.
 	cancelUpstream context.CancelFunc
+	// mayHaveFrames is true if releaseFramesLocked may free memory. It is written under mu, but read without it.
+	mayHaveFrames atomic.Bool
 
 	// mu guards the fields below.
 	mu           sync.Mutex

@@ -56,6 +56,7 @@ func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 	if decoder.stream == nil {
 		return
 	}
+	x.mayHaveFrames.Store(len(body.Data) > 0 && decoder.stream.IsMerging())
 
 	x.decodePendingLocked()
 	if decoder.stream == nil {
@@ -110,7 +111,7 @@ func (x *exchange) decodePendingLocked() {
 // reserveForDecoderLocked accounts for the decoder's memory. If memory is low, it gives up the frames of this and of
 // other streams, then the merged form, and the metadata last.
 func (x *exchange) reserveForDecoderLocked() {
-	// Release frames before memory runs out. reclaimFrames has to skip the streams that are busy at that moment.
+	// Release frames before memory runs out. reclaimFrames has to wait for the streams that are busy at that moment.
 	if x.recorder.limiter.IsUnderPressure() {
 		x.releaseFramesLocked()
 	}
@@ -132,18 +133,18 @@ func (x *exchange) reserveForDecoderLocked() {
 	}
 }
 
-// releaseFramesLocked discards the frames of a stream that is being merged, and reports whether there were any.
-func (x *exchange) releaseFramesLocked() bool {
+// releaseFramesLocked discards the frames of a stream that is being merged.
+func (x *exchange) releaseFramesLocked() {
+	x.mayHaveFrames.Store(false)
 	stream := x.responseDecoder.stream
 	if stream == nil || !stream.IsMerging() || len(x.responseBody.Data) == 0 {
-		return false
+		return
 	}
 	if !stream.Metadata().IsStream {
-		return false
+		return
 	}
 	x.responseBody.discard()
 	x.responseBody.Omitted = event.OmittedMemory
-	return true
 }
 
 // finishDecodingLocked decodes the rest of the response, and releases frames that the event cannot use.
@@ -166,23 +167,38 @@ func (x *exchange) finishDecodingLocked() {
 
 // reclaimFrames discards the frames of streams that are being merged until tryReserve succeeds, and reports whether it
 // did. Frames are about fifty times as large as their merged form, so one stream makes room for many answers.
+//
+// It waits for the lock of each such stream. The caller may hold the lock of one exchange, provided that it has called
+// releaseFramesLocked on it. No one starts to wait for that exchange afterwards, so the waits cannot form a cycle.
 func (r *Recorder) reclaimFrames(tryReserve func() bool) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for x := range r.inFlight {
-		if x.tryReleaseFrames() && tryReserve() {
+	for _, x := range r.exchangesWithFrames() {
+		x.releaseFrames()
+		if tryReserve() {
 			return true
 		}
 	}
 	return tryReserve()
 }
 
-// tryReleaseFrames is releaseFramesLocked for another goroutine. It does not wait for x.mu, which is locked before
-// Recorder.mu everywhere else, and may be held by the caller.
-func (x *exchange) tryReleaseFrames() bool {
-	if !x.mu.TryLock() {
-		return false
+func (r *Recorder) exchangesWithFrames() []*exchange {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var exchanges []*exchange
+	for x := range r.inFlight {
+		if x.mayHaveFrames.Load() {
+			exchanges = append(exchanges, x)
+		}
 	}
+	return exchanges
+}
+
+// releaseFrames is releaseFramesLocked for another goroutine.
+func (x *exchange) releaseFrames() {
+	// There is no need to wait for a stream that has released its frames in the meantime.
+	if !x.mayHaveFrames.Load() {
+		return
+	}
+	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.releaseFramesLocked()
+	x.releaseFramesLocked()
 }

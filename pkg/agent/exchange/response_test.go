@@ -6,9 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package exchange_test
 
 import (
+	"bytes"
 	"io"
 	"net/http"
+	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -113,7 +117,7 @@ func TestStreamsInLockstepKeepTheirAnswers(t *testing.T) {
 	}
 }
 
-// The frames of a busy stream cannot be reclaimed by others, so it has to release them before memory runs out.
+// Others have to wait for the frames of a busy stream, so it releases them before memory runs out.
 func TestActiveStreamReleasesFramesUnderPressure(t *testing.T) {
 	const limit, frameBytes = 8 << 20, 250_000
 	stream := agenttest.ChatStream(8000)
@@ -173,5 +177,63 @@ func TestSkippedExchangeReleasesItsDecoder(t *testing.T) {
 
 	if got := limiter.Used(); got != 0 {
 		t.Errorf("got %d reserved bytes, want 0", got)
+	}
+}
+
+// A stream that is busy, or whose thread is not running, has frames that another stream may need for its answer.
+func TestStreamWaitsForFramesOfBusyStream(t *testing.T) {
+	stream := agenttest.ChatStream(8000)
+	model := func(*http.Request) (*http.Response, error) {
+		body := io.NopCloser(strings.NewReader(stream.Body()))
+		return &http.Response{StatusCode: http.StatusOK, Body: body, ContentLength: -1}, nil
+	}
+	// An exchange reads the clock while it holds its lock, so a clock that blocks keeps the stream busy.
+	var blockClock atomic.Bool
+	isBusy := make(chan struct{})
+	unblock := make(chan struct{})
+	now := func() time.Time {
+		if blockClock.Swap(false) {
+			close(isBusy)
+			<-unblock
+		}
+		return time.Now()
+	}
+	sender := &answerCounter{answer: stream.Answer}
+	limiter := memory.NewLimiter(4 << 20)
+	recorder := newRecorder(sender, limiter, now)
+
+	responses := make([]*http.Response, 2)
+	for i := range responses {
+		responses[i] = post(t, recorder, model, stream.Path, nil)
+	}
+	busy, waiting := responses[0], responses[1]
+	if _, err := io.Copy(io.Discard, busy.Body); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.CopyN(io.Discard, waiting.Body, 20_000); err != nil {
+		t.Fatal(err)
+	}
+	limiter.Reserve(limiter.Limit()/16*15 - limiter.Used()) // All that bodies can use.
+
+	var streams sync.WaitGroup
+	blockClock.Store(true)
+	streams.Go(func() { busy.Body.Close() })
+	<-isBusy
+	var hasFinished atomic.Bool
+	streams.Go(func() {
+		_, _ = io.Copy(io.Discard, waiting.Body)
+		waiting.Body.Close()
+		hasFinished.Store(true)
+	})
+	stacks := make([]byte, 1<<20)
+	agenttest.Eventually(t, "the second stream has finished or waits for the first", func() bool {
+		return hasFinished.Load() || bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("[sync.Mutex.Lock"))
+	})
+	close(unblock)
+	streams.Wait()
+	buildQueuedEvents(recorder)
+
+	if sender.count != len(responses) {
+		t.Errorf("got %d answers, want %d", sender.count, len(responses))
 	}
 }
