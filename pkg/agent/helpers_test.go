@@ -135,11 +135,14 @@ func eventKinds(sink *agenttest.Sink) []string {
 	return kinds
 }
 
-// compress encodes body with the content encoding gzip, br or zstd.
-func compress(t *testing.T, encoding, body string) string {
+// compress encodes a body with the content encoding gzip, br or zstd. It flushes between the parts.
+func compress(t *testing.T, encoding string, parts ...string) string {
 	t.Helper()
 	var buffer bytes.Buffer
-	var writer io.WriteCloser
+	var writer interface {
+		io.WriteCloser
+		Flush() error
+	}
 	switch encoding {
 	case "gzip":
 		writer = gzip.NewWriter(&buffer)
@@ -155,8 +158,16 @@ func compress(t *testing.T, encoding, body string) string {
 		t.Fatalf("unsupported encoding %q", encoding)
 	}
 
-	if _, err := io.WriteString(writer, body); err != nil {
-		t.Fatal(err)
+	for i, part := range parts {
+		if _, err := io.WriteString(writer, part); err != nil {
+			t.Fatal(err)
+		}
+		if i == len(parts)-1 {
+			break
+		}
+		if err := writer.Flush(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if err := writer.Close(); err != nil {
 		t.Fatal(err)

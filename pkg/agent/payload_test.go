@@ -26,7 +26,11 @@ func checkAttributes(t *testing.T, e agenttest.Event, want map[string]string) {
 
 // A stream that does not fit is merged if it can be, and keeps its metadata in any case.
 func TestLongStreams(t *testing.T) {
-	const foreignFrame = "data: ?\n\n"
+	const (
+		foreignFrame = "data: ?\n\n"
+		// lowLimit is enough for the merged form of chat, but not for its frames if they are compressed one by one.
+		lowLimit = "maxPayloadBytes: 25000"
+	)
 	chat, responses := agenttest.ChatStream(4000), agenttest.ResponsesStream(6000)
 	fitting := agenttest.ChatStream(2000)
 	unfinished := strings.Join(chat.Frames[:4000], "")
@@ -36,8 +40,10 @@ func TestLongStreams(t *testing.T) {
 		stream   agenttest.LLMStream
 		body     string // Defaults to that of the stream.
 		encoding string
-		settings string
-		args     []string
+		// isFlushed compresses frame by frame, as a server that streams does.
+		isFlushed bool
+		settings  string
+		args      []string
 
 		wantKind string // Defaults to response.
 		// wantData is "merged", "frames", "prefix", or "" for none.
@@ -77,15 +83,42 @@ func TestLongStreams(t *testing.T) {
 			wantKind: "failure", wantData: "prefix",
 		},
 		{
-			name: "compressed above the limit is judged by HTTP", stream: chat, encoding: "gzip",
-			settings: "maxPayloadBytes: 1000", wantOmitted: "size",
+			name: "compressed, and merged form above the limit", stream: chat, encoding: "gzip",
+			settings: "maxPayloadBytes: 1000", wantOmitted: "size", wantOutCount: "4000",
+		},
+		{
+			name: "gzip above the limit", stream: chat, encoding: "gzip", isFlushed: true, settings: lowLimit,
+			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+		},
+		{
+			name: "br above the limit", stream: chat, encoding: "br", isFlushed: true, settings: lowLimit,
+			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+		},
+		{
+			name: "zstd above the limit", stream: chat, encoding: "zstd", isFlushed: true, settings: lowLimit,
+			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+		},
+		{
+			name: "high compression ratio", stream: chat, encoding: "gzip", settings: "maxPayloadBytes: 22000",
+			wantData: "merged", wantMerged: "size", wantOutCount: "4000",
+		},
+		{
+			name: "compressed and unfinished", stream: chat, body: unfinished, encoding: "gzip", isFlushed: true,
+			settings: lowLimit, wantKind: "failure", wantOmitted: "size",
+		},
+		{
+			name: "no memory for the decompressor", stream: chat, encoding: "zstd", isFlushed: true,
+			settings: lowLimit, args: []string{"--buffer-bytes=4000000"}, wantOmitted: "size",
 		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			body := cmp.Or(test.body, test.stream.Body())
 			sent := body
-			if test.encoding != "" {
+			switch {
+			case test.isFlushed:
+				sent = compress(t, test.encoding, strings.SplitAfter(body, "\n\n")...)
+			case test.encoding != "":
 				sent = compress(t, test.encoding, body)
 			}
 			h := newHarness(t,

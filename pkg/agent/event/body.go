@@ -113,7 +113,7 @@ func (b *Body) decompress(data []byte, encoding string, maxBytes int64) ([]byte,
 		return nil, errMemoryLimit
 	}
 
-	decompressor, err := newDecompressor(data, encoding)
+	decompressor, err := newDecompressor(bytes.NewReader(data), encoding)
 	if err != nil {
 		return nil, err
 	}
@@ -149,17 +149,27 @@ func normalizeEncoding(encoding string) string {
 	}
 }
 
-// newDecompressor returns a reader that decompresses data, which must not be empty.
-func newDecompressor(data []byte, encoding string) (io.ReadCloser, error) {
-	compressed := bytes.NewReader(data)
+// compressedReader is a source that the decompressors read without adding a buffer.
+type compressedReader interface {
+	io.Reader
+	io.ByteScanner
+}
+
+// newDecompressor returns a reader that decompresses compressed. It may read the first bytes.
+func newDecompressor(compressed compressedReader, encoding string) (io.ReadCloser, error) {
 	switch encoding {
 	case "gzip":
 		return gzip.NewReader(compressed)
 
 	case "br":
-		if 1<<brotliWindowBits(data[0]) > maxWindowBytes {
+		firstByte, err := compressed.ReadByte()
+		if err != nil {
+			return nil, err
+		}
+		if 1<<brotliWindowBits(firstByte) > maxWindowBytes {
 			return nil, errUnsupportedEncoding
 		}
+		_ = compressed.UnreadByte() // It cannot fail after ReadByte.
 		return io.NopCloser(brotli.NewReader(compressed)), nil
 
 	case "zstd":

@@ -8,8 +8,8 @@ package event
 import (
 	"bytes"
 	"errors"
-	"io"
 	"net/http"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -21,9 +21,6 @@ const (
 
 	// streamChunkBytes is how much is decoded between two checks of the memory limit.
 	streamChunkBytes = 16 << 10
-	// maxCompressionRatio limits how much of a compressed response is decoded, as a multiple of maxPayloadBytes.
-	// Frames that are flushed one by one shrink to about a tenth.
-	maxCompressionRatio = 32
 )
 
 // NewStream returns a decoder for a response that is still arriving. It merges the frames if the event could carry
@@ -66,8 +63,7 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 		isDecodedInFull = b.decompressInto(c.stream, body) && isCapturedInFull
 	case b.settings.Streams == agentconfig.StreamMerged && b.canMerge(exchange) && isCapturedInFull:
 		c.stream = b.NewStream(exchange, c.contentType)
-		err := copyToStream(c.stream, bytes.NewReader(c.data), body, c.decompressedBytes(body))
-		if err != nil {
+		if !copyToStream(c.stream, c.data, body, c.decompressedBytes(body)) {
 			c.stream = nil
 		}
 	}
@@ -95,40 +91,39 @@ func (b *Builder) readResponseMetadata(exchange *Exchange, response *Response, c
 // decompressInto decodes a compressed body without holding its decompressed form. It reports whether it read all that
 // was captured.
 func (b *Builder) decompressInto(stream *payload.Stream, body *Body) bool {
-	encoding := normalizeEncoding(body.ContentEncoding)
-	if !body.reserve(windowBytes(encoding)) {
-		return false
-	}
-	decompressor, err := newDecompressor(body.Data, encoding)
-	if err != nil {
-		return false
-	}
+	decompressor := NewDecompressor(body.ContentEncoding)
 	defer decompressor.Close()
+	if !body.reserve(decompressor.MemoryBytes()) {
+		return false
+	}
 
-	reader := &io.LimitedReader{R: decompressor, N: maxCompressionRatio * b.settings.MaxPayloadBytes}
-	return copyToStream(stream, reader, body, windowBytes(encoding)) == nil && reader.N > 0
+	for chunk := range decompressor.Decompress(body.Data, true) {
+		stream.Write(chunk)
+		if !reserveForStream(stream, body, decompressor.MemoryBytes()) {
+			return false
+		}
+	}
+	return decompressor.Err() == nil
 }
 
-// copyToStream writes all of reader to stream. It reserves the stream's memory in addition to heldBytes, and gives up
-// the merged form before it fails with errMemoryLimit.
-func copyToStream(stream *payload.Stream, reader io.Reader, body *Body, heldBytes int64) error {
-	chunk := make([]byte, streamChunkBytes)
-	for {
-		n, err := reader.Read(chunk)
-		stream.Write(chunk[:n])
-		if !body.reserve(heldBytes + stream.MemoryBytes()) {
-			stream.DiscardMerged()
-			if !body.reserve(heldBytes + stream.MemoryBytes()) {
-				return errMemoryLimit
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
+// copyToStream writes data to stream. It returns false if there is no memory for the stream in addition to heldBytes.
+func copyToStream(stream *payload.Stream, data []byte, body *Body, heldBytes int64) bool {
+	for chunk := range slices.Chunk(data, streamChunkBytes) {
+		stream.Write(chunk)
+		if !reserveForStream(stream, body, heldBytes) {
+			return false
 		}
 	}
+	return true
+}
+
+// reserveForStream reserves the stream's memory in addition to heldBytes. It gives up the merged form before it fails.
+func reserveForStream(stream *payload.Stream, body *Body, heldBytes int64) bool {
+	if body.reserve(heldBytes + stream.MemoryBytes()) {
+		return true
+	}
+	stream.DiscardMerged()
+	return body.reserve(heldBytes + stream.MemoryBytes())
 }
 
 // applyStreamFormat decides in which form the event carries a stream that succeeded. It is the merged form if the

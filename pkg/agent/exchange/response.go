@@ -7,6 +7,8 @@ package exchange
 
 import (
 	"bytes"
+	"errors"
+	"io"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
@@ -27,18 +29,21 @@ type responseDecoder struct {
 	// stream is nil until decoding starts, and after it has stopped.
 	stream     *payload.Stream
 	hasStarted bool
+	// decompressor is nil unless the response is compressed.
+	decompressor *event.Decompressor
 	// pending is a copy of the last chunk, until that has been decoded.
 	pending []byte
-	// reservation accounts for stream and pending.
+	// reservation accounts for stream, decompressor and pending.
 	reservation *memory.Reservation
 }
 
 func (d *responseDecoder) memoryBytes() int64 {
-	return d.stream.MemoryBytes() + int64(cap(d.pending))
+	return d.stream.MemoryBytes() + d.decompressor.MemoryBytes() + int64(cap(d.pending))
 }
 
 // stop releases the decoder's memory. Decoding cannot start again, because a part of the body would be missing.
 func (d *responseDecoder) stop() {
+	d.decompressor.Close()
 	d.reservation.Release()
 	*d = responseDecoder{hasStarted: true}
 }
@@ -47,10 +52,7 @@ func (d *responseDecoder) stop() {
 func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 	body, decoder := &x.responseBody, &x.responseDecoder
 	if !decoder.hasStarted && x.needsResponseDecoderLocked(chunk) {
-		decoder.hasStarted = true
-		decoder.reservation = x.recorder.limiter.Reserve(0)
-		decoder.stream = x.config.builder.NewStream(x.info, body.ContentType)
-		decoder.stream.Write(body.Data)
+		x.startDecodingLocked()
 	}
 	body.write(chunk)
 	if decoder.stream == nil {
@@ -69,15 +71,58 @@ func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 		decoder.pending = append(memory.GetBuffer(capacity), chunk...)
 		return
 	}
-	decoder.stream.Write(chunk)
+	x.decodeLocked(chunk, false)
+}
+
+// startDecodingLocked starts the decoder, and decodes what has been captured so far.
+func (x *exchange) startDecodingLocked() {
+	body, decoder := &x.responseBody, &x.responseDecoder
+	decoder.hasStarted = true
+	decoder.reservation = x.recorder.limiter.Reserve(0)
+	decoder.stream = x.config.builder.NewStream(x.info, body.ContentType)
+	if !body.IsCompressed() {
+		decoder.stream.Write(body.Data)
+		return
+	}
+
+	decoder.decompressor = event.NewDecompressor(body.ContentEncoding)
 	x.reserveForDecoderLocked()
+	if decoder.stream != nil {
+		x.decodeLocked(body.Data, false)
+	}
+}
+
+// decodeLocked decodes a chunk. It stops the decoder if memory runs out, or if the chunk cannot be decompressed.
+func (x *exchange) decodeLocked(chunk []byte, isLast bool) {
+	decoder := &x.responseDecoder
+	if decoder.decompressor == nil {
+		decoder.stream.Write(chunk)
+		x.reserveForDecoderLocked()
+		return
+	}
+
+	for decompressed := range decoder.decompressor.Decompress(chunk, isLast) {
+		decoder.stream.Write(decompressed)
+		x.reserveForDecoderLocked()
+		if decoder.stream == nil {
+			return
+		}
+	}
+	// A truncated body is judged by its frames, as if it were not compressed.
+	if err := decoder.decompressor.Err(); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+		decoder.stop()
+	}
 }
 
 // needsResponseDecoderLocked reports whether decoding must start before chunk is captured.
 func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	body := &x.responseBody
-	if body.maxBytes == 0 || body.IsCompressed() {
+	if body.maxBytes == 0 {
 		return false
+	}
+	if body.IsCompressed() {
+		// A decompressor can take more memory than the compressed frames, so it starts only when they do not fit.
+		return x.info.DecodesBodies() && (body.contentLength > body.maxBytes || !body.makeRoom(len(chunk)))
 	}
 	start := body.Data
 	if len(start) == 0 {
@@ -102,10 +147,10 @@ func (x *exchange) decodePendingLocked() {
 	if decoder.pending == nil {
 		return
 	}
-	decoder.stream.Write(decoder.pending)
-	memory.PutBuffer(decoder.pending)
+	pending := decoder.pending
 	decoder.pending = nil
-	x.reserveForDecoderLocked()
+	x.decodeLocked(pending, false)
+	memory.PutBuffer(pending)
 }
 
 // reserveForDecoderLocked accounts for the decoder's memory. If memory is low, it gives up the frames of this and of
@@ -150,6 +195,7 @@ func (x *exchange) releaseFramesLocked() {
 // finishDecodingLocked decodes the rest of the response, and releases frames that the event cannot use.
 func (x *exchange) finishDecodingLocked() {
 	x.decodePendingLocked()
+	x.finishDecompressingLocked()
 	stream, body := x.responseDecoder.stream, &x.responseBody
 	if stream == nil || body.Size <= x.config.MaxPayloadBytes {
 		return
@@ -162,6 +208,20 @@ func (x *exchange) finishDecodingLocked() {
 	decoded := stream.Metadata()
 	if decoded.Completion == payload.Complete && decoded.ErrorType == "" && x.response.Status/100 == 2 {
 		body.discard()
+	}
+}
+
+// finishDecompressingLocked decodes what the decompressor has held back, and releases it.
+func (x *exchange) finishDecompressingLocked() {
+	decoder := &x.responseDecoder
+	if decoder.decompressor == nil {
+		return
+	}
+	x.decodeLocked(nil, true)
+	if decoder.stream != nil {
+		decoder.decompressor.Close()
+		decoder.decompressor = nil
+		decoder.reservation.Resize(decoder.memoryBytes())
 	}
 }
 
