@@ -123,7 +123,7 @@ func (x *exchange) onResponseHeaders(response *http.Response) {
 
 // onResponseRead records the result of a Read of the response body. If it returns true, call onResponseForwarded once
 // the client has the chunk.
-func (x *exchange) onResponseRead(chunk []byte, readErr error) (isChunkPending bool) {
+func (x *exchange) onResponseRead(chunk []byte, readErr error) (isBatchFull bool) {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()
 	if x.responseDone {
@@ -137,10 +137,10 @@ func (x *exchange) onResponseRead(chunk []byte, readErr error) (isChunkPending b
 		x.recordResponseChunkLocked(chunk)
 	}
 	x.responseBody.updateComplete(readErr)
-	return x.responseDecoder.pending != nil
+	return len(x.responseDecoder.pending) >= batchBytes
 }
 
-// onResponseForwarded decodes the last chunk of the response.
+// onResponseForwarded decodes the pending chunks of the response.
 func (x *exchange) onResponseForwarded() {
 	x.mu.Lock()
 	defer x.recoverAndUnlock()

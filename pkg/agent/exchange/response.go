@@ -19,19 +19,23 @@ const (
 	// longStreamBytes is the size from which a stream is decoded as it arrives. A shorter one is decoded when its
 	// event is built. Waiting until the frames no longer fit would pause the stream while they are all decoded.
 	longStreamBytes = 16 << 10
-	// minChunkBytes is the smallest buffer for a chunk. Smaller buffers are not pooled.
-	minChunkBytes = 1 << 10
+	// batchBytes is how much of a stream is decoded at a time. A model writes one frame per token, and decoding each
+	// one after its own wakeup, with cold CPU caches, takes several times as long.
+	batchBytes = 8 << 10
+	// minPendingBytes is the smallest buffer for a batch. It has room for the frame that completes the batch.
+	minPendingBytes = batchBytes + 1<<10
 )
 
 // responseDecoder decodes a long response as it arrives, so that its metadata and its merged form do not depend on
-// keeping its frames. A chunk is decoded after it has been forwarded, before the next one is read.
+// keeping its frames. A batch of chunks is decoded after the last one has been forwarded, before the next one is
+// read.
 type responseDecoder struct {
 	// stream is nil until decoding starts, and after it has stopped.
 	stream     *payload.Stream
 	hasStarted bool
 	// decompressor is nil unless the response is compressed.
 	decompressor *event.Decompressor
-	// pending is a copy of the last chunk, until that has been decoded.
+	// pending is a copy of the chunks that have yet to be decoded.
 	pending []byte
 	// reservation accounts for stream, decompressor and pending.
 	reservation *memory.Reservation
@@ -60,13 +64,17 @@ func (x *exchange) recordResponseChunkLocked(chunk []byte) {
 	}
 	x.mayHaveFrames.Store(len(body.Data) > 0 && decoder.stream.IsMerging())
 
+	// Decoding later needs a copy of the chunk. When memory is low, the answers need that space.
+	mayDecodeLater := !x.recorder.limiter.IsUnderPressure()
+	if mayDecodeLater && len(decoder.pending)+len(chunk) <= cap(decoder.pending) {
+		decoder.pending = append(decoder.pending, chunk...)
+		return
+	}
 	x.decodePendingLocked()
 	if decoder.stream == nil {
 		return
 	}
-	capacity := memory.BufferCapacity(max(int64(len(chunk)), minChunkBytes))
-	// Decoding later needs a copy of the chunk. When memory is low, the answers need that space.
-	mayDecodeLater := !x.recorder.limiter.IsUnderPressure()
+	capacity := memory.BufferCapacity(max(int64(len(chunk)), minPendingBytes))
 	if mayDecodeLater && decoder.reservation.ResizeWithHeadroom(decoder.memoryBytes()+capacity) {
 		decoder.pending = append(memory.GetBuffer(capacity), chunk...)
 		return
@@ -141,7 +149,7 @@ func (x *exchange) needsResponseDecoderLocked(chunk []byte) bool {
 	return mayOutgrowLimit && len(body.Data)+len(chunk) > longStreamBytes
 }
 
-// decodePendingLocked decodes the last chunk, if that has not happened yet.
+// decodePendingLocked decodes the pending chunks, if there are any.
 func (x *exchange) decodePendingLocked() {
 	decoder := &x.responseDecoder
 	if decoder.pending == nil {

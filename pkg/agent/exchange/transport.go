@@ -16,7 +16,7 @@ const drainBufferBytes = 4 << 10
 
 // Transport returns a transport that sends requests through next and records them and their responses as they stream.
 // It does not modify or read ahead. A chunk of a long stream is decoded after the caller has received it, at the start
-// of the next Read. If a client disconnects after an LLM's complete output but before the end of the response, closing
+// of a later Read. If a client disconnects after an LLM's complete output but before the end of the response, closing
 // the response body blocks for up to a second to record the token usage.
 func (r *Recorder) Transport(next http.RoundTripper) http.RoundTripper {
 	return recordingTransport{next: next, recorder: r}
@@ -86,17 +86,17 @@ type responseBodyReader struct {
 	onClose  func()
 	// exhausted is true once Read has returned an error, including io.EOF.
 	exhausted bool
-	// hasPendingChunk is true if the last chunk has yet to be decoded.
-	hasPendingChunk bool
+	// hasFullBatch is true if the last chunk has completed a batch that has yet to be decoded.
+	hasFullBatch bool
 }
 
 func (r *responseBodyReader) Read(p []byte) (int, error) {
-	if r.hasPendingChunk {
+	if r.hasFullBatch {
 		// The caller has forwarded the previous chunk by now.
 		r.exchange.onResponseForwarded()
 	}
 	n, err := r.ReadCloser.Read(p)
-	r.hasPendingChunk = r.exchange.onResponseRead(p[:n], err)
+	r.hasFullBatch = r.exchange.onResponseRead(p[:n], err)
 	if err != nil {
 		r.exhausted = true
 	}
