@@ -89,6 +89,7 @@ type merger struct {
 	// is the memory of the nodes.
 	contentBytes, overheadBytes int64
 	isFinished                  bool
+	template                    frameTemplate
 	// err is the first reason why there is no merged form.
 	err error
 }
@@ -118,6 +119,7 @@ func (m *merger) fail(err error) {
 		m.err = err
 	}
 	m.root = nil
+	m.template = frameTemplate{}
 }
 
 // accepts reports whether a frame is to be merged.
@@ -139,7 +141,8 @@ func (m *merger) memoryBytes() int64 {
 	if m.root == nil {
 		return 0
 	}
-	return 2*m.contentBytes + m.overheadBytes // A growing buffer is at least half full.
+	// A growing buffer is at least half full.
+	return 2*m.contentBytes + m.overheadBytes + int64(cap(m.template.frame))
 }
 
 // checkLimits reports whether merging can go on.
@@ -152,6 +155,7 @@ func (m *merger) checkLimits() bool {
 }
 
 func (m *merger) newNode(kind nodeKind, data string) *node {
+	m.template.recordChange()
 	n := &node{kind: kind, index: noIndex}
 	switch kind {
 	case nodeObject:
@@ -198,6 +202,18 @@ func (m *merger) remove(object *node, name string) {
 		m.release(field)
 		delete(object.fields, name)
 	}
+}
+
+// mergeByTemplate merges a frame that differs from the previous one only in its text, and reports whether it does.
+func (m *merger) mergeByTemplate(frame string) bool {
+	text, matches := m.template.match(frame)
+	if !matches {
+		return false
+	}
+	m.template.target.data = append(m.template.target.data, text...)
+	m.contentBytes += int64(len(text))
+	m.checkLimits()
+	return true
 }
 
 // mergeFrame merges the fields of an object into the top level.
@@ -261,8 +277,10 @@ func (m *merger) mergeString(target *node, name string, value gjson.Result, isFr
 	case previous.kind == nodeString:
 		previous.data = append(previous.data, value.Str...)
 		m.contentBytes += int64(len(value.Str))
+		m.template.recordAppend(previous, name, value)
 	case previous.kind == nodeArray && depth > 0:
 		// Mistral's content is a list of blocks during the reasoning, and then a string.
+		m.template.recordChange() // The string has no position in the frame.
 		m.mergeArray(target, name, gjson.Parse(`[{"type":"text","text":`+value.Raw+`}]`), true, depth-1)
 	default:
 		m.fail(ErrNotMergeable)
@@ -321,6 +339,7 @@ func (m *merger) appendRaw(array *node, raw string) {
 		m.appendItem(array, nodeRaw, raw, noIndex)
 		return
 	}
+	m.template.recordChange()
 	last := array.items[len(array.items)-1]
 	previousBytes := len(last.data)
 	last.data = appendCompact(append(last.data, ','), raw)

@@ -231,6 +231,11 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 	if state == frameAbridged {
 		s.merger.fail(ErrTooLarge)
 	}
+	if s.merger.mergeByTemplate(data) {
+		s.frameCount++
+		s.limitFrameBytes()
+		return
+	}
 	if data == "" || data[0] != '{' || !isValidJSON(data) {
 		s.hasForeignFrame = s.hasForeignFrame || state != frameUnterminated
 		s.merger.fail(ErrNotMergeable)
@@ -244,9 +249,23 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 	}
 	s.protocol.observe(frame, &s.summary)
 	if s.merger.accepts(data) {
+		s.merger.template.reset()
 		s.protocol.merge(frame, &s.merger)
-		s.merger.checkLimits()
+		if s.merger.checkLimits() && s.isRunningChat() {
+			s.merger.template.learn(data)
+		}
 	}
+	s.limitFrameBytes()
+}
+
+// isRunningChat reports whether the stream is a chat completion without a finished choice. A frame that repeats the
+// previous one with another text then adds nothing to the summary.
+func (s *Stream) isRunningChat() bool {
+	return s.isRecognized && s.protocol.traits().name == ProtocolOpenAIChat && s.summary.finishedChoices() == 0
+}
+
+// limitFrameBytes stops buffering large frames once there is no merged form.
+func (s *Stream) limitFrameBytes() {
 	if s.merger.err != nil && s.splitter.maxFrameBytes != math.MaxInt {
 		s.splitter.maxFrameBytes = baseFrameBytes
 	}
