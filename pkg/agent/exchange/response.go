@@ -93,10 +93,11 @@ func (x *exchange) startDecodingLocked() {
 		return
 	}
 
+	captured := body.Data // The reservation may release the frames.
 	decoder.decompressor = event.NewDecompressor(body.ContentEncoding)
 	x.reserveForDecoderLocked()
 	if decoder.stream != nil {
-		x.decodeLocked(body.Data, false)
+		x.decodeLocked(captured, false)
 	}
 }
 

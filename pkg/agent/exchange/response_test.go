@@ -7,6 +7,7 @@ package exchange_test
 
 import (
 	"bytes"
+	"compress/gzip"
 	"io"
 	"net/http"
 	"runtime"
@@ -147,6 +148,42 @@ func TestActiveStreamReleasesFramesUnderPressure(t *testing.T) {
 				t.Errorf("the stream holds %d bytes, want its frames to be kept: %t", heldBytes, test.wantFrames)
 			}
 		})
+	}
+}
+
+// Making room for the decompressor releases the frames, which it still has to read.
+func TestCompressedStreamKeepsItsAnswerUnderPressure(t *testing.T) {
+	const limit = 8 << 20
+	stream := agenttest.ChatStream(4000)
+	var compressed bytes.Buffer
+	writer, _ := gzip.NewWriterLevel(&compressed, gzip.NoCompression) // The level is valid.
+	_, _ = io.WriteString(writer, stream.Body())
+	_ = writer.Close()
+	model := func(*http.Request) (*http.Response, error) {
+		return &http.Response{
+			StatusCode:    http.StatusOK,
+			Header:        http.Header{"Content-Type": {"text/event-stream"}, "Content-Encoding": {"gzip"}},
+			Body:          io.NopCloser(&compressed),
+			ContentLength: -1,
+		}, nil
+	}
+	sender := &answerCounter{answer: stream.Answer}
+	limiter := memory.NewLimiter(limit)
+	limiter.Reserve(limit / 4 * 3)
+	recorder := newRecorder(sender, limiter, time.Now)
+
+	response := post(t, recorder, model, stream.Path, nil)
+	if _, err := io.Copy(io.Discard, response.Body); err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
+	buildQueuedEvents(recorder)
+
+	if sender.count != 1 {
+		t.Errorf("got %d answers, want 1", sender.count)
+	}
+	if got := limiter.Used() - limit/4*3; got != 0 {
+		t.Errorf("got %d reserved bytes, want 0", got)
 	}
 }
 
