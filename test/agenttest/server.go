@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 // anyLoopbackPort lets the kernel pick a free port.
@@ -46,7 +48,12 @@ func ServeAt(t testing.TB, address string, handler http.Handler) *Server {
 // ServeTLS is like Serve, but uses TLS unless cert is nil.
 func ServeTLS(t testing.TB, handler http.Handler, cert *tls.Certificate) *Server {
 	t.Helper()
-	return startServer(t, anyLoopbackPort, handler, cert)
+	// A stopped agent may still be sending its final report. That must not reach the next server with this port.
+	address, err := freeport.Reserve()
+	if err != nil {
+		t.Fatal("failed to reserve a port:", err)
+	}
+	return startServer(t, address, handler, cert)
 }
 
 func startServer(t testing.TB, address string, handler http.Handler, cert *tls.Certificate) *Server {
