@@ -21,8 +21,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/bucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/catalog"
-	"github.com/sidenote-dev/sidenote/pkg/table/command"
-	"github.com/sidenote-dev/sidenote/pkg/table/server"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy/command"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy/server"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 )
 
 func renderTableColumns(out *bytes.Buffer) error {
@@ -47,7 +47,7 @@ func renderTableColumns(out *bytes.Buffer) error {
 
 // exchangeFieldComments returns the doc comments of table.Exchange by field name.
 func exchangeFieldComments() (map[string]string, error) {
-	specs, err := parseSpecs[*ast.TypeSpec]("pkg/table")
+	specs, err := parseSpecs[*ast.TypeSpec]("pkg/table/legacy")
 	if err != nil {
 		return nil, err
 	}

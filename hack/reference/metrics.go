@@ -9,7 +9,7 @@ import (
 	"bytes"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 )
 
 func renderMetrics(out *bytes.Buffer) error {

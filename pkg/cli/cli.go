@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/command"
-	"github.com/sidenote-dev/sidenote/pkg/table/server"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy/command"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy/server"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/page"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy/page"
 )
 
 // hostileString contains ESC, CSI, DEL, a bidi override and BEL.

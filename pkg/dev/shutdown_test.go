@@ -19,7 +19,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 )
 
 const tableDeployment = "deployment/sidenote-table"

@@ -19,7 +19,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	_ "github.com/duckdb/duckdb-go/v2"
 
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 )
 
 const inferenceTableGuide = "../../docs/guides/inference-table.md"

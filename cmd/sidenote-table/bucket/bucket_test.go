@@ -13,7 +13,7 @@ import (
 	_ "gocloud.dev/blob/memblob" // mem://
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/bucket"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 )
 
 // TestFiles: a bucket and a folder keep the promises of table.Files.

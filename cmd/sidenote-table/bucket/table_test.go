@@ -33,9 +33,9 @@ import (
 	_ "gocloud.dev/blob/s3blob" // s3://
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/bucket"
-	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/command"
-	"github.com/sidenote-dev/sidenote/pkg/table/server"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy/command"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy/server"
 )
 
 // TestMain is the command itself in a process that a test starts.

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/bucket"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 )
 
 // startVersions returns a server of S3 whose bucket keeps versions, and what counts them. The server has versions, and

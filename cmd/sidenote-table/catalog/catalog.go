@@ -38,7 +38,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/bucket"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
 )
 
 const (
