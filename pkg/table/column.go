@@ -1,0 +1,262 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"unsafe"
+)
+
+// Column describes a field of [Exchange]. The head, the Parquet files, filters and the API all work from [Columns], so
+// a new field needs no change in them. A field has these tags:
+//
+//	json:"NAME,omitempty"   the name of the column
+//	column:"ID,CLASS"       its ID, and one of the values of Class
+//	attribute:"NAME"        optional: the event attribute that has the same value
+type Column struct {
+	Name string
+	// ID identifies the column in the head's records, and is its Iceberg field ID. It never changes and is never reused.
+	ID    int
+	Type  Type
+	Class Class
+	// Attribute is the CloudEvents attribute by which a Trigger can apply the same filter, or empty.
+	Attribute string
+
+	fieldIndex int
+}
+
+// Type is the data type of a column.
+type Type int
+
+// Values of Type.
+const (
+	TypeTimestamp Type = iota + 1
+	TypeInt
+	TypeBool
+	TypeString
+	TypeBytes
+	// TypeMap maps strings to strings.
+	TypeMap
+)
+
+// Class says how large and how repetitive the values of a column are. It decides the encoding, and which queries read
+// the column.
+type Class string
+
+// Values of Class.
+const (
+	// ClassScalar is for short values that differ from row to row, such as IDs and durations.
+	ClassScalar Class = "scalar"
+	// ClassLabel is for short values that repeat, such as the name of a service.
+	ClassLabel Class = "label"
+	// ClassText is for readable text of any length.
+	ClassText Class = "text"
+	// ClassBody is for raw bodies, and for strings that were copied from them without unescaping.
+	ClassBody Class = "body"
+)
+
+// The keys and the values of the metadata column have Iceberg field IDs of their own, which no column may use.
+const (
+	MetadataKeyID   = 56
+	MetadataValueID = 57
+)
+
+// Columns lists all columns in the order of the fields of Exchange. It must not be modified.
+var Columns = parseColumns()
+
+var columnsByName = indexColumns()
+
+// The columns that the storage engine itself relies on.
+var (
+	TimeColumn           = MustColumn("time")
+	CorrelationIDColumn  = MustColumn("correlation_id")
+	ConversationIDColumn = MustColumn("conversation_id")
+	NamespaceColumn      = MustColumn("namespace")
+	MetadataColumn       = MustColumn("metadata")
+)
+
+// LookupColumn returns the column with the given name.
+func LookupColumn(name string) (*Column, bool) {
+	column, exists := columnsByName[name]
+	return column, exists
+}
+
+// MustColumn returns the column with the given name, and panics if there is none. It is for constant names.
+func MustColumn(name string) *Column {
+	column, exists := LookupColumn(name)
+	if !exists {
+		panic("table: no column " + name)
+	}
+	return column
+}
+
+// IsShort reports whether the column's values have a bounded size, unlike texts and bodies.
+func (c *Column) IsShort() bool {
+	return c.Class == ClassScalar || c.Class == ClassLabel
+}
+
+// Value is a value of a column that is not NULL. For a map column it is one entry.
+type Value struct {
+	// Int holds a timestamp, an integer, or a boolean as 0 or 1.
+	Int int64
+	// Text holds a string, bytes, or the value of a map entry.
+	Text string
+	// Key holds the key of a map entry.
+	Key string
+}
+
+// Format returns a value as it is written in a filter.
+func (c *Column) Format(value Value) string {
+	switch c.Type {
+	case TypeTimestamp, TypeInt:
+		return strconv.FormatInt(value.Int, 10)
+	case TypeBool:
+		return strconv.FormatBool(value.Int != 0)
+	default:
+		return value.Text
+	}
+}
+
+// Get returns the column's value in x, or false for NULL. The value shares its memory with x. Get must not be called
+// for a map column: see [Column.Values].
+func (c *Column) Get(x *Exchange) (Value, bool) {
+	switch field := c.field(x).(type) {
+	case *Timestamp:
+		return Value{Int: int64(*field)}, true
+	case *int64:
+		return Value{Int: *field}, *field != 0
+	case **int64:
+		if *field == nil {
+			return Value{}, false
+		}
+		return Value{Int: **field}, true
+	case *bool:
+		return boolValue(*field), *field
+	case **bool:
+		if *field == nil {
+			return Value{}, false
+		}
+		return boolValue(**field), true
+	case *string:
+		return Value{Text: *field}, *field != ""
+	case *[]byte:
+		// Bodies are too large to copy for each comparison, and are never modified in place.
+		return Value{Text: unsafe.String(unsafe.SliceData(*field), len(*field))}, len(*field) > 0
+	default:
+		panic("table: Get called for map column " + c.Name)
+	}
+}
+
+// Values calls visit with the column's value in x, unless it is NULL. For a map column it calls visit with each entry,
+// in no particular order.
+func (c *Column) Values(x *Exchange, visit func(Value)) {
+	if c.Type == TypeMap {
+		for key, text := range *c.field(x).(*map[string]string) {
+			visit(Value{Key: key, Text: text})
+		}
+		return
+	}
+	if value, isSet := c.Get(x); isSet {
+		visit(value)
+	}
+}
+
+// Set stores a value in x. For a map column it adds an entry. Strings are not copied, so they must stay valid.
+func (c *Column) Set(x *Exchange, value Value) {
+	switch field := c.field(x).(type) {
+	case *Timestamp:
+		*field = Timestamp(value.Int)
+	case *int64:
+		*field = value.Int
+	case **int64:
+		*field = new(value.Int)
+	case *bool:
+		*field = value.Int != 0
+	case **bool:
+		*field = new(value.Int != 0)
+	case *string:
+		*field = value.Text
+	case *[]byte:
+		*field = []byte(value.Text)
+	case *map[string]string:
+		if *field == nil {
+			*field = make(map[string]string)
+		}
+		(*field)[value.Key] = value.Text
+	}
+}
+
+// field returns a pointer to the column's field in x.
+func (c *Column) field(x *Exchange) any {
+	return reflect.ValueOf(x).Elem().Field(c.fieldIndex).Addr().Interface()
+}
+
+func boolValue(b bool) Value {
+	if b {
+		return Value{Int: 1}
+	}
+	return Value{}
+}
+
+// parseColumns panics on a wrong tag, so that any test reveals the mistake.
+func parseColumns() []*Column {
+	owners := map[int]string{MetadataKeyID: "the metadata keys", MetadataValueID: "the metadata values"}
+	var columns []*Column
+	for field := range reflect.TypeFor[Exchange]().Fields() {
+		column, err := parseColumn(field)
+		if err != nil {
+			panic(fmt.Sprintf("table: Exchange.%s: %v", field.Name, err))
+		}
+		if owner, isTaken := owners[column.ID]; isTaken {
+			panic(fmt.Sprintf("table: Exchange.%s: column ID %d belongs to %s", field.Name, column.ID, owner))
+		}
+		owners[column.ID] = column.Name
+		columns = append(columns, column)
+	}
+	return columns
+}
+
+func parseColumn(field reflect.StructField) (*Column, error) {
+	column := &Column{Attribute: field.Tag.Get("attribute"), fieldIndex: field.Index[0]}
+	column.Name, _, _ = strings.Cut(field.Tag.Get("json"), ",")
+
+	id, class, _ := strings.Cut(field.Tag.Get("column"), ",")
+	column.ID, _ = strconv.Atoi(id)
+	column.Class = Class(class)
+	hasKnownClass := column.IsShort() || column.Class == ClassText || column.Class == ClassBody
+	if column.Name == "" || column.ID <= 0 || !hasKnownClass {
+		return nil, fmt.Errorf(`tag %s must be json:"NAME,omitempty" column:"ID,CLASS"`, field.Tag)
+	}
+
+	switch reflect.Zero(field.Type).Interface().(type) {
+	case Timestamp:
+		column.Type = TypeTimestamp
+	case int64, *int64:
+		column.Type = TypeInt
+	case bool, *bool:
+		column.Type = TypeBool
+	case string:
+		column.Type = TypeString
+	case []byte:
+		column.Type = TypeBytes
+	case map[string]string:
+		column.Type = TypeMap
+	default:
+		return nil, fmt.Errorf("type %s cannot be stored", field.Type)
+	}
+	return column, nil
+}
+
+func indexColumns() map[string]*Column {
+	byName := make(map[string]*Column, len(Columns))
+	for _, column := range Columns {
+		byName[column.Name] = column
+	}
+	return byName
+}

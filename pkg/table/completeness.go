@@ -1,0 +1,141 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+)
+
+// ProofLimit is the reason why completeness is not proven for the rest of a day.
+type ProofLimit string
+
+// Values of ProofLimit.
+const (
+	// LimitNone means that the whole day is accounted for.
+	LimitNone ProofLimit = ""
+	// LimitStopped means that every known agent has sent its final report.
+	LimitStopped ProofLimit = "stopped"
+	// LimitRunning means that an agent's next report is not overdue yet.
+	LimitRunning ProofLimit = "running"
+	// LimitSilent means that an agent sent no final report. It was killed, or its events no longer arrive.
+	LimitSilent ProofLimit = "silent"
+	// LimitGap means that a gap spans midnight. It is counted on another day, but may belong to this one.
+	LimitGap ProofLimit = "gap"
+)
+
+// String describes the limit to a user.
+func (l ProofLimit) String() string {
+	switch l {
+	case LimitStopped:
+		return "every known agent has stopped"
+	case LimitRunning:
+		return "waiting for the next report"
+	case LimitSilent:
+		return "an agent went silent without a final report"
+	case LimitGap:
+		return "events that are counted as missing on another day may belong to this one"
+	default:
+		return "none"
+	}
+}
+
+// Completeness says whether the table has every event that the known agents of a service created on one UTC day. An
+// agent assigns a sequence number before an event can be lost, so an event proves how many preceded it. Nothing is
+// known about an agent from which no event and no report has arrived.
+type Completeness struct {
+	Day       time.Time `json:"day"`
+	Namespace string    `json:"namespace"`
+	Service   string    `json:"service"`
+	// Missing counts the gaps between the sequence numbers that have arrived.
+	Missing uint64 `json:"missing"`
+	// MissingAtStart counts the sequence numbers below the lowest that has arrived from each agent. These events were
+	// lost, or are older than the table. They may belong to an earlier day.
+	MissingAtStart uint64 `json:"missing_at_start"`
+	// Conflicts counts the events that have the sequence number of another event. One of the two is not genuine.
+	Conflicts uint64 `json:"conflicts"`
+	// Unnumbered is true if some events have no sequence numbers, like those of KServe's logger.
+	Unnumbered bool `json:"unnumbered"`
+
+	// ProvenUntil is the time up to which every loss is counted. Later losses may be invisible. It is never after the
+	// end of Day or in the future. It is not after Day if nothing is proven for that day.
+	ProvenUntil time.Time `json:"proven_until"`
+	// Limit is the reason why ProvenUntil is not the end of Day.
+	Limit ProofLimit `json:"limit"`
+}
+
+// NeedsAttention reports whether events are missing or conflict, or whether there are signs of an uncounted loss.
+func (c Completeness) NeedsAttention() bool {
+	return c.Missing > 0 || c.MissingAtStart > 0 || c.Conflicts > 0 || c.Limit == LimitSilent || c.Limit == LimitGap
+}
+
+// String returns the verdict in words, with times in UTC. It says "complete" only for the period that is proven.
+func (c Completeness) String() string {
+	var parts []string
+	if c.Missing > 0 {
+		parts = append(parts, fmt.Sprintf("%d missing", c.Missing))
+	}
+	if c.MissingAtStart > 0 {
+		const format = "%d missing before an agent's first stored event (lost, or older than the table)"
+		parts = append(parts, fmt.Sprintf(format, c.MissingAtStart))
+	}
+	if c.Conflicts > 0 {
+		parts = append(parts, fmt.Sprintf("%d may be forged (conflicting sequence numbers)", c.Conflicts))
+	}
+
+	isClean := len(parts) == 0
+	provenUntil := c.ProvenUntil.UTC().Format(time.TimeOnly)
+	switch {
+	case c.Unnumbered:
+		parts = append(parts, "unknown: KServe's logger does not number its events")
+	case c.Limit == LimitNone && isClean:
+		parts = append(parts, "complete")
+	case c.Limit == LimitNone:
+	case !c.ProvenUntil.After(c.Day):
+		parts = append(parts, "unknown for the whole day: "+c.Limit.String())
+	case isClean:
+		parts = append(parts, "complete up to "+provenUntil, "unknown after that: "+c.Limit.String())
+	default:
+		parts = append(parts, "unknown after "+provenUntil+": "+c.Limit.String())
+	}
+	return strings.Join(parts, "; ")
+}
+
+// Merge adds the counts and the proof of another verdict to c, for a total over several services or days.
+func (c *Completeness) Merge(other Completeness) {
+	c.Missing = SaturatingAdd(c.Missing, other.Missing)
+	c.MissingAtStart = SaturatingAdd(c.MissingAtStart, other.MissingAtStart)
+	c.Conflicts += other.Conflicts
+	c.Unnumbered = c.Unnumbered || other.Unnumbered
+	c.AddProof(other.ProvenUntil, other.Limit)
+}
+
+// AddProof records that one agent's events are accounted for until a time. An agent that may have sent more events
+// caps the proof of the whole service. Otherwise the proof lasts as long as that of any agent.
+func (c *Completeness) AddProof(until time.Time, limit ProofLimit) {
+	isCap := func(l ProofLimit) bool { return l != LimitNone && l != LimitStopped }
+
+	var replaces bool
+	switch {
+	case isCap(limit) != isCap(c.Limit):
+		replaces = isCap(limit)
+	case isCap(limit):
+		replaces = until.Before(c.ProvenUntil)
+	default:
+		replaces = until.After(c.ProvenUntil)
+	}
+	if replaces {
+		c.ProvenUntil = until
+		c.Limit = limit
+	}
+}
+
+// SaturatingAdd adds two counts. Forged sequence numbers can be high enough to overflow a sum.
+func SaturatingAdd(a, b uint64) uint64 {
+	return a + min(b, math.MaxUint64-a)
+}

@@ -1,0 +1,66 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"crypto/sha256"
+	"strings"
+	"time"
+)
+
+// Event is a CloudEvent of an agent or of KServe's logger, after it was validated, redacted and decoded.
+type Event struct {
+	Kind EventKind
+	// ID is the same for all deliveries of one event.
+	ID Digest
+	// Sequence is the event's number among those of Exchange.Agent, starting at 1. It is 0 if the event has none, and
+	// then Exchange.Agent is empty.
+	Sequence uint64
+	// Time is when the event was sent, or ReceivedAt if the sender's clock is implausible.
+	Time time.Time
+	// ReceivedAt is when the event reached the table server.
+	ReceivedAt time.Time
+	// IsFinal is true for the last report of an agent.
+	IsFinal bool
+	// Exchange holds the columns that this event supplies. A report has only those that identify its sender.
+	Exchange Exchange
+}
+
+// EventKind is the last part of an event's type.
+type EventKind string
+
+// Values of EventKind.
+const (
+	KindRequest  EventKind = "request"
+	KindResponse EventKind = "response"
+	KindFailure  EventKind = "failure"
+	KindReport   EventKind = "report"
+)
+
+// Values of the columns request_omitted and response_omitted that the table itself acts on.
+const (
+	// OmittedSize is the only reason for which another delivery of the same event can have the body.
+	OmittedSize = "size"
+	// OmittedRedaction means that the event had a body, which could not be redacted.
+	OmittedRedaction = "redaction"
+)
+
+// Appender stores events.
+type Appender interface {
+	// Append returns nil once the event is durable, or if it is a duplicate of one that is. After an error the sender
+	// may retry. Append takes ownership of the event.
+	Append(ctx context.Context, event *Event) error
+}
+
+// Digest is a truncated SHA-256 hash, for use as a key of fixed size.
+type Digest [16]byte
+
+// NewDigest hashes a list of strings, of which only the last may contain a NUL byte.
+func NewDigest(parts ...string) Digest {
+	checksum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return Digest(checksum[:])
+}

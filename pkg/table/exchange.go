@@ -1,0 +1,208 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+// Exchange is one row of the inference table: a request together with its response.
+//
+// Each field is a column, and this struct is the only list of them. The tags are described at [Column], and the field
+// comments are the source of the column reference. An empty string, a nil pointer or slice, and the zero value of an
+// integer or boolean field are stored as NULL. If only one event of an exchange arrives, for example because of
+// logger.mode, the columns that come from the other event are NULL.
+type Exchange struct {
+	// Time is when the agent received the request, in UTC with microsecond precision. For KServe's logger it is when the
+	// event was sent. If the sender's clock is implausible, the arrival time at the table server is used. Never NULL.
+	Time Timestamp `json:"time" column:"1,scalar"`
+	// DurationMS is the time from the start of the request to the end of the response, in milliseconds. NULL without a
+	// response event, and for KServe's logger.
+	DurationMS *int64 `json:"duration_ms,omitempty" column:"2,scalar"`
+	// FirstChunkMS is the time from the start of the request to the first byte of a streamed LLM response, in
+	// milliseconds. NULL for all other responses.
+	FirstChunkMS *int64 `json:"first_chunk_ms,omitempty" column:"3,scalar"`
+	// Status is the HTTP status code of the response. NULL if the model server did not respond, without a response
+	// event, and for KServe's logger.
+	Status int64 `json:"status,omitempty" column:"4,label" attribute:"statuscode"`
+	// GRPCStatus is the gRPC status code, where 0 means OK. NULL if the response has none, as for plain HTTP.
+	GRPCStatus *int64 `json:"grpc_status,omitempty" column:"5,label"`
+	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
+	// stream with status 200. NULL without a response or failure event.
+	Failed *bool `json:"failed,omitempty" column:"6,scalar" attribute:"type"`
+	// Method is the HTTP method of the request. NULL without a request event, and for KServe's logger.
+	Method string `json:"method,omitempty" column:"7,label" attribute:"httpmethod"`
+	// Path is the URL path of the request, without the query. NULL for KServe's logger.
+	Path string `json:"path,omitempty" column:"8,label" attribute:"subject"`
+	// Query is the part of the request's query string that the agent logs: a fixed list of parameters that cannot be
+	// secrets, such as api-version. NULL if the request has none of them, or if they were redacted.
+	Query string `json:"query,omitempty" column:"9,label"`
+	// QueryPartial is true if the request had query parameters that are not in the column query. NULL otherwise.
+	QueryPartial bool `json:"query_partial,omitempty" column:"10,scalar"`
+
+	// Namespace is the Kubernetes namespace of the model. NULL if the events do not name one.
+	Namespace string `json:"namespace,omitempty" column:"11,label" attribute:"namespace"`
+	// Service is the name of the InferenceService, or the source of the events if they name no InferenceService. NULL
+	// only if neither is a usable name.
+	Service string `json:"service,omitempty" column:"12,label" attribute:"inferenceservicename"`
+	// Source is the CloudEvents source: the name of the Knative Service, or a URL for KServe's logger. Never NULL.
+	Source string `json:"source,omitempty" column:"13,label" attribute:"source"`
+	// Component is the component of the InferenceService: predictor, transformer or explainer. NULL if the events do
+	// not name one.
+	Component string `json:"component,omitempty" column:"14,label" attribute:"component"`
+	// Revision is the Knative Revision that served the request. NULL outside Knative Serving, and for KServe's logger.
+	Revision string `json:"revision,omitempty" column:"15,label" attribute:"revision"`
+	// UserID is the end user's ID, from the metadata attribute userid, or else from the field user, safety_identifier or
+	// metadata.user_id of an LLM request. A value from the body is the client's claim. NULL if there is none.
+	UserID string `json:"user_id,omitempty" column:"16,label" attribute:"userid"`
+	// SessionID is the ID of the user's session, from the metadata attribute sessionid, or else from A2A's contextId. A
+	// value from the body is the client's claim. NULL if there is none.
+	SessionID string `json:"session_id,omitempty" column:"17,label" attribute:"sessionid"`
+	// ConversationID is a hash that all turns of one conversation share. It derives from the namespace, the team, the
+	// user, and the session or else the opening turn with its answer. NULL for an exchange without a session that is not
+	// a chat.
+	ConversationID string `json:"conversation_id,omitempty" column:"18,scalar"`
+
+	// Model is the LLM named in the response, or the one named in the request if the response names none. For a
+	// predictive model it is the model_name of the response, or else the name in the path. NULL if there is none.
+	Model string `json:"model,omitempty" column:"19,label" attribute:"genairesponsemodel"`
+	// RequestModel is the LLM named in the request. NULL if the request names none.
+	RequestModel string `json:"request_model,omitempty" column:"20,label" attribute:"genairequestmodel"`
+	// InputTokens is the number of prompt tokens, including cached tokens. NULL if the response does not report it.
+	InputTokens *int64 `json:"input_tokens,omitempty" column:"21,scalar"`
+	// CachedTokens is the number of prompt tokens that were read from a cache. NULL if the response reports none.
+	CachedTokens *int64 `json:"cached_tokens,omitempty" column:"22,scalar"`
+	// CacheWriteTokens is the number of prompt tokens that were written to a cache. NULL if the response reports none.
+	CacheWriteTokens *int64 `json:"cache_write_tokens,omitempty" column:"23,scalar"`
+	// OutputTokens is the number of generated tokens, including reasoning tokens. NULL if the response does not report
+	// it.
+	OutputTokens *int64 `json:"output_tokens,omitempty" column:"24,scalar"`
+	// ReasoningTokens is the number of generated tokens that were spent on reasoning. NULL if the response reports none.
+	ReasoningTokens *int64 `json:"reasoning_tokens,omitempty" column:"25,scalar"`
+	// FinishReason is why the LLM stopped generating, such as stop or length. The reasons of several choices are
+	// separated by commas. NULL if the response has no choices.
+	FinishReason string `json:"finish_reason,omitempty" column:"26,label" attribute:"genaifinishreasons"`
+	// ErrorType is the type or code of an error in the response of an LLM or an MCP tool, which can occur with status
+	// 200. It is _OTHER for an error without a type. NULL if the response contains no error.
+	ErrorType string `json:"error_type,omitempty" column:"27,label" attribute:"genaierrortype"`
+
+	// Input is the readable form of the request. For an LLM it is the last user message. For other models it is the
+	// first 64 KiB of the body, with binary tensors decoded. NULL if the body is not stored or has nothing readable.
+	Input string `json:"input,omitempty" column:"28,text"`
+	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
+	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if the body is
+	// not stored or has nothing readable.
+	Output string `json:"output,omitempty" column:"29,text"`
+	// Reasoning is the reasoning that an LLM returned separately from its output. NULL if there is none.
+	Reasoning string `json:"reasoning,omitempty" column:"30,text"`
+	// SearchText is the strings that a search of the other columns could miss, one per line: those in binary tensors,
+	// multipart forms and other binary bodies, and texts that are split into parts. NULL if there are none.
+	SearchText string `json:"search_text,omitempty" column:"31,body"`
+
+	// Request is the request body, decompressed and after redaction. NULL if the body is empty, omitted or binary.
+	Request string `json:"request,omitempty" column:"32,body"`
+	// RequestBinary is the request body if it has binary tensors or is not valid UTF-8. NULL otherwise.
+	RequestBinary []byte `json:"request_binary,omitempty" column:"33,body"`
+	// RequestType is the content type of the request body. NULL if the request event has no body.
+	RequestType string `json:"request_type,omitempty" column:"34,label"`
+	// RequestBytes is the size of the request body in bytes, decompressed and before redaction. NULL if the body was
+	// omitted, and without a request event.
+	RequestBytes *int64 `json:"request_bytes,omitempty" column:"35,scalar"`
+	// RequestOmitted is why the request body is not stored: size, memory, encoding, policy, incomplete or redaction.
+	// NULL if it was not omitted.
+	RequestOmitted string `json:"request_omitted,omitempty" column:"36,label"`
+	// RequestJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference Protocol
+	// request, from the header Inference-Header-Content-Length. NULL without that header.
+	RequestJSONBytes *int64 `json:"request_json_bytes,omitempty" column:"37,scalar"`
+
+	// Response is the response body, decompressed and after redaction. For a failure it may be only the part that
+	// arrived. NULL if the body is empty, omitted or binary.
+	Response string `json:"response,omitempty" column:"38,body"`
+	// ResponseBinary is the response body if it has binary tensors or is not valid UTF-8. NULL otherwise.
+	ResponseBinary []byte `json:"response_binary,omitempty" column:"39,body"`
+	// ResponseType is the content type of the response body, or application/octet-stream for a partial body. NULL if
+	// the response event has no body.
+	ResponseType string `json:"response_type,omitempty" column:"40,label"`
+	// ResponseBytes is the size of the logged response body in bytes, decompressed and before redaction. NULL if the body
+	// was omitted, and without a response event.
+	ResponseBytes *int64 `json:"response_bytes,omitempty" column:"41,scalar"`
+	// ResponseOmitted is why the response body is not stored: size, memory, encoding, policy, upgrade (a WebSocket) or
+	// redaction. NULL if it was not omitted.
+	ResponseOmitted string `json:"response_omitted,omitempty" column:"42,label"`
+	// ResponseJSONBytes is the length in bytes of the JSON that precedes the binary tensors in an Open Inference
+	// Protocol response, from the header Inference-Header-Content-Length. NULL without that header.
+	ResponseJSONBytes *int64 `json:"response_json_bytes,omitempty" column:"43,scalar"`
+
+	// Redacted is true if a value or a body was removed at ingest, because of --redact or because it is a credential.
+	// NULL otherwise.
+	Redacted bool `json:"redacted,omitempty" column:"44,scalar"`
+
+	// RequestID is the client's X-Request-Id header. NULL if the client sent no valid one.
+	RequestID string `json:"request_id,omitempty" column:"45,scalar" attribute:"clientrequestid"`
+	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which
+	// a client can choose and so may not be unique. Never NULL.
+	CorrelationID string `json:"correlation_id,omitempty" column:"46,scalar" attribute:"correlationid"`
+	// ResponseID is the ID in the response body, such as its first JSON field named id. LLM servers generate this ID, and
+	// the Open Inference Protocol echoes the client's. NULL if there is none.
+	ResponseID string `json:"response_id,omitempty" column:"47,scalar"`
+	// TraceID is the trace ID from the request's W3C traceparent header, or else from the trace context in an MCP
+	// request, in hexadecimal. NULL if there is none.
+	TraceID string `json:"trace_id,omitempty" column:"48,scalar"`
+	// SpanID is the ID of the client's span from the same traceparent, in hexadecimal. NULL without a trace ID, and
+	// if the trace is not sampled.
+	SpanID string `json:"span_id,omitempty" column:"49,scalar"`
+	// SampledRate is the number of exchanges that this row represents, to be used as a weight in totals. It is 1 for
+	// failures, which are always logged. NULL without sampling.
+	SampledRate *int64 `json:"sampled_rate,omitempty" column:"50,label"`
+	// Agent is the ID of the agent process that logged the exchange. It changes when the agent restarts. NULL for
+	// KServe's logger.
+	Agent string `json:"agent,omitempty" column:"51,label"`
+	// RequestSequence is the sequence number of the request event among all events of its agent, starting at 1. NULL
+	// without a request event, and for KServe's logger.
+	RequestSequence int64 `json:"request_sequence,omitempty" column:"52,scalar"`
+	// ResponseSequence is the sequence number of the response or failure event among all events of its agent. NULL
+	// without such an event, and for KServe's logger.
+	ResponseSequence int64 `json:"response_sequence,omitempty" column:"53,scalar"`
+
+	// Outcome is the result of comparing a replayed response with the recorded one: same, changed, better, worse, tie,
+	// failed, "failed before" or new. NULL except in the files that sidenote replay writes.
+	Outcome string `json:"outcome,omitempty" column:"54,label"`
+
+	// Keep this field last: Telegraf misaligns the columns that follow a map.
+
+	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and
+	// genaitool, and omittedattributes if the agent omitted any. Never NULL, but empty if there are no such attributes.
+	Metadata map[string]string `json:"metadata,omitempty" column:"55,label"`
+}
+
+// Key returns the position of the exchange in the order of query results.
+func (x *Exchange) Key() Key {
+	return Key{Time: x.Time, CorrelationID: x.CorrelationID}
+}
+
+// HasFailed reports whether the exchange has a failure event.
+func (x *Exchange) HasFailed() bool {
+	return x.Failed != nil && *x.Failed
+}
+
+// Team returns the team that owns the exchange: the value of the metadata attribute teamBy, or the namespace if teamBy
+// is empty. It is empty for an exchange without a team.
+func (x *Exchange) Team(teamBy string) string {
+	if teamBy == "" {
+		return x.Namespace
+	}
+	return x.Metadata[teamBy]
+}
+
+// SizeBytes estimates the uncompressed size of the exchange.
+func (x *Exchange) SizeBytes() int64 {
+	// The short columns of a typical row.
+	const baseBytes = 512
+
+	size := baseBytes
+	size += len(x.Request) + len(x.RequestBinary) + len(x.Response) + len(x.ResponseBinary)
+	size += len(x.Input) + len(x.Output) + len(x.Reasoning) + len(x.SearchText)
+	for name, value := range x.Metadata {
+		size += len(name) + len(value)
+	}
+	return int64(size)
+}

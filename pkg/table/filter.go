@@ -1,0 +1,180 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Filter selects exchanges. All its conditions must hold, so the zero value selects everything. [Compile] prepares it
+// for use.
+type Filter struct {
+	// Where maps the name of a [Field] to the value that it must have. A status can also be a class, such as 5xx.
+	Where map[string]string
+	// Text is a phrase that occurs in any string of the exchange, ignoring case.
+	Text string
+	// Since and Until bound the time of the exchange. Since is inclusive and Until exclusive. Zero means unbounded.
+	Since, Until time.Time
+	// Scope limits the result to some teams. Nil means all teams.
+	Scope *Scope
+}
+
+// Scope is the set of teams whose exchanges a user may read. It is set by the server, and is never part of a URL.
+type Scope struct {
+	// TeamBy is the metadata attribute whose values are teams. If it is empty, each namespace is a team.
+	TeamBy string
+	// Teams lists the readable teams. An empty list selects nothing.
+	Teams []string
+}
+
+// The URL parameters of a filter that are not fields.
+const (
+	TextParameter  = "text"
+	SinceParameter = "since"
+	UntilParameter = "until"
+)
+
+// IsFieldParameter reports whether a URL parameter of a filter is the name of a [Field].
+func IsFieldParameter(name string) bool {
+	return name != TextParameter && name != SinceParameter && name != UntilParameter
+}
+
+// ParseFilter is the inverse of [Filter.Values]. A time can also be a duration before now, such as 24h or 7d, or a
+// date in the time zone of now. Parameters with a blank value are ignored. The error matches [ErrInvalid].
+func ParseFilter(values url.Values, now time.Time) (Filter, error) {
+	var filter Filter
+	for name := range values {
+		value := strings.TrimSpace(values.Get(name))
+		if value == "" {
+			continue
+		}
+
+		var err error
+		switch name {
+		case TextParameter:
+			filter.Text = value
+		case SinceParameter:
+			filter.Since, err = parseTime(name, value, now)
+		case UntilParameter:
+			filter.Until, err = parseTime(name, value, now)
+		default:
+			if filter.Where == nil {
+				filter.Where = make(map[string]string)
+			}
+			filter.Where[name] = value
+		}
+		if err != nil {
+			return Filter{}, err
+		}
+	}
+
+	if _, err := Compile(filter); err != nil {
+		return Filter{}, err
+	}
+	return filter, nil
+}
+
+// Values returns the filter as URL parameters, without its scope.
+func (f Filter) Values() url.Values {
+	values := make(url.Values)
+	for name, value := range f.Where {
+		values.Set(name, value)
+	}
+	if f.Text != "" {
+		values.Set(TextParameter, f.Text)
+	}
+	if !f.Since.IsZero() {
+		values.Set(SinceParameter, f.Since.UTC().Format(time.RFC3339Nano))
+	}
+	if !f.Until.IsZero() {
+		values.Set(UntilParameter, f.Until.UTC().Format(time.RFC3339Nano))
+	}
+	return values
+}
+
+func parseTime(parameter, text string, now time.Time) (time.Time, error) {
+	if number, hasUnit := strings.CutSuffix(text, "d"); hasUnit {
+		if days, err := strconv.Atoi(number); err == nil && days >= 0 {
+			return now.AddDate(0, 0, -days), nil
+		}
+	}
+	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
+		return now.Add(-age), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04", time.DateOnly} {
+		if parsed, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return parsed, nil
+		}
+	}
+	return time.Time{}, Invalidf("invalid time %q for %s: must be a duration such as 24h or 7d, "+
+		"or a time such as 2026-12-21 or 2026-12-21T14:00", text, parameter)
+}
+
+// Field is something to filter or group by: a short column, a metadata attribute, or "id", which stands for any of the
+// four ID columns. Its name is the same in URLs, in the web UI and in --where.
+type Field struct {
+	// Columns hold the field's value. A filter needs a match in only one of them.
+	Columns []*Column
+	// MetadataKey is the name of the attribute if Columns is the metadata column.
+	MetadataKey string
+}
+
+const (
+	anyIDField = "id"
+	// metadataPrefix selects a metadata attribute that has the name of a column or of a URL parameter.
+	metadataPrefix = "metadata."
+)
+
+var idColumns = []*Column{
+	CorrelationIDColumn, MustColumn("request_id"), MustColumn("response_id"), MustColumn("trace_id"),
+}
+
+// ParseField returns the field with the given name. Any name that is not one of [ColumnFields] is a metadata attribute.
+func ParseField(name string) Field {
+	if name == anyIDField {
+		return Field{Columns: idColumns}
+	}
+	if column, exists := LookupColumn(name); exists && isFilterable(column) {
+		return Field{Columns: []*Column{column}}
+	}
+	return Field{Columns: []*Column{MetadataColumn}, MetadataKey: strings.TrimPrefix(name, metadataPrefix)}
+}
+
+// IsMetadata reports whether the field is a metadata attribute.
+func (f Field) IsMetadata() bool {
+	return f.Columns[0] == MetadataColumn
+}
+
+// ColumnFields returns the sorted names of all fields except the metadata attributes.
+func ColumnFields() []string {
+	names := []string{anyIDField}
+	for _, column := range Columns {
+		if isFilterable(column) {
+			names = append(names, column.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// MetadataField returns the name of the field for a metadata attribute.
+func MetadataField(attribute string) string {
+	isAmbiguous := !ParseField(attribute).IsMetadata() || !IsFieldParameter(attribute) ||
+		strings.HasPrefix(attribute, metadataPrefix)
+	if isAmbiguous {
+		return metadataPrefix + attribute
+	}
+	return attribute
+}
+
+// isFilterable excludes the time, for which a filter has Since and Until.
+func isFilterable(column *Column) bool {
+	return column.IsShort() && column.Type != TypeMap && column.Type != TypeTimestamp
+}

@@ -1,0 +1,230 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Matcher is a compiled [Filter]. It is the only implementation of filtering, for the head and for blocks alike. It is
+// safe for concurrent use.
+type Matcher struct {
+	filter Filter
+	// conditions must all hold. The cheapest come first.
+	conditions []condition
+}
+
+// condition holds for a row if any of its columns has a value that satisfies the predicate.
+type condition struct {
+	columns   []*Column
+	predicate func(Value) bool
+}
+
+// Compile validates a filter. The error matches [ErrInvalid].
+func Compile(filter Filter) (*Matcher, error) {
+	m := &Matcher{filter: filter}
+	if filter.Scope != nil {
+		m.conditions = append(m.conditions, scopeCondition(filter.Scope))
+	}
+	for _, name := range slices.Sorted(maps.Keys(filter.Where)) {
+		equality, err := fieldCondition(name, filter.Where[name])
+		if err != nil {
+			return nil, err
+		}
+		m.conditions = append(m.conditions, equality)
+	}
+	if !filter.Since.IsZero() || !filter.Until.IsZero() {
+		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
+	}
+	if filter.Text != "" {
+		m.conditions = append(m.conditions, textCondition(filter.Text))
+	}
+	return m, nil
+}
+
+// Filter returns the filter that m was compiled from.
+func (m *Matcher) Filter() Filter {
+	return m.filter
+}
+
+// TimeRange returns the times that can match.
+func (m *Matcher) TimeRange() TimeRange {
+	bounds := TimeRange{Min: math.MinInt64, Max: math.MaxInt64}
+	if !m.filter.Since.IsZero() {
+		bounds.Min = NewTimestamp(m.filter.Since)
+	}
+	if !m.filter.Until.IsZero() {
+		bounds.Max = NewTimestamp(m.filter.Until) - 1
+	}
+	return bounds
+}
+
+// Select returns those of the given rows that match.
+func (m *Matcher) Select(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+	for _, condition := range m.conditions {
+		var err error
+		rows, err = condition.apply(ctx, set, rows)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}
+
+// Matches reports whether one exchange matches.
+func (m *Matcher) Matches(x *Exchange) bool {
+	// Rows fails only if the context is done.
+	rows, _ := m.Select(context.Background(), Rows{x}, Selection{0})
+	return len(rows) == 1
+}
+
+// apply reads each column only in the rows that the columns before it did not match.
+func (c condition) apply(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+	var matched Selection
+	for i, column := range c.columns {
+		if len(rows) == 0 {
+			break
+		}
+		found, err := set.Match(ctx, column, rows, c.predicate)
+		if err != nil {
+			return nil, err
+		}
+		matched = append(matched, found...)
+		if len(found) > 0 && i < len(c.columns)-1 {
+			rows = rows.Without(found)
+		}
+	}
+	slices.Sort(matched)
+	return matched, nil
+}
+
+// Without returns the rows that are not in other.
+func (s Selection) Without(other Selection) Selection {
+	remaining := make(Selection, 0, len(s))
+	for _, row := range s {
+		for len(other) > 0 && other[0] < row {
+			other = other[1:]
+		}
+		if len(other) == 0 || other[0] != row {
+			remaining = append(remaining, row)
+		}
+	}
+	return remaining
+}
+
+// TimeRange is a period that includes both its ends.
+type TimeRange struct {
+	Min, Max Timestamp
+}
+
+// Overlaps reports whether two periods have a time in common.
+func (r TimeRange) Overlaps(other TimeRange) bool {
+	return max(r.Min, other.Min) <= min(r.Max, other.Max)
+}
+
+// Contains reports whether all of other is within r.
+func (r TimeRange) Contains(other TimeRange) bool {
+	return r.Min <= other.Min && other.Max <= r.Max
+}
+
+func timeCondition(bounds TimeRange) condition {
+	return condition{
+		columns: []*Column{TimeColumn},
+		predicate: func(v Value) bool {
+			return bounds.Min <= Timestamp(v.Int) && Timestamp(v.Int) <= bounds.Max
+		},
+	}
+}
+
+func scopeCondition(scope *Scope) condition {
+	column := NamespaceColumn
+	if scope.TeamBy != "" {
+		column = MetadataColumn
+	}
+	return condition{
+		columns: []*Column{column},
+		predicate: func(v Value) bool {
+			return v.Key == scope.TeamBy && v.Text != "" && slices.Contains(scope.Teams, v.Text)
+		},
+	}
+}
+
+func fieldCondition(name, wanted string) (condition, error) {
+	field := ParseField(name)
+	if wanted == "" {
+		return condition{}, Invalidf("missing value for %s", name)
+	}
+
+	predicate := func(v Value) bool { return v.Key == field.MetadataKey && v.Text == wanted }
+	if column := field.Columns[0]; column.Type == TypeInt || column.Type == TypeBool {
+		low, high, err := parseIntRange(column, wanted)
+		if err != nil {
+			return condition{}, err
+		}
+		predicate = func(v Value) bool { return low <= v.Int && v.Int <= high }
+	}
+	return condition{columns: field.Columns, predicate: predicate}, nil
+}
+
+// parseIntRange returns the inclusive range of stored integers that a filter's value stands for.
+func parseIntRange(column *Column, wanted string) (low, high int64, err error) {
+	if column.Type == TypeBool {
+		if wanted != "true" && wanted != "false" {
+			return 0, 0, Invalidf("invalid value %q for %s: must be true or false", wanted, column.Name)
+		}
+		value := boolValue(wanted == "true")
+		return value.Int, value.Int, nil
+	}
+	if column.Name == "status" {
+		return parseStatusRange(wanted)
+	}
+
+	number, err := strconv.ParseInt(wanted, 10, 64)
+	if err != nil {
+		return 0, 0, Invalidf("invalid value %q for %s: must be an integer", wanted, column.Name)
+	}
+	return number, number, nil
+}
+
+func parseStatusRange(wanted string) (low, high int64, err error) {
+	digits, isClass := strings.CutSuffix(wanted, "xx")
+	low, err = strconv.ParseInt(digits, 10, 64)
+	high = low
+	if isClass {
+		low, high = 100*low, 100*low+99
+	}
+	if err != nil || len(wanted) != 3 || low < 100 || high > 599 {
+		return 0, 0, Invalidf("invalid status %q: must be a code such as 503 or a class such as 5xx", wanted)
+	}
+	return low, high, nil
+}
+
+// textCondition searches every string column. Bodies come last: they have most of the bytes, and what a person would
+// search for is often in a shorter column too.
+func textCondition(text string) condition {
+	var columns []*Column
+	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
+		for _, column := range Columns {
+			hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
+			if hasStrings && column.Class == class {
+				columns = append(columns, column)
+			}
+		}
+	}
+
+	text = strings.ToLower(text)
+	return condition{
+		columns: columns,
+		predicate: func(v Value) bool {
+			return strings.Contains(strings.ToLower(v.Text), text) || strings.Contains(strings.ToLower(v.Key), text)
+		},
+	}
+}

@@ -1,0 +1,119 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"fmt"
+)
+
+// RowSet is an immutable set of rows that can be read by column: a block, or a snapshot of the head. Filters and
+// aggregations are written once, against this interface. Rows are numbered from 0, in no particular order.
+//
+// A RowSet is safe for concurrent use. Its methods return an [UnreadableError] if the data is corrupt.
+type RowSet interface {
+	// NumRows returns the number of rows.
+	NumRows() int
+	// Match returns those of the given rows in which the column has a value that satisfies the predicate. NULL satisfies
+	// none. The predicate must be pure, because it may be called only once for each distinct value. Its argument is valid
+	// only during the call.
+	Match(ctx context.Context, column *Column, rows Selection, predicate func(Value) bool) (Selection, error)
+	// Scan calls visit with the column's values in the given rows, in ascending order of rows. It skips NULL. A value is
+	// valid only during the call.
+	Scan(ctx context.Context, column *Column, rows Selection, visit func(row int, value Value)) error
+	// Read returns one sanitized exchange for each of the given rows, in the same order. The caller owns them.
+	Read(ctx context.Context, rows Selection, projection Projection) ([]*Exchange, error)
+}
+
+// Selection is a list of row numbers in ascending order. Functions never modify a Selection that they are given.
+type Selection []int
+
+// AllRows selects every row of a set.
+func AllRows(set RowSet) Selection {
+	rows := make(Selection, set.NumRows())
+	for i := range rows {
+		rows[i] = i
+	}
+	return rows
+}
+
+// Projection says which columns a query returns. The others are NULL.
+type Projection string
+
+// Values of Projection.
+const (
+	// AllColumns returns whole rows.
+	AllColumns Projection = ""
+	// WithoutBodies omits the columns of ClassBody, which hold most of the bytes.
+	WithoutBodies Projection = "without_bodies"
+	// ShortColumns omits the columns of ClassBody and ClassText.
+	ShortColumns Projection = "short"
+)
+
+// Includes reports whether the projection returns a column.
+func (p Projection) Includes(column *Column) bool {
+	switch p {
+	case WithoutBodies:
+		return column.Class != ClassBody
+	case ShortColumns:
+		return column.IsShort()
+	default:
+		return true
+	}
+}
+
+// Rows is a [RowSet] in memory.
+type Rows []*Exchange
+
+// NumRows implements [RowSet].
+func (r Rows) NumRows() int {
+	return len(r)
+}
+
+// Match implements [RowSet].
+func (r Rows) Match(ctx context.Context, column *Column, rows Selection, predicate func(Value) bool) (Selection, error) {
+	return MatchByScan(ctx, r, column, rows, predicate)
+}
+
+// Scan implements [RowSet].
+func (r Rows) Scan(ctx context.Context, column *Column, rows Selection, visit func(row int, value Value)) error {
+	for _, row := range rows {
+		column.Values(r[row], func(value Value) { visit(row, value) })
+	}
+	return ctx.Err()
+}
+
+// Read implements [RowSet].
+func (r Rows) Read(ctx context.Context, rows Selection, projection Projection) ([]*Exchange, error) {
+	exchanges := make([]*Exchange, len(rows))
+	for i, row := range rows {
+		exchanges[i] = new(Exchange)
+		for _, column := range Columns {
+			if projection.Includes(column) {
+				column.Values(r[row], func(value Value) { column.Set(exchanges[i], value) })
+			}
+		}
+	}
+	return exchanges, ctx.Err()
+}
+
+// MatchByScan implements [RowSet.Match] for a set that has no dictionary to take a shortcut with.
+func MatchByScan(
+	ctx context.Context, set RowSet, column *Column, rows Selection, predicate func(Value) bool,
+) (Selection, error) {
+	var matched Selection
+	err := set.Scan(ctx, column, rows, func(row int, value Value) {
+		// A map column has several values in one row.
+		isMatched := len(matched) > 0 && matched[len(matched)-1] == row
+		if !isMatched && predicate(value) {
+			matched = append(matched, row)
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("scan column %s: %w", column.Name, err)
+	}
+	return matched, nil
+}

@@ -1,0 +1,110 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+const (
+	// maxShortBytes bounds the strings of scalar and label columns, and each metadata value.
+	maxShortBytes = 64 << 10
+	// maxMetadataBytes bounds all metadata of a row. It is Kubernetes' limit for the annotations of an object.
+	maxMetadataBytes = 256 << 10
+	// metadataEntryBytes is what each entry counts in addition to its key and value.
+	metadataEntryBytes = 64
+)
+
+// Sanitize makes an exchange from an untrusted event or file safe for every reader: all strings become valid UTF-8,
+// and short strings, the metadata and the time are bounded. It reports whether anything was truncated.
+func (x *Exchange) Sanitize() (isTruncated bool) {
+	x.Time = min(max(x.Time, 0), MaxTimestamp)
+
+	for _, column := range Columns {
+		if column.Type != TypeString {
+			continue
+		}
+		field := column.field(x).(*string)
+		if column.IsShort() && len(*field) > maxShortBytes {
+			*field = (*field)[:maxShortBytes]
+			isTruncated = true
+		}
+		*field = toValidUTF8(*field)
+	}
+
+	if !isMetadataValid(x.Metadata) {
+		isTruncated = x.sanitizeMetadata() || isTruncated
+	}
+	return isTruncated
+}
+
+func isMetadataValid(metadata map[string]string) bool {
+	size := 0
+	for name, value := range metadata {
+		size += metadataEntryBytes + len(name) + len(value)
+		if max(len(name), len(value)) > maxShortBytes || !utf8.ValidString(name) || !utf8.ValidString(value) {
+			return false
+		}
+	}
+	return size <= maxMetadataBytes
+}
+
+// sanitizeMetadata keeps the entries that fit, in the order of their names, so that the result is deterministic.
+func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
+	sanitized := make(map[string]string, len(x.Metadata))
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(x.Metadata)) {
+		value := x.Metadata[name]
+		isTruncated = isTruncated || max(len(name), len(value)) > maxShortBytes
+		name = toValidUTF8(name[:min(len(name), maxShortBytes)])
+		value = toValidUTF8(value[:min(len(value), maxShortBytes)])
+
+		size += metadataEntryBytes + len(name) + len(value)
+		if size > maxMetadataBytes {
+			isTruncated = true
+			break
+		}
+		sanitized[name] = value
+	}
+	x.Metadata = sanitized
+	return isTruncated
+}
+
+func toValidUTF8(text string) string {
+	// ValidString is many times faster than ToValidUTF8, which matters for bodies.
+	if utf8.ValidString(text) {
+		return text
+	}
+	return strings.ToValidUTF8(text, "\uFFFD")
+}
+
+// Excerpt returns the beginning of a text as one line of at most 300 characters and an ellipsis. Bidi control
+// characters are removed, because the one that ends their effect may be cut off.
+func Excerpt(text string) string {
+	const maxRunes = 300
+	// Runs of white space collapse, so this many bytes are usually enough.
+	const maxScannedBytes = 8 * maxRunes
+
+	text = strings.ToValidUTF8(text[:min(len(text), maxScannedBytes)], "")
+	text = strings.Map(dropBidiControl, text)
+	text = strings.Join(strings.Fields(text), " ")
+	if runes := []rune(text); len(runes) > maxRunes {
+		return string(runes[:maxRunes]) + "…"
+	}
+	return text
+}
+
+func dropBidiControl(r rune) rune {
+	isEmbedding := r >= 0x202A && r <= 0x202E
+	isIsolate := r >= 0x2066 && r <= 0x2069
+	if isEmbedding || isIsolate {
+		return -1
+	}
+	return r
+}

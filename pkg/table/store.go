@@ -1,0 +1,173 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+)
+
+// Querier reads an inference table. The database and its HTTP client both implement it.
+//
+// A file that cannot be read never fails a query. It is skipped and named in the result, which is then incomplete.
+type Querier interface {
+	// Select returns the matching exchanges, and reads them as the caller asks for more. The sequence continues after an
+	// [UnreadableError], and ends with any other error.
+	Select(ctx context.Context, query Query) iter.Seq2[*Exchange, error]
+	// Count returns the number of matching exchanges.
+	Count(ctx context.Context, filter Filter) (Count, error)
+	// Conversations groups the matching exchanges by conversation, and returns one page of the groups.
+	Conversations(ctx context.Context, query ConversationQuery) (ConversationPage, error)
+	// Values counts the matching exchanges by the value of a [Field].
+	Values(ctx context.Context, filter Filter, field string) (ValueCounts, error)
+	// Series aggregates the matching exchanges over time. The filter must have Since and Until. Tokens are summed by the
+	// value of the [Field] tokensBy, which may be empty.
+	Series(ctx context.Context, filter Filter, tokensBy string) (Series, error)
+	// MetadataKeys returns the sorted names of the metadata attributes of the matching exchanges.
+	MetadataKeys(ctx context.Context, filter Filter) ([]string, error)
+}
+
+// Store is a whole inference table, as its operator sees it.
+type Store interface {
+	Querier
+	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
+	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
+	// Erase permanently deletes the matching exchanges, and their results in replays. The filter must have a condition.
+	// After an error or a crash, the same call finishes the work.
+	Erase(ctx context.Context, filter Filter) (Erasure, error)
+}
+
+// Query is the argument of [Querier.Select].
+type Query struct {
+	Filter Filter
+	// OldestFirst returns exchanges in ascending order of their [Key]. The default is descending.
+	OldestFirst bool
+	// SkipPending omits the events that still wait for the other event of their exchange.
+	SkipPending bool
+	Projection  Projection
+	// Limit is the maximum number of exchanges. Zero means no limit.
+	Limit int
+}
+
+// Count is the result of [Querier.Count].
+type Count struct {
+	Exchanges  int                `json:"exchanges"`
+	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+}
+
+// ConversationQuery is the argument of [Querier.Conversations].
+type ConversationQuery struct {
+	Filter Filter
+	// Before is the Next of the previous page, or nil for the first page.
+	Before *Key
+	// Limit is the size of the page, from 1 to MaxConversationsPerPage.
+	Limit int
+}
+
+// MaxConversationsPerPage bounds ConversationQuery.Limit.
+const MaxConversationsPerPage = 1000
+
+// ConversationPage lists conversations in descending order of their latest matching exchange. No conversation is on
+// more than one page.
+type ConversationPage struct {
+	Conversations []Conversation `json:"conversations"`
+	// Next is nil on the last page.
+	Next       *Key               `json:"next,omitempty"`
+	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+}
+
+// Conversation sums up the matching exchanges that have one conversation ID. An exchange without an ID is a
+// conversation of its own.
+type Conversation struct {
+	// Latest is the last exchange, without its bodies. Its texts are cut to an [Excerpt].
+	Latest *Exchange `json:"latest"`
+	// Start is the time of the first exchange.
+	Start        Timestamp `json:"start"`
+	Turns        int       `json:"turns"`
+	Failures     int       `json:"failures"`
+	InputTokens  int64     `json:"input_tokens"`
+	OutputTokens int64     `json:"output_tokens"`
+}
+
+// ValueCounts is the result of [Querier.Values].
+type ValueCounts struct {
+	// Values has the most frequent value first.
+	Values []ValueCount `json:"values"`
+	// IsTruncated is true if there were too many distinct values to count them all.
+	IsTruncated bool               `json:"truncated,omitempty"`
+	Unreadable  []*UnreadableError `json:"unreadable,omitempty"`
+}
+
+// ValueCount is the number of exchanges that have a value.
+type ValueCount struct {
+	Value     string `json:"value"`
+	Exchanges int    `json:"exchanges"`
+}
+
+// Series is the result of [Querier.Series].
+type Series struct {
+	// Steps has about 60 steps of equal length, without gaps. They are aligned to multiples of their length, so the first
+	// and the last can extend beyond the filter's period.
+	Steps []Step `json:"steps"`
+	// Latency covers all steps. It is nil if no exchange has a duration.
+	Latency    *Latency           `json:"latency,omitempty"`
+	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+}
+
+// Step aggregates the exchanges from Start up to, but not including, End.
+type Step struct {
+	Start    time.Time `json:"start"`
+	End      time.Time `json:"end"`
+	Requests int       `json:"requests"`
+	Failures int       `json:"failures"`
+	// Tokens sums input and output tokens by the value of a field. The empty key has the exchanges without a value, and
+	// those beyond 100 distinct values.
+	Tokens map[string]int64 `json:"tokens,omitempty"`
+	// Latency is nil if no exchange has a duration.
+	Latency *Latency `json:"latency,omitempty"`
+}
+
+// Latency holds quantiles of duration_ms, accurate to about 2 %.
+type Latency struct {
+	P50MS int64 `json:"p50_ms"`
+	P99MS int64 `json:"p99_ms"`
+}
+
+// Erasure is the result of [Store.Erase].
+type Erasure struct {
+	// Exchanges is the number of deleted exchanges, and Files the number of files that were rewritten or deleted.
+	Exchanges int `json:"exchanges"`
+	Files     int `json:"files"`
+	// Remains describes the places where copies may still exist, such as locked object versions.
+	Remains []string `json:"remains,omitempty"`
+	// Unreadable lists the files that could not be checked.
+	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+}
+
+// Get returns the exchange with the given key, or an error that matches [ErrNotFound]. If a file that may contain it
+// cannot be read, the error is that file's [UnreadableError] instead.
+func Get(ctx context.Context, querier Querier, key Key) (*Exchange, error) {
+	missing := fmt.Errorf("exchange %w", ErrNotFound)
+	for x, err := range querier.Select(ctx, Query{Filter: key.Filter(), Limit: 1}) {
+		if _, isUnreadable := AsUnreadable(err); isUnreadable {
+			missing = err
+			continue
+		}
+		return x, err
+	}
+	return nil, missing
+}
+
+// Filter returns a filter that selects the exchange with this key.
+func (k Key) Filter() Filter {
+	return Filter{
+		Where: map[string]string{CorrelationIDColumn.Name: k.CorrelationID},
+		Since: k.Time.Time(),
+		Until: (k.Time + 1).Time(),
+	}
+}
