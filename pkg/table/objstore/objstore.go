@@ -1,0 +1,55 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package objstore defines where the files of an inference table are stored, and implements that for a local directory.
+// Cloud buckets and Iceberg catalogs implement it in the module cmd/sidenote-table.
+package objstore
+
+import (
+	"context"
+	"io"
+)
+
+// Bucket stores Parquet files under names that use slashes as separators. It is safe for concurrent use, and every
+// implementation passes the test suite in objstoretest.
+//
+// Any method can return an error that matches table.ErrUnavailable. No call blocks without a deadline.
+type Bucket interface {
+	// List returns the objects whose names begin with prefix and end in ".parquet", sorted by name.
+	List(ctx context.Context, prefix string) ([]Object, error)
+	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. The reader
+	// outlives ctx.
+	Open(ctx context.Context, object Object) (Reader, error)
+	// Create stores a new object, completely or not at all. It is durable when Create returns. The error matches
+	// table.ErrConflict if the name is taken.
+	Create(ctx context.Context, name string, write func(io.Writer) error) error
+	// Replace atomically replaces an object, which only an erasure does. The error matches table.ErrConflict if the object
+	// no longer has this version. write may read the object.
+	Replace(ctx context.Context, object Object, write func(io.Writer) error) error
+	// Delete deletes an object. It returns nil if the name does not exist, and an error that matches table.ErrConflict if
+	// the object has another version.
+	Delete(ctx context.Context, object Object) error
+	// PurgeVersions deletes all data of a name except its current version, such as noncurrent versions, old snapshots and
+	// interrupted writes. The error says what remains and why. It matches errors.ErrUnsupported if that cannot be known.
+	PurgeVersions(ctx context.Context, name string) error
+	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner.
+	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
+}
+
+// Object is one version of a stored file.
+type Object struct {
+	Name string
+	// Version is opaque, and changes whenever the object is replaced.
+	Version string
+}
+
+// Reader reads one version of an object. It is safe for concurrent use. If the object is replaced or deleted, ReadAt
+// either still returns the old bytes, or an error that matches table.ErrNotFound. It never returns the new bytes.
+type Reader interface {
+	io.ReaderAt
+	io.Closer
+	// Size returns the length of the object in bytes.
+	Size() int64
+}
