@@ -85,6 +85,7 @@ func TestNamesInEncodedBodiesAreFoundAndErased(t *testing.T) {
 					if err := pass(t, to); err != nil {
 						t.Fatal(err)
 					}
+					requireRows(t, to.Dir, 1)
 				}
 				onlyExchange(t, to, table.Filter{Text: test.search, WithoutBodies: true})
 				erased, err := to.Erase(t.Context(), table.Filter{Text: test.search})
@@ -206,6 +207,7 @@ func TestCacheWriteTokensAreStored(t *testing.T) {
 	if err := pass(t, to); err != nil {
 		t.Fatal(err)
 	}
+	requireRows(t, to.Dir, 1)
 	if got := onlyExchange(t, to, table.Filter{}).CacheWriteTokens; got == nil || *got != 300 {
 		t.Errorf("cache_write_tokens = %v, want 300", got)
 	}

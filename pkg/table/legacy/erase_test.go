@@ -256,6 +256,7 @@ func TestKeepWaitsForTheBucket(t *testing.T) {
 	to, clock := open(t, func(o *table.Options) { o.Files, o.RetentionDays, o.NoSync = files, 2, true })
 	add(t, to, event("request", 1, noon, "{}"))
 	write(t, to)
+	requireRows(t, string(files.Directory), 1)
 	clock.Time = clock.AddDate(0, 0, 5)
 	write(t, to)
 	for n := range 70 {

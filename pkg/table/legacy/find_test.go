@@ -71,6 +71,7 @@ func TestFindGivesWhatTheFilterChooses(t *testing.T) {
 			}
 		}
 	}
+	requireFlushed(t, to.Dir)
 	answered := func(x asked) bool { return x.n%50 != 0 }
 	middle := all[300].at
 	for query, chooses := range map[string]func(asked) bool{

@@ -86,7 +86,7 @@ func TestMask(t *testing.T) {
 			add(t, to, request, response)
 			write(t, to)
 			omitted := map[bool]string{true: "redaction", false: "NULL"}[test[1] == none]
-			for _, r := range rowsIn(t, to.Dir) {
+			for _, r := range requireRows(t, to.Dir, 1) {
 				if r.Request == nil {
 					r.Request = new(string)
 				}

@@ -49,6 +49,7 @@ func TestFiguresAreThoseOfTheExchanges(t *testing.T) {
 			}
 		}
 	}
+	requireFlushed(t, to.Dir)
 	end := clock.Time
 	for _, f := range []table.Filter{
 		{},

@@ -69,6 +69,24 @@ func rowsIn(t *testing.T, dir string) (rows []row) {
 	return rows
 }
 
+// requireRows returns the rows in the Parquet files, and fails unless there are as many as wanted.
+func requireRows(t *testing.T, dir string, want int) []row {
+	t.Helper()
+	rows := rowsIn(t, dir)
+	if len(rows) != want {
+		t.Fatalf("got %d rows in the files, want %d", len(rows), want)
+	}
+	return rows
+}
+
+// requireFlushed fails if no row has reached a Parquet file.
+func requireFlushed(t *testing.T, dir string) {
+	t.Helper()
+	if len(rowsIn(t, dir)) == 0 {
+		t.Fatal("no rows were flushed")
+	}
+}
+
 // clock is the time in a test.
 type clock struct{ time.Time }
 
@@ -197,7 +215,7 @@ func TestBodies(t *testing.T) {
 	add(t, to, empty, omitted, binary)
 	write(t, to)
 	want := []string{"NULL NULL 0 NULL", "NULL NULL NULL size", "NULL [255 0] 2 NULL"}
-	for i, r := range rowsIn(t, to.Dir) {
+	for i, r := range requireRows(t, to.Dir, len(want)) {
 		if got := strings.Join([]string{text(r.Request), text(r.RequestBinary), text(r.RequestBytes), text(r.RequestOmitted)}, " "); got != want[i] {
 			t.Errorf("row %d: got %s, want %s", i, got, want[i])
 		}

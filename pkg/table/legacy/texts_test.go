@@ -57,6 +57,7 @@ func TestWhatAPersonReadsIsStoredFoundAndErased(t *testing.T) {
 						if err := pass(t, to); err != nil {
 							t.Fatal(err)
 						}
+						requireFlushed(t, to.Dir)
 					}
 					found := 0
 					for x, err := range to.Find(t.Context(), table.Filter{Text: word}) {
@@ -102,5 +103,6 @@ func TestAWrongNameIsAnError(t *testing.T) {
 		if err := pass(t, to); err != nil {
 			t.Fatal(err)
 		}
+		requireFlushed(t, to.Dir)
 	}
 }
