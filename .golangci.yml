@@ -156,6 +156,7 @@ linters:
             - "**/cmd/**"
             - "**/pkg/**"
             - "!**/pkg/testing/**"
+            - "!**/pkg/table/**/*test/*.go"
             - "!$test"
           deny:
             - {pkg: testing$, desc: only tests may import test helpers}
@@ -164,6 +165,8 @@ linters:
             - {pkg: github.com/google/go-cmp, desc: only tests may import test helpers}
             - {pkg: go.uber.org/goleak, desc: only tests may import test helpers}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/testing, desc: only tests may import test helpers}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/fsync/fsynctest, desc: only tests may import test helpers}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest, desc: only tests may import test helpers}
             - {pkg: github.com/sidenote-dev/sidenote/test/, desc: only tests may import test helpers}
   exclusions:
     presets:
