@@ -9,8 +9,15 @@ package objstore
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"io/fs"
+	"path/filepath"
+	"strings"
 )
+
+// Extension ends the name of every object.
+const Extension = ".parquet"
 
 // Bucket stores Parquet files under names that use slashes as separators. It is safe for concurrent use, and every
 // implementation passes the test suite in objstoretest.
@@ -52,4 +59,12 @@ type Reader interface {
 	io.Closer
 	// Size returns the length of the object in bytes.
 	Size() int64
+}
+
+// ValidateName returns an error unless name is a clean relative path that ends in [Extension].
+func ValidateName(name string) error {
+	if !fs.ValidPath(name) || !filepath.IsLocal(name) || !strings.HasSuffix(name, Extension) {
+		return fmt.Errorf("invalid object name %q: must be a relative path that ends in %s", name, Extension)
+	}
+	return nil
 }
