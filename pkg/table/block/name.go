@@ -1,0 +1,288 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Prefixes for listing a bucket.
+const (
+	// DayPrefix begins the name of every file with recorded exchanges. It is Hive's notation, so DuckDB, Spark and
+	// Polars read only the days that a query asks for.
+	DayPrefix = "day="
+	// ReplayPrefix begins the name of every file with the results of a replay.
+	ReplayPrefix = "replay="
+)
+
+const (
+	extension    = ".parquet"
+	anyDayPrefix = DayPrefix + "any/"
+	replaySuffix = "/results" + extension
+	clockLayout  = "150405"
+
+	second = table.Timestamp(time.Second / time.Microsecond)
+	day    = 24 * 60 * 60 * second
+)
+
+var (
+	allTimes = table.TimeRange{Min: math.MinInt64, Max: math.MaxInt64}
+
+	flushedPattern = regexp.MustCompile(
+		`^([a-z0-9-]+)(?:\.([a-z0-9-]+)_([a-z0-9-]+))?\.([0-9]{6})-([0-9]{6})\.([0-9a-f-]{36})\.parquet$`)
+	compactedPattern = regexp.MustCompile(`^([^/]+)\.[0-9a-f]{32}\.parquet$`)
+	replayPattern    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$`)
+)
+
+// Kind says where a file comes from.
+type Kind int
+
+// Values of Kind.
+const (
+	// KindFlushed is a block that a flush wrote: day=2026-12-21/NAMESPACE[.TEAM].FIRST-LAST.SEGMENT.parquet. TEAM is
+	// ATTRIBUTE_VALUE, and is present if the table had --team-by. FIRST and LAST are times of day in UTC, as HHMMSS.
+	KindFlushed Kind = iota + 1
+	// KindCompacted is a file into which another engine merged the blocks of an Iceberg table. It can have rows of any
+	// day. The catalog makes up its name: day=any/TABLE.HASH.parquet.
+	KindCompacted
+	// KindForeign is any other Parquet file in a day= directory, such as one that a user copied there.
+	KindForeign
+	// KindReplay holds the results of one replay: replay=NAME/results.parquet.
+	KindReplay
+)
+
+// Name is the name of a file in a bucket, together with what it reveals about the rows. Names are comparable.
+type Name struct {
+	text  string
+	kind  Kind
+	times table.TimeRange
+
+	// These are set for KindFlushed. The strings are slugs, and the last two are empty without --team-by.
+	segment   uuid.UUID
+	namespace string
+	teamBy    string
+	team      string
+
+	// catalogTable is set for KindCompacted, and replay for KindReplay.
+	catalogTable string
+	replay       string
+}
+
+// NewName returns the name of the block that holds a segment's rows of one partition. times must be within the
+// partition's day. Equal arguments give equal names, so a repeated flush cannot duplicate rows.
+func NewName(partition Partition, times table.TimeRange, segment uuid.UUID) Name {
+	name := Name{
+		kind:      KindFlushed,
+		times:     table.TimeRange{Min: truncate(times.Min, second), Max: truncate(times.Max, second) + second - 1},
+		segment:   segment,
+		namespace: namespaceSlug(partition.Namespace),
+	}
+	owner := name.namespace
+	if partition.TeamBy != "" {
+		name.teamBy = slug(partition.TeamBy)
+		name.team = teamSlug(partition.Team)
+		owner += "." + name.teamBy + "_" + name.team
+	}
+	name.text = fmt.Sprintf("%s%s/%s.%s-%s.%s%s", DayPrefix, partition.Day.Time().Format(time.DateOnly), owner,
+		name.times.Min.Time().Format(clockLayout), name.times.Max.Time().Format(clockLayout), segment, extension)
+	return name
+}
+
+// NewCompactedName makes up a name for the file at a location in an Iceberg table, if another engine wrote it.
+func NewCompactedName(catalogTable, location string) Name {
+	hash := sha256.Sum256([]byte(location))
+	return Name{
+		text:         anyDayPrefix + catalogTable + "." + hex.EncodeToString(hash[:16]) + extension,
+		kind:         KindCompacted,
+		times:        allTimes,
+		catalogTable: catalogTable,
+	}
+}
+
+// NewReplayName returns a unique name for the results of a replay against target. Such names sort by time.
+func NewReplayName(now time.Time, target string) Name {
+	const maxTargetBytes = 63
+	const randomBytes = 6
+
+	suffix := strings.ToLower(rand.Text()[:randomBytes])
+	return replayName(now.UTC().Format("2006-01-02T1504") + "-" + simplify(target, maxTargetBytes) + "-" + suffix)
+}
+
+// ParseReplayName is the inverse of [Name.Replay]. The error matches [table.ErrInvalid].
+func ParseReplayName(replay string) (Name, error) {
+	if !replayPattern.MatchString(replay) {
+		return Name{}, table.Invalidf(
+			"invalid replay name %.100q: must be up to 200 letters, digits, dots, dashes and underscores", replay)
+	}
+	return replayName(replay), nil
+}
+
+func replayName(replay string) Name {
+	return Name{text: ReplayPrefix + replay + replaySuffix, kind: KindReplay, times: allTimes, replay: replay}
+}
+
+// ParseName is the inverse of [Name.String]. It accepts every name that begins with [DayPrefix] and ends in ".parquet",
+// so that no such file is silently left out of a query or an erasure. The error matches [table.ErrInvalid].
+func ParseName(text string) (Name, error) {
+	if strings.HasPrefix(text, ReplayPrefix) && strings.HasSuffix(text, replaySuffix) {
+		return ParseReplayName(strings.TrimSuffix(strings.TrimPrefix(text, ReplayPrefix), replaySuffix))
+	}
+	if !strings.HasPrefix(text, DayPrefix) || !strings.HasSuffix(text, extension) {
+		return Name{}, table.Invalidf(
+			"invalid file name %.200q: must be day=DATE/FILE.parquet or replay=NAME/results.parquet", text)
+	}
+
+	directory, file, _ := strings.Cut(text, "/")
+	if directory+"/" == anyDayPrefix {
+		if parts := compactedPattern.FindStringSubmatch(file); parts != nil {
+			return Name{text: text, kind: KindCompacted, times: allTimes, catalogTable: parts[1]}, nil
+		}
+	}
+	date, err := time.Parse(time.DateOnly, strings.TrimPrefix(directory, DayPrefix))
+	if err != nil {
+		return Name{text: text, kind: KindForeign, times: allTimes}, nil //nolint:nilerr // The file has no day.
+	}
+
+	midnight := table.NewTimestamp(date)
+	if name, isFlushed := parseFlushedName(text, file, midnight); isFlushed {
+		return name, nil
+	}
+	return Name{text: text, kind: KindForeign, times: table.TimeRange{Min: midnight, Max: midnight + day - 1}}, nil
+}
+
+func parseFlushedName(text, file string, midnight table.Timestamp) (Name, bool) {
+	parts := flushedPattern.FindStringSubmatch(file)
+	if parts == nil {
+		return Name{}, false
+	}
+	first, isFirstValid := parseClock(parts[4])
+	last, isLastValid := parseClock(parts[5])
+	segment, err := uuid.Parse(parts[6])
+	if !isFirstValid || !isLastValid || first > last || err != nil {
+		return Name{}, false
+	}
+	return Name{
+		text:      text,
+		kind:      KindFlushed,
+		times:     table.TimeRange{Min: midnight + first, Max: midnight + last + second - 1},
+		segment:   segment,
+		namespace: parts[1],
+		teamBy:    parts[2],
+		team:      parts[3],
+	}, true
+}
+
+// parseClock returns the time since midnight.
+func parseClock(text string) (table.Timestamp, bool) {
+	clock, err := time.Parse(clockLayout, text)
+	return table.Timestamp(clock.Hour()*3600+clock.Minute()*60+clock.Second()) * second, err == nil
+}
+
+// String returns the name of the object in the bucket.
+func (n Name) String() string {
+	return n.text
+}
+
+// Kind returns where the file comes from.
+func (n Name) Kind() Kind {
+	return n.kind
+}
+
+// TimeRange bounds the times in the file: to the second for a flushed block, to the day for a foreign file, and not at
+// all for a file without a day.
+func (n Name) TimeRange() table.TimeRange {
+	return n.times
+}
+
+// Day returns the midnight, in UTC, that begins the file's day. It returns false if the file can have rows of any day.
+func (n Name) Day() (time.Time, bool) {
+	if n.times == allTimes {
+		return time.Time{}, false
+	}
+	return truncate(n.times.Min, day).Time(), true
+}
+
+// Segment returns the ID of the head segment that the block was flushed from. It is [uuid.Nil] for other kinds.
+func (n Name) Segment() uuid.UUID {
+	return n.segment
+}
+
+// Replay returns the name of the replay whose results the file holds. It is empty for other kinds.
+func (n Name) Replay() string {
+	return n.replay
+}
+
+// CatalogTable returns the name of the Iceberg table that the file belongs in. Each team has its own, which consists of
+// lower-case letters, digits and inner underscores. Rows without a team and foreign files belong in "without_team".
+func (n Name) CatalogTable() string {
+	team := noTeam
+	switch {
+	case n.kind == KindCompacted:
+		return n.catalogTable
+	case n.teamBy != "":
+		team = n.team
+	case n.kind == KindFlushed && n.namespace != noNamespace:
+		team = n.namespace
+	}
+	return strings.ReplaceAll(team, "-", "_")
+}
+
+// MayMatch returns false if the name proves that no row of the file matches.
+func (n Name) MayMatch(matcher *table.Matcher) bool {
+	if !n.times.Overlaps(matcher.TimeRange()) {
+		return false
+	}
+	if n.kind != KindFlushed {
+		return true
+	}
+
+	filter := matcher.Filter()
+	for name, value := range filter.Where {
+		field := table.ParseField(name)
+		if field.Columns[0] == table.NamespaceColumn && !n.hasNamespace(value) {
+			return false
+		}
+		if field.IsMetadata() && !n.mayHaveAttribute(field.MetadataKey, value) {
+			return false
+		}
+	}
+
+	scope := filter.Scope
+	switch {
+	case scope == nil:
+		return true
+	case scope.TeamBy == "":
+		return slices.ContainsFunc(scope.Teams, n.hasNamespace)
+	default:
+		return slices.ContainsFunc(scope.Teams, func(team string) bool { return n.mayHaveAttribute(scope.TeamBy, team) })
+	}
+}
+
+func (n Name) hasNamespace(namespace string) bool {
+	return n.namespace == namespaceSlug(namespace)
+}
+
+// mayHaveAttribute knows only about the attribute that was --team-by when the block was written.
+func (n Name) mayHaveAttribute(attribute, value string) bool {
+	return n.teamBy == "" || n.teamBy != slug(attribute) || n.team == teamSlug(value)
+}
+
+// truncate rounds a time down to a multiple of unit.
+func truncate(t, unit table.Timestamp) table.Timestamp {
+	return t - (t%unit+unit)%unit
+}

@@ -1,0 +1,125 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Partition is what all rows of a flushed block have in common. It can be used as a map key.
+type Partition struct {
+	// Day is the midnight, in UTC, that begins the day.
+	Day       table.Timestamp
+	Namespace string
+	// TeamBy is the metadata attribute whose values are teams, and Team is its value. Both are empty if each namespace is
+	// a team.
+	TeamBy string
+	Team   string
+}
+
+// PartitionOf returns the partition of an exchange.
+func PartitionOf(x *table.Exchange, teamBy string) Partition {
+	partition := Partition{Day: truncate(x.Time, day), Namespace: x.Namespace, TeamBy: teamBy}
+	if teamBy != "" {
+		partition.Team = x.Team(teamBy)
+	}
+	return partition
+}
+
+// Plan describes one block that a flush has to write.
+type Plan struct {
+	Name Name
+	Rows table.Selection
+}
+
+// PlanFlush divides the rows of a head segment into one block for each partition, sorted by name. It reads only the
+// time, the namespace and the metadata.
+func PlanFlush(ctx context.Context, set table.RowSet, teamBy string, segment uuid.UUID) ([]Plan, error) {
+	rows := table.AllRows(set)
+	times, err := scanTimes(ctx, set, rows)
+	if err != nil {
+		return nil, err
+	}
+	namespaces, err := scanStrings(ctx, set, rows, table.NamespaceColumn, "")
+	if err != nil {
+		return nil, err
+	}
+	teams := make([]string, len(rows))
+	if teamBy != "" {
+		teams, err = scanStrings(ctx, set, rows, table.MetadataColumn, teamBy)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	selections := make(map[Partition]table.Selection)
+	for _, row := range rows {
+		partition := Partition{Day: truncate(times[row], day), Namespace: namespaces[row], TeamBy: teamBy, Team: teams[row]}
+		selections[partition] = append(selections[partition], row)
+	}
+
+	plans := make([]Plan, 0, len(selections))
+	for partition, selection := range selections {
+		bounds := table.TimeRange{Min: times[selection[0]], Max: times[selection[0]]}
+		for _, row := range selection {
+			bounds = table.TimeRange{Min: min(bounds.Min, times[row]), Max: max(bounds.Max, times[row])}
+		}
+		plans = append(plans, Plan{Name: NewName(partition, bounds, segment), Rows: selection})
+	}
+	slices.SortFunc(plans, func(a, b Plan) int { return strings.Compare(a.Name.text, b.Name.text) })
+	return plans, nil
+}
+
+// scanTimes returns the time of each of the given rows.
+func scanTimes(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Timestamp, error) {
+	times := make([]table.Timestamp, len(rows))
+	err := scanByPosition(ctx, set, rows, table.TimeColumn, func(i int, value table.Value) {
+		times[i] = table.Timestamp(value.Int)
+	})
+	return times, err
+}
+
+// scanStrings returns a column's value in each of the given rows, or "" for NULL. key selects an entry of a map.
+func scanStrings(
+	ctx context.Context, set table.RowSet, rows table.Selection, column *table.Column, key string,
+) ([]string, error) {
+	texts := make([]string, len(rows))
+	previous := ""
+	err := scanByPosition(ctx, set, rows, column, func(i int, value table.Value) {
+		if value.Key != key {
+			return
+		}
+		if value.Text != previous {
+			previous = strings.Clone(value.Text)
+		}
+		texts[i] = previous
+	})
+	return texts, err
+}
+
+// scanByPosition is like [table.RowSet.Scan], but gives visit the index of the row in rows.
+func scanByPosition(
+	ctx context.Context, set table.RowSet, rows table.Selection, column *table.Column, visit func(int, table.Value),
+) error {
+	position := 0
+	err := set.Scan(ctx, column, rows, func(row int, value table.Value) {
+		for rows[position] < row {
+			position++
+		}
+		visit(position, value)
+	})
+	if err != nil {
+		return fmt.Errorf("scan column %s: %w", column.Name, err)
+	}
+	return nil
+}
