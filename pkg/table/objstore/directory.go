@@ -26,8 +26,7 @@ import (
 
 const (
 	// headDir is where the head lives if it shares the directory. It contains no objects.
-	headDir   = "head"
-	ownerFile = "owner"
+	headDir = "head"
 	// tempPrefix begins with a dot, so that Parquet readers that are given the whole directory skip these files.
 	tempPrefix = ".tmp-"
 	// coarsestModTime is the resolution of modification times on FAT.
@@ -162,20 +161,20 @@ func (d *Directory) PurgeVersions(_ context.Context, name string) error {
 	return d.syncParents(name)
 }
 
-// AcquireOwnership implements [Bucket]. The owner is recorded in the file "owner".
+// AcquireOwnership implements [Bucket].
 func (d *Directory) AcquireOwnership(_ context.Context, candidate string) (string, error) {
-	owner, err := os.ReadFile(d.path(ownerFile))
+	owner, err := os.ReadFile(d.path(OwnerName))
 	if !errors.Is(err, fs.ErrNotExist) {
 		return string(owner), err
 	}
-	err = d.put(Object{Name: ownerFile}, func(w io.Writer) error {
+	err = d.put(Object{Name: OwnerName}, func(w io.Writer) error {
 		_, err := io.WriteString(w, candidate)
 		return err
 	})
 	if err != nil && !errors.Is(err, table.ErrConflict) {
 		return "", err
 	}
-	owner, err = os.ReadFile(d.path(ownerFile))
+	owner, err = os.ReadFile(d.path(OwnerName))
 	return string(owner), err
 }
 

@@ -16,21 +16,27 @@ import (
 	"strings"
 )
 
-// Extension ends the name of every object.
-const Extension = ".parquet"
+const (
+	// Extension ends the name of every object.
+	Extension = ".parquet"
+	// OwnerName is the file in which a bucket records its owner. Deleting it releases the bucket.
+	OwnerName = "sidenote-owner"
+)
 
 // Bucket stores Parquet files under names that use slashes as separators. It is safe for concurrent use, and every
 // implementation passes the test suite in objstoretest.
 //
 // Any method can return an error that matches table.ErrUnavailable. No call blocks without a deadline.
 type Bucket interface {
-	// List returns the objects whose names begin with prefix and end in ".parquet", sorted by name.
+	// List returns the objects whose names begin with prefix and end in ".parquet", sorted by name. It reflects all
+	// changes made through this Bucket. Those of other processes may show only after AcquireOwnership, or after a call has
+	// failed because of them, so list again after table.ErrNotFound and table.ErrConflict.
 	List(ctx context.Context, prefix string) ([]Object, error)
 	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. The reader
 	// outlives ctx.
 	Open(ctx context.Context, object Object) (Reader, error)
 	// Create stores a new object, completely or not at all. It is durable when Create returns. The error matches
-	// table.ErrConflict if the name is taken.
+	// table.ErrConflict if the name is taken. That object is then durable too, so a retry may treat this as success.
 	Create(ctx context.Context, name string, write func(io.Writer) error) error
 	// Replace atomically replaces an object, which only an erasure does. The error matches table.ErrConflict if the object
 	// no longer has this version. write may read the object.
