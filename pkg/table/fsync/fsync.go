@@ -67,7 +67,11 @@ func MkdirAll(syncer Syncer, path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	return syncer.SyncDir(parent)
+	if err := syncer.SyncDir(parent); err != nil {
+		// A retry would find the directory and skip the sync.
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
 }
 
 // WriteFile durably creates or replaces a file that only its owner can read. After a crash, the file has either its old
