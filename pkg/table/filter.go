@@ -166,9 +166,10 @@ func ColumnFields() []string {
 
 // MetadataField returns the name of the field for a metadata attribute.
 func MetadataField(attribute string) string {
-	isAmbiguous := !ParseField(attribute).IsMetadata() || !IsFieldParameter(attribute) ||
-		strings.HasPrefix(attribute, metadataPrefix)
-	if isAmbiguous {
+	isTaken := !ParseField(attribute).IsMetadata() || !IsFieldParameter(attribute)
+	// The web UI and the API begin their own URL parameters with an underscore.
+	hasReservedPrefix := strings.HasPrefix(attribute, metadataPrefix) || strings.HasPrefix(attribute, "_")
+	if isTaken || hasReservedPrefix {
 		return metadataPrefix + attribute
 	}
 	return attribute

@@ -53,8 +53,8 @@ func (t *Timestamp) UnmarshalJSON(data []byte) error {
 
 // Key identifies an exchange, and is the sort key of query results.
 type Key struct {
-	Time          Timestamp `json:"time"`
-	CorrelationID string    `json:"correlation_id"`
+	Time          Timestamp
+	CorrelationID string
 }
 
 // ParseKey is the inverse of [Key.String].
@@ -70,6 +70,17 @@ func ParseKey(text string) (Key, error) {
 // String returns the key as MICROSECONDS-CORRELATION_ID.
 func (k Key) String() string {
 	return fmt.Sprintf("%d-%s", k.Time, k.CorrelationID)
+}
+
+// MarshalText makes a key a string in JSON, which a client can pass back as it is.
+func (k Key) MarshalText() ([]byte, error) {
+	return []byte(k.String()), nil
+}
+
+// UnmarshalText implements [encoding.TextUnmarshaler].
+func (k *Key) UnmarshalText(text []byte) (err error) {
+	*k, err = ParseKey(string(text))
+	return err
 }
 
 // Compare orders keys by time, and then by correlation ID.
