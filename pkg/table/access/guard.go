@@ -1,0 +1,125 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package access decides who may use the web UI and the API of a table server.
+//
+// Both usually listen on localhost, where two kinds of strangers can reach them: other sites in the user's browser, and
+// other users of the machine. A [Guard] keeps both out. [Publish] and [Lookup] pass its token to the user's own
+// commands.
+package access
+
+import (
+	"crypto/subtle"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// TokenParameter is the URL parameter that carries the token in the URL that is printed at startup.
+const TokenParameter = "token"
+
+// Guard rejects requests for unknown hosts, from other sites, or without the token.
+type Guard struct {
+	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses. Rejecting all others
+	// prevents DNS rebinding.
+	Hosts []string
+	// Token must be presented as a bearer token or in a cookie. If it is empty, no token is required.
+	Token string
+}
+
+// Wrap returns a handler that passes allowed requests to next, and responds to all others with 403. A GET request with
+// the token in its URL gets the cookie, and is redirected to the same URL without the token.
+func (g Guard) Wrap(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		SetSecurityHeaders(w.Header())
+		host := hostname(r.Host)
+
+		switch {
+		case !g.allowsHost(host):
+			message := fmt.Sprintf("host %q is not allowed: use localhost, or add it to --ui-host", host)
+			http.Error(w, message, http.StatusForbidden)
+		case isCrossSite(r):
+			http.Error(w, "cross-site requests are not allowed", http.StatusForbidden)
+		case g.Token == "":
+			next.ServeHTTP(w, r)
+		case r.Method == http.MethodGet && g.isToken(r.URL.Query().Get(TokenParameter)):
+			g.exchangeTokenForCookie(w, r)
+		case g.hasToken(r):
+			next.ServeHTTP(w, r)
+		default:
+			const message = "missing or invalid token: use the web UI URL that was printed at startup, " +
+				"in the browser or with --from"
+			http.Error(w, message, http.StatusForbidden)
+		}
+	})
+}
+
+// Cookie returns the cookie that carries a token to the server at hostPort. Browsers send a cookie to every port of a
+// host, so the port is part of its name.
+func Cookie(hostPort, token string) *http.Cookie {
+	_, port, _ := net.SplitHostPort(hostPort)
+	return &http.Cookie{
+		Name:     "sidenote-" + port,
+		Value:    token,
+		Path:     "/",
+		HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
+	}
+}
+
+func (g Guard) allowsHost(host string) bool {
+	return host == "localhost" || net.ParseIP(host).IsLoopback() || slices.Contains(g.Hosts, host)
+}
+
+func (g Guard) isToken(candidate string) bool {
+	return subtle.ConstantTimeCompare([]byte(candidate), []byte(g.Token)) == 1
+}
+
+func (g Guard) hasToken(r *http.Request) bool {
+	if bearer, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); isBearer && g.isToken(bearer) {
+		return true
+	}
+	return slices.ContainsFunc(r.Cookies(), func(cookie *http.Cookie) bool { return g.isToken(cookie.Value) })
+}
+
+// exchangeTokenForCookie keeps the token out of the address bar, so that the user can share links.
+func (g Guard) exchangeTokenForCookie(w http.ResponseWriter, r *http.Request) {
+	// A path that begins with two slashes would name another host.
+	location := "/" + strings.TrimLeft(r.URL.EscapedPath(), "/")
+	parameters := r.URL.Query()
+	parameters.Del(TokenParameter)
+	if len(parameters) > 0 {
+		location += "?" + parameters.Encode()
+	}
+
+	http.SetCookie(w, Cookie(r.Host, g.Token))
+	http.Redirect(w, r, location, http.StatusSeeOther)
+}
+
+func hostname(hostPort string) string {
+	if host, _, err := net.SplitHostPort(hostPort); err == nil {
+		return host
+	}
+	return strings.Trim(hostPort, "[]")
+}
+
+func isCrossSite(r *http.Request) bool {
+	origin := r.Header.Get("Origin")
+	return origin != "" && origin != "http://"+r.Host && origin != "https://"+r.Host
+}
+
+// SetSecurityHeaders stops the browser from loading anything from elsewhere, from embedding a response in another
+// site, and from caching stored data.
+func SetSecurityHeaders(header http.Header) {
+	header.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; "+
+		"img-src 'self' data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
+	header.Set("Cross-Origin-Resource-Policy", "same-origin")
+	header.Set("Cross-Origin-Opener-Policy", "same-origin")
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Referrer-Policy", "same-origin")
+	header.Set("Cache-Control", "no-store")
+}
