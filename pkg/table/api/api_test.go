@@ -1,0 +1,339 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+)
+
+var (
+	noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
+
+	sampleExchange = &table.Exchange{
+		Time:          table.NewTimestamp(noon) + 1,
+		CorrelationID: "c-1",
+		Failed:        new(false),
+		GRPCStatus:    new(int64(0)),
+		Request:       `{"text":"<Zürich>"}`,
+		RequestBinary: []byte{0, 0xFF},
+		Metadata:      map[string]string{"team": "risk"},
+	}
+	sampleFilter = table.Filter{
+		Where: map[string]string{"status": "5xx", "team": " a&b=c ", "metadata.text": "x", "metadata._limit": "y"},
+		Text:  "two words",
+		Since: noon,
+		Until: noon.Add(time.Microsecond),
+	}
+	sampleQuery = table.Query{
+		Filter: sampleFilter, OldestFirst: true, SkipPending: true, Projection: table.WithoutBodies, Limit: 7,
+	}
+	corruptFile  = &table.UnreadableError{File: "day=2026-12-21/a.parquet", Reason: "corrupt"}
+	corruptFiles = []*table.UnreadableError{corruptFile}
+)
+
+// fakeStore records its arguments, and returns results in which every field is set.
+type fakeStore struct {
+	arguments []any
+	err       error
+	// streamErr ends a stream after its first records.
+	streamErr error
+}
+
+func (f *fakeStore) record(arguments ...any) error {
+	f.arguments = append(f.arguments, arguments...)
+	return f.err
+}
+
+func (f *fakeStore) Select(_ context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		if err := f.record(query); err != nil {
+			yield(nil, err)
+			return
+		}
+		if yield(nil, corruptFile) && yield(sampleExchange, nil) && f.streamErr != nil {
+			yield(nil, f.streamErr)
+		}
+	}
+}
+
+func (f *fakeStore) Count(_ context.Context, filter table.Filter) (table.Count, error) {
+	return table.Count{Exchanges: 3, Unreadable: corruptFiles}, f.record(filter)
+}
+
+func (f *fakeStore) Conversations(_ context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
+	conversation := table.Conversation{
+		Latest: sampleExchange, Start: 1, Turns: 2, Failures: 3, InputTokens: 4, OutputTokens: 5,
+	}
+	return table.ConversationPage{
+		Conversations: []table.Conversation{conversation}, Next: new(sampleExchange.Key()), Unreadable: corruptFiles,
+	}, f.record(query)
+}
+
+func (f *fakeStore) Values(_ context.Context, filter table.Filter, field string) (table.ValueCounts, error) {
+	values := []table.ValueCount{{Value: "risk", Exchanges: 2}}
+	return table.ValueCounts{Values: values, IsTruncated: true, Unreadable: corruptFiles}, f.record(filter, field)
+}
+
+func (f *fakeStore) Series(_ context.Context, filter table.Filter, tokensBy string) (table.Series, error) {
+	latency := &table.Latency{P50MS: 1, P99MS: 2}
+	step := table.Step{Start: noon, End: noon, Requests: 3, Failures: 4, Tokens: map[string]int64{"": 5}, Latency: latency}
+	return table.Series{Steps: []table.Step{step}, Latency: latency, Unreadable: corruptFiles}, f.record(filter, tokensBy)
+}
+
+func (f *fakeStore) MetadataKeys(_ context.Context, filter table.Filter) ([]string, error) {
+	return []string{"team"}, f.record(filter)
+}
+
+func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
+	return []table.Completeness{{
+		Day: noon, Namespace: "default", Service: "my-model", Missing: 1, MissingAtStart: 2, Conflicts: 3,
+		Unnumbered: true, ProvenUntil: noon, Limit: table.LimitSilent,
+	}}, f.record(since)
+}
+
+func (f *fakeStore) Erase(_ context.Context, filter table.Filter) (table.Erasure, error) {
+	return table.Erasure{Exchanges: 1, Files: 2, Remains: []string{"locked"}, Unreadable: corruptFiles}, f.record(filter)
+}
+
+func (f *fakeStore) SaveReplay(
+	_ context.Context, target string, results iter.Seq2[*table.Exchange, error], report func() []byte,
+) (string, error) {
+	received, err := collect(results)
+	if err != nil {
+		return "", err
+	}
+	return "my-replay", f.record(target, received, string(report()))
+}
+
+func (f *fakeStore) ListReplays(context.Context) ([]string, error) {
+	return []string{"my-replay"}, f.record()
+}
+
+func (f *fakeStore) ReplayReport(_ context.Context, name string) ([]byte, error) {
+	return []byte(`{"requests":1}`), f.record(name)
+}
+
+func (f *fakeStore) SelectReplay(ctx context.Context, name string, query table.Query) iter.Seq2[*table.Exchange, error] {
+	_ = f.record(name)
+	return f.Select(ctx, query)
+}
+
+func (f *fakeStore) Models(context.Context) ([]table.Model, error) {
+	model := table.Model{Namespace: "a", Source: "b", AgentURL: "http://c", ServerURLs: []string{"http://d"}}
+	return []table.Model{model}, f.record()
+}
+
+// collect returns the exchanges and the unreadable files of a stream, and the error that ended it.
+func collect(stream iter.Seq2[*table.Exchange, error]) ([]any, error) {
+	var elements []any
+	for x, err := range stream {
+		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			elements = append(elements, *unreadable)
+		} else if err != nil {
+			return elements, err
+		} else {
+			elements = append(elements, x)
+		}
+	}
+	return elements, nil
+}
+
+type fullStore interface {
+	table.Store
+	table.ReplayStore
+}
+
+func oneResult(yield func(*table.Exchange, error) bool) {
+	yield(sampleExchange, nil)
+}
+
+func sampleReport() []byte {
+	return []byte(`{"requests":1}`)
+}
+
+// storeCalls has one call of each method.
+var storeCalls = map[string]func(context.Context, fullStore) (any, error){
+	"Select": func(ctx context.Context, s fullStore) (any, error) { return collect(s.Select(ctx, sampleQuery)) },
+	"Count":  func(ctx context.Context, s fullStore) (any, error) { return s.Count(ctx, sampleFilter) },
+	"Conversations": func(ctx context.Context, s fullStore) (any, error) {
+		return s.Conversations(ctx, table.ConversationQuery{Filter: sampleFilter, Before: new(sampleExchange.Key()), Limit: 9})
+	},
+	"Values":       func(ctx context.Context, s fullStore) (any, error) { return s.Values(ctx, sampleFilter, "team") },
+	"Series":       func(ctx context.Context, s fullStore) (any, error) { return s.Series(ctx, sampleFilter, "team") },
+	"MetadataKeys": func(ctx context.Context, s fullStore) (any, error) { return s.MetadataKeys(ctx, sampleFilter) },
+	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
+	"Erase":        func(ctx context.Context, s fullStore) (any, error) { return s.Erase(ctx, sampleFilter) },
+	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {
+		return s.SaveReplay(ctx, "new-model:80", oneResult, sampleReport)
+	},
+	"ListReplays":  func(ctx context.Context, s fullStore) (any, error) { return s.ListReplays(ctx) },
+	"ReplayReport": func(ctx context.Context, s fullStore) (any, error) { return s.ReplayReport(ctx, "a/b c") },
+	"SelectReplay": func(ctx context.Context, s fullStore) (any, error) {
+		return collect(s.SelectReplay(ctx, "a/b c", table.Query{}))
+	},
+	"Models": func(ctx context.Context, s fullStore) (any, error) { return s.Models(ctx) },
+}
+
+// newTestClient serves a handler behind a guard, and returns a client with the given token.
+func newTestClient(t *testing.T, handler http.Handler, token string) *Client {
+	server := httptest.NewServer(access.Guard{Token: "my-token"}.Wrap(handler))
+	t.Cleanup(server.Close)
+	serverURL, err := url.Parse(server.URL + "/?token=" + token)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewClient(serverURL)
+}
+
+func serveStore(t *testing.T, store *fakeStore) *Client {
+	return newTestClient(t, NewServer(store, store, zap.NewNop()), "my-token")
+}
+
+func TestClientBehavesLikeTheStore(t *testing.T) {
+	for name, call := range storeCalls {
+		t.Run(name, func(t *testing.T) {
+			var local, remote fakeStore
+			want, _ := call(t.Context(), &local)
+			got, err := call(t.Context(), serveStore(t, &remote))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("result (-local +remote):\n%s", diff)
+			}
+			if diff := cmp.Diff(local.arguments, remote.arguments); diff != "" {
+				t.Errorf("arguments (-local +remote):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestErrorsKeepTheirKind(t *testing.T) {
+	sentinels := []error{table.ErrInvalid, table.ErrNotFound, table.ErrForbidden, table.ErrConflict, table.ErrUnavailable}
+	for _, cause := range append(sentinels, io.ErrShortWrite) {
+		client := serveStore(t, &fakeStore{err: fmt.Errorf("some context: %w", cause)})
+		for name, call := range storeCalls {
+			_, err := call(t.Context(), client)
+			if err == nil || !strings.Contains(err.Error(), "some context") {
+				t.Fatalf("%s with %q: got error %v, want the store's message", name, cause, err)
+			}
+			for _, sentinel := range sentinels {
+				if got, want := errors.Is(err, sentinel), errors.Is(cause, sentinel); got != want {
+					t.Errorf("%s with %q: errors.Is(%q) = %t, want %t", name, cause, sentinel, got, want)
+				}
+			}
+		}
+	}
+}
+
+func TestIncompleteStreamIsAnError(t *testing.T) {
+	t.Run("error after the first record", func(t *testing.T) {
+		client := serveStore(t, &fakeStore{streamErr: table.ErrUnavailable})
+		elements, err := collect(client.Select(t.Context(), table.Query{}))
+		if len(elements) != 2 || !errors.Is(err, table.ErrUnavailable) {
+			t.Errorf("got %d elements and error %v, want 2 and ErrUnavailable", len(elements), err)
+		}
+	})
+
+	t.Run("no last record", func(t *testing.T) {
+		truncating := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", cborMediaType)
+			_ = newRecordEncoder(w, cborMediaType).Encode(record{Exchange: sampleExchange})
+		})
+		elements, err := collect(newTestClient(t, truncating, "my-token").Select(t.Context(), table.Query{}))
+		if len(elements) != 1 || err == nil || !strings.Contains(err.Error(), "truncated") {
+			t.Errorf("got %d elements and error %v, want 1 and a truncation", len(elements), err)
+		}
+	})
+}
+
+func TestInterruptedReplayIsNotSaved(t *testing.T) {
+	var store fakeStore
+	server := httptest.NewServer(NewServer(&store, &store, zap.NewNop()))
+	serverURL, _ := url.Parse(server.URL)
+
+	interruption := errors.New("interrupted")
+	results := func(yield func(*table.Exchange, error) bool) {
+		_ = yield(sampleExchange, nil) && yield(nil, interruption)
+	}
+	_, err := NewClient(serverURL).SaveReplay(t.Context(), "new-model", results, sampleReport)
+	server.Close() // It waits for the handler.
+
+	if !errors.Is(err, interruption) || len(store.arguments) > 0 {
+		t.Errorf("got error %v and saved %v, want the interruption and nothing saved", err, store.arguments)
+	}
+}
+
+func TestMalformedRequestsNeverReachTheStore(t *testing.T) {
+	for target, wantMessage := range map[string]string{
+		"DELETE /exchanges":                       "a filter is required",
+		"DELETE /exchanges?team=risk&user_id=":    `\"user_id\": must appear once, with a value`,
+		"DELETE /exchanges?team=risk&text=+":      `\"text\": must appear once, with a value`,
+		"DELETE /exchanges?user_id=1&user_id=2":   `\"user_id\": must appear once`,
+		"DELETE /exchanges?team=risk&user_id=1;2": "invalid query string",
+		"DELETE /exchanges?team=risk&_limit=1":    `unknown parameter \"_limit\"`,
+		"DELETE /exchanges?status=high":           "invalid status",
+		"GET /exchanges?_limit=-1":                "invalid _limit",
+		"GET /exchanges?_oldest_first=yes":        "invalid _oldest_first",
+		"GET /exchanges?_projection=few":          "invalid _projection",
+		"GET /conversations?_before=1":            "invalid exchange key",
+		"GET /values":                             "_field is required",
+		"GET /completeness?since=1h&team=risk":    "no other is allowed",
+		"POST /replays?_target=new-model":         "Content-Type must be",
+	} {
+		var store fakeStore
+		method, path, _ := strings.Cut(target, " ")
+		response := httptest.NewRecorder()
+		NewServer(&store, &store, zap.NewNop()).ServeHTTP(response, httptest.NewRequest(method, Prefix+path, nil))
+
+		if response.Code != http.StatusBadRequest || !strings.Contains(response.Body.String(), wantMessage) {
+			t.Errorf("%s: got %d %s, want 400 with %q", target, response.Code, response.Body, wantMessage)
+		}
+		if len(store.arguments) > 0 {
+			t.Errorf("%s reached the store with %v", target, store.arguments)
+		}
+	}
+}
+
+func TestClientNeverDropsAScope(t *testing.T) {
+	var store fakeStore
+	_, err := serveStore(t, &store).Erase(t.Context(), table.Filter{Text: "a", Scope: &table.Scope{Teams: []string{"b"}}})
+	if !errors.Is(err, table.ErrInvalid) || len(store.arguments) > 0 {
+		t.Errorf("got error %v and arguments %v, want ErrInvalid and no call", err, store.arguments)
+	}
+}
+
+func TestClientExplainsForeignResponses(t *testing.T) {
+	respondWithHTML := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") })
+	for wantMessage, client := range map[string]*Client{
+		"missing or invalid token":             newTestClient(t, respondWithHTML, "other-token"),
+		"is not the web UI of a table server":  newTestClient(t, respondWithHTML, "my-token"),
+		"use the URL that the server prints":   newTestClient(t, http.NotFoundHandler(), "my-token"),
+		"302 Found":                            newTestClient(t, http.RedirectHandler("/login", http.StatusFound), "my-token"),
+		"cannot connect to a table server at ": NewClient(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}),
+	} {
+		_, err := client.Erase(t.Context(), table.Filter{Text: "personal"})
+		if err == nil || !strings.Contains(err.Error(), wantMessage) || strings.Contains(err.Error(), "personal") {
+			t.Errorf("got error %v, want %q without the filter", err, wantMessage)
+		}
+	}
+}

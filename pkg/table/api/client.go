@@ -1,0 +1,297 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+)
+
+// maxResponseBytes bounds a response that is not a stream.
+const maxResponseBytes = 64 << 20
+
+// ErrUnreachable means that no table server answered.
+var ErrUnreachable = errors.New("cannot connect to a table server")
+
+// Client is a [table.Store] and a [table.ReplayStore] that calls a [Server]. It is safe for concurrent use. An erasure or
+// a search can take hours, so the caller's context is the only deadline of a call.
+type Client struct {
+	// baseURL has no credentials, because errors quote it.
+	baseURL    string
+	host       string
+	user       *url.Userinfo
+	token      string
+	httpClient *http.Client
+}
+
+var (
+	_ table.Store       = (*Client)(nil)
+	_ table.ReplayStore = (*Client)(nil)
+)
+
+// NewClient returns a client for the server whose web UI is at serverURL. The URL may have the token as a parameter, and
+// a user name and password for a proxy in front of the server.
+func NewClient(serverURL *url.URL) *Client {
+	base := url.URL{Scheme: serverURL.Scheme, Host: serverURL.Host, Path: strings.TrimSuffix(serverURL.Path, "/")}
+	return &Client{
+		baseURL: base.String() + Prefix,
+		host:    serverURL.Host,
+		user:    serverURL.User,
+		token:   serverURL.Query().Get(access.TokenParameter),
+		httpClient: &http.Client{
+			// A redirect would turn a DELETE into a GET, and usually leads to a login page.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+	}
+}
+
+// Select implements [table.Querier].
+func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return c.getStream(ctx, "/exchanges", query)
+}
+
+// Count implements [table.Querier].
+func (c *Client) Count(ctx context.Context, filter table.Filter) (table.Count, error) {
+	return callJSON[table.Count](ctx, c, request{path: "/count", filter: filter})
+}
+
+// Conversations implements [table.Querier].
+func (c *Client) Conversations(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
+	options := url.Values{limitParameter: {strconv.Itoa(query.Limit)}}
+	if query.Before != nil {
+		options.Set(beforeParameter, query.Before.String())
+	}
+	return callJSON[table.ConversationPage](ctx, c, request{path: "/conversations", filter: query.Filter, options: options})
+}
+
+// Values implements [table.Querier].
+func (c *Client) Values(ctx context.Context, filter table.Filter, field string) (table.ValueCounts, error) {
+	options := url.Values{fieldParameter: {field}}
+	return callJSON[table.ValueCounts](ctx, c, request{path: "/values", filter: filter, options: options})
+}
+
+// Series implements [table.Querier].
+func (c *Client) Series(ctx context.Context, filter table.Filter, tokensBy string) (table.Series, error) {
+	options := make(url.Values)
+	if tokensBy != "" {
+		options.Set(tokensByParameter, tokensBy)
+	}
+	return callJSON[table.Series](ctx, c, request{path: "/series", filter: filter, options: options})
+}
+
+// MetadataKeys implements [table.Querier].
+func (c *Client) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
+	response, err := callJSON[metadataKeysResponse](ctx, c, request{path: "/metadata-keys", filter: filter})
+	return response.Keys, err
+}
+
+// Completeness implements [table.Store].
+func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Completeness, error) {
+	// A filter has no way to say "since the zero time".
+	if since.Before(table.MinPlausibleTime) {
+		since = table.MinPlausibleTime
+	}
+	response, err := callJSON[completenessResponse](ctx, c, request{path: "/completeness", filter: table.Filter{Since: since}})
+	return response.Verdicts, err
+}
+
+// Erase implements [table.Store].
+func (c *Client) Erase(ctx context.Context, filter table.Filter) (table.Erasure, error) {
+	return callJSON[table.Erasure](ctx, c, request{method: http.MethodDelete, path: "/exchanges", filter: filter})
+}
+
+// SaveReplay implements [table.ReplayStore]. It uploads the results as they are produced. If the upload fails, it stops
+// consuming them. In any case it no longer uses results or report when it returns.
+func (c *Client) SaveReplay(
+	ctx context.Context, target string, results iter.Seq2[*table.Exchange, error], report func() []byte,
+) (string, error) {
+	body, upload := io.Pipe()
+	resultsErr := make(chan error, 1)
+	go func() {
+		err := writeReplay(upload, results, report)
+		upload.CloseWithError(err)
+		resultsErr <- err
+	}()
+
+	response, err := callJSON[savedReplayResponse](ctx, c, request{
+		method:  http.MethodPost,
+		path:    "/replays",
+		options: url.Values{targetParameter: {target}},
+		body:    body,
+	})
+	body.Close()
+	if cause := <-resultsErr; cause != nil && !errors.Is(cause, io.ErrClosedPipe) {
+		return "", cause
+	}
+	return response.Name, err
+}
+
+func writeReplay(w io.Writer, results iter.Seq2[*table.Exchange, error], report func() []byte) error {
+	encoder := newRecordEncoder(w, cborMediaType)
+	for result, err := range results {
+		if err != nil {
+			return err
+		}
+		if err := encoder.Encode(record{Exchange: result}); err != nil {
+			return err
+		}
+	}
+	return encoder.Encode(record{End: true, Report: string(report())})
+}
+
+// ListReplays implements [table.ReplayStore].
+func (c *Client) ListReplays(ctx context.Context) ([]string, error) {
+	response, err := callJSON[replaysResponse](ctx, c, request{path: "/replays"})
+	return response.Names, err
+}
+
+// ReplayReport implements [table.ReplayStore].
+func (c *Client) ReplayReport(ctx context.Context, name string) ([]byte, error) {
+	return callJSON[json.RawMessage](ctx, c, request{path: "/replays/" + url.PathEscape(name)})
+}
+
+// SelectReplay implements [table.ReplayStore].
+func (c *Client) SelectReplay(ctx context.Context, name string, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return c.getStream(ctx, "/replays/"+url.PathEscape(name)+"/exchanges", query)
+}
+
+// Models implements [table.ReplayStore].
+func (c *Client) Models(ctx context.Context) ([]table.Model, error) {
+	response, err := callJSON[modelsResponse](ctx, c, request{path: "/models"})
+	return response.Models, err
+}
+
+// request describes a call of the API.
+type request struct {
+	// method is GET by default.
+	method  string
+	path    string
+	filter  table.Filter
+	options url.Values
+	// body is a stream of records in CBOR, or nil.
+	body io.Reader
+}
+
+func callJSON[T any](ctx context.Context, c *Client, req request) (T, error) {
+	var response T
+	body, err := c.call(ctx, req, jsonMediaType)
+	if err != nil {
+		return response, err
+	}
+	defer body.Close()
+
+	if err := json.NewDecoder(io.LimitReader(body, maxResponseBytes)).Decode(&response); err != nil {
+		return response, fmt.Errorf("decode the response of %s: %w", c.host, err)
+	}
+	return response, nil
+}
+
+func (c *Client) getStream(ctx context.Context, path string, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		body, err := c.call(ctx, request{path: path, filter: query.Filter, options: encodeQueryOptions(query)}, cborMediaType)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer body.Close()
+		newStreamReader(body).exchanges()(yield)
+	}
+}
+
+// call returns the body of a successful response with the given media type.
+func (c *Client) call(ctx context.Context, req request, mediaType string) (io.ReadCloser, error) {
+	httpRequest, err := c.newHTTPRequest(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	httpRequest.Header.Set("Accept", mediaType)
+
+	response, err := c.httpClient.Do(httpRequest)
+	if err != nil {
+		return nil, c.transportError(ctx, err)
+	}
+	if response.StatusCode == http.StatusOK && response.Header.Get("Content-Type") == mediaType {
+		return response.Body, nil
+	}
+	defer response.Body.Close()
+	return nil, c.responseError(response)
+}
+
+func (c *Client) newHTTPRequest(ctx context.Context, req request) (*http.Request, error) {
+	values, err := encodeFilter(req.filter)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(values, req.options)
+
+	httpRequest, err := http.NewRequestWithContext(ctx, req.method, c.baseURL+req.path+"?"+values.Encode(), req.body)
+	if err != nil {
+		return nil, err
+	}
+	if req.body != nil {
+		httpRequest.Header.Set("Content-Type", cborMediaType)
+	}
+	if c.user != nil {
+		password, _ := c.user.Password()
+		httpRequest.SetBasicAuth(c.user.Username(), password)
+	}
+	if c.token != "" {
+		// The Authorization header may be taken by the proxy's credentials.
+		httpRequest.AddCookie(access.Cookie(c.host, c.token))
+	}
+	return httpRequest, nil
+}
+
+// transportError leaves out the URL that net/http adds, because its filter can hold personal data.
+func (c *Client) transportError(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if urlError, hasURL := errors.AsType[*url.Error](err); hasURL {
+		err = urlError.Err
+	}
+	if opError, isNetwork := errors.AsType[*net.OpError](err); isNetwork && opError.Op == "dial" {
+		return fmt.Errorf("%w at %s: %w", ErrUnreachable, c.host, err)
+	}
+	return fmt.Errorf("call the table server at %s: %w", c.host, err)
+}
+
+func (c *Client) responseError(response *http.Response) error {
+	const (
+		maxErrorBytes  = 64 << 10
+		maxQuotedBytes = 1000
+	)
+	body, _ := io.ReadAll(io.LimitReader(response.Body, maxErrorBytes))
+	var decoded errorResponse
+	if json.Unmarshal(body, &decoded) == nil && decoded.Error != nil && decoded.Error.Code != "" {
+		return decoded.Error
+	}
+
+	// The response is from the access guard, from a proxy, or from another program.
+	text := strings.TrimSpace(string(body[:min(len(body), maxQuotedBytes)]))
+	switch response.StatusCode {
+	case http.StatusOK, http.StatusNotFound, http.StatusMethodNotAllowed:
+		return fmt.Errorf("%s is not the web UI of a table server: use the URL that the server prints at startup", c.host)
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return fmt.Errorf("%s: %w: %s", c.host, table.ErrForbidden, text)
+	default:
+		return fmt.Errorf("%s: %s: %s", c.host, response.Status, text)
+	}
+}

@@ -1,0 +1,489 @@
+# Copyright 2026 The Sidenote Authors
+# SPDX-License-Identifier: Apache-2.0
+
+openapi: 3.1.0
+info:
+  title: Sidenote inference table
+  version: v1
+  license: {name: Apache-2.0, identifier: Apache-2.0}
+  description: |
+    Queries and erases the exchanges in an inference table. The API is served on the port of the web UI.
+
+    A parameter must appear at most once, and must have a value. A file that cannot be read never fails a query: it is
+    named under `unreadable`, and the result is then incomplete.
+servers:
+  - url: http://localhost:9080/api/v1
+security:
+  - token: []
+
+paths:
+  /exchanges:
+    get:
+      operationId: selectExchanges
+      summary: Stream the matching exchanges, by default the newest first.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/OldestFirst'
+        - $ref: '#/components/parameters/Projection'
+        - $ref: '#/components/parameters/SkipPending'
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: eraseExchanges
+      summary: Permanently delete the matching exchanges.
+      description: The filter must have a condition. After an error, the same request finishes the work.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+      responses:
+        '200':
+          description: What was deleted, and where copies may remain.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Erasure'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /count:
+    get:
+      operationId: countExchanges
+      summary: Count the matching exchanges.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+      responses:
+        '200':
+          description: The count.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [exchanges]
+                properties:
+                  exchanges: {type: integer}
+                  unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /conversations:
+    get:
+      operationId: listConversations
+      summary: Group the matching exchanges by conversation, the most recently active first.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+        - name: _before
+          in: query
+          description: The value of `next` on the previous page.
+          schema: {type: string}
+        - name: _limit
+          in: query
+          description: The size of the page.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 50}
+      responses:
+        '200':
+          description: One page. No conversation is on more than one page.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [conversations]
+                properties:
+                  conversations:
+                    type: array
+                    items: {$ref: '#/components/schemas/Conversation'}
+                  next: {type: string, description: Absent on the last page.}
+                  unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /values:
+    get:
+      operationId: countValues
+      summary: Count the matching exchanges by the value of a column or a metadata attribute.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+        - name: _field
+          in: query
+          required: true
+          description: The column or attribute, named as in a filter.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The values, the most frequent first.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [values]
+                properties:
+                  values:
+                    type: array
+                    items:
+                      type: object
+                      additionalProperties: false
+                      required: [value, exchanges]
+                      properties:
+                        value: {type: string}
+                        exchanges: {type: integer}
+                  truncated: {type: boolean, description: There were too many distinct values to count them all.}
+                  unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /series:
+    get:
+      operationId: getSeries
+      summary: Aggregate the matching exchanges over time.
+      description: The filter must have `since` and `until`.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+        - name: _tokens_by
+          in: query
+          description: The column or attribute by whose value tokens are summed.
+          schema: {type: string}
+      responses:
+        '200':
+          description: About 60 steps of equal length.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [steps]
+                properties:
+                  steps:
+                    type: array
+                    items: {$ref: '#/components/schemas/Step'}
+                  latency: {$ref: '#/components/schemas/Latency'}
+                  unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /metadata-keys:
+    get:
+      operationId: listMetadataKeys
+      summary: List the names of the metadata attributes of the matching exchanges.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+      responses:
+        '200':
+          description: The sorted names.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [keys]
+                properties:
+                  keys: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /completeness:
+    get:
+      operationId: getCompleteness
+      summary: Report missing events for each service and UTC day.
+      parameters:
+        - name: since
+          in: query
+          required: true
+          description: A time in the first day, written as in a filter.
+          schema: {type: string}
+      responses:
+        '200':
+          description: The verdicts, the latest day first.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [verdicts]
+                properties:
+                  verdicts:
+                    type: array
+                    items: {$ref: '#/components/schemas/Completeness'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /replays:
+    get:
+      operationId: listReplays
+      summary: List the saved replays.
+      responses:
+        '200':
+          description: The names, the latest first.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [names]
+                properties:
+                  names: {type: array, items: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: saveReplay
+      summary: Save the results of a replay, completely or not at all.
+      parameters:
+        - name: _target
+          in: query
+          required: true
+          description: The host of the model that answered. It becomes part of the replay's name.
+          schema: {type: string}
+      requestBody:
+        description: Up to 8 GiB of records with an `exchange`, followed by one with `end` and `report`.
+        required: true
+        content:
+          application/cbor-seq:
+            schema: {$ref: '#/components/schemas/Record'}
+      responses:
+        '200':
+          description: The name of the replay.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [name]
+                properties:
+                  name: {type: string}
+        default: {$ref: '#/components/responses/Error'}
+
+  /replays/{name}:
+    get:
+      operationId: getReplayReport
+      summary: Get the report of a replay.
+      parameters:
+        - $ref: '#/components/parameters/ReplayName'
+      responses:
+        '200':
+          description: The report as it was saved.
+          content:
+            application/json:
+              schema: {type: object}
+        default: {$ref: '#/components/responses/Error'}
+
+  /replays/{name}/exchanges:
+    get:
+      operationId: selectReplayResults
+      summary: Stream the matching results of a replay.
+      parameters:
+        - $ref: '#/components/parameters/ReplayName'
+        - $ref: '#/components/parameters/Filter'
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/OldestFirst'
+        - $ref: '#/components/parameters/Projection'
+        - $ref: '#/components/parameters/SkipPending'
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /models:
+    get:
+      operationId: listModels
+      summary: List the URLs of the models that `sidenote dev` has run with this table.
+      responses:
+        '200':
+          description: The models.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [models]
+                properties:
+                  models:
+                    type: array
+                    items: {$ref: '#/components/schemas/Model'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /openapi.yaml:
+    get:
+      operationId: getOpenAPIDocument
+      summary: Get this document.
+      responses:
+        '200':
+          description: This document.
+          content:
+            application/yaml: {}
+        default: {$ref: '#/components/responses/Error'}
+
+components:
+  securitySchemes:
+    token:
+      type: http
+      scheme: bearer
+      description: The token in the URL that the table server prints at startup. Not needed with `--ui-token=false`.
+
+  parameters:
+    Filter:
+      name: filter
+      in: query
+      style: form
+      explode: true
+      description: |
+        Conditions that must all hold, each as a parameter of its own, such as `?team=risk&status=5xx&since=24h`. Any
+        name other than the three below is a column, `id` for any of the ID columns, or a metadata attribute. Write
+        `metadata.NAME` for an attribute that has the name of a column.
+      schema:
+        type: object
+        properties:
+          text: {type: string, description: 'A phrase anywhere in the exchange, ignoring case.'}
+          since: {type: string, description: 'Inclusive: an RFC 3339 time, a UTC date, or an age such as 24h or 7d.'}
+          until: {type: string, description: 'Exclusive, in the same formats.'}
+        additionalProperties: {type: string}
+    Limit:
+      name: _limit
+      in: query
+      description: The maximum number of exchanges, or 0 for all.
+      schema: {type: integer, minimum: 0, default: 0}
+    OldestFirst:
+      name: _oldest_first
+      in: query
+      schema: {type: boolean, default: false}
+    Projection:
+      name: _projection
+      in: query
+      description: Omit the raw bodies, or the bodies and the readable texts. By default all columns are returned.
+      schema: {type: string, enum: [without_bodies, short]}
+    SkipPending:
+      name: _skip_pending
+      in: query
+      description: Omit the events that still wait for the other event of their exchange.
+      schema: {type: boolean, default: false}
+    ReplayName:
+      name: name
+      in: path
+      required: true
+      schema: {type: string}
+
+  responses:
+    Stream:
+      description: |
+        A sequence of records. The last has `end` or `error`. A stream without one was cut off. Send
+        `Accept: application/cbor-seq` for CBOR, in which times are microseconds since the Unix epoch.
+      content:
+        application/jsonl:
+          schema: {$ref: '#/components/schemas/Record'}
+        application/cbor-seq:
+          schema: {$ref: '#/components/schemas/Record'}
+    Error:
+      description: An error. A missing token or an unknown host gives 403 with plain text instead.
+      content:
+        application/json:
+          schema:
+            type: object
+            additionalProperties: false
+            required: [error]
+            properties:
+              error: {$ref: '#/components/schemas/Error'}
+
+  schemas:
+    Exchange:
+      type: object
+      description: |
+        One row. Its properties are the columns in docs/reference/table-columns.md. NULL is omitted, and binary bodies
+        are in Base64.
+      required: [time]
+      properties:
+        time: {type: string, format: date-time}
+        metadata:
+          type: object
+          additionalProperties: {type: string}
+      additionalProperties:
+        type: [string, integer, boolean]
+    Record:
+      type: object
+      additionalProperties: false
+      minProperties: 1
+      properties:
+        exchange: {$ref: '#/components/schemas/Exchange'}
+        unreadable: {$ref: '#/components/schemas/UnreadableFile'}
+        error: {$ref: '#/components/schemas/Error'}
+        end: {const: true}
+        report: {type: string, description: The report of an uploaded replay as JSON.}
+    Error:
+      type: object
+      additionalProperties: false
+      required: [code, message]
+      properties:
+        code:
+          description: The HTTP statuses are 400, 403, 404, 409, 500 and 503, in this order.
+          enum: [invalid, forbidden, not_found, conflict, internal, unavailable]
+        message: {type: string}
+    UnreadableFile:
+      type: object
+      additionalProperties: false
+      required: [file, reason]
+      properties:
+        file: {type: string}
+        reason: {type: string}
+    UnreadableFiles:
+      type: array
+      items: {$ref: '#/components/schemas/UnreadableFile'}
+    Conversation:
+      type: object
+      description: The totals of the matching exchanges of one conversation.
+      additionalProperties: false
+      required: [latest, start, turns, failures, input_tokens, output_tokens]
+      properties:
+        latest:
+          $ref: '#/components/schemas/Exchange'
+          description: The last exchange, without bodies and with shortened texts.
+        start: {type: string, format: date-time}
+        turns: {type: integer}
+        failures: {type: integer}
+        input_tokens: {type: integer}
+        output_tokens: {type: integer}
+    Step:
+      type: object
+      additionalProperties: false
+      required: [start, end, requests, failures]
+      properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        requests: {type: integer}
+        failures: {type: integer}
+        tokens:
+          type: object
+          description: Input and output tokens by value. The empty key has all others.
+          additionalProperties: {type: integer}
+        latency: {$ref: '#/components/schemas/Latency'}
+    Latency:
+      type: object
+      description: Quantiles of duration_ms, accurate to about 2 %.
+      additionalProperties: false
+      required: [p50_ms, p99_ms]
+      properties:
+        p50_ms: {type: integer}
+        p99_ms: {type: integer}
+    Completeness:
+      type: object
+      additionalProperties: false
+      required: [day, namespace, service, missing, missing_at_start, conflicts, unnumbered, proven_until, limit]
+      properties:
+        day: {type: string, format: date-time}
+        namespace: {type: string}
+        service: {type: string}
+        missing: {type: integer, description: The gaps between the sequence numbers that have arrived.}
+        missing_at_start: {type: integer, description: The sequence numbers below the lowest that has arrived.}
+        conflicts: {type: integer, description: The events that have the sequence number of another event.}
+        unnumbered: {type: boolean, description: 'Some events have no sequence numbers, so nothing is proven.'}
+        proven_until: {type: string, format: date-time, description: The time up to which every loss is counted.}
+        limit:
+          description: Why the proof ends before the day does. Empty if it does not.
+          enum: ['', stopped, running, silent, gap]
+    Erasure:
+      type: object
+      additionalProperties: false
+      required: [exchanges, files]
+      properties:
+        exchanges: {type: integer}
+        files: {type: integer, description: The files that were rewritten or deleted.}
+        remains: {type: array, items: {type: string}, description: The places where copies may still exist.}
+        unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
+    Model:
+      type: object
+      additionalProperties: false
+      required: [namespace, source]
+      properties:
+        namespace: {type: string}
+        source: {type: string}
+        agent_url: {type: string}
+        server_urls: {type: array, items: {type: string}}

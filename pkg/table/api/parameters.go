@@ -1,0 +1,150 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package api
+
+import (
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// parameters are the URL parameters of a request: a filter, and the options that begin with an underscore.
+type parameters struct {
+	filter  table.Filter
+	options url.Values
+}
+
+// parseParameters is strict, because a condition that is silently dropped would make an erasure delete too much.
+func parseParameters(rawQuery string, allowedOptions []string) (parameters, error) {
+	values, err := url.ParseQuery(rawQuery)
+	if err != nil {
+		return parameters{}, table.Invalidf("invalid query string: %w", err)
+	}
+
+	parsed := parameters{options: make(url.Values)}
+	for name, list := range values {
+		isOption := strings.HasPrefix(name, "_")
+		switch {
+		case name == "" || len(list) != 1 || strings.TrimSpace(list[0]) == "":
+			return parameters{}, table.Invalidf("invalid parameter %q: must appear once, with a value", name)
+		case isOption && !slices.Contains(allowedOptions, name):
+			return parameters{}, table.Invalidf("unknown parameter %q: see %s/openapi.yaml", name, Prefix)
+		case isOption:
+			parsed.options[name] = list
+			delete(values, name)
+		}
+	}
+
+	parsed.filter, err = table.ParseFilter(values, time.Now().UTC())
+	if err != nil {
+		return parameters{}, err
+	}
+	// ParseFilter trims what people type. A program means the value exactly.
+	for name := range parsed.filter.Where {
+		parsed.filter.Where[name] = values.Get(name)
+	}
+	return parsed, nil
+}
+
+// encodeFilter is the inverse of parseParameters. It fails rather than send a filter that would select more.
+func encodeFilter(filter table.Filter) (url.Values, error) {
+	if filter.Scope != nil {
+		return nil, table.Invalidf("a filter with a scope cannot be sent to a table server")
+	}
+	where := filter.Where
+	filter.Where = nil
+	values := filter.Values()
+	for name, value := range where {
+		if field := table.ParseField(name); field.IsMetadata() {
+			name = table.MetadataField(field.MetadataKey)
+		}
+		values.Add(name, value)
+	}
+	return values, nil
+}
+
+// queryOptions are the options of a table.Query.
+var queryOptions = []string{limitParameter, oldestFirstParameter, projectionParameter, skipPendingParameter}
+
+func encodeQueryOptions(query table.Query) url.Values {
+	values := make(url.Values)
+	values.Set(limitParameter, strconv.Itoa(query.Limit))
+	values.Set(oldestFirstParameter, strconv.FormatBool(query.OldestFirst))
+	values.Set(skipPendingParameter, strconv.FormatBool(query.SkipPending))
+	if query.Projection != table.AllColumns {
+		values.Set(projectionParameter, string(query.Projection))
+	}
+	return values
+}
+
+func (p parameters) query() (table.Query, error) {
+	query := table.Query{Filter: p.filter, Projection: table.Projection(p.options.Get(projectionParameter))}
+	if !slices.Contains([]table.Projection{table.AllColumns, table.WithoutBodies, table.ShortColumns}, query.Projection) {
+		return table.Query{}, table.Invalidf("invalid %s %q: must be %s or %s",
+			projectionParameter, query.Projection, table.WithoutBodies, table.ShortColumns)
+	}
+
+	var err error
+	if query.Limit, err = p.limit(0); err != nil {
+		return table.Query{}, err
+	}
+	if query.OldestFirst, err = p.flag(oldestFirstParameter); err != nil {
+		return table.Query{}, err
+	}
+	if query.SkipPending, err = p.flag(skipPendingParameter); err != nil {
+		return table.Query{}, err
+	}
+	return query, nil
+}
+
+func (p parameters) conversationQuery() (table.ConversationQuery, error) {
+	const defaultLimit = 50
+
+	limit, err := p.limit(defaultLimit)
+	if err != nil {
+		return table.ConversationQuery{}, err
+	}
+	query := table.ConversationQuery{Filter: p.filter, Limit: limit}
+	if p.options.Has(beforeParameter) {
+		before, err := table.ParseKey(p.options.Get(beforeParameter))
+		if err != nil {
+			return table.ConversationQuery{}, err
+		}
+		query.Before = &before
+	}
+	return query, nil
+}
+
+func (p parameters) limit(defaultLimit int) (int, error) {
+	if !p.options.Has(limitParameter) {
+		return defaultLimit, nil
+	}
+	text := p.options.Get(limitParameter)
+	limit, err := strconv.Atoi(text)
+	if err != nil || limit < 0 {
+		return 0, table.Invalidf("invalid %s %q: must be an integer that is not negative", limitParameter, text)
+	}
+	return limit, nil
+}
+
+func (p parameters) flag(name string) (bool, error) {
+	text := p.options.Get(name)
+	if text != "" && text != "true" && text != "false" {
+		return false, table.Invalidf("invalid %s %q: must be true or false", name, text)
+	}
+	return text == "true", nil
+}
+
+func (p parameters) required(name string) (string, error) {
+	if !p.options.Has(name) {
+		return "", table.Invalidf("the parameter %s is required", name)
+	}
+	return p.options.Get(name), nil
+}

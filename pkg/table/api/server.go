@@ -1,0 +1,313 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package api
+
+import (
+	_ "embed" // openapi.yaml
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net/http"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+//go:embed openapi.yaml
+var openAPIDocument []byte
+
+const (
+	// writeTimeout bounds the writing of a response that is not a stream.
+	writeTimeout = time.Minute
+	// recordTimeout bounds the wait for a client that reads or sends the next record of a stream. It is this long because
+	// a replay at the recorded pace is idle overnight.
+	recordTimeout = 24 * time.Hour
+	// maxReplayBytes bounds the upload of one replay.
+	maxReplayBytes = 8 << 30
+)
+
+// Server is the HTTP handler of the API.
+type Server struct {
+	store   table.Store
+	replays table.ReplayStore
+	logger  *zap.Logger
+	mux     *http.ServeMux
+}
+
+// route is one operation of openapi.yaml.
+type route struct {
+	method, path string
+	// options lists the parameters that the operation accepts in addition to a filter.
+	options []string
+	// handle writes a response, or returns an error before it has written anything.
+	handle func(http.ResponseWriter, *http.Request, parameters) error
+}
+
+// NewServer returns a handler for all paths under [Prefix].
+func NewServer(store table.Store, replays table.ReplayStore, logger *zap.Logger) *Server {
+	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
+	for _, route := range s.routes() {
+		s.mux.HandleFunc(route.method+" "+Prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
+			params, err := parseParameters(r.URL.RawQuery, route.options)
+			if err == nil {
+				err = route.handle(w, r, params)
+			}
+			if err != nil {
+				s.writeError(w, r, err)
+			}
+		})
+	}
+	return s
+}
+
+func (s *Server) routes() []route {
+	return []route{
+		{http.MethodGet, "/exchanges", queryOptions, s.selectExchanges},
+		// A browser sends no DELETE for another site without a preflight request, which is never granted.
+		{http.MethodDelete, "/exchanges", nil, s.erase},
+		{http.MethodGet, "/count", nil, s.count},
+		{http.MethodGet, "/conversations", []string{beforeParameter, limitParameter}, s.conversations},
+		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
+		{http.MethodGet, "/series", []string{tokensByParameter}, s.series},
+		{http.MethodGet, "/metadata-keys", nil, s.metadataKeys},
+		{http.MethodGet, "/completeness", nil, s.completeness},
+		{http.MethodGet, "/replays", nil, s.listReplays},
+		{http.MethodPost, "/replays", []string{targetParameter}, s.saveReplay},
+		{http.MethodGet, "/replays/{name}", nil, s.replayReport},
+		{http.MethodGet, "/replays/{name}/exchanges", queryOptions, s.selectReplay},
+		{http.MethodGet, "/models", nil, s.models},
+		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
+	}
+}
+
+// ServeHTTP implements [http.Handler].
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mux.ServeHTTP(w, r)
+}
+
+func (s *Server) selectExchanges(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.query()
+	if err != nil {
+		return err
+	}
+	return s.writeStream(w, r, s.store.Select(r.Context(), query))
+}
+
+func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters) error {
+	if len(params.filter.Values()) == 0 {
+		return table.Invalidf("a filter is required, such as user_id=42")
+	}
+	erasure, err := s.store.Erase(r.Context(), params.filter)
+	if err != nil {
+		return fmt.Errorf("the erasure is incomplete: %w", err)
+	}
+	return writeJSON(w, http.StatusOK, erasure)
+}
+
+func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {
+	count, err := s.store.Count(r.Context(), params.filter)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, count)
+}
+
+func (s *Server) conversations(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.conversationQuery()
+	if err != nil {
+		return err
+	}
+	page, err := s.store.Conversations(r.Context(), query)
+	if err != nil {
+		return err
+	}
+	page.Conversations = emptyIfNil(page.Conversations)
+	return writeJSON(w, http.StatusOK, page)
+}
+
+func (s *Server) values(w http.ResponseWriter, r *http.Request, params parameters) error {
+	field, err := params.required(fieldParameter)
+	if err != nil {
+		return err
+	}
+	counts, err := s.store.Values(r.Context(), params.filter, field)
+	if err != nil {
+		return err
+	}
+	counts.Values = emptyIfNil(counts.Values)
+	return writeJSON(w, http.StatusOK, counts)
+}
+
+func (s *Server) series(w http.ResponseWriter, r *http.Request, params parameters) error {
+	series, err := s.store.Series(r.Context(), params.filter, params.options.Get(tokensByParameter))
+	if err != nil {
+		return err
+	}
+	series.Steps = emptyIfNil(series.Steps)
+	return writeJSON(w, http.StatusOK, series)
+}
+
+func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params parameters) error {
+	keys, err := s.store.MetadataKeys(r.Context(), params.filter)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, metadataKeysResponse{Keys: emptyIfNil(keys)})
+}
+
+func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params parameters) error {
+	hasOnlySince := !params.filter.Since.IsZero() && len(params.filter.Values()) == 1
+	if !hasOnlySince {
+		return table.Invalidf("the parameter %s is required, and no other is allowed", table.SinceParameter)
+	}
+	verdicts, err := s.store.Completeness(r.Context(), params.filter.Since)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, completenessResponse{Verdicts: emptyIfNil(verdicts)})
+}
+
+func (s *Server) listReplays(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	names, err := s.replays.ListReplays(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, replaysResponse{Names: emptyIfNil(names)})
+}
+
+func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, params parameters) error {
+	target, err := params.required(targetParameter)
+	if err != nil {
+		return err
+	}
+	if r.Header.Get("Content-Type") != cborMediaType {
+		return table.Invalidf("the Content-Type must be %s", cborMediaType)
+	}
+
+	connection := http.NewResponseController(w)
+	extendDeadline := func() { _ = connection.SetReadDeadline(time.Now().Add(recordTimeout)) }
+	stream := newStreamReader(http.MaxBytesReader(w, r.Body, maxReplayBytes))
+	results := func(yield func(*table.Exchange, error) bool) {
+		extendDeadline()
+		for result, err := range stream.exchanges() {
+			if !yield(result, err) {
+				return
+			}
+			extendDeadline()
+		}
+	}
+
+	name, err := s.replays.SaveReplay(r.Context(), target, results, func() []byte { return []byte(stream.report) })
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, savedReplayResponse{Name: name})
+}
+
+func (s *Server) replayReport(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	report, err := s.replays.ReplayReport(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, json.RawMessage(report))
+}
+
+func (s *Server) selectReplay(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.query()
+	if err != nil {
+		return err
+	}
+	return s.writeStream(w, r, s.replays.SelectReplay(r.Context(), r.PathValue("name"), query))
+}
+
+func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	models, err := s.replays.Models(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, modelsResponse{Models: emptyIfNil(models)})
+}
+
+func serveOpenAPIDocument(w http.ResponseWriter, _ *http.Request, _ parameters) error {
+	writeBody(w, http.StatusOK, "application/yaml", openAPIDocument)
+	return nil
+}
+
+// writeStream returns an error that precedes the first record. A later one becomes the last record, because the status
+// has been sent by then.
+func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, exchanges iter.Seq2[*table.Exchange, error]) error {
+	mediaType := jsonLinesMediaType
+	if r.Header.Get("Accept") == cborMediaType {
+		mediaType = cborMediaType
+	}
+	w.Header().Set("Content-Type", mediaType)
+
+	connection := http.NewResponseController(w)
+	encoder := newRecordEncoder(w, mediaType)
+	send := func(next record) (isSent bool) {
+		_ = connection.SetWriteDeadline(time.Now().Add(recordTimeout))
+		return encoder.Encode(next) == nil
+	}
+
+	hasStarted := false
+	for x, err := range exchanges {
+		next := newRecord(x, err)
+		if next.Error != nil && !hasStarted {
+			return err
+		}
+		if next.Error != nil {
+			s.logFailure(r, err)
+		}
+		if !send(next) || next.Error != nil {
+			return nil
+		}
+		hasStarted = true
+	}
+	send(record{End: true})
+	return nil
+}
+
+func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
+	wire, status := newWireError(err)
+	if status >= http.StatusInternalServerError {
+		s.logFailure(r, err)
+	}
+	_ = writeJSON(w, status, errorResponse{Error: wire}) // Two strings can always be encoded.
+}
+
+// logFailure logs the route's pattern instead of the URL, whose filter can hold personal data.
+func (s *Server) logFailure(r *http.Request, err error) {
+	if hasClientLeft := r.Context().Err() != nil; !hasClientLeft {
+		s.logger.Error("failed to serve an API request", zap.String("route", r.Pattern), zap.Error(err))
+	}
+}
+
+func writeJSON(w http.ResponseWriter, status int, value any) error {
+	body, err := json.Marshal(value)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	writeBody(w, status, jsonMediaType, append(body, '\n'))
+	return nil
+}
+
+// writeBody ignores errors, because they mean that the client has left.
+func writeBody(w http.ResponseWriter, status int, mediaType string, body []byte) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	w.Header().Set("Content-Type", mediaType)
+	w.WriteHeader(status)
+	_, _ = w.Write(body)
+}
+
+// emptyIfNil makes JSON have [] instead of null.
+func emptyIfNil[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
+}

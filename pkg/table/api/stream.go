@@ -1,0 +1,113 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/fxamacker/cbor/v2"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// maxRecordBytes bounds one record of a stream. A row has two bodies of up to 32 MiB, and the texts derived from them.
+const maxRecordBytes = 256 << 20
+
+// record is one element of a stream of exchanges. Exactly one of its fields is set, except that the last record of a
+// replay has both End and Report. A stream ends with End or with Error, so a reader can tell when it was cut off.
+type record struct {
+	Exchange   *table.Exchange        `json:"exchange,omitempty"`
+	Unreadable *table.UnreadableError `json:"unreadable,omitempty"`
+	Error      *wireError             `json:"error,omitempty"`
+	End        bool                   `json:"end,omitempty"`
+	Report     string                 `json:"report,omitempty"`
+}
+
+// newRecord converts one element of a query's result.
+func newRecord(x *table.Exchange, err error) record {
+	if err == nil {
+		return record{Exchange: x}
+	}
+	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+		return record{Unreadable: unreadable}
+	}
+	wire, _ := newWireError(err)
+	return record{Error: wire}
+}
+
+type recordEncoder interface {
+	Encode(record any) error
+}
+
+func newRecordEncoder(w io.Writer, mediaType string) recordEncoder {
+	if mediaType == cborMediaType {
+		return cbor.NewEncoder(w)
+	}
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	return encoder
+}
+
+// cborDecoding accepts invalid UTF-8, which a replayed model can put into a header. The table sanitizes it later.
+var cborDecoding, _ = cbor.DecOptions{UTF8: cbor.UTF8DecodeInvalid}.DecMode()
+
+// streamReader decodes a stream of records in CBOR.
+type streamReader struct {
+	// limited is refilled before each record.
+	limited *io.LimitedReader
+	decoder *cbor.Decoder
+	// report is the Report of the last record, once exchanges has reached it.
+	report string
+}
+
+func newStreamReader(r io.Reader) *streamReader {
+	limited := &io.LimitedReader{R: r}
+	return &streamReader{limited: limited, decoder: cborDecoding.NewDecoder(limited)}
+}
+
+// exchanges returns the stream in the form of [table.Querier.Select].
+func (s *streamReader) exchanges() iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		for more := true; more; {
+			next, err := s.readRecord()
+			switch {
+			case err != nil:
+				yield(nil, err)
+				return
+			case next.Error != nil:
+				yield(nil, next.Error)
+				return
+			case next.End:
+				s.report = next.Report
+				return
+			case next.Unreadable != nil:
+				more = yield(nil, next.Unreadable)
+			case next.Exchange != nil:
+				more = yield(next.Exchange, nil)
+			}
+		}
+	}
+}
+
+func (s *streamReader) readRecord() (record, error) {
+	s.limited.N = maxRecordBytes
+	var next record
+	err := s.decoder.Decode(&next)
+	switch {
+	case err == nil:
+		return next, nil
+	case s.limited.N == 0:
+		return record{}, table.Invalidf("an exchange in the stream is larger than %d bytes", maxRecordBytes)
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return record{}, errors.New("the stream of exchanges was truncated, try again")
+	default:
+		return record{}, fmt.Errorf("read the stream of exchanges: %w", err)
+	}
+}
