@@ -82,12 +82,22 @@ func (x *Exchange) DecodeBodies() {
 	x.decodeResponse(decoder)
 }
 
-// DecodeResponseBody sets the columns that derive from the response body, and adds to SearchText.
-func (x *Exchange) DecodeResponseBody() {
-	x.decodeResponse(x.Decoder())
+// DecodeRequestBody sets the columns that derive from the request body, and adds to SearchText.
+func (x *Exchange) DecodeRequestBody() payload.Payload {
+	return x.decodeRequest(x.Decoder())
 }
 
-func (x *Exchange) decodeRequest(decoder payload.Decoder) {
+// DecodeResponseBody sets the columns that derive from the response body, and adds to SearchText.
+func (x *Exchange) DecodeResponseBody() payload.Payload {
+	return x.decodeResponse(x.Decoder())
+}
+
+// HasBinaryTensors reports whether binary data follows the JSON of a body.
+func HasBinaryTensors(body payload.Body) bool {
+	return hasBinaryTensors(body.Data, body.JSONBytes)
+}
+
+func (x *Exchange) decodeRequest(decoder payload.Decoder) payload.Payload {
 	body := x.RequestBody()
 	request := decoder.DecodeRequest(body)
 	x.Input = request.Input()
@@ -96,9 +106,10 @@ func (x *Exchange) decodeRequest(decoder payload.Decoder) {
 	if decoder.Family() == payload.FamilyPredictive {
 		x.Model = cmp.Or(x.Model, request.RequestModel)
 	}
+	return request
 }
 
-func (x *Exchange) decodeResponse(decoder payload.Decoder) {
+func (x *Exchange) decodeResponse(decoder payload.Decoder) payload.Payload {
 	body := x.ResponseBody()
 	var response payload.Payload
 	if len(body.Data) > 0 {
@@ -112,6 +123,7 @@ func (x *Exchange) decodeResponse(decoder payload.Decoder) {
 	if response.Protocol == payload.ProtocolOpenInference {
 		x.Model = cmp.Or(response.ResponseModel, x.Model)
 	}
+	return response
 }
 
 // fillIdentity sets the identity columns that no attribute has set. The values are the client's claim, so they never

@@ -1,0 +1,248 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"cmp"
+	"encoding/json"
+	"strconv"
+	"strings"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/cloudevents/sdk-go/v2/types"
+
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxNameBytes bounds a name that becomes part of a key. It is Kubernetes' limit.
+	maxNameBytes = 253
+	// maxDuration is the longest duration that is plausible.
+	maxDuration = 365 * 24 * time.Hour
+)
+
+// eventTypePrefixes are those of Sidenote's agent and of KServe's logger.
+var eventTypePrefixes = []string{"io.kubeflow.serving.inference.", "org.kubeflow.serving.inference."}
+
+// parseKind returns false for a type of event that the table does not store.
+func parseKind(eventType string) (table.EventKind, bool) {
+	for _, prefix := range eventTypePrefixes {
+		name, hasPrefix := strings.CutPrefix(eventType, prefix)
+		if !hasPrefix {
+			continue
+		}
+		switch kind := table.EventKind(name); kind {
+		case table.KindRequest, table.KindResponse, table.KindFailure, table.KindReport:
+			return kind, true
+		}
+	}
+	return "", false
+}
+
+// convertEvent maps the attributes and the data of a CloudEvent to columns. An invalid attribute counts as absent.
+func convertEvent(source *cloudevents.Event, kind table.EventKind, now, latest time.Time) *table.Event {
+	event := &table.Event{Kind: kind}
+	event.Time, event.ReceivedAt = plausibleTimes(source.Time(), now, latest)
+
+	attributes := newAttributes(source)
+	setCommonColumns(&event.Exchange, source, attributes)
+	setEventID(event, source, attributes)
+
+	switch kind {
+	case table.KindRequest:
+		setRequestColumns(event, source, attributes)
+	case table.KindResponse, table.KindFailure:
+		setResponseColumns(event, source, attributes)
+	case table.KindReport:
+		var report struct{ Final bool }
+		_ = json.Unmarshal(source.Data(), &report) // Its sequence number counts even if its data is unreadable.
+		event.IsFinal = report.Final
+	}
+	return event
+}
+
+// plausibleTimes returns when an event was sent and received. If one clock is wrong, the other one stands in for it.
+func plausibleTimes(sent, now, latest time.Time) (sentAt, receivedAt time.Time) {
+	if now.Before(table.MinPlausibleTime) {
+		return sent, sent
+	}
+	if latest.Before(now) {
+		latest = now
+	}
+	if sent.Before(table.MinPlausibleTime) || sent.After(latest.Add(table.MaxClockSkew)) {
+		return now, now
+	}
+	return sent, now
+}
+
+func setEventID(event *table.Event, source *cloudevents.Event, attributes attributes) {
+	agent := validName(attributes.text("agentinstance"))
+	sequence := attributes.count("agentsequence")
+	if agent == "" || sequence == nil || *sequence == 0 {
+		// A client of KServe's logger can give many exchanges the same ID.
+		event.ID = table.NewDigest(source.Source(), source.ID(), source.Type(), source.Time().String())
+		return
+	}
+	event.ID = table.NewDigest(source.Source(), source.ID(), source.Type())
+	event.Sequence = uint64(*sequence)
+	event.Exchange.Agent = agent
+}
+
+func setCommonColumns(x *table.Exchange, source *cloudevents.Event, attributes attributes) {
+	x.Namespace = validName(attributes.text("namespace"))
+	x.Source = source.Source()
+	x.Service = cmp.Or(validName(attributes.text("inferenceservicename")), validName(x.Source))
+	x.Component = attributes.text("component")
+	x.Revision = attributes.text("revision")
+	x.Path = cmp.Or(attributes.decoded["subject"], source.Subject())
+
+	x.Metadata = attributes.metadata()
+	x.UserID = x.Metadata["userid"]
+	x.SessionID = x.Metadata["sessionid"]
+
+	x.RequestID = attributes.text("clientrequestid")
+	// KServe's logger gives both events the same ID instead.
+	x.CorrelationID = cmp.Or(attributes.text("correlationid"), source.ID())
+	x.TraceID, x.SpanID = parseTraceParent(attributes.text("traceparent"))
+	x.SampledRate = attributes.count("sampledrate")
+}
+
+func setRequestColumns(event *table.Event, source *cloudevents.Event, attributes attributes) {
+	x := &event.Exchange
+	x.Time = table.NewTimestamp(event.Time)
+	x.RequestSequence = int64(event.Sequence)
+	x.Method = attributes.text("httpmethod")
+	x.Query = attributes.text("urlquery")
+	x.QueryPartial = attributes.text("urlquerypartial") == "true"
+	x.RequestModel = attributes.text("genairequestmodel")
+	x.Model = x.RequestModel
+
+	x.RequestType = source.DataContentType()
+	x.RequestJSONBytes = attributes.count("inferenceheaderlen")
+	x.RequestOmitted = attributes.text("omitted")
+	x.SetRequestBody(source.Data())
+	if x.RequestOmitted == "" {
+		x.RequestBytes = new(int64(len(source.Data())))
+	}
+}
+
+func setResponseColumns(event *table.Event, source *cloudevents.Event, attributes attributes) {
+	x := &event.Exchange
+	x.Time = table.NewTimestamp(event.Time)
+	if duration := attributes.count("durationms"); duration != nil && *duration <= maxDuration.Milliseconds() {
+		x.DurationMS = duration
+		x.Time = table.NewTimestamp(event.Time.Add(-time.Duration(*duration) * time.Millisecond))
+	}
+	x.ResponseSequence = int64(event.Sequence)
+	x.FirstChunkMS = attributes.count("genaifirstchunkms")
+	x.Failed = new(event.Kind == table.KindFailure)
+	if status := attributes.count("statuscode"); status != nil {
+		x.Status = *status
+	}
+	x.GRPCStatus = attributes.count("grpcstatus")
+
+	x.Model = attributes.text("genairesponsemodel")
+	x.FinishReason = attributes.text("genaifinishreasons")
+	x.ErrorType = attributes.text("genaierrortype")
+	x.InputTokens = attributes.count("genaiinputtokens")
+	x.CachedTokens = attributes.count("genaicachedtokens")
+	x.CacheWriteTokens = attributes.count("genaicachewritetokens")
+	x.OutputTokens = attributes.count("genaioutputtokens")
+	x.ReasoningTokens = attributes.count("genaireasoningtokens")
+
+	x.ResponseType = source.DataContentType()
+	x.ResponseJSONBytes = attributes.count("inferenceheaderlen")
+	x.ResponseOmitted = attributes.text("omitted")
+	x.SetResponseBody(source.Data())
+	if x.ResponseOmitted == "" {
+		x.ResponseBytes = new(int64(len(source.Data())))
+	}
+}
+
+// parseTraceParent splits a W3C traceparent. The span ID is empty unless the trace is sampled.
+func parseTraceParent(traceParent string) (traceID, spanID string) {
+	const sampledFlag = 1
+
+	if strings.Count(traceParent, "-") != 3 {
+		return "", ""
+	}
+	fields := strings.Split(traceParent, "-")
+	if flags, err := strconv.ParseUint(fields[3], 16, 8); err == nil && flags&sampledFlag != 0 {
+		return fields[1], fields[2]
+	}
+	return fields[1], ""
+}
+
+// validName returns name, or "" if it cannot be part of a key.
+func validName(name string) string {
+	if len(name) > maxNameBytes || strings.Contains(name, "\x00") {
+		return ""
+	}
+	return name
+}
+
+// attributes are the extension attributes of an event.
+type attributes struct {
+	values map[string]any
+	// decoded has the original values of those that the agent had to encode for an HTTP header.
+	decoded map[string]string
+}
+
+func newAttributes(event *cloudevents.Event) attributes {
+	values := event.Extensions()
+	encoded, _ := values[metadata.EncodedAttributes].(string)
+	return attributes{values: values, decoded: metadata.DecodeAttributes(encoded)}
+}
+
+// text returns an attribute of any type as a string, or "" if it is absent.
+func (a attributes) text(name string) string {
+	value, exists := a.values[name]
+	if !exists {
+		return ""
+	}
+	if decoded, isEncoded := a.decoded[name]; isEncoded {
+		return decoded
+	}
+	if text, isString := value.(string); isString {
+		return text
+	}
+	text, _ := types.Format(value) // The event was validated.
+	return text
+}
+
+// count returns an attribute as an integer, or nil if it is absent, negative or something else.
+func (a attributes) count(name string) *int64 {
+	text := a.text(name)
+	if text == "" {
+		return nil
+	}
+	count, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || count < 0 {
+		return nil
+	}
+	return new(count)
+}
+
+// metadata returns the user-defined attributes, those of a tool call, and the list of omitted attributes.
+func (a attributes) metadata() map[string]string {
+	var pairs map[string]string
+	if annotations := a.text("annotations"); annotations != "" {
+		// KServe's logger sends the user's attributes as one JSON object. Its strings are kept even if it has others.
+		_ = json.Unmarshal([]byte(annotations), &pairs)
+	}
+	if pairs == nil {
+		pairs = map[string]string{}
+	}
+	for name := range a.values {
+		describesToolCall := name == "mcpmethod" || name == "genaitool"
+		if !metadata.IsReserved(name) || describesToolCall || name == metadata.OmittedAttributes {
+			pairs[name] = a.text(name)
+		}
+	}
+	return pairs
+}

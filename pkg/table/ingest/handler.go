@@ -1,0 +1,165 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package ingest turns CloudEvents into the events that the inference table stores.
+//
+// A [Handler] takes each HTTP request through these steps:
+//
+//	authenticate   authenticator.go   the sender's OIDC token, if senders are restricted
+//	receive        receive.go         the body, within limits on size, memory and time
+//	convert        event.go           attributes become columns
+//	redact         redact.go          credentials, and the fields that the operator named
+//	decode         pipeline.go        bodies become input, output and search_text
+//	append                            the table.Appender makes the event durable, and then the sender gets 200
+//
+// An event is half of an exchange. What needs both halves is left to [Pipeline.FinalizeRow], which the head calls on
+// each row: the last step of redaction, and the conversation_id (conversation.go).
+package ingest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Options configures a Handler.
+type Options struct {
+	// Appender stores the events. It is required.
+	Appender table.Appender
+	// Pipeline is required, and must be the one whose FinalizeRow the Appender calls.
+	Pipeline *Pipeline
+	// Authenticator restricts who may send events over HTTP. If it is nil, anyone may.
+	Authenticator *Authenticator
+	// Now defaults to time.Now.
+	Now func() time.Time
+	// LatestTime optionally returns the latest time that the table's clock has shown. Events up to that time stay
+	// plausible after the clock was set back.
+	LatestTime func() time.Time
+	// Logger and Registerer are optional.
+	Logger     *zap.Logger
+	Registerer prometheus.Registerer
+}
+
+// Handler receives the CloudEvents of agents and of KServe's logger. It is safe for concurrent use.
+type Handler struct {
+	options Options
+	budget  *memoryBudget
+	metrics *metrics
+}
+
+// NewHandler returns a Handler, and registers its metrics. It panics if a required option is missing.
+func NewHandler(options Options) *Handler {
+	if options.Appender == nil || options.Pipeline == nil {
+		panic("ingest: Options.Appender and Options.Pipeline are required")
+	}
+	if options.Now == nil {
+		options.Now = time.Now
+	}
+	if options.LatestTime == nil {
+		options.LatestTime = func() time.Time { return time.Time{} }
+	}
+	if options.Logger == nil {
+		options.Logger = zap.NewNop()
+	}
+	return &Handler{
+		options: options,
+		budget:  newMemoryBudget(maxReceivingBytes),
+		metrics: newMetrics(options.Registerer, options.Authenticator != nil),
+	}
+}
+
+// ServeHTTP accepts one event in binary or structured mode, at any path. The status is 200 once the event is durable,
+// and also for an event of another type, which is ignored. It is 408 or 503 if the sender should retry, and 400, 401,
+// 403, 405 or 413 if not. The server must limit headers to [MaxHeaderBytes].
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h.options.Authenticator != nil {
+		if status, err := h.options.Authenticator.authenticate(r); err != nil {
+			h.metrics.unauthorized.Inc()
+			http.Error(w, err.Error(), status)
+			return
+		}
+	}
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		http.Error(w, "method not allowed: POST a CloudEvent", http.StatusMethodNotAllowed)
+		return
+	}
+
+	memory := reservation{budget: h.budget}
+	defer memory.release()
+	event, err := receiveEvent(w, r, &memory)
+	if err != nil {
+		h.refuse(w, err)
+		return
+	}
+	if err := h.store(r.Context(), event); err != nil {
+		h.options.Logger.Error("failed to store an event; the sender may retry", zap.Error(err))
+		http.Error(w, "failed to store the event, retry later", http.StatusServiceUnavailable)
+	}
+}
+
+// Ingest is ServeHTTP for a sender in the same process, without authentication and size limits. It returns nil once
+// the event is durable or was ignored, and neither modifies nor retains it.
+func (h *Handler) Ingest(ctx context.Context, event *cloudevents.Event) error {
+	if err := event.Validate(); err != nil {
+		h.metrics.invalid.Inc()
+		return fmt.Errorf("invalid event: %w", err)
+	}
+	owned := *event
+	owned.DataEncoded = slices.Clone(event.Data())
+	return h.store(ctx, &owned)
+}
+
+// store takes ownership of the data of a valid event.
+func (h *Handler) store(ctx context.Context, cloudEvent *cloudevents.Event) error {
+	kind, isKnown := parseKind(cloudEvent.Type())
+	if !isKnown {
+		h.metrics.ignored.Inc()
+		return nil
+	}
+	event := convertEvent(cloudEvent, kind, h.options.Now(), h.options.LatestTime())
+	isTruncated := event.Exchange.Sanitize()
+	h.options.Pipeline.prepareEvent(event)
+
+	if err := h.options.Appender.Append(ctx, event); err != nil {
+		h.metrics.rejected.Inc()
+		return fmt.Errorf("append event: %w", err)
+	}
+	h.metrics.accepted.Inc()
+	if isTruncated {
+		h.metrics.truncated.Inc()
+	}
+	return nil
+}
+
+// refuse counts an event that could not be received, and tells its sender why.
+func (h *Handler) refuse(w http.ResponseWriter, err error) {
+	var tooLarge *http.MaxBytesError
+	switch {
+	case errors.As(err, &tooLarge):
+		h.metrics.tooLarge.Inc()
+		http.Error(w, fmt.Sprintf("the event exceeds %d bytes", tooLarge.Limit), http.StatusRequestEntityTooLarge)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		h.metrics.rejected.Inc()
+		http.Error(w, "timed out reading the event", http.StatusRequestTimeout)
+	case errors.Is(err, errBudgetExhausted):
+		h.metrics.rejected.Inc()
+		w.Header().Set("Retry-After", "10")
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	default:
+		h.metrics.invalid.Inc()
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	}
+}

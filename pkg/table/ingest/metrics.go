@@ -1,0 +1,52 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// metrics count the outcomes of events. Each event has exactly one, and truncated is a subset of accepted.
+type metrics struct {
+	accepted, truncated, ignored, rejected, invalid, tooLarge, unauthorized prometheus.Counter
+}
+
+func newMetrics(registerer prometheus.Registerer, isAuthenticated bool) *metrics {
+	factory := promauto.With(registerer)
+	invalid := factory.NewCounterVec(prometheus.CounterOpts{
+		Name: "sidenote_table_events_invalid_total",
+		Help: "Total number of events refused with a status that senders do not retry, by reason: malformed or too_large.",
+	}, []string{"reason"})
+
+	m := &metrics{
+		accepted: factory.NewCounter(prometheus.CounterOpts{
+			Name: "sidenote_table_events_accepted_total",
+			Help: "Total number of events that were acknowledged as stored, including reports and duplicates.",
+		}),
+		truncated: factory.NewCounter(prometheus.CounterOpts{
+			Name: "sidenote_table_events_truncated_total",
+			Help: "Total number of events that were stored with truncated attributes.",
+		}),
+		ignored: factory.NewCounter(prometheus.CounterOpts{
+			Name: "sidenote_table_events_ignored_total",
+			Help: "Total number of events that were acknowledged and discarded because they are not inference events.",
+		}),
+		rejected: factory.NewCounter(prometheus.CounterOpts{
+			Name: "sidenote_table_events_rejected_total",
+			Help: "Total number of events rejected with a retryable status because they could not be received or stored.",
+		}),
+		invalid:  invalid.WithLabelValues("malformed"),
+		tooLarge: invalid.WithLabelValues("too_large"),
+	}
+	if isAuthenticated {
+		m.unauthorized = factory.NewCounter(prometheus.CounterOpts{
+			Name: "sidenote_table_events_unauthorized_total",
+			Help: "Total number of events without a valid token from an allowed sender. Exported only with --sender.",
+		})
+	}
+	return m
+}

@@ -1,0 +1,154 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// sensitiveNames are the field names that the operator wants redacted.
+type sensitiveNames []sensitiveName
+
+// sensitiveName is a name split into its words, such as card and number.
+type sensitiveName struct {
+	words []string
+	// isDistinctive is true if the name is too long to be the end of an unrelated word.
+	isDistinctive bool
+}
+
+// camelCaseBoundary matches where a word begins within a name, as in cardNumber and DBPassword.
+var camelCaseBoundary = regexp.MustCompile(`(\p{Ll})(\p{Lu})|(\p{Lu})(\p{Lu}\p{Ll}{2})`)
+
+func parseSensitiveNames(names []string) (sensitiveNames, error) {
+	const minDistinctiveBytes = 6
+
+	var parsed sensitiveNames
+	for _, name := range names {
+		words := strings.FieldsFunc(camelCaseBoundary.ReplaceAllString(name, "$1$3 $2$4"), isSeparator)
+		if len(words) == 0 {
+			return nil, fmt.Errorf("invalid --redact name %q: must contain a letter or digit, as in password,card_number", name)
+		}
+		isDistinctive := len(strings.Join(words, "")) >= minDistinctiveBytes
+		parsed = append(parsed, sensitiveName{words: words, isDistinctive: isDistinctive})
+	}
+	return parsed, nil
+}
+
+// mayOccurIn reports whether a text mentions a name, possibly with JSON escapes, or is binary and so cannot be checked.
+func (n sensitiveNames) mayOccurIn(text string) bool {
+	isBinary := !utf8.ValidString(text) || strings.Contains(text, "\x00")
+	return isBinary || n.occurIn(unescapeLetters(text))
+}
+
+// occurIn reports whether a text mentions a name or its plural, in any case and with any separators between its words:
+// card_number occurs in newCardNumbers, but pin does not occur in shipping. Capitals hide where a word begins, so pin
+// occurs in SIMPIN. A distinctive name may follow any prefix, as in dbpassword.
+func (n sensitiveNames) occurIn(text string) bool {
+	previous := ' '
+	for i, r := range text {
+		// Such as \n in JSON, or %5B in a form.
+		followsEscape := i > 1 && text[i-2] == '\\' || i > 2 && text[i-3] == '%'
+		mayBeginWord := !continuesWord(previous, r) || unicode.IsUpper(r) || followsEscape
+		previous = r
+		if isSeparator(r) {
+			continue
+		}
+		for _, name := range n {
+			if (mayBeginWord || name.isDistinctive) && name.isPrefixOf(text[i:]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isPrefixOf reports whether a text begins with the words of the name, the last of which may be in the plural.
+func (n sensitiveName) isPrefixOf(text string) bool {
+	last := len(n.words) - 1
+	for _, word := range n.words[:last] {
+		if !hasPrefixFold(text, word) {
+			return false
+		}
+		text = strings.TrimLeftFunc(text[len(word):], isSeparator)
+	}
+
+	stem, endings := inflect(n.words[last])
+	if !hasPrefixFold(text, stem) {
+		return false
+	}
+	return slices.ContainsFunc(endings, func(ending string) bool {
+		return hasPrefixFold(text[len(stem):], ending) && endsWord(text, len(stem)+len(ending))
+	})
+}
+
+var (
+	regularEndings  = []string{"", "s"}
+	sibilantEndings = []string{"", "s", "es"}
+	yEndings        = []string{"y", "ys", "ies"}
+)
+
+// inflect returns the stem of an English noun, and the endings of its singular and plural.
+func inflect(word string) (stem string, endings []string) {
+	switch word[len(word)-1] {
+	case 'y', 'Y':
+		return word[:len(word)-1], yEndings
+	case 's', 'S', 'x', 'X', 'z', 'Z', 'h', 'H':
+		return word, sibilantEndings
+	}
+	return word, regularEndings
+}
+
+func hasPrefixFold(text, prefix string) bool {
+	return len(text) >= len(prefix) && strings.EqualFold(text[:len(prefix)], prefix)
+}
+
+func isSeparator(r rune) bool {
+	return !unicode.IsLetter(r) && !unicode.IsDigit(r)
+}
+
+// endsWord reports whether a word ends before text[i]. An acronym ends where a capitalised word begins, as in PINCode.
+func endsWord(text string, i int) bool {
+	last, _ := utf8.DecodeLastRuneInString(text[:i])
+	next, size := utf8.DecodeRuneInString(text[i:])
+	afterNext, _ := utf8.DecodeRuneInString(text[i+size:])
+	return !continuesWord(last, next) || unicode.IsUpper(next) && unicode.IsLower(afterNext)
+}
+
+// continuesWord reports whether two consecutive characters belong to the same word.
+func continuesWord(previous, next rune) bool {
+	if !unicode.IsLetter(previous) || !unicode.IsLetter(next) {
+		return false
+	}
+	isCamelCase := unicode.IsLower(previous) && unicode.IsUpper(next)
+	return !isCamelCase && !isCaseless(previous) && !isCaseless(next)
+}
+
+// isCaseless reports whether a letter is of a script such as Chinese, in which any letter may begin a word.
+func isCaseless(letter rune) bool {
+	return letter >= utf8.RuneSelf && unicode.Is(unicode.Lo, letter)
+}
+
+var letterEscapes = regexp.MustCompile(`(\\u[0-9a-fA-F]{4}|\\/)+`)
+
+// unescapeLetters replaces the escapes that some JSON encoders write for ordinary characters.
+func unescapeLetters(text string) string {
+	if !strings.Contains(text, `\u`) && !strings.Contains(text, `\/`) {
+		return text
+	}
+	return letterEscapes.ReplaceAllStringFunc(text, func(escaped string) string {
+		var letters string
+		if json.Unmarshal([]byte(`"`+escaped+`"`), &letters) != nil {
+			return escaped
+		}
+		return letters
+	})
+}

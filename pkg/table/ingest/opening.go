@@ -1,0 +1,151 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// opening is the first turn in the messages of a request.
+type opening struct {
+	// question is the digest of all user messages before the answer.
+	question    table.Digest
+	hasQuestion bool
+	// answer has the texts and tool calls of the assistant's messages that follow.
+	answer []payload.Part
+	// isAnswered is true if the history continues after the answer.
+	isAnswered bool
+}
+
+// findOpening ignores system prompts, which vary with the date or the client's state, and the assistant's greeting.
+func findOpening(messages []payload.Message) opening {
+	var result opening
+	var question []byte
+	for _, message := range messages {
+		if message.Role == payload.RoleAssistant && result.hasQuestion {
+			result.answer = append(result.answer, answerParts(message)...)
+			continue
+		}
+		if message.Role != payload.RoleAssistant && len(result.answer) > 0 {
+			result.isAnswered = true
+			break
+		}
+		if message.Role == payload.RoleUser {
+			result.hasQuestion = true
+			question = appendSignificant(question, withoutElements(message.Text(), "system-reminder"))
+		}
+	}
+	result.question = digestBytes(question)
+	return result
+}
+
+// answerParts returns the parts of a message that every client sends back: its texts, and the calls of its own tools.
+func answerParts(message payload.Message) []payload.Part {
+	var parts []payload.Part
+	for _, part := range message.Parts {
+		if part.Kind == payload.PartText {
+			part.Text = withoutThinking(part.Text)
+		}
+		isText := part.Kind == payload.PartText && strings.TrimSpace(part.Text) != ""
+		isCall := part.Kind == payload.PartToolCall && part.ToolName != ""
+		if isText || isCall {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
+// digestAnswer ignores how the text is split, the order of the tool calls, and their IDs, which gateways rewrite.
+func digestAnswer(parts []payload.Part) table.Digest {
+	var content []byte
+	var calls []string
+	for _, part := range parts {
+		if part.Kind == payload.PartToolCall {
+			calls = append(calls, part.ToolName+"("+canonicalJSON(part.Text)+")")
+		} else {
+			content = appendSignificant(content, part.Text)
+		}
+	}
+	slices.Sort(calls)
+	for _, call := range calls {
+		content = appendSignificant(content, call)
+	}
+	return digestBytes(content)
+}
+
+func digestBytes(data []byte) table.Digest {
+	checksum := sha256.Sum256(data)
+	return table.Digest(checksum[:])
+}
+
+// appendSignificant appends a text without white space, which clients trim and add, and without asterisks, whose number
+// in a redacted text depends on how it was split.
+func appendSignificant(target []byte, text string) []byte {
+	target = slices.Grow(target, len(text))
+	for i := range len(text) {
+		if c := text[i]; c > ' ' && c != '*' {
+			target = append(target, c)
+		}
+	}
+	return target
+}
+
+// canonicalJSON undoes the choices of an encoder: the order of keys, escapes, and the notation of numbers. It leaves
+// other text as it is.
+func canonicalJSON(text string) string {
+	var value any
+	if json.Unmarshal([]byte(text), &value) != nil {
+		return text
+	}
+	canonical, _ := json.Marshal(value) // It was JSON before.
+	return string(canonical)
+}
+
+// withoutThinking removes the reasoning that precedes an answer in the same text. The opening tag can be missing,
+// because some chat templates put it into the prompt.
+func withoutThinking(text string) string {
+	for _, endTag := range [...]string{"</think>", "</thinking>"} {
+		if _, after, found := strings.Cut(text, endTag); found {
+			return after
+		}
+	}
+	return text
+}
+
+// withoutElements removes each <name>...</name> from a text.
+func withoutElements(text, name string) string {
+	var kept strings.Builder
+	for {
+		before, rest, _ := strings.Cut(text, "<"+name+">")
+		_, after, isClosed := strings.Cut(rest, "</"+name+">")
+		if !isClosed {
+			return kept.String() + text
+		}
+		kept.WriteString(before)
+		text = after
+	}
+}
+
+// serverConversationID returns the parameter conversation of the Responses API, which is an ID or an object with one.
+func serverConversationID(request payload.Payload) string {
+	for _, parameter := range request.Parameters {
+		if parameter.Name != "conversation" || parameter.Value == table.RedactedValue {
+			continue
+		}
+		var conversation struct{ ID string }
+		if json.Unmarshal([]byte(parameter.Value), &conversation) == nil {
+			return conversation.ID
+		}
+		return parameter.Value
+	}
+	return ""
+}

@@ -1,0 +1,84 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"sync"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// largeExchangeBytes is the size from which exchanges are processed one at a time.
+const largeExchangeBytes = 1 << 20
+
+// PipelineOptions configures a Pipeline.
+type PipelineOptions struct {
+	// Redact lists the JSON fields whose values are redacted. See RedactHelp. Credentials are always redacted.
+	Redact []string
+	// TeamBy is the metadata attribute that names the team of an exchange. See table.Exchange.Team.
+	TeamBy string
+}
+
+// Pipeline redacts the bodies of exchanges, and derives columns from them. It does no I/O, and is safe for concurrent
+// use.
+type Pipeline struct {
+	redactor      redactor
+	conversations *conversations
+	// largeMu is held while a large exchange is processed, which takes a multiple of its size in memory.
+	largeMu sync.Mutex
+}
+
+// NewPipeline returns an error if a name in Redact has no letter or digit.
+func NewPipeline(options PipelineOptions) (*Pipeline, error) {
+	names, err := parseSensitiveNames(options.Redact)
+	if err != nil {
+		return nil, err
+	}
+	return &Pipeline{redactor: redactor{names: names}, conversations: newConversations(options.TeamBy)}, nil
+}
+
+// prepareEvent does all that is possible with one event, so that little is left for FinalizeRow.
+func (p *Pipeline) prepareEvent(event *table.Event) {
+	if event.Kind == table.KindReport {
+		return
+	}
+	x := &event.Exchange
+	if x.SizeBytes() > largeExchangeBytes {
+		p.largeMu.Lock()
+		defer p.largeMu.Unlock()
+	}
+
+	p.redactor.redact(x)
+	if event.Kind == table.KindRequest {
+		p.conversations.observeRequest(x, x.DecodeRequestBody())
+	} else {
+		p.conversations.observeResponse(x, x.DecodeResponseBody())
+	}
+}
+
+// FinalizeRow completes a row whose events came from a Handler: it redacts what the response repeats of a redacted
+// request, and sets ConversationID. Call it after a join or an expiry, and again after a backfill. Until then,
+// ConversationID holds an intermediate value, which a join must take from the request event.
+func (p *Pipeline) FinalizeRow(x *table.Exchange) {
+	if p.redactor.redactInputRepeats(x) {
+		x.DecodeBodies()
+	}
+	p.conversations.assign(x)
+}
+
+// PrepareReplayResult sanitizes, redacts and decodes the result of a replay. It keeps ConversationID, which is that of
+// the recorded exchange.
+func (p *Pipeline) PrepareReplayResult(x *table.Exchange) {
+	if x.SizeBytes() > largeExchangeBytes {
+		p.largeMu.Lock()
+		defer p.largeMu.Unlock()
+	}
+
+	x.Sanitize()
+	p.redactor.redact(x)
+	p.redactor.redactInputRepeats(x)
+	x.DecodeBodies()
+}

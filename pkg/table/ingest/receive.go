@@ -1,0 +1,149 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/cloudevents/sdk-go/v2/binding/format"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
+)
+
+// MaxHeaderBytes bounds the attributes of an event. Use it as http.Server.MaxHeaderBytes. An agent's attributes take
+// at most a quarter of it.
+const MaxHeaderBytes = 32 << 10
+
+const (
+	// maxEventBytes bounds the HTTP body. It fits a payload of 16 MiB in base64.
+	maxEventBytes = 32 << 20
+	// A sender may take readGracePeriod, plus one second for each minBytesPerSecond that it has sent.
+	readGracePeriod   = 10 * time.Second
+	minBytesPerSecond = 1 << 20
+)
+
+// receiveEvent reads and validates the event in a request.
+func receiveEvent(w http.ResponseWriter, r *http.Request, memory *reservation) (*cloudevents.Event, error) {
+	body, err := readBody(w, r, memory)
+	if err != nil {
+		return nil, err
+	}
+	event, err := parseEvent(r.Header, body)
+	if err != nil {
+		return nil, err
+	}
+	return event, event.Validate()
+}
+
+// readBody reads a body within the limits on its size, on memory, and on the time that the sender takes.
+func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]byte, error) {
+	source := http.MaxBytesReader(w, r.Body, maxEventBytes)
+	connection := http.NewResponseController(w)
+	timeLeft := readGracePeriod
+
+	var body []byte
+	for {
+		if len(body) == cap(body) {
+			body = growBuffer(body, r.ContentLength)
+		}
+		if !memory.covers(len(body) + 1) {
+			if err := memory.grow(r.Context()); err != nil {
+				return nil, err
+			}
+		}
+		end := cap(body)
+		if !memory.covers(end) {
+			end = memory.sizeBytes()
+		}
+
+		start := time.Now()
+		_ = connection.SetReadDeadline(start.Add(timeLeft)) // It fails only if there is no connection to wait for.
+		n, err := source.Read(body[len(body):end])
+		body = body[:len(body)+n]
+		timeLeft += time.Duration(n)*time.Second/minBytesPerSecond - time.Since(start)
+
+		if errors.Is(err, io.EOF) {
+			// A deadline that passes while the event is being stored would cancel the request's context.
+			_ = connection.SetReadDeadline(time.Time{})
+			return body, nil
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read event: %w", err)
+		}
+	}
+}
+
+// growBuffer doubles a buffer, but not beyond the announced length and one byte in which to find the end.
+func growBuffer(buffer []byte, contentLength int64) []byte {
+	const unknownLengthBytes = 1 << 10
+
+	size := min(max(2*len(buffer), unknownLengthBytes), maxEventBytes+1)
+	if contentLength >= int64(len(buffer)) {
+		size = int(min(int64(max(size, chunkBytes)), contentLength)) + 1
+	}
+	return append(make([]byte, 0, size), buffer...)
+}
+
+// parseEvent parses an event in either mode. The event may share its data with body.
+func parseEvent(header http.Header, body []byte) (*cloudevents.Event, error) {
+	isStructured := format.Lookup(header.Get("Content-Type")) != nil
+	if isStructured {
+		if err := checkStructured(body); err != nil {
+			return nil, err
+		}
+		return cehttp.NewEventFromHTTPRequest(&http.Request{Header: header, Body: io.NopCloser(bytes.NewReader(body))})
+	}
+
+	// The SDK would copy the body.
+	event, err := cehttp.NewEventFromHTTPRequest(&http.Request{Header: header})
+	if err != nil {
+		return nil, err
+	}
+	event.DataEncoded = body
+	return event, nil
+}
+
+// checkStructured holds the attributes of an event in structured mode to the limits of binary mode: plain values of
+// MaxHeaderBytes in total. Anything else takes a multiple of its size once it is parsed.
+func checkStructured(event []byte) error {
+	decoder := json.NewDecoder(bytes.NewReader(event))
+	if start, err := decoder.Token(); err != nil || start != json.Delim('{') {
+		return errors.New("invalid event: must be a JSON object")
+	}
+
+	var value json.RawMessage
+	attributeBytes := 0
+	for decoder.More() {
+		token, err := decoder.Token()
+		if err == nil {
+			err = decoder.Decode(&value)
+		}
+		if err != nil {
+			return fmt.Errorf("invalid event: %w", err)
+		}
+
+		name, _ := token.(string)
+		switch {
+		case name == "data", name == "data_base64" && value[0] == '"':
+			continue
+		case name == "data_base64":
+			return errors.New("data_base64 must be a string")
+		case value[0] == '{', value[0] == '[':
+			return fmt.Errorf("attribute %.100q must be a string, number or boolean", name)
+		}
+		attributeBytes += len(name) + len(value)
+		if attributeBytes > MaxHeaderBytes {
+			return fmt.Errorf("the attributes exceed %d bytes", MaxHeaderBytes)
+		}
+	}
+	return nil
+}
