@@ -65,7 +65,11 @@ type ConversationQuery struct {
 	Filter Filter
 	// Before is the Next of the previous page, or nil for the first page.
 	Before *Key
-	// Limit is the size of the page, from 1 to MaxConversationsPerPage.
+	// AsOf is the AsOf of the previous page, or nil for the first page. Later exchanges are ignored. Without it, a
+	// conversation that gets a new turn moves to a page that the caller has already seen.
+	AsOf *Key
+	// Limit is the size of the page, from 1 to MaxConversationsPerPage. A page is longer if it would otherwise end
+	// between two exchanges that have the same key.
 	Limit int
 }
 
@@ -76,8 +80,9 @@ const MaxConversationsPerPage = 1000
 // more than one page.
 type ConversationPage struct {
 	Conversations []Conversation `json:"conversations"`
-	// Next is nil on the last page.
+	// Next and AsOf together continue the list. They are nil on the last page.
 	Next       *Key               `json:"next,omitempty"`
+	AsOf       *Key               `json:"as_of,omitempty"`
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 }
 
