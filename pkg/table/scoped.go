@@ -1,0 +1,119 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+)
+
+// Scoped returns a Querier that reads only the exchanges of some teams. A scope without teams reads nothing, and a
+// filter's own scope can only narrow it further. The inner querier must apply [Filter.Scope].
+//
+// The name of a file reveals a team, so results say that something is unreadable but not what, and errors lose their
+// details unless they are about the caller's input.
+func Scoped(inner Querier, scope Scope) Querier {
+	scope.Teams = slices.Clone(scope.Teams)
+	return scopedQuerier{inner: inner, scope: scope}
+}
+
+// scopedQuerier must not embed inner: a new method of Querier has to be written here before it compiles.
+type scopedQuerier struct {
+	inner Querier
+	scope Scope
+}
+
+func (s scopedQuerier) Select(ctx context.Context, query Query) iter.Seq2[*Exchange, error] {
+	query.Filter = s.restrict(query.Filter)
+	return func(yield func(*Exchange, error) bool) {
+		for x, err := range s.inner.Select(ctx, query) {
+			if !yield(x, hideDetails(err)) {
+				return
+			}
+		}
+	}
+}
+
+func (s scopedQuerier) Count(ctx context.Context, filter Filter) (Count, error) {
+	count, err := s.inner.Count(ctx, s.restrict(filter))
+	count.Unreadable = hideFiles(count.Unreadable)
+	return count, hideDetails(err)
+}
+
+func (s scopedQuerier) Conversations(ctx context.Context, query ConversationQuery) (ConversationPage, error) {
+	query.Filter = s.restrict(query.Filter)
+	page, err := s.inner.Conversations(ctx, query)
+	page.Unreadable = hideFiles(page.Unreadable)
+	return page, hideDetails(err)
+}
+
+func (s scopedQuerier) Values(ctx context.Context, filter Filter, field string) (ValueCounts, error) {
+	counts, err := s.inner.Values(ctx, s.restrict(filter), field)
+	counts.Unreadable = hideFiles(counts.Unreadable)
+	return counts, hideDetails(err)
+}
+
+func (s scopedQuerier) Series(ctx context.Context, filter Filter, tokensBy string) (Series, error) {
+	series, err := s.inner.Series(ctx, s.restrict(filter), tokensBy)
+	series.Unreadable = hideFiles(series.Unreadable)
+	return series, hideDetails(err)
+}
+
+func (s scopedQuerier) MetadataKeys(ctx context.Context, filter Filter) ([]string, error) {
+	keys, err := s.inner.MetadataKeys(ctx, s.restrict(filter))
+	return keys, hideDetails(err)
+}
+
+func (s scopedQuerier) restrict(filter Filter) Filter {
+	requested := filter.Scope
+	filter.Scope = &Scope{TeamBy: s.scope.TeamBy}
+	for _, team := range s.scope.Teams {
+		isRequested := requested == nil || requested.TeamBy == s.scope.TeamBy && slices.Contains(requested.Teams, team)
+		if isRequested {
+			filter.Scope.Teams = append(filter.Scope.Teams, team)
+		}
+	}
+	return filter
+}
+
+func newHiddenFile() *UnreadableError {
+	return &UnreadableError{File: "some exchanges", Reason: "ask the operator of the table server"}
+}
+
+func hideFiles(files []*UnreadableError) []*UnreadableError {
+	if len(files) == 0 {
+		return nil
+	}
+	return []*UnreadableError{newHiddenFile()}
+}
+
+func hideDetails(err error) error {
+	if _, isUnreadable := AsUnreadable(err); isUnreadable {
+		return newHiddenFile()
+	}
+	if err == nil || errors.Is(err, ErrInvalid) {
+		return err
+	}
+	return hiddenError{cause: err}
+}
+
+// hiddenError matches everything that its cause matches, but does not repeat the message.
+type hiddenError struct{ cause error }
+
+func (e hiddenError) Error() string {
+	for _, kind := range []error{ErrUnavailable, ErrConflict, ErrForbidden, context.Canceled, context.DeadlineExceeded} {
+		if errors.Is(e.cause, kind) {
+			return kind.Error()
+		}
+	}
+	return "the query failed: ask the operator of the table server"
+}
+
+func (e hiddenError) Unwrap() error {
+	return e.cause
+}
