@@ -1,0 +1,91 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"math"
+	"sync"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+)
+
+const (
+	maxCacheBytes = 64 << 20
+	// mapEntryBytes estimates the memory of a map entry, without the bytes of its strings.
+	mapEntryBytes = 64
+	// cacheEntryBytes estimates the memory of a cached result that is empty.
+	cacheEntryBytes = 256
+)
+
+type cacheKey struct {
+	partition string
+	// aggregation names the kind of result and its parameters.
+	aggregation string
+	// filter includes the scope.
+	filter string
+}
+
+type cacheEntry struct {
+	result    any
+	sizeBytes int
+}
+
+// resultCache holds the partial results of immutable partitions, and evicts the least recently used by their size.
+type resultCache struct {
+	maxBytes int
+
+	mu        sync.Mutex
+	entries   *simplelru.LRU[cacheKey, cacheEntry]
+	sizeBytes int
+	// generation counts the purges.
+	generation int
+}
+
+func newResultCache(maxBytes int) *resultCache {
+	c := &resultCache{maxBytes: maxBytes}
+	// NewLRU fails only for a size that is not positive.
+	c.entries, _ = simplelru.NewLRU(math.MaxInt, func(_ cacheKey, evicted cacheEntry) {
+		c.sizeBytes -= evicted.sizeBytes
+	})
+	return c
+}
+
+func (c *resultCache) currentGeneration() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.generation
+}
+
+// get returns a result that must not be modified.
+func (c *resultCache) get(key cacheKey) (any, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	entry, exists := c.entries.Get(key)
+	return entry.result, exists
+}
+
+// add stores a result, unless the cache was purged since the generation in which its query began.
+func (c *resultCache) add(generation int, key cacheKey, result any, sizeBytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if generation != c.generation || c.entries.Contains(key) {
+		return
+	}
+
+	sizeBytes += cacheEntryBytes + len(key.partition) + len(key.aggregation) + len(key.filter)
+	c.entries.Add(key, cacheEntry{result: result, sizeBytes: sizeBytes})
+	c.sizeBytes += sizeBytes
+	for c.sizeBytes > c.maxBytes {
+		c.entries.RemoveOldest()
+	}
+}
+
+func (c *resultCache) purge() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.generation++
+	c.entries.Purge()
+}

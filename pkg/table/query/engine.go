@@ -1,0 +1,44 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package query answers queries of the inference table. [Engine] implements [table.Querier] once, against
+// [table.RowSet], so it treats the head and the blocks alike. It knows storage only as a [Source] of partitions.
+//
+// Every query starts with a plan (plan.go): a compiled filter, and the partitions of a snapshot that overlap its
+// period. There are then two ways to read them.
+//
+// Ordered queries use late materialization. A merger (merge.go) opens partitions only when the order reaches their time
+// range, keeps 16 bytes for each matching row of those that are open, and merges these references. Select (select.go)
+// reads the rows for a batch of references at a time. Conversations (conversations.go) walks the references until it
+// has seen enough conversation IDs for a page, and then sums up their turns in all partitions.
+//
+// Aggregations (aggregate.go, series.go) compute a partial result for each partition and merge them. The partial
+// results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
+//
+// A partition can fail in three ways. If it is unreadable, it is skipped and named once in the result. If it was
+// replaced or deleted during the query, it is read again, and the query ends with [table.ErrConflict] if that keeps
+// happening. Any other error ends the query.
+package query
+
+import "github.com/sidenote-dev/sidenote/pkg/table"
+
+// Engine implements [table.Querier]. It is safe for concurrent use.
+type Engine struct {
+	source Source
+	cache  *resultCache
+}
+
+var _ table.Querier = (*Engine)(nil)
+
+// NewEngine returns an engine that reads source. It caches about 64 MiB of partial results at most.
+func NewEngine(source Source) *Engine {
+	return &Engine{source: source, cache: newResultCache(maxCacheBytes)}
+}
+
+// Purge empties the cache, which holds search phrases, user IDs and other values of rows. Call it after an erasure.
+// Queries that are already running add nothing to the cache afterwards.
+func (e *Engine) Purge() {
+	e.cache.purge()
+}

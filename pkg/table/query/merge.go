@@ -1,0 +1,320 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"cmp"
+	"container/heap"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// direction is the order of a query. Multiplied with the result of a comparison, it is negative for what comes first.
+type direction int
+
+const (
+	oldestFirst direction = 1
+	newestFirst direction = -1
+)
+
+func (d direction) compare(a, b table.Timestamp) int {
+	return int(d) * cmp.Compare(a, b)
+}
+
+// ends returns the end of a period that a query reaches first, and the other.
+func (d direction) ends(times table.TimeRange) (first, last table.Timestamp) {
+	if d == oldestFirst {
+		return times.Min, times.Max
+	}
+	return times.Max, times.Min
+}
+
+type timedRow struct {
+	time table.Timestamp
+	row  int
+}
+
+// cursor is an open partition.
+type cursor struct {
+	partition *Partition
+	set       table.RowSet
+	release   func()
+	// unmerged has the matching rows that are not in the merger's queue yet, in the order of the query.
+	unmerged []timedRow
+	// unconsumed also counts those in the queue. The partition is released when it reaches zero.
+	unconsumed int
+	// isUnreadable is set if the partition turns out to be corrupt. Its references stay, but give no values or rows.
+	isUnreadable bool
+}
+
+// reference stands for a matching row that has not been read. It is valid until it is consumed.
+type reference struct {
+	timedRow
+	cursor *cursor
+	// correlationID is set only if another reference has the same time.
+	correlationID string
+}
+
+func (r reference) hasSameKey(other reference) bool {
+	return r.time == other.time && r.correlationID == other.correlationID
+}
+
+// merger is a queue of references to the matching rows of a plan, in the order of their keys. It must be closed.
+type merger struct {
+	plan      *plan
+	direction direction
+	// after is the key after which the queue starts, or nil.
+	after *table.Key
+
+	// unopened has the partition that the query reaches first at its beginning.
+	unopened []Partition
+	// openCount is how many partitions are opened next. It grows, so that a short query opens few.
+	openCount int
+	cursors   cursorHeap
+	queue     []reference
+}
+
+func newMerger(p *plan, order direction, after *table.Key) *merger {
+	m := &merger{plan: p, direction: order, after: after, openCount: 2, cursors: cursorHeap{direction: order}}
+	for _, partition := range p.partitions {
+		if _, last := order.ends(partition.Times); after == nil || order.compare(after.Time, last) <= 0 {
+			m.unopened = append(m.unopened, partition)
+		}
+	}
+	slices.SortStableFunc(m.unopened, func(a, b Partition) int {
+		firstA, _ := order.ends(a.Times)
+		firstB, _ := order.ends(b.Times)
+		return order.compare(firstA, firstB)
+	})
+	return m
+}
+
+// peek returns up to count references from the front of the queue, and none only at its end. It returns fewer rather
+// than open more partitions, so that a search shows what it has found before it goes on.
+func (m *merger) peek(ctx context.Context, count int) ([]reference, error) {
+	for len(m.queue) == 0 && m.mustOpen() {
+		if err := m.openNext(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	sorted := len(m.queue)
+	for m.cursors.Len() > 0 && !m.mustOpen() {
+		// References with the same time enter the queue together, because only then can they be sorted.
+		if len(m.queue) >= count && m.queue[len(m.queue)-1].time != m.cursors.nextTime() {
+			break
+		}
+		m.queue = append(m.queue, m.cursors.popReference())
+	}
+	if err := m.sortTies(ctx, m.queue[sorted:]); err != nil {
+		return nil, err
+	}
+	return m.queue[:min(count, len(m.queue))], ctx.Err()
+}
+
+// consume removes references from the front of the queue.
+func (m *merger) consume(count int) {
+	for _, ref := range m.queue[:count] {
+		ref.cursor.unconsumed--
+		if ref.cursor.unconsumed == 0 {
+			ref.cursor.release()
+		}
+	}
+	clear(m.queue[:count])
+	m.queue = m.queue[count:]
+}
+
+func (m *merger) close() {
+	m.consume(len(m.queue))
+	for _, c := range m.cursors.items {
+		c.release()
+	}
+}
+
+// mustOpen reports whether the next row can be in a partition that is not open yet.
+func (m *merger) mustOpen() bool {
+	if len(m.unopened) == 0 {
+		return false
+	}
+	first, _ := m.direction.ends(m.unopened[0].Times)
+	return m.cursors.Len() == 0 || m.direction.compare(first, m.cursors.nextTime()) <= 0
+}
+
+func (m *merger) openNext(ctx context.Context) error {
+	partitions := m.unopened[:min(m.openCount, len(m.unopened))]
+	m.unopened = m.unopened[len(partitions):]
+	m.openCount = min(2*m.openCount, m.plan.parallelism())
+
+	return mapPartitions(ctx, m.plan, partitions, m.openCursor, func(c *cursor) {
+		if c.unconsumed == 0 {
+			c.release()
+			return
+		}
+		heap.Push(&m.cursors, c)
+	})
+}
+
+func (m *merger) openCursor(ctx context.Context, partition *Partition) (*cursor, error) {
+	set, release, err := partition.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := m.matchingRows(ctx, partition, set)
+	if err != nil {
+		release()
+		return nil, err
+	}
+	return &cursor{partition: partition, set: set, release: release, unmerged: rows, unconsumed: len(rows)}, nil
+}
+
+func (m *merger) matchingRows(ctx context.Context, partition *Partition, set table.RowSet) ([]timedRow, error) {
+	rows := table.AllRows(set)
+	var err error
+	if m.after != nil {
+		isAfter := func(order int) bool { return int(m.direction)*order > 0 }
+		rows, err = selectByKey(ctx, partition, set, rows, *m.after, isAfter)
+		if err != nil {
+			return nil, err
+		}
+	}
+	rows, err = m.plan.matcherFor(partition).Select(ctx, set, rows)
+	if err != nil {
+		return nil, err
+	}
+
+	timed := make([]timedRow, 0, len(rows))
+	err = scanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
+		timed = append(timed, timedRow{time: table.Timestamp(value.Int), row: rows[i]})
+	})
+	// Rows are mostly in ascending order already, which is the best case of the sort.
+	slices.SortFunc(timed, func(a, b timedRow) int { return cmp.Compare(a.time, b.time) })
+	if m.direction == newestFirst {
+		slices.Reverse(timed)
+	}
+	return timed, err
+}
+
+// sortTies orders the references that have the same time by their correlation IDs.
+func (m *merger) sortTies(ctx context.Context, refs []reference) error {
+	var tied []reference
+	var positions []int
+	for i, ref := range refs {
+		isTied := i > 0 && refs[i-1].time == ref.time || i+1 < len(refs) && refs[i+1].time == ref.time
+		if isTied {
+			tied = append(tied, ref)
+			positions = append(positions, i)
+		}
+	}
+	if len(tied) == 0 {
+		return nil
+	}
+
+	err := m.scan(ctx, tied, table.CorrelationIDColumn, func(i int, value table.Value) {
+		refs[positions[i]].correlationID = strings.Clone(value.Text)
+	})
+	slices.SortFunc(refs, func(a, b reference) int {
+		return int(m.direction) * cmp.Or(cmp.Compare(a.time, b.time), strings.Compare(a.correlationID, b.correlationID))
+	})
+	return err
+}
+
+// scan calls visit with the index of each reference whose row has a value in the column. Calls for different
+// references can be concurrent.
+func (m *merger) scan(ctx context.Context, refs []reference, column *table.Column, visit func(int, table.Value)) error {
+	return m.forEachGroup(ctx, refs, maxParallelScans, func(ctx context.Context, group *referenceGroup) error {
+		return scanIndexed(ctx, group.cursor.set, column, group.rows, func(i int, value table.Value) {
+			visit(group.indexes[i], value)
+		})
+	})
+}
+
+// referenceGroup is those of a list of references that are in one partition.
+type referenceGroup struct {
+	cursor *cursor
+	rows   table.Selection
+	// indexes has the index in the list for each of the rows.
+	indexes []int
+}
+
+// forEachGroup runs a task for each readable partition that the references point to, in parallel, and starts them in
+// the order of the references.
+func (m *merger) forEachGroup(
+	ctx context.Context, refs []reference, limit int, task func(context.Context, *referenceGroup) error,
+) error {
+	var groups []*referenceGroup
+	byCursor := make(map[*cursor]*referenceGroup)
+	for i, ref := range refs {
+		if ref.cursor.isUnreadable {
+			continue
+		}
+		group := byCursor[ref.cursor]
+		if group == nil {
+			group = &referenceGroup{cursor: ref.cursor}
+			byCursor[ref.cursor] = group
+			groups = append(groups, group)
+		}
+		group.indexes = append(group.indexes, i)
+	}
+
+	return inParallel(ctx, len(groups), limit, func(ctx context.Context, i int) error {
+		group := groups[i]
+		slices.SortFunc(group.indexes, func(a, b int) int { return cmp.Compare(refs[a].row, refs[b].row) })
+		for _, index := range group.indexes {
+			group.rows = append(group.rows, refs[index].row)
+		}
+		err := task(ctx, group)
+		_, group.cursor.isUnreadable = table.AsUnreadable(err)
+		return m.plan.handleFailure(group.cursor.partition, err)
+	})
+}
+
+// cursorHeap implements [heap.Interface] for the cursors that have unmerged rows.
+type cursorHeap struct {
+	direction direction
+	items     []*cursor
+}
+
+func (h *cursorHeap) nextTime() table.Timestamp {
+	return h.items[0].unmerged[0].time
+}
+
+func (h *cursorHeap) popReference() reference {
+	c := h.items[0]
+	ref := reference{timedRow: c.unmerged[0], cursor: c}
+	c.unmerged = c.unmerged[1:]
+	if len(c.unmerged) == 0 {
+		heap.Pop(h)
+	} else {
+		heap.Fix(h, 0)
+	}
+	return ref
+}
+
+func (h *cursorHeap) Len() int {
+	return len(h.items)
+}
+
+func (h *cursorHeap) Less(i, j int) bool {
+	return h.direction.compare(h.items[i].unmerged[0].time, h.items[j].unmerged[0].time) < 0
+}
+
+func (h *cursorHeap) Swap(i, j int) {
+	h.items[i], h.items[j] = h.items[j], h.items[i]
+}
+
+func (h *cursorHeap) Push(item any) {
+	h.items = append(h.items, item.(*cursor))
+}
+
+func (h *cursorHeap) Pop() any {
+	last := len(h.items) - 1
+	item := h.items[last]
+	h.items = slices.Delete(h.items, last, last+1)
+	return item
+}

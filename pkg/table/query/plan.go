@@ -1,0 +1,253 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxParallelScans is how many partitions a query reads at once. It hides the latency of a bucket.
+	maxParallelScans = 16
+	// maxParallelReads is the same for texts and bodies, whose pages have up to 16 MiB.
+	maxParallelReads = 4
+	// maxAttempts bounds how often a query starts over because a partition was replaced.
+	maxAttempts = 3
+)
+
+// plan is what one query reads. It must be closed.
+type plan struct {
+	matcher *table.Matcher
+	// untimedMatcher is for the partitions that are wholly inside the period.
+	untimedMatcher *table.Matcher
+	// partitions are those of the snapshot that overlap the period.
+	partitions []Partition
+	release    func()
+	unreadable *unreadableFiles
+}
+
+func (e *Engine) newPlan(ctx context.Context, filter table.Filter, unreadable *unreadableFiles) (*plan, error) {
+	matcher, err := table.Compile(filter)
+	if err != nil {
+		return nil, err
+	}
+	filter.Since, filter.Until = time.Time{}, time.Time{}
+	untimedMatcher, err := table.Compile(filter)
+	if err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+
+	snapshot, err := e.source.Snapshot(ctx, matcher)
+	if err != nil {
+		return nil, fmt.Errorf("list partitions: %w", err)
+	}
+	p := &plan{matcher: matcher, untimedMatcher: untimedMatcher, release: snapshot.Release, unreadable: unreadable}
+	period := matcher.TimeRange()
+	for _, partition := range snapshot.Partitions {
+		if period.Overlaps(partition.Times) {
+			p.partitions = append(p.partitions, partition)
+		}
+	}
+	for _, file := range snapshot.Unreadable {
+		unreadable.add(file)
+	}
+	return p, nil
+}
+
+func (p *plan) close() {
+	if p.release != nil {
+		p.release()
+	}
+}
+
+// matcherFor returns the cheapest matcher that gives the right result for a partition.
+func (p *plan) matcherFor(partition *Partition) *table.Matcher {
+	if p.matcher.TimeRange().Contains(partition.Times) {
+		return p.untimedMatcher
+	}
+	return p.matcher
+}
+
+// parallelism returns how many partitions can be matched at once.
+func (p *plan) parallelism() int {
+	if p.matcher.Filter().Text != "" {
+		return maxParallelReads
+	}
+	return maxParallelScans
+}
+
+// handleFailure returns nil if the query can continue without a partition, and otherwise the error that ends it.
+func (p *plan) handleFailure(partition *Partition, err error) error {
+	if err == nil {
+		return nil
+	}
+	if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+		p.unreadable.add(file)
+		return nil
+	}
+	if isReplaced(err) {
+		// To a caller, ErrNotFound would mean that the exchange does not exist.
+		err = table.ErrConflict
+	}
+	return fmt.Errorf("read %s: %w", partition.Name, err)
+}
+
+// mapPartitions computes a result for each partition in parallel, and passes the results to merge one at a time, in
+// the order of the partitions. It skips unreadable partitions, and calls compute again for one that was replaced.
+func mapPartitions[T any](
+	ctx context.Context, p *plan, partitions []Partition,
+	compute func(context.Context, *Partition) (T, error), merge func(T),
+) error {
+	// Chunks bound the number of results that wait for their turn.
+	for chunk := range slices.Chunk(partitions, maxParallelScans) {
+		results := make([]*T, len(chunk))
+		err := inParallel(ctx, len(chunk), p.parallelism(), func(ctx context.Context, i int) error {
+			result, err := compute(ctx, &chunk[i])
+			for attempt := 1; attempt < maxAttempts && isReplaced(err); attempt++ {
+				result, err = compute(ctx, &chunk[i])
+			}
+			if err == nil {
+				results[i] = &result
+			}
+			return p.handleFailure(&chunk[i], err)
+		})
+		// Even after an error, because a result can hold an open partition.
+		for _, result := range results {
+			if result != nil {
+				merge(*result)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inParallel runs count tasks, and starts them in order. It returns the first error, after all of them have ended.
+func inParallel(ctx context.Context, count, limit int, task func(ctx context.Context, i int) error) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(limit)
+	for i := range count {
+		group.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return task(ctx, i)
+		})
+	}
+	return group.Wait()
+}
+
+func isReplaced(err error) bool {
+	return errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound)
+}
+
+// open is Open with a release function that is never nil.
+func (p *Partition) open(ctx context.Context) (set table.RowSet, release func(), err error) {
+	set, release, err = p.Open(ctx)
+	if release == nil {
+		release = func() {}
+	}
+	return set, release, err
+}
+
+// selectByKey returns the rows for which keep accepts the result of comparing their key with bound.
+func selectByKey(
+	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,
+	bound table.Key, keep func(order int) bool,
+) (table.Selection, error) {
+	if partition.Times.Max < bound.Time || partition.Times.Min > bound.Time {
+		if keep(cmp.Compare(partition.Times.Min, bound.Time)) {
+			return rows, nil
+		}
+		return nil, nil
+	}
+
+	var kept, tied table.Selection
+	err := set.Scan(ctx, table.TimeColumn, rows, func(row int, value table.Value) {
+		order := cmp.Compare(table.Timestamp(value.Int), bound.Time)
+		if order == 0 {
+			tied = append(tied, row)
+		} else if keep(order) {
+			kept = append(kept, row)
+		}
+	})
+	if err != nil || len(tied) == 0 {
+		return kept, err
+	}
+
+	orders := slices.Repeat([]int{strings.Compare("", bound.CorrelationID)}, len(tied))
+	err = scanIndexed(ctx, set, table.CorrelationIDColumn, tied, func(i int, value table.Value) {
+		orders[i] = strings.Compare(value.Text, bound.CorrelationID)
+	})
+	for i, row := range tied {
+		if keep(orders[i]) {
+			kept = append(kept, row)
+		}
+	}
+	slices.Sort(kept)
+	return kept, err
+}
+
+// scanIndexed is [table.RowSet.Scan], but gives visit the index in rows instead of the row number.
+func scanIndexed(
+	ctx context.Context, set table.RowSet, column *table.Column, rows table.Selection, visit func(int, table.Value),
+) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	i := 0
+	return set.Scan(ctx, column, rows, func(row int, value table.Value) {
+		for rows[i] < row {
+			i++
+		}
+		visit(i, value)
+	})
+}
+
+// unreadableFiles collects the files that a query has skipped, each once. It is safe for concurrent use.
+type unreadableFiles struct {
+	mu      sync.Mutex
+	isKnown map[string]bool
+	untaken []*table.UnreadableError
+}
+
+func (u *unreadableFiles) add(file *table.UnreadableError) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.isKnown == nil {
+		u.isKnown = make(map[string]bool)
+	}
+	if !u.isKnown[file.File] {
+		u.isKnown[file.File] = true
+		u.untaken = append(u.untaken, file)
+	}
+}
+
+// take returns the files that were added since the last call, sorted by name.
+func (u *unreadableFiles) take() []*table.UnreadableError {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	files := u.untaken
+	u.untaken = nil
+	slices.SortFunc(files, func(a, b *table.UnreadableError) int { return strings.Compare(a.File, b.File) })
+	return files
+}

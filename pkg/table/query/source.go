@@ -1,0 +1,85 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"context"
+	"math"
+	"strconv"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Source is the storage that an [Engine] reads. It must be safe for concurrent use.
+type Source interface {
+	// Snapshot returns partitions that together have each matching exchange exactly once. The matcher is only a hint for
+	// leaving partitions out: the engine applies it to all that it gets, and prunes by time itself.
+	Snapshot(ctx context.Context, matcher *table.Matcher) (Snapshot, error)
+}
+
+// Snapshot is the state of a table at the start of a query.
+type Snapshot struct {
+	// Partitions can be in any order. The engine does not modify the slice.
+	Partitions []Partition
+	// Unreadable lists the files that are already known to be corrupt.
+	Unreadable []*table.UnreadableError
+	// Release is called once, after all opened partitions were released. It may be nil.
+	Release func()
+}
+
+// Partition is a set of rows that a query can read or skip as a whole: a block, or a part of the head. Its functions
+// may be called concurrently and more than once.
+type Partition struct {
+	// Name identifies the partition in errors.
+	Name string
+	// Times includes the time of every row. It may be wider, but a narrow range saves work.
+	Times table.TimeRange
+	// IsPending is true if the rows are events that still wait for the other event of their exchange.
+	IsPending bool
+	// CacheKey identifies the content of an immutable partition, for example by its name and version. Results are not
+	// cached if it is empty.
+	CacheKey string
+	// Open returns the rows, and a function that the engine calls when it has finished with them, or nil.
+	//
+	// An erasure or retention can replace or delete a partition during a query. Open must then return its current rows,
+	// or an empty [table.Rows] if it is gone. A RowSet whose data has changed since it was opened must fail with
+	// [table.ErrConflict] or [table.ErrNotFound], and the engine opens the partition again.
+	Open func(ctx context.Context) (rows table.RowSet, release func(), err error)
+	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
+	// than reading the column. Nil stands for a function that returns true.
+	MayContainConversations func(ctx context.Context, ids []string) (bool, error)
+}
+
+// NewPartition returns a partition of rows in memory, which must not be modified afterwards.
+func NewPartition(name string, rows table.Rows) Partition {
+	times := table.TimeRange{Min: math.MaxInt64, Max: math.MinInt64}
+	for _, x := range rows {
+		times.Min = min(times.Min, x.Time)
+		times.Max = max(times.Max, x.Time)
+	}
+	return Partition{
+		Name:  name,
+		Times: times,
+		Open:  func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil },
+	}
+}
+
+// SourceFunc adapts a function to [Source].
+type SourceFunc func(ctx context.Context, matcher *table.Matcher) (Snapshot, error)
+
+// Snapshot implements [Source].
+func (f SourceFunc) Snapshot(ctx context.Context, matcher *table.Matcher) (Snapshot, error) {
+	return f(ctx, matcher)
+}
+
+// RowsSource returns a source with one partition for each set of rows, which must not be modified afterwards.
+func RowsSource(sets ...table.Rows) Source {
+	var snapshot Snapshot
+	for i, rows := range sets {
+		snapshot.Partitions = append(snapshot.Partitions, NewPartition("rows-"+strconv.Itoa(i), rows))
+	}
+	return SourceFunc(func(context.Context, *table.Matcher) (Snapshot, error) { return snapshot, nil })
+}
