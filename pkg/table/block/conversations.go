@@ -1,0 +1,134 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"math/bits"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/bloom"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// ConversationFilter tells which conversations cannot be in a block. It holds the block's bloom filters, about 4 bytes
+// for each conversation, and stays valid after the block is closed. It is safe for concurrent use.
+type ConversationFilter struct {
+	// filters has one entry for each row group with a conversation.
+	filters []bloom.SplitBlockFilter
+	// isUnknown is set if one of those row groups has no usable filter.
+	isUnknown bool
+}
+
+// MayContain returns false if no row has this conversation_id. It is true for fewer than 1 in 1000 absent IDs for each
+// row group, and for all IDs if another program wrote the file without a bloom filter.
+func (f *ConversationFilter) MayContain(id string) bool {
+	if f.isUnknown {
+		return true
+	}
+	for _, filter := range f.filters {
+		if filter.Check(bloom.XXH64{}.Sum64(stringValue(id).ByteArray())) {
+			return true
+		}
+	}
+	return false
+}
+
+// SizeBytes estimates the memory that the filter takes.
+func (f *ConversationFilter) SizeBytes() int64 {
+	const overheadBytes = 64
+
+	size := overheadBytes
+	for _, filter := range f.filters {
+		size += len(filter) * bloom.BlockSize
+	}
+	return int64(size)
+}
+
+// ConversationFilter reads the block's bloom filters for conversation_id. The block does not cache them.
+func (b *Block) ConversationFilter(ctx context.Context) (*ConversationFilter, error) {
+	result := new(ConversationFilter)
+	err := b.withSource(ctx, func(src *source) error {
+		return src.decode(func() error { return result.read(src) })
+	})
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+func (f *ConversationFilter) read(src *source) error {
+	leaves := src.block.layout[table.ConversationIDColumn]
+	// All filters together cannot be larger than the file.
+	maxBytes := src.block.size
+	for _, group := range src.block.rowGroups {
+		if leaves == nil || group.chunks[leaves[0]].isAllNull() {
+			continue
+		}
+		filter, err := readBloomFilter(src, group.chunks[leaves[0]].metadata.BloomFilterOffset, maxBytes)
+		if err != nil {
+			return err
+		}
+		if filter == nil {
+			*f = ConversationFilter{isUnknown: true}
+			return nil
+		}
+		f.filters = append(f.filters, filter)
+		maxBytes -= int64(len(filter.Bytes()))
+	}
+	return nil
+}
+
+// readBloomFilter returns nil if there is no filter of a known kind. parquet-go's own function would tie the filter to
+// src, and read from the file for each lookup.
+func readBloomFilter(src *source, offset, maxBytes int64) (bloom.SplitBlockFilter, error) {
+	if offset == 0 {
+		return nil, nil
+	}
+	reader := bufio.NewReader(io.NewSectionReader(src, offset, src.block.size-offset))
+	var header format.BloomFilterHeader
+	if err := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(reader)).Decode(&header); err != nil {
+		return nil, err
+	}
+
+	_, isSplitBlock := header.Algorithm.Value.(*format.SplitBlockAlgorithm)
+	_, isXXHash := header.Hash.Value.(*format.XxHash)
+	_, isUncompressed := header.Compression.Value.(*format.BloomFilterUncompressed)
+	if !isSplitBlock || !isXXHash || !isUncompressed {
+		return nil, nil
+	}
+	if header.NumBytes <= 0 || header.NumBytes%bloom.BlockSize != 0 || int64(header.NumBytes) > maxBytes {
+		return nil, errCorrupt
+	}
+
+	filter := make(bloom.SplitBlockFilter, header.NumBytes/bloom.BlockSize)
+	if _, err := io.ReadFull(reader, filter.Bytes()); err != nil {
+		return nil, err
+	}
+	return filter, nil
+}
+
+// conversationFilterColumn configures the bloom filter that a Writer writes.
+type conversationFilterColumn struct {
+	parquet.BloomFilterColumn
+}
+
+func newConversationFilterColumn() conversationFilterColumn {
+	// The list of conversations looks up 50 IDs at once, and a false positive for any of them reads the block.
+	const bitsPerConversation = 20
+	return conversationFilterColumn{parquet.SplitBlockFilter(bitsPerConversation, table.ConversationIDColumn.Name)}
+}
+
+// Size rounds up to a power of two, as the writers of Arrow and Parquet for Java do. Their readers can rely on it.
+func (c conversationFilterColumn) Size(numValues int64) int {
+	size := max(c.BloomFilterColumn.Size(numValues), bloom.BlockSize)
+	return 1 << bits.Len(uint(size-1))
+}

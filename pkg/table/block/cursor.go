@@ -1,0 +1,329 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"sort"
+	"unsafe"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding"
+	"github.com/parquet-go/parquet-go/format"
+)
+
+// rowGroup is a range of a block's rows, with one chunk for each Parquet column.
+type rowGroup struct {
+	firstRow int
+	numRows  int
+	chunks   []chunk
+}
+
+// chunk is the pages of one Parquet column in one row group.
+type chunk struct {
+	*parquet.FileColumnChunk
+	metadata *format.ColumnMetaData
+}
+
+func (c chunk) isAllNull() bool {
+	return c.NumValues() > 0 && c.NullCount() == c.NumValues()
+}
+
+// isFullyIndexed reports whether the footer says that every value is in the dictionary.
+func (c chunk) isFullyIndexed() bool {
+	for _, stats := range c.metadata.EncodingStats {
+		isIndexed := stats.Encoding == format.RLEDictionary || stats.Encoding == format.PlainDictionary
+		if stats.PageType != format.DictionaryPage && !isIndexed {
+			return false
+		}
+	}
+	return len(c.metadata.EncodingStats) > 0
+}
+
+// cursor moves forward through a chunk, and decodes only the pages with a row that it is asked for. It checks each page
+// when it decodes it, so that access to the values cannot panic.
+//
+// A page has one level for each row, or for each entry of a map. The definition level is 1 if there is a value, and the
+// repetition level is 0 where a row begins. The schema check rules out deeper nesting.
+type cursor struct {
+	src   *source
+	group rowGroup
+	chunk chunk
+
+	// These are set by open. offsets is nil if the file has no page index.
+	pages   *parquet.FilePages
+	offsets *parquet.FileOffsetIndex
+	// unreadLevels counts down to the end of a chunk without a page index.
+	unreadLevels int64
+
+	dictionary       parquet.Dictionary
+	dictionaryVector vector
+
+	page parquet.Page
+	// The rows from firstRow to before endRow begin in the page.
+	firstRow, endRow int
+	// definitions is nil if the page has no NULL, and repetitions is nil outside a map.
+	definitions, repetitions []byte
+	// vector has the page's values. If isIndexed, it is the dictionary, and the page has indexes into it.
+	vector    vector
+	isIndexed bool
+	indexes   []int32
+
+	// The cursor has passed this many of the page's levels and values. In a map, the last level was in row.
+	level, value int
+	row          int
+}
+
+func newCursor(src *source, group rowGroup, leaf int) *cursor {
+	return &cursor{src: src, group: group, chunk: group.chunks[leaf], endRow: group.firstRow, row: group.firstRow - 1}
+}
+
+func (c *cursor) close() {
+	parquet.Release(c.page)
+	if c.pages != nil {
+		_ = c.pages.Close() // It only returns buffers to their pools.
+	}
+}
+
+// seek moves to the page that has a row, outside a map.
+func (c *cursor) seek(row int) error {
+	for row >= c.endRow {
+		if err := c.advance(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// valueIn returns the index in the vector of the value in a row of the current page, or false for NULL.
+func (c *cursor) valueIn(row int) (int, bool) {
+	level := row - c.firstRow
+	if c.definitions == nil {
+		return c.vectorIndex(level), true
+	}
+	for ; c.level < level; c.level++ {
+		c.value += int(c.definitions[c.level])
+	}
+	if c.definitions[level] == 0 {
+		return 0, false
+	}
+	return c.vectorIndex(c.value), true
+}
+
+// nextIn returns the index in the vector of the next key or value of the map in a row, or false at the end of the row.
+func (c *cursor) nextIn(row int) (int, bool, error) {
+	for {
+		if row >= c.endRow || c.level == len(c.repetitions) {
+			// A row can continue in the next page, but not in a file with a page index.
+			isRowComplete := row < c.endRow && (c.offsets != nil || c.unreadLevels <= 0)
+			if isRowComplete {
+				return 0, false, nil
+			}
+			if err := c.advance(row); err != nil {
+				return 0, false, err
+			}
+			continue
+		}
+
+		if c.repetitions[c.level] == 0 {
+			if c.row == row {
+				return 0, false, nil
+			}
+			c.row++
+		}
+		isSet := c.definitions == nil || c.definitions[c.level] != 0
+		c.level++
+		if isSet {
+			c.value++
+			if c.row == row {
+				return c.vectorIndex(c.value - 1), true, nil
+			}
+		}
+	}
+}
+
+func (c *cursor) vectorIndex(value int) int {
+	if c.isIndexed {
+		return int(c.indexes[value])
+	}
+	return value
+}
+
+// loadDictionary makes the dictionary the current vector, if it has all values of the chunk.
+func (c *cursor) loadDictionary() (isComplete bool, err error) {
+	if !c.chunk.isFullyIndexed() {
+		return false, nil
+	}
+	err = c.src.decode(func() error {
+		if err := c.open(); err != nil {
+			return err
+		}
+		dictionary, err := c.pages.ReadDictionary()
+		if err != nil || dictionary == nil {
+			return err
+		}
+		isComplete = true
+		return c.useDictionary(dictionary)
+	})
+	return isComplete, err
+}
+
+// advance decodes the next page. With a page index, it skips the pages that end before a row.
+func (c *cursor) advance(row int) error {
+	return c.src.decode(func() error {
+		if err := c.open(); err != nil {
+			return err
+		}
+		if err := c.skipPages(row); err != nil {
+			return err
+		}
+		parquet.Release(c.page)
+		c.page = nil
+		page, err := c.pages.ReadPage()
+		if err != nil {
+			return err
+		}
+		c.page = page
+		if err := c.loadLevels(); err != nil {
+			return err
+		}
+		return c.loadValues()
+	})
+}
+
+func (c *cursor) open() error {
+	if c.pages != nil {
+		return nil
+	}
+	offsets, err := c.chunk.OffsetIndexFrom(c.src)
+	if err != nil && !errors.Is(err, parquet.ErrMissingOffsetIndex) {
+		return err
+	}
+	c.offsets = offsets
+	c.pages = c.chunk.PagesFrom(c.src)
+	c.unreadLevels = c.chunk.NumValues()
+	return nil
+}
+
+func (c *cursor) skipPages(row int) error {
+	if c.offsets == nil {
+		return nil
+	}
+	firstRowOf := func(page int) int { return c.group.firstRow + int(c.offsets.FirstRowIndex(page)) }
+	page := sort.Search(c.offsets.NumPages(), func(page int) bool { return firstRowOf(page) > row }) - 1
+	if page < 0 {
+		return errCorrupt
+	}
+	if firstRowOf(page) <= c.endRow {
+		return nil
+	}
+	c.endRow = firstRowOf(page)
+	return c.pages.SeekToRow(c.offsets.FirstRowIndex(page))
+}
+
+func (c *cursor) loadLevels() error {
+	numLevels := int(c.page.NumValues())
+	c.definitions = c.page.DefinitionLevels()
+	c.repetitions = c.page.RepetitionLevels()
+	c.unreadLevels -= int64(numLevels)
+	c.level = 0
+	c.value = 0
+
+	numRows := numLevels
+	if c.repetitions != nil {
+		numRows = bytes.Count(c.repetitions, []byte{0})
+	}
+	c.firstRow = c.endRow
+	c.endRow += numRows
+	c.row = c.firstRow - 1
+
+	numSet := bytes.Count(c.definitions, []byte{1})
+	areLevelsValid := numSet+bytes.Count(c.definitions, []byte{0}) == len(c.definitions)
+	if !areLevelsValid || c.endRow > c.group.firstRow+c.group.numRows {
+		return errCorrupt
+	}
+	if numSet == len(c.definitions) {
+		c.definitions = nil
+	}
+	return nil
+}
+
+func (c *cursor) loadValues() (err error) {
+	numValues := int(c.page.NumValues() - c.page.NumNulls())
+	data := c.page.Data()
+	dictionary := c.page.Dictionary()
+	c.isIndexed = dictionary != nil
+	if !c.isIndexed {
+		c.vector, err = newVector(data, numValues)
+		return err
+	}
+
+	if err := c.useDictionary(dictionary); err != nil {
+		return err
+	}
+	c.indexes = data.Int32()
+	if len(c.indexes) < numValues {
+		return errCorrupt
+	}
+	for _, index := range c.indexes[:numValues] {
+		if index < 0 || int(index) >= c.vector.length {
+			return errCorrupt
+		}
+	}
+	return nil
+}
+
+func (c *cursor) useDictionary(dictionary parquet.Dictionary) (err error) {
+	if dictionary != c.dictionary {
+		c.dictionary = dictionary
+		c.dictionaryVector, err = newVector(dictionary.Page().Data(), dictionary.Len())
+	}
+	c.vector = c.dictionaryVector
+	return err
+}
+
+// vector is the decoded values of a page or a dictionary, in parquet-go's memory.
+type vector struct {
+	length int
+	ints   []int64
+	// data has one bit for each boolean, or all strings, which offsets delimit.
+	data    []byte
+	offsets []uint32
+}
+
+// newVector checks that there are as many values as the page claims.
+func newVector(values encoding.Values, length int) (vector, error) {
+	v := vector{length: length}
+	isValid := length == 0
+	switch {
+	case length <= 0:
+	case values.Kind() == encoding.Int64:
+		v.ints = values.Int64()
+		isValid = len(v.ints) >= length
+	case values.Kind() == encoding.Boolean:
+		v.data = values.Boolean()
+		isValid = 8*len(v.data) >= length
+	case values.Kind() == encoding.ByteArray:
+		v.data, v.offsets = values.ByteArray()
+		isValid = len(v.offsets) > length && slices.IsSorted(v.offsets) && int(v.offsets[length]) <= len(v.data)
+	}
+	if !isValid {
+		return vector{}, errCorrupt
+	}
+	return v, nil
+}
+
+func (v *vector) bit(i int) int64 {
+	return int64(v.data[i/8] >> (i % 8) & 1)
+}
+
+// text does not copy the string, which would take most of the time of a search.
+func (v *vector) text(i int) string {
+	text := v.data[v.offsets[i]:v.offsets[i+1]]
+	return unsafe.String(unsafe.SliceData(text), len(text))
+}

@@ -1,0 +1,33 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package block writes and reads the Parquet files of the inference table. It is the only package that knows Parquet,
+// and the only one that parses file names.
+//
+// A block is written once, by [Write] or a [Writer], and is only ever replaced as a whole. [PlanFlush] divides a head
+// segment into one block for each day, namespace and team. The [Name] of a block says which these are and bounds its
+// times, so that most queries skip most blocks without opening them. [Open] reads the footer and returns a [Block],
+// which is a [table.RowSet].
+//
+// # Format
+//
+// A block is plain Parquet with zstd compression, and has one column for each of [table.Columns], with the column's ID
+// as its Iceberg field ID. Its key-value metadata has the [FormatVersion]. Adding a column needs no new version: it is
+// NULL in older files.
+//
+// A chat client resends its history in every turn, and every row keeps its whole request. Compression removes the
+// repetition, but zstd sees only one page at a time. So the rows of a conversation are contiguous, and a page of bodies
+// grows up to 16 MiB for as long as they repeat each other. All other pages stay small, because reading one row
+// decompresses its whole page.
+//
+// Labels and conversation_id have dictionaries, which let a filter skip a column chunk without decoding its rows.
+// conversation_id also has a bloom filter: see [ConversationFilter].
+//
+// # Untrusted files
+//
+// Anyone with access to the bucket can put a file there. A file that is corrupt, has a foreign schema or has a newer
+// format version gives a [table.UnreadableError], which never quotes the file's content. An unavailable bucket, a
+// deleted object and a canceled context are not the file's fault, and their errors are passed on.
+package block

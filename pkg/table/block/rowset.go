@@ -1,0 +1,254 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// NumRows implements [table.RowSet].
+func (b *Block) NumRows() int {
+	return b.meta.NumRows
+}
+
+// Scan implements [table.RowSet]. It reads only the pages that have one of the rows. Strings are not sanitized.
+func (b *Block) Scan(
+	ctx context.Context, column *table.Column, rows table.Selection, visit func(row int, value table.Value),
+) error {
+	return b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows table.Selection) error {
+		return reader.each(rows, func(row int, at position) { visit(row, reader.value(at)) })
+	})
+}
+
+// Match implements [table.RowSet]. It skips a row group if nothing in the column's dictionary matches.
+func (b *Block) Match(
+	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
+) (table.Selection, error) {
+	var matched table.Selection
+	err := b.eachRowGroup(ctx, column, rows, func(reader *columnReader, rows table.Selection) error {
+		if mayMatch, err := reader.mayMatch(predicate, len(rows)); err != nil || !mayMatch {
+			return err
+		}
+		cache := verdictCache{reader: reader, predicate: predicate}
+		return reader.each(rows, func(row int, at position) {
+			// A map column has several values in one row.
+			isMatched := len(matched) > 0 && matched[len(matched)-1] == row
+			if !isMatched && cache.matches(at) {
+				matched = append(matched, row)
+			}
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return matched, nil
+}
+
+// Read implements [table.RowSet]. It decompresses each page that it needs once, and a page can have 16 MiB, so one call
+// for many rows is much cheaper than a call for each.
+func (b *Block) Read(ctx context.Context, rows table.Selection, projection table.Projection) ([]*table.Exchange, error) {
+	exchanges := make([]*table.Exchange, len(rows))
+	for i := range exchanges {
+		exchanges[i] = new(table.Exchange)
+	}
+	for _, column := range table.Columns {
+		if !projection.Includes(column) {
+			continue
+		}
+		err := scanByPosition(ctx, b, rows, column, func(i int, value table.Value) {
+			// The page's memory is about to be reused, and Set copies only bytes.
+			if column.Type != table.TypeBytes {
+				value.Key = strings.Clone(value.Key)
+				value.Text = strings.Clone(value.Text)
+			}
+			column.Set(exchanges[i], value)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, x := range exchanges {
+		x.Sanitize()
+	}
+	return exchanges, nil
+}
+
+// eachRowGroup calls read for each row group that has some of the rows, unless the column is all NULL in it.
+func (b *Block) eachRowGroup(
+	ctx context.Context, column *table.Column, rows table.Selection, read func(*columnReader, table.Selection) error,
+) error {
+	if len(rows) > 0 && (rows[0] < 0 || rows[len(rows)-1] >= b.meta.NumRows) {
+		return fmt.Errorf("read %s: selection exceeds the block's %d rows", b.name, b.meta.NumRows)
+	}
+	leaves := b.layout[column]
+	return b.withSource(ctx, func(src *source) error {
+		for _, group := range b.rowGroups {
+			count, _ := slices.BinarySearch(rows, group.firstRow+group.numRows)
+			selected := rows[:count]
+			rows = rows[count:]
+			if count == 0 || leaves == nil || group.chunks[leaves[0]].isAllNull() {
+				continue
+			}
+
+			reader := newColumnReader(src, column, group, leaves)
+			err := read(reader, selected)
+			reader.close()
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// columnReader reads one of table.Columns in one row group.
+type columnReader struct {
+	column *table.Column
+	values *cursor
+	// keys is nil unless the column is a map.
+	keys *cursor
+}
+
+// position locates a value, and the key of a map entry, in the current vectors of a columnReader's cursors.
+type position struct {
+	key, value int
+}
+
+func newColumnReader(src *source, column *table.Column, group rowGroup, leaves []int) *columnReader {
+	reader := &columnReader{column: column, values: newCursor(src, group, leaves[len(leaves)-1])}
+	if column.Type == table.TypeMap {
+		reader.keys = newCursor(src, group, leaves[0])
+	}
+	return reader
+}
+
+func (r *columnReader) close() {
+	r.values.close()
+	if r.keys != nil {
+		r.keys.close()
+	}
+}
+
+// each calls visit with the position of every value in the rows that is not NULL.
+func (r *columnReader) each(rows table.Selection, visit func(row int, at position)) error {
+	if r.keys != nil {
+		return r.eachEntry(rows, visit)
+	}
+	for _, row := range rows {
+		if row >= r.values.endRow {
+			if err := r.values.seek(row); err != nil {
+				return err
+			}
+		}
+		if index, isSet := r.values.valueIn(row); isSet {
+			visit(row, position{value: index})
+		}
+	}
+	return nil
+}
+
+func (r *columnReader) eachEntry(rows table.Selection, visit func(row int, at position)) error {
+	for _, row := range rows {
+		for {
+			key, hasKey, err := r.keys.nextIn(row)
+			if err != nil {
+				return err
+			}
+			value, hasValue, err := r.values.nextIn(row)
+			if err != nil {
+				return err
+			}
+			if hasKey != hasValue {
+				return r.keys.src.explain(errCorrupt)
+			}
+			if !hasKey {
+				break
+			}
+			visit(row, position{key: key, value: value})
+		}
+	}
+	return nil
+}
+
+// value returns the value at a position. Its strings are valid until the reader moves on.
+func (r *columnReader) value(at position) table.Value {
+	values := &r.values.vector
+	switch r.column.Type {
+	case table.TypeTimestamp:
+		return table.Value{Int: int64(clampTime(values.ints[at.value]))}
+	case table.TypeInt:
+		return table.Value{Int: values.ints[at.value]}
+	case table.TypeBool:
+		return table.Value{Int: values.bit(at.value)}
+	case table.TypeMap:
+		return table.Value{Key: r.keys.vector.text(at.key), Text: values.text(at.value)}
+	default:
+		return table.Value{Text: values.text(at.value)}
+	}
+}
+
+// mayMatch returns false if the dictionaries prove that no value satisfies the predicate. It does not try if that takes
+// more than maxCalls calls. It must be called before each.
+func (r *columnReader) mayMatch(predicate func(table.Value) bool, maxCalls int) (bool, error) {
+	if isComplete, err := r.values.loadDictionary(); err != nil || !isComplete {
+		return true, err
+	}
+	numKeys := 1
+	if r.keys != nil {
+		if isComplete, err := r.keys.loadDictionary(); err != nil || !isComplete {
+			return true, err
+		}
+		numKeys = r.keys.vector.length
+	}
+	if numKeys*r.values.vector.length > maxCalls {
+		return true, nil
+	}
+
+	for key := range numKeys {
+		for value := range r.values.vector.length {
+			if predicate(r.value(position{key: key, value: value})) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// verdictCache remembers the result of a predicate for each entry of a dictionary.
+type verdictCache struct {
+	reader    *columnReader
+	predicate func(table.Value) bool
+	verdicts  []verdict
+}
+
+// verdict is the result for a value under the key that it last had. The values of a map seldom have several keys.
+type verdict struct {
+	key     int
+	isKnown bool
+	matches bool
+}
+
+func (c *verdictCache) matches(at position) bool {
+	// A writer can give up its dictionary in the middle of a chunk.
+	isIndexed := c.reader.values.isIndexed && (c.reader.keys == nil || c.reader.keys.isIndexed)
+	if !isIndexed {
+		return c.predicate(c.reader.value(at))
+	}
+
+	if at.value >= len(c.verdicts) {
+		c.verdicts = make([]verdict, c.reader.values.vector.length)
+	}
+	cached := &c.verdicts[at.value]
+	if !cached.isKnown || cached.key != at.key {
+		*cached = verdict{key: at.key, isKnown: true, matches: c.predicate(c.reader.value(at))}
+	}
+	return cached.matches
+}

@@ -1,0 +1,189 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestBlockAgreesWithRows(t *testing.T) {
+	tests := []struct {
+		name          string
+		numRows       int
+		maxGroupBytes int64
+	}{
+		{"no rows", 0, maxRowGroupBytes},
+		{"one row", 1, maxRowGroupBytes},
+		{"one page", 70, maxRowGroupBytes},
+		{"a row group for each row", 5, 1},
+		{"several row groups", 300, 40 << 10},
+		{"several pages", 9000, maxRowGroupBytes},
+	}
+	for seed, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			random := newRandom(uint64(seed))
+			rows := randomRows(random, test.numRows)
+			b, _ := openBytes(t, appendRows(t, rows, test.maxGroupBytes))
+			assertAgreement(t, random, b, rows)
+		})
+	}
+}
+
+// assertAgreement compares all methods of table.RowSet, for all columns and for selections of several densities.
+func assertAgreement(t *testing.T, random *rand.Rand, b *Block, rows table.Rows) {
+	t.Helper()
+	if b.NumRows() != len(rows) {
+		t.Fatalf("got %d rows, want %d", b.NumRows(), len(rows))
+	}
+	projections := []table.Projection{table.AllColumns, table.WithoutBodies, table.ShortColumns}
+	for i, density := range []float64{1, 0.2, 0.01, 0.0004, 0} {
+		selection := slices.DeleteFunc(table.AllRows(rows), func(row int) bool {
+			isLast := row == len(rows)-1
+			return random.Float64() >= density && !isLast
+		})
+		got, err := b.Read(t.Context(), selection, projections[i%3])
+		check(t, err)
+		want, _ := rows.Read(t.Context(), selection, projections[i%3])
+		assertRows(t, got, want)
+
+		for _, column := range table.Columns {
+			if got, want := scanAll(t, b, column, selection), scanAll(t, rows, column, selection); !slices.Equal(got, want) {
+				t.Fatalf("Scan of %s in %d rows differs: got %d values, want %d", column.Name, len(selection), len(got), len(want))
+			}
+			for _, predicate := range randomPredicates(random, column) {
+				got, err := b.Match(t.Context(), column, selection, predicate)
+				check(t, err)
+				if want, _ := rows.Match(t.Context(), column, selection, predicate); !slices.Equal(got, want) {
+					t.Fatalf("Match of %s in %d rows differs: got %d rows, want %d", column.Name, len(selection), len(got), len(want))
+				}
+			}
+		}
+	}
+}
+
+func randomPredicates(random *rand.Rand, column *table.Column) []func(table.Value) bool {
+	wanted := randomValue(random, column)
+	return []func(table.Value) bool{
+		func(value table.Value) bool { return value == wanted },
+		func(value table.Value) bool {
+			return (int64(crc32.ChecksumIEEE([]byte(value.Key+value.Text)))+value.Int)%2 == 0
+		},
+	}
+}
+
+type cell struct {
+	row   int
+	value table.Value
+}
+
+func scanAll(t testing.TB, set table.RowSet, column *table.Column, rows table.Selection) []cell {
+	t.Helper()
+	var cells []cell
+	check(t, set.Scan(t.Context(), column, rows, func(row int, value table.Value) {
+		cells = append(cells, cell{row, table.Value{Int: value.Int, Key: strings.Clone(value.Key), Text: strings.Clone(value.Text)}})
+	}))
+	if !slices.IsSortedFunc(cells, func(a, b cell) int { return a.row - b.row }) {
+		t.Fatalf("Scan of %s is not in the order of rows", column.Name)
+	}
+	if column.Type == table.TypeMap {
+		slices.SortFunc(cells, func(a, b cell) int { return cmp.Or(a.row-b.row, strings.Compare(a.value.Key, b.value.Key)) })
+	}
+	return cells
+}
+
+func TestMatchUsesDictionaries(t *testing.T) {
+	rows := make(table.Rows, 1000)
+	for i := range rows {
+		rows[i] = &table.Exchange{Service: fmt.Sprint("s", i%2), Metadata: map[string]string{"team": fmt.Sprint("s", i%2)}}
+	}
+	b, _ := openBytes(t, writeRows(t, rows))
+
+	tests := []struct {
+		wanted             string
+		wantRows, maxCalls int
+	}{
+		{"s1", 500, 4},
+		{"absent", 0, 2},
+	}
+	for _, column := range []*table.Column{table.MustColumn("service"), table.MetadataColumn} {
+		for _, test := range tests {
+			calls := 0
+			matched, err := b.Match(t.Context(), column, table.AllRows(b), func(value table.Value) bool {
+				calls++
+				return value.Text == test.wanted
+			})
+			check(t, err)
+			if len(matched) != test.wantRows || calls > test.maxCalls {
+				t.Errorf("%s = %s: got %d rows with %d calls, want %d with at most %d",
+					column.Name, test.wanted, len(matched), calls, test.wantRows, test.maxCalls)
+			}
+		}
+	}
+}
+
+func TestOnlyNeededPagesAreRead(t *testing.T) {
+	random := newRandom(1)
+	rows := make(table.Rows, 40)
+	for i := range rows {
+		rows[i] = &table.Exchange{Request: randomText(random, 100<<10)}
+	}
+	b, reader := openBytes(t, writeRows(t, rows))
+	if reads := reader.reads.Swap(0); reads != 1 {
+		t.Errorf("opening took %d reads, want 1", reads)
+	}
+
+	scanAll(t, b, table.MustColumn("input"), table.AllRows(b))
+	if reads := reader.reads.Load(); reads != 0 {
+		t.Errorf("a column of NULLs took %d reads, want 0", reads)
+	}
+
+	tests := []struct {
+		rows     table.Selection
+		maxBytes int64
+	}{
+		{table.Selection{30}, b.size / 8},
+		{table.Selection{0, 39}, b.size / 4},
+		{table.AllRows(b), b.size},
+	}
+	for _, test := range tests {
+		reader.bytesRead.Store(0)
+		got, err := b.Read(t.Context(), test.rows, table.AllColumns)
+		check(t, err)
+		want, _ := rows.Read(t.Context(), test.rows, table.AllColumns)
+		assertRows(t, got, want)
+		if bytesRead := reader.bytesRead.Load(); bytesRead > test.maxBytes {
+			t.Errorf("%d rows took %d bytes, want at most %d", len(test.rows), bytesRead, test.maxBytes)
+		}
+	}
+}
+
+func TestSelectionOutsideBlockIsAnError(t *testing.T) {
+	b, _ := openBytes(t, writeRows(t, table.Rows{{Time: noon}}))
+	for _, rows := range []table.Selection{{-1}, {0, 1}} {
+		_, err := b.Read(t.Context(), rows, table.AllColumns)
+		if _, isUnreadable := table.AsUnreadable(err); err == nil || isUnreadable {
+			t.Errorf("rows %v: got %v, want an error that does not blame the file", rows, err)
+		}
+	}
+}
+
+func TestPanicOfCallerIsNotBlamedOnFile(t *testing.T) {
+	b, _ := openBytes(t, writeRows(t, table.Rows{{Time: noon}}))
+	defer func() {
+		if got := recover(); got != "bug" {
+			t.Errorf("got panic %v, want the caller's", got)
+		}
+	}()
+	_ = b.Scan(t.Context(), table.TimeColumn, table.AllRows(b), func(int, table.Value) { panic("bug") })
+}

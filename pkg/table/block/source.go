@@ -1,0 +1,91 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// formatError is a fault of a file. Its text never contains stored data.
+type formatError string
+
+const errCorrupt formatError = "truncated or corrupt Parquet file: restore or delete it"
+
+func (e formatError) Error() string {
+	return string(e)
+}
+
+// source reads a block's file for the duration of one call, and decides whose fault a failure is.
+type source struct {
+	ctx   context.Context
+	block *Block
+	// readErr is the bucket's error, which parquet-go does not always pass on.
+	readErr error
+}
+
+// ReadAt implements [io.ReaderAt].
+func (s *source) ReadAt(buffer []byte, offset int64) (int, error) {
+	size := s.block.size
+	if offset < 0 || offset >= size {
+		return 0, io.EOF
+	}
+	available := buffer[:min(int64(len(buffer)), size-offset)]
+
+	if tailOffset := size - int64(len(s.block.tail)); offset >= tailOffset {
+		copy(available, s.block.tail[offset-tailOffset:])
+	} else if n, err := s.block.reader.ReadAt(available, offset); n < len(available) {
+		s.readErr = err
+		return n, err
+	}
+	if len(available) < len(buffer) {
+		return len(available), io.EOF
+	}
+	return len(buffer), nil
+}
+
+// decode runs a function that hands the file's bytes to parquet-go, which can panic on a corrupt file and can quote it
+// in an error. The function must not call back into other packages, or their bugs would be blamed on the file.
+func (s *source) decode(run func() error) (err error) {
+	if err := s.ctx.Err(); err != nil {
+		return err
+	}
+	defer func() {
+		if recover() != nil {
+			err = errCorrupt
+		}
+		if err != nil {
+			err = s.explain(err)
+		}
+	}()
+	return run()
+}
+
+// explain turns any failure to read the file into the error for the caller.
+func (s *source) explain(err error) error {
+	if s.readErr != nil {
+		return bucketError(s.block.name, s.readErr)
+	}
+	reason, isKnown := errors.AsType[formatError](err)
+	if !isKnown {
+		reason = errCorrupt
+	}
+	return &table.UnreadableError{File: s.block.name, Reason: string(reason)}
+}
+
+// bucketError blames the file for an error such as a bad sector or a missing permission, so that queries continue.
+func bucketError(name string, err error) error {
+	for _, blameless := range []error{table.ErrUnavailable, table.ErrNotFound, context.Canceled, context.DeadlineExceeded} {
+		if errors.Is(err, blameless) {
+			return fmt.Errorf("read %s: %w", name, err)
+		}
+	}
+	return &table.UnreadableError{File: name, Reason: err.Error()}
+}

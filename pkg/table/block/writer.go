@@ -1,0 +1,310 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unsafe"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/compress/zstd"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxRowGroupBytes bounds the uncompressed size of a row group, whose pages stay in memory until it is complete. A
+	// head segment fits into one.
+	maxRowGroupBytes = 96 << 20
+	// shortPageBytes is the size of a page of a scalar or label column.
+	shortPageBytes = 64 << 10
+)
+
+// codec is shared because it pools its encoders. Their window of 8 MiB is how far apart repeated bytes can be.
+var codec = &zstd.Codec{Level: zstd.SpeedDefault}
+
+// Writer writes exchanges to a file in the order in which they are appended. It holds at most one row group in memory.
+// It is not safe for concurrent use, and must be discarded after an error. It needs no Close to release resources.
+type Writer struct {
+	file    *parquet.Writer
+	columns []columnWriter
+
+	groupBytes    int64
+	maxGroupBytes int64
+}
+
+// NewWriter returns a Writer for a new file.
+func NewWriter(output io.Writer) *Writer {
+	options := []parquet.WriterOption{
+		schema,
+		parquet.Compression(codec),
+		parquet.PageBufferSize(shortPageBytes),
+		parquet.DataPageStatistics(false),
+		parquet.BloomFilters(newConversationFilterColumn()),
+	}
+	for _, column := range table.Columns {
+		if !hasBounds(column) {
+			options = append(options, parquet.SkipPageBounds(column.Name))
+		}
+	}
+
+	w := &Writer{file: parquet.NewWriter(output, options...), maxGroupBytes: maxRowGroupBytes}
+	leafWriters := w.file.ColumnWriters()
+	for _, column := range table.Columns {
+		leaves := ownLayout[column]
+		first := leafWriters[leaves[0]]
+		switch {
+		case column.Type == table.TypeMap:
+			w.columns = append(w.columns, &mapWriter{column: column, keys: first, values: leafWriters[leaves[1]]})
+		case column.IsShort():
+			w.columns = append(w.columns, &shortWriter{column: column, leaf: first})
+		default:
+			w.columns = append(w.columns, &longWriter{column: column, leaf: first})
+		}
+	}
+	return w
+}
+
+// Append adds a sanitized copy of x. The bytes of its binary bodies must not be modified until Close.
+func (w *Writer) Append(x *table.Exchange) error {
+	// One invalid string would make DuckDB reject the whole file.
+	sanitized := *x
+	sanitized.Sanitize()
+	return w.appendSanitized(&sanitized)
+}
+
+func (w *Writer) appendSanitized(x *table.Exchange) error {
+	for i, column := range w.columns {
+		if err := column.append(x); err != nil {
+			return fmt.Errorf("write column %s: %w", table.Columns[i].Name, err)
+		}
+	}
+	w.groupBytes += x.SizeBytes()
+	if w.groupBytes >= w.maxGroupBytes {
+		return w.flushRowGroup()
+	}
+	return nil
+}
+
+// SetProperty sets an entry of the file's key-value metadata, such as [ReportProperty], at any time before Close.
+func (w *Writer) SetProperty(key, value string) {
+	w.file.SetKeyValueMetadata(key, value)
+}
+
+// Close completes the file, which is valid even without rows. It does not close the output.
+func (w *Writer) Close() error {
+	if err := w.flushRowGroup(); err != nil {
+		return err
+	}
+	w.widenPageBounds()
+	w.SetProperty(versionProperty, strconv.Itoa(FormatVersion))
+	if err := w.file.Close(); err != nil {
+		return fmt.Errorf("write footer: %w", err)
+	}
+	return nil
+}
+
+func (w *Writer) flushRowGroup() error {
+	for i, column := range w.columns {
+		if err := column.flush(); err != nil {
+			return fmt.Errorf("write column %s: %w", table.Columns[i].Name, err)
+		}
+	}
+	w.groupBytes = 0
+	if err := w.file.Flush(); err != nil {
+		return fmt.Errorf("write row group: %w", err)
+	}
+	return nil
+}
+
+// widenPageBounds corrects the page index of the columns without bounds. parquet-go records the empty string as their
+// greatest value, so ClickHouse would skip every page when it filters by such a column.
+func (w *Writer) widenPageBounds() {
+	aboveAllStrings := bytes.Repeat([]byte{0xFF}, parquet.DefaultColumnIndexSizeLimit)
+	for rowGroup := range slices.Chunk(w.file.File().ColumnIndexes(), len(schema.Columns())) {
+		for column, leaves := range ownLayout {
+			if hasBounds(column) {
+				continue
+			}
+			index := rowGroup[leaves[0]]
+			for page, isNull := range index.NullPages {
+				if !isNull {
+					index.MaxValues[page] = aboveAllStrings
+				}
+			}
+		}
+	}
+}
+
+// columnWriter writes one of table.Columns.
+type columnWriter interface {
+	append(x *table.Exchange) error
+	// flush passes on the values that append has held back.
+	flush() error
+}
+
+// shortWriter writes a scalar or label column, and leaves it to parquet-go where a page ends.
+type shortWriter struct {
+	column *table.Column
+	leaf   *parquet.ColumnWriter
+	// row saves an allocation for each value.
+	row [1]parquet.Value
+}
+
+func (w *shortWriter) append(x *table.Exchange) error {
+	w.row[0] = parquet.NullValue()
+	if value, isSet := w.column.Get(x); isSet {
+		w.row[0] = parquetValue(w.column, value)
+	}
+	_, err := w.leaf.WriteRowValues(w.row[:])
+	return err
+}
+
+func (w *shortWriter) flush() error {
+	return nil
+}
+
+// mapWriter writes the entries of each map sorted by key, because readers compare maps as lists.
+type mapWriter struct {
+	column       *table.Column
+	keys, values *parquet.ColumnWriter
+
+	// These are reused from row to row.
+	entries          []table.Value
+	keyRow, valueRow []parquet.Value
+}
+
+func (w *mapWriter) append(x *table.Exchange) error {
+	w.entries = w.entries[:0]
+	w.column.Values(x, func(entry table.Value) { w.entries = append(w.entries, entry) })
+	slices.SortFunc(w.entries, func(a, b table.Value) int { return strings.Compare(a.Key, b.Key) })
+
+	w.keyRow = w.keyRow[:0]
+	w.valueRow = w.valueRow[:0]
+	for i, entry := range w.entries {
+		// Repetition level 0 begins a row, and 1 continues it.
+		repetition := min(i, 1)
+		w.keyRow = append(w.keyRow, stringValue(entry.Key).Level(repetition, 1, 0))
+		w.valueRow = append(w.valueRow, stringValue(entry.Text).Level(repetition, 1, 0))
+	}
+	if len(w.entries) == 0 {
+		w.keyRow = append(w.keyRow, parquet.NullValue())
+		w.valueRow = append(w.valueRow, parquet.NullValue())
+	}
+
+	if _, err := w.keys.WriteRowValues(w.keyRow); err != nil {
+		return err
+	}
+	_, err := w.values.WriteRowValues(w.valueRow)
+	return err
+}
+
+func (w *mapWriter) flush() error {
+	return nil
+}
+
+// longWriter writes a text or body column. It collects the values of a page without copying them, so that it can choose
+// the size of each page.
+type longWriter struct {
+	column *table.Column
+	leaf   *parquet.ColumnWriter
+
+	// rows has the page's values including NULL, and texts has those that are not NULL.
+	rows      []parquet.Value
+	texts     []string
+	pageBytes int
+}
+
+func (w *longWriter) append(x *table.Exchange) error {
+	value, isSet := w.column.Get(x)
+	if w.isFull(value.Text) {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	if !isSet {
+		w.rows = append(w.rows, parquet.NullValue())
+		return nil
+	}
+	w.rows = append(w.rows, parquetValue(w.column, value))
+	w.texts = append(w.texts, value.Text)
+	w.pageBytes += len(value.Text)
+	return nil
+}
+
+// isFull reports whether the page should end before the next value, which is empty for NULL.
+func (w *longWriter) isFull(next string) bool {
+	const (
+		minPageBytes = 256 << 10
+		maxPageBytes = 16 << 20
+		maxPageRows  = 16 << 10
+		// Each page stores the repeated bytes once. Shared by this many values, they no longer matter.
+		enoughValues = 256
+	)
+
+	switch {
+	case len(w.rows) >= maxPageRows:
+		return true
+	case next == "" || w.pageBytes < minPageBytes:
+		return false
+	case w.pageBytes+len(next) > maxPageBytes || len(w.texts) >= enoughValues:
+		return true
+	default:
+		return !repeatsRecent(next, w.texts)
+	}
+}
+
+// repeatsRecent guesses whether much of a text is in one of the last few earlier texts, by a sample from its middle.
+func repeatsRecent(text string, earlier []string) bool {
+	const sampleBytes = 32
+	// A replay does not sort its rows, so a few conversations can be interleaved.
+	const maxCompared = 8
+
+	sample := text[len(text)/2:]
+	sample = sample[:min(len(sample), sampleBytes)]
+	for _, other := range slices.Backward(earlier[max(len(earlier)-maxCompared, 0):]) {
+		if strings.Contains(other, sample) {
+			return true
+		}
+	}
+	return false
+}
+
+func (w *longWriter) flush() error {
+	if _, err := w.leaf.WriteRowValues(w.rows); err != nil {
+		return err
+	}
+	clear(w.rows)
+	clear(w.texts)
+	w.rows = w.rows[:0]
+	w.texts = w.texts[:0]
+	w.pageBytes = 0
+	return w.leaf.Flush()
+}
+
+// parquetValue converts a value that is not NULL, for any column but a map.
+func parquetValue(column *table.Column, value table.Value) parquet.Value {
+	switch column.Type {
+	case table.TypeTimestamp:
+		return parquet.Int64Value(value.Int)
+	case table.TypeInt:
+		return parquet.Int64Value(value.Int).Level(0, 1, 0)
+	case table.TypeBool:
+		return parquet.BooleanValue(value.Int != 0).Level(0, 1, 0)
+	default:
+		return stringValue(value.Text).Level(0, 1, 0)
+	}
+}
+
+// stringValue does not copy the string. parquet-go only reads it.
+func stringValue(text string) parquet.Value {
+	return parquet.ByteArrayValue(unsafe.Slice(unsafe.StringData(text), len(text)))
+}
