@@ -1,0 +1,206 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+var _ table.Appender = (*Head)(nil)
+
+// staged is an event that was written, but may not be durable yet.
+type staged struct {
+	// commit must succeed before the event is acknowledged. For a duplicate, it covers the original.
+	commit *commit
+	// newRow is the row that the event has created, or nil.
+	newRow     *table.Exchange
+	isOverfull bool
+}
+
+// Append implements [table.Appender]. A duplicate is dropped, unless it has a body that the stored copy lacks.
+func (h *Head) Append(ctx context.Context, event *table.Event) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	result, err := h.stage(event)
+	if errors.Is(err, errNeedsRollback) {
+		if err = h.update(func() error { return nil }); err == nil {
+			result, err = h.stage(event)
+		}
+	}
+	if err == nil {
+		err = h.await(result.commit)
+	}
+	if err != nil {
+		return fmt.Errorf("append to the head: %w", err)
+	}
+
+	if result.newRow != nil {
+		h.options.OnCommit(result.newRow)
+	}
+	if result.isOverfull {
+		// The event is durable whatever happens here, and the next append tries again.
+		if err := errors.Join(h.update(h.cutIfFull), h.expireExcess()); err != nil && !errors.Is(err, ErrClosed) {
+			h.options.Logger.Error("failed to keep the head within its limits", zap.Error(err))
+		}
+	}
+	return nil
+}
+
+var errNeedsRollback = errors.New("an earlier write has failed")
+
+func (h *Head) stage(event *table.Event) (result staged, err error) {
+	arrival := newReceipt(event)
+	key := joinKey(&event.Exchange)
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case h.options.ReadOnly:
+		return staged{}, ErrReadOnly
+	case h.isClosed:
+		return staged{}, ErrClosed
+	case h.failure != nil:
+		return staged{}, errNeedsRollback
+	}
+
+	status, err := h.ledger.classify(arrival)
+	if err != nil {
+		return staged{}, err
+	}
+	arrival.isConflict = status == statusConflict
+	switch {
+	case status == statusDuplicate:
+		h.counters.Duplicates++
+		err = h.backfill(event, key, arrival)
+	case event.Kind == table.KindReport:
+		err = h.write(entry{record: record{kind: recordReceipt, receipt: arrival}})
+	default:
+		result.newRow, err = h.joinOrWait(event, key, arrival)
+	}
+	result.commit = h.lastCommit
+	result.isOverfull = h.isSegmentFull() || len(h.pending) > h.options.MaxPending
+	return result, err
+}
+
+// joinOrWait writes a new event, and returns the row that this creates, if any.
+func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt) (*table.Exchange, error) {
+	other, err := h.readPending(key)
+	if err != nil {
+		return nil, err
+	}
+	waiting := pendingEntry(key, &event.Exchange, arrival.receivedAt)
+	waiting.receipt = arrival
+	if other == nil {
+		return nil, h.write(waiting)
+	}
+
+	isRequest := event.Kind == table.KindRequest
+	if isOtherRequest := other.Failed == nil; isRequest == isOtherRequest {
+		// A client of KServe's logger gave two exchanges the same ID.
+		return other, h.write(h.rowEntry(key, other), waiting)
+	}
+	request, response := other, &event.Exchange
+	if isRequest {
+		request, response = response, request
+	}
+	row := h.rowEntry(key, join(request, response))
+	row.receipt = arrival
+	return row.exchange, h.write(row)
+}
+
+// backfill adds the body of a duplicate to the stored copy, if that lacks it.
+//
+// An agent resends an event without its body if a sink keeps refusing it as too large. An earlier attempt may have
+// succeeded after all, so both copies can arrive, in either order. A backfill never creates a row, so an erased exchange
+// stays erased.
+func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *receipt) error {
+	if !hadBody(duplicate) {
+		return nil
+	}
+	if isAwaited, err := h.ledger.awaitsBody(arrival, key); err != nil || !isAwaited {
+		return err
+	}
+	update, err := h.backfillEntry(duplicate, key)
+	if err != nil {
+		return err
+	}
+
+	arrival.isLateCopy = true
+	update.receipt = arrival
+	if err := h.write(update); err != nil {
+		return err
+	}
+	if update.kind == recordReceipt {
+		h.counters.LateBodies++
+	}
+	return nil
+}
+
+// backfillEntry returns the pending event or the row with the body added, or a recordReceipt if it is too late.
+func (h *Head) backfillEntry(duplicate *table.Event, key table.Digest) (entry, error) {
+	x, err := h.readPending(key)
+	if err != nil {
+		return entry{}, err
+	}
+	if x != nil && addBody(x, duplicate) {
+		return pendingEntry(key, x, h.pending[key].receivedAt), nil
+	}
+
+	open := h.openSegment()
+	for _, offset := range open.backfillable[key] {
+		index, exists := open.findRow(offset)
+		if !exists {
+			continue
+		}
+		x, err := h.readOrDiscard(open.rows[index])
+		if err != nil {
+			return entry{}, err
+		}
+		if x != nil && addBody(x, duplicate) {
+			row := h.rowEntry(key, x)
+			row.kind = recordBackfill
+			row.replaces = offset
+			return row, nil
+		}
+	}
+	return entry{record: record{kind: recordReceipt, key: key}}, nil
+}
+
+func pendingEntry(key table.Digest, x *table.Exchange, receivedAt table.Timestamp) entry {
+	return entry{record: record{kind: recordPending, key: key, storedAt: receivedAt}, exchange: x}
+}
+
+// rowEntry finalizes a row.
+func (h *Head) rowEntry(key table.Digest, x *table.Exchange) entry {
+	h.options.FinalizeRow(x)
+	return entry{record: record{kind: recordRow, key: key, storedAt: table.NewTimestamp(h.options.Now())}, exchange: x}
+}
+
+// readPending returns nil if no event with the key is pending, or if its record is corrupt.
+func (h *Head) readPending(key table.Digest) (*table.Exchange, error) {
+	event, exists := h.pending[key]
+	if !exists {
+		return nil, nil
+	}
+	return h.readOrDiscard(event.location)
+}
+
+// readOrDiscard returns nil for a corrupt record, which is quarantined so that it blocks nothing else.
+func (h *Head) readOrDiscard(at location) (*table.Exchange, error) {
+	x, err := at.readExchange(bodySection)
+	if errors.Is(err, errCorrupt) {
+		_ = h.discardCorrupt(at) // Snapshots report it.
+		return nil, nil
+	}
+	return x, err
+}

@@ -1,0 +1,169 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"errors"
+	"math"
+	"sync"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// chunkBytes is the size of short sections at which a chunk is full.
+	chunkBytes = 256 << 10
+	// cachedChunks is enough for a segment of 64 MiB in which half of each row is short columns.
+	cachedChunks = 160
+)
+
+// chunk is a run of rows, or of pending events, whose short columns are read and cached together. Queries scan one
+// column at a time, and would otherwise read and parse each record once for each column.
+type chunk struct {
+	segment *segment
+
+	// mu lets snapshots read a chunk that is still growing.
+	mu sync.Mutex
+	// sections lists the short section of each record.
+	sections []extent
+	size     int64
+}
+
+func (c *chunk) add(section extent) (index uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sections = append(c.sections, section)
+	c.size += section.size
+	return uint32(len(c.sections) - 1)
+}
+
+func (c *chunk) isFull() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.size >= chunkBytes
+}
+
+// chunkData holds the short columns of the records that a chunk had when it was loaded.
+type chunkData struct {
+	records []cachedRecord
+	// starts maps a column ID to where its value starts in each record, counted from the end. Zero means NULL.
+	starts map[uint64][]uint32
+}
+
+type cachedRecord struct {
+	columns string
+	err     error
+}
+
+func (c *chunk) load() (*chunkData, error) {
+	c.mu.Lock()
+	sections := c.sections
+	buf := make([]byte, c.size)
+	c.mu.Unlock()
+
+	data := &chunkData{records: make([]cachedRecord, len(sections)), starts: make(map[uint64][]uint32)}
+	for i, section := range sections {
+		encoded := buf[:section.size]
+		buf = buf[section.size:]
+		if err := c.segment.read(encoded, section.offset); errors.Is(err, errCorrupt) {
+			data.records[i].err = err
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		data.index(i, newColumnDecoder(encoded, shortSection))
+	}
+	return data, nil
+}
+
+func (c *chunkData) index(record int, d decoder) {
+	columns := d.rest
+	previousID := uint64(math.MaxUint64)
+	for d.rest != "" {
+		start := uint32(len(d.rest))
+		id, _ := d.column()
+		if _, isKnown := columnsByID[id]; !isKnown || id == previousID {
+			continue
+		}
+		previousID = id
+		if c.starts[id] == nil {
+			c.starts[id] = make([]uint32, len(c.records))
+		}
+		c.starts[id][record] = start
+	}
+	c.records[record] = cachedRecord{columns: columns, err: d.err}
+}
+
+// chunkCache holds the most recently used chunks. It is safe for concurrent use.
+type chunkCache struct {
+	chunks *lru.Cache[*chunk, *chunkData]
+}
+
+func newChunkCache() chunkCache {
+	chunks, _ := lru.New[*chunk, *chunkData](cachedChunks) // It fails only for a size below 1.
+	return chunkCache{chunks: chunks}
+}
+
+// get returns data that includes the record at a location.
+func (c chunkCache) get(at location) (*chunkData, error) {
+	if data, isCached := c.chunks.Get(at.chunk); isCached && int(at.index) < len(data.records) {
+		return data, nil
+	}
+	data, err := at.chunk.load()
+	if err != nil {
+		return nil, err
+	}
+	c.chunks.Add(at.chunk, data)
+	return data, nil
+}
+
+// evict frees the chunks of a segment.
+func (c chunkCache) evict(s *segment) {
+	for _, cached := range c.chunks.Keys() {
+		if cached.segment == s {
+			c.chunks.Remove(cached)
+		}
+	}
+}
+
+// shortColumnReader reads one short column of many records.
+type shortColumnReader struct {
+	cache  chunkCache
+	column *table.Column
+
+	// These fields belong to the chunk of the previous call.
+	chunk   *chunk
+	records []cachedRecord
+	starts  []uint32
+}
+
+func (r *shortColumnReader) values(at location, visit func(table.Value)) error {
+	if at.chunk != r.chunk || int(at.index) >= len(r.records) {
+		data, err := r.cache.get(at)
+		if err != nil {
+			return err
+		}
+		r.chunk = at.chunk
+		r.records = data.records
+		r.starts = data.starts[uint64(r.column.ID)]
+	}
+	record := r.records[at.index]
+	if record.err != nil || r.starts == nil {
+		return record.err
+	}
+
+	d := decoder{rest: record.columns[len(record.columns)-int(r.starts[at.index]):]}
+	for d.rest != "" {
+		id, value := d.column()
+		if id != uint64(r.column.ID) {
+			break
+		}
+		visit(value)
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
+func (h *Head) Completeness(since, now time.Time) ([]table.Completeness, error) {
+	var view *ledgerView
+	err := h.update(func() (err error) {
+		view, err = h.ledger.view()
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("check completeness: %w", err)
+	}
+	defer view.close()
+
+	senders, err := view.senders()
+	if err != nil {
+		return nil, fmt.Errorf("check completeness: %w", err)
+	}
+	return judge(senders, since, now), nil
+}
+
+// ledgerView is a snapshot of the ledger, so that counting does not block appends.
+type ledgerView struct {
+	tx       *bolt.Tx
+	overlays map[table.Digest]senderOverlay
+}
+
+func (l *ledger) view() (*ledgerView, error) {
+	tx, err := l.db.Begin(false)
+	if err != nil {
+		return nil, err
+	}
+	view := &ledgerView{tx: tx, overlays: make(map[table.Digest]senderOverlay, len(l.senders))}
+	for id, overlay := range l.senders {
+		clone := senderOverlay{history: overlay.history, pages: make(map[uint64]*page, len(overlay.pages))}
+		clone.history.Days = slices.Clone(clone.history.Days)
+		for number, p := range overlay.pages {
+			clone.pages[number] = new(*p)
+		}
+		view.overlays[id] = clone
+	}
+	return view, nil
+}
+
+func (v *ledgerView) close() {
+	_ = v.tx.Rollback() // It fails only for a transaction that is closed.
+}
+
+// senders returns all senders in a fixed order. They are valid until the view is closed.
+func (v *ledgerView) senders() ([]sender, error) {
+	histories := make(map[table.Digest]senderHistory)
+	err := v.tx.Bucket(sendersBucket).ForEach(func(id, encoded []byte) (err error) {
+		histories[table.Digest(id)], err = decodeHistory(encoded)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for id, overlay := range v.overlays {
+		histories[id] = overlay.history
+	}
+
+	var senders []sender
+	for _, id := range slices.SortedFunc(maps.Keys(histories), compareDigests) {
+		countArrived := func(first, last uint64) uint64 { return v.countArrived(id, first, last) }
+		senders = append(senders, sender{senderHistory: histories[id], countArrived: countArrived})
+	}
+	return senders, nil
+}
+
+// countArrived visits only the pages that exist, because a forged sequence number can make the range huge.
+func (v *ledgerView) countArrived(id table.Digest, first, last uint64) (arrived uint64) {
+	countPage := func(number uint64, p *page) {
+		for i := range uint64(pageLength) {
+			if sequence := number*pageLength + i; first <= sequence && sequence <= last && *p.at(i) != (fingerprint{}) {
+				arrived++
+			}
+		}
+	}
+
+	replaced := v.overlays[id].pages
+	for number, p := range replaced {
+		if first/pageLength <= number && number <= last/pageLength {
+			countPage(number, p)
+		}
+	}
+	lastKey := pageKey(id, last/pageLength)
+	cursor := v.tx.Bucket(pagesBucket).Cursor()
+	key, stored := cursor.Seek(pageKey(id, first/pageLength))
+	for ; key != nil && bytes.Compare(key, lastKey) <= 0; key, stored = cursor.Next() {
+		if number := decodeUint(key[len(id):]); replaced[number] == nil && len(stored) == len(page{}) {
+			countPage(number, (*page)(stored))
+		}
+	}
+	return arrived
+}

@@ -1,0 +1,37 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package head stores the events and rows that are not in a block yet. It makes an event durable before it is
+// acknowledged, drops duplicates, joins requests with their responses, and tracks gaps in sequence numbers.
+//
+// # Files
+//
+//	0000000007-UUID.flushed   a segment whose rows are in blocks, kept for the pending events in it
+//	0000000008-UUID.log       a closed segment, waiting to be flushed
+//	0000000009-UUID.log       the open segment: always the last one
+//	checkpoint.db             the ledger as of the last closed segment, and the writer's lock (bbolt)
+//	quarantine/UUID-OFFSET    a copy of corrupt bytes
+//
+// The segments form one append-only log. The first event of an exchange is written as a pending event. When the other
+// arrives, the whole row is written, which supersedes that record. Memory holds only the locations of records, and is
+// rebuilt by replaying the log. Writing and replaying change it through the same function, Head.apply.
+//
+// The ledger remembers which events have arrived, long after their segments are gone. It holds no payloads. Each
+// event's record carries a receipt for it, so one fsync makes both the event and the knowledge of it durable.
+//
+// # Life of a segment
+//
+// A segment is closed when it is full, or by [Head.CutSegment]. Its rows never change after that. The caller reads them
+// from a [Snapshot], writes them to blocks, and calls [Head.RemoveSegment]. Flushed segments are deleted oldest first,
+// because a later one can supersede records of an earlier one. Events that are still pending are copied forward first.
+//
+// # Failures
+//
+// Concurrent appends share one fsync. A failed write is truncated and changes nothing. After a failed fsync the content
+// of the file is unknown, so all appends since the last successful one fail, and the head truncates and replays the log.
+//
+// Invalid bytes at the end of the open segment are a write that a crash interrupted. It was never acknowledged, and is
+// truncated. Invalid bytes anywhere else are corruption. They are skipped, quarantined, and listed in every snapshot.
+package head

@@ -1,0 +1,112 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"cmp"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// joinKey is the same for both events of an exchange.
+func joinKey(x *table.Exchange) table.Digest {
+	return table.NewDigest(x.Namespace, x.Service, x.Component, x.CorrelationID)
+}
+
+// join returns the row of a request and its response. Where both have a column, the response wins: it knows which model
+// answered, and at which rate failures are sampled.
+func join(request, response *table.Exchange) *table.Exchange {
+	row := *response
+	for _, column := range table.Columns {
+		if column.Type == table.TypeMap {
+			if isNull(column, response) {
+				column.Values(request, func(entry table.Value) { column.Set(&row, entry) })
+			}
+			continue
+		}
+		if value, isSet := column.Get(request); isSet && isNull(column, response) {
+			column.Set(&row, value)
+		}
+	}
+	row.Time = request.Time
+	row.SearchText = joinLines(request.SearchText, response.SearchText)
+	return &row
+}
+
+func isNull(column *table.Column, x *table.Exchange) bool {
+	hasValue := false
+	column.Values(x, func(table.Value) { hasValue = true })
+	return !hasValue
+}
+
+func joinLines(first, second string) string {
+	if first == "" || second == "" {
+		return first + second
+	}
+	return first + "\n" + second
+}
+
+func lacksRequestBody(x *table.Exchange) bool {
+	return x.RequestOmitted == table.OmittedSize && x.Request == "" && len(x.RequestBinary) == 0
+}
+
+func lacksResponseBody(x *table.Exchange) bool {
+	return x.ResponseOmitted == table.OmittedSize && x.Response == "" && len(x.ResponseBinary) == 0
+}
+
+// hadBody reports whether an event arrived with a body, even if redaction has removed it since.
+func hadBody(event *table.Event) bool {
+	x := &event.Exchange
+	omitted, size := x.ResponseOmitted, len(x.Response)+len(x.ResponseBinary)
+	if event.Kind == table.KindRequest {
+		omitted, size = x.RequestOmitted, len(x.Request)+len(x.RequestBinary)
+	}
+	return omitted == table.OmittedRedaction || omitted == "" && size > 0
+}
+
+// addBody copies the body of a duplicate, and the columns that derive from it, to an exchange with the same join key.
+// All other columns keep their values. It reports false unless x contains the same event without a body.
+func addBody(x *table.Exchange, duplicate *table.Event) bool {
+	from := &duplicate.Exchange
+	isRequest := duplicate.Kind == table.KindRequest
+	switch {
+	case x.Agent != from.Agent:
+		return false
+	case isRequest && x.RequestSequence == from.RequestSequence && lacksRequestBody(x):
+		x.Request = from.Request
+		x.RequestBinary = from.RequestBinary
+		x.RequestType = from.RequestType
+		x.RequestBytes = from.RequestBytes
+		x.RequestJSONBytes = from.RequestJSONBytes
+		x.RequestOmitted = from.RequestOmitted
+		x.Input = from.Input
+		x.SearchText = joinLines(from.SearchText, x.SearchText)
+	case !isRequest && x.ResponseSequence == from.ResponseSequence && lacksResponseBody(x):
+		x.Response = from.Response
+		x.ResponseBinary = from.ResponseBinary
+		x.ResponseType = from.ResponseType
+		x.ResponseBytes = from.ResponseBytes
+		x.ResponseJSONBytes = from.ResponseJSONBytes
+		x.ResponseOmitted = from.ResponseOmitted
+		x.ResponseID = from.ResponseID
+		x.Output = from.Output
+		x.Reasoning = from.Reasoning
+		x.SearchText = joinLines(x.SearchText, from.SearchText)
+	default:
+		return false
+	}
+
+	x.UserID = cmp.Or(x.UserID, from.UserID)
+	x.SessionID = cmp.Or(x.SessionID, from.SessionID)
+	x.ConversationID = cmp.Or(x.ConversationID, from.ConversationID)
+	x.Model = cmp.Or(x.Model, from.Model)
+	if x.TraceID == "" {
+		x.TraceID = from.TraceID
+		x.SpanID = from.SpanID
+	}
+	x.Redacted = x.Redacted || from.Redacted
+	return true
+}

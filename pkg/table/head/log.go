@@ -1,0 +1,198 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"fmt"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// maxBufferBytes bounds the encoding buffer that is kept between writes.
+const maxBufferBytes = 4 << 20
+
+// entry is a record that is about to be written.
+type entry struct {
+	record
+	// exchange is nil for a record without columns.
+	exchange *table.Exchange
+}
+
+// commit is the outcome of one fsync, which all writes since the previous one share.
+type commit struct {
+	// isStarted means that further writes need another commit. Head.mu guards it.
+	isStarted bool
+	done      chan struct{}
+	// err is valid once done is closed.
+	err error
+}
+
+func (c *commit) finish(err error) {
+	c.isStarted = true
+	c.err = err
+	close(c.done)
+}
+
+// write appends records to the open segment and applies them: all of them, or none. They are durable once h.lastCommit
+// has succeeded. It needs h.mu.
+func (h *Head) write(entries ...entry) error {
+	s := h.openSegment()
+	buf := h.buffer[:0]
+	sizes := make([]sectionSizes, len(entries))
+	for i := range entries {
+		var err error
+		buf, sizes[i], err = appendRecord(buf, s.id, s.size+int64(len(buf)), &entries[i].record, entries[i].exchange)
+		if err != nil {
+			return err
+		}
+	}
+	if cap(buf) <= maxBufferBytes {
+		h.buffer = buf
+	}
+
+	if _, err := s.file.WriteAt(buf, s.size); err != nil {
+		h.failure = s.file.Truncate(s.size)
+		return fmt.Errorf("write the log: %w", err)
+	}
+	if h.lastCommit == nil || h.lastCommit.isStarted {
+		h.lastCommit = &commit{done: make(chan struct{})}
+	}
+	for i := range entries {
+		if err := h.apply(s, &entries[i].record, s.size, sizes[i]); err != nil {
+			h.failure = err
+			return err
+		}
+		s.size += sizes[i].recordBytes()
+	}
+	return nil
+}
+
+// apply updates the state in memory with a record that was just written or is being replayed.
+func (h *Head) apply(s *segment, r *record, offset int64, sizes sectionSizes) error {
+	switch r.kind {
+	case recordPending:
+		h.removePending(r.key)
+		h.pending[r.key] = pendingEvent{location: s.locate(r, offset, sizes), time: r.time, receivedAt: r.storedAt}
+		s.pendingBytes += sizes.recordBytes()
+	case recordRow:
+		h.removePending(r.key)
+		s.addRow(r, s.locate(r, offset, sizes))
+	case recordBackfill:
+		s.removeRow(r.replaces)
+		s.addRow(r, s.locate(r, offset, sizes))
+	case recordErasure:
+		h.removePending(r.key)
+		s.hasErasure = true
+	case recordReceipt:
+	}
+
+	// Applying a receipt that the checkpoint includes would count its conflict twice.
+	if r.receipt == nil || h.ledger == nil || s.number <= h.ledger.lastSegment {
+		return nil
+	}
+	return h.ledger.add(r.receipt, r.key)
+}
+
+func (h *Head) removePending(key table.Digest) {
+	if event, exists := h.pending[key]; exists {
+		event.segment().pendingBytes -= event.sizes.recordBytes()
+		delete(h.pending, key)
+	}
+}
+
+// await returns once a commit has finished. The first caller to get the token syncs for all. It needs no lock.
+func (h *Head) await(c *commit) error {
+	if c == nil {
+		return nil
+	}
+	select {
+	case <-c.done:
+		return c.err
+	case h.syncToken <- struct{}{}:
+	}
+
+	h.mu.Lock()
+	defer h.unlock()
+	if !c.isStarted {
+		h.sync(func(s *segment) error {
+			h.mu.Unlock()
+			defer h.mu.Lock()
+			return h.options.Syncer.SyncFile(s.file)
+		})
+	}
+	return c.err
+}
+
+// sync finishes h.lastCommit, which must not have started. It needs both locks.
+func (h *Head) sync(syncFile func(*segment) error) {
+	c := h.lastCommit
+	c.isStarted = true
+	s := h.openSegment()
+	size := s.size
+
+	if err := syncFile(s); err != nil {
+		// The kernel may have dropped the data, and would report success for another fsync.
+		h.failure = fmt.Errorf("sync the log: %w", err)
+		c.finish(h.failure)
+		_ = h.rollBack() // If it fails, the next operation tries again and reports the error.
+		return
+	}
+	s.durableSize = size
+	c.finish(nil)
+}
+
+// commitWrites makes the caller's writes durable, without letting others in. It needs both locks.
+func (h *Head) commitWrites() error {
+	c := h.lastCommit
+	if c == nil || c.isStarted {
+		return nil
+	}
+	h.sync(func(s *segment) error { return h.options.Syncer.SyncFile(s.file) })
+	return c.err
+}
+
+// makeDurable ensures that memory holds exactly what is durable, by a commit or else a rollback. It needs both locks.
+func (h *Head) makeDurable() error {
+	if h.failure == nil {
+		_ = h.commitWrites() // The writers get the error, and it has caused a rollback.
+	}
+	if h.failure != nil {
+		return h.rollBack()
+	}
+	return nil
+}
+
+// lock takes both locks.
+func (h *Head) lock() {
+	h.syncToken <- struct{}{}
+	h.mu.Lock()
+}
+
+func (h *Head) unlock() {
+	h.mu.Unlock()
+	<-h.syncToken
+}
+
+// withDurableState calls read with both locks, when nothing in memory can be rolled back.
+func (h *Head) withDurableState(read func() error) error {
+	h.lock()
+	defer h.unlock()
+	if h.isClosed {
+		return ErrClosed
+	}
+	if err := h.makeDurable(); err != nil {
+		return err
+	}
+	return read()
+}
+
+// update is like withDurableState, for an operation that a read-only head does not support.
+func (h *Head) update(change func() error) error {
+	if h.options.ReadOnly {
+		return ErrReadOnly
+	}
+	return h.withDurableState(change)
+}

@@ -1,0 +1,163 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// expiryBatchBytes bounds the rows that an expiry holds in memory, and how long it blocks appends.
+const expiryBatchBytes = 4 << 20
+
+// keyedEvent is a copy of an entry of Head.pending.
+type keyedEvent struct {
+	key table.Digest
+	pendingEvent
+}
+
+// selectPending returns the pending events that satisfy a predicate, in the order of their arrival.
+func (h *Head) selectPending(predicate func(pendingEvent) bool) []keyedEvent {
+	var events []keyedEvent
+	for key, event := range h.pending {
+		if predicate(event) {
+			events = append(events, keyedEvent{key: key, pendingEvent: event})
+		}
+	}
+	slices.SortFunc(events, func(a, b keyedEvent) int {
+		return cmp.Or(cmp.Compare(a.receivedAt, b.receivedAt), a.compare(b.location))
+	})
+	return events
+}
+
+func anyEvent(pendingEvent) bool {
+	return true
+}
+
+// ExpirePending makes a row of each pending event that arrived at or before one time, or after another. Without the
+// second bound, an event that arrived while the clock was ahead would wait for ever. Equal times expire all events.
+func (h *Head) ExpirePending(before, after time.Time) error {
+	var due []keyedEvent
+	err := h.update(func() error {
+		due = h.selectPending(func(event pendingEvent) bool {
+			receivedAt := event.receivedAt.Time()
+			return !receivedAt.After(before) || receivedAt.After(after)
+		})
+		return nil
+	})
+	if err == nil {
+		_, err = h.expire(due)
+	}
+	if err == nil {
+		err = h.update(h.deleteUnused)
+	}
+	if err != nil {
+		return fmt.Errorf("expire pending events: %w", err)
+	}
+	return nil
+}
+
+// expireExcess enforces Options.MaxPending. It makes room for many events at once, because finding the oldest is slow.
+func (h *Head) expireExcess() error {
+	var due []keyedEvent
+	h.mu.Lock()
+	if limit := h.options.MaxPending; len(h.pending) > limit {
+		due = h.selectPending(anyEvent)[:len(h.pending)-limit+limit/16]
+	}
+	h.mu.Unlock()
+
+	expired, err := h.expire(due)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.counters.EarlyExpiries += uint64(expired)
+	return err
+}
+
+// expire makes rows of those of the events that are still pending. It takes the locks for one batch at a time.
+func (h *Head) expire(due []keyedEvent) (expired int, err error) {
+	for len(due) > 0 && err == nil {
+		var committed []entry
+		err = h.update(func() (err error) {
+			if committed, due, err = h.expireBatch(due); err != nil {
+				return err
+			}
+			return h.cutIfFull()
+		})
+		for _, row := range committed {
+			h.options.OnCommit(row.exchange)
+		}
+		expired += len(committed)
+	}
+	return expired, err
+}
+
+func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []keyedEvent, err error) {
+	var rows []entry
+	limit := min(expiryBatchBytes, h.options.SegmentBytes)
+	for size := int64(0); len(due) > 0 && size < limit; due = due[1:] {
+		event := due[0]
+		if h.pending[event.key].receivedAt != event.receivedAt {
+			continue // It was joined meanwhile, and another event may have its key.
+		}
+		x, err := h.readPending(event.key)
+		if err != nil {
+			return nil, nil, err
+		}
+		if x != nil {
+			rows = append(rows, h.rowEntry(event.key, x))
+			size += x.SizeBytes()
+		}
+	}
+
+	if err := h.write(rows...); err != nil {
+		return nil, nil, err
+	}
+	if err := h.commitWrites(); err != nil {
+		return nil, nil, err
+	}
+	return rows, due, nil
+}
+
+// ErasePending deletes the pending events that match, and returns their number. If they are delivered again, they are
+// duplicates. It blocks appends while it reads all pending events.
+//
+// It also closes the open segment. Once all segments that are closed by then have been flushed, before or after this
+// call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go on,
+// call it before the flush: otherwise a matching event can be joined in between, and is then in neither place.
+func (h *Head) ErasePending(matcher *table.Matcher) (erased int, err error) {
+	err = h.update(func() error {
+		// This record forces the compaction even if no event matches.
+		erasures := []entry{{record: record{kind: recordErasure}}}
+		for _, event := range h.selectPending(anyEvent) {
+			x, err := h.readPending(event.key)
+			if err != nil {
+				return err
+			}
+			if x != nil && matcher.Matches(x) {
+				erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}})
+			}
+		}
+		if err := h.write(erasures...); err != nil {
+			return err
+		}
+		if err := h.commitWrites(); err != nil {
+			return err
+		}
+		erased = len(erasures) - 1
+		if err := h.cut(); err != nil {
+			return err
+		}
+		return h.compact()
+	})
+	if err != nil {
+		return erased, fmt.Errorf("erase pending events: %w", err)
+	}
+	return erased, nil
+}

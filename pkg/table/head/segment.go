@@ -1,0 +1,326 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// FormatVersion is the version of the files that this package writes. It refuses to open newer ones.
+const FormatVersion = 1
+
+// A segment starts with segmentMagic, FormatVersion (uint32, little-endian) and its ID. Records follow.
+const (
+	segmentMagic       = "SIDENOTE"
+	segmentHeaderBytes = int64(len(segmentMagic) + 4 + len(uuid.UUID{}))
+
+	logExtension     = "log"
+	flushedExtension = "flushed"
+)
+
+var segmentNamePattern = regexp.MustCompile(`^(\d{10})-([0-9a-f-]{36})\.(log|flushed)$`)
+
+// segmentName is the parsed name of a segment's file.
+type segmentName struct {
+	// number orders the log. The ID cannot, because the clock may go back.
+	number    uint64
+	id        uuid.UUID
+	extension string
+}
+
+func parseSegmentName(name string) (parsed segmentName, isSegment bool) {
+	match := segmentNamePattern.FindStringSubmatch(name)
+	if match == nil {
+		return segmentName{}, false
+	}
+	number, numberErr := strconv.ParseUint(match[1], 10, 64)
+	id, idErr := uuid.Parse(match[2])
+	return segmentName{number: number, id: id, extension: match[3]}, numberErr == nil && idErr == nil
+}
+
+func (n segmentName) fileName() string {
+	return fmt.Sprintf("%010d-%s.%s", n.number, n.id, n.extension)
+}
+
+func (n segmentName) header() []byte {
+	return append(binary.LittleEndian.AppendUint32([]byte(segmentMagic), FormatVersion), n.id[:]...)
+}
+
+// segment is one file of the log. Snapshots use only its file and references. Head.mu guards the rest.
+type segment struct {
+	segmentName
+	file *os.File
+	// references counts the head and the snapshots that use the file. It stays readable after it was deleted.
+	references atomic.Int32
+
+	size int64
+	// durableSize is how much of the file has been synced.
+	durableSize int64
+	isFlushed   bool
+	hasErasure  bool
+	// isDeleted means that the file is gone, but that this may not be durable yet.
+	isDeleted bool
+	// corrupt lists the invalid bytes that are not quarantined yet.
+	corrupt []extent
+
+	// rows is in the order of offsets. Snapshots share it, so it is copied before a row is removed.
+	rows []location
+	// rowBytes includes superseded rows, and so is zero only if no row was ever written.
+	rowBytes   int64
+	times      table.TimeRange
+	firstRowAt table.Timestamp
+	// backfillable maps join keys to the offsets of rows that lack a body. It is nil once the segment is closed.
+	backfillable map[table.Digest][]int64
+	// pendingBytes is the size of the records of the events that are still pending.
+	pendingBytes int64
+
+	// rowChunk and pendingChunk receive the next record of their kind.
+	rowChunk     *chunk
+	pendingChunk *chunk
+}
+
+// extent is a range of bytes in a segment.
+type extent struct {
+	offset int64
+	size   int64
+}
+
+func openSegment(dir *os.Root, name segmentName, flag int) (*segment, error) {
+	// Unlike os.OpenFile, os.Root lets Windows rename and delete the file while it is open.
+	file, err := dir.OpenFile(name.fileName(), flag, 0)
+	if err != nil {
+		return nil, err
+	}
+	s := &segment{
+		segmentName:  name,
+		file:         file,
+		size:         segmentHeaderBytes,
+		durableSize:  segmentHeaderBytes,
+		isFlushed:    name.extension == flushedExtension,
+		backfillable: make(map[table.Digest][]int64),
+	}
+	s.references.Store(1)
+	return s, nil
+}
+
+func (s *segment) release() {
+	if s.references.Add(-1) == 0 {
+		// Whatever was acknowledged has been synced, so an error loses nothing.
+		_ = s.file.Close()
+	}
+}
+
+func (s *segment) isEmpty() bool {
+	return s.size <= segmentHeaderBytes
+}
+
+func (s *segment) needsFlush() bool {
+	return !s.isFlushed && len(s.rows) > 0
+}
+
+// replay calls visit for each valid record, lists invalid bytes in s.corrupt, and sets the size.
+func (s *segment) replay(visit func(r *record, offset int64, sizes sectionSizes) error) error {
+	const bufferBytes = 256 << 10
+
+	info, err := s.file.Stat()
+	if err != nil {
+		return err
+	}
+	s.size = info.Size()
+	reader := bufio.NewReaderSize(io.NewSectionReader(s.file, 0, s.size), bufferBytes)
+	offset, err := s.skipHeader(reader)
+	if err != nil {
+		return err
+	}
+
+	var encoded []byte
+	for offset < s.size {
+		header, err := reader.Peek(recordHeaderBytes)
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		sizes, isValid := parseRecordHeader(header, s.id, offset)
+		if !isValid {
+			s.markCorrupt(extent{offset: offset, size: 1})
+			offset++
+			_, _ = reader.Discard(1) // It cannot fail after Peek.
+			continue
+		}
+
+		size := sizes.recordBytes()
+		if size > s.size-offset {
+			break
+		}
+		encoded = slices.Grow(encoded[:0], int(size))[:size]
+		if _, err := io.ReadFull(reader, encoded); err != nil {
+			return err
+		}
+		if r, err := parseRecord(encoded, sizes); err != nil {
+			s.markCorrupt(extent{offset: offset, size: size})
+		} else if err := visit(r, offset, sizes); err != nil {
+			return err
+		}
+		offset += size
+	}
+	if offset < s.size {
+		s.markCorrupt(extent{offset: offset, size: s.size - offset})
+	}
+	return nil
+}
+
+// skipHeader returns the size of the segment's header. A corrupt header loses no record, because the name has the ID.
+func (s *segment) skipHeader(reader io.Reader) (int64, error) {
+	header := make([]byte, segmentHeaderBytes)
+	size, err := io.ReadFull(reader, header[:min(s.size, segmentHeaderBytes)])
+	if err != nil {
+		return 0, err
+	}
+	version := binary.LittleEndian.Uint32(header[len(segmentMagic):])
+	if bytes.HasPrefix(header, []byte(segmentMagic)) && version > FormatVersion {
+		return 0, newerFormatError(uint64(version))
+	}
+	if !bytes.Equal(header, s.header()) {
+		s.markCorrupt(extent{size: int64(size)})
+	}
+	return int64(size), nil
+}
+
+func newerFormatError(version uint64) error {
+	return fmt.Errorf("format version %d is newer than %d: upgrade Sidenote", version, FormatVersion)
+}
+
+func (s *segment) markCorrupt(e extent) {
+	if last := len(s.corrupt) - 1; last >= 0 && s.corrupt[last].offset+s.corrupt[last].size == e.offset {
+		s.corrupt[last].size += e.size
+		return
+	}
+	s.corrupt = append(s.corrupt, e)
+}
+
+// dropTornTail excludes invalid bytes at the end from the segment, and returns their number. The file is not changed.
+func (s *segment) dropTornTail() int64 {
+	if len(s.corrupt) == 0 {
+		return 0
+	}
+	tail := s.corrupt[len(s.corrupt)-1]
+	// The header was synced before the file got its name, so it cannot be torn.
+	if tail.offset < segmentHeaderBytes || tail.offset+tail.size < s.size {
+		return 0
+	}
+	s.corrupt = s.corrupt[:len(s.corrupt)-1]
+	s.size = tail.offset
+	return tail.size
+}
+
+// locate adds a record to the current chunk of its kind.
+func (s *segment) locate(r *record, offset int64, sizes sectionSizes) location {
+	current := &s.rowChunk
+	if r.kind == recordPending {
+		current = &s.pendingChunk
+	}
+	if *current == nil || (*current).isFull() {
+		*current = &chunk{segment: s}
+	}
+	index := (*current).add(extent{offset: offset + recordHeaderBytes, size: int64(sizes[shortSection])})
+	return location{chunk: *current, index: index, offset: offset, sizes: sizes, columns: r.columns}
+}
+
+func (s *segment) addRow(r *record, at location) {
+	if s.rowBytes == 0 {
+		s.times = table.TimeRange{Min: r.time, Max: r.time}
+		s.firstRowAt = r.storedAt
+	}
+	s.times = table.TimeRange{Min: min(s.times.Min, r.time), Max: max(s.times.Max, r.time)}
+	s.rows = append(s.rows, at)
+	s.rowBytes += at.sizes.recordBytes()
+	if r.lacksBody {
+		s.backfillable[r.key] = append(s.backfillable[r.key], at.offset)
+	}
+}
+
+func (s *segment) findRow(offset int64) (index int, exists bool) {
+	return slices.BinarySearchFunc(s.rows, offset, func(at location, offset int64) int {
+		return cmp.Compare(at.offset, offset)
+	})
+}
+
+func (s *segment) removeRow(offset int64) (existed bool) {
+	index, exists := s.findRow(offset)
+	if exists {
+		s.rows = slices.Concat(s.rows[:index], s.rows[index+1:])
+	}
+	return exists
+}
+
+// read fills buf. The error is errCorrupt if the file has been truncated.
+func (s *segment) read(buf []byte, offset int64) error {
+	_, err := s.file.ReadAt(buf, offset)
+	if errors.Is(err, io.EOF) {
+		return errCorrupt
+	}
+	return err
+}
+
+// location is all that memory holds of a row or a pending event.
+type location struct {
+	chunk *chunk
+	// index is the position in the chunk.
+	index   uint32
+	sizes   sectionSizes
+	offset  int64
+	columns columnSet
+}
+
+func (l location) segment() *segment {
+	return l.chunk.segment
+}
+
+func (l location) compare(other location) int {
+	return cmp.Or(cmp.Compare(l.segment().number, other.segment().number), cmp.Compare(l.offset, other.offset))
+}
+
+// readExchange decodes the record's sections up to and including lastSection.
+func (l location) readExchange(lastSection int) (*table.Exchange, error) {
+	encoded := make([]byte, l.sizes.start(lastSection+1))
+	if err := l.segment().read(encoded, l.offset); err != nil {
+		return nil, err
+	}
+	if sizes, isValid := parseRecordHeader(encoded, l.segment().id, l.offset); !isValid || sizes != l.sizes {
+		return nil, errCorrupt
+	}
+
+	x := new(table.Exchange)
+	for section := range lastSection + 1 {
+		content := encoded[l.sizes.start(section):l.sizes.start(section+1)]
+		if section == shortSection && lastSection != shortSection {
+			// Whoever keeps an ID must not keep the bodies in memory with it.
+			content = bytes.Clone(content)
+		}
+		d := newColumnDecoder(content, section)
+		if err := d.exchange(x); err != nil {
+			return nil, err
+		}
+	}
+	return x, nil
+}

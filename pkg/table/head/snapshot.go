@@ -1,0 +1,200 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Snapshot is the durable content of the head at one moment. Appends, flushes and erasures do not change it.
+type Snapshot struct {
+	// Segments has the closed segments that wait for a flush, oldest first, and then the open one, even if it is empty.
+	Segments []*RowSet
+	// Pending has a row for each event that waits for the other event of its exchange. It is never nil.
+	Pending *RowSet
+	// Unreadable names the corrupt records, which are in none of the row sets.
+	Unreadable []*table.UnreadableError
+
+	release func()
+}
+
+// Release closes the files that only the snapshot still uses. Its row sets must not be used afterwards. Further calls
+// do nothing.
+func (s *Snapshot) Release() {
+	s.release()
+}
+
+// Segment returns the rows of a segment, or nil if it is not in the snapshot.
+func (s *Snapshot) Segment(id uuid.UUID) *RowSet {
+	for _, rows := range s.Segments {
+		if rows.ID == id {
+			return rows
+		}
+	}
+	return nil
+}
+
+// Snapshot returns all unflushed rows and pending events. The caller must release it.
+func (h *Head) Snapshot() (*Snapshot, error) {
+	var snapshot *Snapshot
+	err := h.withDurableState(func() error {
+		unreadable, err := h.unreadable()
+		if err != nil {
+			return err
+		}
+		snapshot = &Snapshot{Pending: h.pendingRows(), Unreadable: unreadable}
+
+		segments := slices.Clone(h.segments)
+		for _, s := range segments {
+			s.references.Add(1)
+			isOpen := s == h.openSegment()
+			if s.needsFlush() || isOpen && !s.isFlushed {
+				rows := &RowSet{ID: s.id, TimeRange: s.times, IsClosed: !isOpen, head: h, rows: s.rows}
+				snapshot.Segments = append(snapshot.Segments, rows)
+			}
+		}
+		snapshot.release = sync.OnceFunc(func() { releaseAll(segments) })
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The order of the log keeps the records of a chunk together. Sorting is slow enough to do it without the lock.
+	slices.SortFunc(snapshot.Pending.rows, location.compare)
+	return snapshot, nil
+}
+
+func (h *Head) pendingRows() *RowSet {
+	set := &RowSet{head: h, rows: make([]location, 0, len(h.pending))}
+	for _, event := range h.pending {
+		if len(set.rows) == 0 {
+			set.TimeRange = table.TimeRange{Min: event.time, Max: event.time}
+		}
+		set.TimeRange.Min = min(set.TimeRange.Min, event.time)
+		set.TimeRange.Max = max(set.TimeRange.Max, event.time)
+		set.rows = append(set.rows, event.location)
+	}
+	return set
+}
+
+// RowSet is a [table.RowSet] of the rows of one segment, or of the pending events. If it finds a corrupt record, it
+// returns a [table.UnreadableError]. Later snapshots have all other rows, and list that record as unreadable.
+type RowSet struct {
+	// ID is the segment's UUIDv7. It is zero for the pending events.
+	ID uuid.UUID
+	// TimeRange includes the time of every row.
+	TimeRange table.TimeRange
+	// IsClosed is true for a segment that gets no more rows.
+	IsClosed bool
+
+	head *Head
+	rows []location
+}
+
+var _ table.RowSet = (*RowSet)(nil)
+
+// NumRows implements [table.RowSet].
+func (r *RowSet) NumRows() int {
+	return len(r.rows)
+}
+
+// Match implements [table.RowSet].
+func (r *RowSet) Match(
+	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
+) (table.Selection, error) {
+	return table.MatchByScan(ctx, r, column, rows, predicate)
+}
+
+// Scan implements [table.RowSet].
+func (r *RowSet) Scan(
+	ctx context.Context, column *table.Column, rows table.Selection, visit func(row int, value table.Value),
+) error {
+	readValues := (&longColumnReader{column: column}).values
+	if column.IsShort() {
+		readValues = (&shortColumnReader{cache: r.head.cache, column: column}).values
+	}
+
+	var row int
+	visitValue := func(value table.Value) { visit(row, value) }
+	for _, row = range rows {
+		at := r.rows[row]
+		if at.columns&columnBit(column) == 0 {
+			continue
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := readValues(at, visitValue); err != nil {
+			return r.readError(at, err)
+		}
+	}
+	return ctx.Err()
+}
+
+// Read implements [table.RowSet].
+func (r *RowSet) Read(
+	ctx context.Context, rows table.Selection, projection table.Projection,
+) ([]*table.Exchange, error) {
+	lastSection := shortSection
+	for _, column := range table.Columns {
+		if projection.Includes(column) {
+			lastSection = max(lastSection, sectionOf(column))
+		}
+	}
+
+	exchanges := make([]*table.Exchange, len(rows))
+	for i, row := range rows {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		x, err := r.rows[row].readExchange(lastSection)
+		if err != nil {
+			return nil, r.readError(r.rows[row], err)
+		}
+		x.Sanitize()
+		exchanges[i] = x
+	}
+	return exchanges, nil
+}
+
+func (r *RowSet) readError(at location, err error) error {
+	if !errors.Is(err, errCorrupt) {
+		return fmt.Errorf("read the head: %w", err)
+	}
+	r.head.mu.Lock()
+	defer r.head.mu.Unlock()
+	return r.head.discardCorrupt(at)
+}
+
+// longColumnReader reads one text or body column of many records.
+type longColumnReader struct {
+	column *table.Column
+	buf    []byte
+}
+
+func (r *longColumnReader) values(at location, visit func(table.Value)) error {
+	section := sectionOf(r.column)
+	size := int(at.sizes[section])
+	r.buf = slices.Grow(r.buf[:0], size)[:size]
+	if err := at.segment().read(r.buf, at.offset+at.sizes.start(section)); err != nil {
+		return err
+	}
+	d := newColumnDecoder(r.buf, section)
+	for d.rest != "" {
+		if id, value := d.column(); id == uint64(r.column.ID) && d.err == nil {
+			visit(value)
+		}
+	}
+	return d.err
+}

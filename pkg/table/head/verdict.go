@@ -1,0 +1,237 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	oneDay = 24 * time.Hour
+	// reportInterval is how often an agent sends a report.
+	reportInterval = time.Minute
+	// silenceTimeout is how long an agent counts as running after its last event.
+	silenceTimeout = 2 * reportInterval
+)
+
+// senderHistory sums up the events of one agent process, or the unnumbered events of one service.
+type senderHistory struct {
+	Namespace    string `json:"namespace"`
+	Service      string `json:"service"`
+	IsUnnumbered bool   `json:"unnumbered,omitempty"`
+	// LastReport is the time of the latest report, and IsFinal says that it announced no more events. An agent that is
+	// enabled again does send more.
+	LastReport table.Timestamp `json:"last_report,omitempty"`
+	IsFinal    bool            `json:"final,omitempty"`
+	// Days has the UTC days on which events were sent, in chronological order. It is never empty.
+	Days []senderDay `json:"days"`
+}
+
+// senderDay holds the bounds of the sequence numbers and times of one day's events.
+type senderDay struct {
+	Lowest    uint64          `json:"lowest"`
+	Highest   uint64          `json:"highest"`
+	First     table.Timestamp `json:"first"`
+	Last      table.Timestamp `json:"last"`
+	Conflicts uint64          `json:"conflicts,omitempty"`
+}
+
+func startOfDay(t time.Time) time.Time {
+	return t.UTC().Truncate(oneDay)
+}
+
+func (h *senderHistory) add(r *receipt) {
+	if r.isReport && r.sentAt >= h.LastReport {
+		h.LastReport = r.sentAt
+		h.IsFinal = r.isFinal
+	}
+
+	index, exists := slices.BinarySearchFunc(h.Days, startOfDay(r.sentAt.Time()), func(d senderDay, date time.Time) int {
+		return startOfDay(d.First.Time()).Compare(date)
+	})
+	if !exists {
+		h.Days = slices.Insert(h.Days, index, senderDay{Lowest: r.sequence, First: r.sentAt, Last: r.sentAt})
+	}
+	day := &h.Days[index]
+	day.Lowest = min(day.Lowest, r.sequence)
+	day.Highest = max(day.Highest, r.sequence)
+	day.First = min(day.First, r.sentAt)
+	day.Last = max(day.Last, r.sentAt)
+	if r.isConflict {
+		day.Conflicts++
+	}
+}
+
+func (h *senderHistory) lastEvent() table.Timestamp {
+	return h.Days[len(h.Days)-1].Last
+}
+
+// firstDay returns the day that has the lowest sequence number.
+func (h *senderHistory) firstDay() senderDay {
+	return slices.MinFunc(h.Days, func(a, b senderDay) int { return cmp.Compare(a.Lowest, b.Lowest) })
+}
+
+// sender is everything that is known about one sender.
+type sender struct {
+	senderHistory
+	// countArrived counts the sequence numbers from first to last that have arrived.
+	countArrived func(first, last uint64) uint64
+}
+
+// countMissing counts the sequence numbers in (after, upTo] that have not arrived. The range may be empty.
+func (s *sender) countMissing(after, upTo uint64) uint64 {
+	if upTo <= after {
+		return 0
+	}
+	return upTo - after - s.countArrived(after+1, upTo)
+}
+
+type verdictKey struct {
+	day       time.Time
+	namespace string
+	service   string
+}
+
+// verdicts collects the verdicts of all services. Those for the days before since may be incomplete.
+type verdicts struct {
+	since time.Time
+	now   time.Time
+	byDay map[verdictKey]*table.Completeness
+}
+
+// judge returns a verdict for each service and day since a time, the latest day first. It is a pure function.
+func judge(senders []sender, since, now time.Time) []table.Completeness {
+	v := verdicts{since: startOfDay(since), now: now.UTC(), byDay: make(map[verdictKey]*table.Completeness)}
+	for i := range senders {
+		v.addSender(&senders[i])
+	}
+	for i := range senders {
+		v.addLostStart(&senders[i])
+	}
+
+	var result []table.Completeness
+	for _, verdict := range v.byDay {
+		if verdict.ProvenUntil.After(v.now) { // An agent's clock is ahead.
+			verdict.ProvenUntil = v.now
+			verdict.Limit = table.LimitRunning
+		}
+		if !verdict.Day.Before(v.since) {
+			result = append(result, *verdict)
+		}
+	}
+	slices.SortFunc(result, func(a, b table.Completeness) int {
+		return cmp.Or(b.Day.Compare(a.Day), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Service, b.Service))
+	})
+	return result
+}
+
+// at returns the verdict for a sender's service on the day of a time, and creates it if necessary.
+func (v *verdicts) at(s *sender, t time.Time) *table.Completeness {
+	key := verdictKey{day: startOfDay(t), namespace: s.Namespace, service: s.Service}
+	if v.byDay[key] == nil {
+		v.byDay[key] = &table.Completeness{Day: key.day, Namespace: s.Namespace, Service: s.Service}
+	}
+	return v.byDay[key]
+}
+
+func (v *verdicts) addSender(s *sender) {
+	if s.IsUnnumbered {
+		for _, day := range s.Days {
+			v.at(s, day.First.Time()).Unnumbered = true
+		}
+		return
+	}
+
+	firstDay := s.firstDay()
+	// counted is the highest sequence number that is accounted for.
+	counted := max(firstDay.Lowest, 1) - 1
+	firstVerdict := v.at(s, firstDay.First.Time())
+	firstVerdict.MissingAtStart = table.SaturatingAdd(firstVerdict.MissingAtStart, counted)
+
+	for i, day := range s.Days {
+		v.addLosses(s, day, counted)
+		counted = max(counted, day.Highest)
+		if i+1 < len(s.Days) {
+			v.addMidnight(s, day, s.Days[i+1], counted)
+		}
+	}
+	v.addTail(s)
+}
+
+// addLosses counts the conflicts of a day, and its gaps above the sequence numbers that earlier days have counted.
+func (v *verdicts) addLosses(s *sender, day senderDay, counted uint64) {
+	verdict := v.at(s, day.First.Time())
+	if verdict.Day.Before(v.since) {
+		return
+	}
+	verdict.Conflicts += day.Conflicts
+	verdict.Missing = table.SaturatingAdd(verdict.Missing, s.countMissing(counted, day.Highest))
+	// The sequence numbers of two days can overlap, because a request is numbered once its body has been read. Gaps in
+	// the overlap were counted on the earlier day.
+	if s.countMissing(day.Lowest, min(counted, day.Highest)) > 0 {
+		verdict.AddProof(verdict.Day, table.LimitGap)
+	}
+}
+
+// addMidnight proves a day to its end, unless events are missing between it and the sender's next day.
+func (v *verdicts) addMidnight(s *sender, day, nextDay senderDay, counted uint64) {
+	date := startOfDay(day.First.Time())
+	if s.countMissing(counted, nextDay.Lowest) == 0 {
+		v.at(s, date).AddProof(date.Add(oneDay), table.LimitNone)
+		return
+	}
+	// The gap is counted on nextDay, but it can begin at any time after this day's last event.
+	if date.Before(v.since) {
+		date = v.since
+	}
+	for end := startOfDay(nextDay.First.Time()); date.Before(end); date = date.Add(oneDay) {
+		v.at(s, date).AddProof(day.Last.Time(), table.LimitGap)
+	}
+}
+
+// addTail ends the proof at the agent's last event or report. An agent that went silent limits only the day of that
+// event. Otherwise a single killed agent would leave every later day unproven.
+func (v *verdicts) addTail(s *sender) {
+	last := s.lastEvent().Time()
+	switch {
+	case s.IsFinal && s.LastReport == s.lastEvent():
+		v.at(s, last).AddProof(last, table.LimitStopped)
+	case v.now.Sub(last) < silenceTimeout:
+		v.at(s, last).AddProof(last, table.LimitRunning)
+		v.at(s, v.now).AddProof(last, table.LimitRunning) // A new day may have begun.
+	default:
+		v.at(s, last).AddProof(last, table.LimitSilent)
+	}
+}
+
+// addLostStart limits the proof of the days on which an agent's first events may have been lost. Each report takes a
+// sequence number, so the lowest number that has arrived bounds how long the agent had been running.
+func (v *verdicts) addLostStart(s *sender) {
+	day := s.firstDay()
+	first := day.First.Time()
+	if day.Lowest <= 1 || first.Before(v.since) {
+		return
+	}
+	earliest := v.since
+	if day.Lowest <= uint64(first.Sub(v.since)/reportInterval) {
+		earliest = first.Add(-time.Duration(day.Lowest) * reportInterval)
+	}
+
+	date := startOfDay(earliest)
+	if oldest := startOfDay(table.MinPlausibleTime); date.Before(oldest) {
+		date = oldest
+	}
+	for ; date.Before(startOfDay(first)); date = date.Add(oneDay) {
+		// A day without a verdict gets none, because it may be older than the table.
+		if verdict := v.byDay[verdictKey{day: date, namespace: s.Namespace, service: s.Service}]; verdict != nil {
+			verdict.AddProof(earliest, table.LimitGap)
+		}
+	}
+}
