@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
@@ -89,6 +90,22 @@ func TestDirectoryRemovesEmptyDays(t *testing.T) {
 	wantPaths(t, root, "day=2026-12-21", sibling)
 	must(t, bucket.Delete(t.Context(), second))
 	wantPaths(t, root)
+}
+
+// On a file system with coarse timestamps, the current time could give a replacement the version of the original.
+func TestDirectoryReplaceAdvancesModTime(t *testing.T) {
+	root := t.TempDir()
+	bucket := objstore.NewDirectory(root, fsync.None{})
+	create(t, bucket, name, "old")
+	future := time.Now().Add(time.Hour)
+	must(t, os.Chtimes(filepath.Join(root, name), future, future))
+	must(t, bucket.Replace(t.Context(), objstoretest.MustFind(t, bucket, name), objstoretest.WriteBytes([]byte("new"))))
+
+	info, err := os.Stat(filepath.Join(root, name))
+	must(t, err)
+	if !info.ModTime().After(future) {
+		t.Errorf("got modification time %v, want one after %v", info.ModTime(), future)
+	}
 }
 
 // The reader is a Directory of its own, like that of `sidenote find` next to a running server.
