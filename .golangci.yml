@@ -157,6 +157,7 @@ linters:
             - "**/pkg/**"
             - "!**/pkg/testing/**"
             - "!**/pkg/table/**/*test/*.go"
+            - "!**/cmd/sidenote-table/internal/s3test/**"
             - "!$test"
           deny:
             - {pkg: testing$, desc: only tests may import test helpers}

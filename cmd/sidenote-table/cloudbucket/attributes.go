@@ -1,0 +1,61 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cloudbucket
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"gocloud.dev/blob"
+)
+
+// attributes identify one version of an object.
+type attributes struct {
+	size    int64
+	modTime time.Time
+	md5     []byte
+	// etag is set only for S3, whose modification times have another precision in a listing than in a response header.
+	etag string
+}
+
+func listedAttributes(entry *blob.ListObject) attributes {
+	var object types.Object
+	entry.As(&object)
+	return attributes{size: entry.Size, modTime: entry.ModTime, md5: entry.MD5, etag: unquote(object.ETag)}
+}
+
+func statAttributes(response *blob.Attributes) attributes {
+	var head s3.HeadObjectOutput
+	response.As(&head)
+	return attributes{size: response.Size, modTime: response.ModTime, md5: response.MD5, etag: unquote(head.ETag)}
+}
+
+func (a attributes) version() string {
+	if a.etag != "" {
+		return a.etag
+	}
+	return fmt.Sprintf("%x-%x-%x", a.modTime.UnixNano(), a.size, a.md5)
+}
+
+// describes reports whether a response has bytes of this version. Without an ETag, it cannot tell two versions apart that
+// have the same size and were written within one second.
+func (a attributes) describes(response *blob.Reader) bool {
+	var get s3.GetObjectOutput
+	if response.As(&get) && a.etag != "" && get.ETag != nil {
+		return unquote(get.ETag) == a.etag
+	}
+	// The header Last-Modified has whole seconds.
+	sameTime := response.ModTime().Equal(a.modTime) || response.ModTime().Equal(a.modTime.Truncate(time.Second))
+	return sameTime && response.Size() == a.size
+}
+
+func unquote(etag *string) string {
+	return strings.Trim(aws.ToString(etag), `"`)
+}

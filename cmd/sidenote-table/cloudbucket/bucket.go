@@ -1,0 +1,280 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package cloudbucket implements objstore.Bucket for Amazon S3, Google Cloud Storage, Azure Blob Storage and compatible
+// services, through gocloud.dev/blob.
+//
+// Create uses the service's conditional write. Replace and Delete compare versions in this process, which suffices
+// because a bucket has one owner. Reads are range requests for chunks of 1 MiB, which are cached.
+package cloudbucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"gocloud.dev/blob"
+	"gocloud.dev/gcerrors"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+)
+
+const (
+	// RequestTimeout bounds one request.
+	RequestTimeout = time.Minute
+	// WriteTimeout bounds an upload, and a purge.
+	WriteTimeout = 10 * time.Minute
+
+	parquetContentType = "application/vnd.apache.parquet"
+)
+
+// Bucket is an objstore.Bucket in a cloud.
+type Bucket struct {
+	client atomic.Pointer[blob.Bucket]
+	// name and prefix are those of the URL. The client adds the prefix to every key by itself.
+	name   string
+	prefix string
+	cache  *Cache
+
+	// changeMu makes checking a version and replacing or deleting it one step.
+	changeMu sync.Mutex
+}
+
+var _ objstore.Bucket = (*Bucket)(nil)
+
+// Open opens the bucket at a URL of gocloud.dev/blob, such as s3://my-bucket?region=eu-central-1&prefix=sidenote/. The
+// program must import the driver for the URL's scheme.
+func Open(ctx context.Context, address string) (objstore.Bucket, error) {
+	location, err := url.Parse(address)
+	if err != nil {
+		return nil, fmt.Errorf("invalid bucket URL: %w", errors.Unwrap(err))
+	}
+	client, err := blob.OpenBucket(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return New(client, location, NewCache()), nil
+}
+
+// New returns the Bucket for a client that was opened for location.
+func New(client *blob.Bucket, location *url.URL, cache *Cache) *Bucket {
+	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache}
+	b.client.Store(client)
+	return b
+}
+
+// SetClient replaces the client by one for the same location with newer credentials. Open readers switch to it too.
+func (b *Bucket) SetClient(client *blob.Bucket) {
+	b.client.Store(client)
+}
+
+// List implements objstore.Bucket.
+func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	var objects []objstore.Object
+	for token := blob.FirstPageToken; len(token) > 0; {
+		page, next, err := b.listPage(ctx, prefix, token)
+		if err != nil {
+			return nil, unavailable(err)
+		}
+		for _, entry := range page {
+			if strings.HasSuffix(entry.Key, objstore.Extension) {
+				objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
+			}
+		}
+		token = next
+	}
+	return objects, nil
+}
+
+func (b *Bucket) listPage(ctx context.Context, prefix string, token []byte) ([]*blob.ListObject, []byte, error) {
+	const pageSize = 1000
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	return b.client.Load().ListPage(ctx, token, pageSize, &blob.ListOptions{Prefix: prefix})
+}
+
+// Open implements objstore.Bucket.
+func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
+	current, err := b.stat(ctx, object.Name)
+	if err != nil {
+		return nil, err
+	}
+	if current.version() != object.Version {
+		return nil, replacedError(object.Name)
+	}
+	return &reader{bucket: b, name: object.Name, attributes: current}, nil
+}
+
+// OpenCurrent is like Open for whichever version a name has now.
+func (b *Bucket) OpenCurrent(ctx context.Context, name string) (objstore.Reader, error) {
+	current, err := b.stat(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return &reader{bucket: b, name: name, attributes: current}, nil
+}
+
+// Create implements objstore.Bucket.
+func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+	if err := objstore.ValidateName(name); err != nil {
+		return err
+	}
+	// Some services that are compatible with S3 ignore the condition of the upload.
+	switch _, err := b.stat(ctx, name); {
+	case err == nil:
+		return fmt.Errorf("create %s: %w", name, table.ErrConflict)
+	case !errors.Is(err, table.ErrNotFound):
+		return err
+	}
+	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
+}
+
+// Replace implements objstore.Bucket.
+func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func(io.Writer) error) error {
+	if err := objstore.ValidateName(object.Name); err != nil {
+		return err
+	}
+	// The lock is taken once the content is written, and held until the upload has completed.
+	unlock := func() {}
+	defer func() { unlock() }()
+	return b.upload(ctx, object.Name, &blob.WriterOptions{ContentType: parquetContentType}, func(w io.Writer) error {
+		if err := write(w); err != nil {
+			return err
+		}
+		b.changeMu.Lock()
+		unlock = b.changeMu.Unlock
+
+		err := b.checkVersion(ctx, object)
+		if errors.Is(err, table.ErrNotFound) {
+			return fmt.Errorf("replace %s: %w", object.Name, table.ErrConflict)
+		}
+		return err
+	})
+}
+
+// Delete implements objstore.Bucket.
+func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
+	if err := objstore.ValidateName(object.Name); err != nil {
+		return err
+	}
+	b.changeMu.Lock()
+	defer b.changeMu.Unlock()
+	switch err := b.checkVersion(ctx, object); {
+	case errors.Is(err, table.ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	}
+	return b.DeleteCurrent(ctx, object.Name)
+}
+
+// DeleteCurrent is like Delete for whichever version a name has now.
+func (b *Bucket) DeleteCurrent(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	if err := b.client.Load().Delete(ctx, name); err != nil && gcerrors.Code(err) != gcerrors.NotFound {
+		return unavailable(err)
+	}
+	return nil
+}
+
+// AcquireOwnership implements objstore.Bucket.
+func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	client := b.client.Load()
+	owner, err := client.ReadAll(ctx, objstore.OwnerName)
+	if gcerrors.Code(err) == gcerrors.NotFound {
+		options := &blob.WriterOptions{ContentType: "text/plain", IfNotExist: true}
+		err = client.WriteAll(ctx, objstore.OwnerName, []byte(candidate), options)
+		// Another server may have been faster, so what is stored decides.
+		if err == nil || gcerrors.Code(err) == gcerrors.FailedPrecondition {
+			owner, err = client.ReadAll(ctx, objstore.OwnerName)
+		}
+	}
+	if err != nil {
+		return "", unavailable(err)
+	}
+	return string(owner), nil
+}
+
+// upload stores nothing if write fails.
+func (b *Bucket) upload(
+	ctx context.Context, name string, options *blob.WriterOptions, write func(io.Writer) error,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	defer cancel()
+	writer, err := b.client.Load().NewWriter(ctx, name, options)
+	if err != nil {
+		return writeError(err)
+	}
+	if err := write(uploadWriter{writer}); err != nil {
+		// Closing a writer whose context is done aborts the upload.
+		cancel()
+		writer.Close()
+		return err
+	}
+	return writeError(writer.Close())
+}
+
+// checkVersion returns table.ErrNotFound or table.ErrConflict unless object is the current version.
+func (b *Bucket) checkVersion(ctx context.Context, object objstore.Object) error {
+	current, err := b.stat(ctx, object.Name)
+	if err == nil && current.version() != object.Version {
+		return fmt.Errorf("%s: %w", object.Name, table.ErrConflict)
+	}
+	return err
+}
+
+func (b *Bucket) stat(ctx context.Context, name string) (attributes, error) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	response, err := b.client.Load().Attributes(ctx, name)
+	if err != nil {
+		return attributes{}, readError(err)
+	}
+	return statAttributes(response), nil
+}
+
+// uploadWriter classifies the errors of an upload that fails before all content is written.
+type uploadWriter struct{ writer *blob.Writer }
+
+func (w uploadWriter) Write(p []byte) (int, error) {
+	n, err := w.writer.Write(p)
+	return n, writeError(err)
+}
+
+func writeError(err error) error {
+	switch gcerrors.Code(err) {
+	case gcerrors.OK:
+		return nil
+	case gcerrors.FailedPrecondition:
+		return fmt.Errorf("%w: %w", table.ErrConflict, err)
+	default:
+		return unavailable(err)
+	}
+}
+
+func readError(err error) error {
+	if gcerrors.Code(err) == gcerrors.NotFound {
+		return fmt.Errorf("%w: %w", table.ErrNotFound, err)
+	}
+	return unavailable(err)
+}
+
+func replacedError(name string) error {
+	return fmt.Errorf("%s was replaced: %w", name, table.ErrNotFound)
+}
+
+func unavailable(err error) error {
+	return fmt.Errorf("%w: %w", table.ErrUnavailable, err)
+}

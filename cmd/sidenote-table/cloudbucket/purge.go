@@ -1,0 +1,135 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cloudbucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go"
+)
+
+// PurgeVersions implements objstore.Bucket. It is supported only for S3.
+func (b *Bucket) PurgeVersions(ctx context.Context, name string) error {
+	err := b.PurgeMatching(ctx, name, func(candidate string) bool { return candidate == name })
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return err
+}
+
+// PurgeMatching is like PurgeVersions for all names that begin with prefix and satisfy match.
+func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(name string) bool) error {
+	purge := s3Purge{bucket: b.name}
+	if !b.client.Load().As(&purge.client) {
+		return unsupportedPurgeError{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	defer cancel()
+	return purge.run(ctx, b.prefix+prefix, func(key *string) bool {
+		return match(strings.TrimPrefix(aws.ToString(key), b.prefix))
+	})
+}
+
+// s3Purge deletes noncurrent versions, and remembers why some remain.
+type s3Purge struct {
+	client *s3.Client
+	bucket string
+
+	remaining   int
+	lastError   error
+	legalHold   bool
+	retainUntil time.Time
+}
+
+func (p *s3Purge) run(ctx context.Context, prefix string, match func(key *string) bool) error {
+	var currentMarkers []types.DeleteMarkerEntry
+	pages := s3.NewListObjectVersionsPaginator(p.client, &s3.ListObjectVersionsInput{Bucket: &p.bucket, Prefix: &prefix})
+	for pages.HasMorePages() {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return fmt.Errorf("cannot list noncurrent versions: %w", shorten(err))
+		}
+		for _, version := range page.Versions {
+			if match(version.Key) && !aws.ToBool(version.IsLatest) {
+				p.deleteVersion(ctx, version.Key, version.VersionId)
+			}
+		}
+		for _, marker := range page.DeleteMarkers {
+			switch {
+			case !match(marker.Key):
+			case aws.ToBool(marker.IsLatest):
+				currentMarkers = append(currentMarkers, marker)
+			default:
+				p.deleteVersion(ctx, marker.Key, marker.VersionId)
+			}
+		}
+	}
+	if p.remaining > 0 {
+		return fmt.Errorf("cannot delete %d noncurrent versions: %w%s", p.remaining, shorten(p.lastError), p.describeLock())
+	}
+
+	// Deleting a current delete marker restores the version below it, so these go last. They hold no data, so it is no
+	// error if they remain.
+	for _, marker := range currentMarkers {
+		p.deleteVersion(ctx, marker.Key, marker.VersionId)
+	}
+	return nil
+}
+
+func (p *s3Purge) deleteVersion(ctx context.Context, key, versionID *string) {
+	_, err := p.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &p.bucket, Key: key, VersionId: versionID})
+	if err == nil {
+		return
+	}
+	p.remaining++
+	p.lastError = err
+
+	head, err := p.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &p.bucket, Key: key, VersionId: versionID})
+	if err != nil {
+		return
+	}
+	if head.ObjectLockLegalHoldStatus == types.ObjectLockLegalHoldStatusOn {
+		p.legalHold = true
+	}
+	if until := aws.ToTime(head.ObjectLockRetainUntilDate); until.After(p.retainUntil) {
+		p.retainUntil = until
+	}
+}
+
+func (p *s3Purge) describeLock() string {
+	switch {
+	case p.legalHold:
+		return ", locked until the legal hold is removed"
+	case !p.retainUntil.IsZero():
+		return ", locked until " + p.retainUntil.UTC().Format(time.DateTime) + " UTC"
+	default:
+		return ""
+	}
+}
+
+// shorten keeps what S3 answered, and drops the request IDs.
+func shorten(err error) error {
+	if answer, isAnswer := errors.AsType[smithy.APIError](err); isAnswer {
+		return fmt.Errorf("%s: %s", answer.ErrorCode(), answer.ErrorMessage())
+	}
+	return unavailable(err)
+}
+
+// unsupportedPurgeError names no file, so that an erasure reports it only once.
+type unsupportedPurgeError struct{}
+
+func (unsupportedPurgeError) Error() string {
+	return "the bucket may keep earlier versions of files: delete them with the tools of your cloud"
+}
+
+func (unsupportedPurgeError) Unwrap() error { return errors.ErrUnsupported }

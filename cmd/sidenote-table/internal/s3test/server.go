@@ -1,0 +1,158 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package s3test runs an S3 server in memory for tests.
+package s3test
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+)
+
+const (
+	// BucketName is the only bucket of a Server.
+	BucketName = "exchanges"
+	// Region is the region of that bucket.
+	Region = "eu-central-1"
+	// RetainUntil is when the object lock ends, as Sidenote prints it.
+	RetainUntil = "2027-01-20 12:00:00 UTC"
+)
+
+// Server is an S3 server with one bucket.
+type Server struct {
+	Backend  *s3mem.Backend
+	Endpoint string
+
+	// Down makes the server refuse all requests.
+	Down atomic.Bool
+	// Locked protects all versions by an object lock until RetainUntil, and LegalHold adds a legal hold to that.
+	Locked    atomic.Bool
+	LegalHold atomic.Bool
+	// Requests counts all requests.
+	Requests atomic.Int64
+	// AccessKey, if set, is the only access key ID that the server accepts.
+	AccessKey atomic.Pointer[string]
+
+	t testing.TB
+}
+
+// Start starts a server that stops when the test ends. It sets the environment variables that keep the AWS SDK from looking
+// for credentials elsewhere.
+func Start(t testing.TB) *Server {
+	t.Helper()
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("AWS_CA_BUNDLE", "") // The SDK would parse it again for each client.
+	t.Setenv("AWS_RESPONSE_CHECKSUM_VALIDATION", "when_required")
+
+	s := &Server{Backend: s3mem.New(), t: t}
+	if err := s.Backend.CreateBucket(BucketName); err != nil {
+		t.Fatal(err)
+	}
+	handler := gofakes3.New(s.Backend).Server()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.Requests.Add(1)
+		key := s.AccessKey.Load()
+		switch {
+		case s.Down.Load():
+			// The client does not retry this, unlike a broken connection.
+			deny(w, "The server is down.")
+		case key != nil && !strings.Contains(r.Header.Get("Authorization"), "Credential="+*key+"/"):
+			deny(w, "The credentials have expired.")
+		case s.Locked.Load() && r.URL.Query().Has("versionId"):
+			s.serveLockedVersion(w, r)
+		default:
+			handler.ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(server.Close)
+	s.Endpoint = server.URL
+	return s
+}
+
+// URL returns the bucket's URL for gocloud.dev/blob.
+func (s *Server) URL() string {
+	return "s3://" + BucketName + "?region=" + Region + "&use_path_style=true&endpoint=" + s.Endpoint
+}
+
+// EnableVersioning makes the bucket keep noncurrent versions.
+func (s *Server) EnableVersioning() {
+	s.t.Helper()
+	configuration := gofakes3.VersioningConfiguration{Status: gofakes3.VersioningEnabled}
+	if err := s.Backend.SetVersioningConfiguration(BucketName, configuration); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// CountVersions counts the versions and delete markers of the keys that contain part.
+func (s *Server) CountVersions(part string) int {
+	s.t.Helper()
+	list, err := s.Backend.ListBucketVersions(BucketName, nil, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	count := 0
+	for _, item := range list.Versions {
+		var key string
+		switch item := item.(type) {
+		case *gofakes3.Version:
+			key = item.Key
+		case *gofakes3.DeleteMarker:
+			key = item.Key
+		}
+		if strings.Contains(key, part) {
+			count++
+		}
+	}
+	return count
+}
+
+// Objects returns the current content of the keys that contain part.
+func (s *Server) Objects(part string) map[string][]byte {
+	s.t.Helper()
+	list, err := s.Backend.ListBucket(BucketName, &gofakes3.Prefix{}, gofakes3.ListBucketPage{})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	objects := map[string][]byte{}
+	for _, entry := range list.Contents {
+		if !strings.Contains(entry.Key, part) {
+			continue
+		}
+		object, err := s.Backend.GetObject(BucketName, entry.Key, nil)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		if objects[entry.Key], err = io.ReadAll(object.Contents); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	return objects
+}
+
+func (s *Server) serveLockedVersion(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodHead {
+		deny(w, "Access Denied because object protected by object lock.")
+		return
+	}
+	w.Header().Set("X-Amz-Object-Lock-Mode", "COMPLIANCE")
+	w.Header().Set("X-Amz-Object-Lock-Retain-Until-Date", "2027-01-20T12:00:00Z")
+	if s.LegalHold.Load() {
+		w.Header().Set("X-Amz-Object-Lock-Legal-Hold", "ON")
+	}
+}
+
+func deny(w http.ResponseWriter, message string) {
+	w.WriteHeader(http.StatusForbidden)
+	_, _ = io.WriteString(w, "<Error><Code>AccessDenied</Code><Message>"+message+"</Message></Error>")
+}
