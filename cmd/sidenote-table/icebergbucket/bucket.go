@@ -1,0 +1,264 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package icebergbucket implements objstore.Bucket with the Apache Iceberg tables of one catalog namespace. Each team has
+// its own table, so the catalog's access control decides who reads what.
+//
+// An object is a data file in the current snapshot of a table, and its version is the file's location. Data files never
+// change: Create and Replace upload one under a new location, and then commit a snapshot that refers to it. A commit
+// succeeds only on the snapshot that it was prepared for, so several table servers and other engines can share a table.
+//
+// Replays belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the catalog
+// was configured also stay.
+package icebergbucket
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
+	_ "github.com/apache/iceberg-go/catalog/rest" // http:// and https://
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+)
+
+const (
+	defaultNamespace = "sidenote"
+	// versionPrefix tells the versions of the catalog from those of the fallback bucket.
+	versionPrefix = "iceberg:"
+)
+
+// Options configure a [Bucket].
+type Options struct {
+	Catalog   catalog.Catalog
+	Namespace []string
+	// Fallback stores replays and the owner, and may have blocks from before the catalog was configured.
+	Fallback objstore.Bucket
+	// Logger is optional.
+	Logger *zap.Logger
+	// Now defaults to time.Now.
+	Now func() time.Time
+}
+
+// Bucket is an objstore.Bucket in an Iceberg catalog.
+type Bucket struct {
+	catalog  catalog.Catalog
+	tables   *tableCache
+	fallback objstore.Bucket
+	// schema has the field IDs that blocks are written with.
+	schema *iceberg.Schema
+	logger *zap.Logger
+	now    func() time.Time
+}
+
+var _ objstore.Bucket = (*Bucket)(nil)
+
+// Open connects to the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote. All
+// parameters except namespace are catalog properties. The environment variable ICEBERG_CREDENTIAL can hold ID:SECRET, and
+// ICEBERG_TOKEN a bearer token. The program must import iceberg-go's driver for the warehouse's cloud.
+func Open(ctx context.Context, address string, fallback objstore.Bucket, logger *zap.Logger) (objstore.Bucket, error) {
+	endpoint, err := url.Parse(address)
+	if err != nil {
+		return nil, fmt.Errorf("invalid catalog URL: %w", errors.Unwrap(err))
+	}
+	properties := iceberg.Properties{}
+	for name, values := range endpoint.Query() {
+		properties[name] = values[0]
+	}
+	for name, variable := range map[string]string{"credential": "ICEBERG_CREDENTIAL", "token": "ICEBERG_TOKEN"} {
+		if value := os.Getenv(variable); value != "" {
+			properties[name] = value
+		}
+	}
+	namespace := cmp.Or(properties["namespace"], defaultNamespace)
+	delete(properties, "namespace")
+	endpoint.RawQuery = ""
+	properties["uri"] = endpoint.String()
+
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
+	defer cancel()
+	client, err := catalog.Load(ctx, "sidenote", properties)
+	if err != nil {
+		return nil, fmt.Errorf("open the catalog %s: %w", endpoint.Redacted(), err)
+	}
+	return New(Options{Catalog: client, Namespace: strings.Split(namespace, "."), Fallback: fallback, Logger: logger}), nil
+}
+
+// New returns the bucket for a namespace of a catalog. The namespace and its tables are created when they are needed.
+func New(options Options) *Bucket {
+	if options.Now == nil {
+		options.Now = time.Now
+	}
+	return &Bucket{
+		catalog:  options.Catalog,
+		tables:   newTableCache(options.Catalog, options.Namespace, options.Now),
+		fallback: options.Fallback,
+		schema:   newSchema(table.Columns),
+		logger:   cmp.Or(options.Logger, zap.NewNop()),
+		now:      options.Now,
+	}
+}
+
+// List implements objstore.Bucket. The commits of other processes show within a minute.
+func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	objects, err := b.fallback.List(ctx, prefix)
+	mayMatchBlocks := strings.HasPrefix(prefix, block.DayPrefix) || strings.HasPrefix(block.DayPrefix, prefix)
+	if err != nil || !mayMatchBlocks {
+		return objects, err
+	}
+	tables, err := b.tables.all(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, team := range tables {
+		for name, location := range team.locations {
+			if strings.HasPrefix(name, prefix) {
+				objects = append(objects, objstore.Object{Name: name, Version: versionPrefix + location})
+			}
+		}
+	}
+	slices.SortFunc(objects, func(a, b objstore.Object) int { return strings.Compare(a.Name, b.Name) })
+	return objects, nil
+}
+
+// Open implements objstore.Bucket.
+func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
+	name, isBlock := parseBlockName(object.Name)
+	location, isInCatalog := strings.CutPrefix(object.Version, versionPrefix)
+	if !isBlock || !isInCatalog {
+		return b.fallback.Open(ctx, object)
+	}
+
+	team := b.tables.cached(name.CatalogTable())
+	if team.locationOf(name) != location {
+		var err error
+		if team, err = b.tables.loadIfExists(ctx, name.CatalogTable()); err != nil {
+			return nil, err
+		}
+	}
+	if team == nil || team.locationOf(name) != location {
+		return nil, fmt.Errorf("%s was replaced or deleted: %w", name, table.ErrNotFound)
+	}
+	content, err := team.storage.OpenCurrent(ctx, keyOf(location))
+	if err != nil {
+		b.tables.invalidateIfNotFound(err)
+		return nil, err
+	}
+	return reader{Reader: content, tables: b.tables}, nil
+}
+
+// Create implements objstore.Bucket. If a commit took effect but its response was lost, the retry returns
+// table.ErrConflict and commits nothing.
+func (b *Bucket) Create(ctx context.Context, objectName string, write func(io.Writer) error) error {
+	if err := objstore.ValidateName(objectName); err != nil {
+		return err
+	}
+	name, isBlock := parseBlockName(objectName)
+	if !isBlock {
+		return b.fallback.Create(ctx, objectName, write)
+	}
+	isInFallback, err := b.fallbackHas(ctx, objectName)
+	if err != nil {
+		return err
+	}
+	if isInFallback {
+		// This repeats a flush that began before the catalog was configured.
+		return b.fallback.Create(ctx, objectName, write)
+	}
+
+	team, err := b.loadOrCreateTable(ctx, name.CatalogTable())
+	if err != nil {
+		return err
+	}
+	return b.put(ctx, team, change{name: name}, write)
+}
+
+// Replace implements objstore.Bucket.
+func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func(io.Writer) error) error {
+	name, isBlock := parseBlockName(object.Name)
+	location, isInCatalog := strings.CutPrefix(object.Version, versionPrefix)
+	if !isBlock || !isInCatalog {
+		return b.fallback.Replace(ctx, object, write)
+	}
+	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
+	if err != nil {
+		return err
+	}
+	if team == nil {
+		return conflictError(name)
+	}
+	return b.put(ctx, team, change{name: name, from: location}, write)
+}
+
+// Delete implements objstore.Bucket.
+func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
+	name, isBlock := parseBlockName(object.Name)
+	if !isBlock {
+		return b.fallback.Delete(ctx, object)
+	}
+	location, isInCatalog := strings.CutPrefix(object.Version, versionPrefix)
+	if !isInCatalog {
+		if err := b.fallback.Delete(ctx, object); err != nil {
+			return err
+		}
+		if b.tables.cached(name.CatalogTable()).locationOf(name) != "" {
+			return conflictError(name)
+		}
+		return nil
+	}
+
+	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
+	if err != nil || team == nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
+	defer cancel()
+	return b.commit(ctx, team, change{name: name, from: location})
+}
+
+// AcquireOwnership implements objstore.Bucket. Only the fallback bucket has an owner: table servers can share a catalog.
+// The caller is about to change files, so the next List asks the catalog again.
+func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
+	b.tables.invalidate()
+	return b.fallback.AcquireOwnership(ctx, candidate)
+}
+
+func (b *Bucket) fallbackHas(ctx context.Context, name string) (bool, error) {
+	objects, err := b.fallback.List(ctx, name)
+	return len(objects) > 0 && objects[0].Name == name, err
+}
+
+// reader notices when another process has purged its file, so that the next List shows what replaced it.
+type reader struct {
+	objstore.Reader
+	tables *tableCache
+}
+
+func (r reader) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := r.Reader.ReadAt(p, offset)
+	r.tables.invalidateIfNotFound(err)
+	return n, err
+}
+
+func conflictError(name block.Name) error {
+	return fmt.Errorf("%s: %w", name, table.ErrConflict)
+}
+
+func unavailable(err error) error {
+	return fmt.Errorf("%w: %w", table.ErrUnavailable, err)
+}

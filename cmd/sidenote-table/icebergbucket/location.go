@@ -1,0 +1,62 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+)
+
+// uploadPattern matches the location of a data file that Sidenote wrote. It ends in the name of the block, with the time
+// of the upload in Unix nanoseconds before the extension.
+var uploadPattern = regexp.MustCompile(`^.*/(` + block.DayPrefix + `.+)\.([0-9]{1,19})\.parquet$`)
+
+// parseBlockName returns false for the names that are not stored in the catalog.
+func parseBlockName(text string) (block.Name, bool) {
+	name, err := block.ParseName(text)
+	return name, err == nil && name.Kind() != block.KindReplay
+}
+
+// parseLocation returns the name of a data file in a table, and when Sidenote uploaded it. The time is zero for the file
+// of another engine.
+func parseLocation(tableName, location string) (block.Name, time.Time) {
+	if parts := uploadPattern.FindStringSubmatch(location); parts != nil {
+		name, isBlock := parseBlockName(parts[1] + objstore.Extension)
+		nanoseconds, err := strconv.ParseInt(parts[2], 10, 64)
+		if isBlock && err == nil && name.CatalogTable() == tableName {
+			return name, time.Unix(0, nanoseconds)
+		}
+	}
+	return block.NewCompactedName(tableName, location), time.Time{}
+}
+
+// uploadPrefix returns how the locations of all uploads of a name begin.
+func (t *teamTable) uploadPrefix(name block.Name) (string, error) {
+	provider, err := t.LocationProvider()
+	if err != nil {
+		return "", fmt.Errorf("locate the data of Iceberg table %s: %w", t.name, err)
+	}
+	return provider.NewDataLocation(strings.TrimSuffix(name.String(), objstore.Extension) + "."), nil
+}
+
+// uploadLocation returns the location for an upload that begins at a time.
+func (t *teamTable) uploadLocation(name block.Name, now time.Time) (string, error) {
+	prefix, err := t.uploadPrefix(name)
+	return prefix + strconv.FormatInt(now.UnixNano(), 10) + objstore.Extension, err
+}
+
+// keyOf strips the scheme and the bucket from a location.
+func keyOf(location string) string {
+	_, path, _ := strings.Cut(location, "://")
+	_, key, _ := strings.Cut(path, "/")
+	return key
+}

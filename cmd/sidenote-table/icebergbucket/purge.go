@@ -1,0 +1,117 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+)
+
+// PurgeVersions implements objstore.Bucket. It expires all old snapshots of the name's table, so a query of another engine
+// that is already running may fail.
+func (b *Bucket) PurgeVersions(ctx context.Context, objectName string) error {
+	fallbackErr := b.fallback.PurgeVersions(ctx, objectName)
+	name, isBlock := parseBlockName(objectName)
+	if !isBlock {
+		return fallbackErr
+	}
+	// A failure takes precedence over errors.ErrUnsupported, after which the caller does not try again.
+	err := b.purgeTable(ctx, name)
+	switch {
+	case err != nil && !errors.Is(err, errors.ErrUnsupported):
+		return fmt.Errorf("%s: %w", name, err)
+	case fallbackErr != nil:
+		return fallbackErr
+	default:
+		return err
+	}
+}
+
+func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
+	defer cancel()
+	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
+	if err != nil || team == nil {
+		return err
+	}
+
+	if err := expireSnapshots(ctx, team, 0); err != nil {
+		return fmt.Errorf("cannot expire the old snapshots of its Iceberg table: %w", err)
+	}
+	remaining, err := b.tables.load(ctx, team.name)
+	if err != nil {
+		return err
+	}
+	if count := countOldSnapshots(team, remaining); count > 0 {
+		return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it", count, team.name)
+	}
+	return b.purgeDataFiles(ctx, remaining, name)
+}
+
+// countOldSnapshots counts the snapshots that were not current before an expiry, and still exist after it. It ignores what
+// other servers have committed meanwhile.
+func countOldSnapshots(before, after *teamTable) int {
+	count := 0
+	for _, snapshot := range before.Metadata().Snapshots() {
+		if snapshot.SnapshotID != before.snapshotID() && after.SnapshotByID(snapshot.SnapshotID) != nil {
+			count++
+		}
+	}
+	return count
+}
+
+// purgeDataFiles deletes the data files of a name that no snapshot refers to, and their noncurrent versions.
+func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block.Name) error {
+	prefix, err := team.uploadPrefix(name)
+	if err != nil {
+		return err
+	}
+	bucketURL := strings.TrimSuffix(prefix, keyOf(prefix))
+	if name.Kind() == block.KindCompacted {
+		// The name does not reveal where the other engine has put the original.
+		prefix = commonPrefix(prefix, team.Location()+"/")
+	}
+	hasName := func(key string) bool {
+		candidate, _ := parseLocation(team.name, bucketURL+key)
+		return candidate == name
+	}
+
+	files, err := team.storage.List(ctx, keyOf(prefix))
+	if err != nil {
+		return err
+	}
+	var recentErr error
+	for _, file := range files {
+		if !hasName(file.Name) || file.Name == keyOf(team.locationOf(name)) {
+			continue
+		}
+		if _, uploaded := parseLocation(team.name, bucketURL+file.Name); b.now().Sub(uploaded) < cloudbucket.WriteTimeout {
+			recentErr = errors.New("an interrupted or ongoing write may still contain it: erase again in ten minutes")
+			continue
+		}
+		if err := team.storage.DeleteCurrent(ctx, file.Name); err != nil {
+			return err
+		}
+	}
+	err = team.storage.PurgeMatching(ctx, keyOf(prefix), hasName)
+	if recentErr != nil {
+		return recentErr
+	}
+	return err
+}
+
+func commonPrefix(a, b string) string {
+	length := 0
+	for length < min(len(a), len(b)) && a[length] == b[length] {
+		length++
+	}
+	return a[:length]
+}

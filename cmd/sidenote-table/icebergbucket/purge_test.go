@@ -1,0 +1,82 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
+)
+
+func TestPurgeVersions(t *testing.T) {
+	tests := []struct {
+		name string
+		// prepare runs before the block is replaced.
+		prepare       func(*warehouse)
+		wantErr       string
+		wantDataFiles int
+	}{
+		{name: "nothing is in the way", prepare: func(*warehouse) {}, wantDataFiles: 1},
+		{name: "another engine has compacted the block", prepare: (*warehouse).compact, wantDataFiles: 1 + 2},
+		{name: "a tag", prepare: (*warehouse).tag, wantErr: "1 old snapshots of Iceberg table risk have a tag", wantDataFiles: 2},
+		{
+			name:    "garbage collection is disabled",
+			prepare: func(w *warehouse) { w.setProperty("gc.enabled", "false") },
+			wantErr: "cannot expire the old snapshots", wantDataFiles: 2,
+		},
+		{
+			name:    "an object lock",
+			prepare: func(w *warehouse) { w.s3.Locked.Store(true) },
+			wantErr: "locked until 2027-01-20", wantDataFiles: 1 + 2,
+		},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			w := newWarehouse(t)
+			w.s3.EnableVersioning()
+			create(t, w.newBucket(), 1, "one", "two")
+			tc.prepare(w)
+
+			bucket := w.newBucket()
+			object := objstoretest.MustFind(t, bucket, "day=")
+			must(t, bucket.Replace(t.Context(), object, writeBlock(t, "two")))
+			objstoretest.MustFind(t, bucket, object.Name)
+			if err := bucket.PurgeVersions(t.Context(), object.Name); tc.wantErr == "" {
+				must(t, err)
+			} else {
+				wantMessage(t, err, tc.wantErr)
+			}
+			w.wantRequests("risk", "two")
+			w.wantDataFiles("risk", tc.wantDataFiles)
+		})
+	}
+}
+
+func TestPurgeVersionsDeletesAbandonedUploads(t *testing.T) {
+	w := newWarehouse(t)
+	bucket := w.newBucket()
+	w.aroundCommit = func(func() error) error { return errTimeout }
+	wantError(t, bucket.Create(t.Context(), blockName(1), writeBlock(t, "one", "two")), table.ErrUnavailable)
+	create(t, bucket, 1, "two")
+
+	// Another server could be about to commit it.
+	wantMessage(t, bucket.PurgeVersions(t.Context(), blockName(1)), "erase again in ten minutes")
+	w.wantDataFiles("risk", 2)
+
+	w.advance(10 * time.Minute)
+	must(t, bucket.PurgeVersions(t.Context(), blockName(1)))
+	w.wantDataFiles("risk", 1)
+	w.wantRequests("risk", "two")
+}
+
+func TestReplacedFileStaysForRunningQueries(t *testing.T) {
+	w := newWarehouse(t)
+	bucket := w.newBucket()
+	must(t, bucket.Replace(t.Context(), create(t, bucket, 1, "one", "two"), writeBlock(t, "two")))
+	w.wantDataFiles("risk", 2)
+}

@@ -1,0 +1,199 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
+	icebergtable "github.com/apache/iceberg-go/table"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// managedProperty marks the tables that Sidenote manages. The namespace may have others.
+const managedProperty = "sidenote"
+
+// metricsProperties keep values other than times out of the manifests. By default these hold the least and the greatest
+// value of each column, even for a file that was deleted, so an erased user ID would stay readable.
+var metricsProperties = iceberg.Properties{
+	icebergtable.DefaultWriteMetricsModeKey:                                "counts",
+	icebergtable.MetricsModeColumnConfPrefix + "." + table.TimeColumn.Name: "full",
+}
+
+// initialProperties are set when a table is created. Its administrator may change them.
+var initialProperties = iceberg.Properties{
+	managedProperty: "inference table",
+	// Each commit writes a new metadata file and a new manifest.
+	icebergtable.MetadataDeleteAfterCommitEnabledKey: "true",
+	icebergtable.MetadataPreviousVersionsMaxKey:      "10",
+	icebergtable.ManifestMergeEnabledKey:             "true",
+	icebergtable.ManifestMinMergeCountKey:            "16",
+}
+
+var fieldTypes = map[table.Type]iceberg.Type{
+	table.TypeTimestamp: iceberg.PrimitiveTypes.TimestampTz,
+	table.TypeInt:       iceberg.PrimitiveTypes.Int64,
+	table.TypeBool:      iceberg.PrimitiveTypes.Bool,
+	table.TypeString:    iceberg.PrimitiveTypes.String,
+	table.TypeBytes:     iceberg.PrimitiveTypes.Binary,
+	table.TypeMap: &iceberg.MapType{
+		KeyID:         table.MetadataKeyID,
+		KeyType:       iceberg.PrimitiveTypes.String,
+		ValueID:       table.MetadataValueID,
+		ValueType:     iceberg.PrimitiveTypes.String,
+		ValueRequired: true,
+	},
+}
+
+// newSchema returns the schema for blocks with these columns, in the order of their IDs.
+func newSchema(columns []*table.Column) *iceberg.Schema {
+	var fields []iceberg.NestedField
+	for _, column := range columns {
+		fields = append(fields, iceberg.NestedField{
+			ID:       column.ID,
+			Name:     column.Name,
+			Type:     fieldTypes[column.Type],
+			Required: column == table.TimeColumn,
+		})
+	}
+	slices.SortFunc(fields, func(a, b iceberg.NestedField) int { return cmp.Compare(a.ID, b.ID) })
+	return iceberg.NewSchema(0, fields...)
+}
+
+// initialSchema returns the leading fields of a schema that keep their IDs when a table is created. A catalog ignores the
+// IDs in the request and numbers the fields from 1, and catalogs differ in whether the key and the value of a map come
+// before the next column. So this ends at a gap, and after the first map. An update, which keeps IDs, adds the rest.
+func initialSchema(schema *iceberg.Schema) *iceberg.Schema {
+	var fields []iceberg.NestedField
+	for _, field := range schema.Fields() {
+		mapType, isMap := field.Type.(*iceberg.MapType)
+		if field.ID != len(fields)+1 || isMap && (mapType.KeyID != field.ID+1 || mapType.ValueID != field.ID+2) {
+			break
+		}
+		fields = append(fields, field)
+		if isMap {
+			break
+		}
+	}
+	return iceberg.NewSchema(0, fields...)
+}
+
+// missingFields returns the fields of want that a table lacks. It fails if the table has given one of their names or IDs
+// another meaning: readers find columns by ID, so they would show the values of one column under the name of another.
+func missingFields(current *iceberg.Schema, lastAssignedID int, want *iceberg.Schema) ([]iceberg.NestedField, error) {
+	var missing []iceberg.NestedField
+	for _, field := range want.Fields() {
+		namesake, hasName := current.FindFieldByName(field.Name)
+		owner, hasID := current.FindColumnName(field.ID)
+		switch {
+		case hasID && owner != field.Name:
+			return nil, fmt.Errorf("field ID %d is column %s, but must be column %s", field.ID, owner, field.Name)
+		case hasName && namesake.ID != field.ID:
+			return nil, fmt.Errorf("column %s has field ID %d, but must have %d", field.Name, namesake.ID, field.ID)
+		case hasName && !namesake.Type.Equals(field.Type):
+			return nil, fmt.Errorf("column %s has another type or other nested field IDs than %s", field.Name, field.Type)
+		case !hasName && field.ID <= lastAssignedID:
+			return nil, fmt.Errorf("field ID %d belonged to a dropped column, but must be column %s", field.ID, field.Name)
+		case !hasName:
+			missing = append(missing, field)
+		}
+	}
+	return missing, nil
+}
+
+// loadOrCreateTable tolerates that another server creates the table at the same time.
+func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable, error) {
+	team, err := b.tables.loadIfExists(ctx, name)
+	if err != nil || team != nil {
+		return team, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
+	defer cancel()
+
+	// An account that may create tables need not be allowed to create namespaces.
+	namespaceErr := b.catalog.CreateNamespace(ctx, b.tables.namespace, nil)
+
+	properties := maps.Clone(initialProperties)
+	maps.Copy(properties, metricsProperties)
+	_, err = b.catalog.CreateTable(ctx, b.tables.identifier(name), initialSchema(b.schema), catalog.WithProperties(properties))
+	if errors.Is(err, catalog.ErrNoSuchNamespace) {
+		err = errors.Join(err, namespaceErr)
+	}
+	if err != nil && !errors.Is(err, catalog.ErrTableAlreadyExists) {
+		return nil, unavailable(fmt.Errorf("create Iceberg table %s: %w", name, err))
+	}
+	return b.tables.load(ctx, name)
+}
+
+// upgradeTable gives a table the columns and the properties that a new data file needs, and returns its new state.
+func (b *Bucket) upgradeTable(ctx context.Context, team *teamTable) (*teamTable, error) {
+	for attempt := 1; ; attempt++ {
+		updates, err := upgrades(team.Metadata(), b.schema)
+		if err != nil {
+			return nil, fmt.Errorf("the schema of Iceberg table %s does not match Sidenote's files: %w: "+
+				"restore the schema, or use another namespace", team.name, err)
+		}
+		if len(updates) == 0 {
+			return team, nil
+		}
+		if attempt > maxCommitAttempts {
+			return nil, unavailable(fmt.Errorf("the catalog did not apply the update of Iceberg table %s", team.name))
+		}
+
+		requirements := []icebergtable.Requirement{
+			icebergtable.AssertTableUUID(team.Metadata().TableUUID()),
+			icebergtable.AssertCurrentSchemaID(team.Schema().ID),
+			icebergtable.AssertLastAssignedFieldID(team.Metadata().LastColumnID()),
+		}
+		_, _, err = b.catalog.CommitTable(ctx, team.Identifier(), requirements, updates)
+		if err != nil && !errors.Is(err, icebergtable.ErrCommitFailed) {
+			return nil, unavailable(fmt.Errorf("update Iceberg table %s: %w", team.name, err))
+		}
+		if team, err = b.tables.load(ctx, team.name); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// upgrades returns the updates that a table needs before it can take files with the schema want.
+func upgrades(metadata icebergtable.Metadata, want *iceberg.Schema) ([]icebergtable.Update, error) {
+	current := metadata.CurrentSchema()
+	missing, err := missingFields(current, metadata.LastColumnID(), want)
+	if err != nil {
+		return nil, err
+	}
+	properties := maps.Clone(metricsProperties)
+	maps.DeleteFunc(properties, func(key, value string) bool { return metadata.Properties()[key] == value })
+
+	var updates []icebergtable.Update
+	if len(missing) > 0 {
+		newest := slices.MaxFunc(metadata.Schemas(), func(a, b *iceberg.Schema) int { return cmp.Compare(a.ID, b.ID) })
+		fields := slices.Concat(current.Fields(), missing)
+		schema := iceberg.NewSchemaWithIdentifiers(newest.ID+1, current.IdentifierFieldIDs, fields...)
+		const lastAddedSchema = -1
+		updates = append(updates, icebergtable.NewAddSchemaUpdate(schema), icebergtable.NewSetCurrentSchemaUpdate(lastAddedSchema))
+
+		// iceberg-go sets a name mapping when it first adds a file. It must not fall behind the schema.
+		mapping, err := json.Marshal(schema.NameMapping())
+		if err != nil {
+			return nil, err
+		}
+		properties[icebergtable.DefaultNameMappingKey] = string(mapping)
+	}
+	if len(properties) > 0 {
+		updates = append(updates, icebergtable.NewSetPropertiesUpdate(properties))
+	}
+	return updates, nil
+}

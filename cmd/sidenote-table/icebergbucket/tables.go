@@ -1,0 +1,316 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/apache/iceberg-go/catalog"
+	"github.com/apache/iceberg-go/io/gocloud/blobfs"
+	icebergtable "github.com/apache/iceberg-go/table"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+)
+
+const (
+	// refreshInterval is how long the commits of other processes can go unnoticed.
+	refreshInterval = time.Minute
+	// retryInterval is how long a failed refresh is remembered.
+	retryInterval = 5 * time.Second
+	// credentialsMaxAge is how long the credentials that a catalog vends are used. They expire.
+	credentialsMaxAge  = 10 * time.Minute
+	maxConcurrentLoads = 16
+)
+
+var errUnmanaged = errors.New("an Iceberg table of this name exists and is not managed by Sidenote: use another namespace")
+
+// teamTable is the Iceberg table of one team at one moment. It is immutable.
+type teamTable struct {
+	*icebergtable.Table
+	name string
+	// locations maps the names of objects to their data files.
+	locations map[string]string
+
+	// storage is the cloud bucket that has the data files.
+	storage     *cloudbucket.Bucket
+	connectedAt time.Time
+}
+
+// locationOf returns the empty string if the table does not have the object, or is nil.
+func (t *teamTable) locationOf(name block.Name) string {
+	if t == nil {
+		return ""
+	}
+	return t.locations[name.String()]
+}
+
+// snapshotID returns 0 if the table has no snapshot yet.
+func (t *teamTable) snapshotID() int64 {
+	if snapshot := t.CurrentSnapshot(); snapshot != nil {
+		return snapshot.SnapshotID
+	}
+	return 0
+}
+
+// tableCache loads the tables of a namespace, and remembers the newest state of each.
+type tableCache struct {
+	catalog   catalog.Catalog
+	namespace []string
+	chunks    *cloudbucket.Cache
+	now       func() time.Time
+	refreshes singleflight.Group
+
+	mu      sync.Mutex
+	entries map[string]cacheEntry
+	// loads counts the loads that have begun.
+	loads uint64
+	// generation counts invalidations. A refresh that began before one does not make the cache fresh.
+	generation int
+	freshUntil time.Time
+	refreshErr error
+}
+
+type cacheEntry struct {
+	// table is nil if it does not exist.
+	table *teamTable
+	// load orders the results of concurrent loads. A slow one must not hide a commit that a later one has seen.
+	load uint64
+}
+
+func newTableCache(client catalog.Catalog, namespace []string, now func() time.Time) *tableCache {
+	return &tableCache{
+		catalog:   client,
+		namespace: namespace,
+		chunks:    cloudbucket.NewCache(),
+		now:       now,
+		entries:   map[string]cacheEntry{},
+	}
+}
+
+func (c *tableCache) identifier(name string) icebergtable.Identifier {
+	return append(slices.Clone(c.namespace), name)
+}
+
+// cached returns the last known state of a table, or nil.
+func (c *tableCache) cached(name string) *teamTable {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[name].table
+}
+
+// invalidate makes the next call of all ask the catalog.
+func (c *tableCache) invalidate() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.generation++
+	c.freshUntil = time.Time{}
+}
+
+func (c *tableCache) invalidateIfNotFound(err error) {
+	if errors.Is(err, table.ErrNotFound) {
+		c.invalidate()
+	}
+}
+
+// all returns the tables that Sidenote manages.
+func (c *tableCache) all(ctx context.Context) ([]*teamTable, error) {
+	if err := c.refreshIfStale(ctx); err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var tables []*teamTable
+	for _, entry := range c.entries {
+		if entry.table != nil {
+			tables = append(tables, entry.table)
+		}
+	}
+	return tables, nil
+}
+
+// refreshIfStale shares one refresh between concurrent callers. It continues if they give up, to serve the next ones.
+func (c *tableCache) refreshIfStale(ctx context.Context) error {
+	c.mu.Lock()
+	isFresh, err, generation := c.now().Before(c.freshUntil), c.refreshErr, c.generation
+	c.mu.Unlock()
+	if isFresh {
+		return err
+	}
+
+	done := c.refreshes.DoChan(strconv.Itoa(generation), func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cloudbucket.RequestTimeout)
+		defer cancel()
+		err := c.loadAll(ctx)
+		c.recordRefresh(generation, err)
+		return nil, err
+	})
+	select {
+	case result := <-done:
+		return result.Err
+	case <-ctx.Done():
+		return unavailable(ctx.Err())
+	}
+}
+
+func (c *tableCache) recordRefresh(generation int, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if generation != c.generation {
+		return
+	}
+	c.refreshErr = err
+	c.freshUntil = c.now().Add(refreshInterval)
+	if err != nil {
+		c.freshUntil = c.now().Add(retryInterval)
+	}
+}
+
+func (c *tableCache) loadAll(ctx context.Context) error {
+	c.mu.Lock()
+	before := maps.Clone(c.entries)
+	c.mu.Unlock()
+
+	var names []string
+	for identifier, err := range c.catalog.ListTables(ctx, c.namespace) {
+		if errors.Is(err, catalog.ErrNoSuchNamespace) {
+			break
+		}
+		if err != nil {
+			return unavailable(fmt.Errorf("list Iceberg tables: %w", err))
+		}
+		names = append(names, catalog.TableNameFromIdent(identifier))
+	}
+	for name, entry := range before {
+		if !slices.Contains(names, name) {
+			c.store(name, cacheEntry{load: entry.load})
+		}
+	}
+
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentLoads)
+	for _, name := range names {
+		group.Go(func() error {
+			if _, err := c.loadIfExists(ctx, name); !errors.Is(err, errUnmanaged) {
+				return err
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+// load returns the current state of a table that is known to exist.
+func (c *tableCache) load(ctx context.Context, name string) (*teamTable, error) {
+	team, err := c.loadIfExists(ctx, name)
+	if err == nil && team == nil {
+		return nil, fmt.Errorf("load Iceberg table %s: %w", name, catalog.ErrNoSuchTable)
+	}
+	return team, err
+}
+
+// loadIfExists returns the current state of a table, or nil if there is none.
+func (c *tableCache) loadIfExists(ctx context.Context, name string) (*teamTable, error) {
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
+	defer cancel()
+	c.mu.Lock()
+	c.loads++
+	entry, previous := cacheEntry{load: c.loads}, c.entries[name].table
+	c.mu.Unlock()
+
+	loaded, err := c.catalog.LoadTable(ctx, c.identifier(name))
+	switch {
+	case errors.Is(err, catalog.ErrNoSuchTable), errors.Is(err, catalog.ErrNoSuchNamespace):
+		c.store(name, entry)
+		return nil, nil
+	case err == nil && loaded.Properties()[managedProperty] == "":
+		c.store(name, entry)
+		return nil, fmt.Errorf("%s: %w", name, errUnmanaged)
+	case err == nil:
+		entry.table, err = c.newTeamTable(ctx, name, loaded, previous)
+	}
+	if err != nil {
+		return nil, unavailable(fmt.Errorf("load Iceberg table %s: %w", name, err))
+	}
+	c.store(name, entry)
+	return entry.table, nil
+}
+
+func (c *tableCache) store(name string, entry cacheEntry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if entry.load >= c.entries[name].load {
+		c.entries[name] = entry
+	}
+}
+
+// newTeamTable reuses what is still valid of the previous state, which may be nil.
+func (c *tableCache) newTeamTable(
+	ctx context.Context, name string, loaded *icebergtable.Table, previous *teamTable,
+) (*teamTable, error) {
+	team := &teamTable{Table: loaded, name: name}
+	isSameTable := previous != nil && previous.Metadata().TableUUID() == loaded.Metadata().TableUUID() &&
+		previous.Location() == loaded.Location()
+	if isSameTable {
+		team.storage = previous.storage
+		team.connectedAt = previous.connectedAt
+	}
+	if !isSameTable || c.now().Sub(team.connectedAt) >= credentialsMaxAge {
+		if err := c.connect(ctx, team); err != nil {
+			return nil, err
+		}
+	}
+
+	if loaded.CurrentSnapshot() == nil {
+		return team, nil
+	}
+	if isSameTable && previous.snapshotID() == team.snapshotID() {
+		team.locations = previous.locations
+		return team, nil
+	}
+	tasks, err := loaded.Scan().PlanFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	team.locations = make(map[string]string, len(tasks))
+	for _, task := range tasks {
+		objectName, _ := parseLocation(name, task.File.FilePath())
+		team.locations[objectName.String()] = task.File.FilePath()
+	}
+	return team, nil
+}
+
+// connect gives a table's storage the credentials that came with the table.
+func (c *tableCache) connect(ctx context.Context, team *teamTable) error {
+	fileIO, err := team.FS(ctx)
+	if err != nil {
+		return err
+	}
+	cloud, isCloud := fileIO.(*blobfs.FileIO)
+	location, err := url.Parse(team.Location())
+	if !isCloud || err != nil {
+		return fmt.Errorf("the catalog stores it at %s, which is not a bucket: use another warehouse", team.Location())
+	}
+
+	team.connectedAt = c.now()
+	if team.storage == nil {
+		team.storage = cloudbucket.New(cloud.Bucket, location, c.chunks)
+	} else {
+		team.storage.SetClient(cloud.Bucket)
+	}
+	return nil
+}

@@ -1,0 +1,294 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
+	_ "github.com/apache/iceberg-go/catalog/sql"
+	icebergio "github.com/apache/iceberg-go/io"
+	_ "github.com/apache/iceberg-go/io/gocloud/s3" // s3://
+	icebergtable "github.com/apache/iceberg-go/table"
+	_ "github.com/uptrace/bun/driver/sqliteshim"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
+)
+
+var (
+	namespace = []string{"sidenote"}
+	riskTable = []string{"sidenote", "risk"}
+	noon      = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
+)
+
+// warehouse is a catalog with its S3 bucket. Its hooks must be set while no call is in progress.
+type warehouse struct {
+	catalog.Catalog
+	t  *testing.T
+	s3 *s3test.Server
+
+	// aroundCommit, if set, runs in place of the next commit. afterLoad, if set, runs after the next LoadTable.
+	aroundCommit func(commit func() error) error
+	afterLoad    func() error
+	// accessKey, if set, is vended with each table.
+	accessKey string
+	listErr   error
+	lists     atomic.Int64
+	// elapsed is added to the clock of the buckets.
+	elapsed atomic.Int64
+}
+
+func newWarehouse(t *testing.T) *warehouse {
+	t.Helper()
+	w := &warehouse{t: t, s3: s3test.Start(t)}
+	properties := w.s3Properties("id")
+	properties["type"] = "sql"
+	properties["uri"] = "file:" + t.TempDir() + "/catalog.db?_pragma=busy_timeout(60000)&_pragma=synchronous(off)&_txlock=immediate"
+	properties["sql.driver"] = "sqliteshim"
+	properties["sql.dialect"] = "sqlite"
+	properties["warehouse"] = "s3://" + s3test.BucketName
+
+	var err error
+	w.Catalog, err = catalog.Load(t.Context(), "company", properties)
+	must(t, err)
+	return w
+}
+
+func (w *warehouse) s3Properties(accessKey string) iceberg.Properties {
+	return iceberg.Properties{
+		"s3.endpoint":          w.s3.Endpoint,
+		"s3.region":            s3test.Region,
+		"s3.access-key-id":     accessKey,
+		"s3.secret-access-key": "secret",
+	}
+}
+
+// LoadTable returns a table whose commits go through the hooks.
+func (w *warehouse) LoadTable(ctx context.Context, id icebergtable.Identifier) (*icebergtable.Table, error) {
+	loaded, err := w.Catalog.LoadTable(ctx, id)
+	if hook := w.afterLoad; hook != nil {
+		w.afterLoad = nil
+		err = errors.Join(err, hook())
+	}
+	if err != nil {
+		return nil, err
+	}
+	fileIO := loaded.FS
+	if w.accessKey != "" {
+		fileIO = icebergio.LoadFSFunc(w.s3Properties(w.accessKey), loaded.Location())
+	}
+	return icebergtable.New(id, loaded.Metadata(), loaded.MetadataLocation(), fileIO, w), nil
+}
+
+func (w *warehouse) CommitTable(
+	ctx context.Context, id icebergtable.Identifier, requirements []icebergtable.Requirement, updates []icebergtable.Update,
+) (metadata icebergtable.Metadata, location string, err error) {
+	commit := func() (err error) {
+		metadata, location, err = w.Catalog.CommitTable(context.WithoutCancel(ctx), id, requirements, updates)
+		if err != nil && strings.Contains(err.Error(), "requirement failed") {
+			// A REST catalog responds with 409.
+			return errors.Join(icebergtable.ErrCommitFailed, err)
+		}
+		return err
+	}
+	if hook := w.aroundCommit; hook != nil {
+		w.aroundCommit = nil
+		err = hook(commit)
+	} else {
+		err = commit()
+	}
+	return metadata, location, err
+}
+
+func (w *warehouse) ListTables(ctx context.Context, namespace icebergtable.Identifier) iter.Seq2[icebergtable.Identifier, error] {
+	w.lists.Add(1)
+	if w.listErr != nil {
+		return func(yield func(icebergtable.Identifier, error) bool) { yield(nil, w.listErr) }
+	}
+	return w.Catalog.ListTables(ctx, namespace)
+}
+
+// newBucket returns the bucket of one table server.
+func (w *warehouse) newBucket() *icebergbucket.Bucket {
+	return w.newBucketWithFallback(objstore.NewDirectory(w.t.TempDir(), fsync.None{}))
+}
+
+func (w *warehouse) newBucketWithFallback(fallback objstore.Bucket) *icebergbucket.Bucket {
+	return icebergbucket.New(icebergbucket.Options{
+		Catalog:   w,
+		Namespace: namespace,
+		Fallback:  fallback,
+		Now:       func() time.Time { return time.Now().Add(time.Duration(w.elapsed.Load())) },
+	})
+}
+
+func (w *warehouse) advance(duration time.Duration) {
+	w.elapsed.Add(int64(duration))
+}
+
+func (w *warehouse) load(id []string) *icebergtable.Table {
+	w.t.Helper()
+	loaded, err := w.Catalog.LoadTable(w.t.Context(), id)
+	must(w.t, err)
+	return loaded
+}
+
+func (w *warehouse) tableNames() []string {
+	w.t.Helper()
+	var names []string
+	for id, err := range w.Catalog.ListTables(w.t.Context(), namespace) {
+		must(w.t, err)
+		names = append(names, catalog.TableNameFromIdent(id))
+	}
+	slices.Sort(names)
+	return names
+}
+
+// wantRequests checks the sorted values of the column "request" that a reader of Iceberg finds in a team's table.
+func (w *warehouse) wantRequests(team, want string) {
+	w.t.Helper()
+	scan := w.load([]string{"sidenote", team}).Scan(icebergtable.WithSelectedFields("request"))
+	_, batches, err := scan.ToArrowRecords(w.t.Context())
+	must(w.t, err)
+	var requests []string
+	for batch, err := range batches {
+		must(w.t, err)
+		for row := range int(batch.NumRows()) {
+			requests = append(requests, batch.Column(0).(*array.String).Value(row))
+		}
+	}
+	slices.Sort(requests)
+	if got := strings.Join(requests, " "); got != want {
+		w.t.Errorf("table %s: got requests %q, want %q", team, got, want)
+	}
+}
+
+// wantDataFiles checks how many data files of a team's table are in the bucket, with their noncurrent versions.
+func (w *warehouse) wantDataFiles(team string, want int) {
+	w.t.Helper()
+	if got := w.s3.CountVersions("/" + team + "/data/"); got != want {
+		w.t.Errorf("table %s: got %d data files in the bucket, want %d", team, got, want)
+	}
+}
+
+// alter changes the table "risk" as another engine does.
+func (w *warehouse) alter(change func(*icebergtable.Transaction) error) {
+	w.t.Helper()
+	transaction := w.load(riskTable).NewTransaction()
+	must(w.t, change(transaction))
+	_, err := transaction.Commit(w.t.Context())
+	must(w.t, err)
+}
+
+func (w *warehouse) setProperty(key, value string) {
+	w.t.Helper()
+	w.alter(func(tx *icebergtable.Transaction) error { return tx.SetProperties(iceberg.Properties{key: value}) })
+}
+
+// compact moves the only data file of the table "risk" to a location that another engine would choose.
+func (w *warehouse) compact() {
+	w.t.Helper()
+	loaded := w.load(riskTable)
+	tasks, err := loaded.Scan().PlanFiles(w.t.Context())
+	if err != nil || len(tasks) != 1 {
+		w.t.Fatalf("got %d data files, %v, want one", len(tasks), err)
+	}
+	from, to := tasks[0].File.FilePath(), loaded.Location()+"/data/00000-0-compacted.parquet"
+	key := strings.TrimPrefix(from, "s3://"+s3test.BucketName+"/")
+	fileIO, err := loaded.FS(w.t.Context())
+	must(w.t, err)
+	must(w.t, fileIO.(icebergio.WriteFileIO).WriteFile(to, w.s3.Objects(key)[key]))
+	w.alter(func(tx *icebergtable.Transaction) error {
+		return tx.ReplaceDataFiles(w.t.Context(), []string{from}, []string{to}, nil)
+	})
+}
+
+// tag keeps the current snapshot of the table "risk" from expiring.
+func (w *warehouse) tag() {
+	w.t.Helper()
+	snapshot := w.load(riskTable).CurrentSnapshot().SnapshotID
+	update := icebergtable.NewSetSnapshotRefUpdate("year", snapshot, icebergtable.TagRef, 0, 0, 0)
+	_, _, err := w.Catalog.CommitTable(w.t.Context(), riskTable, nil, []icebergtable.Update{update})
+	must(w.t, err)
+}
+
+// blockName returns the name of the nth block of the team "risk".
+func blockName(n int) string {
+	return fmt.Sprintf("day=2026-12-21/risk.120000-120000.01900000-0000-7000-8000-%012d.parquet", n)
+}
+
+// blockContent returns a block with one row for each request. The request is also its user ID and a metadata value.
+func blockContent(t *testing.T, requests ...string) []byte {
+	t.Helper()
+	var rows table.Rows
+	for _, request := range requests {
+		rows = append(rows, &table.Exchange{
+			Time:      table.NewTimestamp(noon),
+			Namespace: "risk",
+			Request:   request,
+			UserID:    request,
+			Metadata:  map[string]string{"customer": request},
+		})
+	}
+	var content bytes.Buffer
+	must(t, block.Write(t.Context(), &content, rows, table.AllRows(rows), nil))
+	return content.Bytes()
+}
+
+func writeBlock(t *testing.T, requests ...string) func(io.Writer) error {
+	t.Helper()
+	return objstoretest.WriteBytes(blockContent(t, requests...))
+}
+
+func create(t *testing.T, bucket objstore.Bucket, n int, requests ...string) objstore.Object {
+	t.Helper()
+	must(t, bucket.Create(t.Context(), blockName(n), writeBlock(t, requests...)))
+	return objstoretest.MustFind(t, bucket, blockName(n))
+}
+
+func wantListed(t *testing.T, bucket objstore.Bucket, want int) {
+	t.Helper()
+	if objects, err := bucket.List(t.Context(), block.DayPrefix); len(objects) != want || err != nil {
+		t.Errorf("got objects %v, %v, want %d", objects, err, want)
+	}
+}
+
+func wantError(t *testing.T, got, want error) {
+	t.Helper()
+	if !errors.Is(got, want) {
+		t.Fatalf("got error %v, want %v", got, want)
+	}
+}
+
+func wantMessage(t *testing.T, got error, want string) {
+	t.Helper()
+	if got == nil || !strings.Contains(got.Error(), want) {
+		t.Fatalf("got error %v, want one with %q", got, want)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	wantError(t, err, nil)
+}
