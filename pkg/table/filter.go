@@ -18,7 +18,8 @@ import (
 type Filter struct {
 	// Where maps the name of a [Field] to the value that it must have. A status can also be a class, such as 5xx.
 	Where map[string]string
-	// Text is a phrase that occurs in any string of the exchange, ignoring case.
+	// Text is a phrase of up to MaxPhraseLength characters that occurs in any string or body of the exchange. Case, JSON
+	// escapes, and line breaks, punctuation or digits between its words are ignored.
 	Text string
 	// Since and Until bound the time of the exchange. Since is inclusive and Until exclusive. Zero means unbounded.
 	Since, Until time.Time

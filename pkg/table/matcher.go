@@ -45,7 +45,11 @@ func Compile(filter Filter) (*Matcher, error) {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
 	}
 	if filter.Text != "" {
-		m.conditions = append(m.conditions, textCondition(filter.Text))
+		wanted, err := newPhrase(filter.Text)
+		if err != nil {
+			return nil, err
+		}
+		m.conditions = append(m.conditions, textCondition(wanted))
 	}
 	return m, nil
 }
@@ -209,7 +213,7 @@ func parseStatusRange(wanted string) (low, high int64, err error) {
 
 // textCondition searches every string column. Bodies come last: they have most of the bytes, and what a person would
 // search for is often in a shorter column too.
-func textCondition(text string) condition {
+func textCondition(wanted phrase) condition {
 	var columns []*Column
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
 		for _, column := range Columns {
@@ -220,11 +224,8 @@ func textCondition(text string) condition {
 		}
 	}
 
-	text = strings.ToLower(text)
 	return condition{
-		columns: columns,
-		predicate: func(v Value) bool {
-			return strings.Contains(strings.ToLower(v.Text), text) || strings.Contains(strings.ToLower(v.Key), text)
-		},
+		columns:   columns,
+		predicate: func(v Value) bool { return wanted.occursIn(v.Text) || wanted.occursIn(v.Key) },
 	}
 }

@@ -1,0 +1,258 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"math/bits"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+const (
+	// MaxPhraseLength bounds the characters of [Filter.Text], and with them the work for each byte of a search.
+	MaxPhraseLength = 1000
+	// maxGapLength bounds the characters between two words of a phrase. Further white space is free.
+	maxGapLength = 15
+	// minSelectiveBytes is the length from which a word is unlikely to occur in every line.
+	minSelectiveBytes = 4
+)
+
+// phrase finds [Filter.Text] in a string, in linear time and without decoding the string. It is safe for concurrent
+// use. A phrase occurs where its words do, in order, with these freedoms:
+//
+//   - Letters can have any case, and the whole phrase can be in Unicode's composed or decomposed form.
+//   - The words are separated by a gap of anything but letters, such as a line break or Markdown.
+//   - Each character can be escaped as in JSON, or twice, as in the arguments of a tool call.
+//
+// A prefilter skips to the places where the phrase can begin, and an automaton decides there.
+type phrase []*phraseAutomaton
+
+func newPhrase(text string) (phrase, error) {
+	if utf8.RuneCountInString(text) > MaxPhraseLength {
+		return nil, Invalidf("text is too long: must have at most %d characters", MaxPhraseLength)
+	}
+	forms := []string{text, norm.NFC.String(text), norm.NFD.String(text)}
+	slices.Sort(forms)
+
+	var p phrase
+	for _, form := range slices.Compact(forms) {
+		words := strings.Fields(form)
+		if len(words) == 0 {
+			words = []string{form}
+		}
+		p = append(p, newPhraseAutomaton(words))
+	}
+	return p, nil
+}
+
+func (p phrase) occursIn(text string) bool {
+	for _, automaton := range p {
+		if automaton.occursIn(text) {
+			return true
+		}
+	}
+	return false
+}
+
+// caseVariants returns a character in all its cases.
+func caseVariants(r rune) []rune {
+	// Unicode's case folding leaves out that Turkish pairs i with İ, and ı with I.
+	if turkish := []rune("iIİı"); slices.Contains(turkish, r) {
+		return turkish
+	}
+	variants := []rune{r}
+	for other := unicode.SimpleFold(r); other != r; other = unicode.SimpleFold(other) {
+		variants = append(variants, other)
+	}
+	return variants
+}
+
+// stateSet has a bit for each state of a phraseAutomaton.
+type stateSet []uint64
+
+func (s stateSet) add(state int) {
+	s[state/64] |= 1 << (state % 64)
+}
+
+// phraseAutomaton is a nondeterministic automaton for one form of a phrase, which is simulated with the shift-and
+// algorithm. It has a state for each character of a word, followed by maxGapLength states for a gap. A state is active
+// if the text so far ends with the phrase up to there.
+type phraseAutomaton struct {
+	prefilter *prefilter
+	// longestWord is set if the first word is so short that the prefilter would stop too often. It rules out most texts.
+	longestWord *phraseAutomaton
+	finalState  int
+	// charStates holds the states that each character of the phrase can enter. asciiStates is a faster copy of a part.
+	charStates  map[rune]stateSet
+	asciiStates [utf8.RuneSelf]stateSet
+	// gapStates are the states of all gaps, and gapEnds the last state of each.
+	gapStates, gapEnds stateSet
+}
+
+func newPhraseAutomaton(words []string) *phraseAutomaton {
+	stateCount := (len(words) - 1) * maxGapLength
+	for _, word := range words {
+		stateCount += utf8.RuneCountInString(word)
+	}
+	newSet := func() stateSet { return make(stateSet, (stateCount+63)/64) }
+	a := &phraseAutomaton{
+		prefilter:  newPrefilter(words),
+		finalState: stateCount - 1,
+		charStates: make(map[rune]stateSet),
+		gapStates:  newSet(),
+		gapEnds:    newSet(),
+	}
+
+	longest := slices.MaxFunc(words, func(a, b string) int { return len(a) - len(b) })
+	if len(words[0]) < min(len(longest), minSelectiveBytes) {
+		a.longestWord = newPhraseAutomaton([]string{longest})
+	}
+
+	state := 0
+	for i, word := range words {
+		if i > 0 {
+			for range maxGapLength {
+				a.gapStates.add(state)
+				state++
+			}
+			a.gapEnds.add(state - 1)
+		}
+		for _, r := range splitChars(word) {
+			for _, variant := range caseVariants(r) {
+				if a.charStates[variant] == nil {
+					a.charStates[variant] = newSet()
+				}
+				a.charStates[variant].add(state)
+			}
+			state++
+		}
+	}
+	for r := range a.asciiStates {
+		a.asciiStates[r] = a.charStates[rune(r)]
+	}
+	return a
+}
+
+func (a *phraseAutomaton) occursIn(text string) bool {
+	if a.longestWord != nil && !a.longestWord.occursIn(text) {
+		return false
+	}
+	var search *phraseSearch
+	for position := 0; ; {
+		end, isFound := a.prefilter.find(text, position)
+		if !isFound {
+			return false
+		}
+		if search == nil {
+			search = &phraseSearch{automaton: a, text: text, states: make([]uint64, searchSlots*len(a.gapStates))}
+		}
+		position, isFound = search.run(max(position, end-maxPatternBytes), end)
+		if isFound {
+			return true
+		}
+	}
+}
+
+// searchSlots exceeds the length of the longest character: a surrogate pair whose 12 bytes are each escaped again.
+const searchSlots = 128
+
+// phraseSearch simulates an automaton on a text. A backslash can be read in several ways that end at different
+// positions, so there is a set of active states for each of the next positions, in a ring.
+type phraseSearch struct {
+	automaton *phraseAutomaton
+	text      string
+	states    []uint64
+	// lengths has the number of elements of each set that are in use. The cost of a step does not depend on the rest.
+	lengths [searchSlots]uint16
+	// lastActive is the last position that has active states.
+	lastActive int
+}
+
+// run lets a match begin at each position from start, and goes on beyond end for as long as one is possible. It returns
+// the first position that it has not tried.
+func (s *phraseSearch) run(start, end int) (position int, isFound bool) {
+	for position = start; position < len(s.text) && (position < end || position <= s.lastActive); position++ {
+		active := s.activeStates(position)
+		if len(active) == 0 && !s.automaton.prefilter.canBegin(s.text[position]) {
+			continue
+		}
+
+		// Only a backslash begins an escape, and only an escaped backslash begins one that is escaped again.
+		for depth := 0; depth <= maxEscapeDepth; depth++ {
+			r, next, isValid := readChar(s.text, position, depth)
+			if isValid && s.step(active, r, next) {
+				return next, true
+			}
+			if r != '\\' {
+				break
+			}
+		}
+		clear(active)
+		s.lengths[position%searchSlots] = 0
+	}
+	return position, false
+}
+
+func (s *phraseSearch) activeStates(position int) stateSet {
+	slot := position % searchSlots
+	return s.states[slot*len(s.automaton.gapStates):][:s.lengths[slot]]
+}
+
+// step activates the states that follow from reading a character that ends at a position. It reports whether the final
+// state is one of them.
+func (s *phraseSearch) step(active stateSet, r rune, position int) bool {
+	a := s.automaton
+	var wordStates stateSet
+	if r < utf8.RuneSelf {
+		wordStates = a.asciiStates[r]
+	} else {
+		wordStates = a.charStates[r]
+	}
+	fitsGap := len(active) > 0 && !unicode.IsLetter(r)
+	if wordStates == nil && !fitsGap {
+		return false
+	}
+	isSpace := fitsGap && unicode.IsSpace(r)
+
+	slot := position % searchSlots
+	target := s.states[slot*len(a.gapStates):][:len(a.gapStates)]
+	// The bit that is shifted in lets a match begin with this character.
+	shiftCarry, gapCarry := uint64(1), uint64(0)
+	for i := range min(len(active)+1, len(target)) {
+		var current, allowed uint64
+		if i < len(active) {
+			current = active[i]
+		}
+		if wordStates != nil {
+			allowed = wordStates[i]
+		}
+		if fitsGap {
+			allowed |= a.gapStates[i]
+		}
+		next := (current<<1 | shiftCarry) & allowed
+		shiftCarry = current >> 63
+		if isSpace {
+			next |= current & a.gapStates[i]
+		}
+
+		// A gap can end after any character. The sum carries into its last state if any state before that is active.
+		var sum uint64
+		gapBodies := a.gapStates[i] &^ a.gapEnds[i]
+		sum, gapCarry = bits.Add64(next&gapBodies, gapBodies, gapCarry)
+		next |= sum & a.gapEnds[i]
+
+		if next != 0 {
+			target[i] |= next
+			s.lengths[slot] = max(s.lengths[slot], uint16(i+1))
+			s.lastActive = max(s.lastActive, position)
+		}
+	}
+	return target[a.finalState/64]&(1<<(a.finalState%64)) != 0
+}

@@ -1,0 +1,146 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// maxPatternBytes bounds the length of a pattern, so that all patterns of a prefilter fit into 64 bits.
+const maxPatternBytes = 7
+
+// bytePattern lists the bytes that are allowed at each offset.
+type bytePattern []string
+
+// prefilter finds the places where a phrase may begin: every way to write the phrase begins with one of its patterns.
+// It looks for all of them at once with the shift-and algorithm, at a few CPU cycles per byte whatever the text is.
+type prefilter struct {
+	// allowed has a bit for each offset of each pattern, which is set for the bytes that are allowed there.
+	allowed [256]uint64
+	// firstBits and lastBits mark the ends of the patterns.
+	firstBits, lastBits uint64
+	usedBits            int
+}
+
+func newPrefilter(words []string) *prefilter {
+	f := new(prefilter)
+	chars := splitChars(words[0])
+
+	// The phrase begins with some characters in their shortest encoding. Either that goes on for a whole pattern, or the
+	// next character is escaped, or it is a longer variant such as the Kelvin sign for k.
+	var plain bytePattern
+	for len(chars) > 0 && len(plain)+2 <= maxPatternBytes {
+		shortest, longer := encodeVariants(chars[0])
+		if len(plain) == 0 && !hasIrregularEscape(chars[0]) {
+			// A backslash and one more byte would match too often in a body.
+			f.addUnicodeEscapes(chars[0])
+		} else {
+			longer[0] += `\`
+			longer[1] += `\u` + shortEscape(chars[0])
+		}
+		f.add(slices.Concat(plain, longer))
+		plain = append(plain, shortest...)
+		chars = chars[1:]
+	}
+	if len(chars) == 0 && len(words) > 1 {
+		plain = append(plain, gapBytes())
+	}
+	f.add(plain[:min(len(plain), maxPatternBytes)])
+	return f
+}
+
+// encodeVariants returns a pattern for the shortest case variants of a character, and one for the first two bytes of
+// the others.
+func encodeVariants(r rune) (shortest, longer bytePattern) {
+	variants := caseVariants(r)
+	length := len(encodeChar(slices.Min(variants)))
+	shortest, longer = make(bytePattern, length), make(bytePattern, 2)
+	for _, variant := range variants {
+		encoded := string(encodeChar(variant))
+		pattern := longer
+		if len(encoded) == length {
+			pattern = shortest
+		}
+		for i := range pattern {
+			pattern[i] += encoded[i : i+1]
+		}
+	}
+	return shortest, longer
+}
+
+// shortEscape returns what follows the backslash in a character's escape of two bytes, if it has one.
+func shortEscape(r rune) string {
+	if i := strings.IndexRune(shortEscaped, r); i >= 0 {
+		return shortEscapes[i : i+1]
+	}
+	return ""
+}
+
+// hasIrregularEscape reports whether a character has an escape that does not show its code.
+func hasIrregularEscape(r rune) bool {
+	return shortEscape(r) != "" || r == unicode.ReplacementChar
+}
+
+// gapBytes returns the bytes with which a gap can begin.
+func gapBytes() string {
+	var allowed []byte
+	for b := range math.MaxUint8 + 1 {
+		if b >= utf8.RuneSelf || !unicode.IsLetter(rune(b)) {
+			allowed = append(allowed, byte(b))
+		}
+	}
+	return string(allowed)
+}
+
+// addUnicodeEscapes adds the beginnings of \uXXXX for a character, as it is and escaped again.
+func (f *prefilter) addUnicodeEscapes(r rune) {
+	digits := make(bytePattern, 4)
+	for _, variant := range caseVariants(r) {
+		code := fmt.Sprintf("%04x", utf16.AppendRune(nil, variant)[0])
+		for i := range digits {
+			digits[i] += code[i:i+1] + strings.ToUpper(code[i:i+1])
+		}
+	}
+	f.add(slices.Concat(bytePattern{`\`, "u"}, digits))
+	// The second level can write the backslash as \u005c, the u as \u0075, and any digit as \u00XX.
+	f.add(bytePattern{`\`, "u", "0", "0", "5", "cC"})
+	f.add(bytePattern{`\`, `\`, `u\`, digits[0] + `\u`, digits[1] + `\u0`, digits[2] + `\u0`, digits[3] + `\u07`})
+}
+
+func (f *prefilter) add(pattern bytePattern) {
+	for offset, allowed := range pattern {
+		for _, b := range []byte(allowed) {
+			f.allowed[b] |= 1 << (f.usedBits + offset)
+		}
+	}
+	f.firstBits |= 1 << f.usedBits
+	f.usedBits += len(pattern)
+	f.lastBits |= 1 << (f.usedBits - 1)
+}
+
+func (f *prefilter) canBegin(b byte) bool {
+	return f.allowed[b]&f.firstBits != 0
+}
+
+// find returns the end of the first pattern that occurs in the text from a position on.
+func (f *prefilter) find(text string, position int) (end int, isFound bool) {
+	allowed, firstBits, lastBits := &f.allowed, f.firstBits, f.lastBits
+	var state uint64
+	for i, b := range []byte(text[position:]) {
+		// A search spends nearly all its time here. No last bit is set, so the sum equals an OR, but is one instruction.
+		state = (2*state + firstBits) & allowed[b]
+		if state&lastBits != 0 {
+			return position + i + 1, true
+		}
+	}
+	return 0, false
+}
