@@ -138,6 +138,12 @@ func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
 }
 
+// Put is like Create for a name that is known to be unique. It needs neither conditional writes nor the permission to
+// list the whole bucket.
+func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) error) error {
+	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType}, write)
+}
+
 // Replace implements objstore.Bucket.
 func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func(io.Writer) error) error {
 	if err := objstore.ValidateName(object.Name); err != nil {
@@ -146,7 +152,7 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	// The lock is taken once the content is written, and held until the upload has completed.
 	unlock := func() {}
 	defer func() { unlock() }()
-	return b.upload(ctx, object.Name, &blob.WriterOptions{ContentType: parquetContentType}, func(w io.Writer) error {
+	return b.Put(ctx, object.Name, func(w io.Writer) error {
 		if err := write(w); err != nil {
 			return err
 		}

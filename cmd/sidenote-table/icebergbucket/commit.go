@@ -16,7 +16,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/block"
 )
 
@@ -51,12 +50,7 @@ func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(
 		return err
 	}
 
-	err = team.storage.Create(ctx, keyOf(c.to), write)
-	if errors.Is(err, table.ErrConflict) {
-		// The client repeated the upload. That must not read as if the name were in the table.
-		return unavailable(fmt.Errorf("upload %s: the location is taken", c.to))
-	}
-	if err != nil {
+	if err := team.storage.Put(ctx, keyOf(c.to), write); err != nil {
 		return err
 	}
 
