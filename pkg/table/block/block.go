@@ -14,12 +14,15 @@ import (
 	"sync"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
 
 const (
+	// trailerBytes end every file: the length of its footer, and a magic number.
+	trailerBytes = 8
 	// tailBytes usually covers the footer and the offset indexes, so that opening a block takes one read.
 	tailBytes = 16 << 10
 	// readBufferBytes is how much of a column chunk is read at once. Each read can be a request to a cloud bucket.
@@ -90,9 +93,6 @@ func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Bloc
 }
 
 func (b *Block) readFooter(src *source) error {
-	// A file ends with the length of its footer and a magic number.
-	const trailerBytes = 8
-
 	if b.size < trailerBytes {
 		return errCorrupt
 	}
@@ -101,9 +101,8 @@ func (b *Block) readFooter(src *source) error {
 		return err
 	}
 	b.tail = tail
-	// parquet-go allocates this length before it reads.
-	if footerBytes := binary.LittleEndian.Uint32(tail[len(tail)-trailerBytes:]); int64(footerBytes) > b.size {
-		return errCorrupt
+	if err := b.checkFooter(src); err != nil {
+		return err
 	}
 
 	// The file keeps src, but never uses it again: each later call brings its own.
@@ -130,6 +129,20 @@ func (b *Block) readFooter(src *source) error {
 		}
 	}
 	return nil
+}
+
+// checkFooter verifies the lengths of the footer and of the lists in it, which parquet-go allocates before it reads.
+func (b *Block) checkFooter(src *source) error {
+	length := int64(binary.LittleEndian.Uint32(b.tail[len(b.tail)-trailerBytes:]))
+	if length > b.size-trailerBytes {
+		return errCorrupt
+	}
+	footer := make([]byte, length)
+	if _, err := src.ReadAt(footer, b.size-trailerBytes-length); err != nil {
+		return err
+	}
+	// Decoding into an empty struct walks over every element without keeping it.
+	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
 }
 
 func parseVersion(properties map[string]string) (int, error) {
@@ -161,13 +174,22 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 		return errCorrupt
 	}
 
-	group := rowGroup{firstRow: b.meta.NumRows, numRows: int(metadata.NumRows), chunks: make([]chunk, len(metadata.Columns))}
+	group := rowGroup{firstRow: b.meta.NumRows, numRows: int(metadata.NumRows)}
 	for i, columnChunk := range file.RowGroups()[index].ColumnChunks() {
-		// parquet-go allocates this length too.
+		// parquet-go allocates this length before it reads.
 		if int64(metadata.Columns[i].OffsetIndexLength) > b.size {
 			return errCorrupt
 		}
-		group.chunks[i] = chunk{FileColumnChunk: columnChunk.(*parquet.FileColumnChunk), metadata: &metadata.Columns[i].MetaData}
+		group.chunks = append(group.chunks, chunk{
+			FileColumnChunk: columnChunk.(*parquet.FileColumnChunk),
+			metadata:        &metadata.Columns[i].MetaData,
+		})
+	}
+	for _, column := range table.Columns {
+		if leaves := b.layout[column]; leaves != nil && group.chunks[leaves[0]].hasRunLengthBooleans() {
+			return formatError(fmt.Sprintf(
+				"column %s has the unsupported encoding RLE: rewrite the file with data pages of version 1", column.Name))
+		}
 	}
 	b.rowGroups = append(b.rowGroups, group)
 	b.meta.NumRows += group.numRows

@@ -155,7 +155,7 @@ func ParseName(text string) (Name, error) {
 	}
 	date, err := time.Parse(time.DateOnly, strings.TrimPrefix(directory, DayPrefix))
 	if err != nil {
-		return Name{text: text, kind: KindForeign, times: allTimes}, nil //nolint:nilerr // The file has no day.
+		return Name{text: text, kind: KindForeign, times: allTimes}, nil
 	}
 
 	midnight := table.NewTimestamp(date)

@@ -54,7 +54,9 @@ func (b *Block) Match(
 
 // Read implements [table.RowSet]. It decompresses each page that it needs once, and a page can have 16 MiB, so one call
 // for many rows is much cheaper than a call for each.
-func (b *Block) Read(ctx context.Context, rows table.Selection, projection table.Projection) ([]*table.Exchange, error) {
+func (b *Block) Read(
+	ctx context.Context, rows table.Selection, projection table.Projection,
+) ([]*table.Exchange, error) {
 	exchanges := make([]*table.Exchange, len(rows))
 	for i := range exchanges {
 		exchanges[i] = new(table.Exchange)

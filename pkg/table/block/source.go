@@ -82,8 +82,9 @@ func (s *source) explain(err error) error {
 
 // bucketError blames the file for an error such as a bad sector or a missing permission, so that queries continue.
 func bucketError(name string, err error) error {
-	for _, blameless := range []error{table.ErrUnavailable, table.ErrNotFound, context.Canceled, context.DeadlineExceeded} {
-		if errors.Is(err, blameless) {
+	blameless := []error{table.ErrUnavailable, table.ErrNotFound, context.Canceled, context.DeadlineExceeded}
+	for _, target := range blameless {
+		if errors.Is(err, target) {
 			return fmt.Errorf("read %s: %w", name, err)
 		}
 	}
