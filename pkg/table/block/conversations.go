@@ -9,9 +9,7 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"math/bits"
 
-	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/bloom"
 	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
@@ -19,7 +17,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// ConversationFilter tells which conversations cannot be in a block. It holds the block's bloom filters, about 4 bytes
+// bitsPerConversation sizes the bloom filter. The list of conversations looks up 50 IDs at once, and a false positive
+// for any of them reads the block.
+const bitsPerConversation = 24
+
+// ConversationFilter tells which conversations cannot be in a block. It holds the block's bloom filters, about 3 bytes
 // for each conversation, and stays valid after the block is closed. It is safe for concurrent use.
 type ConversationFilter struct {
 	// filters has one entry for each row group with a conversation.
@@ -114,21 +116,4 @@ func readBloomFilter(src *source, offset, maxBytes int64) (bloom.SplitBlockFilte
 		return nil, err
 	}
 	return filter, nil
-}
-
-// conversationFilterColumn configures the bloom filter that a Writer writes.
-type conversationFilterColumn struct {
-	parquet.BloomFilterColumn
-}
-
-func newConversationFilterColumn() conversationFilterColumn {
-	// The list of conversations looks up 50 IDs at once, and a false positive for any of them reads the block.
-	const bitsPerConversation = 20
-	return conversationFilterColumn{parquet.SplitBlockFilter(bitsPerConversation, table.ConversationIDColumn.Name)}
-}
-
-// Size rounds up to a power of two, as the writers of Arrow and Parquet for Java do. Their readers can rely on it.
-func (c conversationFilterColumn) Size(numValues int64) int {
-	size := max(c.BloomFilterColumn.Size(numValues), bloom.BlockSize)
-	return 1 << bits.Len(uint(size-1))
 }

@@ -48,7 +48,7 @@ func NewWriter(output io.Writer) *Writer {
 		parquet.Compression(codec),
 		parquet.PageBufferSize(shortPageBytes),
 		parquet.DataPageStatistics(false),
-		parquet.BloomFilters(newConversationFilterColumn()),
+		parquet.BloomFilters(parquet.SplitBlockFilter(bitsPerConversation, table.ConversationIDColumn.Name)),
 	}
 	for _, column := range table.Columns {
 		if !hasBounds(column) {
@@ -104,7 +104,6 @@ func (w *Writer) Close() error {
 	if err := w.flushRowGroup(); err != nil {
 		return err
 	}
-	w.widenPageBounds()
 	w.SetProperty(versionProperty, strconv.Itoa(FormatVersion))
 	if err := w.file.Close(); err != nil {
 		return fmt.Errorf("write footer: %w", err)
@@ -122,23 +121,23 @@ func (w *Writer) flushRowGroup() error {
 	if err := w.file.Flush(); err != nil {
 		return fmt.Errorf("write row group: %w", err)
 	}
+	w.widenPageBounds()
 	return nil
 }
 
-// widenPageBounds corrects the page index of the columns without bounds. parquet-go records the empty string as their
-// greatest value, so ClickHouse would skip every page when it filters by such a column.
+// widenPageBounds corrects the page index of the last row group. For a column without bounds, parquet-go records the
+// empty string as the greatest value, so ClickHouse would skip every page when it filters by that column.
 func (w *Writer) widenPageBounds() {
 	aboveAllStrings := bytes.Repeat([]byte{0xFF}, parquet.DefaultColumnIndexSizeLimit)
-	for rowGroup := range slices.Chunk(w.file.File().ColumnIndexes(), len(schema.Columns())) {
-		for column, leaves := range ownLayout {
-			if hasBounds(column) {
-				continue
-			}
-			index := rowGroup[leaves[0]]
-			for page, isNull := range index.NullPages {
-				if !isNull {
-					index.MaxValues[page] = aboveAllStrings
-				}
+	indexes := w.file.File().ColumnIndexes()
+	for column, leaves := range ownLayout {
+		if hasBounds(column) {
+			continue
+		}
+		index := indexes[leaves[0]]
+		for page, isNull := range index.NullPages {
+			if !isNull {
+				index.MaxValues[page] = aboveAllStrings
 			}
 		}
 	}
