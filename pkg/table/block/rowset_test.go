@@ -132,6 +132,23 @@ func TestMatchUsesDictionaries(t *testing.T) {
 	}
 }
 
+func TestMatchSkipsChunksByTheirDictionary(t *testing.T) {
+	content := writeRows(t, slices.Repeat(table.Rows{fullRow()}, 10))
+	// Only the dictionaries stay readable.
+	for _, chunk := range openParquet(t, content).Metadata().RowGroups[0].Columns {
+		content[chunk.MetaData.DataPageOffset] = 0
+	}
+	b, _ := openBytes(t, content)
+	for _, column := range []*table.Column{table.MustColumn("status"), table.ConversationIDColumn, table.MetadataColumn} {
+		for _, verdict := range []bool{false, true} {
+			_, err := b.Match(t.Context(), column, table.AllRows(b), func(table.Value) bool { return verdict })
+			if hasReadPage := err != nil; hasReadPage != verdict {
+				t.Errorf("%s with a predicate that is always %t: got error %v", column.Name, verdict, err)
+			}
+		}
+	}
+}
+
 func TestOnlyNeededPagesAreRead(t *testing.T) {
 	random := newRandom(1)
 	rows := make(table.Rows, 40)
