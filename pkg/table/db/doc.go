@@ -1,0 +1,40 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package db is the storage engine of the inference table. The head takes writes, blocks never change, and [DB]
+// coordinates the two:
+//
+//	Append -> head -> flush -> blocks in a bucket
+//	            \                /
+//	             +--- query ----+
+//
+// # Files
+//
+//	DIR/head/         the write-ahead log: see package head
+//	DIR/state.json    the owner's name, versions to purge, the last clock reading, and the URLs of models
+//	BUCKET/day=…/     the blocks: see package block
+//	BUCKET/replay=…/  the results of replays
+//
+// By default the bucket is DIR itself.
+//
+// # Flush
+//
+// A flush (flusher.go) writes each closed segment of the head as one block for each day, namespace and team, and then
+// removes the segment. Block names contain the segment's ID, so a flush can be repeated after a crash at any point.
+//
+// # Query
+//
+// A query (source.go) takes a snapshot of the head, and then lists the bucket. It ignores the blocks of the segments
+// that were not flushed at the time of the snapshot. It therefore sees each row once, and never waits for a flush.
+//
+// # Erasure and retention
+//
+// An erasure (eraser.go) flushes the head, so that it has to deal with blocks only. It replaces or deletes those with a
+// matching row, and then purges their old versions from the bucket. The intent to purge is durable before a block
+// changes. Retention (retention.go) does the same for whole days, once the clock has proven steady (clock.go).
+//
+// Flushes, erasures, retention and saving a replay exclude each other, and first check that this table owns the bucket.
+// Appends and queries run concurrently with all of them.
+package db

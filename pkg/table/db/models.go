@@ -1,0 +1,69 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// modelRegistry knows the URLs of models. Server URLs are durable, and agent URLs last as long as the process.
+type modelRegistry struct {
+	state *stateFile
+	// agentURLs maps a modelKey to a string.
+	agentURLs sync.Map
+}
+
+type modelKey struct {
+	namespace, source string
+}
+
+func newModelKey(model table.Model) modelKey {
+	return modelKey{namespace: model.Namespace, source: model.Source}
+}
+
+// RegisterModel records where a model takes requests. Its ServerURLs are added to those that it has had before. Its
+// AgentURL is forgotten when the DB is closed.
+func (db *DB) RegisterModel(model table.Model) error {
+	if db.isReadOnly() {
+		return ErrReadOnly
+	}
+	return db.models.register(model)
+}
+
+// Models implements [table.ReplayStore].
+func (db *DB) Models(context.Context) ([]table.Model, error) {
+	return db.models.list(), nil
+}
+
+func (r *modelRegistry) register(model table.Model) error {
+	key := newModelKey(model)
+	r.agentURLs.Store(key, model.AgentURL)
+
+	return r.state.update(func(s *state) {
+		s.Models = slices.Clone(s.Models)
+		index := slices.IndexFunc(s.Models, func(known table.Model) bool { return newModelKey(known) == key })
+		if index < 0 {
+			index = len(s.Models)
+			s.Models = append(s.Models, table.Model{Namespace: model.Namespace, Source: model.Source})
+		}
+		s.Models[index].ServerURLs = sortedUnion(s.Models[index].ServerURLs, model.ServerURLs)
+	})
+}
+
+func (r *modelRegistry) list() []table.Model {
+	models := slices.Clone(r.state.get().Models)
+	for i, model := range models {
+		models[i].ServerURLs = slices.Clone(model.ServerURLs)
+		if url, isRunning := r.agentURLs.Load(newModelKey(model)); isRunning {
+			models[i].AgentURL = url.(string)
+		}
+	}
+	return models
+}

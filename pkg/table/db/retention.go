@@ -1,0 +1,103 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/head"
+)
+
+// retention deletes whole days. Its methods need the write lock.
+type retention struct {
+	head    *head.Head
+	flusher *flusher
+	files   *fileStore
+	purger  *purger
+	logger  *zap.Logger
+}
+
+// deleteBefore deletes all data from before a midnight. Every step runs even if an earlier one fails, because a full
+// disk makes most of them fail until the files are deleted.
+func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
+	isExpired, err := table.Compile(table.Filter{Until: cutoff})
+	if err != nil {
+		return err
+	}
+	// Like an erasure, this turns the old rows of the head into blocks first.
+	_, err = r.head.ErasePending(isExpired)
+	return errors.Join(
+		err,
+		r.flusher.flushClosed(ctx),
+		r.deleteFiles(ctx, block.DayPrefix, isExpired),
+		r.deleteFiles(ctx, block.ReplayPrefix, isExpired),
+		r.head.ExpireQuarantine(cutoff),
+		r.head.ExpireAgents(cutoff),
+	)
+}
+
+func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *table.Matcher) error {
+	files, _, err := r.files.list(ctx, prefix)
+	if err != nil {
+		return err
+	}
+
+	var errs []error
+	var expired []file
+	var removals []removal
+	for _, f := range files {
+		if _, hasDay := f.name.Day(); hasDay {
+			if f.name.MayMatch(isExpired) {
+				expired = append(expired, f)
+			}
+			continue
+		}
+
+		rows, err := selectInFile(ctx, r.files, f, func(ctx context.Context, set table.RowSet) (table.Selection, error) {
+			return isExpired.Select(ctx, set, table.AllRows(set))
+		})
+		switch {
+		case err != nil:
+			errs = r.appendError(errs, err)
+		case len(rows) == 0:
+		case f.name.Kind() == block.KindReplay:
+			// Its report describes all its results, so it goes as a whole.
+			expired = append(expired, f)
+		default:
+			removals = append(removals, removal{file: f, rows: rows})
+		}
+	}
+
+	errs = r.appendError(errs, r.purger.schedule(append(affectedFiles(removals), expired...)))
+	for _, f := range expired {
+		if err := r.files.delete(ctx, f); err != nil {
+			errs = append(errs, fmt.Errorf("delete %s: %w", f.name, err))
+		}
+	}
+	for _, removal := range removals {
+		errs = r.appendError(errs, removal.apply(ctx, r.files))
+	}
+	return summarize(errs)
+}
+
+// appendError only logs an unreadable file, because a retry cannot help.
+func (r *retention) appendError(errs []error, err error) []error {
+	if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+		r.logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
+		return errs
+	}
+	if err != nil {
+		return append(errs, err)
+	}
+	return errs
+}

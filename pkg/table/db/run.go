@@ -1,0 +1,173 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// backgroundInterval is how often the clock is read, retention is considered, and the caches are refreshed.
+	backgroundInterval = time.Minute
+	// A failed flush is retried after a delay that doubles from the first of these to the second.
+	minRetryDelay = time.Second
+	maxRetryDelay = time.Minute
+)
+
+// Run does the table's background work until ctx is done: it flushes, expires pending events, applies retention and
+// warms the caches. It logs failures and retries. Call it at most once.
+func (db *DB) Run(ctx context.Context) {
+	if db.isReadOnly() {
+		<-ctx.Done()
+		return
+	}
+
+	// The loops are separate, so that a slow bucket does not delay an expiry, nor a cold cache a flush.
+	var loops sync.WaitGroup
+	loops.Go(func() { db.runFlushes(ctx) })
+	loops.Go(func() {
+		start := time.Now()
+		interval := min(backgroundInterval, db.options.FlushInterval, db.options.JoinWindow)
+		db.repeat(ctx, interval, "failed to expire pending events", func() error { return db.expireDue(time.Since(start)) })
+	})
+	loops.Go(func() {
+		var doneDay time.Time
+		db.repeat(ctx, backgroundInterval, "failed to apply retention or to purge old versions", func() error {
+			day, isSteady := db.clock.steadyDay()
+			if !isSteady || day.Equal(doneDay) {
+				return nil
+			}
+			err := db.cleanUp(ctx, day)
+			if err == nil {
+				doneDay = day
+			}
+			return err
+		})
+	})
+	loops.Go(func() {
+		db.repeat(ctx, backgroundInterval, "failed to read the bucket", func() error { return db.files.refreshCaches(ctx) })
+	})
+	loops.Wait()
+}
+
+// repeat runs a task at once, and then at an interval until ctx is done.
+func (db *DB) repeat(ctx context.Context, interval time.Duration, failure string, task func() error) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		if err := task(); err != nil && ctx.Err() == nil {
+			db.options.Logger.Error(failure+"; will retry", zap.Error(err))
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// requestFlush wakes runFlushes. It does not block.
+func (db *DB) requestFlush() {
+	select {
+	case db.segmentClosed <- struct{}{}:
+	default:
+	}
+}
+
+// runFlushes flushes a segment as soon as it is full, and all rows within the flush interval. It begins with the rows
+// that a crash has left, so that repeated restarts cannot postpone them.
+func (db *DB) runFlushes(ctx context.Context) {
+	// The margin is for writing the blocks.
+	margin := min(db.options.FlushInterval/10, time.Minute)
+	ticker := time.NewTicker(db.options.FlushInterval - margin)
+	defer ticker.Stop()
+
+	isCutDue := true
+	retryDelay := minRetryDelay
+	for {
+		var cutErr error
+		if isCutDue {
+			cutErr = db.head.CutSegment()
+			isCutDue = cutErr != nil
+		}
+		err := db.countFailure(errors.Join(cutErr, db.flushClosed(ctx)))
+		if ctx.Err() != nil {
+			return
+		}
+
+		// After a failure, a full segment does not shorten the delay.
+		var retry <-chan time.Time
+		var segmentClosed <-chan struct{}
+		if err == nil {
+			segmentClosed = db.segmentClosed
+			retryDelay = minRetryDelay
+		} else {
+			db.options.Logger.Error("failed to flush; the rows stay in the head",
+				zap.Duration("retryIn", retryDelay), zap.Error(err))
+			retry = time.After(retryDelay)
+			retryDelay = min(2*retryDelay, maxRetryDelay)
+		}
+
+		select {
+		case <-ticker.C:
+			isCutDue = true
+		case <-segmentClosed:
+		case <-retry:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// expireDue reads the clock, and expires the pending events and the knowledge of duplicates whose time is over.
+func (db *DB) expireDue(uptime time.Duration) error {
+	now := db.options.Now()
+	if err := checkPlausible(now); err != nil {
+		return err
+	}
+	confirmed, isConfirmed := db.clock.observe(now, uptime)
+
+	var errs []error
+	// A saved reading that is a little old only delays the first expiry after a restart.
+	if now.Round(0).Sub(db.state.get().ClockReading).Abs() >= backgroundInterval/2 {
+		errs = append(errs, db.state.update(func(s *state) { s.ClockReading = now.UTC() }))
+	}
+	if isConfirmed {
+		before := confirmed.Add(-db.options.JoinWindow)
+		after := db.clock.latestTime().Add(table.MaxClockSkew)
+		errs = append(errs, db.head.ExpirePending(before, after), db.head.ExpireDuplicates(confirmed))
+	}
+	return errors.Join(errs...)
+}
+
+// cleanUp is the daily work: it applies retention, and retries the purges that have failed, as under Object Lock.
+func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
+	everything, err := table.Compile(table.Filter{})
+	if err != nil {
+		return err
+	}
+	return db.changeBucket(ctx, func() error {
+		var retentionErr error
+		if days := db.options.RetentionDays; days > 0 {
+			r := retention{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, logger: db.options.Logger}
+			retentionErr = r.deleteBefore(ctx, today.AddDate(0, 0, -days))
+			db.engine.Purge()
+		}
+
+		remains, err := db.purger.purge(ctx, everything)
+		if len(remains) > 0 {
+			db.options.Logger.Warn("old versions of deleted files remain in the bucket",
+				zap.Int("files", len(remains)), zap.String("first", remains[0]))
+		}
+		return errors.Join(retentionErr, err)
+	})
+}
