@@ -77,16 +77,18 @@ func BenchmarkBlock(b *testing.B) {
 		}
 	})
 	b.Run("scan for a chart", func(b *testing.B) {
+		names := []string{"time", "failed", "duration_ms", "input_tokens", "output_tokens", "metadata"}
 		for b.Loop() {
-			for _, name := range []string{"time", "failed", "duration_ms", "input_tokens", "output_tokens", "metadata"} {
+			for _, name := range names {
 				check(b, block.Scan(b.Context(), table.MustColumn(name), all, func(int, table.Value) {}))
 			}
 		}
 		reportPerRow(b, len(all))
 	})
 	b.Run("match a team", func(b *testing.B) {
+		isTeam := func(value table.Value) bool { return value.Text == "team-1" }
 		for b.Loop() {
-			_, err := block.Match(b.Context(), table.MetadataColumn, all, func(v table.Value) bool { return v.Text == "team-1" })
+			_, err := block.Match(b.Context(), table.MetadataColumn, all, isTeam)
 			check(b, err)
 		}
 		reportPerRow(b, len(all))

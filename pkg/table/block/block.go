@@ -41,8 +41,8 @@ type Meta struct {
 	// FormatVersion is 0 for a file that another program wrote.
 	FormatVersion int
 	NumRows       int
-	// TimeRange has the times of the earliest and the latest row. It covers all times if the file has no statistics, and
-	// none if it has no rows.
+	// TimeRange has the times of the earliest and the latest row. It covers all times if the file has no statistics,
+	// and none if it has no rows.
 	TimeRange table.TimeRange
 	// SizeBytes is the size of the file.
 	SizeBytes int64
@@ -156,7 +156,8 @@ func parseVersion(properties map[string]string) (int, error) {
 	}
 	if version > FormatVersion {
 		return 0, formatError(fmt.Sprintf(
-			"the file has format version %d, but this program reads only up to %d: upgrade Sidenote", version, FormatVersion))
+			"the file has format version %d, but this program reads only up to %d: upgrade Sidenote",
+			version, FormatVersion))
 	}
 	return version, nil
 }
@@ -188,7 +189,8 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 	for _, column := range table.Columns {
 		if leaves := b.layout[column]; leaves != nil && group.chunks[leaves[0]].hasRunLengthBooleans() {
 			return formatError(fmt.Sprintf(
-				"column %s has the unsupported encoding RLE: rewrite the file with data pages of version 1", column.Name))
+				"column %s has the unsupported encoding RLE: rewrite the file with data pages of version 1",
+				column.Name))
 		}
 	}
 	b.rowGroups = append(b.rowGroups, group)

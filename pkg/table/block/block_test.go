@@ -78,7 +78,8 @@ func TestUnreadableFiles(t *testing.T) {
 		Time   int64 `parquet:"time"`
 		Failed *bool `parquet:"failed"`
 	}
-	runLength := foreignFile(t, []runLengthRow{{Failed: new(true)}}, parquet.DefaultEncodingFor(parquet.Boolean, &parquet.RLE))
+	runLength := foreignFile(t, []runLengthRow{{Failed: new(true)}},
+		parquet.DefaultEncodingFor(parquet.Boolean, &parquet.RLE))
 	withVersion := func(version string) []byte {
 		return foreignFile(t, []noTime{{}}, parquet.KeyValueMetadata("sidenote.format_version", version))
 	}
@@ -164,7 +165,11 @@ func TestFilesOfOtherWriters(t *testing.T) {
 		{name: "default"},
 		{name: "version 1 pages", options: []parquet.WriterOption{smallPages, parquet.DataPageVersion(1)}},
 		{name: "abandoned dictionaries", options: []parquet.WriterOption{smallPages, parquet.DictionaryMaxBytes(100)}},
-		{name: "no page index", options: []parquet.WriterOption{smallPages, parquet.MaxRowsPerRowGroup(250)}, hasNoIndex: true},
+		{
+			name:       "no page index",
+			options:    []parquet.WriterOption{smallPages, parquet.MaxRowsPerRowGroup(250)},
+			hasNoIndex: true,
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -204,7 +209,7 @@ func TestFooterThatContradictsThePages(t *testing.T) {
 		"fewer rows":         func(group *format.RowGroup) { group.NumRows-- },
 		"negative rows":      func(group *format.RowGroup) { group.NumRows = -1 },
 		"missing chunk":      func(group *format.RowGroup) { group.Columns = group.Columns[:3] },
-		"long offset index":  func(group *format.RowGroup) { group.Columns[0].OffsetIndexLength = int32(10 * len(valid)) },
+		"long offset index":  func(group *format.RowGroup) { group.Columns[0].OffsetIndexLength = 1 << 20 },
 		"chunk past the end": func(group *format.RowGroup) { group.Columns[0].MetaData.DataPageOffset = 1 << 40 },
 	}
 	for name, edit := range edits {
@@ -247,7 +252,8 @@ func TestErrorsOfTheBucket(t *testing.T) {
 		b, reader := openBytes(t, content)
 		reader.err = failure
 		_, readErr := b.Read(t.Context(), table.AllRows(b), table.AllColumns)
-		_, matchErr := b.Match(t.Context(), table.ConversationIDColumn, table.AllRows(b), func(table.Value) bool { return true })
+		always := func(table.Value) bool { return true }
+		_, matchErr := b.Match(t.Context(), table.ConversationIDColumn, table.AllRows(b), always)
 
 		for i, err := range []error{openErr, readErr, matchErr} {
 			_, isUnreadable := table.AsUnreadable(err)

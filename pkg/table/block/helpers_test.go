@@ -134,7 +134,8 @@ func randomValue(random *rand.Rand, column *table.Column) table.Value {
 	case table.TypeTimestamp:
 		return table.Value{Int: int64(noon) + random.Int64N(1e9)}
 	case table.TypeInt:
-		return table.Value{Int: []int64{0, 1, -1, 200, math.MinInt64, math.MaxInt64, random.Int64N(1000)}[random.IntN(7)]}
+		choices := []int64{0, 1, -1, 200, math.MinInt64, math.MaxInt64, random.Int64N(1000)}
+		return table.Value{Int: choices[random.IntN(len(choices))]}
 	case table.TypeBool:
 		return table.Value{Int: random.Int64N(2)}
 	case table.TypeMap:

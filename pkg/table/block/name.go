@@ -269,7 +269,9 @@ func (n Name) MayMatch(matcher *table.Matcher) bool {
 	case scope.TeamBy == "":
 		return slices.ContainsFunc(scope.Teams, n.hasNamespace)
 	default:
-		return slices.ContainsFunc(scope.Teams, func(team string) bool { return n.mayHaveAttribute(scope.TeamBy, team) })
+		return slices.ContainsFunc(scope.Teams, func(team string) bool {
+			return n.mayHaveAttribute(scope.TeamBy, team)
+		})
 	}
 }
 

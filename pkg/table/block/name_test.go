@@ -31,7 +31,8 @@ func nameOf(x *table.Exchange, teamBy string) Name {
 }
 
 func teamRow(namespace, team string) *table.Exchange {
-	return &table.Exchange{Time: noon + 1, Namespace: namespace, Metadata: map[string]string{"team": team, "unit": "sales"}}
+	metadata := map[string]string{"team": team, "unit": "sales"}
+	return &table.Exchange{Time: noon + 1, Namespace: namespace, Metadata: metadata}
 }
 
 func mustParseName(t *testing.T, text string) Name {

@@ -21,8 +21,8 @@ type Partition struct {
 	// Day is the midnight, in UTC, that begins the day.
 	Day       table.Timestamp
 	Namespace string
-	// TeamBy is the metadata attribute whose values are teams, and Team is its value. Both are empty if each namespace is
-	// a team.
+	// TeamBy is the metadata attribute whose values are teams, and Team is its value. Both are empty if each
+	// namespace is a team.
 	TeamBy string
 	Team   string
 }
@@ -64,7 +64,12 @@ func PlanFlush(ctx context.Context, set table.RowSet, teamBy string, segment uui
 
 	selections := make(map[Partition]table.Selection)
 	for _, row := range rows {
-		partition := Partition{Day: truncate(times[row], day), Namespace: namespaces[row], TeamBy: teamBy, Team: teams[row]}
+		partition := Partition{
+			Day:       truncate(times[row], day),
+			Namespace: namespaces[row],
+			TeamBy:    teamBy,
+			Team:      teams[row],
+		}
 		selections[partition] = append(selections[partition], row)
 	}
 

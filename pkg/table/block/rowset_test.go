@@ -58,14 +58,14 @@ func assertAgreement(t *testing.T, random *rand.Rand, b *Block, rows table.Rows)
 		assertRows(t, got, want)
 
 		for _, column := range table.Columns {
-			if got, want := scanAll(t, b, column, selection), scanAll(t, rows, column, selection); !slices.Equal(got, want) {
-				t.Fatalf("Scan of %s in %d rows differs: got %d values, want %d", column.Name, len(selection), len(got), len(want))
+			if !slices.Equal(scanAll(t, b, column, selection), scanAll(t, rows, column, selection)) {
+				t.Fatalf("Scan of %s in %d rows differs", column.Name, len(selection))
 			}
 			for _, predicate := range randomPredicates(random, column) {
 				got, err := b.Match(t.Context(), column, selection, predicate)
 				check(t, err)
 				if want, _ := rows.Match(t.Context(), column, selection, predicate); !slices.Equal(got, want) {
-					t.Fatalf("Match of %s in %d rows differs: got %d rows, want %d", column.Name, len(selection), len(got), len(want))
+					t.Fatalf("Match of %s in %d rows differs", column.Name, len(selection))
 				}
 			}
 		}
@@ -91,13 +91,17 @@ func scanAll(t testing.TB, set table.RowSet, column *table.Column, rows table.Se
 	t.Helper()
 	var cells []cell
 	check(t, set.Scan(t.Context(), column, rows, func(row int, value table.Value) {
-		cells = append(cells, cell{row, table.Value{Int: value.Int, Key: strings.Clone(value.Key), Text: strings.Clone(value.Text)}})
+		value.Key = strings.Clone(value.Key)
+		value.Text = strings.Clone(value.Text)
+		cells = append(cells, cell{row, value})
 	}))
 	if !slices.IsSortedFunc(cells, func(a, b cell) int { return a.row - b.row }) {
 		t.Fatalf("Scan of %s is not in the order of rows", column.Name)
 	}
 	if column.Type == table.TypeMap {
-		slices.SortFunc(cells, func(a, b cell) int { return cmp.Or(a.row-b.row, strings.Compare(a.value.Key, b.value.Key)) })
+		slices.SortFunc(cells, func(a, b cell) int {
+			return cmp.Or(a.row-b.row, strings.Compare(a.value.Key, b.value.Key))
+		})
 	}
 	return cells
 }
@@ -105,7 +109,8 @@ func scanAll(t testing.TB, set table.RowSet, column *table.Column, rows table.Se
 func TestMatchUsesDictionaries(t *testing.T) {
 	rows := make(table.Rows, 1000)
 	for i := range rows {
-		rows[i] = &table.Exchange{Service: fmt.Sprint("s", i%2), Metadata: map[string]string{"team": fmt.Sprint("s", i%2)}}
+		label := fmt.Sprint("s", i%2)
+		rows[i] = &table.Exchange{Service: label, Metadata: map[string]string{"team": label}}
 	}
 	b, _ := openBytes(t, writeRows(t, rows))
 
@@ -139,7 +144,8 @@ func TestMatchSkipsChunksByTheirDictionary(t *testing.T) {
 		content[chunk.MetaData.DataPageOffset] = 0
 	}
 	b, _ := openBytes(t, content)
-	for _, column := range []*table.Column{table.MustColumn("status"), table.ConversationIDColumn, table.MetadataColumn} {
+	columns := []*table.Column{table.MustColumn("status"), table.ConversationIDColumn, table.MetadataColumn}
+	for _, column := range columns {
 		for _, verdict := range []bool{false, true} {
 			_, err := b.Match(t.Context(), column, table.AllRows(b), func(table.Value) bool { return verdict })
 			if hasReadPage := err != nil; hasReadPage != verdict {

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/parquet-go/parquet-go"
@@ -111,7 +110,7 @@ func newLayout(fileSchema *parquet.Schema) (layout, error) {
 			wanted, _ := schema.Lookup(path...)
 			actual, exists := fileSchema.Lookup(path...)
 			if !exists || !isCompatible(actual, wanted) {
-				return nil, formatError(fmt.Sprintf("not an inference table file: column %s has the wrong type", column.Name))
+				return nil, formatError("not an inference table file: column " + column.Name + " has the wrong type")
 			}
 			leaves[column] = append(leaves[column], actual.ColumnIndex)
 		}

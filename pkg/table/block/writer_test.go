@@ -131,7 +131,8 @@ func TestEveryValueIsWithinItsPageBounds(t *testing.T) {
 			for page, values := range readPages(t, chunk) {
 				for _, value := range slices.DeleteFunc(values, parquet.Value.IsNull) {
 					checked[leaf] = true
-					if low, high := index.MinValue(page), index.MaxValue(page); compare(value, low) < 0 || compare(value, high) > 0 {
+					low, high := index.MinValue(page), index.MaxValue(page)
+					if compare(value, low) < 0 || compare(value, high) > 0 {
 						t.Fatalf("%s: %q is not between %q and %q", schema.Columns()[leaf], value, low, high)
 					}
 				}
@@ -218,7 +219,8 @@ func TestWriteSortsByConversation(t *testing.T) {
 		return &table.Exchange{Time: noon + at, ConversationID: conversation}
 	}
 	rows := table.Rows{
-		row(9, "z"), row(0, "a"), row(5, ""), row(3, "b"), row(1, "z"), row(8, "a"), row(2, ""), row(3, "a"), row(4, "b"),
+		row(9, "z"), row(0, "a"), row(5, ""), row(3, "b"), row(1, "z"),
+		row(8, "a"), row(2, ""), row(3, "a"), row(4, "b"),
 	}
 	// Without row 1, conversation a begins together with b.
 	selection := table.AllRows(rows).Without(table.Selection{1})
@@ -229,7 +231,8 @@ func TestWriteSortsByConversation(t *testing.T) {
 	assertRows(t, readAll(t, b), table.Rows{
 		row(1, "z"), row(9, "z"), row(2, ""), row(3, "a"), row(8, "a"), row(3, "b"), row(4, "b"), row(5, ""),
 	})
-	want := Meta{FormatVersion: 1, NumRows: 8, TimeRange: table.TimeRange{Min: noon + 1, Max: noon + 9}, SizeBytes: int64(file.Len())}
+	times := table.TimeRange{Min: noon + 1, Max: noon + 9}
+	want := Meta{FormatVersion: 1, NumRows: 8, TimeRange: times, SizeBytes: int64(file.Len())}
 	if report, _ := b.Property(ReportProperty); b.Meta() != want || report != "report" {
 		t.Errorf("got %+v with report %q, want %+v", b.Meta(), report, want)
 	}
