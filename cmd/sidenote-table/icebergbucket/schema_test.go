@@ -57,8 +57,19 @@ func TestTableHasTheFieldIDsOfTheFiles(t *testing.T) {
 	}{
 		{name: "new table", want: "two"},
 		{name: "new table, later columns", newColumns: map[string]int{"a": nextID() + 1, "b": nextID()}, want: "two"},
-		{name: "existing table, later column", prepare: currentTable, newColumns: map[string]int{"a": nextID()}, want: "one two"},
-		{name: "existing table, skipped ID", prepare: currentTable, newColumns: map[string]int{"a": nextID() + 1}, want: "one two"},
+		{name: "new table, skipped ID", newColumns: map[string]int{"a": nextID() + 1}, want: "two"},
+		{
+			name:       "existing table, later column",
+			prepare:    currentTable,
+			newColumns: map[string]int{"a": nextID()},
+			want:       "one two",
+		},
+		{
+			name:       "existing table, skipped ID",
+			prepare:    currentTable,
+			newColumns: map[string]int{"a": nextID() + 1},
+			want:       "one two",
+		},
 		{name: "table with only the time", prepare: func(w *warehouse) { w.createManagedTable(timeField) }, want: "two"},
 	}
 	for _, tc := range tests {
