@@ -44,8 +44,8 @@ func (a attributes) version() string {
 	return fmt.Sprintf("%x-%x-%x", a.modTime.UnixNano(), a.size, a.md5)
 }
 
-// describes reports whether a response has bytes of this version. Without an ETag, it cannot tell two versions apart that
-// have the same size and were written within one second.
+// describes reports whether a response has bytes of this version. Without an ETag, it cannot tell two versions apart
+// that have the same size and were written within one second.
 func (a attributes) describes(response *blob.Reader) bool {
 	var get s3.GetObjectOutput
 	if response.As(&get) && a.etag != "" && get.ETag != nil {

@@ -3,15 +3,15 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package icebergbucket implements objstore.Bucket with the Apache Iceberg tables of one catalog namespace. Each team has
-// its own table, so the catalog's access control decides who reads what.
+// Package icebergbucket implements objstore.Bucket with the Apache Iceberg tables of one catalog namespace. Each team
+// has its own table, so the catalog's access control decides who reads what.
 //
 // An object is a data file in the current snapshot of a table, and its version is the file's location. Data files never
 // change: Create and Replace upload one under a new location, and then commit a snapshot that refers to it. A commit
 // succeeds only on the snapshot that it was prepared for, so several table servers and other engines can share a table.
 //
-// Replays belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the catalog
-// was configured also stay.
+// Replays belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
+// catalog was configured also stay.
 package icebergbucket
 
 import (
@@ -68,9 +68,9 @@ type Bucket struct {
 
 var _ objstore.Bucket = (*Bucket)(nil)
 
-// Open connects to the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote. All
-// parameters except namespace are catalog properties. The environment variable ICEBERG_CREDENTIAL can hold ID:SECRET, and
-// ICEBERG_TOKEN a bearer token. The program must import iceberg-go's driver for the warehouse's cloud.
+// Open connects to the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote.
+// All parameters except namespace are catalog properties. The environment variable ICEBERG_CREDENTIAL can hold
+// ID:SECRET, and ICEBERG_TOKEN a bearer token. The program must import iceberg-go's driver for the warehouse's cloud.
 func Open(ctx context.Context, address string, fallback objstore.Bucket, logger *zap.Logger) (objstore.Bucket, error) {
 	endpoint, err := url.Parse(address)
 	if err != nil {
@@ -231,8 +231,8 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 	return b.commit(ctx, team, change{name: name, from: location})
 }
 
-// AcquireOwnership implements objstore.Bucket. Only the fallback bucket has an owner: table servers can share a catalog.
-// The caller is about to change files, so the next List asks the catalog again.
+// AcquireOwnership implements objstore.Bucket. Only the fallback bucket has an owner: table servers can share a
+// catalog. The caller is about to change files, so the next List asks the catalog again.
 func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
 	b.tables.invalidate()
 	return b.fallback.AcquireOwnership(ctx, candidate)

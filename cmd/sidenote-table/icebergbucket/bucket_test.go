@@ -50,7 +50,8 @@ func TestOpenPassesPropertiesAndToken(t *testing.T) {
 	must(t, err)
 	wantListed(t, bucket, 0)
 	close(requests)
-	for _, want := range []string{"/api/v1/config company Bearer my-token", "/api/v1/namespaces/prod/tables  Bearer my-token"} {
+	wantRequests := []string{"/api/v1/config company Bearer my-token", "/api/v1/namespaces/prod/tables  Bearer my-token"}
+	for _, want := range wantRequests {
 		if got := <-requests; got != want {
 			t.Errorf("got request %q, want %q", got, want)
 		}

@@ -120,7 +120,8 @@ func (b *Bucket) prepareCommit(ctx context.Context, team *teamTable, c change) (
 	}
 
 	transaction := team.NewTransaction()
-	// Otherwise a table property can make iceberg-go replay the change on a newer snapshot, which may have the name already.
+	// Otherwise a table property can make iceberg-go replay the change on a newer snapshot, which may have the name
+	// already.
 	err := transaction.AssertRefSnapshotID(icebergtable.MainBranch)
 	if err == nil {
 		err = transaction.ReplaceDataFiles(ctx, removed, added, nil)

@@ -16,8 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
 
-// uploadPattern matches the location of a data file that Sidenote wrote. It ends in the name of the block, with the time
-// of the upload in Unix nanoseconds before the extension.
+// uploadPattern matches the location of a data file that Sidenote wrote. It ends in the name of the block, with the
+// time of the upload in Unix nanoseconds before the extension.
 var uploadPattern = regexp.MustCompile(`^.*/(` + block.DayPrefix + `.+)\.([0-9]{1,19})\.parquet$`)
 
 // parseBlockName returns false for the names that are not stored in the catalog.
@@ -26,8 +26,8 @@ func parseBlockName(text string) (block.Name, bool) {
 	return name, err == nil && name.Kind() != block.KindReplay
 }
 
-// parseLocation returns the name of a data file in a table, and when Sidenote uploaded it. The time is zero for the file
-// of another engine.
+// parseLocation returns the name of a data file in a table, and when Sidenote uploaded it. The time is zero for the
+// file of another engine.
 func parseLocation(tableName, location string) (block.Name, time.Time) {
 	if parts := uploadPattern.FindStringSubmatch(location); parts != nil {
 		name, isBlock := parseBlockName(parts[1] + objstore.Extension)

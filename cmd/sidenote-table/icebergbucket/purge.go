@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/block"
 )
 
-// PurgeVersions implements objstore.Bucket. It expires all old snapshots of the name's table, so a query of another engine
-// that is already running may fail.
+// PurgeVersions implements objstore.Bucket. It expires all old snapshots of the name's table, so a query of another
+// engine that is already running may fail.
 func (b *Bucket) PurgeVersions(ctx context.Context, objectName string) error {
 	fallbackErr := b.fallback.PurgeVersions(ctx, objectName)
 	name, isBlock := parseBlockName(objectName)
@@ -51,13 +51,14 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
 		return err
 	}
 	if count := countOldSnapshots(team, remaining); count > 0 {
-		return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it", count, team.name)
+		return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it",
+			count, team.name)
 	}
 	return b.purgeDataFiles(ctx, remaining, name)
 }
 
-// countOldSnapshots counts the snapshots that were not current before an expiry, and still exist after it. It ignores what
-// other servers have committed meanwhile.
+// countOldSnapshots counts the snapshots that were not current before an expiry, and still exist after it. It ignores
+// what other servers have committed meanwhile.
 func countOldSnapshots(before, after *teamTable) int {
 	count := 0
 	for _, snapshot := range before.Metadata().Snapshots() {

@@ -23,7 +23,12 @@ func TestPurgeVersions(t *testing.T) {
 	}{
 		{name: "nothing is in the way", prepare: func(*warehouse) {}, wantDataFiles: 1},
 		{name: "another engine has compacted the block", prepare: (*warehouse).compact, wantDataFiles: 1 + 2},
-		{name: "a tag", prepare: (*warehouse).tag, wantErr: "1 old snapshots of Iceberg table risk have a tag", wantDataFiles: 2},
+		{
+			name:          "a tag",
+			prepare:       (*warehouse).tag,
+			wantErr:       "1 old snapshots of Iceberg table risk have a tag",
+			wantDataFiles: 2,
+		},
 		{
 			name:    "garbage collection is disabled",
 			prepare: func(w *warehouse) { w.setProperty("gc.enabled", "false") },

@@ -72,9 +72,10 @@ func newSchema(columns []*table.Column) *iceberg.Schema {
 	return iceberg.NewSchema(0, fields...)
 }
 
-// initialSchema returns the leading fields of a schema that keep their IDs when a table is created. A catalog ignores the
-// IDs in the request and numbers the fields from 1, and catalogs differ in whether the key and the value of a map come
-// before the next column. So this ends at a gap, and after the first map. An update, which keeps IDs, adds the rest.
+// initialSchema returns the leading fields of a schema that keep their IDs when a table is created. A catalog ignores
+// the IDs in the request and numbers the fields from 1, and catalogs differ in whether the key and the value of a map
+// come before the next column. So this ends at a gap, and after the first map. An update, which keeps IDs, adds the
+// rest.
 func initialSchema(schema *iceberg.Schema) *iceberg.Schema {
 	var fields []iceberg.NestedField
 	for _, field := range schema.Fields() {
@@ -90,8 +91,9 @@ func initialSchema(schema *iceberg.Schema) *iceberg.Schema {
 	return iceberg.NewSchema(0, fields...)
 }
 
-// missingFields returns the fields of want that a table lacks. It fails if the table has given one of their names or IDs
-// another meaning: readers find columns by ID, so they would show the values of one column under the name of another.
+// missingFields returns the fields of want that a table lacks. It fails if the table has given one of their names or
+// IDs another meaning: readers find columns by ID, so they would show the values of one column under the name of
+// another.
 func missingFields(current *iceberg.Schema, lastAssignedID int, want *iceberg.Schema) ([]iceberg.NestedField, error) {
 	var missing []iceberg.NestedField
 	for _, field := range want.Fields() {
@@ -127,7 +129,8 @@ func (b *Bucket) loadOrCreateTable(ctx context.Context, name string) (*teamTable
 
 	properties := maps.Clone(initialProperties)
 	maps.Copy(properties, metricsProperties)
-	_, err = b.catalog.CreateTable(ctx, b.tables.identifier(name), initialSchema(b.schema), catalog.WithProperties(properties))
+	identifier := b.tables.identifier(name)
+	_, err = b.catalog.CreateTable(ctx, identifier, initialSchema(b.schema), catalog.WithProperties(properties))
 	if errors.Is(err, catalog.ErrNoSuchNamespace) {
 		err = errors.Join(err, namespaceErr)
 	}
@@ -183,7 +186,8 @@ func upgrades(metadata icebergtable.Metadata, want *iceberg.Schema) ([]icebergta
 		fields := slices.Concat(current.Fields(), missing)
 		schema := iceberg.NewSchemaWithIdentifiers(newest.ID+1, current.IdentifierFieldIDs, fields...)
 		const lastAddedSchema = -1
-		updates = append(updates, icebergtable.NewAddSchemaUpdate(schema), icebergtable.NewSetCurrentSchemaUpdate(lastAddedSchema))
+		updates = append(updates, icebergtable.NewAddSchemaUpdate(schema))
+		updates = append(updates, icebergtable.NewSetCurrentSchemaUpdate(lastAddedSchema))
 
 		// iceberg-go sets a name mapping when it first adds a file. It must not fall behind the schema.
 		mapping, err := json.Marshal(schema.NameMapping())

@@ -37,7 +37,7 @@ const (
 	maxConcurrentLoads = 16
 )
 
-var errUnmanaged = errors.New("an Iceberg table of this name exists and is not managed by Sidenote: use another namespace")
+var errUnmanaged = errors.New("this Iceberg table exists and is not managed by Sidenote: use another namespace")
 
 // teamTable is the Iceberg table of one team at one moment. It is immutable.
 type teamTable struct {

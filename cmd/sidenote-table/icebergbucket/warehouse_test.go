@@ -64,7 +64,8 @@ func newWarehouse(t *testing.T) *warehouse {
 	w := &warehouse{t: t, s3: s3test.Start(t)}
 	properties := w.s3Properties("id")
 	properties["type"] = "sql"
-	properties["uri"] = "file:" + t.TempDir() + "/catalog.db?_pragma=busy_timeout(60000)&_pragma=synchronous(off)&_txlock=immediate"
+	properties["uri"] = "file:" + t.TempDir() + "/catalog.db" +
+		"?_pragma=busy_timeout(60000)&_pragma=synchronous(off)&_txlock=immediate"
 	properties["sql.driver"] = "sqliteshim"
 	properties["sql.dialect"] = "sqlite"
 	properties["warehouse"] = "s3://" + s3test.BucketName
@@ -102,7 +103,8 @@ func (w *warehouse) LoadTable(ctx context.Context, id icebergtable.Identifier) (
 }
 
 func (w *warehouse) CommitTable(
-	ctx context.Context, id icebergtable.Identifier, requirements []icebergtable.Requirement, updates []icebergtable.Update,
+	ctx context.Context, id icebergtable.Identifier,
+	requirements []icebergtable.Requirement, updates []icebergtable.Update,
 ) (metadata icebergtable.Metadata, location string, err error) {
 	commit := func() (err error) {
 		metadata, location, err = w.Catalog.CommitTable(context.WithoutCancel(ctx), id, requirements, updates)
@@ -121,7 +123,7 @@ func (w *warehouse) CommitTable(
 	return metadata, location, err
 }
 
-func (w *warehouse) ListTables(ctx context.Context, namespace icebergtable.Identifier) iter.Seq2[icebergtable.Identifier, error] {
+func (w *warehouse) ListTables(ctx context.Context, namespace []string) iter.Seq2[icebergtable.Identifier, error] {
 	w.lists.Add(1)
 	if w.listErr != nil {
 		return func(yield func(icebergtable.Identifier, error) bool) { yield(nil, w.listErr) }

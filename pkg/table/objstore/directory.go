@@ -147,7 +147,8 @@ func (d *Directory) Delete(_ context.Context, object Object) error {
 	return d.syncParents(object.Name)
 }
 
-// PurgeVersions implements [Bucket]. It removes all temporary files that a crash has left, whichever name they were for.
+// PurgeVersions implements [Bucket]. It removes all temporary files that a crash has left, whichever name they were
+// for.
 func (d *Directory) PurgeVersions(_ context.Context, name string) error {
 	if err := ValidateName(name); err != nil {
 		return err

@@ -141,7 +141,9 @@ func TestDirectoryListIsCompleteDuringDeletions(t *testing.T) {
 func TestDirectoryRemovesInterruptedWrites(t *testing.T) {
 	tests := map[string]func(*testing.T, objstore.Bucket) error{
 		"PurgeVersions": func(t *testing.T, b objstore.Bucket) error { return b.PurgeVersions(t.Context(), name) },
-		"Delete":        func(t *testing.T, b objstore.Bucket) error { return b.Delete(t.Context(), objstore.Object{Name: name}) },
+		"Delete": func(t *testing.T, b objstore.Bucket) error {
+			return b.Delete(t.Context(), objstore.Object{Name: name})
+		},
 		"Create": func(t *testing.T, b objstore.Bucket) error {
 			return b.Create(t.Context(), name, objstoretest.WriteBytes(nil))
 		},

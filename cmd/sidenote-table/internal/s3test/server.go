@@ -45,8 +45,8 @@ type Server struct {
 	t testing.TB
 }
 
-// Start starts a server that stops when the test ends. It sets the environment variables that keep the AWS SDK from looking
-// for credentials elsewhere.
+// Start starts a server that stops when the test ends. It sets the environment variables that keep the AWS SDK from
+// looking for credentials elsewhere.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	t.Setenv("AWS_ACCESS_KEY_ID", "id")

@@ -10,8 +10,8 @@ SPDX-License-Identifier: Apache-2.0
 //	writeSomething(dir, syncer)
 //	checkRecovery(syncer.Crash())
 //
-// The model is the least that POSIX guarantees: SyncFile makes the content of a file durable, SyncDir the entries of one
-// directory, and neither implies the other.
+// The model is the least that POSIX guarantees: SyncFile makes the content of a file durable, SyncDir the entries of
+// one directory, and neither implies the other.
 package fsynctest
 
 import (
@@ -97,9 +97,9 @@ func (s *Syncer) FailAt(n int) {
 	s.failAt = s.syncs + n
 }
 
-// CrashAt cuts the power just before the nth sync from now takes effect. 1 is the next sync, and 0 is none. That sync and
-// all later ones return [ErrPowerFailure], and Crash and CrashPartially return the image of that moment. random may be
-// nil; see [Syncer.CrashPartially].
+// CrashAt cuts the power just before the nth sync from now takes effect. 1 is the next sync, and 0 is none. That sync
+// and all later ones return [ErrPowerFailure], and Crash and CrashPartially return the image of that moment. random may
+// be nil; see [Syncer.CrashPartially].
 func (s *Syncer) CrashAt(n int, random *rand.Rand) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

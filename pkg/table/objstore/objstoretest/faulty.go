@@ -28,8 +28,8 @@ const (
 	OpAcquireOwnership Op = "AcquireOwnership"
 )
 
-// Hook returns the error that a call fails with, or nil. name is the object's name, the prefix of List, or the candidate
-// of AcquireOwnership. A hook may block, and may call the bucket.
+// Hook returns the error that a call fails with, or nil. name is the object's name, the prefix of List, or the
+// candidate of AcquireOwnership. A hook may block, and may call the bucket.
 type Hook func(op Op, name string) error
 
 // FaultyBucket wraps a bucket to count calls and to inject failures. It is safe for concurrent use.

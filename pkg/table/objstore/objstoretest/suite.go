@@ -156,7 +156,8 @@ func testStaleVersion(f *fixture) {
 	f.wantError("Open", err, table.ErrNotFound)
 	f.wantError("second Replace", f.bucket.Replace(f.Context(), stale, f.write("bad")), table.ErrConflict)
 	f.wantError("Delete", f.bucket.Delete(f.Context(), stale), table.ErrConflict)
-	f.wantError("Delete without a version", f.bucket.Delete(f.Context(), objstore.Object{Name: firstName}), table.ErrConflict)
+	unversioned := objstore.Object{Name: firstName}
+	f.wantError("Delete without a version", f.bucket.Delete(f.Context(), unversioned), table.ErrConflict)
 	f.wantContent(f.current(firstName), "new")
 }
 
