@@ -1,0 +1,80 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// filterFlags select exchanges. All commands share them, so what find shows is what erase deletes and replay sends.
+type filterFlags struct {
+	where        []string
+	since, until string
+	flags        *pflag.FlagSet
+}
+
+func (f *filterFlags) addTo(command *cobra.Command) {
+	flags := command.Flags()
+	f.flags = flags
+	flags.StringArrayVar(&f.where, "where", nil,
+		"filter as `NAME=VALUE`, where NAME is a column such as service, status, failed or user_id, "+
+			"or a metadata attribute such as team. Can be repeated, and all filters must match")
+	flags.StringVar(&f.since, "since", "",
+		"start `time`, inclusive: a duration before now (24h, 7d), a local date or time (2026-12-21, 2026-12-21T14:00), "+
+			"or an RFC 3339 timestamp. By default there is no lower bound")
+	flags.StringVar(&f.until, "until", "",
+		"end `time`, exclusive, in the same formats as --since. By default there is no upper bound")
+
+	// People guess flags such as --user.
+	command.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		return fmt.Errorf("%w. To filter, use search text, --since, --until and --where NAME=VALUE", err)
+	})
+}
+
+// parse returns the filter of the flags and the command's arguments, which are searched as one phrase.
+func (f *filterFlags) parse(args []string) (table.Filter, error) {
+	parameters := make(url.Values)
+	for _, condition := range f.where {
+		name, value, _ := strings.Cut(condition, "=")
+		if name == "" || strings.TrimSpace(value) == "" || parameters.Has(name) {
+			return table.Filter{}, fmt.Errorf(
+				"invalid --where %s: must be NAME=VALUE, and each name may appear only once", condition)
+		}
+		parameters.Set(name, value)
+	}
+
+	// An empty variable in a script must not widen an erasure.
+	text := strings.Join(args, " ")
+	if len(args) > 0 && strings.TrimSpace(text) == "" {
+		return table.Filter{}, fmt.Errorf("invalid search text %q: must not be blank", text)
+	}
+	for name, value := range map[string]string{"since": f.since, "until": f.until} {
+		if f.flags.Changed(name) && strings.TrimSpace(value) == "" {
+			return table.Filter{}, fmt.Errorf("invalid --%s %q: must not be blank", name, value)
+		}
+	}
+
+	others := map[string]string{table.TextParameter: text, table.SinceParameter: f.since, table.UntilParameter: f.until}
+	for name, value := range others {
+		if value == "" {
+			continue
+		}
+		if parameters.Has(name) {
+			return table.Filter{}, fmt.Errorf(
+				"invalid --where %s=%s: conflicts with the search text, --since or --until", name, parameters.Get(name))
+		}
+		parameters.Set(name, value)
+	}
+	return table.ParseFilter(parameters, time.Now())
+}

@@ -1,0 +1,136 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
+	source := newTestTable(t)
+	for n := range 5 {
+		source.addChat(n, "one\nor\ttwo", "yes\n\nno")
+	}
+
+	tests := []struct {
+		args       string
+		wantLines  int
+		wantStderr string
+		wantErr    bool
+	}{
+		{args: "", wantLines: 15, wantStderr: "5 of 5"},
+		{args: "--limit 2", wantLines: 6, wantStderr: "2 of 5"},
+		{args: "--limit 2 -o json", wantLines: 2, wantStderr: "2 of 5"},
+		{args: "--limit 0 -o json", wantLines: 5, wantStderr: "5 of 5"},
+		{args: "--limit 1 --where user_id=3", wantLines: 3, wantStderr: "1 of 1"},
+		{args: "--where user_id=9", wantStderr: "No exchange matches"},
+		{args: "user_id=3", wantStderr: "use --where user_id=3"},
+		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantErr: true},
+		{args: "--limit -1", wantStderr: "invalid --limit -1", wantErr: true},
+		{args: "-o yaml", wantStderr: "invalid --output", wantErr: true},
+	}
+	for _, from := range []string{source.url, source.dir} {
+		for _, test := range tests {
+			got := runCommand(t, "find --from "+from+" "+test.args)
+			hasWantedOutput := strings.Count(got.stdout, "\n") == test.wantLines && strings.Contains(got.stderr, test.wantStderr)
+			if !hasWantedOutput || (got.err != nil) != test.wantErr {
+				t.Errorf("find --from %s %s: want %+v, got %s", from, test.args, test, got)
+			}
+		}
+	}
+}
+
+func TestFindShowsTheSearchedWordsOfALongText(t *testing.T) {
+	source := newTestTable(t)
+	padding := strings.Repeat("Zürich, 世界 ", 1000)
+	source.addChat(1, padding+"INVOICE 17"+padding, padding+"The invoice 17"+padding)
+
+	got := runCommand(t, "find invoice 17 --from "+source.url)
+	if !strings.Contains(got.stdout, "INVOICE 17") || !strings.Contains(got.stdout, "invoice 17") || len(got.stdout) > 1000 {
+		t.Errorf("want two short excerpts with the phrase, got %s", got)
+	}
+}
+
+func TestFindReadsBlocksAndHeadOfADirectory(t *testing.T) {
+	source := newTestTable(t)
+	source.addChat(1, "Which parcel?", "The flushed parcel.")
+	source.mustFlush()
+	source.addChat(2, "Which parcel?", "The unflushed parcel.")
+
+	checkFind := func(dir, wantSummary string) {
+		t.Helper()
+		before := readTree(t, dir)
+		if got := runCommand(t, "find parcel --from "+dir); got.err != nil || !strings.Contains(got.stderr, wantSummary) {
+			t.Errorf("want %q, got %s", wantSummary, got)
+		}
+		if !maps.Equal(before, readTree(t, dir)) {
+			t.Error("find modified the directory")
+		}
+	}
+	checkFind(source.dir, "2 of 2")
+
+	// A download of a bucket has only the partitions.
+	partitions, _ := filepath.Glob(filepath.Join(source.dir, "day=*"))
+	if len(partitions) != 1 {
+		t.Fatalf("got partitions %q, want one", partitions)
+	}
+	download := t.TempDir()
+	if err := os.CopyFS(filepath.Join(download, filepath.Base(partitions[0])), os.DirFS(partitions[0])); err != nil {
+		t.Fatal(err)
+	}
+	checkFind(download, "1 of 1")
+
+	if err := source.Close(); err != nil {
+		t.Fatal(err)
+	}
+	checkFind(source.dir, "2 of 2")
+}
+
+func TestFindExplainsAWrongLocation(t *testing.T) {
+	for from, wantMessage := range map[string]string{
+		t.TempDir():          "inference table not found",
+		"s3://my-bucket":     "run the same command with sidenote-table",
+		"http://":            "invalid --from",
+		"http://127.0.0.1:1": "Start sidenote dev or sidenote table",
+	} {
+		if got := runCommand(t, "find --from "+from); got.err == nil || !strings.Contains(got.stderr, wantMessage) {
+			t.Errorf("--from %s: want an error with %q, got %s", from, wantMessage, got)
+		}
+	}
+}
+
+func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
+	source := newTestTable(t)
+	source.addChat(1, "my prompt", "")
+
+	const corruptPrefix = "day=2026-12-21/corrupt-"
+	if err := os.Mkdir(filepath.Join(source.dir, filepath.Dir(corruptPrefix)), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for n := range 25 {
+		path := filepath.Join(source.dir, fmt.Sprint(corruptPrefix, n, ".parquet"))
+		if err := os.WriteFile(path, []byte("PAR1"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for args, wantStdout := range map[string]string{
+		"find":                            "my prompt",
+		"find -o json":                    "my prompt",
+		"erase --yes --where team=nobody": "Erased 0",
+	} {
+		got := runCommand(t, args+" --from "+source.url)
+		namesFiles := strings.Contains(got.stderr, corruptPrefix) && strings.Contains(got.stderr, "and 5 more")
+		if got.err == nil || !namesFiles || !strings.Contains(got.stdout, wantStdout) {
+			t.Errorf("%s: want %q and an error that names the files, got %s", args, wantStdout, got)
+		}
+	}
+}

@@ -1,0 +1,119 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/api"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+)
+
+// location is the value of --from: the URL of a table server's web UI, the URL of a bucket, or a directory.
+type location string
+
+func (l *location) addTo(command *cobra.Command) {
+	command.Flags().StringVar((*string)(l), "from", fmt.Sprintf("http://localhost:%d", access.DefaultPort),
+		"`location` of the inference table: the URL of its web UI or, for find and replay, a directory or bucket with "+
+			"its files. For a web UI of another user or machine, use the URL with the token that it printed at startup")
+}
+
+func (l location) isServer() bool {
+	return strings.HasPrefix(string(l), "http://") || strings.HasPrefix(string(l), "https://")
+}
+
+func (l location) isBucket() bool {
+	return !l.isServer() && strings.Contains(string(l), "://")
+}
+
+// openedTable is a table that a command has opened.
+type openedTable struct {
+	table.Store
+	table.ReplayStore
+	// name identifies the table in messages. It has no credentials.
+	name string
+	// serverURL is the URL of the web UI, with its token. It is nil for a directory or a bucket, which are read-only.
+	serverURL *url.URL
+	close     func()
+}
+
+// open connects to a server, or opens a directory or a bucket without modifying it. Notes for the user go to stderr.
+func (l location) open(ctx context.Context, backends Backends, stderr io.Writer) (*openedTable, error) {
+	if l.isServer() {
+		return l.connect()
+	}
+
+	database, err := l.openReadOnly(ctx, backends)
+	if err != nil {
+		return nil, fmt.Errorf("open --from %s: %w", l, err)
+	}
+	if l.isBucket() {
+		fmt.Fprintln(stderr, "Note: exchanges that have not been flushed yet (by default, up to an hour) are not in the bucket")
+	}
+	return &openedTable{Store: database, ReplayStore: database, name: string(l), close: func() { database.Close() }}, nil
+}
+
+func (l location) connect() (*openedTable, error) {
+	serverURL, err := url.Parse(string(l))
+	if err != nil || serverURL.Host == "" {
+		// The value is not quoted, because it may contain a token.
+		return nil, errors.New("invalid --from: must be the URL of the table's web UI, such as http://localhost:9080")
+	}
+	name := serverURL.Host
+	serverURL = access.Lookup(serverURL)
+	client := api.NewClient(serverURL)
+	return &openedTable{Store: client, ReplayStore: client, name: name, serverURL: serverURL, close: func() {}}, nil
+}
+
+func (l location) openReadOnly(ctx context.Context, backends Backends) (*db.DB, error) {
+	if !l.isBucket() {
+		return db.OpenReadOnly(string(l), objstore.NewDirectory(string(l), fsync.None{}))
+	}
+	if backends.OpenBucket == nil {
+		return nil, errors.New("this binary cannot read buckets: run the same command with sidenote-table")
+	}
+	bucket, err := backends.OpenBucket(ctx, string(l))
+	if err != nil {
+		return nil, err
+	}
+	return db.OpenReadOnly("", bucket)
+}
+
+// withRemedy adds what to do if no server is running.
+func withRemedy(err error) error {
+	if errors.Is(err, api.ErrUnreachable) {
+		return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI or to a directory", err)
+	}
+	return err
+}
+
+// unreadableFilesError returns an error that lists the files that a command had to skip, or nil if there are none.
+func unreadableFilesError(files []*table.UnreadableError) error {
+	const maxListed = 20
+	if len(files) == 0 {
+		return nil
+	}
+
+	lines := []string{"the result may be incomplete. Restore or delete these unreadable files:"}
+	for _, file := range files[:min(len(files), maxListed)] {
+		lines = append(lines, file.File+": "+file.Reason)
+	}
+	if len(files) > maxListed {
+		lines = append(lines, fmt.Sprintf("and %d more", len(files)-maxListed))
+	}
+	return errors.New(strings.Join(lines, "\n  "))
+}

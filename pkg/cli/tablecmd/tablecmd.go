@@ -1,0 +1,31 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package tablecmd defines the commands that work with an inference table. Both sidenote and sidenote-table have them,
+// so they are apart from package cli, which also links the agent.
+package tablecmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+)
+
+// Backends are the kinds of storage that a binary supports in addition to a directory. A nil field removes the flags
+// that would need it.
+type Backends struct {
+	// OpenBucket opens the bucket at a URL such as s3://my-bucket.
+	OpenBucket func(ctx context.Context, bucketURL string) (objstore.Bucket, error)
+}
+
+// NewCommands returns all commands of this package.
+func NewCommands(backends Backends) []*cobra.Command {
+	return []*cobra.Command{
+		newFindCommand(backends),
+		newEraseCommand(),
+	}
+}
