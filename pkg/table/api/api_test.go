@@ -175,7 +175,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Select": func(ctx context.Context, s fullStore) (any, error) { return collect(s.Select(ctx, sampleQuery)) },
 	"Count":  func(ctx context.Context, s fullStore) (any, error) { return s.Count(ctx, sampleFilter) },
 	"Conversations": func(ctx context.Context, s fullStore) (any, error) {
-		return s.Conversations(ctx, table.ConversationQuery{Filter: sampleFilter, Before: new(sampleExchange.Key()), Limit: 9})
+		return s.Conversations(ctx, table.ConversationQuery{
+			Filter: sampleFilter, Before: new(sampleExchange.Key()), AsOf: &table.Key{Time: 7, CorrelationID: "c"}, Limit: 9,
+		})
 	},
 	"Values":       func(ctx context.Context, s fullStore) (any, error) { return s.Values(ctx, sampleFilter, "team") },
 	"Series":       func(ctx context.Context, s fullStore) (any, error) { return s.Series(ctx, sampleFilter, "team") },

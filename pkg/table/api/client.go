@@ -78,6 +78,9 @@ func (c *Client) Conversations(ctx context.Context, query table.ConversationQuer
 	if query.Before != nil {
 		options.Set(beforeParameter, query.Before.String())
 	}
+	if query.AsOf != nil {
+		options.Set(asOfParameter, query.AsOf.String())
+	}
 	return callJSON[table.ConversationPage](ctx, c, request{path: "/conversations", filter: query.Filter, options: options})
 }
 

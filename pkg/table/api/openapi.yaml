@@ -74,6 +74,10 @@ paths:
           in: query
           description: The value of `next` on the previous page.
           schema: {type: string}
+        - name: _as_of
+          in: query
+          description: The value of `as_of` on the previous page. It keeps new turns from reordering the list.
+          schema: {type: string}
         - name: _limit
           in: query
           description: The size of the page.
@@ -92,6 +96,7 @@ paths:
                     type: array
                     items: {$ref: '#/components/schemas/Conversation'}
                   next: {type: string, description: Absent on the last page.}
+                  as_of: {type: string, description: Absent on the last page.}
                   unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
         default: {$ref: '#/components/responses/Error'}
 

@@ -112,14 +112,22 @@ func (p parameters) conversationQuery() (table.ConversationQuery, error) {
 		return table.ConversationQuery{}, err
 	}
 	query := table.ConversationQuery{Filter: p.filter, Limit: limit}
-	if p.options.Has(beforeParameter) {
-		before, err := table.ParseKey(p.options.Get(beforeParameter))
-		if err != nil {
-			return table.ConversationQuery{}, err
-		}
-		query.Before = &before
+	if query.Before, err = p.key(beforeParameter); err != nil {
+		return table.ConversationQuery{}, err
+	}
+	if query.AsOf, err = p.key(asOfParameter); err != nil {
+		return table.ConversationQuery{}, err
 	}
 	return query, nil
+}
+
+// key returns nil if the parameter is absent.
+func (p parameters) key(name string) (*table.Key, error) {
+	if !p.options.Has(name) {
+		return nil, nil
+	}
+	key, err := table.ParseKey(p.options.Get(name))
+	return &key, err
 }
 
 func (p parameters) limit(defaultLimit int) (int, error) {

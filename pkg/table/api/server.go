@@ -71,7 +71,7 @@ func (s *Server) routes() []route {
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
 		{http.MethodDelete, "/exchanges", nil, s.erase},
 		{http.MethodGet, "/count", nil, s.count},
-		{http.MethodGet, "/conversations", []string{beforeParameter, limitParameter}, s.conversations},
+		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
 		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
 		{http.MethodGet, "/series", []string{tokensByParameter}, s.series},
 		{http.MethodGet, "/metadata-keys", nil, s.metadataKeys},
