@@ -102,7 +102,9 @@ func (f Filter) Values() url.Values {
 
 func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 	if number, hasUnit := strings.CutSuffix(text, "d"); hasUnit {
-		if days, err := strconv.Atoi(number); err == nil && days >= 0 {
+		// A larger number could overflow into the future, where an erasure would select everything.
+		const maxDays = 100_000
+		if days, err := strconv.Atoi(number); err == nil && days >= 0 && days <= maxDays {
 			return now.AddDate(0, 0, -days), nil
 		}
 	}
