@@ -295,7 +295,8 @@ func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (ma
 	}
 
 	totals := make(map[int]*turnTotals)
-	totalsByRow := make([]*turnTotals, len(rows))
+	// A corrupt file can skip a row in the scan that it has just matched. That row counts in totals that are dropped.
+	totalsByRow := slices.Repeat([]*turnTotals{{}}, len(rows))
 	err = scanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		index := l.indexByID[value.Text]
 		if totals[index] == nil {
