@@ -1,0 +1,149 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestSelect(t *testing.T) {
+	tests := []struct {
+		name  string
+		query table.Query
+		want  string
+	}{
+		{"newest first", table.Query{}, "f pending e d c b a"},
+		{"oldest first", table.Query{OldestFirst: true}, "a b c d e pending f"},
+		{"without pending events", table.Query{SkipPending: true}, "f e d c b a"},
+		{"limit inside a tie", table.Query{Limit: 4}, "f pending e d"},
+		{"since is inclusive", table.Query{Filter: table.Filter{Since: noon.Add(5 * time.Second)}}, "f pending e"},
+		{"until is exclusive", table.Query{Filter: table.Filter{Until: noon.Add(5 * time.Second)}}, "d c b a"},
+		{"one key", table.Query{Filter: row("c", 2).Key().Filter()}, "c"},
+		{"no match", table.Query{Filter: table.Filter{Text: "zebra"}}, ""},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			s, engine := newStorage(t,
+				table.Rows{row("d", 2), row("f", 9), row("b", 2)}, nil,
+				table.Rows{row("e", 5), row("a", 1)}, table.Rows{row("c", 2)}, table.Rows{row("pending", 7)})
+			s.files[4].isPending = true
+			expectEqual(t, "rows", must(selectIDs(t.Context(), engine, test.query, nil)), test.want)
+		})
+	}
+}
+
+func TestSelectAppliesTheProjection(t *testing.T) {
+	_, engine := newStorage(t, table.Rows{{Service: "a", Input: "b", Request: "c"}})
+	for projection, want := range map[table.Projection]string{
+		table.AllColumns: "abc", table.WithoutBodies: "ab", table.ShortColumns: "a",
+	} {
+		got := ""
+		for x, err := range engine.Select(t.Context(), table.Query{Projection: projection}) {
+			got += must(x, err).Service + x.Input + x.Request
+		}
+		expectEqual(t, "columns", got, want)
+	}
+}
+
+// consecutiveFiles returns files that do not overlap in time. The rows are one second apart, and named by that number.
+func consecutiveFiles(files, rowsPerFile int) []table.Rows {
+	sets := make([]table.Rows, files)
+	for i := range files * rowsPerFile {
+		sets[i/rowsPerFile] = append(sets[i/rowsPerFile], row(fmt.Sprint(i), i))
+	}
+	return sets
+}
+
+func TestSelectReadsOnlyWhatItReturns(t *testing.T) {
+	s, engine := newStorage(t, consecutiveFiles(100, 60)...)
+	ids := must(selectIDs(t.Context(), engine, table.Query{Limit: 50}, nil))
+	expectEqual(t, "returned rows", len(strings.Fields(ids)), 50)
+	expectEqual(t, "read rows", s.readRows, 50)
+	expectEqual(t, "opened files", s.count("open"), 2)
+
+	for range engine.Select(t.Context(), table.Query{}) {
+		break
+	}
+	expectEqual(t, "opened files after a caller stopped at once", s.count("open"), 4)
+
+	ids = must(selectIDs(t.Context(), engine, table.Query{Projection: table.ShortColumns}, nil))
+	expectEqual(t, "returned rows", len(strings.Fields(ids)), 6000)
+	if s.maxHeld > 20 {
+		t.Errorf("%d files were open at once", s.maxHeld)
+	}
+}
+
+func TestSelectBoundsTheBytesInMemory(t *testing.T) {
+	const megabytes, rowsPerFile, files = 4, 2, 64
+	body := strings.Repeat("x", megabytes<<20)
+	tests := []struct {
+		name         string
+		recordedSize *int64
+		maxMegabytes int
+	}{
+		{"true size", new(int64(len(body))), 32},
+		{"huge size", new(int64(1<<63 - 1)), megabytes},
+		// The batch, and the partitions that are being read when it is full.
+		{"negative size", new(int64(-1 << 40)), 32 + 4*rowsPerFile*megabytes},
+		{"no size", nil, 32 + 4*rowsPerFile*megabytes},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			// All files overlap, and their rows are interleaved.
+			sets := make([]table.Rows, files)
+			var want []string
+			for i := range files * rowsPerFile {
+				x := row(fmt.Sprint(i), -i)
+				x.Request, x.RequestBytes = body, test.recordedSize
+				sets[i%files] = append(sets[i%files], x)
+				want = append(want, x.CorrelationID)
+			}
+			s, engine := newStorage(t, sets...)
+
+			got := must(selectIDs(t.Context(), engine, table.Query{}, func() {
+				if s.readRows*megabytes > test.maxMegabytes {
+					t.Errorf("a batch has %d MiB", s.readRows*megabytes)
+				}
+				s.readRows = 0
+			}))
+			expectEqual(t, "rows", got, strings.Join(want, " "))
+		})
+	}
+}
+
+func TestSelectResumesAfterAnErasure(t *testing.T) {
+	for _, oldestFirst := range []bool{false, true} {
+		// Three rows have each time, so the query resumes in the middle of a tie.
+		var rows table.Rows
+		for i := range 200 {
+			rows = append(rows, row(fmt.Sprintf("%03d", i), i/3))
+		}
+		s, engine := newStorage(t, rows)
+		q := table.Query{OldestFirst: oldestFirst}
+
+		got := must(selectIDs(t.Context(), engine, q, func() { s.files[0].erase("100") }))
+		expectEqual(t, "number of rows", len(strings.Fields(got)), 199)
+		expectEqual(t, "rows", got, must(selectIDs(t.Context(), engine, q, nil)))
+	}
+}
+
+func TestSelectDoesNotResumeBetweenEqualKeys(t *testing.T) {
+	var rows table.Rows
+	for range 100 {
+		rows = append(rows, row("same", 0))
+	}
+	s, engine := newStorage(t, rows)
+	_, err := selectIDs(t.Context(), engine, table.Query{}, func() { s.files[0].erase() })
+	if !errors.Is(err, table.ErrConflict) {
+		t.Errorf("got %v, want a conflict", err)
+	}
+}
