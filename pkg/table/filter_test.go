@@ -36,7 +36,7 @@ func TestParseFilter(t *testing.T) {
 		"text=+dear+erika+":                 {Text: "dear erika"},
 		"status=5xx&team=risk":              {Where: map[string]string{"status": "5xx", "team": "risk"}},
 		"metadata.text=a":                   {Where: map[string]string{"metadata.text": "a"}},
-		"since=7d&until=90m":                {Since: filterNow.Add(-168 * time.Hour), Until: filterNow.Add(-90 * time.Minute)},
+		"since=7d&until=90m":                {Since: filterNow.AddDate(0, 0, -7), Until: filterNow.Add(-90 * time.Minute)},
 		"since=2026-12-21":                  {Since: filterNow.Add(-12 * time.Hour)},
 		"since=2026-12-21T14:00":            {Since: filterNow.Add(2 * time.Hour)},
 		"until=2026-12-21T11:00:00.000001Z": {Until: filterNow.Add(time.Microsecond)},

@@ -117,7 +117,8 @@ func TestWhatAPersonReadsIsFound(t *testing.T) {
 				"\n\ndata: [DONE]\n\n",
 			wantInput: "Who called?", wantOutput: "Erika Mustermann called.",
 			phrases: []string{
-				"mustermann", "erika  mustermann", `"GRÄFIN"`, "Gra\u0308fin", "be brief", "who called?", "c-17", "finish_reason",
+				"mustermann", "erika  mustermann", `"GRÄFIN"`, "Gra\u0308fin", "be brief", "who called?",
+				"c-17", "finish_reason",
 			},
 		},
 		{

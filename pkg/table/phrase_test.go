@@ -176,7 +176,8 @@ func naiveOccurs(wanted, text string) bool {
 		readings[position] = naiveReadings(text, position)
 	}
 	isSame := func(a, b rune) bool {
-		return strings.EqualFold(string(a), string(b)) || strings.ContainsRune("iIİı", a) && strings.ContainsRune("iIİı", b)
+		areTurkish := strings.ContainsRune("iIİı", a) && strings.ContainsRune("iIİı", b)
+		return areTurkish || strings.EqualFold(string(a), string(b))
 	}
 
 	for _, form := range []string{wanted, norm.NFC.String(wanted), norm.NFD.String(wanted)} {

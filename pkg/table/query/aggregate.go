@@ -19,23 +19,37 @@ import (
 // maxValuesBytes bounds the distinct values that one query collects.
 const maxValuesBytes = 4 << 20
 
-// partial is the result of an aggregation for one partition.
-type partial interface {
+// partial is the result of an aggregation for some partitions.
+type partial[T any] interface {
+	// merge adds the result for other partitions. It must not modify its argument, which can be cached.
+	merge(other T)
 	// sizeBytes estimates its memory.
 	sizeBytes() int
 }
 
 // aggregation describes a query whose result can be computed for each partition on its own.
-type aggregation[T partial] struct {
+type aggregation[T partial[T]] struct {
 	// name must include every parameter of compute, because it is part of the cache key.
 	name    string
 	compute func(ctx context.Context, set table.RowSet, matching table.Selection) (T, error)
-	// merge adds a partial result to the total. It must not modify its argument, which can be cached.
-	merge func(T)
+	empty   func() T
 }
 
 // run merges the results of all partitions, and returns those that it had to skip.
-func (a aggregation[T]) run(ctx context.Context, e *Engine, filter table.Filter) ([]*table.UnreadableError, error) {
+func (a aggregation[T]) run(
+	ctx context.Context, e *Engine, filter table.Filter,
+) (total T, unreadable []*table.UnreadableError, err error) {
+	err = retryReplaced(func() error {
+		total = a.empty()
+		unreadable, err = a.mergeSnapshot(ctx, e, filter, total)
+		return err
+	})
+	return total, unreadable, err
+}
+
+func (a aggregation[T]) mergeSnapshot(
+	ctx context.Context, e *Engine, filter table.Filter, total T,
+) ([]*table.UnreadableError, error) {
 	generation := e.cache.currentGeneration()
 	p, err := e.newPlan(ctx, filter, new(unreadableFiles))
 	if err != nil {
@@ -43,7 +57,10 @@ func (a aggregation[T]) run(ctx context.Context, e *Engine, filter table.Filter)
 	}
 	defer p.close()
 
-	filterKeys := map[*table.Matcher]string{p.matcher: filterKey(p.matcher), p.untimedMatcher: filterKey(p.untimedMatcher)}
+	filterKeys := map[*table.Matcher]string{
+		p.matcher:        filterKey(p.matcher),
+		p.untimedMatcher: filterKey(p.untimedMatcher),
+	}
 	computeCached := func(ctx context.Context, partition *Partition) (T, error) {
 		matcher := p.matcherFor(partition)
 		key := cacheKey{partition: partition.CacheKey, aggregation: a.name, filter: filterKeys[matcher]}
@@ -56,7 +73,7 @@ func (a aggregation[T]) run(ctx context.Context, e *Engine, filter table.Filter)
 		}
 		return result, err
 	}
-	err = mapPartitions(ctx, p, p.partitions, computeCached, a.merge)
+	err = mapPartitions(ctx, p, p.partitions, computeCached, total.merge)
 	return p.unreadable.take(), err
 }
 
@@ -87,24 +104,27 @@ func filterKey(matcher *table.Matcher) string {
 
 type rowCount int
 
-func (rowCount) sizeBytes() int {
+func (c *rowCount) merge(other *rowCount) {
+	*c += *other
+}
+
+func (*rowCount) sizeBytes() int {
 	return 0
 }
 
 // Count implements [table.Querier].
 func (e *Engine) Count(ctx context.Context, filter table.Filter) (table.Count, error) {
-	total := 0
-	unreadable, err := aggregation[rowCount]{
+	total, unreadable, err := aggregation[*rowCount]{
 		name: "count",
-		compute: func(_ context.Context, _ table.RowSet, rows table.Selection) (rowCount, error) {
-			return rowCount(len(rows)), nil
+		compute: func(_ context.Context, _ table.RowSet, rows table.Selection) (*rowCount, error) {
+			return new(rowCount(len(rows))), nil
 		},
-		merge: func(count rowCount) { total += int(count) },
+		empty: func() *rowCount { return new(rowCount) },
 	}.run(ctx, e, filter)
 	if err != nil {
 		return table.Count{}, err
 	}
-	return table.Count{Exchanges: total, Unreadable: unreadable}, nil
+	return table.Count{Exchanges: int(*total), Unreadable: unreadable}, nil
 }
 
 // Values implements [table.Querier]. It collects up to 4 MiB of distinct values.
@@ -112,13 +132,12 @@ func (e *Engine) Values(ctx context.Context, filter table.Filter, field string) 
 	if field == "" {
 		return table.ValueCounts{}, table.Invalidf("missing field: name a column or a metadata attribute")
 	}
-	total := newValueCounter()
-	unreadable, err := aggregation[*valueCounter]{
+	total, unreadable, err := aggregation[*valueCounter]{
 		name: "values " + field,
 		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*valueCounter, error) {
 			return countValues(ctx, set, rows, table.ParseField(field))
 		},
-		merge: total.merge,
+		empty: newValueCounter,
 	}.run(ctx, e, filter)
 	if err != nil {
 		return table.ValueCounts{}, err
@@ -134,7 +153,9 @@ func (e *Engine) Values(ctx context.Context, filter table.Filter, field string) 
 	return result, nil
 }
 
-func countValues(ctx context.Context, set table.RowSet, rows table.Selection, field table.Field) (*valueCounter, error) {
+func countValues(
+	ctx context.Context, set table.RowSet, rows table.Selection, field table.Field,
+) (*valueCounter, error) {
 	type cell struct {
 		index int
 		count *int
@@ -157,8 +178,7 @@ func countValues(ctx context.Context, set table.RowSet, rows table.Selection, fi
 
 // MetadataKeys implements [table.Querier]. It collects up to 4 MiB of names.
 func (e *Engine) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
-	total := newValueCounter()
-	_, err := aggregation[*valueCounter]{
+	total, _, err := aggregation[*valueCounter]{
 		name: "metadata keys",
 		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*valueCounter, error) {
 			counter := newValueCounter()
@@ -167,7 +187,7 @@ func (e *Engine) MetadataKeys(ctx context.Context, filter table.Filter) ([]strin
 			})
 			return counter, err
 		},
-		merge: total.merge,
+		empty: newValueCounter,
 	}.run(ctx, e, filter)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ package query
 
 import (
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"strings"
@@ -24,12 +23,12 @@ func (e *Engine) Conversations(ctx context.Context, query table.ConversationQuer
 		return table.ConversationPage{}, table.Invalidf("invalid limit %d: must be from 1 to %d",
 			query.Limit, table.MaxConversationsPerPage)
 	}
-	for attempt := 1; ; attempt++ {
-		page, err := e.readPage(ctx, query)
-		if attempt == maxAttempts || !errors.Is(err, table.ErrConflict) {
-			return page, err
-		}
-	}
+	var page table.ConversationPage
+	err := retryReplaced(func() (err error) {
+		page, err = e.readPage(ctx, query)
+		return err
+	})
+	return page, err
 }
 
 func (e *Engine) readPage(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
@@ -187,7 +186,9 @@ func shortenTexts(x *table.Exchange) {
 }
 
 // summarize returns the conversations of those candidates that were not on an earlier page.
-func (l *conversationLister) summarize(ctx context.Context, candidates []*table.Exchange) ([]table.Conversation, error) {
+func (l *conversationLister) summarize(
+	ctx context.Context, candidates []*table.Exchange,
+) ([]table.Conversation, error) {
 	lookup := &turnLookup{query: l.query, plan: l.plan, indexByID: make(map[string]int)}
 	totals := make([]turnTotals, len(candidates))
 	for i, x := range candidates {

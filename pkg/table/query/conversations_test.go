@@ -16,7 +16,9 @@ import (
 )
 
 // listPages returns the conversations of all pages. It calls betweenPages before each page but the first.
-func listPages(t *testing.T, engine *query.Engine, q table.ConversationQuery, betweenPages func()) [][]table.Conversation {
+func listPages(
+	t *testing.T, engine *query.Engine, q table.ConversationQuery, betweenPages func(),
+) [][]table.Conversation {
 	t.Helper()
 	var pages [][]table.Conversation
 	for range 1000 {

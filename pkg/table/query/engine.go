@@ -18,8 +18,8 @@ SPDX-License-Identifier: Apache-2.0
 // results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
 //
 // A partition can fail in three ways. If it is unreadable, it is skipped and named once in the result. If it was
-// replaced or deleted during the query, it is read again, and the query ends with [table.ErrConflict] if that keeps
-// happening. Any other error ends the query.
+// replaced or deleted during the query, it is opened again, or the query goes on from a new snapshot, and ends with
+// [table.ErrConflict] only if that keeps happening. Any other error ends the query.
 package query
 
 import "github.com/sidenote-dev/sidenote/pkg/table"

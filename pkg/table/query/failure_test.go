@@ -134,6 +134,20 @@ func TestErasureDuringAQueryLosesNoOtherRow(t *testing.T) {
 	})
 }
 
+func TestCompactionDuringAQueryLosesNoRow(t *testing.T) {
+	for name, method := range methods {
+		s, engine := threeFiles(t)
+		s.fail = func(f *file, _ string) error {
+			if f.name != "1" {
+				return nil
+			}
+			s.files[1] = &file{name: "compacted", rows: f.rows}
+			return table.ErrConflict
+		}
+		expectEqual(t, name, must(method(t.Context(), engine, table.Filter{})), outcome{Exchanges: 6})
+	}
+}
+
 func TestFileThatKeepsDisappearingIsAConflict(t *testing.T) {
 	failAtEachStep(t, func(*file, bool) error { return table.ErrNotFound }, func(t *testing.T, _ outcome, err error) {
 		if !errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound) {

@@ -119,13 +119,13 @@ func mapPartitions[T any](
 	for chunk := range slices.Chunk(partitions, maxParallelScans) {
 		results := make([]*T, len(chunk))
 		err := inParallel(ctx, len(chunk), p.parallelism(), func(ctx context.Context, i int) error {
-			result, err := compute(ctx, &chunk[i])
-			for attempt := 1; attempt < maxAttempts && isReplaced(err); attempt++ {
-				result, err = compute(ctx, &chunk[i])
-			}
-			if err == nil {
-				results[i] = &result
-			}
+			err := retryReplaced(func() error {
+				result, err := compute(ctx, &chunk[i])
+				if err == nil {
+					results[i] = &result
+				}
+				return err
+			})
 			return p.handleFailure(&chunk[i], err)
 		})
 		// Even after an error, because a result can hold an open partition.
@@ -154,6 +154,15 @@ func inParallel(ctx context.Context, count, limit int, task func(ctx context.Con
 		})
 	}
 	return group.Wait()
+}
+
+// retryReplaced calls read again if it fails because a partition was replaced or deleted.
+func retryReplaced(read func() error) error {
+	err := read()
+	for attempt := 1; attempt < maxAttempts && isReplaced(err); attempt++ {
+		err = read()
+	}
+	return err
 }
 
 func isReplaced(err error) bool {

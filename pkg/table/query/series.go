@@ -58,13 +58,12 @@ func (e *Engine) Series(ctx context.Context, filter table.Filter, tokensBy strin
 	end := until + (length-until%length)%length
 	filter.Since, filter.Until = start.Time(), end.Time()
 
-	total := make(stepsByStart)
-	unreadable, err := aggregation[stepsByStart]{
+	total, unreadable, err := aggregation[stepsByStart]{
 		name: fmt.Sprintf("series %d %s", length, tokensBy),
 		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (stepsByStart, error) {
 			return computeSteps(ctx, set, rows, length, tokensBy)
 		},
-		merge: total.merge,
+		empty: func() stepsByStart { return make(stepsByStart) },
 	}.run(ctx, e, filter)
 	if err != nil {
 		return table.Series{}, err

@@ -46,7 +46,8 @@ type Partition struct {
 	//
 	// An erasure or retention can replace or delete a partition during a query. Open must then return its current rows,
 	// or an empty [table.Rows] if it is gone. A RowSet whose data has changed since it was opened must fail with
-	// [table.ErrConflict] or [table.ErrNotFound], and the engine opens the partition again.
+	// [table.ErrConflict] or [table.ErrNotFound], and the engine opens the partition again. If Open itself keeps
+	// failing like that, for example because the rows moved to another file, the engine takes a new snapshot.
 	Open func(ctx context.Context) (rows table.RowSet, release func(), err error)
 	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
 	// than reading the column. Nil stands for a function that returns true.

@@ -197,7 +197,9 @@ func (o *openFile) Scan(
 	})
 }
 
-func (o *openFile) Read(ctx context.Context, rows table.Selection, projection table.Projection) ([]*table.Exchange, error) {
+func (o *openFile) Read(
+	ctx context.Context, rows table.Selection, projection table.Projection,
+) ([]*table.Exchange, error) {
 	if err := o.begin("read", rows); err != nil {
 		return nil, err
 	}
