@@ -205,7 +205,8 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	return b.put(ctx, team, change{name: name, from: location}, write)
 }
 
-// Delete implements objstore.Bucket.
+// Delete implements objstore.Bucket. If the name no longer exists because another engine may have compacted the file,
+// the error matches table.ErrConflict, so that an erasure looks for the rows again.
 func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 	name, isBlock := parseBlockName(object.Name)
 	if !isBlock {

@@ -65,7 +65,8 @@ func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(
 
 // commit applies a change, and tries again while other processes commit first. Afterwards List shows the result.
 func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
-	for attempt := 1; team.locationOf(c.name) != c.to; attempt++ {
+	isCommitted := false
+	for attempt := 1; !isCommitted && team.locationOf(c.name) != c.to; attempt++ {
 		if team.locationOf(c.name) != c.from {
 			return conflictError(c.name)
 		}
@@ -87,9 +88,10 @@ func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
 		if !isSettled {
 			return b.outcomeUnknown(c, commitErr)
 		}
-		if commitErr == nil {
-			break
-		}
+		isCommitted = commitErr == nil
+	}
+	if c.to == "" && !isCommitted && team.hasCompactedFiles() {
+		return conflictError(c.name)
 	}
 
 	// The change is durable, so this is no error for the caller. The next commit tries again.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
 
 // PurgeVersions implements objstore.Bucket. It expires all old snapshots of the name's table, so a query of another
@@ -102,7 +103,11 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 			return err
 		}
 	}
-	err = team.storage.PurgeMatching(ctx, keyOf(prefix), hasName)
+	err = team.storage.PurgeMatching(ctx, keyOf(prefix), func(key string) bool {
+		// The rows of a compacted file can come from any earlier data file of the table.
+		isDataFile := strings.HasPrefix(key, keyOf(team.Location()+"/")) && strings.HasSuffix(key, objstore.Extension)
+		return hasName(key) || name.Kind() == block.KindCompacted && isDataFile
+	})
 	if recentErr != nil {
 		return recentErr
 	}

@@ -22,7 +22,7 @@ func TestPurgeVersions(t *testing.T) {
 		wantDataFiles int
 	}{
 		{name: "nothing is in the way", prepare: func(*warehouse) {}, wantDataFiles: 1},
-		{name: "another engine has compacted the block", prepare: (*warehouse).compact, wantDataFiles: 1 + 2},
+		{name: "another engine has compacted the block", prepare: (*warehouse).compact, wantDataFiles: 1},
 		{
 			name:          "a tag",
 			prepare:       (*warehouse).tag,
@@ -37,6 +37,7 @@ func TestPurgeVersions(t *testing.T) {
 		{
 			name:    "an object lock",
 			prepare: func(w *warehouse) { w.s3.Locked.Store(true) },
+			// The replaced file remains below a delete marker.
 			wantErr: "locked until 2027-01-20", wantDataFiles: 1 + 2,
 		},
 	}

@@ -59,6 +59,16 @@ func (t *teamTable) locationOf(name block.Name) string {
 	return t.locations[name.String()]
 }
 
+// hasCompactedFiles reports whether the rows of a file that is gone may still exist under another name.
+func (t *teamTable) hasCompactedFiles() bool {
+	for text := range t.locations {
+		if name, _ := parseBlockName(text); name.Kind() == block.KindCompacted {
+			return true
+		}
+	}
+	return false
+}
+
 // snapshotID returns 0 if the table has no snapshot yet.
 func (t *teamTable) snapshotID() int64 {
 	if snapshot := t.CurrentSnapshot(); snapshot != nil {
