@@ -1,0 +1,206 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"encoding/base64"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (s *Server) registerBodyRoutes() {
+	s.handle("GET /exchange/{key}/{body}", handleBodyDownload)
+	s.handle("GET /exchange/{key}/{body}/{index}", handleBodyImage)
+}
+
+// maxImages bounds the images that a page shows of one body.
+const maxImages = 12
+
+// body holds the columns of either the request or the response of an exchange.
+type body struct {
+	// Name is "request" or "response".
+	Name, Title string
+	URL         string
+	ContentType string
+	Size        *int64
+	// Omitted is the reason why the body is not stored.
+	Omitted string
+
+	text   string
+	binary []byte
+	// readable is the input or the output.
+	readable string
+}
+
+func requestBody(x *table.Exchange) body {
+	return body{
+		Name:        "request",
+		Title:       "Request",
+		URL:         exchangePath(x.Key()) + "/request",
+		ContentType: x.RequestType,
+		Size:        x.RequestBytes,
+		Omitted:     x.RequestOmitted,
+		text:        x.Request,
+		binary:      x.RequestBinary,
+		readable:    x.Input,
+	}
+}
+
+func responseBody(x *table.Exchange) body {
+	return body{
+		Name:        "response",
+		Title:       "Response",
+		URL:         exchangePath(x.Key()) + "/response",
+		ContentType: x.ResponseType,
+		Size:        x.ResponseBytes,
+		Omitted:     x.ResponseOmitted,
+		text:        x.Response,
+		binary:      x.ResponseBinary,
+		readable:    x.Output,
+	}
+}
+
+// IsBinary reports whether the body is stored as bytes.
+func (b body) IsBinary() bool {
+	return len(b.binary) > 0
+}
+
+// body reads the body that the path names.
+func (r *request) body() (body, error) {
+	x, err := r.exchange()
+	if err != nil {
+		return body{}, err
+	}
+	switch r.PathValue("body") {
+	case "request":
+		return requestBody(x), nil
+	case "response":
+		return responseBody(x), nil
+	default:
+		return body{}, fmt.Errorf("page %w", table.ErrNotFound)
+	}
+}
+
+// handleBodyDownload serves a body as an attachment, so that the browser never interprets it.
+func handleBodyDownload(w http.ResponseWriter, r *request) error {
+	b, err := r.body()
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Disposition", "attachment; filename=body")
+	_, _ = io.WriteString(w, b.text)
+	_, _ = w.Write(b.binary)
+	return nil
+}
+
+func handleBodyImage(w http.ResponseWriter, r *request) error {
+	b, err := r.body()
+	if err != nil {
+		return err
+	}
+	index := 0
+	for image := range b.images() {
+		if strconv.Itoa(index) == r.PathValue("index") {
+			w.Header().Set("Content-Type", image.contentType)
+			_, _ = w.Write(image.decode())
+			return nil
+		}
+		index++
+	}
+	return fmt.Errorf("image %w", table.ErrNotFound)
+}
+
+type bodyView struct {
+	body
+	Text        string
+	IsTruncated bool
+	Images      []link
+	// OmittedImages is the number of further images.
+	OmittedImages int
+}
+
+// newBodyView shows a body as it is stored, or formatted: with JSON indented and binary tensors decoded.
+func newBodyView(b body, isFormatted bool) bodyView {
+	text := b.text
+	if isFormatted {
+		if b.IsBinary() {
+			text = b.readable
+		}
+		text = indentJSON(text)
+	}
+
+	view := bodyView{body: b, Text: truncate(text, maxTextBytes), IsTruncated: len(text) > maxTextBytes}
+	for range b.images() {
+		index := len(view.Images)
+		if index == maxImages {
+			view.OmittedImages++
+			continue
+		}
+		view.Images = append(view.Images, link{
+			Label: fmt.Sprintf("Image %d of the %s", index+1, b.Name),
+			URL:   fmt.Sprintf("%s/%d", b.URL, index),
+		})
+	}
+	return view
+}
+
+// embeddedImage has either data, if the whole body is an image, or a base64 string from JSON.
+type embeddedImage struct {
+	contentType string
+	data        []byte
+	encoded     string
+}
+
+func (i embeddedImage) decode() []byte {
+	if i.data != nil {
+		return i.data
+	}
+	return decodeBase64(i.encoded)
+}
+
+// images finds images by their first bytes, because each API has its own field names for them.
+func (b body) images() iter.Seq[embeddedImage] {
+	const sniffedChars = 100
+
+	return func(yield func(embeddedImage) bool) {
+		if contentType := detectImageType(b.binary); contentType != "" {
+			yield(embeddedImage{contentType: contentType, data: b.binary})
+			return
+		}
+		for encoded := range strings.SplitSeq(b.text, `"`) {
+			if strings.HasPrefix(encoded, "data:") {
+				_, encoded, _ = strings.Cut(encoded, ",")
+			}
+			contentType := detectImageType(decodeBase64(encoded[:min(len(encoded), sniffedChars)]))
+			if contentType != "" && !yield(embeddedImage{contentType: contentType, encoded: encoded}) {
+				return
+			}
+		}
+	}
+}
+
+// decodeBase64 decodes as much of a JSON string as it can. Some encoders escape slashes.
+func decodeBase64(encoded string) []byte {
+	data, _ := base64.StdEncoding.DecodeString(strings.ReplaceAll(encoded, `\`, ""))
+	return data
+}
+
+// detectImageType returns "" unless data begins an image that every browser shows and that cannot contain scripts.
+func detectImageType(data []byte) string {
+	switch contentType := http.DetectContentType(data); contentType {
+	case "image/png", "image/jpeg", "image/gif", "image/webp":
+		return contentType
+	default:
+		return ""
+	}
+}

@@ -1,0 +1,101 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// errNoResponse means that a request was sent again, and the model did not respond.
+var errNoResponse = errors.New("no response")
+
+// statusCode maps an error to an HTTP status.
+func statusCode(err error) int {
+	switch {
+	case errors.Is(err, errNoResponse):
+		return http.StatusBadGateway
+	case errors.Is(err, table.ErrInvalid):
+		return http.StatusBadRequest
+	case errors.Is(err, table.ErrForbidden):
+		return http.StatusForbidden
+	case errors.Is(err, table.ErrNotFound):
+		return http.StatusNotFound
+	case errors.Is(err, table.ErrConflict):
+		return http.StatusConflict
+	case errors.Is(err, table.ErrUnavailable):
+		return http.StatusServiceUnavailable
+	default:
+		return http.StatusInternalServerError
+	}
+}
+
+type errorView struct {
+	Title, Message string
+}
+
+// renderError can show any message, because a team's Querier has already removed the details.
+func (s *Server) renderError(w http.ResponseWriter, err error) {
+	s.logError(err)
+	status := statusCode(err)
+	s.render(w, status, "error.html", errorView{Title: http.StatusText(status), Message: err.Error()})
+}
+
+// fragmentError returns the message that a part of the list page shows in place of its content.
+func (s *Server) fragmentError(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "The query timed out. Choose a shorter time range."
+	}
+	s.logError(err)
+	return err.Error()
+}
+
+// logError logs the failures of the table server itself. Other errors can quote a filter or a model's response.
+func (s *Server) logError(err error) {
+	status := statusCode(err)
+	isServerError := status == http.StatusInternalServerError || status == http.StatusServiceUnavailable
+	if !isServerError || errors.Is(err, context.Canceled) {
+		return
+	}
+
+	// A team is told to ask the operator, who needs the cause that the team's message hides.
+	cause := err
+	for errors.Unwrap(cause) != nil {
+		cause = errors.Unwrap(cause)
+	}
+	s.logger.Error("failed to serve a web UI page", zap.Error(err), zap.NamedError("cause", cause))
+}
+
+// unreadableView says that a result is incomplete.
+type unreadableView struct {
+	Files []*table.UnreadableError
+	// Omitted is the number of further files.
+	Omitted int
+}
+
+// newUnreadableView names each file once, although several queries may have reported it.
+func newUnreadableView(files []*table.UnreadableError) unreadableView {
+	const maxFiles = 10
+
+	var view unreadableView
+	isListed := make(map[string]bool)
+	for _, file := range files {
+		switch {
+		case isListed[file.File]:
+		case len(view.Files) < maxFiles:
+			view.Files = append(view.Files, file)
+		default:
+			view.Omitted++
+		}
+		isListed[file.File] = true
+	}
+	return view
+}

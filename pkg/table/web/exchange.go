@@ -1,0 +1,170 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (s *Server) registerExchangeRoutes() {
+	s.handle("GET /exchange/{key}", s.handleExchange)
+}
+
+func exchangePath(key table.Key) string {
+	return "/exchange/" + url.PathEscape(key.String())
+}
+
+// formatParameter names the format in which an exchange is shown.
+const formatParameter = "_format"
+
+type exchangeFormat struct {
+	name, label string
+}
+
+var (
+	chatFormat = exchangeFormat{name: "chat", label: "Chat"}
+	textFormat = exchangeFormat{name: "text", label: "Text"}
+	jsonFormat = exchangeFormat{name: "json", label: "Formatted"}
+	rawFormat  = exchangeFormat{name: "raw", label: "Raw"}
+)
+
+type exchangeView struct {
+	Exchange *table.Exchange
+	Formats  []link
+	ListURL  string
+	// ConversationURL is empty for an exchange without a conversation.
+	ConversationURL string
+	// ResendURL is empty for teams, and if there is a SkipReason.
+	ResendURL, SkipReason string
+
+	// Chat is nil in the formats that show the bodies.
+	Chat              *chatView
+	Request, Response bodyView
+	// ErrorMessage is extracted from a failed response, because a stack trace is hard to read as a JSON string.
+	ErrorMessage string
+
+	Metadata   []metadataEntry
+	Parameters []payload.Parameter
+	Tools      []payload.Tool
+}
+
+// chatView is an exchange with a language model, as messages.
+type chatView struct {
+	Input, Output, Reasoning message
+	History                  []message
+	// OutputTitle is the heading of the output, and Warning says what is wrong with it despite its status.
+	OutputTitle, Warning string
+	IsTruncated          bool
+}
+
+type metadataEntry struct {
+	Field, Value string
+}
+
+func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
+	x, err := r.exchange()
+	if err != nil {
+		return err
+	}
+
+	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
+	s.render(w, http.StatusOK, "exchange.html", view)
+	return nil
+}
+
+// exchange reads the exchange whose key is in the path.
+func (r *request) exchange() (*table.Exchange, error) {
+	key, err := table.ParseKey(r.PathValue("key"))
+	if err != nil {
+		return nil, fmt.Errorf("exchange %w", table.ErrNotFound)
+	}
+	return table.Get(r.Context(), r.querier, key)
+}
+
+func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exchangeView {
+	request := x.Decoder().DecodeRequest(x.RequestBody())
+	formats := []exchangeFormat{jsonFormat, rawFormat}
+	if len(request.Messages) > 0 {
+		formats = []exchangeFormat{chatFormat, textFormat, jsonFormat, rawFormat}
+	}
+	index := slices.IndexFunc(formats, func(format exchangeFormat) bool { return format.name == formatName })
+	current := formats[max(index, 0)]
+
+	view := exchangeView{
+		Exchange: x,
+		ListURL:  filter.url("/"),
+		Request:  newBodyView(requestBody(x), current == jsonFormat),
+		Response: newBodyView(responseBody(x), current == jsonFormat),
+	}
+	for _, format := range formats {
+		formatURL := filter.url(exchangePath(x.Key()), formatParameter, format.name)
+		view.Formats = append(view.Formats, link{Label: format.label, URL: formatURL, IsCurrent: format == current})
+	}
+	if x.ConversationID != "" {
+		view.ConversationURL = filter.url(conversationPath(x.ConversationID))
+	}
+	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
+		entry := metadataEntry{Field: attributeField(attribute), Value: x.Metadata[attribute]}
+		view.Metadata = append(view.Metadata, entry)
+	}
+	if len(request.Messages) > 0 {
+		view.Parameters = truncateParameters(request.Parameters)
+		view.Tools = request.Tools
+	}
+
+	if current == chatFormat || current == textFormat {
+		view.Chat = newChatView(x, request, &messageFormatter{isPlain: current == textFormat})
+	} else {
+		view.ErrorMessage = errorMessage(x)
+	}
+	return view
+}
+
+func newChatView(x *table.Exchange, request payload.Payload, formatter *messageFormatter) *chatView {
+	view := &chatView{OutputTitle: "Output"}
+	view.Output = formatter.format(x.Output)
+	view.Input = formatter.format(x.Input)
+	view.Reasoning = formatter.format(x.Reasoning)
+	view.History = formatter.formatHistory(request, x.Input)
+	view.IsTruncated = formatter.isTruncated
+
+	switch {
+	case x.HasFailed() && x.Status/100 == 2:
+		view.Warning = newStatusBadge(x).Title
+	case x.HasFailed():
+		view.OutputTitle = "Error"
+	}
+	return view
+}
+
+func truncateParameters(parameters []payload.Parameter) []payload.Parameter {
+	const maxValueBytes = 100
+
+	truncated := slices.Clone(parameters)
+	for i := range truncated {
+		truncated[i].Value = truncate(truncated[i].Value, maxValueBytes)
+	}
+	return truncated
+}
+
+// errorMessage returns "" if the exchange succeeded, or if the message is the whole body.
+func errorMessage(x *table.Exchange) string {
+	if !x.HasFailed() {
+		return ""
+	}
+	text := payload.ErrorMessage([]byte(x.Response))
+	if text == x.Response {
+		return ""
+	}
+	return truncate(text, maxTextBytes)
+}

@@ -1,0 +1,168 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// maxTextBytes bounds the text that a page shows of an exchange, or of a conversation. Users download the rest.
+const maxTextBytes = 1 << 20
+
+// truncate returns at most maxBytes of a text, followed by an ellipsis if there was more.
+func truncate(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxBytes], "") + "…"
+}
+
+// formatClock includes the date unless it is today. In a browser, app.js converts the time to the user's time zone.
+func formatClock(timestamp table.Timestamp, now time.Time) string {
+	t := timestamp.Time()
+	if t.Format(time.DateOnly) == now.UTC().Format(time.DateOnly) {
+		return t.Format("15:04:05 UTC")
+	}
+	return t.Format("2 Jan 15:04:05 UTC")
+}
+
+func formatDuration(milliseconds *int64) string {
+	switch {
+	case milliseconds == nil:
+		return ""
+	case *milliseconds < 1000:
+		return fmt.Sprintf("%d ms", *milliseconds)
+	default:
+		return fmt.Sprintf("%.1f s", float64(*milliseconds)/1000)
+	}
+}
+
+func formatSize(size *int64) string {
+	switch {
+	case size == nil:
+		return ""
+	case *size < 1000:
+		return fmt.Sprintf("%d bytes", *size)
+	case *size < 1_000_000:
+		return fmt.Sprintf("%.1f kB", float64(*size)/1e3)
+	default:
+		return fmt.Sprintf("%.1f MB", float64(*size)/1e6)
+	}
+}
+
+// formatCompact abbreviates a large number to thousands or millions.
+func formatCompact(number float64) string {
+	switch {
+	case number < 10_000:
+		return fmt.Sprintf("%.0f", number)
+	case number < 1_000_000:
+		return fmt.Sprintf("%.0fk", number/1e3)
+	default:
+		return fmt.Sprintf("%.1fM", number/1e6)
+	}
+}
+
+// formatCount returns a count with a noun that has a regular plural.
+func formatCount(count int, noun string) string {
+	if count == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", count, noun)
+}
+
+func formatExchangeTokens(x *table.Exchange) string {
+	if x.InputTokens == nil || x.OutputTokens == nil {
+		return ""
+	}
+	return formatTokens(*x.InputTokens, *x.OutputTokens)
+}
+
+func formatConversationTokens(conversation table.Conversation) string {
+	if conversation.InputTokens == 0 && conversation.OutputTokens == 0 {
+		return ""
+	}
+	return formatTokens(conversation.InputTokens, conversation.OutputTokens)
+}
+
+func formatTokens(input, output int64) string {
+	return fmt.Sprintf("%d in, %d out", input, output)
+}
+
+// statusBadge shows whether an exchange succeeded. Class is a CSS class.
+type statusBadge struct {
+	Class, Label, Title string
+}
+
+func newStatusBadge(x *table.Exchange) statusBadge {
+	code := strconv.FormatInt(x.Status, 10)
+	switch {
+	case x.Failed == nil:
+		return statusBadge{Class: "pending", Label: "…", Title: "No response event has arrived"}
+	case x.HasFailed() && x.Status == 0:
+		return statusBadge{Class: "error", Label: "failed", Title: "The model did not respond"}
+	case x.HasFailed() && x.Status < 300:
+		return statusBadge{Class: "error", Label: code + " broken", Title: "The response is incomplete or has an error"}
+	case x.HasFailed():
+		return statusBadge{Class: "error", Label: code, Title: "Failed"}
+	case x.Status == 0:
+		return statusBadge{Class: "success", Label: "ok", Title: "Succeeded"}
+	default:
+		return statusBadge{Class: "success", Label: code, Title: "Succeeded"}
+	}
+}
+
+// scalarArray matches an indented array without strings, objects or arrays.
+var scalarArray = regexp.MustCompile(`\[\n[^\[\]{}"]+\]`)
+
+// indentJSON returns JSON in a readable form. It returns the text unchanged if it is not JSON, is too long to be shown
+// in full, or is nested so deeply that the result would be mostly spaces.
+func indentJSON(text string) string {
+	const maxGrowth = 10
+
+	if len(text) > maxTextBytes || countIndentation(text) > maxGrowth*len(text) {
+		return text
+	}
+	var indented bytes.Buffer
+	if err := json.Indent(&indented, []byte(text), "", "  "); err != nil {
+		return text
+	}
+	// With one line for each number, a small tensor would fill the page.
+	return scalarArray.ReplaceAllStringFunc(indented.String(), func(array string) string {
+		return "[" + strings.Join(strings.Fields(array[1:len(array)-1]), " ") + "]"
+	})
+}
+
+// countIndentation returns the number of spaces that indenting JSON would add at the starts of lines.
+func countIndentation(text string) int {
+	var depth, spaces int
+	isInString := false
+	for i := 0; i < len(text); i++ {
+		switch char := text[i]; {
+		case char == '"':
+			isInString = !isInString
+		case isInString && char == '\\':
+			i++
+		case isInString:
+		case char == '{' || char == '[':
+			depth++
+			spaces += 2 * depth
+		case char == '}' || char == ']':
+			depth--
+			spaces += 2 * depth
+		case char == ',':
+			spaces += 2 * depth
+		}
+	}
+	return spaces
+}

@@ -1,0 +1,241 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (s *Server) registerListRoutes() {
+	s.handle("GET /{$}", s.handleList)
+}
+
+const (
+	rowsPerPage = 50
+	// maxRowTags bounds the metadata attributes of a row, each of which is a link that repeats the filter.
+	maxRowTags = 20
+
+	// A live list is polled at least minPollInterval apart. A slow query is polled less often, so that it keeps the
+	// server busy for at most one part in pollIntervalFactor.
+	minPollInterval    = 2 * time.Second
+	pollIntervalFactor = 20
+)
+
+// The URL parameters of the list, in addition to the filter.
+const (
+	pausedParameter = "_paused"
+	// beforeParameter and asOfParameter are the cursor of a [table.ConversationQuery]. While the user reads the first
+	// page, app.js sets only asOfParameter, so that no row moves.
+	beforeParameter = "_before"
+	asOfParameter   = "_as_of"
+)
+
+type listView struct {
+	Form filterForm
+	Rows []listRow
+	// EmptyMessage explains why there are no rows.
+	EmptyMessage string
+	Unreadable   unreadableView
+
+	URL, ChartsURL string
+	// OlderURL is empty on the last page.
+	OlderURL string
+	// ToggleURL pauses a live list, and otherwise leads to the live list.
+	ToggleURL        string
+	IsLive, IsPaused bool
+	PollIntervalMS   int64
+	// AsOf is the key of the latest exchange on the page, and NewExchanges the number of those that are held back.
+	AsOf         string
+	NewExchanges int
+	// Completeness is the text of the link to the Completeness page, or empty.
+	Completeness string
+}
+
+// listRow is a conversation, or a single exchange.
+type listRow struct {
+	// ID stays the same when a conversation gets a new turn, so that the row keeps the focus.
+	ID, URL string
+	Latest  *table.Exchange
+	// Summary counts the requests of a conversation. It is empty for a single exchange.
+	Summary string
+	Tokens  string
+	Tags    []link
+}
+
+func (s *Server) handleList(w http.ResponseWriter, r *request) error {
+	start := s.now()
+	query, err := parseListQuery(r)
+	if err != nil {
+		return err
+	}
+	page, err := queryList(r, query)
+	if err != nil {
+		return err
+	}
+
+	view := newListView(r.filter, query, page, r.URL.Query().Has(pausedParameter))
+	if len(page.Conversations) == 0 {
+		if view.EmptyMessage, err = explainEmptyList(r); err != nil {
+			return err
+		}
+	}
+	if query.Before == nil && query.AsOf != nil {
+		if view.NewExchanges, err = countAfter(r, *query.AsOf); err != nil {
+			return err
+		}
+	}
+	if isPoll := r.Header.Get("Hx-Request") != ""; s.isOperator() && !isPoll {
+		view.Completeness = s.completenessSummary(r.Context())
+	}
+	view.PollIntervalMS = max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
+
+	s.render(w, http.StatusOK, "list.html", view)
+	return nil
+}
+
+func parseListQuery(r *request) (table.ConversationQuery, error) {
+	before, beforeErr := r.keyParameter(beforeParameter)
+	asOf, asOfErr := r.keyParameter(asOfParameter)
+	query := table.ConversationQuery{Filter: r.filter.Filter, Before: before, AsOf: asOf, Limit: rowsPerPage}
+	return query, errors.Join(beforeErr, asOfErr)
+}
+
+// listsExchanges reports whether a filter selects one conversation, whose exchanges then get a row each.
+func listsExchanges(filter table.Filter) bool {
+	return filter.Where["session_id"] != "" || filter.Where[table.ConversationIDColumn.Name] != ""
+}
+
+func queryList(r *request, query table.ConversationQuery) (table.ConversationPage, error) {
+	if !listsExchanges(query.Filter) {
+		return r.querier.Conversations(r.Context(), query)
+	}
+
+	cursor := query.Before
+	if cursor == nil && query.AsOf != nil {
+		// The smallest key that is greater than AsOf.
+		cursor = &table.Key{Time: query.AsOf.Time, CorrelationID: query.AsOf.CorrelationID + "\x00"}
+	}
+	selection := table.Query{Filter: query.Filter, Projection: table.WithoutBodies}
+
+	var page table.ConversationPage
+	end, err := readPage(selectAfter(r.Context(), r.querier, selection, cursor), func(x *table.Exchange) bool {
+		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
+		return len(page.Conversations) >= query.Limit
+	})
+	page.Next = end.next
+	page.Unreadable = end.unreadable
+	return page, err
+}
+
+// withExcerpts shortens the texts of an exchange for a row of a list, and releases the memory of the whole texts.
+func withExcerpts(x *table.Exchange) *table.Exchange {
+	x.Input = strings.Clone(table.Excerpt(x.Input))
+	x.Output = strings.Clone(table.Excerpt(x.Output))
+	x.Reasoning = ""
+	return x
+}
+
+// countAfter counts the matching exchanges that are later than a key. The list reports unreadable files itself.
+func countAfter(r *request, key table.Key) (int, error) {
+	filter := r.filter.Filter
+	if since := (key.Time + 1).Time(); since.After(filter.Since) {
+		filter.Since = since
+	}
+	count, err := r.querier.Count(r.Context(), filter)
+	return count.Exchanges, err
+}
+
+func explainEmptyList(r *request) (string, error) {
+	if r.filter.isEmpty() {
+		return "No exchanges yet. Send a request to a model through its agent, and it will appear here.", nil
+	}
+	err := table.CheckFields(r.Context(), r.querier, r.filter.Filter)
+	if errors.Is(err, table.ErrInvalid) {
+		return err.Error(), nil
+	}
+	return "No exchanges match this filter.", err
+}
+
+func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
+	view := listView{
+		URL:        filter.url("/"),
+		ToggleURL:  filter.url("/", table.UntilParameter, ""),
+		IsPaused:   isPaused,
+		IsLive:     !isPaused && filter.Until.IsZero() && query.Before == nil,
+		Unreadable: newUnreadableView(page.Unreadable),
+	}
+	if view.IsLive {
+		view.ToggleURL = filter.url("/", pausedParameter, "true")
+	}
+	if page.Next != nil {
+		view.OlderURL = filter.url("/", beforeParameter, formatKey(page.Next), asOfParameter, formatKey(page.AsOf))
+	}
+	if len(page.Conversations) > 0 {
+		view.AsOf = page.Conversations[0].Latest.Key().String()
+	}
+
+	attributeSet := make(map[string]bool)
+	for _, conversation := range page.Conversations {
+		view.Rows = append(view.Rows, newListRow(filter, conversation))
+		for attribute := range conversation.Latest.Metadata {
+			attributeSet[attribute] = true
+		}
+	}
+	attributes := slices.Sorted(maps.Keys(attributeSet))
+	view.Form = newFilterForm(filter, attributes)
+	view.ChartsURL = filter.url("/charts", tokensByParameter, chooseTokensBy(attributes))
+	return view
+}
+
+func newListRow(filter urlFilter, conversation table.Conversation) listRow {
+	latest := conversation.Latest
+	row := listRow{
+		ID:     latest.Key().String(),
+		URL:    filter.url(exchangePath(latest.Key())),
+		Latest: latest,
+		Tokens: formatExchangeTokens(latest),
+		Tags:   newRowTags(filter, latest),
+	}
+	if latest.ConversationID != "" && !listsExchanges(filter.Filter) {
+		row.ID = latest.ConversationID
+	}
+	if conversation.Turns == 1 {
+		return row
+	}
+
+	row.URL = filter.url(conversationPath(latest.ConversationID))
+	row.Tokens = formatConversationTokens(conversation)
+	row.Summary = formatCount(conversation.Turns, "request")
+	if !filter.isEmpty() {
+		row.Summary = formatCount(conversation.Turns, "matching request")
+	}
+	if conversation.Failures > 0 {
+		row.Summary += fmt.Sprintf(", %d failed", conversation.Failures)
+	}
+	return row
+}
+
+// newRowTags returns links that narrow the filter to the service and the metadata of an exchange.
+func newRowTags(filter urlFilter, x *table.Exchange) []link {
+	var tags []link
+	if x.Service != "" {
+		tags = append(tags, filter.link(x.Service, "service", x.Service))
+	}
+	attributes := slices.Sorted(maps.Keys(x.Metadata))
+	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
+		field, value := attributeField(attribute), x.Metadata[attribute]
+		tags = append(tags, filter.link(field+"="+value, field, value))
+	}
+	return tags
+}

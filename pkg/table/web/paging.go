@@ -1,0 +1,108 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// keyParameter returns the exchange key in a URL parameter, or nil if there is none.
+func (r *request) keyParameter(name string) (*table.Key, error) {
+	text := r.URL.Query().Get(name)
+	if text == "" {
+		return nil, nil
+	}
+	key, err := table.ParseKey(text)
+	if err != nil {
+		return nil, fmt.Errorf("parameter %s: %w", name, err)
+	}
+	return &key, nil
+}
+
+// formatKey is the inverse of keyParameter.
+func formatKey(key *table.Key) string {
+	if key == nil {
+		return ""
+	}
+	return key.String()
+}
+
+// selectAfter is like Querier.Select, but continues after a cursor in the order of the query. A nil cursor is the
+// beginning.
+func selectAfter(
+	ctx context.Context, querier table.Querier, query table.Query, cursor *table.Key,
+) iter.Seq2[*table.Exchange, error] {
+	if cursor == nil {
+		return querier.Select(ctx, query)
+	}
+
+	// A filter can bound only the time, so the exchanges of the cursor's microsecond are compared here.
+	filter, bounds := &query.Filter, cursor.Filter()
+	direction := -1
+	if query.OldestFirst {
+		direction = 1
+		if filter.Since.Before(bounds.Since) {
+			filter.Since = bounds.Since
+		}
+	} else if filter.Until.IsZero() || filter.Until.After(bounds.Until) {
+		filter.Until = bounds.Until
+	}
+
+	return func(yield func(*table.Exchange, error) bool) {
+		for x, err := range querier.Select(ctx, query) {
+			if err == nil && x.Key().Compare(*cursor) != direction {
+				continue
+			}
+			if !yield(x, err) {
+				return
+			}
+		}
+	}
+}
+
+// pageEnd is the result of readPage.
+type pageEnd struct {
+	// next is the cursor of the next page, or nil on the last page.
+	next       *table.Key
+	unreadable []*table.UnreadableError
+}
+
+// readPage passes exchanges to add until it reports that the page is full.
+func readPage(exchanges iter.Seq2[*table.Exchange, error], add func(*table.Exchange) (isFull bool)) (pageEnd, error) {
+	// The next page starts after the last key, so a full page still takes the exchanges that share it. Only forged
+	// events have more of them than this.
+	const maxOverflow = 50
+
+	var (
+		end      pageEnd
+		lastKey  table.Key
+		isFull   bool
+		overflow int
+	)
+	for x, err := range exchanges {
+		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			end.unreadable = append(end.unreadable, file)
+			continue
+		}
+		if err != nil {
+			return pageEnd{}, err
+		}
+		if isFull {
+			if x.Key() != lastKey || overflow == maxOverflow {
+				end.next = &lastKey
+				break
+			}
+			overflow++
+		}
+		lastKey = x.Key()
+		isFull = add(x)
+	}
+	return end, nil
+}

@@ -1,0 +1,162 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package web is the web UI of the inference table. It serves only HTML and what HTML refers to: programs use package
+// api.
+//
+// Each resource has one file, which begins with its routes. A handler parses the request, calls the table, and renders
+// a typed view with the template of the same name. If it returns an error instead, [statusCode] chooses the status.
+//
+// There are two UIs. The operator's, from [New], does no authentication: wrap it in an access.Guard. The one for teams,
+// from [NewForTeams], is read-only. Its Server has no store, so its handlers can reach the table only through the
+// scoped Querier in their request.
+//
+// Everything in an exchange is untrusted. Templates escape it, nothing in it is loaded or linked, and budgets bound how
+// much of it a page shows.
+package web
+
+import (
+	"cmp"
+	"embed"
+	"html/template"
+	"net/http"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+)
+
+// static/htmx.js is dist/htmx.min.js of htmx.org 4.0.1 (0BSD). It polls for new exchanges, and merges them into the
+// list without moving the focus.
+//
+//go:embed static templates
+var assets embed.FS
+
+// Options configures the operator's UI.
+type Options struct {
+	// Store and Replays are required.
+	Store   table.Store
+	Replays table.ReplayStore
+	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one it
+	// runs in a pod, where localhost is the table server itself.
+	AllowLoopback bool
+	// Now defaults to time.Now, and Logger to no logging.
+	Now    func() time.Time
+	Logger *zap.Logger
+}
+
+// Server is the web UI. It is an [http.Handler] for the root of a host.
+type Server struct {
+	mux       *http.ServeMux
+	templates *template.Template
+	now       func() time.Time
+	logger    *zap.Logger
+
+	// authorize returns the part of the table that the sender of a request may read.
+	authorize func(*http.Request) (table.Querier, error)
+
+	// These are set only in the operator's UI.
+	store         table.Store
+	replays       table.ReplayStore
+	allowLoopback bool
+}
+
+// New returns the operator's UI, which shows all exchanges, replays and completeness, and can send requests again.
+func New(options Options) *Server {
+	s := newServer(options.Now, options.Logger)
+	s.authorize = func(*http.Request) (table.Querier, error) { return options.Store, nil }
+	s.store = options.Store
+	s.replays = options.Replays
+	s.allowLoopback = options.AllowLoopback
+
+	s.registerCompletenessRoutes()
+	return s
+}
+
+// newServer returns a server with the routes that need only a Querier.
+func newServer(now func() time.Time, logger *zap.Logger) *Server {
+	if now == nil {
+		now = time.Now
+	}
+	s := &Server{mux: http.NewServeMux(), now: now, logger: cmp.Or(logger, zap.NewNop())}
+	s.templates = s.parseTemplates()
+
+	s.registerListRoutes()
+	s.registerValueRoutes()
+	s.registerChartRoutes()
+	s.registerTriggerRoutes()
+	s.registerExchangeRoutes()
+	s.registerBodyRoutes()
+	s.registerConversationRoutes()
+	s.handle("GET /static/{name}", func(w http.ResponseWriter, r *request) error {
+		http.FileServerFS(assets).ServeHTTP(w, r.Request)
+		return nil
+	})
+	return s
+}
+
+// ServeHTTP implements [http.Handler].
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	access.SetSecurityHeaders(w.Header())
+	s.mux.ServeHTTP(w, r)
+}
+
+// isOperator reports whether this is the operator's UI.
+func (s *Server) isOperator() bool {
+	return s.store != nil
+}
+
+// request is an authorized HTTP request.
+type request struct {
+	*http.Request
+	// querier reads only the exchanges that the user may see.
+	querier table.Querier
+	// filter selects the exchanges of the list. Other pages keep it for their links back to the list.
+	filter urlFilter
+}
+
+// handle registers a handler, which must return an error only if it has written nothing.
+func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *request) error) {
+	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		querier, err := s.authorize(r)
+		if err != nil {
+			// This user cannot load the style sheet of the error page.
+			http.Error(w, err.Error(), statusCode(err))
+			return
+		}
+
+		filter, err := parseURLFilter(r.URL.Query(), s.now())
+		if err == nil {
+			err = handler(w, &request{Request: r, querier: querier, filter: filter})
+		}
+		if err != nil {
+			s.renderError(w, err)
+		}
+	})
+}
+
+func (s *Server) parseTemplates() *template.Template {
+	functions := template.FuncMap{
+		"isOperator": s.isOperator,
+		"clock":      func(t table.Timestamp) string { return formatClock(t, s.now()) },
+		"duration":   formatDuration,
+		"size":       formatSize,
+		"tokens":     formatExchangeTokens,
+		"count":      formatCount,
+		"status":     newStatusBadge,
+	}
+	return template.Must(template.New("").Funcs(functions).ParseFS(assets, "templates/*.html"))
+}
+
+// render writes a view. It does not buffer, because that would hold a large page in memory twice.
+func (s *Server) render(w http.ResponseWriter, status int, templateName string, view any) {
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	if err := s.templates.ExecuteTemplate(w, templateName, view); err != nil {
+		s.logger.Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))
+	}
+}

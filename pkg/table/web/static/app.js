@@ -1,0 +1,168 @@
+// Copyright 2026 The Sidenote Authors
+// SPDX-License-Identifier: Apache-2.0
+
+"use strict";
+
+// A button with data-copy="ID" copies the text of that element. Without an ID it copies its own value.
+function setUpCopyButtons() {
+  const feedbackMS = 2000;
+
+  document.addEventListener("click", async (event) => {
+    const button = event.target.closest("[data-copy]");
+    if (!button) return;
+    const text = button.dataset.copy ? document.getElementById(button.dataset.copy).textContent : button.value;
+    try {
+      await navigator.clipboard.writeText(text);
+      button.textContent = "Copied";
+    } catch {
+      button.textContent = "Clipboard access denied";
+    }
+    setTimeout(() => (button.textContent = "Copy"), feedbackMS);
+  });
+}
+
+// The server renders times in UTC, because only the browser knows the user's time zone.
+function setUpLocalTimes() {
+  const dayOptions = { day: "numeric", month: "short" };
+  const minuteOptions = { ...dayOptions, hour: "numeric", minute: "2-digit", timeZoneName: "short" };
+  const dayFormat = new Intl.DateTimeFormat(undefined, dayOptions);
+  const minuteFormat = new Intl.DateTimeFormat(undefined, minuteOptions);
+  const clockFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
+  const exactFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" });
+
+  function format(date, className) {
+    if (className === "exact") return exactFormat.format(date);
+    if (className === "minute") return minuteFormat.format(date);
+    const isToday = date.toDateString() === new Date().toDateString();
+    return isToday ? clockFormat.format(date) : `${dayFormat.format(date)} ${clockFormat.format(date)}`;
+  }
+
+  function localize() {
+    for (const time of document.querySelectorAll("time")) {
+      const date = new Date(time.dateTime);
+      time.title = exactFormat.format(date);
+      time.textContent = format(date, time.className);
+    }
+    for (const tooltip of document.querySelectorAll(".steps title")) {
+      tooltip.textContent = tooltip.textContent.replace(/\d{4}-\S+Z/g, (utc) => minuteFormat.format(new Date(utc)));
+    }
+  }
+
+  localize();
+  document.addEventListener("htmx:after:swap", localize);
+}
+
+function setUpFilter(form) {
+  // Keep empty fields out of the URL.
+  form.addEventListener("formdata", ({ formData }) => {
+    for (const [name, value] of [...formData]) {
+      if (!value.trim()) formData.delete(name);
+    }
+  });
+
+  const openMenus = () => form.querySelectorAll("details[open]");
+  document.addEventListener("click", (event) => {
+    for (const menu of openMenus()) {
+      if (!menu.contains(event.target)) menu.open = false;
+    }
+  });
+  document.addEventListener("keydown", (event) => {
+    if (event.key !== "Escape") return;
+    for (const menu of openMenus()) {
+      menu.open = false;
+      menu.querySelector("summary").focus();
+    }
+  });
+}
+
+// The indicator says "Live" as long as the polls of the list succeed.
+function setUpPolling(indicator) {
+  const graceMS = 3000;
+  const list = () => document.getElementById("exchanges");
+  let lastSuccess = Date.now();
+
+  function isUserReading() {
+    const selection = getSelection();
+    const isScrolled = list().getBoundingClientRect().top < 0;
+    const hasSelection = !selection.isCollapsed && list().contains(selection.anchorNode);
+    return isScrolled || hasSelection || list().matches(":hover, :focus-within");
+  }
+
+  function updateIndicator() {
+    const isLive = Date.now() - lastSuccess < 2 * list().dataset.pollInterval + graceMS;
+    const label = isLive ? "Live" : "Not live";
+    indicator.classList.toggle("stale", !isLive);
+    // A screen reader announces every assignment.
+    if (indicator.textContent !== label) indicator.textContent = label;
+  }
+
+  // New rows would move what the user is reading, so ask only for their number then.
+  document.addEventListener("htmx:config:request", ({ target, detail }) => {
+    if (target === list() && target.dataset.asOf && isUserReading()) {
+      detail.ctx.request.body.set("_as_of", target.dataset.asOf);
+    }
+  });
+  document.addEventListener("htmx:before:response", (event) => {
+    if (event.target !== list()) return;
+    const isOK = event.detail.ctx.response.raw.ok;
+    lastSuccess = isOK ? Date.now() : 0;
+    // Keep the rows instead of swapping in an error page.
+    if (!isOK) event.preventDefault();
+    updateIndicator();
+  });
+  document.addEventListener("htmx:error", (event) => {
+    if (event.target === list()) lastSuccess = 0;
+    updateIndicator();
+  });
+  // What the user has expanded stays open when the charts are refreshed.
+  document.addEventListener("htmx:before:morph:attr", (event) => {
+    if (event.detail.attrName === "open") event.preventDefault();
+  });
+  document.addEventListener("visibilitychange", () => {
+    updateIndicator();
+    if (!document.hidden) list().dispatchEvent(new Event("wake"));
+  });
+  setInterval(updateIndicator, 1000);
+}
+
+// A click anywhere in a row follows its link, unless the user has selected text.
+function setUpRowClicks() {
+  document.addEventListener("click", (event) => {
+    const link = event.target.closest(".exchanges > li")?.querySelector(".row-input");
+    if (!link) return;
+    const isMouseClick = event.detail > 0;
+    if (isMouseClick && !getSelection().isCollapsed) {
+      event.preventDefault();
+    } else if (!event.target.closest("a")) {
+      link.dispatchEvent(new MouseEvent("click", event));
+    }
+  });
+}
+
+function setUpShortcuts(searchBox) {
+  document.addEventListener("keydown", (event) => {
+    if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea")) return;
+    const links = [...document.querySelectorAll(".row-input")];
+    const index = links.indexOf(document.activeElement);
+    const target = { "/": searchBox, j: links[index + 1], k: links[Math.max(index - 1, 0)] }[event.key];
+    if (!target) return;
+    event.preventDefault();
+    target.focus();
+  });
+}
+
+function main() {
+  setUpCopyButtons();
+  setUpLocalTimes();
+  setUpRowClicks();
+
+  const filterForm = document.querySelector("form.filter");
+  if (filterForm) {
+    setUpFilter(filterForm);
+    setUpShortcuts(filterForm.querySelector("[type=search]"));
+  }
+  const liveIndicator = document.querySelector(".live");
+  if (liveIndicator) setUpPolling(liveIndicator);
+}
+
+main();
