@@ -19,8 +19,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // A chat client resends its history in every turn, and every row keeps its whole request. Compression removes the
 // repetition, but zstd sees only one page at a time. So the rows of a conversation are contiguous, and a page of bodies
-// grows up to 16 MiB for as long as they repeat each other. All other pages stay small, because reading one row
-// decompresses its whole page.
+// grows for as long as they repeat each other: up to 8 MiB, or 16 MiB for very long ones. All other pages stay small,
+// because reading one row decompresses its whole page.
 //
 // Labels and conversation_id have dictionaries, which let a filter skip a column chunk without decoding its rows.
 // conversation_id also has a bloom filter: see [ConversationFilter].

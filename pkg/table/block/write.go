@@ -19,7 +19,7 @@ import (
 
 // These bound how much Write reads at a time.
 const (
-	maxBatchBytes = 8 << 20
+	maxBatchBytes = 4 << 20
 	maxBatchRows  = 4096
 )
 

@@ -15,7 +15,6 @@ import (
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/compress/zstd"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -27,9 +26,6 @@ const (
 	// shortPageBytes is the size of a page of a scalar or label column.
 	shortPageBytes = 64 << 10
 )
-
-// codec is shared because it pools its encoders. Their window of 8 MiB is how far apart repeated bytes can be.
-var codec = &zstd.Codec{Level: zstd.SpeedDefault}
 
 // Writer writes exchanges to a file in the order in which they are appended. It holds at most one row group in memory.
 // It is not safe for concurrent use, and must be discarded after an error. It needs no Close to release resources.
@@ -45,7 +41,7 @@ type Writer struct {
 func NewWriter(output io.Writer) *Writer {
 	options := []parquet.WriterOption{
 		schema,
-		parquet.Compression(codec),
+		parquet.Compression(new(zstdCodec)),
 		parquet.PageBufferSize(shortPageBytes),
 		parquet.DataPageStatistics(false),
 		parquet.BloomFilters(parquet.SplitBlockFilter(bitsPerConversation, table.ConversationIDColumn.Name)),
@@ -242,19 +238,23 @@ func (w *longWriter) append(x *table.Exchange) error {
 // isFull reports whether the page should end before the next value, which is empty for NULL.
 func (w *longWriter) isFull(next string) bool {
 	const (
-		minPageBytes = 256 << 10
-		maxPageBytes = 16 << 20
-		maxPageRows  = 16 << 10
-		// Each page stores the repeated bytes once. Shared by this many values, they no longer matter.
-		enoughValues = 256
+		smallPageBytes = 256 << 10
+		largePageBytes = 8 << 20
+		maxPageBytes   = 16 << 20
+		maxPageRows    = 16 << 10
+		// Each page stores the repeated bytes once, so it should have many values. But writing or reading a page takes
+		// several times its size in memory, so it exceeds largePageBytes only to reach minValues.
+		minValues = 15
+		maxValues = 256
 	)
 
+	limit := min(max(minValues*len(next), largePageBytes), maxPageBytes)
 	switch {
 	case len(w.rows) >= maxPageRows:
 		return true
-	case next == "" || w.pageBytes < minPageBytes:
+	case next == "" || w.pageBytes < smallPageBytes:
 		return false
-	case w.pageBytes+len(next) > maxPageBytes || len(w.texts) >= enoughValues:
+	case w.pageBytes+len(next) > limit || len(w.texts) >= maxValues:
 		return true
 	default:
 		return !repeatsRecent(next, w.texts)

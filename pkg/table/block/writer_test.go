@@ -258,7 +258,7 @@ func (r *batchRecorder) Read(ctx context.Context, rows table.Selection, p table.
 
 func TestWriteReadsBoundedBatches(t *testing.T) {
 	small := &table.Exchange{RequestBytes: new(int64(-1))}
-	large := &table.Exchange{RequestBytes: new(int64(3 << 20)), ResponseBytes: new(int64(1 << 20))}
+	large := &table.Exchange{RequestBytes: new(int64(1 << 20)), ResponseBytes: new(int64(1 << 20))}
 	set := &batchRecorder{Rows: append(slices.Repeat(table.Rows{small}, maxBatchRows), large, large, large)}
 	b, _ := openBytes(t, writeRows(t, set))
 	if want := []int{maxBatchRows, 2, 1}; !slices.Equal(set.lengths, want) || b.NumRows() != len(set.Rows) {
@@ -335,7 +335,8 @@ func TestPagesAreLargeOnlyIfBodiesRepeat(t *testing.T) {
 	}{
 		{"unrelated bodies", 8, func(int) string { return randomText(random, 128<<10) }, 4},
 		{"small repeated bodies", 1024, func(int) string { return history[:1<<10] }, 4},
-		{"large repeated bodies", 17, func(int) string { return history }, 2},
+		{"large repeated bodies", 33, func(int) string { return history[:256<<10] }, 2},
+		{"very large repeated bodies", 15, func(int) string { return history }, 1},
 		{"interleaved bodies", 12, func(row int) string { return history[row%4<<16:][:1<<16] }, 1},
 	}
 	for _, test := range tests {
