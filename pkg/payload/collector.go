@@ -335,7 +335,7 @@ func (c *collector) flushResponse(p *Payload) {
 	p.ErrorMessage = strings.Join(errorLines, "\n")
 }
 
-// maxMessages limits a conversation. Of a longer one, the first message and the latest ones are kept.
+// maxMessages limits a conversation. Of a longer one, the first messages and the latest ones are kept.
 const maxMessages = 1 << 14
 
 func (p *Payload) addMessage(role string, parts ...Part) {
@@ -343,7 +343,7 @@ func (p *Payload) addMessage(role string, parts ...Part) {
 		return
 	}
 	if len(p.Messages) == maxMessages {
-		p.Messages = slices.Delete(p.Messages, 1, maxMessages/2)
+		p.Messages = slices.Delete(p.Messages, maxMessages/16, maxMessages/2)
 		p.Truncated = true
 	}
 	p.Messages = append(p.Messages, Message{Role: role, Parts: parts})
