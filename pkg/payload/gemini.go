@@ -139,6 +139,10 @@ func collectGeminiTurns(c *collector, contents gjson.Result, p *Payload) {
 // collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.
 func collectGeminiParts(c *collector, choice int, content gjson.Result) {
 	for _, part := range elements(content.Get("parts")) {
+		if part.Type == gjson.String { // Redaction replaces a part or a call with a string.
+			c.addText(position{choice: choice, field: "text"}, part.Str)
+			continue
+		}
 		if text := part.Get("text"); text.Exists() {
 			c.addText(position{choice: choice, field: "text", isAside: part.Get("thought").Bool()}, text.Str)
 			continue
@@ -151,6 +155,7 @@ func collectGeminiParts(c *collector, choice int, content gjson.Result) {
 				call := c.fragmentAt(at)
 				call.id, call.name = value.Get("id").Str, value.Get("name").Str
 				c.addArguments(at, value.Get("args"))
+				c.addText(at, value.Str)
 			case "functionresponse":
 				at.isAside, at.isResult = true, true
 				c.resultID = label(value.Get("id"))
