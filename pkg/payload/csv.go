@@ -38,8 +38,8 @@ func (csvTable) decodeRequest(_ Decoder, body Body, p *Payload) {
 	decodeCSV(body, p)
 }
 
-func (csvTable) decodeResponse(_ Decoder, body Body, p *Payload) {
-	decodeTensorFields(body, p, "predictions")
+func (csvTable) decodeResponse(d Decoder, body Body, p *Payload) {
+	decodeTensorFields(d, body, p, "predictions")
 }
 
 // decodeCSV takes the first row for the column names if it has no number.

@@ -52,6 +52,7 @@ type Decoder struct {
 	method    string
 	// path is rawPath without its escapes, which is what a server routes by.
 	path, rawPath string
+	isBrief       bool
 }
 
 // Detect recognises the protocol of a request: by its path, or else by its headers or the shape of its body. So a
@@ -94,6 +95,13 @@ func (d Decoder) ForResponse(body Body) Decoder {
 		}
 		break
 	}
+	return d
+}
+
+// Brief returns a decoder that saves time on long histories and large tensors. Its payloads may lack Tools, Tensors,
+// and the Messages between the first few turns and the last user message. The rest is the same, including Input.
+func (d Decoder) Brief() Decoder {
+	d.isBrief = true
 	return d
 }
 

@@ -60,6 +60,8 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 				t.Errorf("invalid UTF-8: %q", text)
 			}
 		}
+		checkBrief(t, decoder.Brief().DecodeRequest(body), decoder.DecodeRequest(body))
+		checkBrief(t, decoder.Brief().DecodeResponse(body), response)
 		usage := response.Usage
 		if usage.InputTokens < usage.CachedTokens || usage.OutputTokens < usage.ReasoningTokens {
 			t.Errorf("a part exceeds the whole: %+v", usage)

@@ -36,18 +36,21 @@ func (kserveV1) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
 	metadata.RequestModel = modelFromPath(d.rawPath)
 }
 
-func (kserveV1) decodeRequest(_ Decoder, body Body, p *Payload) {
-	decodeTensorFields(body, p, "instances", "inputs")
+func (kserveV1) decodeRequest(d Decoder, body Body, p *Payload) {
+	decodeTensorFields(d, body, p, "instances", "inputs")
 }
 
-func (kserveV1) decodeResponse(_ Decoder, body Body, p *Payload) {
-	decodeTensorFields(body, p, "predictions", "outputs")
+func (kserveV1) decodeResponse(d Decoder, body Body, p *Payload) {
+	decodeTensorFields(d, body, p, "predictions", "outputs")
 }
 
 // decodeTensorFields reads the tensors in the named top-level fields, or the columns of a CSV body.
-func decodeTensorFields(body Body, p *Payload, names ...string) {
+func decodeTensorFields(d Decoder, body Body, p *Payload, names ...string) {
 	if isCSV(body) {
 		decodeCSV(body, p)
+		return
+	}
+	if d.isBrief {
 		return
 	}
 	document := parseCopy(body.Data)

@@ -47,7 +47,7 @@ var promptFields = [...]promptField{
 	{"content", RoleUser}, {"query", RoleUser},
 }
 
-func (llmProtocol) decodeRequest(_ Decoder, body Body, p *Payload) {
+func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 	var values [len(promptFields)]gjson.Result
 	var user, safetyIdentifier, metadata gjson.Result
 	for name, value := range fields(parseCopy(body.Data)) {
@@ -63,7 +63,9 @@ func (llmProtocol) decodeRequest(_ Decoder, body Body, p *Payload) {
 		case "previous_response_id":
 			p.PreviousResponseID = label(value)
 		case "tools", "functions":
-			p.addTools(value)
+			if !d.isBrief {
+				p.addTools(value)
+			}
 		}
 		i := slices.IndexFunc(promptFields[:], func(field promptField) bool { return field.name == name })
 		if i >= 0 {
@@ -78,17 +80,63 @@ func (llmProtocol) decodeRequest(_ Decoder, body Body, p *Payload) {
 	var c collector
 	for i, value := range values {
 		role := promptFields[i].role
-		if role != RoleUser || !value.IsArray() || !value.Get("0").IsObject() {
+		switch {
+		case role != RoleUser || !value.IsArray() || !value.Get("0").IsObject():
 			c.read(position{}, value)
 			c.flushMessage(role, p)
-			continue
-		}
-		for _, message := range elements(value) {
-			c.resultID = label(message.Get("tool_call_id"))
-			c.read(position{}, message)
-			c.flushMessage(messageRole(message), p)
+		case d.isBrief:
+			collectBriefHistory(&c, value, p)
+		default:
+			for _, message := range elements(value) {
+				collectMessage(&c, message, p)
+			}
 		}
 	}
+}
+
+func collectMessage(c *collector, message gjson.Result, p *Payload) {
+	c.resultID = label(message.Get("tool_call_id"))
+	c.read(position{}, message)
+	c.flushMessage(messageRole(message), p)
+}
+
+// collectBriefHistory collects the first turns of a history, and its last user message.
+func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
+	const briefTurns = 4
+
+	var later Payload
+	var lastUserMessage Message
+	turns, wasAssistant := 0, false
+	for _, message := range elements(messages) {
+		role := messageRole(message)
+		switch {
+		case turns < briefTurns:
+			collectMessage(c, message, p)
+			if wasAssistant && role != RoleAssistant {
+				turns++
+			}
+			wasAssistant = role == RoleAssistant
+		case role == RoleUser && !hasOnlyToolResults(message):
+			later.Messages = later.Messages[:0]
+			collectMessage(c, message, &later)
+			if n := len(later.Messages); n > 0 && later.Messages[n-1].Role == RoleUser {
+				lastUserMessage = later.Messages[n-1]
+			}
+		}
+	}
+	p.addMessage(RoleUser, lastUserMessage.Parts...)
+}
+
+// hasOnlyToolResults recognises the user messages in which Anthropic's API carries the results of tools.
+func hasOnlyToolResults(message gjson.Result) bool {
+	hasResult := false
+	for _, part := range elements(message.Get("content")) {
+		if part.Get("type").Str != "tool_result" {
+			return false
+		}
+		hasResult = true
+	}
+	return hasResult
 }
 
 // messageRole returns the role of a message, or of an input item of the Responses API.

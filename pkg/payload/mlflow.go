@@ -25,9 +25,9 @@ func (mlflow) matchRequest(request Request) (Operation, bool) {
 	return OperationNone, isDataFrame || strings.HasSuffix(request.Path, "/invocations")
 }
 
-func (mlflow) decodeRequest(_ Decoder, body Body, p *Payload) {
-	decodeTensorFields(body, p, "dataframe_records", "instances", "inputs")
-	if len(p.Tensors) > 0 {
+func (mlflow) decodeRequest(d Decoder, body Body, p *Payload) {
+	decodeTensorFields(d, body, p, "dataframe_records", "instances", "inputs")
+	if len(p.Tensors) > 0 || d.isBrief {
 		return
 	}
 	split := parseCopy(body.Data).Get("dataframe_split")
@@ -46,6 +46,6 @@ func (mlflow) decodeRequest(_ Decoder, body Body, p *Payload) {
 	}
 }
 
-func (mlflow) decodeResponse(_ Decoder, body Body, p *Payload) {
-	decodeTensorFields(body, p, "predictions")
+func (mlflow) decodeResponse(d Decoder, body Body, p *Payload) {
+	decodeTensorFields(d, body, p, "predictions")
 }
