@@ -125,6 +125,8 @@ type SplitText struct {
 	Text string
 	// Spans are the strings that form Text. There are at least two.
 	Spans []Span
+	// Seams are the offsets in Text at which the second string and each later one begins.
+	Seams []int
 }
 
 // SplitTexts returns the texts that are split over the parts of a message, in any API. A name may be divided between
@@ -176,11 +178,15 @@ func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitT
 type partJoiner struct {
 	text  []byte
 	spans []Span
+	seams []int
 }
 
 func (j *partJoiner) add(parts gjson.Result) {
 	for _, part := range elements(parts) {
 		if text := part.Get("text"); text.Type == gjson.String {
+			if len(j.spans) > 0 {
+				j.seams = append(j.seams, len(j.text))
+			}
 			j.text = append(j.text, text.Str...)
 			j.spans = append(j.spans, spanOfValue(text))
 		}
@@ -190,7 +196,7 @@ func (j *partJoiner) add(parts gjson.Result) {
 // flush appends the text to texts if it has several parts, and begins a new one.
 func (j *partJoiner) flush(texts []SplitText) []SplitText {
 	if len(j.spans) > 1 {
-		texts = append(texts, SplitText{Text: string(j.text), Spans: j.spans})
+		texts = append(texts, SplitText{Text: string(j.text), Spans: j.spans, Seams: j.seams})
 	}
 	*j = partJoiner{}
 	return texts
