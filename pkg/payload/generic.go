@@ -71,7 +71,10 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 
 func (p *Payload) setText(text string) {
 	p.Truncated = p.Truncated || len(text) > maxTextBytes
-	p.Text = strings.ToValidUTF8(text[:min(len(text), maxTextBytes)], "")
+	p.Text = text[:min(len(text), maxTextBytes)]
+	if !utf8.ValidString(p.Text) {
+		p.Text = strings.ToValidUTF8(p.Text, "")
+	}
 }
 
 // letterEscapes also matches an escaped backslash, so that the letter after it is not taken for an escape.

@@ -126,6 +126,9 @@ func setLabel(target *string, value gjson.Result) {
 }
 
 func validUTF8(text string) string {
+	if utf8.ValidString(text) { // This is many times faster than ToValidUTF8.
+		return text
+	}
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
@@ -168,7 +171,10 @@ type valueScanner struct {
 // scan returns how many bytes belong to the value, and whether it has ended. A line break inside a string also ends
 // it, so that a corrupt line does not swallow the following ones.
 func (s *valueScanner) scan(text string) (n int, hasEnded bool) {
-	for i := range len(text) {
+	for i := 0; i < len(text); i++ {
+		if s.inString && !s.isEscaped {
+			i += plainStringBytes(text[i:])
+		}
 		c := text[i]
 		if s.step(c) {
 			if c == '\n' {
@@ -188,6 +194,20 @@ func (s *valueScanner) scan(text string) (n int, hasEnded bool) {
 		}
 	}
 	return len(text), false
+}
+
+// plainStringBytes returns how much of the rest of a string can be skipped: up to its next quote or line break, or the
+// backslash that escapes it. It never skips the last byte of text.
+func plainStringBytes(text string) int {
+	end := strings.IndexByte(text, '"')
+	if end < 0 {
+		end = len(text) - 1
+	}
+	if lineBreak := strings.IndexByte(text[:end], '\n'); lineBreak >= 0 {
+		end = lineBreak
+	}
+	backslashes := end - len(strings.TrimRight(text[:end], `\`))
+	return end - backslashes%2
 }
 
 // startsWithJSON reports whether text begins like an object or an array.

@@ -37,12 +37,17 @@ func Replace(data []byte, spans []Span, replacement string) []byte {
 // MCP server. data is a request or a response, and may be a stream or truncated. The fields of all protocols are
 // searched, because related endpoints, such as those that count tokens, accept the same fields.
 func Credentials(data []byte) []Span {
-	patterns := credentialPatterns()
-	if hasFlatPushConfig(parseView(data)) {
-		patterns = slices.Concat(patterns, flatPushCredentials)
+	// Most bodies have neither kind, and are then scanned only once.
+	spans := findPatterns(data, credentialAndFlatPushPatterns())
+	if len(spans) == 0 || hasFlatPushConfig(parseView(data)) {
+		return spans
 	}
-	return findPatterns(data, patterns)
+	return findPatterns(data, credentialPatterns())
 }
+
+var credentialAndFlatPushPatterns = sync.OnceValue(func() []string {
+	return slices.Concat(credentialPatterns(), flatPushCredentials)
+})
 
 // FormCredentials is Credentials for a multipart form, which may be truncated. The spans are the contents of fields,
 // so their replacement is not JSON.
@@ -133,6 +138,9 @@ type SplitText struct {
 // two parts, so redaction must check the joined text. The spans of different texts never overlap, but may be
 // interleaved. For texts that are split over frames, see JoinFrames.
 func SplitTexts(data []byte) []SplitText {
+	if !mayHaveTextField(view(data)) {
+		return nil
+	}
 	var texts []SplitText
 	for frame := range jsonFrames(view(data)) {
 		texts = appendSplitTexts(texts, frame, maxDepth)
@@ -145,7 +153,7 @@ func SplitTexts(data []byte) []SplitText {
 }
 
 func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitText {
-	if value.Type != gjson.JSON || depth == 0 {
+	if value.Type != gjson.JSON || depth == 0 || !mayHaveTextField(value.Raw) {
 		return texts
 	}
 	for key, child := range value.ForEach {
@@ -172,6 +180,12 @@ func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitT
 		texts = joiner.flush(texts)
 	}
 	return texts
+}
+
+// mayHaveTextField is a fast check for a field named text. It looks for the end of the name, because an x is rarer than
+// a quote.
+func mayHaveTextField(raw string) bool {
+	return strings.Contains(raw, `xt"`) || strings.Contains(raw, "007") // In JSON, x is also \u0078, and t \u0074.
 }
 
 // partJoiner joins the texts of consecutive parts.
@@ -237,6 +251,9 @@ func appendMatches(spans []Span, value gjson.Result, patterns []string) []Span {
 		remainders = remainders[:0]
 		isMatch := false
 		for _, pattern := range patterns {
+			if pattern[0] != '*' && (key.Str == "" || key.Str[0] != pattern[0]) {
+				continue // This rules out most patterns at little cost.
+			}
 			name, remainder, hasMore := strings.Cut(pattern, ".")
 			switch {
 			case name != "*" && name != key.Str:
