@@ -1,0 +1,82 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"bytes"
+	"regexp"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// excerptMarginBytes is how much search_text has on each side of a spot across which a search of the raw body cannot
+// match. A phrase of up to this length is always found. Whole texts would be a second copy of a chat's history.
+const excerptMarginBytes = 256
+
+// addSearchText adds the strings of a body that a search could miss, unless its readable form has them. embedded has
+// those that the decoder found in binary data.
+func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
+	var lines []string
+	if x.SearchText != "" {
+		lines = append(lines, x.SearchText)
+	}
+	if embedded != "" && embedded != readable {
+		lines = append(lines, embedded)
+	}
+	if HasBinaryTensors(body) {
+		// The JSON before binary tensors can have parameters and other tensors.
+		lines = append(lines, string(body.Data[:body.JSONBytes]))
+	}
+	for _, split := range payload.SplitTexts(body.Data) {
+		if split.Text != readable {
+			lines = append(lines, excerptsAround(split.Text, split.Seams)...)
+		}
+	}
+	lines = append(lines, deepEscapeExcerpts(body.Data)...)
+	x.SearchText = strings.ToValidUTF8(strings.Join(lines, "\n"), "")
+}
+
+// deepEscape is the beginning of \uXXXX in JSON that is nested in strings more than once, as in the result of a tool
+// that quotes a document. A search reads only two levels of escapes.
+const deepEscape = `\\\u`
+
+var escapePrefix = regexp.MustCompile(`\\+u`)
+
+// deepEscapeExcerpts returns the text around each deepEscape, with a single level of escapes.
+func deepEscapeExcerpts(data []byte) []string {
+	var offsets []int
+	for start := 0; ; {
+		distance := bytes.Index(data[start:], []byte(deepEscape))
+		if distance < 0 {
+			break
+		}
+		start += distance + len(deepEscape)
+		offsets = append(offsets, start)
+	}
+
+	excerpts := excerptsAround(data, offsets)
+	for i, excerpt := range excerpts {
+		excerpts[i] = escapePrefix.ReplaceAllLiteralString(excerpt, `\u`)
+	}
+	return excerpts
+}
+
+// excerptsAround returns the text around each of the ascending offsets. Excerpts that would overlap are merged.
+func excerptsAround[Text string | []byte](text Text, offsets []int) []string {
+	var excerpts []string
+	for i := 0; i < len(offsets); i++ {
+		start := max(offsets[i]-excerptMarginBytes, 0)
+		for i+1 < len(offsets) && offsets[i+1]-offsets[i] <= 2*excerptMarginBytes {
+			i++
+		}
+		end := min(offsets[i]+excerptMarginBytes, len(text))
+		if start < end {
+			excerpts = append(excerpts, string(text[start:end]))
+		}
+	}
+	return excerpts
+}
