@@ -15,6 +15,86 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// link is what a request says about its conversation.
+type link struct {
+	kind   linkKind
+	digest table.Digest
+}
+
+type linkKind int
+
+const (
+	// linkNone is a request that is not a chat, or that has no user message.
+	linkNone linkKind = iota
+	// linkComplete identifies the conversation: by an opening turn with its answer, or by a server-side ID.
+	linkComplete
+	// linkPrevious has a previous_response_id.
+	linkPrevious
+	// linkQuestion has the question of an opening turn, which the response answers.
+	linkQuestion
+	// linkPrefill is linkQuestion with an answer that begins in the request, and continues in the response.
+	linkPrefill
+	// linkInput is linkQuestion if the response is of the Responses API. Without a path, such a request looks like one
+	// for embeddings.
+	linkInput
+)
+
+func newLink(request payload.Payload) link {
+	isChat := request.Operation == payload.OperationChat
+	isAmbiguous := request.Operation == payload.OperationNone && request.Protocol == payload.ProtocolOpenAIChat
+	if !isChat && !isAmbiguous {
+		return link{}
+	}
+	if id := serverConversationID(request); id != "" {
+		return link{kind: linkComplete, digest: table.NewDigest("conversation", id)}
+	}
+	if id := request.PreviousResponseID; id != "" && id != table.RedactedValue {
+		return link{kind: linkPrevious, digest: responseDigest(id)}
+	}
+
+	opening := findOpening(request.Messages)
+	switch {
+	case !opening.hasQuestion:
+		return link{}
+	case opening.isAnswered:
+		return link{kind: linkComplete, digest: turnDigest(opening.question, digestAnswer(opening.answer))}
+	case len(opening.answer) > 0:
+		return link{kind: linkPrefill, digest: opening.question}
+	case isAmbiguous:
+		return link{kind: linkInput, digest: opening.question}
+	default:
+		return link{kind: linkQuestion, digest: opening.question}
+	}
+}
+
+// answer is what a response contributes to an opening turn.
+type answer struct {
+	digest         table.Digest
+	exists         bool
+	isResponsesAPI bool
+}
+
+// newAnswer takes the first of several choices, because the response does not show which one the client will keep.
+func newAnswer(prefill []payload.Part, response payload.Payload) answer {
+	result := answer{isResponsesAPI: response.Protocol == payload.ProtocolOpenAIResponses}
+	if len(response.Messages) == 0 || response.ErrorType != "" {
+		return result
+	}
+	if parts := answerParts(response.Messages[0]); len(parts) > 0 {
+		result.digest = digestAnswer(append(prefill, parts...))
+		result.exists = true
+	}
+	return result
+}
+
+func responseDigest(responseID string) table.Digest {
+	return table.NewDigest("response", responseID)
+}
+
+func turnDigest(question, answer table.Digest) table.Digest {
+	return table.NewDigest("turn", string(question[:])+string(answer[:]))
+}
+
 // opening is the first turn in the messages of a request.
 type opening struct {
 	// question is the digest of all user messages before the answer.
@@ -48,7 +128,7 @@ func findOpening(messages []payload.Message) opening {
 	return result
 }
 
-// answerParts returns the parts of a message that every client sends back: its texts, and the calls of its own tools.
+// answerParts returns the parts of a message that every client sends back: its texts and its tool calls.
 func answerParts(message payload.Message) []payload.Part {
 	var parts []payload.Part
 	for _, part := range message.Parts {
@@ -56,8 +136,7 @@ func answerParts(message payload.Message) []payload.Part {
 			part.Text = withoutThinking(part.Text)
 		}
 		isText := part.Kind == payload.PartText && strings.TrimSpace(part.Text) != ""
-		isCall := part.Kind == payload.PartToolCall && part.ToolName != ""
-		if isText || isCall {
+		if isText || part.Kind == payload.PartToolCall {
 			parts = append(parts, part)
 		}
 	}
