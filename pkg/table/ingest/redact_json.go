@@ -26,6 +26,7 @@ const (
 //	a field       {"password":"x","a":1}                  {"password":"***","a":1}
 //	a long text   {"a":"a long text with password=x"}     {"a":"***"}
 //	a label       [{"name":"password","data":["x"]},{}]   ["***",{}]
+//	a message     {"role":"user","content":"password=x"}  {"role":"user","content":"***"}
 func redactJSON(names sensitiveNames, data []byte) ([]byte, bool) {
 	rewriter := jsonRewriter{names: names, input: data, decoder: json.NewDecoder(bytes.NewReader(data))}
 	rewriter.decoder.UseNumber() // Not every number fits a float64.
@@ -54,6 +55,8 @@ type jsonRewriter struct {
 	open []container
 	// expectsKey is true if the next string is the name of a field.
 	expectsKey bool
+	// key is the name of the latest field.
+	key string
 }
 
 // container is a JSON object or array.
@@ -63,6 +66,20 @@ type container struct {
 	start int
 	// hasLabel is true if it has a short string that mentions a name.
 	hasLabel bool
+	// placeholder replaces an object that has a label.
+	placeholder string
+}
+
+// messagePlaceholders keep the role of a redacted message, by the field and value that name it. Without its role, a
+// question could not be told from an answer, and the turns of a conversation would not be recognised.
+var messagePlaceholders = map[[2]string]string{
+	{"role", "system"}:               `{"role":"system","content":"***"}`,
+	{"role", "developer"}:            `{"role":"developer","content":"***"}`,
+	{"role", "user"}:                 `{"role":"user","content":"***"}`,
+	{"role", "assistant"}:            `{"role":"assistant","content":"***"}`,
+	{"role", "tool"}:                 `{"role":"tool","content":"***"}`,
+	{"type", "function_call"}:        `{"type":"function_call","arguments":"***"}`,
+	{"type", "function_call_output"}: `{"type":"function_call_output","output":"***"}`,
 }
 
 // step consumes one token, or one sensitive field.
@@ -82,6 +99,7 @@ func (r *jsonRewriter) step() error {
 	case r.expectsKey && r.names.mayOccurIn(text):
 		err = r.redactNextValue()
 	case r.expectsKey:
+		r.key = text
 		r.expectsKey = false
 		return nil
 	case isString:
@@ -96,7 +114,7 @@ func (r *jsonRewriter) openContainer(isObject bool) error {
 		return errNotRedactable
 	}
 	r.copyUpTo(r.offset() - 1)
-	r.open = append(r.open, container{isObject: isObject, start: len(r.output)})
+	r.open = append(r.open, container{isObject: isObject, start: len(r.output), placeholder: redactedJSON})
 	return nil
 }
 
@@ -110,7 +128,7 @@ func (r *jsonRewriter) closeContainer() error {
 	case !closed.isObject:
 		return r.markLabel()
 	}
-	r.output = append(r.output[:closed.start], redactedJSON...)
+	r.output = append(r.output[:closed.start], closed.placeholder...)
 	r.copied = r.offset()
 	return nil
 }
@@ -126,7 +144,8 @@ func (r *jsonRewriter) redactNextValue() error {
 
 func (r *jsonRewriter) redactString(start int, text string) error {
 	// A string can be JSON itself, as the arguments of a tool call are.
-	if trimmed := strings.TrimLeft(text, " \t\r\n"); strings.HasPrefix(trimmed, "{") || strings.HasPrefix(trimmed, "[") {
+	trimmed := strings.TrimLeft(text, " \t\r\n")
+	if strings.HasPrefix(trimmed, "{") || strings.HasPrefix(trimmed, "[") {
 		if redacted, ok := redactJSON(r.names, []byte(text)); ok {
 			if string(redacted) != text {
 				r.replace(start, quoteJSON(string(redacted)))
@@ -137,12 +156,19 @@ func (r *jsonRewriter) redactString(start int, text string) error {
 
 	switch {
 	case !r.names.mayOccurIn(text):
+		r.noteRole(text)
 		return nil
 	case len(text) <= maxLabelBytes:
 		return r.markLabel()
 	}
 	r.replace(start, redactedJSON)
 	return nil
+}
+
+func (r *jsonRewriter) noteRole(value string) {
+	if placeholder, isMessage := messagePlaceholders[[2]string{r.key, value}]; isMessage && len(r.open) > 0 {
+		r.open[len(r.open)-1].placeholder = placeholder
+	}
 }
 
 func (r *jsonRewriter) markLabel() error {
