@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/cloudevents/sdk-go/v2/binding/format"
@@ -74,7 +75,7 @@ func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]by
 		if errors.Is(err, io.EOF) {
 			// A deadline that passes while the event is being stored would cancel the request's context.
 			_ = connection.SetReadDeadline(time.Time{})
-			return body, nil
+			return trimBuffer(body), nil
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read event: %w", err)
@@ -93,6 +94,14 @@ func growBuffer(buffer []byte, contentLength int64) []byte {
 	return append(make([]byte, 0, size), buffer...)
 }
 
+// trimBuffer frees the unused half of a buffer, because the row keeps the body for a long time.
+func trimBuffer(buffer []byte) []byte {
+	if unused := cap(buffer) - len(buffer); unused > len(buffer)/8 {
+		return bytes.Clone(buffer)
+	}
+	return buffer
+}
+
 // parseEvent parses an event in either mode. The event may share its data with body.
 func parseEvent(header http.Header, body []byte) (*cloudevents.Event, error) {
 	isStructured := format.Lookup(header.Get("Content-Type")) != nil
@@ -103,6 +112,9 @@ func parseEvent(header http.Header, body []byte) (*cloudevents.Event, error) {
 		return cehttp.NewEventFromHTTPRequest(&http.Request{Header: header, Body: io.NopCloser(bytes.NewReader(body))})
 	}
 
+	if err := checkAttributeNames(header); err != nil {
+		return nil, err
+	}
 	// The SDK would copy the body.
 	event, err := cehttp.NewEventFromHTTPRequest(&http.Request{Header: header})
 	if err != nil {
@@ -110,6 +122,15 @@ func parseEvent(header http.Header, body []byte) (*cloudevents.Event, error) {
 	}
 	event.DataEncoded = body
 	return event, nil
+}
+
+func checkAttributeNames(header http.Header) error {
+	for key := range header {
+		if name, isAttribute := strings.CutPrefix(key, "Ce-"); isAttribute && !cloudevents.IsExtensionNameValid(name) {
+			return fmt.Errorf("invalid header %.100q: an attribute name consists of letters and digits", key)
+		}
+	}
+	return nil
 }
 
 // checkStructured holds the attributes of an event in structured mode to the limits of binary mode: plain values of
