@@ -19,7 +19,8 @@ func newMetrics(registerer prometheus.Registerer, isAuthenticated bool) *metrics
 	factory := promauto.With(registerer)
 	invalid := factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "sidenote_table_events_invalid_total",
-		Help: "Total number of events refused with a status that senders do not retry, by reason: malformed or too_large.",
+		Help: "Total number of events refused with a status that senders do not retry, " +
+			"by reason: malformed or too_large.",
 	}, []string{"reason"})
 
 	m := &metrics{
@@ -37,7 +38,8 @@ func newMetrics(registerer prometheus.Registerer, isAuthenticated bool) *metrics
 		}),
 		rejected: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_rejected_total",
-			Help: "Total number of events rejected with a retryable status because they could not be received or stored.",
+			Help: "Total number of events rejected with a retryable status " +
+				"because they could not be received or stored.",
 		}),
 		invalid:  invalid.WithLabelValues("malformed"),
 		tooLarge: invalid.WithLabelValues("too_large"),

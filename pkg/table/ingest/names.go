@@ -35,7 +35,8 @@ func parseSensitiveNames(names []string) (sensitiveNames, error) {
 	for _, name := range names {
 		words := strings.FieldsFunc(camelCaseBoundary.ReplaceAllString(name, "$1$3 $2$4"), isSeparator)
 		if len(words) == 0 {
-			return nil, fmt.Errorf("invalid --redact name %q: must contain a letter or digit, as in password,card_number", name)
+			return nil, fmt.Errorf("invalid --redact name %q: must contain a letter or digit, as in password,card_number",
+				name)
 		}
 		isDistinctive := len(strings.Join(words, "")) >= minDistinctiveBytes
 		parsed = append(parsed, sensitiveName{words: words, isDistinctive: isDistinctive})

@@ -140,7 +140,10 @@ func (r redactor) mayOccurInFragments(decoder payload.Decoder, body payload.Body
 	if isSingleDocument || hasWholeMessages {
 		return false
 	}
-	return r.names.mayOccurIn(payload.JoinFrames(body.Data)) || response.IsStream && r.names.mayOccurIn(response.Output())
+	if response.IsStream && r.names.mayOccurIn(response.Output()) {
+		return true
+	}
+	return r.names.mayOccurIn(payload.JoinFrames(body.Data))
 }
 
 // redactBody redacts JSON, JSON lines or server-sent events, whatever the content type is. It returns false if the
