@@ -1,0 +1,172 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"encoding/json"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	allowedSubject = "system:serviceaccount:team-a:trigger"
+	podToken       = "pod-token"
+)
+
+// cluster is an OIDC issuer that serves its keys only to pods, as Kubernetes does.
+type cluster struct {
+	t       *testing.T
+	key     *ecdsa.PrivateKey
+	options AuthenticatorOptions
+}
+
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{t: t, key: newKey(t)}
+	documents := map[string]any{}
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path, isMoved := strings.CutPrefix(r.URL.Path, "/moved"); {
+		case r.Header.Get("Authorization") != "Bearer "+podToken:
+			w.WriteHeader(http.StatusForbidden)
+		case isMoved:
+			http.Redirect(w, r, path, http.StatusFound)
+		default:
+			_ = json.NewEncoder(w).Encode(documents[path])
+		}
+	}))
+	t.Cleanup(server.Close)
+	documents["/.well-known/openid-configuration"] = map[string]any{
+		"issuer":                                server.URL,
+		"jwks_uri":                              server.URL + "/jwks",
+		"id_token_signing_alg_values_supported": []string{"ES256"},
+	}
+	documents["/jwks"] = jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: c.key.Public(), KeyID: "1"}}}
+
+	c.options = AuthenticatorOptions{
+		Issuer:            server.URL,
+		Subjects:          []string{allowedSubject},
+		ServiceAccountDir: t.TempDir(),
+	}
+	c.mount("ca.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	c.mount("token", podToken)
+	return c
+}
+
+func newKey(t *testing.T) *ecdsa.PrivateKey {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return key
+}
+
+func (c *cluster) mount(name, content string) {
+	if err := os.WriteFile(filepath.Join(c.options.ServiceAccountDir, name), []byte(content), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) newFixture() *fixture {
+	authenticator, err := NewAuthenticator(c.t.Context(), c.options)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return newFixture(c.t, PipelineOptions{}, func(o *Options) { o.Authenticator = authenticator })
+}
+
+// request returns an event with a token, whose claims are valid unless change alters them.
+func (c *cluster) request(key *ecdsa.PrivateKey, change func(*jwt.Claims)) *http.Request {
+	claims := jwt.Claims{
+		Issuer:   c.options.Issuer,
+		Subject:  allowedSubject,
+		Audience: jwt.Audience{Audience},
+		Expiry:   jwt.NewNumericDate(time.Now().Add(time.Hour)),
+	}
+	if change != nil {
+		change(&claims)
+	}
+	signingKey := jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: key, KeyID: "1"}}
+	signer, err := jose.NewSigner(signingKey, nil)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	token, err := jwt.Signed(signer).Claims(claims).Serialize()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	r := binaryRequest(c.t, newEvent(table.KindRequest, 1, predictPath, "{}"))
+	r.Header.Set("Authorization", "Bearer "+token)
+	return r
+}
+
+func TestOnlyAllowedSendersAreAccepted(t *testing.T) {
+	c := newCluster(t)
+	f := c.newFixture()
+	for name, test := range map[string]struct {
+		request *http.Request
+		want    int
+	}{
+		"valid token":    {c.request(c.key, nil), 200},
+		"no token":       {binaryRequest(t, newEvent(table.KindRequest, 1, predictPath, "{}")), 401},
+		"other key":      {c.request(newKey(t), nil), 401},
+		"expired":        {c.request(c.key, func(c *jwt.Claims) { c.Expiry = new(jwt.NumericDate(1)) }), 401},
+		"other audience": {c.request(c.key, func(c *jwt.Claims) { c.Audience = jwt.Audience{"kubernetes"} }), 401},
+		"other issuer":   {c.request(c.key, func(c *jwt.Claims) { c.Issuer = "https://cluster.example.com" }), 401},
+		"other subject":  {c.request(c.key, func(c *jwt.Claims) { c.Subject += "2" }), 403},
+	} {
+		if w := f.serve(test.request); w.Code != test.want {
+			t.Errorf("%s: status = %d, want %d: %s", name, w.Code, test.want, w.Body)
+		}
+	}
+	f.requireCounts(map[string]int{"accepted": 1, "unauthorized": 6})
+	f.takeEvent()
+}
+
+func TestUnavailableKeysAreRetryable(t *testing.T) {
+	c := newCluster(t)
+	f := c.newFixture()
+
+	c.mount("token", "revoked")
+	if w := f.serve(c.request(c.key, nil)); w.Code != http.StatusServiceUnavailable {
+		t.Errorf("without keys: status = %d, want 503", w.Code)
+	}
+	// The OIDC library can share a fetch that has just failed with the next request.
+	c.mount("token", podToken)
+	status := http.StatusServiceUnavailable
+	for attempt := 0; status == http.StatusServiceUnavailable && attempt < 1000; attempt++ {
+		status = f.serve(c.request(c.key, nil)).Code
+	}
+	if status != http.StatusOK {
+		t.Errorf("with keys: status = %d, want 200", status)
+	}
+}
+
+func TestPodTokenGoesOnlyToTheIssuer(t *testing.T) {
+	c := newCluster(t)
+	for issuer, wantError := range map[string]string{
+		strings.Replace(c.options.Issuer, "https", "http", 1): "must be an https URL",
+		c.options.Issuer + "/moved":                           "302",
+	} {
+		options := c.options
+		options.Issuer = issuer
+		if _, err := NewAuthenticator(t.Context(), options); err == nil || !strings.Contains(err.Error(), wantError) {
+			t.Errorf("%s: error = %v, want %q", issuer, err, wantError)
+		}
+	}
+}

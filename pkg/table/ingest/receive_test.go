@@ -1,0 +1,210 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package ingest
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// testBudgetBytes replaces maxReceivingBytes, to keep the tests cheap.
+const testBudgetBytes = 4 << 20
+
+// pipeNetwork is a listener inside the process, so that deadlines follow the clock of a synctest bubble.
+type pipeNetwork chan net.Conn
+
+func (p pipeNetwork) dial(context.Context, string, string) (net.Conn, error) {
+	client, server := net.Pipe()
+	p <- server
+	return client, nil
+}
+
+func (p pipeNetwork) Accept() (net.Conn, error) {
+	if connection, isOpen := <-p; isOpen {
+		return connection, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipeNetwork) Close() error {
+	close(p)
+	return nil
+}
+
+func (pipeNetwork) Addr() net.Addr { return &net.UnixAddr{} }
+
+// sender posts events to a fixture over a pipeNetwork.
+type sender struct {
+	*fixture
+	client *http.Client
+}
+
+func newSender(t *testing.T, changes ...func(*Options)) sender {
+	f := newFixture(t, PipelineOptions{}, changes...)
+	f.budget = newMemoryBudget(testBudgetBytes)
+	network := make(pipeNetwork)
+	server := &http.Server{Handler: f}
+	go func() { _ = server.Serve(network) }()
+	client := &http.Client{Transport: &http.Transport{DialContext: network.dial}}
+	t.Cleanup(func() {
+		client.CloseIdleConnections()
+		_ = server.Shutdown(context.Background())
+	})
+	return sender{fixture: f, client: client}
+}
+
+// send posts a report. contentLength is -1 if it is unknown.
+func (s sender) send(contentLength int64, body ...io.Reader) (status int, header http.Header) {
+	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, "http://table", io.MultiReader(body...))
+	if err != nil {
+		s.t.Error(err)
+		return 0, nil
+	}
+	r.ContentLength = contentLength
+	r.Header = binaryRequest(s.t, newEvent(table.KindReport, 1, "", "")).Header
+	response, err := s.client.Do(r)
+	if err != nil {
+		s.t.Error(err)
+		return 0, nil
+	}
+	defer response.Body.Close()
+	return response.StatusCode, response.Header
+}
+
+func (s sender) requireStatus(want int, contentLength int64, body ...io.Reader) {
+	s.t.Helper()
+	if got, _ := s.send(contentLength, body...); got != want {
+		s.t.Errorf("status = %d, want %d", got, want)
+	}
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+func letters(n int64) io.Reader {
+	return io.LimitReader(readerFunc(func(p []byte) (int, error) {
+		for i := range p {
+			p[i] = 'a'
+		}
+		return len(p), nil
+	}), n)
+}
+
+// stallUntil returns an empty part of a body that blocks until a channel is ready.
+func stallUntil[T any](ready <-chan T) io.Reader {
+	return readerFunc(func([]byte) (int, error) {
+		<-ready
+		return 0, io.EOF
+	})
+}
+
+func TestAnnouncedLengthReservesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSender(t)
+		end := make(chan struct{})
+		defer close(end)
+		var stalled sync.WaitGroup
+		for range 200 {
+			stalled.Go(func() {
+				s.requireStatus(http.StatusRequestTimeout, maxEventBytes, letters(8<<10), stallUntil(end))
+			})
+		}
+		synctest.Wait()
+
+		start := time.Now()
+		for _, size := range []int64{1, 1 << 10, 1 << 20, 2 * testBudgetBytes} {
+			s.requireStatus(http.StatusOK, size, letters(size))
+		}
+		if waited := time.Since(start); waited > 0 {
+			t.Errorf("the other events waited for %s", waited)
+		}
+		stalled.Wait()
+	})
+}
+
+func TestStalledSendersTimeOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSender(t)
+		end := make(chan struct{})
+		defer close(end)
+		// It takes the budget and the overdraft, and earns more time than another event waits.
+		var stalled sync.WaitGroup
+		stalled.Go(func() { s.requireStatus(http.StatusRequestTimeout, -1, letters(21<<20), stallUntil(end)) })
+		synctest.Wait()
+
+		s.requireStatus(http.StatusOK, -1, letters(chunkBytes-1))
+		status, header := s.send(-1, letters(2*chunkBytes))
+		if status != http.StatusServiceUnavailable || header.Get("Retry-After") == "" {
+			t.Errorf("response = %d %v, want 503 with Retry-After", status, header)
+		}
+
+		stalled.Wait()
+		s.requireStatus(http.StatusOK, -1, letters(2*testBudgetBytes))
+		s.requireCounts(map[string]int{"accepted": 2, "rejected": 2})
+	})
+}
+
+func TestTricklingSenderTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSender(t)
+		var body []io.Reader
+		for i := range 3 {
+			body = append(body, letters(10), stallUntil(time.After(time.Duration(i+1)*readGracePeriod/2)))
+		}
+		s.requireStatus(http.StatusRequestTimeout, -1, body...)
+		<-time.After(readGracePeriod) // The client's body ends.
+	})
+}
+
+func TestBurstBeyondTheBudgetIsAccepted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const senders, halfBytes = 20, testBudgetBytes / 10
+		s := newSender(t)
+		resume := make(chan struct{})
+		var sending sync.WaitGroup
+		for range senders {
+			sending.Go(func() {
+				s.requireStatus(http.StatusOK, -1, letters(halfBytes), stallUntil(resume), letters(halfBytes))
+			})
+		}
+		synctest.Wait()
+		close(resume)
+		sending.Wait()
+
+		synctest.Wait()
+		if reserved := len(s.budget.chunks) + len(s.budget.overdraft); reserved > 0 {
+			t.Errorf("%d reservations were not released", reserved)
+		}
+	})
+}
+
+type slowAppender struct{}
+
+func (slowAppender) Append(ctx context.Context, _ *table.Event) error {
+	select {
+	case <-time.After(2 * readGracePeriod):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func TestReadDeadlineDoesNotCancelASlowAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSender(t, func(o *Options) { o.Appender = slowAppender{} })
+		s.requireStatus(http.StatusOK, 2, letters(2))
+		s.requireStatus(http.StatusOK, 0)
+	})
+}
