@@ -144,8 +144,8 @@ func Open(options Options) (*Head, error) {
 	return h, nil
 }
 
-// Close closes the open segment and the files. Unflushed rows and pending events stay in the directory, and snapshots
-// stay valid. Further calls do nothing.
+// Close closes the files. Unflushed rows and pending events stay in the directory, and snapshots stay valid. Further
+// calls do nothing.
 func (h *Head) Close() error {
 	h.lock()
 	defer h.unlock()
@@ -154,11 +154,10 @@ func (h *Head) Close() error {
 	}
 
 	err := h.makeDurable()
-	if err == nil && !h.options.ReadOnly {
-		// In a closed segment, a corrupt last record cannot be mistaken for a torn write.
-		if err := h.cut(); err != nil {
-			h.options.Logger.Warn("failed to close the open segment; its rows are safe", zap.Error(err))
-		}
+	if err == nil && !h.options.ReadOnly && !h.openSegment().isEmpty() {
+		// With an empty record after it, a corrupt last event is not mistaken for a torn write. Nothing else depends on
+		// this record, so it needs neither success nor a sync.
+		_ = h.write(entry{record: record{kind: recordReceipt}})
 	}
 	h.isClosed = true
 	return errors.Join(err, h.closeFiles())

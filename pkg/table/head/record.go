@@ -59,7 +59,7 @@ var (
 type recordKind byte
 
 const (
-	// recordReceipt has nothing but a receipt.
+	// recordReceipt has at most a receipt.
 	recordReceipt recordKind = iota + 1
 	// recordPending is an event that waits for the other event of its exchange. It supersedes the pending event that has
 	// the same key.
