@@ -27,6 +27,10 @@ const (
 	tempName = "temp"
 	// maxSizeFactor bounds the file of a segment that has few rows, as a multiple of Options.SegmentBytes.
 	maxSizeFactor = 4
+
+	// reserveName is a file of zeros that exists while flushes lag behind. It has a fraction of a segment's size.
+	reserveName    = "reserve"
+	reserveDivisor = 8
 )
 
 // CutSegment closes the open segment, unless it is empty, and starts a new one. A closed segment without rows needs no
@@ -98,6 +102,9 @@ func (h *Head) cutIfFull() error {
 // cut closes the open segment unless it is empty, and brings the checkpoint up to date.
 func (h *Head) cut() error {
 	if s := h.openSegment(); !s.isEmpty() {
+		if slices.ContainsFunc(h.closedSegments(), (*segment).needsFlush) {
+			h.holdReserve()
+		}
 		if err := h.createSegment(); err != nil {
 			return err
 		}
@@ -161,49 +168,84 @@ func (h *Head) markFlushed(s *segment) error {
 	return nil
 }
 
-// compact deletes the flushed segments at the start of the log. It copies their pending events forward if that frees
-// at least as much as it writes, or if an erasure demands it.
+// compact deletes flushed segments, and copies their pending events forward where that is worthwhile.
 func (h *Head) compact() error {
 	// This comes first, because a full disk has no room for copies.
 	if err := h.deleteUnused(); err != nil {
 		return err
 	}
 
+	sparse := sparsePrefix(h.closedSegments())
+	if len(sparse) > 0 || !slices.ContainsFunc(h.closedSegments(), (*segment).needsFlush) {
+		h.releaseReserve()
+	}
+	for _, s := range sparse {
+		if s.number > h.ledger.lastSegment {
+			// An earlier checkpoint has failed.
+			if err := h.cut(); err != nil {
+				return err
+			}
+		}
+		if err := h.copyPending(s); err != nil {
+			return fmt.Errorf("copy pending events: %w", err)
+		}
+		// Each deletion makes room for the next copies.
+		if err := h.deleteUnused(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sparsePrefix returns the flushed segments at the start of the log that should be deleted: those for which copying
+// their pending events frees at least as much as it writes, or as many as an erasure demands.
+func sparsePrefix(closed []*segment) []*segment {
 	var size, pendingBytes int64
-	var lastToDelete uint64
-	for _, s := range h.closedSegments() {
+	length := 0
+	for i, s := range closed {
 		if s.needsFlush() {
 			break
 		}
 		size += s.size
 		pendingBytes += s.pendingBytes
 		if s.hasErasure || 2*pendingBytes <= size {
-			lastToDelete = s.number
+			length = i + 1
 		}
 	}
-	if lastToDelete == 0 {
-		return nil
-	}
+	return slices.Clone(closed[:length])
+}
 
-	if h.ledger.lastSegment < lastToDelete {
-		// An earlier checkpoint has failed.
-		if err := h.cut(); err != nil {
-			return err
-		}
-	}
-	for _, event := range h.selectPending(func(e pendingEvent) bool { return e.segment().number <= lastToDelete }) {
+// copyPending durably moves the pending events of a segment to the open one.
+func (h *Head) copyPending(s *segment) error {
+	for _, event := range h.selectPending(func(event pendingEvent) bool { return event.segment() == s }) {
 		x, err := h.readPending(event.key)
 		if err == nil && x != nil {
 			err = h.write(pendingEntry(event.key, x, event.receivedAt))
 		}
 		if err != nil {
-			return fmt.Errorf("copy pending event: %w", err)
+			return err
 		}
 	}
-	if err := h.commitWrites(); err != nil {
-		return err
+	return h.commitWrites()
+}
+
+// holdReserve sets disk space aside. If a backlog fills the volume, a flushed segment can be deleted only after its
+// pending events were copied, and the copies need room. A failure is ignored, because it leaves things no worse.
+func (h *Head) holdReserve() {
+	if h.reserveBytes > 0 {
+		return
 	}
-	return h.deleteUnused()
+	size := min(h.options.SegmentBytes, DefaultSegmentBytes) / reserveDivisor
+	if err := h.dir.WriteFile(reserveName, make([]byte, size), 0o600); err != nil {
+		h.releaseReserve()
+		return
+	}
+	h.reserveBytes = size
+}
+
+func (h *Head) releaseReserve() {
+	_ = h.dir.Remove(reserveName) // It usually does not exist.
+	h.reserveBytes = 0
 }
 
 // deleteUnused deletes the closed segments that a replay does not need.

@@ -110,7 +110,9 @@ type Head struct {
 	// segments is the log, oldest first. Only a read-only head can have none.
 	segments   []*segment
 	lastNumber uint64
-	pending    map[table.Digest]pendingEvent
+	// reserveBytes is the size of the file reserveName.
+	reserveBytes int64
+	pending      map[table.Digest]pendingEvent
 	// ledger is nil if the head is read-only.
 	ledger *ledger
 	// lastCommit covers the most recent write, or is nil.
@@ -191,7 +193,7 @@ func (h *Head) openSegment() *segment {
 
 // Stats describes the content of the head.
 type Stats struct {
-	// DiskBytes is the size of the segments and the checkpoint.
+	// DiskBytes is the size of all files, except those in quarantine.
 	DiskBytes      int64
 	UnflushedRows  int
 	PendingEvents  int
@@ -222,7 +224,7 @@ func (h *Head) Stats() Stats {
 
 	stats := Stats{PendingEvents: len(h.pending), Counters: h.counters}
 	if h.ledger != nil {
-		stats.DiskBytes = h.ledger.fileBytes
+		stats.DiskBytes = h.ledger.fileBytes + h.reserveBytes
 	}
 	for _, s := range h.segments {
 		stats.DiskBytes += s.size

@@ -35,6 +35,9 @@ func (h *Head) open() (err error) {
 	if h.ledger, err = openLedger(h.options.Dir, h.options.Syncer); err != nil {
 		return err
 	}
+	if info, err := h.dir.Stat(reserveName); err == nil {
+		h.reserveBytes = info.Size()
+	}
 	names, err := h.listSegments()
 	if err != nil {
 		return err
