@@ -172,7 +172,8 @@ func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 		return nil, ErrLocked
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", checkpointName, err)
+		const remedy = "if it is corrupt, delete it, which loses no rows but resets completeness and deduplication"
+		return nil, fmt.Errorf("%s: %w (%s)", checkpointName, err, remedy)
 	}
 	if err := l.update(l.initialize); err != nil {
 		return nil, errors.Join(err, l.close())

@@ -45,10 +45,11 @@ func (h *Head) discardCorrupt(at location) *table.UnreadableError {
 		s.corrupt = append(s.corrupt, extent{offset: at.offset, size: at.sizes.recordBytes()})
 		h.quarantineOrLog(s)
 	}
-	if len(s.corrupt) > 0 {
-		return h.unreadableError(s.fileName())
+	name := quarantineName(s, at.offset)
+	if _, err := h.dir.Stat(name); err != nil {
+		name = s.fileName()
 	}
-	return h.unreadableError(quarantineName(s, at.offset))
+	return h.unreadableError(name)
 }
 
 // quarantineOrLog can ignore a failure: snapshots name the segment instead, and its deletion tries again.
