@@ -18,8 +18,10 @@ import (
 const (
 	// chunkBytes is the size of short sections at which a chunk is full.
 	chunkBytes = 256 << 10
-	// cachedChunks is enough for a segment of 64 MiB in which half of each row is short columns.
-	cachedChunks = 160
+	// cachedChunks is enough for a full segment of rows without bodies. A scan of more would evict what it needs next.
+	cachedChunks = DefaultSegmentBytes/chunkBytes + 16
+	// maxCachedBytes keeps chunks with huge records out of the cache, which bounds only their number.
+	maxCachedBytes = 2 * chunkBytes
 )
 
 // chunk is a run of rows, or of pending events, whose short columns are read and cached together. Queries scan one
@@ -50,6 +52,7 @@ func (c *chunk) isFull() bool {
 
 // chunkData holds the short columns of the records that a chunk had when it was loaded.
 type chunkData struct {
+	size    int
 	records []cachedRecord
 	// starts maps a column ID to where its value starts in each record, counted from the end. Zero means NULL.
 	starts map[uint64][]uint32
@@ -66,7 +69,7 @@ func (c *chunk) load() (*chunkData, error) {
 	buf := make([]byte, c.size)
 	c.mu.Unlock()
 
-	data := &chunkData{records: make([]cachedRecord, len(sections)), starts: make(map[uint64][]uint32)}
+	data := &chunkData{size: len(buf), records: make([]cachedRecord, len(sections)), starts: make(map[uint64][]uint32)}
 	for i, section := range sections {
 		encoded := buf[:section.size]
 		buf = buf[section.size:]
@@ -118,7 +121,9 @@ func (c chunkCache) get(at location) (*chunkData, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.chunks.Add(at.chunk, data)
+	if data.size <= maxCachedBytes {
+		c.chunks.Add(at.chunk, data)
+	}
 	return data, nil
 }
 
