@@ -121,8 +121,8 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 // backfill adds the body of a duplicate to the stored copy, if that lacks it.
 //
 // An agent resends an event without its body if a sink keeps refusing it as too large. An earlier attempt may have
-// succeeded after all, so both copies can arrive, in either order. A backfill never creates a row, so an erased exchange
-// stays erased.
+// succeeded after all, so both copies can arrive, in either order. A backfill never creates a row, so an erased
+// exchange stays erased.
 func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *receipt) error {
 	if !hadBody(duplicate) {
 		return nil

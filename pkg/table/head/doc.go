@@ -31,7 +31,7 @@ SPDX-License-Identifier: Apache-2.0
 // # Failures
 //
 // Concurrent appends share one fsync. A failed write is truncated and changes nothing. After a failed fsync the content
-// of the file is unknown, so all appends since the last successful one fail, and the head truncates and replays the log.
+// of the file is unknown, so all appends since the last successful one fail, and the log is truncated and replayed.
 //
 // Invalid bytes at the end of the open segment are a write that a crash interrupted. It was never acknowledged, and is
 // truncated. Invalid bytes anywhere else are corruption. They are skipped, quarantined, and listed in every snapshot.

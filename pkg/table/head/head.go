@@ -48,7 +48,8 @@ type Options struct {
 	// MaxPending bounds the number of pending events, of which each takes about 150 bytes of memory. When it is
 	// exceeded, the oldest sixteenth of them expires early.
 	MaxPending int
-	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill. It must not call the head.
+	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill. It must not call
+	// the head.
 	FinalizeRow func(*table.Exchange)
 	// OnCommit is called once for each new row after it is durable, but not for a backfill. Calls can be concurrent.
 	OnCommit func(*table.Exchange)

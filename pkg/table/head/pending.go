@@ -129,8 +129,8 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 // duplicates. It blocks appends while it reads all pending events.
 //
 // It also closes the open segment. Once all segments that are closed by then have been flushed, before or after this
-// call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go on,
-// call it before the flush: otherwise a matching event can be joined in between, and is then in neither place.
+// call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go
+// on, call it before the flush: otherwise a matching event can be joined in between, and escapes the erasure.
 func (h *Head) ErasePending(matcher *table.Matcher) (erased int, err error) {
 	err = h.update(func() error {
 		// This record forces the compaction even if no event matches.

@@ -61,8 +61,8 @@ type recordKind byte
 const (
 	// recordReceipt has at most a receipt.
 	recordReceipt recordKind = iota + 1
-	// recordPending is an event that waits for the other event of its exchange. It supersedes the pending event that has
-	// the same key.
+	// recordPending is an event that waits for the other event of its exchange. It supersedes the pending event that
+	// has the same key.
 	recordPending
 	// recordRow is a new row. It supersedes the pending event that has the same key.
 	recordRow

@@ -53,9 +53,8 @@ func (h *senderHistory) add(r *receipt) {
 		h.IsFinal = r.isFinal
 	}
 
-	index, exists := slices.BinarySearchFunc(h.Days, startOfDay(r.sentAt.Time()), func(d senderDay, date time.Time) int {
-		return startOfDay(d.First.Time()).Compare(date)
-	})
+	compareDates := func(day senderDay, date time.Time) int { return startOfDay(day.First.Time()).Compare(date) }
+	index, exists := slices.BinarySearchFunc(h.Days, startOfDay(r.sentAt.Time()), compareDates)
 	if !exists {
 		h.Days = slices.Insert(h.Days, index, senderDay{Lowest: r.sequence, First: r.sentAt, Last: r.sentAt})
 	}
