@@ -1,0 +1,99 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"net"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// PlaceholderURL stands for a model whose URL is unknown.
+const PlaceholderURL = "http://my-model"
+
+var dnsLabel = regexp.MustCompile(`^[a-z0-9-]+$`)
+
+// ModelURL returns the base URL at which the model of an exchange takes requests. That is the URL of its running agent
+// if models has one, else the name of its Kubernetes Service, else [PlaceholderURL].
+func ModelURL(models []table.Model, x *table.Exchange) string {
+	if model := findModel(models, x); model.AgentURL != "" {
+		return model.AgentURL
+	}
+
+	name := x.Source
+	if strings.Contains(name, "/") {
+		// The source of KServe's logger is a URL within the pod.
+		name = x.Service
+	}
+	// The sender of the events chooses both names. With two labels and ".svc" it cannot name a host outside the cluster.
+	if !dnsLabel.MatchString(name) || !dnsLabel.MatchString(x.Namespace) {
+		return PlaceholderURL
+	}
+	return "http://" + name + "." + x.Namespace + ".svc"
+}
+
+// IsSameModel reports whether target leads to the model that served an exchange. An IP address or a loopback name is
+// looked up in models. Any other host is taken for the name of a Kubernetes Service. No name is resolved.
+func IsSameModel(models []table.Model, x *table.Exchange, target *url.URL) bool {
+	host := hostOf(target)
+	if !egress.IsLoopback(host) && net.ParseIP(host) == nil {
+		return isServiceHost(host, x.Service, x.Namespace) || isServiceHost(host, x.Source, x.Namespace)
+	}
+
+	isTarget := func(rawURL string) bool {
+		known, err := url.Parse(rawURL)
+		return err == nil && isSameEndpoint(known, target)
+	}
+	model := findModel(models, x)
+	return isTarget(model.AgentURL) || slices.ContainsFunc(model.ServerURLs, isTarget)
+}
+
+// findModel returns the zero Model if the exchange's model is unknown.
+func findModel(models []table.Model, x *table.Exchange) table.Model {
+	for _, model := range models {
+		if model.Namespace == x.Namespace && model.Source == x.Source {
+			return model
+		}
+	}
+	return table.Model{}
+}
+
+// isServiceHost matches NAME, NAME.NAMESPACE and NAME-NAMESPACE, which KServe uses without Knative. The last two may be
+// followed by any domain.
+func isServiceHost(host, name, namespace string) bool {
+	labels := strings.SplitN(host, ".", 3)
+	if labels[0] == name+"-"+namespace {
+		return true
+	}
+	isSameNamespace := len(labels) == 1 || namespace == "" || labels[1] == namespace
+	return labels[0] == name && isSameNamespace
+}
+
+func isSameEndpoint(a, b *url.URL) bool {
+	areLoopback := egress.IsLoopback(hostOf(a)) && egress.IsLoopback(hostOf(b))
+	isSameHost := areLoopback || hostOf(a) == hostOf(b)
+	return isSameHost && portOf(a) == portOf(b)
+}
+
+func hostOf(u *url.URL) string {
+	return strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
+}
+
+func portOf(u *url.URL) string {
+	switch {
+	case u.Port() != "":
+		return u.Port()
+	case u.Scheme == "https":
+		return "443"
+	default:
+		return "80"
+	}
+}

@@ -1,0 +1,153 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// DefaultTimeout is the default of Options.Timeout.
+const DefaultTimeout = 5 * time.Minute
+
+// Endpoint is a model server.
+type Endpoint struct {
+	// URL is the base URL, as from [egress.ParseBaseURL]. The recorded path is appended to it.
+	URL *url.URL
+	// Header is sent with each request. The table records no headers, so it must have the credentials.
+	Header http.Header
+	// Model replaces the name of the model in the path and the body of each request, unless it is empty.
+	Model string
+}
+
+// Options configure a [Replayer]. Only Target.URL is required.
+type Options struct {
+	// Target is the model under test.
+	Target Endpoint
+	// Baseline is the recorded model. If it has a URL, it also gets each request for generated text, to measure how much
+	// its own responses vary.
+	Baseline Endpoint
+	// Judge rates the generated texts that changed. It may be nil.
+	Judge    *Judge
+	Comparer Comparer
+	// Timeout bounds each request, including the retries that the server asks for.
+	Timeout time.Duration
+
+	// Concurrency is the maximum number of requests in flight during a run. The default is 1.
+	Concurrency int
+	// Rate limits a run to this many requests per second. Zero means no limit.
+	Rate float64
+	// KeepTiming sends each request of a run at its recorded offset from the first one. It overrides Rate.
+	KeepTiming bool
+}
+
+// Replayer sends recorded requests to a model and evaluates the responses. It is safe for concurrent use.
+type Replayer struct {
+	options Options
+	target  *client
+	// baseline is nil without Options.Baseline.
+	baseline *client
+}
+
+// New returns a Replayer, which the caller must close. It does not connect yet.
+func New(options Options) *Replayer {
+	options.Timeout = cmp.Or(options.Timeout, DefaultTimeout)
+	options.Concurrency = max(options.Concurrency, 1)
+
+	r := &Replayer{options: options, target: newClient(options.Target, options.Timeout)}
+	if options.Baseline.URL != nil {
+		r.baseline = newClient(options.Baseline, options.Timeout)
+	}
+	return r
+}
+
+// Close closes the idle connections.
+func (r *Replayer) Close() {
+	r.target.transport.CloseIdleConnections()
+	if r.baseline != nil {
+		r.baseline.transport.CloseIdleConnections()
+	}
+}
+
+// Send replays one request, and compares the response with the recorded one. It does not modify the exchange. The caller
+// must have checked [SkipReason].
+func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
+	result := Result{Recorded: recorded}
+	result.Replayed, result.Failure = r.target.send(ctx, recorded)
+
+	switch {
+	case result.Failure != nil && recorded.HasFailed():
+		result.Replayed.Outcome = OutcomeFailedBefore
+	case result.Failure != nil:
+		result.Replayed.Outcome = OutcomeFailed
+	case recorded.HasFailed() || recorded.ResponseBytes == nil:
+		result.Replayed.Outcome = OutcomeNew
+	default:
+		r.evaluate(ctx, &result)
+	}
+	return result
+}
+
+// evaluate sets the difference and the outcome of a request that succeeded both times.
+func (r *Replayer) evaluate(ctx context.Context, result *Result) {
+	result.Difference = r.options.Comparer.Compare(result.Recorded, result.Replayed)
+	if r.baseline != nil && generatesText(result.Recorded.Decoder()) {
+		r.discountNoise(ctx, result)
+	}
+
+	switch {
+	case result.Difference.IsRedacted:
+		result.Replayed.Outcome = OutcomeNew
+	case result.Difference.Share == 0:
+		result.Replayed.Outcome = OutcomeSame
+	default:
+		result.Replayed.Outcome = OutcomeChanged
+		if r.options.Judge != nil && generatesText(result.Recorded.Decoder()) {
+			r.askJudge(ctx, result)
+		}
+	}
+}
+
+// discountNoise samples the recorded model again. The target's response counts as unchanged if it is no further from
+// one of that model's two responses than those are from each other.
+//
+// If the target is the same model, each of the three responses is equally likely to be the outlier. So the baseline is
+// the outlier as often as the target is by chance, which lets the report subtract the false positives.
+func (r *Replayer) discountNoise(ctx context.Context, result *Result) {
+	resampled, failure := r.baseline.send(ctx, result.Recorded)
+	if failure != nil {
+		result.EvaluationError = fmt.Errorf("call the baseline: %w", failure)
+		return
+	}
+	noise := r.options.Comparer.Compare(result.Recorded, resampled)
+	fromResampled := r.options.Comparer.Compare(resampled, result.Replayed)
+
+	result.IsBaselineOutlier = min(fromResampled.Share, noise.Share) > result.Difference.Share
+	if fromResampled.Share < result.Difference.Share {
+		result.Difference = fromResampled
+	}
+	if result.Difference.Share <= noise.Share {
+		result.Difference = Difference{IsRedacted: result.Difference.IsRedacted}
+	}
+}
+
+func (r *Replayer) askJudge(ctx context.Context, result *Result) {
+	ctx, cancel := context.WithTimeout(ctx, r.options.Timeout)
+	defer cancel()
+
+	outcome, err := r.options.Judge.rate(ctx, result.Recorded, result.Replayed)
+	if err != nil {
+		result.EvaluationError = err
+		return
+	}
+	result.Replayed.Outcome = outcome
+}

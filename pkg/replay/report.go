@@ -1,0 +1,208 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Report summarizes a replay. Its JSON is the output of "sidenote replay -o json".
+type Report struct {
+	// Requests is the number of results, and Outcomes counts them by outcome.
+	Requests int            `json:"requests"`
+	Outcomes map[string]int `json:"outcomes"`
+	// ByChance is how many of the changed responses are attributed to the baseline's sampling noise.
+	ByChance int `json:"byChance,omitempty"`
+	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
+	Failures map[string]int `json:"failures,omitempty"`
+	Skipped  map[string]int `json:"skipped,omitempty"`
+	// Problems counts the failures of the baseline and the judge by reason.
+	Problems map[string]int `json:"problems,omitempty"`
+	// ChangedFields counts the responses in which each JSON field changed.
+	ChangedFields map[string]int `json:"where,omitempty"`
+	// RelativeErrors describes Difference.MaxRelativeError over the responses where it is not 0.
+	RelativeErrors *Quantiles `json:"numbers,omitempty"`
+	// LatencyMS covers the requests that succeeded now and have a recorded duration.
+	LatencyMS LatencyChange `json:"latencyMs"`
+	Tokens    TokenChange   `json:"tokens"`
+	// WebURL is where the web UI shows the results. It is empty if they were not uploaded.
+	WebURL string `json:"page,omitempty"`
+	// TopFindings has at most 10 results that failed or changed, ordered like [Outcomes] and then by the size of the
+	// change.
+	TopFindings []Finding `json:"worst,omitempty"`
+	// Interrupted is the error that ended the replay early. It is empty for a complete replay.
+	Interrupted string `json:"interrupted,omitempty"`
+}
+
+// LatencyChange holds the recorded and the new durations. Either both are nil, or neither is.
+type LatencyChange struct {
+	Before *Quantiles `json:"before,omitempty"`
+	Now    *Quantiles `json:"now,omitempty"`
+}
+
+// TokenChange holds the recorded and the new token usage.
+type TokenChange struct {
+	Before Tokens `json:"before"`
+	Now    Tokens `json:"now"`
+}
+
+// Quantiles describes a set of values by the nearest-rank method.
+type Quantiles struct {
+	Count int     `json:"values"`
+	P50   float64 `json:"p50"`
+	P99   float64 `json:"p99"`
+	Max   float64 `json:"max"`
+}
+
+// Tokens holds sums of token counts. They are floats, because the counts are untrusted and could overflow an integer.
+type Tokens struct {
+	Input  float64 `json:"input"`
+	Output float64 `json:"output"`
+}
+
+// Finding is a result that needs attention.
+type Finding struct {
+	CorrelationID string `json:"id"`
+	Outcome       string `json:"outcome"`
+	// ChangedShare is Difference.Share.
+	ChangedShare float64 `json:"changed,omitempty"`
+	// Input, Before and Now are excerpts of the request, the recorded response, and the new response or the failure.
+	Input  string `json:"input"`
+	Before string `json:"before"`
+	Now    string `json:"now"`
+}
+
+// Compared returns the number of responses that could be compared with a recorded one.
+func (r *Report) Compared() int {
+	return r.Outcomes[OutcomeSame] + r.Changed()
+}
+
+// Changed returns the number of compared responses that differ.
+func (r *Report) Changed() int {
+	return r.Outcomes[OutcomeChanged] + r.judged()
+}
+
+func (r *Report) judged() int {
+	return r.Outcomes[OutcomeBetter] + r.Outcomes[OutcomeWorse] + r.Outcomes[OutcomeTie]
+}
+
+// ChangedShare returns the share of the compared responses that changed other than by chance, from 0 to 1.
+func (r *Report) ChangedShare() float64 {
+	return float64(r.Changed()-r.ByChance) / float64(max(r.Compared(), 1))
+}
+
+// FailedShare returns the share of the requests that are new failures, from 0 to 1.
+func (r *Report) FailedShare() float64 {
+	return float64(r.Outcomes[OutcomeFailed]) / float64(max(r.Requests, 1))
+}
+
+// Text formats the report for a terminal.
+func (r *Report) Text() string {
+	var text reportText
+	text.line("requests", "%d, %d new failures (%d also failed before)",
+		r.Requests, r.Outcomes[OutcomeFailed], r.Outcomes[OutcomeFailedBefore])
+	text.reasons("failures", r.Failures)
+	text.reasons("skipped", r.Skipped)
+
+	noise := ""
+	if r.ByChance > 0 {
+		noise = fmt.Sprintf(", excluding %d attributed to baseline noise", r.ByChance)
+	}
+	text.line("outputs", "%d unchanged, %d changed (%s%s)",
+		r.Outcomes[OutcomeSame], r.Changed(), formatPercent(r.ChangedShare()), noise)
+	if count := r.Outcomes[OutcomeNew]; count > 0 {
+		text.line("", "%d have no recorded output to compare with", count)
+	}
+	text.reasons("problems", r.Problems)
+	if r.judged() > 0 {
+		text.line("judge", "better %d, worse %d, tie %d",
+			r.Outcomes[OutcomeBetter], r.Outcomes[OutcomeWorse], r.Outcomes[OutcomeTie])
+	}
+
+	if len(r.ChangedFields) > 0 {
+		text.line("changed", "%s. Use --ignore to exclude IDs and timestamps", formatFields(r.ChangedFields))
+	}
+	if numbers := r.RelativeErrors; numbers != nil {
+		text.line("numbers", "median difference %s, maximum %s, in %d outputs",
+			formatPercent(numbers.P50), formatPercent(numbers.Max), numbers.Count)
+	}
+	if before, now := r.LatencyMS.Before, r.LatencyMS.Now; before != nil && now != nil {
+		text.line("latency", "p50 %.0f ms (%.0f before), p99 %.0f ms (%.0f before)",
+			now.P50, before.P50, now.P99, before.P99)
+	}
+	if before, now := r.Tokens.Before, r.Tokens.Now; before != now {
+		text.line("tokens", "%.0f in (%.0f before), %.0f out (%.0f before)",
+			now.Input, before.Input, now.Output, before.Output)
+	}
+	if r.WebURL != "" {
+		text.line("web UI", "%s", r.WebURL)
+	}
+	text.findings(r.TopFindings)
+	return text.String()
+}
+
+// reportText builds lines that have a label in their first column.
+type reportText struct {
+	strings.Builder
+}
+
+func (t *reportText) line(label, format string, args ...any) {
+	fmt.Fprintf(t, "%-10s %s\n", label, fmt.Sprintf(format, args...))
+}
+
+func (t *reportText) reasons(label string, counts map[string]int) {
+	for _, reason := range keysByCount(counts) {
+		t.line(label, "%d × %s", counts[reason], reason)
+		label = ""
+	}
+}
+
+func (t *reportText) findings(findings []Finding) {
+	if len(findings) > 0 {
+		fmt.Fprint(t, "\nTop differences:\n")
+	}
+	for _, finding := range findings {
+		label := finding.Outcome
+		if label == OutcomeChanged {
+			label = formatPercent(finding.ChangedShare)
+		}
+		fmt.Fprintf(t, "\n%-7s %s\n", label, finding.Input)
+		fmt.Fprintf(t, "        before  %s\n", finding.Before)
+		fmt.Fprintf(t, "        now     %s\n", finding.Now)
+	}
+}
+
+func formatFields(counts map[string]int) string {
+	const maxFields = 5
+
+	var formatted []string
+	for _, field := range keysByCount(counts)[:min(len(counts), maxFields)] {
+		formatted = append(formatted, fmt.Sprintf("%s (%d)", field, counts[field]))
+	}
+	return strings.Join(formatted, ", ")
+}
+
+// keysByCount returns the key with the highest count first.
+func keysByCount(counts map[string]int) []string {
+	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
+	})
+}
+
+func formatPercent(share float64) string {
+	switch percent := 100 * share; {
+	case percent == 0 || percent >= 10:
+		return fmt.Sprintf("%.0f%%", percent)
+	case percent < 0.01:
+		return "<0.01%"
+	default:
+		return fmt.Sprintf("%.2g%%", percent)
+	}
+}

@@ -1,0 +1,236 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	maxFindings = 10
+	// maxCounterKeys bounds the reasons and fields in a report, because a model can make each response's unique.
+	maxCounterKeys = 100
+	overflowKey    = "other"
+)
+
+// ReportBuilder accumulates a [Report]. It keeps no exchanges, and at most three numbers per result. The zero value is
+// ready to use, and is safe for concurrent use.
+type ReportBuilder struct {
+	mu sync.Mutex
+
+	requests      int
+	outcomes      counter
+	skipped       counter
+	problems      counter
+	changedFields counter
+	failureKinds  counter
+	// failureExamples has the first failure of each kind. Messages often differ only by an ID.
+	failureExamples map[string]string
+	// netChanges is the number of changed responses minus the number of baseline outliers.
+	netChanges map[noiseScope]int
+
+	relativeErrors []float64
+	recordedMS     []float64
+	replayedMS     []float64
+	tokens         TokenChange
+	findings       []Finding
+	interrupted    string
+}
+
+// noiseScope is an API of a service. The noise in one scope does not excuse changes in another.
+type noiseScope struct {
+	namespace string
+	service   string
+	operation payload.Operation
+}
+
+// Skip counts a request that was not sent.
+func (b *ReportBuilder) Skip(reason string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.skipped.add(reason)
+}
+
+// Interrupt marks the report as incomplete.
+func (b *ReportBuilder) Interrupt(cause error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.interrupted = cause.Error()
+}
+
+// Add counts a result.
+func (b *ReportBuilder) Add(result Result) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.requests++
+	b.outcomes.add(result.Replayed.Outcome)
+	b.tokens.Before.add(result.Recorded)
+	b.tokens.Now.add(result.Replayed)
+	if result.Failure != nil {
+		b.addFailure(result.Failure)
+	} else if result.Recorded.DurationMS != nil {
+		b.recordedMS = append(b.recordedMS, float64(*result.Recorded.DurationMS))
+		b.replayedMS = append(b.replayedMS, float64(*result.Replayed.DurationMS))
+	}
+	if result.EvaluationError != nil {
+		b.problems.add(result.EvaluationError.Error())
+	}
+	for _, field := range result.Difference.Fields {
+		b.changedFields.add(field)
+	}
+	if result.Difference.MaxRelativeError > 0 {
+		b.relativeErrors = append(b.relativeErrors, result.Difference.MaxRelativeError)
+	}
+
+	isChanged := result.Difference.Share > 0
+	if result.IsBaselineOutlier {
+		b.addNetChange(result.Recorded, -1)
+	} else if isChanged {
+		b.addNetChange(result.Recorded, 1)
+	}
+	if isChanged || result.Replayed.Outcome == OutcomeFailed {
+		b.addFinding(result)
+	}
+}
+
+func (b *ReportBuilder) addFailure(failure *Failure) {
+	if b.failureExamples == nil {
+		b.failureExamples = map[string]string{overflowKey: overflowKey}
+	}
+	kind := b.failureKinds.add(failure.Kind)
+	if _, isKnown := b.failureExamples[kind]; !isKnown {
+		b.failureExamples[kind] = failure.Error()
+	}
+}
+
+func (b *ReportBuilder) addNetChange(recorded *table.Exchange, delta int) {
+	if b.netChanges == nil {
+		b.netChanges = make(map[noiseScope]int)
+	}
+	scope := noiseScope{
+		namespace: recorded.Namespace,
+		service:   recorded.Service,
+		operation: payload.ForPath(recorded.Path).Operation(),
+	}
+	b.netChanges[scope] += delta
+}
+
+func (b *ReportBuilder) addFinding(result Result) {
+	finding := Finding{
+		CorrelationID: result.Recorded.CorrelationID,
+		Outcome:       result.Replayed.Outcome,
+		ChangedShare:  result.Difference.Share,
+	}
+	// Equal findings stay in the order of their requests.
+	index := len(b.findings)
+	for index > 0 && compareFindings(finding, b.findings[index-1]) < 0 {
+		index--
+	}
+	if index >= maxFindings {
+		return
+	}
+
+	finding.Input = table.Excerpt(result.Recorded.Input)
+	finding.Before = table.Excerpt(result.Recorded.Output)
+	finding.Now = table.Excerpt(result.Replayed.Output)
+	if result.Failure != nil {
+		finding.Now = result.Failure.Error()
+	}
+	b.findings = slices.Insert(b.findings, index, finding)
+	b.findings = b.findings[:min(len(b.findings), maxFindings)]
+}
+
+func compareFindings(a, b Finding) int {
+	return cmp.Or(
+		cmp.Compare(slices.Index(Outcomes, a.Outcome), slices.Index(Outcomes, b.Outcome)),
+		cmp.Compare(b.ChangedShare, a.ChangedShare),
+	)
+}
+
+// Report returns the report of the results so far. It quotes requests and responses.
+func (b *ReportBuilder) Report() *Report {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	report := b.summary()
+	report.Problems = maps.Clone(b.problems)
+	report.ChangedFields = maps.Clone(b.changedFields)
+	report.TopFindings = slices.Clone(b.findings)
+	clear(report.Failures)
+	for kind, count := range b.failureKinds {
+		report.Failures[b.failureExamples[kind]] += count
+	}
+	return report
+}
+
+// Summary is like Report, but has nothing from any request or response. It can be stored where an erasure does not look.
+func (b *ReportBuilder) Summary() *Report {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.summary()
+}
+
+func (b *ReportBuilder) summary() *Report {
+	report := &Report{
+		Requests:       b.requests,
+		Outcomes:       maps.Clone(b.outcomes),
+		Failures:       maps.Clone(b.failureKinds),
+		Skipped:        maps.Clone(b.skipped),
+		RelativeErrors: newQuantiles(b.relativeErrors),
+		LatencyMS:      LatencyChange{Before: newQuantiles(b.recordedMS), Now: newQuantiles(b.replayedMS)},
+		Tokens:         b.tokens,
+		Interrupted:    b.interrupted,
+	}
+	report.ByChance = report.Changed()
+	for _, changes := range b.netChanges {
+		report.ByChance -= max(changes, 0)
+	}
+	return report
+}
+
+// counter counts occurrences of a bounded number of keys.
+type counter map[string]int
+
+// add returns the key that it counted, which is overflowKey if the counter is full.
+func (c *counter) add(key string) string {
+	if *c == nil {
+		*c = make(counter)
+	}
+	if _, isKnown := (*c)[key]; !isKnown && len(*c) >= maxCounterKeys {
+		key = overflowKey
+	}
+	(*c)[key]++
+	return key
+}
+
+func (t *Tokens) add(x *table.Exchange) {
+	if x.InputTokens != nil {
+		t.Input += float64(*x.InputTokens)
+	}
+	if x.OutputTokens != nil {
+		t.Output += float64(*x.OutputTokens)
+	}
+}
+
+// newQuantiles sorts values in place. It returns nil if there are none.
+func newQuantiles(values []float64) *Quantiles {
+	if len(values) == 0 {
+		return nil
+	}
+	slices.Sort(values)
+	percentile := func(percent int) float64 {
+		rank := (percent*len(values) + 99) / 100
+		return values[rank-1]
+	}
+	return &Quantiles{Count: len(values), P50: percentile(50), P99: percentile(99), Max: percentile(100)}
+}

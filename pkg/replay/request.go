@@ -1,0 +1,116 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// jsonLengthHeader is the header of the Open Inference Protocol's binary tensor extension.
+const jsonLengthHeader = "Inference-Header-Content-Length"
+
+// newRequest rebuilds a recorded request for an endpoint.
+func newRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
+	path := recorded.Path
+	body := recorded.RequestBody().Data
+	if endpoint.Model != "" {
+		path, body = payload.WithModel(path, body, endpoint.Model)
+	}
+	if recorded.Query != "" {
+		path += "?" + recorded.Query
+	}
+
+	// The empty User-Agent suppresses the default of net/http.
+	header := http.Header{"User-Agent": {""}}
+	defaultMethod := http.MethodGet
+	if len(body) > 0 {
+		defaultMethod = http.MethodPost
+		header.Set("Content-Type", cmp.Or(recorded.RequestType, "application/json"))
+	}
+	if recorded.RequestJSONBytes != nil {
+		header.Set(jsonLengthHeader, strconv.FormatInt(*recorded.RequestJSONBytes, 10))
+	}
+	for name, values := range endpoint.Header {
+		header[http.CanonicalHeaderKey(name)] = values
+	}
+
+	request := &http.Request{
+		Method: cmp.Or(recorded.Method, defaultMethod),
+		URL:    requestURL(endpoint.URL, path),
+		Header: header,
+	}
+	setBody(request, body)
+	return request.WithContext(ctx)
+}
+
+// setBody sets the body so that net/http never repeats a request that it has written.
+//
+// When a reused connection closes, net/http repeats a request if none of it was written, or if it is idempotent by its
+// method or by a header. Both need a body that is absent or can be rewound, so idempotent requests get neither.
+func setBody(request *http.Request, body []byte) {
+	isIdempotent := isIdempotent(request)
+	if len(body) == 0 && !isIdempotent {
+		return
+	}
+
+	newBody := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+	request.Body, _ = newBody()
+	request.ContentLength = int64(len(body))
+	if len(body) == 0 {
+		// A length of 0 means unknown, and the empty body would be chunked.
+		request.TransferEncoding = []string{"identity"}
+	}
+	if !isIdempotent {
+		request.GetBody = newBody
+	}
+}
+
+// isIdempotent follows the definition at [http.Transport].
+func isIdempotent(request *http.Request) bool {
+	switch request.Method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
+		return true
+	}
+	return request.Header["Idempotency-Key"] != nil || request.Header["X-Idempotency-Key"] != nil
+}
+
+// requestURL appends a path with an optional query to base, so that net/http sends it byte for byte.
+func requestURL(base *url.URL, path string) *url.URL {
+	if !egress.IsRequestPath(path) {
+		path = ""
+	}
+	// Base URLs are often copied with /v1, which the recorded path already has.
+	prefix := strings.TrimSuffix(base.EscapedPath(), "/")
+	if !strings.HasPrefix(path, prefix+"/") {
+		path = prefix + path
+	}
+	rawPath, rawQuery, hasQuery := strings.Cut(path, "?")
+
+	// Opaque is sent verbatim, unless it starts with "//" and therefore looks like a host.
+	target := &url.URL{Scheme: base.Scheme, Host: base.Host, RawQuery: rawQuery, ForceQuery: hasQuery}
+	if !strings.HasPrefix(rawPath, "//") {
+		target.Opaque = rawPath
+		return target
+	}
+	target.RawPath = rawPath
+	target.Path, _ = url.PathUnescape(rawPath)
+	if target.EscapedPath() != rawPath {
+		// net/url would escape it. Only the absolute form of RFC 9112, section 3.2.2, keeps such a path.
+		target.Opaque = "//" + base.Host + rawPath
+	}
+	return target
+}

@@ -1,0 +1,63 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// The values of the column outcome.
+const (
+	OutcomeSame    = "same"
+	OutcomeChanged = "changed"
+	// OutcomeBetter, OutcomeWorse and OutcomeTie are changed responses that a judge has rated.
+	OutcomeBetter = "better"
+	OutcomeWorse  = "worse"
+	OutcomeTie    = "tie"
+	// OutcomeFailed is a request that succeeded when it was recorded, and fails now.
+	OutcomeFailed = "failed"
+	// OutcomeFailedBefore is a request that failed both times.
+	OutcomeFailedBefore = "failed before"
+	// OutcomeNew is a successful request without a recorded response to compare with.
+	OutcomeNew = "new"
+)
+
+// Outcomes lists all outcomes, the one that most needs attention first.
+var Outcomes = []string{
+	OutcomeFailed, OutcomeWorse, OutcomeChanged, OutcomeTie, OutcomeBetter, OutcomeFailedBefore, OutcomeNew, OutcomeSame,
+}
+
+// Result is the result of replaying one request.
+type Result struct {
+	Recorded *table.Exchange
+	// Replayed has the key, the identity and the request of Recorded, with the new response and the outcome. Its source
+	// is the target's host. Its status is 0 if there was no complete response.
+	Replayed *table.Exchange
+	// Failure is why there is no usable response. It is nil after a success.
+	Failure *Failure
+	// Difference is zero if the responses are equivalent or were not compared.
+	Difference Difference
+	// EvaluationError is set if the baseline or the judge failed. The outcome was then decided without it.
+	EvaluationError error
+	// IsBaselineOutlier is true if the baseline's response is further from both other responses than those are from
+	// each other. The number of such results estimates how many changes are due to chance.
+	IsBaselineOutlier bool
+}
+
+// Failure is the reason why a request has no usable response.
+type Failure struct {
+	// Kind is the status code, or the cause of a connection error. It has no content of the response.
+	Kind string
+	// Message is an excerpt of the response. It is empty for a connection error.
+	Message string
+}
+
+// Error implements error.
+func (f *Failure) Error() string {
+	return strings.TrimSpace(f.Kind + " " + f.Message)
+}

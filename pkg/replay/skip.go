@@ -1,0 +1,44 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// SkipReason returns why the request of an exchange must not or cannot be replayed, as a phrase for a report. It is
+// empty if the request can be replayed. The exchange must have been read with its bodies.
+func SkipReason(x *table.Exchange) string {
+	switch {
+	case strings.HasPrefix(x.RequestType, "application/grpc"):
+		return "gRPC"
+	case x.ResponseOmitted == "upgrade":
+		return "WebSocket"
+	case x.RequestBytes == nil:
+		return "request body not stored"
+	case x.Path == "":
+		return "no path (logged by KServe's logger)"
+	case !egress.IsRequestPath(x.Path):
+		return "invalid path"
+	case x.Method == http.MethodDelete:
+		return "DELETE request"
+	case x.Metadata["mcpmethod"] != "":
+		// The agent also recognizes MCP by its headers, which are not recorded.
+		return string(payload.ReplayAgentCall)
+	}
+	if blocker := x.Decoder().ReplayBlocker(x.RequestBody()); blocker != payload.ReplaySafe {
+		return string(blocker)
+	}
+	if x.QueryPartial {
+		return "query parameters not recorded"
+	}
+	return ""
+}
