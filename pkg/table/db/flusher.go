@@ -146,7 +146,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 			return block.Write(ctx, w, rows, plan.Rows, nil)
 		})
 		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
-		if err == nil || errors.Is(err, table.ErrConflict) && f.exists(ctx, plan.Name) {
+		if err == nil || errors.Is(err, table.ErrConflict) {
 			written[plan.Name] = true
 			continue
 		}
@@ -156,12 +156,6 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 		}
 	}
 	return summarize(errs)
-}
-
-// exists confirms a conflict before rows are dropped because of it. A catalog can also lose a race for its commit.
-func (f *flusher) exists(ctx context.Context, name block.Name) bool {
-	files, _, err := f.files.list(ctx, name.String())
-	return err == nil && len(files) > 0
 }
 
 // deleteUnplanned deletes the blocks that an earlier attempt has written under other names, which would duplicate rows.
