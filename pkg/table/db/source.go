@@ -46,10 +46,11 @@ func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Sn
 		return query.Snapshot{}, err
 	}
 
+	conversationID := matcher.Filter().Where[table.ConversationIDColumn.Name]
 	var snapshot query.Snapshot
 	for _, f := range v.blocks {
 		if f.name.MayMatch(matcher) && !v.hides(f) {
-			snapshot.Partitions = append(snapshot.Partitions, s.blockPartition(f, v.blocks))
+			snapshot.Partitions = append(snapshot.Partitions, s.blockPartition(f, v.blocks, conversationID))
 		}
 	}
 	if v.head == nil {
@@ -72,25 +73,35 @@ func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Sn
 	return snapshot, nil
 }
 
-func (s *source) blockPartition(f file, listed fileList) query.Partition {
+// blockPartition describes a listed block. conversationID is empty unless the query is for one conversation.
+func (s *source) blockPartition(f file, listed fileList, conversationID string) query.Partition {
 	return query.Partition{
 		Name:     f.object.Name,
 		Times:    f.name.TimeRange(),
 		CacheKey: f.object.Name + "@" + f.object.Version,
 		Open: func(ctx context.Context) (table.RowSet, func(), error) {
+			if conversationID != "" {
+				if mayContain, err := s.mayContain(ctx, f, []string{conversationID}); !mayContain {
+					return table.Rows{}, nil, err
+				}
+			}
 			return s.openBlock(ctx, f, listed)
 		},
 		MayContainConversations: func(ctx context.Context, ids []string) (bool, error) {
-			filter, err := s.files.cache.conversationFilter(ctx, f.object)
-			if errors.Is(err, table.ErrNotFound) {
-				return true, nil // Open finds out what became of the block.
-			}
-			if err != nil {
-				return false, err
-			}
-			return slices.ContainsFunc(ids, filter.MayContain), nil
+			return s.mayContain(ctx, f, ids)
 		},
 	}
+}
+
+func (s *source) mayContain(ctx context.Context, f file, conversationIDs []string) (bool, error) {
+	filter, err := s.files.cache.conversationFilter(ctx, f.object)
+	if errors.Is(err, table.ErrNotFound) {
+		return true, nil // openBlock finds out what became of it.
+	}
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(conversationIDs, filter.MayContain), nil
 }
 
 // openBlock opens a listed block, or what has become of it since.
