@@ -31,6 +31,10 @@ import (
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
 
+func atNoon() time.Time {
+	return noon
+}
+
 func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -256,7 +255,7 @@ func (s *simulation) restart() {
 	options := Options{
 		TeamBy:       s.choose("", "team"),
 		SegmentBytes: int64(200 << s.random.IntN(5)),
-		Now:          func() time.Time { return noon },
+		Now:          atNoon,
 	}
 	s.history = append(s.history, fmt.Sprintf("  open team-by=%s segment-bytes=%d", options.TeamBy, options.SegmentBytes))
 	check(s.t, s.start(options))
