@@ -1,0 +1,194 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package otlp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-retryablehttp"
+	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
+	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
+	"golang.org/x/net/http/httpguts"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	// attemptTimeout bounds one request.
+	attemptTimeout = 10 * time.Second
+	// The waits between attempts double from minBackoff to maxBackoff, and take about a minute in all.
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 32 * time.Second
+	maxRetries = 8
+
+	maxResponseBytes = 64 << 10
+	tracesPath       = "/v1/traces"
+)
+
+var (
+	errInvalidEndpoint = errors.New("invalid --otlp: must be an http or https URL such as http://localhost:4318. " +
+		"Pass credentials in OTEL_EXPORTER_OTLP_HEADERS")
+	errInvalidHeaders = errors.New("invalid OTEL_EXPORTER_OTLP_HEADERS: must be name=value,name=value, " +
+		"with %2C for a comma and %25 for a percent sign")
+	errRedirect    = errors.New("the endpoint responded with a redirect: set --otlp to the final URL")
+	errUnavailable = errors.New("the endpoint is overloaded or unavailable")
+	errRejected    = errors.New("the endpoint rejected some spans: see its log")
+)
+
+// client speaks OTLP/HTTP with binary Protobuf to one backend.
+type client struct {
+	retrying  *retryablehttp.Client
+	tracesURL string
+	header    http.Header
+}
+
+func newClient(endpoint string, transport http.RoundTripper) (*client, error) {
+	baseURL, err := url.Parse(strings.TrimSuffix(endpoint, tracesPath))
+	if err != nil {
+		return nil, errInvalidEndpoint
+	}
+	isHTTP := baseURL.Scheme == "http" || baseURL.Scheme == "https"
+	if !isHTTP || baseURL.Host == "" || baseURL.User != nil {
+		return nil, errInvalidEndpoint
+	}
+	headerList := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS"), os.Getenv("OTEL_EXPORTER_OTLP_HEADERS"))
+	header, err := parseHeaders(headerList)
+	if err != nil {
+		return nil, err
+	}
+
+	retrying := &retryablehttp.Client{
+		HTTPClient: &http.Client{
+			Transport: transport,
+			Timeout:   attemptTimeout,
+			// Spans and credentials are meant for this backend only.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+		RetryWaitMin: minBackoff,
+		RetryWaitMax: maxBackoff,
+		RetryMax:     maxRetries,
+		CheckRetry:   shouldRetry,
+		Backoff:      backoff,
+		ErrorHandler: retryablehttp.PassthroughErrorHandler,
+	}
+	return &client{retrying: retrying, tracesURL: baseURL.JoinPath(tracesPath).String(), header: header}, nil
+}
+
+// parseHeaders returns the header of a request, with the fields of a list such as "name=value,name=value". Values are
+// percent-decoded.
+func parseHeaders(list string) (http.Header, error) {
+	header := http.Header{"Content-Type": {"application/x-protobuf"}}
+	for field := range strings.SplitSeq(list, ",") {
+		if strings.TrimSpace(field) == "" {
+			continue
+		}
+		name, encoded, hasValue := strings.Cut(field, "=")
+		value, err := url.PathUnescape(encoded)
+		name = strings.TrimSpace(name)
+		value = strings.TrimSpace(value)
+		if !hasValue || err != nil || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+			return nil, errInvalidHeaders
+		}
+		header.Set(name, value)
+	}
+	return header, nil
+}
+
+// send returns how many of the spans the backend accepted, and an error if that is not all. The error never quotes the
+// response, which may quote a span.
+func (c *client) send(ctx context.Context, spans []*tracepb.ResourceSpans) (accepted int, err error) {
+	total := len(spans)
+	body, err := proto.Marshal(&collectorpb.ExportTraceServiceRequest{ResourceSpans: spans})
+	if err != nil {
+		return 0, fmt.Errorf("encode spans: %w", err)
+	}
+	request, err := retryablehttp.NewRequestWithContext(ctx, http.MethodPost, c.tracesURL, body)
+	if err != nil {
+		return 0, fmt.Errorf("create the request: %w", withoutURL(err))
+	}
+	request.Header = c.header
+
+	response, err := c.retrying.Do(request)
+	if err != nil {
+		return 0, fmt.Errorf("send spans: %w", withoutURL(err))
+	}
+	defer response.Body.Close()
+	if err := checkStatus(response.StatusCode); err != nil {
+		return 0, err
+	}
+
+	// The status has acknowledged the spans. Some backends respond in JSON, so an unreadable body is not an error.
+	var result collectorpb.ExportTraceServiceResponse
+	responseBody, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	_ = proto.Unmarshal(responseBody, &result)
+	if rejected := result.GetPartialSuccess().GetRejectedSpans(); rejected > 0 {
+		return int(max(int64(total)-rejected, 0)), errRejected
+	}
+	return total, nil
+}
+
+func (c *client) closeIdleConnections() {
+	c.retrying.HTTPClient.CloseIdleConnections()
+}
+
+func checkStatus(status int) error {
+	switch {
+	case status/100 == 2:
+		return nil
+	case status/100 == 3:
+		return errRedirect
+	case isRetryableStatus(status):
+		return errUnavailable
+	default:
+		return fmt.Errorf("the endpoint responded with status %d: "+
+			"check --otlp and the credentials in OTEL_EXPORTER_OTLP_HEADERS", status)
+	}
+}
+
+// isRetryableStatus matches the retryable response codes of the OTLP specification.
+func isRetryableStatus(status int) bool {
+	switch status {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return true
+	}
+	return false
+}
+
+// shouldRetry is a [retryablehttp.CheckRetry]. A refused connection is not retried: it usually means a wrong endpoint,
+// which the log should report at once.
+func shouldRetry(ctx context.Context, response *http.Response, err error) (bool, error) {
+	switch {
+	case ctx.Err() != nil:
+		return false, nil
+	case err != nil:
+		return os.IsTimeout(err), nil
+	default:
+		return isRetryableStatus(response.StatusCode), nil
+	}
+}
+
+// backoff is like [retryablehttp.DefaultBackoff], but Retry-After can neither shorten the wait nor exceed maxWait.
+func backoff(minWait, maxWait time.Duration, attempt int, response *http.Response) time.Duration {
+	exponential := retryablehttp.DefaultBackoff(minWait, maxWait, attempt, nil)
+	requested := retryablehttp.DefaultBackoff(minWait, maxWait, attempt, response)
+	return min(max(exponential, requested), maxWait)
+}
+
+// withoutURL removes the URL from an error, because its query may hold a credential.
+func withoutURL(err error) error {
+	if urlErr, hasURL := errors.AsType[*url.Error](err); hasURL {
+		return urlErr.Err
+	}
+	return err
+}
