@@ -322,6 +322,8 @@ func TestConversationsAreKeptApart(t *testing.T) {
 	}
 	failed := turn{request: first.request, response: first.response, hasFailed: true}
 	errorBody := turn{path: noPath, request: first.request, response: `{"error":{"message":"Overloaded"}}`}
+	brokenStream := turn{path: noPath, request: first.request, response: sse(
+		`{"choices":[{"index":0,"delta":{"content":"An"}}]}`, `{"error":{"message":"Overloaded"}}`)}
 	omitted := turn{response: first.response}
 	prediction := turn{path: predictPath, request: `{"instances":[1]}`, response: `{"predictions":[1]}`}
 	embedding := turn{path: "/v1/embeddings", request: `{"model":"m","input":"Hi"}`, response: `{"data":[]}`}
@@ -357,6 +359,7 @@ func TestConversationsAreKeptApart(t *testing.T) {
 		}},
 		"failure":       {"abc", []turn{failed, failed, second}},
 		"error body":    {"ab", []turn{errorBody, errorBody}},
+		"broken stream": {"ab", []turn{brokenStream, brokenStream}},
 		"no answer":     {"ab", []turn{{request: first.request}, {request: first.request}}},
 		"only thinking": {"ab", slices.Repeat([]turn{chat(question, assistant("<think>Hm</think>"))}, 2)},
 		"no request":    {"ab", []turn{omitted, omitted}},

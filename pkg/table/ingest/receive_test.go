@@ -72,6 +72,9 @@ func (s sender) send(contentLength int64, body ...io.Reader) (status int, header
 		return 0, nil
 	}
 	r.ContentLength = contentLength
+	if contentLength == 0 {
+		r.Body = http.NoBody
+	}
 	r.Header = binaryRequest(s.t, newEvent(table.KindReport, 1, "", "")).Header
 	response, err := s.client.Do(r)
 	if err != nil {
