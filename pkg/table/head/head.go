@@ -41,7 +41,7 @@ type Options struct {
 	// ReadOnly reads the log as it is now, without modifying or locking anything, even if a writer is running. Only
 	// Snapshot, ClosedSegments, Stats and Close work. If Dir does not exist, the error matches fs.ErrNotExist.
 	ReadOnly bool
-	// Syncer defaults to fsync.Disk.
+	// Syncer defaults to fsync.Disk. The file checkpoint.db syncs itself, unless Syncer is fsync.None.
 	Syncer fsync.Syncer
 	// SegmentBytes is the uncompressed size of rows at which a segment is closed.
 	SegmentBytes int64

@@ -129,9 +129,7 @@ func newRecentKey(receivedAt time.Time, eventID table.Digest) recentKey {
 // ledger knows which events have arrived. It consists of a checkpoint on disk, and an overlay in memory that has the
 // receipts of all later segments. Head.mu guards it.
 type ledger struct {
-	db     *bolt.DB
-	file   *os.File
-	syncer fsync.Syncer
+	db *bolt.DB
 	// lastSegment is the number of the last segment that the checkpoint includes.
 	lastSegment uint64
 	fileBytes   int64
@@ -153,8 +151,9 @@ type senderOverlay struct {
 
 // openLedger also locks the directory.
 func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
-	l := &ledger{syncer: syncer}
+	l := new(ledger)
 	l.resetOverlay()
+	// bbolt syncs by itself, because it must order the writes within a transaction.
 	_, skipsSync := syncer.(fsync.None)
 
 	var err error
@@ -163,10 +162,6 @@ func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 		FreelistType: bolt.FreelistMapType,
 		NoSync:       skipsSync,
 		NoGrowSync:   skipsSync,
-		OpenFile: func(path string, flag int, mode os.FileMode) (file *os.File, err error) {
-			l.file, err = os.OpenFile(path, flag, mode)
-			return l.file, err
-		},
 	})
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, ErrLocked
@@ -215,7 +210,7 @@ func (l *ledger) update(change func(*bolt.Tx) error) error {
 	if err := l.db.Update(change); err != nil {
 		return fmt.Errorf("update %s: %w", checkpointName, err)
 	}
-	if info, err := l.file.Stat(); err == nil {
+	if info, err := os.Stat(l.db.Path()); err == nil {
 		l.fileBytes = info.Size()
 	}
 	return nil
@@ -380,10 +375,6 @@ func (l *ledger) checkpoint(lastSegment uint64) error {
 			tx.Bucket(metaBucket).Put(lastSegmentKey, encodeUint(lastSegment)),
 		)
 	})
-	if err == nil {
-		// bbolt must order its own writes, so it has synced already. This tells the Syncer, which may be a simulation.
-		err = l.syncer.SyncFile(l.file)
-	}
 	if err != nil {
 		return err
 	}
