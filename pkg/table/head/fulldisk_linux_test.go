@@ -67,11 +67,22 @@ func TestFullDisk(t *testing.T) {
 		limitFiles(original.Cur)
 		appendEvents(t, h, events[1])
 	}
+	requireEachOnce(t, readAll(t, h), exchanges)
+
+	// Flushed segments must stay until a checkpoint has their receipts.
+	limitFiles(100)
+	requireFull("checkpoint", h.CutSegment())
+	for _, id := range h.ClosedSegments() {
+		requireFull("remove", h.RemoveSegment(id))
+	}
 	check(t, h.Close())
+	limitFiles(original.Cur)
 
 	h = openHead(t, head.Options{Dir: dir})
 	for n := 1; n <= exchanges; n++ {
 		appendEvents(t, h, exchangeEvents(n)...)
 	}
-	requireEachOnce(t, readAll(t, h), exchanges)
+	if rows := readAll(t, h); len(rows) != 0 {
+		t.Errorf("got %d rows from duplicates of flushed events, want none", len(rows))
+	}
 }
