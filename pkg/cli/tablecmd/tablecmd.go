@@ -11,6 +11,7 @@ import (
 	"context"
 
 	"github.com/spf13/cobra"
+	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
@@ -20,11 +21,16 @@ import (
 type Backends struct {
 	// OpenBucket opens the bucket at a URL such as s3://my-bucket.
 	OpenBucket func(ctx context.Context, bucketURL string) (objstore.Bucket, error)
+	// OpenCatalog opens an Iceberg catalog. fallback holds the files that belong to no team, such as replays.
+	OpenCatalog func(
+		ctx context.Context, catalogURL string, fallback objstore.Bucket, logger *zap.Logger,
+	) (objstore.Bucket, error)
 }
 
 // NewCommands returns all commands of this package.
 func NewCommands(backends Backends) []*cobra.Command {
 	return []*cobra.Command{
+		newTableCommand(backends),
 		newFindCommand(backends),
 		newEraseCommand(),
 	}

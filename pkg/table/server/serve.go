@@ -1,0 +1,103 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/oklog/run"
+	"go.uber.org/zap"
+	"golang.org/x/net/netutil"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+)
+
+const (
+	// maxConnections bounds the connections of each port. Further ones wait.
+	maxConnections = 512
+	// drainTimeout is how long a shutdown waits for the requests in flight, before the head is flushed.
+	drainTimeout = 10 * time.Second
+
+	readHeaderTimeout = time.Minute
+	readTimeout       = 5 * time.Minute
+	// idleTimeout is longer than that of Go's clients, so that no connection is closed while they send on it.
+	idleTimeout = 2 * time.Minute
+)
+
+// Listeners are the ports of a table server.
+type Listeners struct {
+	// Events serves [Server.EventHandler].
+	Events net.Listener
+	// UI serves [Server.UIHandler] behind UIGuard.
+	UI      net.Listener
+	UIGuard access.Guard
+	// TeamUI is optional, and serves [Server.TeamUIHandler] to TeamProxy.
+	TeamUI    net.Listener
+	TeamProxy netip.Prefix
+}
+
+// Serve runs the table until ctx is done or a port fails. It returns once no request is in flight, and the caller then
+// calls [Server.Close].
+func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
+	if err := s.checkOwnership(ctx); err != nil {
+		return err
+	}
+
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+
+	// All actors end with ctx, and the first one that returns cancels it.
+	var group run.Group
+	add := func(actor func() error) { group.Add(actor, func(error) { stop() }) }
+
+	add(func() error {
+		s.DB.Run(ctx)
+		return nil
+	})
+	// An event in flight is still stored after a shutdown begins, whereas a query is canceled.
+	add(func() error { return s.servePort(ctx, context.WithoutCancel(ctx), listeners.Events, s.EventHandler()) })
+	add(func() error { return s.servePort(ctx, ctx, listeners.UI, s.UIHandler(listeners.UIGuard)) })
+	if listeners.TeamUI != nil {
+		add(func() error { return s.servePort(ctx, ctx, listeners.TeamUI, s.TeamUIHandler(listeners.TeamProxy)) })
+	}
+	return group.Run()
+}
+
+// servePort serves until ctx is done, and then drains the connections. Requests derive their context from requestCtx.
+func (s *Server) servePort(ctx, requestCtx context.Context, listener net.Listener, handler http.Handler) error {
+	server := &http.Server{
+		Handler:           handler,
+		BaseContext:       func(net.Listener) context.Context { return requestCtx },
+		ReadHeaderTimeout: readHeaderTimeout,
+		ReadTimeout:       readTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    ingest.MaxHeaderBytes,
+	}
+	// This ends the requests that outlast the drain. Their senders have no acknowledgement, and retry.
+	defer server.Close()
+
+	s.options.Logger.Info("listening", zap.Stringer("address", listener.Addr()))
+	failure := make(chan error, 1)
+	go func() { failure <- server.Serve(netutil.LimitListener(listener, maxConnections)) }()
+	select {
+	case err := <-failure:
+		return fmt.Errorf("serve on %s: %w", listener.Addr(), err)
+	case <-ctx.Done():
+	}
+
+	drainCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)
+	defer cancel()
+	if err := server.Shutdown(drainCtx); err != nil {
+		s.options.Logger.Warn("closing connections that did not drain in time", zap.Stringer("address", listener.Addr()))
+	}
+	return nil
+}

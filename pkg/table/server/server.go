@@ -1,0 +1,175 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package server assembles the table server from its parts, for "sidenote table" and "sidenote dev":
+//
+//	event port -> ingest -> db -> otlp
+//	                        ^
+//	UI port -> access -> api, web
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/api"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/table/otlp"
+	"github.com/sidenote-dev/sidenote/pkg/table/web"
+)
+
+// Options configures a Server. Only DB.Dir is required.
+type Options struct {
+	// DB configures the storage. Open sets its hooks, its logger and its registerer.
+	DB db.Options
+	// Redact lists the JSON fields whose values are redacted before anything is written.
+	Redact []string
+	// Authenticator restricts who may send events. If it is nil, anyone may.
+	Authenticator *ingest.Authenticator
+	// OTLPEndpoint is the URL that receives a span for each exchange, or empty.
+	OTLPEndpoint string
+	// OTLPContent adds inputs and outputs to the spans.
+	OTLPContent bool
+	Logger      *zap.Logger
+}
+
+// Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
+type Server struct {
+	DB     *db.DB
+	Ingest *ingest.Handler
+	// Metrics has the sidenote_table_* metrics of all parts.
+	Metrics *prometheus.Registry
+
+	options Options
+	// exporter is nil without an OTLP endpoint.
+	exporter *otlp.Exporter
+}
+
+// Open opens or creates a table. It does not contact the bucket.
+func Open(options Options) (*Server, error) {
+	if options.Logger == nil {
+		options.Logger = zap.NewNop()
+	}
+	s := &Server{Metrics: prometheus.NewRegistry(), options: options}
+
+	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{Redact: options.Redact, TeamBy: options.DB.TeamBy})
+	if err != nil {
+		return nil, err
+	}
+
+	storage := options.DB
+	storage.FinalizeRow = pipeline.FinalizeRow
+	storage.PrepareReplayResult = pipeline.PrepareReplayResult
+	storage.Logger = options.Logger
+	storage.Registerer = s.Metrics
+	if options.OTLPEndpoint != "" {
+		s.exporter, err = otlp.New(otlp.Options{
+			Endpoint:       options.OTLPEndpoint,
+			IncludeContent: options.OTLPContent,
+			Logger:         options.Logger,
+			Registerer:     s.Metrics,
+		})
+		if err != nil {
+			return nil, err
+		}
+		storage.OnCommit = s.exporter.Export
+	}
+
+	s.DB, err = db.Open(storage)
+	if err != nil {
+		s.closeExporter()
+		return nil, fmt.Errorf("open the table in %s: %w", storage.Dir, err)
+	}
+	s.Ingest = ingest.NewHandler(ingest.Options{
+		Appender:      s.DB,
+		Pipeline:      pipeline,
+		Authenticator: options.Authenticator,
+		Now:           storage.Now,
+		LatestTime:    s.DB.LatestTime,
+		Logger:        options.Logger,
+		Registerer:    s.Metrics,
+	})
+	return s, nil
+}
+
+// Close flushes the head, and closes the table. No handler may be in use any more.
+func (s *Server) Close() error {
+	defer s.closeExporter()
+	return s.DB.Close()
+}
+
+func (s *Server) closeExporter() {
+	if s.exporter != nil {
+		s.exporter.Close()
+	}
+}
+
+// SpanStats counts the spans so far. It is zero without an OTLP endpoint.
+func (s *Server) SpanStats() otlp.Stats {
+	if s.exporter == nil {
+		return otlp.Stats{}
+	}
+	return s.exporter.Stats()
+}
+
+// EventHandler receives events at any path, and serves GET /healthz and GET /metrics.
+func (s *Server) EventHandler() http.Handler {
+	runtimeMetrics := prometheus.NewRegistry()
+	runtimeMetrics.MustRegister(collectors.NewGoCollector())
+	runtimeMetrics.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+
+	mux := http.NewServeMux()
+	mux.Handle("/", s.Ingest)
+	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	mux.Handle("GET /metrics", promhttp.HandlerFor(prometheus.Gatherers{s.Metrics, runtimeMetrics}, promhttp.HandlerOpts{}))
+	return mux
+}
+
+// UIHandler serves the operator's web UI and the API behind a guard.
+func (s *Server) UIHandler(guard access.Guard) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle(api.Prefix+"/", api.NewServer(s.DB, s.DB, s.options.Logger))
+	mux.Handle("/", web.New(web.Options{
+		Store:         s.DB,
+		Replays:       s.DB,
+		AllowLoopback: guard.Token != "",
+		Now:           s.options.DB.Now,
+		Logger:        s.options.Logger,
+	}))
+	return guard.Wrap(mux)
+}
+
+// TeamUIHandler serves the read-only web UI for teams, to an authenticating proxy at one of the given addresses.
+func (s *Server) TeamUIHandler(proxy netip.Prefix) http.Handler {
+	return web.NewForTeams(s.DB, web.TeamOptions{
+		TeamBy: s.options.DB.TeamBy,
+		Proxy:  proxy,
+		Now:    s.options.DB.Now,
+		Logger: s.options.Logger,
+	})
+}
+
+// checkOwnership fails only if the bucket belongs to another table. One that is unavailable will come back, and until
+// then the head takes the events.
+func (s *Server) checkOwnership(ctx context.Context) error {
+	err := s.DB.AcquireOwnership(ctx)
+	if errors.Is(err, db.ErrOwned) {
+		return err
+	}
+	if err != nil && ctx.Err() == nil {
+		s.options.Logger.Warn("cannot reach the bucket; rows stay in the head until it is available", zap.Error(err))
+	}
+	return nil
+}
