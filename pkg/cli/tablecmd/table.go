@@ -1,0 +1,279 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table/otlp"
+	"github.com/sidenote-dev/sidenote/pkg/table/server"
+)
+
+const (
+	// minFlushInterval keeps a mistake such as 1ms from writing a file for each exchange.
+	minFlushInterval = 100 * time.Millisecond
+	maxRetentionDays = 100 * 365
+)
+
+type tableOptions struct {
+	server server.Options
+
+	bucketURL  string
+	catalogURL string
+	retention  string
+
+	eventAddress string
+	senders      ingest.AuthenticatorOptions
+
+	uiAddress     string
+	uiHosts       []string
+	requiresToken bool
+	teamUIAddress string
+	teamProxy     string
+}
+
+func newTableCommand(backends Backends) *cobra.Command {
+	var options tableOptions
+	command := &cobra.Command{
+		Use:   "table",
+		Short: "Run a table server, which stores events in an inference table and serves a web UI",
+		Long: `Receive CloudEvents from Sidenote agents or from KServe's logger, and store each
+exchange (a request with its response) as a row in Parquet files. A web UI lets
+you search the exchanges, and its port also serves an API under /api/v1.
+
+The port that receives events also serves /metrics and /healthz.`,
+		Example: `  # Run locally. Point a Trigger, or the url of KServe's logger, at port 8080:
+  sidenote table --dir my-table
+
+  # Also export each exchange as a span to Langfuse, Phoenix, Tempo or Jaeger:
+  sidenote table --otlp http://localhost:4318
+
+  # Query the files with DuckDB:
+  duckdb -c "FROM 'my-table/day=*/*.parquet'"`,
+		Args: cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error {
+			return options.run(command.Context(), backends, command.OutOrStdout())
+		},
+	}
+	options.addStorageFlags(command, backends)
+	options.addEventFlags(command)
+	options.addUIFlags(command)
+	return command
+}
+
+func (o *tableOptions) addStorageFlags(command *cobra.Command, backends Backends) {
+	flags := command.Flags()
+	flags.StringVar(&o.server.DB.Dir, "dir", "sidenote-table",
+		"`directory` for the Parquet files, and for the head, which holds the rows that have not been flushed yet")
+	if backends.OpenBucket != nil {
+		flags.StringVar(&o.bucketURL, "bucket", "",
+			"`URL` of a bucket in which to store the Parquet files instead of --dir: "+
+				"s3://NAME?region=REGION, gs://NAME or azblob://NAME")
+	}
+	if backends.OpenCatalog != nil {
+		flags.StringVar(&o.catalogURL, "catalog", "",
+			"`URL` of an Apache Iceberg REST catalog, in which one table per team is created. "+
+				"Set ICEBERG_CREDENTIAL to ID:SECRET, or ICEBERG_TOKEN, to authenticate")
+	}
+	flags.IntVar(&o.server.DB.Servers, "tables", 1,
+		"`number` of table servers that share the catalog. If it is above 1, erase reminds you to run it on the others")
+	flags.StringVar(&o.server.DB.TeamBy, "team-by", "",
+		"metadata `attribute` whose value is the team of an exchange. By default each namespace is a team")
+	flags.DurationVar(&o.server.DB.FlushInterval, "flush-interval", db.DefaultFlushInterval,
+		"how often new exchanges are written to Parquet files, such as 10m or 1h. Each flush writes new files. "+
+			"The web UI shows exchanges immediately")
+	flags.StringVar(&o.retention, "retention", "",
+		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
+}
+
+func (o *tableOptions) addEventFlags(command *cobra.Command) {
+	flags := command.Flags()
+	flags.StringVar(&o.eventAddress, "listen", ":8080", "`host:port` on which to receive events")
+	flags.StringVar(&o.senders.Issuer, "issuer", "",
+		"https `URL` of the cluster's OIDC issuer, which is used to verify the tokens of senders. Requires --sender")
+	flags.StringSliceVar(&o.senders.Subjects, "sender", nil,
+		"OIDC `subject` that may send events, such as system:serviceaccount:team-a:my-sender. Can be repeated. "+
+			"By default senders are not authenticated")
+	command.MarkFlagsRequiredTogether("issuer", "sender")
+	flags.StringSliceVar(&o.server.Redact, "redact", nil, ingest.RedactHelp)
+	flags.StringVar(&o.server.OTLPEndpoint, "otlp", "", otlp.EndpointHelp)
+	flags.BoolVar(&o.server.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
+}
+
+func (o *tableOptions) addUIFlags(command *cobra.Command) {
+	flags := command.Flags()
+	flags.StringVar(&o.uiAddress, "ui-address", fmt.Sprintf("localhost:%d", access.DefaultPort),
+		"`host:port` of the web UI and the API")
+	flags.BoolVar(&o.requiresToken, "ui-token", true,
+		"require the access token in the URL that is printed at startup. "+
+			"With --ui-token=false, anyone who can reach the web UI can read and erase all data")
+	flags.StringSliceVar(&o.uiHosts, "ui-host", nil,
+		"`hostname` under which the web UI may be accessed, in addition to localhost. Can be repeated")
+	flags.StringVar(&o.teamUIAddress, "team-ui-address", "",
+		"`host:port` of a second, read-only web UI that shows users only the exchanges of their teams. "+
+			"An authenticating proxy must pass the teams in X-Forwarded-Groups. Requires --team-proxy")
+	flags.StringVar(&o.teamProxy, "team-proxy", "",
+		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
+	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
+}
+
+func (o *tableOptions) run(ctx context.Context, backends Backends, out io.Writer) error {
+	if err := o.validate(); err != nil {
+		return err
+	}
+	var err error
+	if o.server.DB.RetentionDays, err = parseRetention(o.retention); err != nil {
+		return err
+	}
+	if o.server.Logger, err = zap.NewProduction(); err != nil {
+		return fmt.Errorf("create the logger: %w", err)
+	}
+	if o.server.DB.Bucket, err = o.openBucket(ctx, backends); err != nil {
+		return err
+	}
+	if o.senders.Issuer != "" {
+		if o.server.Authenticator, err = ingest.NewAuthenticator(ctx, o.senders); err != nil {
+			return err
+		}
+	}
+
+	// The ports come before the table, so that a mistake in them leaves no directory behind.
+	var listeners server.Listeners
+	defer closeListeners(&listeners)
+	if err := o.listen(&listeners); err != nil {
+		return err
+	}
+	tableServer, err := server.Open(o.server)
+	if err != nil {
+		return err
+	}
+
+	if o.requiresToken {
+		listeners.UIGuard.Token = rand.Text()
+		uiURL, withdraw := access.Publish(listeners.UI.Addr(), listeners.UIGuard.Token)
+		defer withdraw()
+		fmt.Fprintf(out, "Web UI: %s\n", uiURL)
+	}
+	serveErr := tableServer.Serve(ctx, listeners)
+	return errors.Join(serveErr, tableServer.Close())
+}
+
+func (o *tableOptions) validate() error {
+	storage := o.server.DB
+	switch {
+	case storage.Dir == "":
+		return errors.New("invalid --dir: must not be empty")
+	case storage.FlushInterval < minFlushInterval:
+		return fmt.Errorf("invalid --flush-interval %v: must be at least %v, such as 10m or 1h",
+			storage.FlushInterval, minFlushInterval)
+	case storage.Servers < 1:
+		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)
+	case o.server.OTLPContent && o.server.OTLPEndpoint == "":
+		return errors.New("--otlp-content requires --otlp")
+	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0):
+		// An empty variable in a manifest must not switch authentication off.
+		return errors.New("invalid --issuer or --sender: both must have a value, or neither")
+	default:
+		return nil
+	}
+}
+
+// parseRetention returns 0 for an empty value, which retains everything.
+func parseRetention(value string) (days int, err error) {
+	if value == "" {
+		return 0, nil
+	}
+	number, hasUnit := strings.CutSuffix(value, "d")
+	days, err = strconv.Atoi(number)
+	if err != nil || !hasUnit || days < 1 || days > maxRetentionDays {
+		return 0, fmt.Errorf("invalid --retention %q: must be from 1d to %dd, such as 30d", value, maxRetentionDays)
+	}
+	return days, nil
+}
+
+func (o *tableOptions) openBucket(ctx context.Context, backends Backends) (objstore.Bucket, error) {
+	var bucket objstore.Bucket = objstore.NewDirectory(o.server.DB.Dir, fsync.Disk{})
+	var err error
+	if o.bucketURL != "" {
+		if bucket, err = backends.OpenBucket(ctx, o.bucketURL); err != nil {
+			return nil, fmt.Errorf("open --bucket: %w", err)
+		}
+	}
+	if o.catalogURL != "" {
+		if bucket, err = backends.OpenCatalog(ctx, o.catalogURL, bucket, o.server.Logger); err != nil {
+			return nil, fmt.Errorf("open --catalog: %w", err)
+		}
+	}
+	return bucket, nil
+}
+
+// listen opens the ports. After an error, listeners has those that were opened.
+func (o *tableOptions) listen(listeners *server.Listeners) (err error) {
+	if listeners.Events, err = listenOn("--listen", o.eventAddress); err != nil {
+		return err
+	}
+	listeners.UIGuard.Hosts = o.uiHosts
+	if listeners.UI, err = listenOn("--ui-address", o.uiAddress); err != nil {
+		return err
+	}
+	if o.teamUIAddress == "" {
+		return nil
+	}
+	if listeners.TeamProxy, err = parseTeamProxy(o.teamProxy); err != nil {
+		return err
+	}
+	listeners.TeamUI, err = listenOn("--team-ui-address", o.teamUIAddress)
+	return err
+}
+
+func listenOn(flag, address string) (net.Listener, error) {
+	// net.Listen takes an empty address for a random port on all interfaces.
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		return nil, fmt.Errorf("invalid %s %q: must be HOST:PORT or :PORT", flag, address)
+	}
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("cannot use %s %s: %w", flag, address, err)
+	}
+	return listener, nil
+}
+
+func closeListeners(listeners *server.Listeners) {
+	for _, listener := range []net.Listener{listeners.Events, listeners.UI, listeners.TeamUI} {
+		if listener != nil {
+			listener.Close()
+		}
+	}
+}
+
+func parseTeamProxy(value string) (netip.Prefix, error) {
+	if address, err := netip.ParseAddr(value); err == nil {
+		return netip.PrefixFrom(address, address.BitLen()), nil
+	}
+	prefix, err := netip.ParsePrefix(value)
+	if err != nil {
+		return netip.Prefix{}, fmt.Errorf(
+			"invalid --team-proxy %q: must be an IP address or a CIDR range, such as 10.1.0.0/16", value)
+	}
+	return prefix, nil
+}
