@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -78,6 +79,12 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	}
 
 	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
+	if s.isOperator() {
+		view.SkipReason = replay.SkipReason(x)
+		if view.SkipReason == "" {
+			view.ResendURL = resendPath(x.Key())
+		}
+	}
 	s.render(w, http.StatusOK, "exchange.html", view)
 	return nil
 }

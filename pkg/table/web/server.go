@@ -73,6 +73,8 @@ func New(options Options) *Server {
 	s.replays = options.Replays
 	s.allowLoopback = options.AllowLoopback
 
+	s.registerResendRoutes()
+	s.registerReplayRoutes()
 	s.registerCompletenessRoutes()
 	return s
 }
