@@ -1,0 +1,75 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestCompleteness(t *testing.T) {
+	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.UTC)
+	noon := day.Add(12 * time.Hour)
+	running := table.Completeness{ProvenUntil: noon.Add(9 * time.Minute), Limit: table.LimitRunning}
+	stopped := table.Completeness{ProvenUntil: noon.Add(time.Minute), Limit: table.LimitStopped}
+	silent := table.Completeness{ProvenUntil: noon.Add(5 * time.Minute), Limit: table.LimitSilent}
+
+	tests := map[string]struct {
+		verdicts        []table.Completeness
+		wantLink        string
+		wantHighlighted []int
+	}{
+		"nothing has arrived": {},
+		"no loss so far": {
+			verdicts: []table.Completeness{running, stopped},
+			wantLink: "Known agents: complete from yesterday up to Dec 21 12:09:00 UTC",
+		},
+		"silent agent": {
+			verdicts:        []table.Completeness{running, silent},
+			wantLink:        "Events may be missing after Dec 21 12:05:00 UTC",
+			wantHighlighted: []int{1},
+		},
+		"missing at the start": {
+			verdicts:        []table.Completeness{{MissingAtStart: 40}, silent},
+			wantLink:        "40 events were lost, or are older than the table",
+			wantHighlighted: []int{0, 1},
+		},
+		"gaps": {
+			verdicts:        []table.Completeness{{Missing: 4, MissingAtStart: 40}, {Missing: 2}},
+			wantLink:        "6 events are missing since yesterday",
+			wantHighlighted: []int{0, 1},
+		},
+		"conflicts": {
+			verdicts:        []table.Completeness{{Conflicts: 2, Missing: 4}},
+			wantLink:        "2 events since yesterday may be forged",
+			wantHighlighted: []int{0},
+		},
+		"events without sequence numbers": {verdicts: []table.Completeness{running, {Unnumbered: true}}},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			store := newStore()
+			var wantRows, wantHighlighted []string
+			for _, verdict := range tc.verdicts {
+				verdict.Day, verdict.Service = day, "my-model"
+				store.verdicts = append(store.verdicts, verdict)
+				wantRows = append(wantRows, verdict.String())
+			}
+			for _, i := range tc.wantHighlighted {
+				wantHighlighted = append(wantHighlighted, wantRows[i])
+			}
+			c := newClient(t, store)
+
+			assertEqual(t, "link", c.get("/").find(`id="completeness"[^>]*>([^<]*)`), tc.wantLink)
+			p := c.get("/complete")
+			assertEqual(t, "rows", p.findAll(`<td(?: class="error")?>([^<]*)`), wantRows)
+			assertEqual(t, "highlighted rows", p.findAll(`<td class="error">([^<]*)`), wantHighlighted)
+			p.assertContains("As of 2026-12-21 12:10:30", "no event and no report arrived", "last report")
+		})
+	}
+}

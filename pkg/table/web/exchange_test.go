@@ -1,0 +1,186 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"encoding/base64"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func getExchange(t *testing.T, x *table.Exchange, suffix string) page {
+	t.Helper()
+	return newClient(t, newStore(x)).get(pathOf(x) + suffix)
+}
+
+func TestChatShowsAllMessages(t *testing.T) {
+	const request = `{"tools":[{"type":"function","function":{"name":"look"}}],"top_k":7,"messages":[
+		{"role":"system","content":"Be brief"},
+		{"role":"user","content":"Where?"},
+		{"role":"assistant","tool_calls":[{"id":"1","function":{"name":"look","arguments":"{}"}}]},
+		{"role":"tool","tool_call_id":"1","content":"Nothing found"}]}`
+	const response = `{"choices":[{"message":{"reasoning_content":"It is elsewhere","content":"There"}}]}`
+
+	p := getExchange(t, newExchange(1, chatPath, request, response), "")
+	p.assertContains(">Input<", ">Output<", "Be brief", "Where?", "Nothing found", "It is elsewhere", "There")
+	p.assertContains("<li>look</li>", "<dt>top_k</dt><dd>7</dd>", "4 earlier messages")
+	p.assertLacks(">Conversation<")
+}
+
+func TestFormats(t *testing.T) {
+	chat := newChat(1, "Why?", "*So*")
+	prediction := newExchange(1, "/v1/models/m:predict", `{"instances":[1,2]}`, `{}`)
+	tests := []struct {
+		exchange            *table.Exchange
+		format, label, want string
+	}{
+		{chat, "", "Chat", "<em>So</em>"},
+		{chat, "unknown", "Chat", "<em>So</em>"},
+		{chat, "text", "Text", `<div class="plain">*So*</div>`},
+		{chat, "json", "Formatted", "{\n  &#34;choices&#34;: [\n"},
+		{chat, "raw", "Raw", "{&#34;choices&#34;:[{"},
+		{prediction, "chat", "Formatted", "&#34;instances&#34;: [1, 2]"},
+	}
+	for _, tc := range tests {
+		p := getExchange(t, tc.exchange, "?_format="+tc.format)
+		assertEqual(t, "current format", p.findAll(`aria-current="true">(\w+)`), []string{tc.label})
+		p.assertContains(tc.want)
+	}
+}
+
+func TestStatusIsShown(t *testing.T) {
+	tests := []struct {
+		failed *bool
+		status int64
+		want   []string
+	}{
+		{failed: nil, want: []string{">…<", ">Output<"}},
+		{failed: new(false), want: []string{">ok<", ">Output<"}},
+		{failed: new(true), want: []string{">failed<", ">Error<"}},
+		{failed: new(true), status: 200, want: []string{">200 broken<", ">The response is incomplete or has an error<"}},
+		{failed: new(true), status: 503, want: []string{">503<", ">Error<"}},
+	}
+	for _, tc := range tests {
+		x := newChat(1, "Why?", "So")
+		x.Failed, x.Status = tc.failed, tc.status
+		getExchange(t, x, "").assertContains(tc.want...)
+	}
+}
+
+func TestErrorMessageIsExtracted(t *testing.T) {
+	x := newExchange(1, "/v1/models/m:predict", `{}`, `{"error":"Traceback\nline 2"}`)
+	x.Failed = new(true)
+	getExchange(t, x, "").assertContains("<p class=\"error-message\">Traceback\nline 2</p>")
+}
+
+func TestMarkdownIsRenderedSafely(t *testing.T) {
+	sparseTable := strings.Repeat("|a", 100) + "|\n" + strings.Repeat("|-", 100) + "|\n" + strings.Repeat("b\n", 500)
+	tests := map[string]struct{ output, want, unwanted string }{
+		"code":            {"```go\nx := \"<b>\"\n```", "x := &quot;&lt;b&gt;&quot;\n</code></pre>", "<b>"},
+		"table":           {"|a|b|\n|-|-|\n|1|2|", "<td>1</td>", "|"},
+		"sparse table":    {sparseTable, "<br>", "<td>"},
+		"heading":         {"# One", "<h3>One</h3>", "<h1>"},
+		"HTML block":      {"a\n\n<div class=x>\n**b**\n</div>", "&lt;div class=x&gt;", "<div class=x>"},
+		"inline HTML":     {"a <i>b</i> c", "a &lt;i&gt;b&lt;/i&gt; c", "<i>"},
+		"link":            {"[a](https://example.com/b)", "https://example.com/b", "href="},
+		"image":           {"![a](https://example.com/b)", "https://example.com/b", "<img"},
+		"link definition": {"[a]: https://example.com/b", "https://example.com/b", "href="},
+		"tool call":       {`search({"a":{"b_c_":"*d*"}})`, `&quot;b_c_&quot;: &quot;*d*&quot;`, "<em>"},
+		"JSON":            {`{"a":[1,2],"b":"*c* *d*"}`, "&quot;a&quot;: [1, 2],\n", "<em>"},
+		"not JSON":        {"[1] is *the* source", "<em>the</em>", "<pre>"},
+		"32 KiB":          {"*a* " + strings.Repeat("b", 32<<10-4), "<em>a</em>", "*a*"},
+		"over 32 KiB":     {"*a* " + strings.Repeat("b", 32<<10), "*a*", "<em>"},
+	}
+	outputPattern := regexp.MustCompile(`(?s)id="output".*?</div>(.*?)</section>`)
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			p := getExchange(t, newChat(1, "Why?", tc.output), "")
+			p.body = outputPattern.FindStringSubmatch(p.body)[1]
+			p.assertContains(tc.want)
+			p.assertLacks(tc.unwanted)
+		})
+	}
+}
+
+func TestEmbeddedImagesAreShown(t *testing.T) {
+	const png = "\x89PNG\r\n\x1a\n and some bytes ???>>>"
+	encoded := base64.StdEncoding.EncodeToString([]byte(png))
+	dataURL := "data:image/png;base64," + encoded
+	svgURL := "data:image/svg+xml;base64," + base64.StdEncoding.EncodeToString([]byte("<svg/>"))
+	withPart := func(part string) string { return `{"messages":[{"role":"user","content":[` + part + `]}]}` }
+	withURL := func(url string) string { return withPart(`{"type":"image_url","image_url":{"url":"` + url + `"}}`) }
+	withImages := func(count int) string {
+		return `{"messages":[{"role":"user","content":"Why?","images":["` + strings.Repeat(encoded+`","`, count) + `"]}]}`
+	}
+
+	tests := map[string]struct {
+		path, request, response string
+		wantImages              int
+		wantText                string
+	}{
+		"OpenAI chat":     {path: chatPath, request: withURL(dataURL), wantImages: 1},
+		"escaped slashes": {path: chatPath, request: withURL(strings.ReplaceAll(dataURL, "/", `\/`)), wantImages: 1},
+		"OpenAI responses": {
+			path:       "/v1/responses",
+			request:    `{"input":[{"role":"user","content":[{"type":"input_image","image_url":"` + dataURL + `"}]}]}`,
+			wantImages: 1,
+		},
+		"Anthropic": {
+			path:       "/v1/messages",
+			request:    withPart(`{"type":"image","source":{"type":"base64","data":"` + encoded + `"}}`),
+			wantImages: 1,
+		},
+		"Ollama":       {path: "/api/chat", request: withImages(2), wantImages: 2},
+		"too many":     {path: "/api/chat", request: withImages(200), wantImages: 12, wantText: "and 188 more"},
+		"generated":    {path: "/v1/images/generations", response: `{"data":[{"b64_json":"` + encoded + `"}]}`, wantImages: 1},
+		"whole body":   {path: "/v1/draw", response: png, wantImages: 1},
+		"SVG":          {path: chatPath, request: withURL(svgURL)},
+		"external URL": {path: chatPath, request: withURL("https://example.com/a.png"), wantText: "example.com/a.png"},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			x := newExchange(1, tc.path, tc.request, tc.response)
+			c := newClient(t, newStore(x))
+			p := c.get(pathOf(x))
+			p.assertContains(tc.wantText)
+
+			imageURLs := p.findAll(`<img src="([^"]+)"`)
+			assertEqual(t, "images", len(imageURLs), tc.wantImages)
+			for _, imageURL := range imageURLs {
+				image := c.get(imageURL)
+				assertEqual(t, "image", image.body, png)
+				assertEqual(t, "content type", image.header.Get("Content-Type"), "image/png")
+			}
+			c.do(http.MethodGet, pathOf(x)+"/request/200", nil).assertStatus(http.StatusNotFound)
+		})
+	}
+}
+
+func TestBodiesAreDownloadedAsAttachments(t *testing.T) {
+	x := newExchange(1, "/", "<script>", "\xff\x00")
+	for name, want := range map[string]string{"request": "<script>", "response": "\xff\x00"} {
+		download := getExchange(t, x, "/"+name)
+		assertEqual(t, name, download.body, want)
+		assertEqual(t, "content type", download.header.Get("Content-Type"), "application/octet-stream")
+		assertEqual(t, "disposition", download.header.Get("Content-Disposition"), "attachment; filename=body")
+	}
+}
+
+func TestOmittedBodySaysHowToRaiseTheLimit(t *testing.T) {
+	for reason, wantHint := range map[string]bool{"size": true, "policy": false} {
+		for _, x := range []*table.Exchange{{RequestOmitted: reason}, {ResponseOmitted: reason}} {
+			x.CorrelationID = "1"
+			x.Time = table.NewTimestamp(now)
+			p := getExchange(t, x, "")
+			p.assertContains("Reason: " + reason)
+			assertEqual(t, reason+": has hint", strings.Contains(p.body, "maxPayloadBytes"), wantHint)
+		}
+	}
+}

@@ -1,0 +1,251 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"html"
+	"iter"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/query"
+	"github.com/sidenote-dev/sidenote/pkg/table/web"
+)
+
+const chatPath = "/v1/chat/completions"
+
+// now is 12:10:30 UTC. Pages must not show the server's time zone.
+var now = time.Date(2026, 12, 21, 21, 10, 30, 0, time.FixedZone("JST", 9*60*60))
+
+func fixedClock() time.Time { return now }
+
+// memoryStore is a table in memory, with the real query engine.
+type memoryStore struct {
+	*query.Engine
+	rows       table.Rows
+	unreadable []*table.UnreadableError
+	// err fails every query.
+	err      error
+	verdicts []table.Completeness
+	models   []table.Model
+	replays  map[string]savedReplay
+	// queries has the argument of each call to Select.
+	queries []table.Query
+}
+
+type savedReplay struct {
+	report  []byte
+	results table.Rows
+}
+
+func newStore(rows ...*table.Exchange) *memoryStore {
+	store := &memoryStore{rows: rows}
+	store.Engine = query.NewEngine(query.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+		partitions := []query.Partition{query.NewPartition("rows", store.rows)}
+		return query.Snapshot{Partitions: partitions, Unreadable: store.unreadable}, store.err
+	}))
+	return store
+}
+
+func (s *memoryStore) Select(ctx context.Context, q table.Query) iter.Seq2[*table.Exchange, error] {
+	s.queries = append(s.queries, q)
+	return s.Engine.Select(ctx, q)
+}
+
+func (s *memoryStore) Completeness(context.Context, time.Time) ([]table.Completeness, error) {
+	return s.verdicts, s.err
+}
+
+func (s *memoryStore) Erase(context.Context, table.Filter) (table.Erasure, error) {
+	panic("the web UI must not erase")
+}
+
+func (s *memoryStore) SaveReplay(context.Context, string, iter.Seq2[*table.Exchange, error], func() []byte) (string, error) {
+	panic("the web UI must not save replays")
+}
+
+func (s *memoryStore) ListReplays(context.Context) ([]string, error) {
+	return slices.Sorted(maps.Keys(s.replays)), s.err
+}
+
+func (s *memoryStore) ReplayReport(_ context.Context, name string) ([]byte, error) {
+	saved, exists := s.replays[name]
+	if !exists {
+		return nil, fmt.Errorf("replay %w", table.ErrNotFound)
+	}
+	return saved.report, nil
+}
+
+func (s *memoryStore) SelectReplay(ctx context.Context, name string, q table.Query) iter.Seq2[*table.Exchange, error] {
+	return query.NewEngine(query.RowsSource(s.replays[name].results)).Select(ctx, q)
+}
+
+func (s *memoryStore) Models(context.Context) ([]table.Model, error) {
+	return s.models, s.err
+}
+
+// newExchange returns a successful exchange. Exchange n happens n seconds after the time an hour before now.
+func newExchange(n int, path, request, response string) *table.Exchange {
+	x := &table.Exchange{
+		Time:          table.NewTimestamp(now.Add(-time.Hour + time.Duration(n)*time.Second)),
+		CorrelationID: fmt.Sprintf("id/%04d", n),
+		Namespace:     "default",
+		Service:       "my-model",
+		Source:        "my-model-predictor",
+		Method:        http.MethodPost,
+		Path:          path,
+		Status:        http.StatusOK,
+		Failed:        new(false),
+		RequestType:   "application/json",
+		RequestBytes:  new(int64(len(request))),
+		ResponseType:  "application/json",
+		ResponseBytes: new(int64(len(response))),
+	}
+	x.SetRequestBody([]byte(request))
+	x.SetResponseBody([]byte(response))
+	x.DecodeBodies()
+	return x
+}
+
+func newChat(n int, input, output string) *table.Exchange {
+	return newExchange(n, chatPath, chatRequest(input), chatResponse(output))
+}
+
+// newTurn returns a chat with 10 input tokens and 1 output token.
+func newTurn(n int, conversationID, input, output string) *table.Exchange {
+	x := newChat(n, input, output)
+	x.ConversationID = conversationID
+	x.InputTokens, x.OutputTokens = new(int64(10)), new(int64(1))
+	return x
+}
+
+func chatRequest(input string) string {
+	return `{"messages":[{"role":"user","content":` + quoteJSON(input) + `}]}`
+}
+
+func chatResponse(output string) string {
+	return `{"choices":[{"message":{"content":` + quoteJSON(output) + `}}]}`
+}
+
+func quoteJSON(text string) string {
+	quoted, _ := json.Marshal(text)
+	return string(quoted)
+}
+
+func pathOf(x *table.Exchange) string {
+	return "/exchange/" + url.PathEscape(x.Key().String())
+}
+
+// client calls a UI without a network.
+type client struct {
+	t       *testing.T
+	handler http.Handler
+	header  http.Header
+}
+
+func newClient(t *testing.T, store *memoryStore) client {
+	return client{t: t, handler: web.New(web.Options{Store: store, Replays: store, AllowLoopback: true, Now: fixedClock})}
+}
+
+func (c client) do(method, target string, form url.Values) page {
+	request := httptest.NewRequestWithContext(c.t.Context(), method, target, strings.NewReader(form.Encode()))
+	maps.Copy(request.Header, c.header)
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	recorder := httptest.NewRecorder()
+	c.handler.ServeHTTP(recorder, request)
+	return page{t: c.t, url: target, status: recorder.Code, header: recorder.Result().Header, body: recorder.Body.String()}
+}
+
+// get returns a page that must have status 200 and, if it has a layout, must be rendered to its end.
+func (c client) get(target string) page {
+	c.t.Helper()
+	p := c.do(http.MethodGet, target, nil)
+	p.assertStatus(http.StatusOK)
+	if strings.Contains(p.body, "<!doctype html>") {
+		p.assertContains("</html>")
+	}
+	return p
+}
+
+type page struct {
+	t      *testing.T
+	url    string
+	status int
+	header http.Header
+	body   string
+}
+
+// findAll returns the first group of each match, unescaped.
+func (p page) findAll(pattern string) []string {
+	var texts []string
+	for _, match := range regexp.MustCompile("(?s)"+pattern).FindAllStringSubmatch(p.body, -1) {
+		texts = append(texts, html.UnescapeString(match[1]))
+	}
+	return texts
+}
+
+// find returns the first result of findAll, or "".
+func (p page) find(pattern string) string {
+	return append(p.findAll(pattern), "")[0]
+}
+
+func (p page) rowInputs() []string {
+	return p.findAll(`class="row-input"[^>]*>([^<]*)`)
+}
+
+func (p page) rowURLs() []string {
+	return p.findAll(`class="row-input"[^>]*href="([^"]*)"`)
+}
+
+func (p page) nextURL() string {
+	return p.find(`rel="next" href="([^"]*)"`)
+}
+
+func (p page) assertStatus(want int) {
+	p.t.Helper()
+	if p.status != want {
+		p.t.Fatalf("%.100s: got status %d, want %d:\n%.5000s", p.url, p.status, want, p.body)
+	}
+}
+
+func (p page) assertContains(texts ...string) {
+	p.t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(p.body, text) {
+			p.t.Errorf("%.100s does not contain %q:\n%.5000s", p.url, text, p.body)
+		}
+	}
+}
+
+func (p page) assertLacks(texts ...string) {
+	p.t.Helper()
+	for _, text := range texts {
+		if strings.Contains(p.body, text) {
+			p.t.Errorf("%.100s contains %q:\n%.5000s", p.url, text, p.body)
+		}
+	}
+}
+
+func assertEqual[T any](t *testing.T, name string, got, want T) {
+	t.Helper()
+	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+		t.Errorf("%s (-want, +got):\n%s", name, diff)
+	}
+}

@@ -1,0 +1,215 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const summaryPattern = `<p class="meta"><b>([^<]*)</b>`
+
+// countDown returns the numbers from high down to low as strings.
+func countDown(high, low int) []string {
+	var numbers []string
+	for n := high; n >= low; n-- {
+		numbers = append(numbers, fmt.Sprint(n))
+	}
+	return numbers
+}
+
+func TestConversationIsOneRow(t *testing.T) {
+	store := newStore()
+	for n := 1; n <= 200; n++ {
+		store.rows = append(store.rows, newTurn(n, "long", fmt.Sprint("turn ", n), "ok"))
+	}
+	store.rows[4].Failed = new(true)
+	single := newTurn(201, "short", "single", "ok")
+	store.rows = append(store.rows, single)
+	c := newClient(t, store)
+
+	list := c.get("/")
+	assertEqual(t, "rows", list.rowInputs(), []string{"single", "turn 200"})
+	assertEqual(t, "links", list.rowURLs(), []string{pathOf(single), "/conversation/long"})
+	assertEqual(t, "summaries", list.findAll(summaryPattern), []string{"200 requests, 1 failed"})
+	assertEqual(t, "tokens", list.findAll(`>(\d+ in, \d+ out)<`), []string{"10 in, 1 out", "2000 in, 200 out"})
+	assertEqual(t, "next page", list.nextURL(), "")
+
+	filtered := c.get("/?failed=false")
+	assertEqual(t, "filtered summaries", filtered.findAll(summaryPattern), []string{"199 matching requests"})
+}
+
+func TestPagingShowsEachConversationOnce(t *testing.T) {
+	// The turns of the long conversation lie between the rows of all pages.
+	store := newStore()
+	for n := 1; n <= 120; n++ {
+		store.rows = append(store.rows, newTurn(2*n, fmt.Sprint("c", n), fmt.Sprint(n), "ok"), newTurn(2*n+1, "long", "long", "ok"))
+	}
+	c := newClient(t, store)
+
+	first := c.get("/?service=my-model")
+	// A new turn must not move conversation 1 to the page that has been read.
+	store.rows = append(store.rows, newTurn(1000, "c1", "new", "ok"))
+	second := c.get(first.nextURL())
+	third := c.get(second.nextURL())
+
+	assertEqual(t, "first page", first.rowInputs(), append([]string{"long"}, countDown(120, 72)...))
+	assertEqual(t, "second page", second.rowInputs(), countDown(71, 22))
+	assertEqual(t, "third page", third.rowInputs(), countDown(21, 1))
+	assertEqual(t, "fourth page", third.nextURL(), "")
+	first.assertContains(">Live<")
+	second.assertLacks(">Live<", "data-poll-interval")
+	second.assertContains(`href="/?service=my-model">Show the latest`)
+}
+
+func TestFilterOnOneConversationListsItsExchanges(t *testing.T) {
+	store := newStore(newTurn(500, "other", "other", "ok"))
+	for n := 1; n <= 70; n++ {
+		x := newTurn(n, "c", fmt.Sprint(n), "ok")
+		x.SessionID = "s"
+		store.rows = append(store.rows, x)
+	}
+	// The first page ends among exchanges of one microsecond, and with two that have the same key.
+	for _, x := range store.rows[15:25] {
+		x.Time = store.rows[15].Time
+	}
+	store.rows[20].CorrelationID = store.rows[21].CorrelationID
+	store.rows[20].Input = "21"
+	c := newClient(t, store)
+
+	for _, target := range []string{"/?session_id=s", "/?conversation_id=c"} {
+		first := c.get(target)
+		second := c.get(first.nextURL())
+		assertEqual(t, target+": first page", first.rowInputs(), append(countDown(70, 21), "21"))
+		assertEqual(t, target+": second page", second.rowInputs(), countDown(19, 1))
+		assertEqual(t, target+": third page", second.nextURL(), "")
+		first.assertLacks("/conversation/")
+	}
+}
+
+func TestListHoldsBackNewRows(t *testing.T) {
+	tests := map[string][]string{
+		"/?service=my-model":  {"two"},
+		"/?conversation_id=c": {"two", "one"},
+	}
+	for target, wantRows := range tests {
+		store := newStore(newTurn(1, "c", "one", "ok"), newTurn(2, "c", "two", "ok"))
+		c := newClient(t, store)
+		asOf := c.get(target).find(`data-as-of="([^"]*)"`)
+		store.rows = append(store.rows, newTurn(3, "c", "three", "ok"), newTurn(4, "c", "four", "ok"))
+
+		held := c.get(target + "&_as_of=" + url.QueryEscape(asOf))
+		assertEqual(t, target+": rows", held.rowInputs(), wantRows)
+		held.assertContains(">2 new<", ">Live<")
+	}
+}
+
+func TestLinksKeepTheFilterAsWritten(t *testing.T) {
+	const filter = "metadata.model=v2&service=a%26b&since=24h&text=%C3%BC"
+	x := newChat(1, "ü", "ok")
+	x.Service = "a&b"
+	x.Metadata = map[string]string{"model": "v2"}
+	c := newClient(t, newStore(x))
+
+	list := c.get("/?" + filter + "&status=+")
+	assertEqual(t, "rows", list.rowURLs(), []string{pathOf(x) + "?" + filter})
+	back := c.get(pathOf(x) + "?" + filter).find(`href="([^"]*)">All requests`)
+	assertEqual(t, "link to the list", back, "/?"+filter)
+
+	paused := c.get(list.find(`id="pause" href="([^"]*)"`))
+	paused.assertContains(">Paused<")
+	assertEqual(t, "link to resume", paused.find(`id="pause" href="([^"]*)"`), "/?"+filter)
+}
+
+func TestEmptyListSaysWhy(t *testing.T) {
+	x := newChat(1, "one", "ok")
+	x.Metadata = map[string]string{"team": "risk"}
+	c := newClient(t, newStore(x))
+
+	newClient(t, newStore()).get("/").assertContains("No exchanges yet")
+	c.get("/?team=sales").assertContains("No exchanges match this filter")
+	c.get("/?teem=risk").assertContains("unknown column or attribute", "use team")
+}
+
+func TestMenusAndTagsNameFields(t *testing.T) {
+	x := newChat(1, "one", "ok")
+	x.UserID = "u"
+	x.Metadata = map[string]string{"userid": "u", "region": "eu", "text": "t"}
+	list := newClient(t, newStore(x)).get("/?namespace=default")
+
+	menus := []string{"service", "status", "failed", "model", "user_id", "metadata.text", "namespace", "region"}
+	assertEqual(t, "menus", list.findAll(`hx-get="/values/([^?"]*)`), menus)
+	list.assertContains(">user_id=u<", ">metadata.text=t<", "_tokens_by=region")
+}
+
+func TestValuesIgnoreTheirOwnCondition(t *testing.T) {
+	store := newStore()
+	for n, team := range []string{"risk", "risk", "search", "hidden"} {
+		x := newChat(n, "input", "ok")
+		x.Metadata = map[string]string{"team": team}
+		store.rows = append(store.rows, x)
+	}
+	store.rows[3].Service = "other"
+
+	values := newClient(t, store).get("/values/team?team=search&service=my-model")
+	assertEqual(t, "options", values.findAll(`<li><a[^>]*>(.*?)</a>`),
+		[]string{"any", "risk <small>2</small>", "search <small>1</small>"})
+	assertEqual(t, "current option", values.findAll(`aria-current="true">(\w+)`), []string{"search"})
+}
+
+func TestValuesAreBounded(t *testing.T) {
+	store := newStore()
+	for n := range 60 {
+		store.rows = append(store.rows, newChat(n, "input", "ok"))
+	}
+	values := newClient(t, store).get("/values/correlation_id")
+	assertEqual(t, "options", len(values.findAll(`(<li>)`)), 1+50)
+	values.assertContains("10 more values")
+}
+
+func TestCharts(t *testing.T) {
+	store := newStore()
+	for n, team := range []string{"a", "a", "a", "b", "b", "c", "c", "d", "e", ""} {
+		x := newTurn(n, "", "input", "ok")
+		x.DurationMS = new(int64(2000))
+		x.Metadata = map[string]string{"team": team}
+		store.rows = append(store.rows, x)
+	}
+	store.rows[0].Failed = new(true)
+	c := newClient(t, store)
+
+	charts := c.get("/charts?_tokens_by=team")
+	assertEqual(t, "names", charts.findAll(`<span>([^<]*)</span>`),
+		[]string{"Requests", "Failures", "Latency, p50", "Latency, p99", "a", "b", "c", "3 others"})
+	assertEqual(t, "totals", charts.findAll(`class="total">([^<]*)`),
+		[]string{"10", "1, 10.0%", "2.0 s", "2.0 s", "33", "22", "22", "33"})
+	// The table is an hour old, so the charts begin there and not 24 hours ago.
+	charts.assertContains(`<p class="axis"><time class="minute" datetime="2026-12-21T11:00:00.000Z">`)
+
+	zoomed := c.get(charts.find(`<td><a href="([^"]*)"`))
+	assertEqual(t, "rows of the first bar", len(zoomed.rowInputs()), 10)
+	c.get("/charts?service=other").assertContains("No exchanges in the last 24 hours")
+	c.get("/charts?since=1h&until=2h").assertContains("No exchanges")
+}
+
+func TestUnreadableFilesAreNamed(t *testing.T) {
+	store := newStore(newTurn(1, "c", "one", "ok"))
+	for n := range 12 {
+		store.unreadable = append(store.unreadable, &table.UnreadableError{File: fmt.Sprintf("f%02d", n), Reason: "corrupt"})
+	}
+	c := newClient(t, store)
+
+	for _, target := range []string{"/", "/?conversation_id=c", "/charts", "/values/service", "/conversation/c"} {
+		p := c.get(target)
+		files := p.findAll(`Results are incomplete: cannot read (\w+): corrupt. Restore or delete the file.`)
+		assertEqual(t, target+": distinct files", len(slices.Compact(files)), 10)
+		p.assertContains("2 more files cannot be read")
+	}
+}

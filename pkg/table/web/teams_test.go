@@ -1,0 +1,145 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/web"
+)
+
+// testProxy contains the address from which httptest's requests come.
+var testProxy = netip.MustParsePrefix("192.0.2.0/24")
+
+func newTeamClient(t *testing.T, store *memoryStore, options web.TeamOptions, groups ...string) client {
+	options.Now = fixedClock
+	return client{t: t, handler: web.NewForTeams(store, options), header: http.Header{"X-Forwarded-Groups": groups}}
+}
+
+// newTeamStore has two turns for each team. They share a service, a user, a session, and even a conversation ID, as
+// forged files could. Each team has its own word.
+func newTeamStore(teamBy string) *memoryStore {
+	store := newStore()
+	for team, word := range map[string]string{"risk": "blue", "sales": "secret", "legal": "green"} {
+		for range 2 {
+			x := newTurn(len(store.rows), "shared", word, word)
+			x.UserID, x.SessionID = "u", "s"
+			x.Metadata = map[string]string{"word": word, word + "only": "true"}
+			if teamBy == "" {
+				x.Namespace = team
+			} else {
+				x.Metadata[teamBy] = team
+			}
+			store.rows = append(store.rows, x)
+		}
+	}
+	return store
+}
+
+// TestTeamsSeeOnlyTheirOwnExchanges follows every link of a user's pages, and tries the links of another team.
+func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
+	const (
+		linkPattern = `(?:href|hx-get|src)="(/[^"]*)"`
+		maxPages    = 200
+	)
+	for teamBy, teamField := range map[string]string{"": "namespace", "team": "team"} {
+		t.Run(teamField, func(t *testing.T) {
+			store := newTeamStore(teamBy)
+			options := web.TeamOptions{TeamBy: teamBy, Proxy: testProxy}
+			sales := newTeamClient(t, store, options, "sales")
+			user := newTeamClient(t, store, options, " risk,other", "legal")
+
+			sales.get("/").assertContains("secret", "2 requests")
+			user.get("/conversation/shared").assertContains("blue", "green", "4 requests")
+			assertEqual(t, "requests in the charts", user.get("/charts").find(`class="total">([^<]*)`), "4")
+			assertEqual(t, "rows for another team's word", user.get("/?text=secret").rowInputs(), nil)
+
+			queue := []string{"/", "/?" + teamField + "=sales", "/?secre=1", "/values/word", "/charts?_tokens_by=word"}
+			for _, x := range store.rows {
+				queue = append(queue, pathOf(x), pathOf(x)+"/request", pathOf(x)+"/response")
+			}
+			isVisited := make(map[string]bool)
+			for ; len(queue) > 0 && len(isVisited) < maxPages; queue = queue[1:] {
+				if target := queue[0]; !isVisited[target] && !strings.HasPrefix(target, "/static/") {
+					isVisited[target] = true
+					p := user.do(http.MethodGet, target, nil)
+					p.assertLacks("secret", "/resend", "/replays", "/complete")
+					queue = append(queue, p.findAll(linkPattern)...)
+				}
+			}
+			assertEqual(t, "visited pages", len(isVisited), maxPages)
+		})
+	}
+}
+
+func TestTeamsHaveNoOperatorRoutes(t *testing.T) {
+	store := newStore(newChat(1, "input", "ok"))
+	c := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy}, "default")
+	resendPath := pathOf(store.rows[0]) + "/resend"
+
+	for _, target := range []string{"/replays", "/replay/a", "/complete", "/api/v1/exchanges", resendPath} {
+		c.do(http.MethodGet, target, nil).assertStatus(http.StatusNotFound)
+	}
+	c.do(http.MethodPost, resendPath, nil).assertStatus(http.StatusMethodNotAllowed)
+}
+
+func TestTeamsNeedTheProxyAndAGroup(t *testing.T) {
+	tests := map[string]struct {
+		proxy      netip.Prefix
+		groups     []string
+		wantStatus int
+	}{
+		"allowed":       {testProxy, []string{"risk"}, http.StatusOK},
+		"no header":     {testProxy, nil, http.StatusForbidden},
+		"blank groups":  {testProxy, []string{" , "}, http.StatusForbidden},
+		"another proxy": {netip.MustParsePrefix("10.1.2.3/32"), []string{"risk"}, http.StatusForbidden},
+		"no proxy":      {netip.Prefix{}, []string{"risk"}, http.StatusForbidden},
+	}
+	for name, tc := range tests {
+		t.Run(name, func(t *testing.T) {
+			c := newTeamClient(t, newStore(), web.TeamOptions{Proxy: tc.proxy}, tc.groups...)
+			for _, target := range []string{"/", "/trigger", "/static/app.js"} {
+				p := c.do(http.MethodGet, target, nil)
+				p.assertStatus(tc.wantStatus)
+				if policy := p.header.Get("Content-Security-Policy"); !strings.Contains(policy, "default-src 'none'") {
+					t.Errorf("%s: got Content-Security-Policy %q", target, policy)
+				}
+			}
+		})
+	}
+}
+
+func TestTeamsSeeFailuresWithoutDetails(t *testing.T) {
+	logCore, logs := observer.New(zap.ErrorLevel)
+	store := newStore(newTurn(1, "c", "input", "ok"))
+	c := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy, Logger: zap.New(logCore)}, "default")
+	targets := []string{"/", "/charts", "/values/model", "/conversation/c", "/exchange/1-a"}
+	assertNoDetails := func() {
+		t.Helper()
+		for _, target := range targets {
+			p := c.do(http.MethodGet, target, nil)
+			p.assertContains("ask the operator")
+			p.assertLacks("takeover", "delete the file")
+		}
+	}
+
+	store.unreadable = []*table.UnreadableError{{File: "sales.takeover.parquet", Reason: "corrupt"}}
+	assertNoDetails()
+
+	logs.TakeAll()
+	store.err = errors.New("cannot list sales.takeover")
+	assertNoDetails()
+	assertEqual(t, "errors that the operator can read", strings.Count(fmt.Sprint(logs.All()), "takeover"), len(targets))
+}
