@@ -117,7 +117,8 @@ func newExporter(options Options, transport http.RoundTripper) (*Exporter, error
 	if options.Registerer != nil {
 		lostSpans := prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "sidenote_table_spans_lost_total",
-			Help: "Spans that were dropped because the queue was full or the OTLP endpoint did not accept them.",
+			Help: "Total number of spans that were dropped because the queue was full " +
+				"or the OTLP endpoint did not accept them. Exported only with --otlp.",
 		}, func() float64 { return float64(e.Stats().Lost) })
 		if err := options.Registerer.Register(lostSpans); err != nil {
 			return nil, fmt.Errorf("register the metrics of the OTLP exporter: %w", err)
