@@ -12,17 +12,27 @@ import (
 	"go/ast"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/parquet-go/parquet-go"
-
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+// sqlTypes are the names under which query engines such as DuckDB show the types of columns.
+var sqlTypes = map[table.Type]string{
+	table.TypeTimestamp: "TIMESTAMP",
+	table.TypeInt:       "BIGINT",
+	table.TypeBool:      "BOOLEAN",
+	table.TypeString:    "VARCHAR",
+	table.TypeBytes:     "BLOB",
+	table.TypeMap:       "MAP(VARCHAR, VARCHAR)",
+}
 
 func renderTableColumns(out *bytes.Buffer) error {
 	out.WriteString("# Inference table columns\n\n" +
 		"Each row is one exchange. The Parquet files, the Iceberg tables and `sidenote find -o json` " +
-		"all use these names. See the guide for [example queries](../guides/inference-table.md#query-the-files).\n\n")
+		"all use these names. See the guide for [example queries](../guides/inference-table.md#query-the-files). " +
+		"The ID is the column's Iceberg field ID.\n\n")
 
 	comments, err := exchangeFieldComments()
 	if err != nil {
@@ -30,8 +40,8 @@ func renderTableColumns(out *bytes.Buffer) error {
 	}
 	fields := reflect.VisibleFields(reflect.TypeFor[table.Exchange]())
 
-	rows := markdownTable{{"Column", "Type", "Description"}}
-	for i, column := range parquet.SchemaOf(table.Exchange{}).Fields() {
+	rows := markdownTable{{"Column", "ID", "Type", "Description"}}
+	for i, column := range table.Columns {
 		name := fields[i].Name
 		prefix := name + " is "
 		description, ok := strings.CutPrefix(comments[name], prefix)
@@ -39,7 +49,12 @@ func renderTableColumns(out *bytes.Buffer) error {
 			return fmt.Errorf("the doc comment of table.Exchange.%s must start with %q", name, prefix)
 		}
 		description = strings.ToUpper(description[:1]) + description[1:]
-		rows = append(rows, []string{code(column.Name()), sqlType(column), escapeMarkup(description)})
+
+		sqlType, ok := sqlTypes[column.Type]
+		if !ok {
+			return fmt.Errorf("the type of column %s is missing from sqlTypes", column.Name)
+		}
+		rows = append(rows, []string{code(column.Name), strconv.Itoa(column.ID), sqlType, escapeMarkup(description)})
 	}
 	rows.writeTo(out)
 	return nil
@@ -47,7 +62,7 @@ func renderTableColumns(out *bytes.Buffer) error {
 
 // exchangeFieldComments returns the doc comments of table.Exchange by field name.
 func exchangeFieldComments() (map[string]string, error) {
-	specs, err := parseSpecs[*ast.TypeSpec]("pkg/table/legacy")
+	specs, err := parseSpecs[*ast.TypeSpec]("pkg/table")
 	if err != nil {
 		return nil, err
 	}
@@ -61,24 +76,4 @@ func exchangeFieldComments() (map[string]string, error) {
 		comments[field.Names[0].Name] = commentText(field.Doc)
 	}
 	return comments, nil
-}
-
-// sqlType returns the name under which query engines such as DuckDB show a column's type.
-func sqlType(column parquet.Field) string {
-	if !column.Leaf() {
-		return "MAP(VARCHAR, VARCHAR)"
-	}
-	parquetType := column.Type().String()
-	switch {
-	case strings.HasPrefix(parquetType, "TIMESTAMP"):
-		return "TIMESTAMP"
-	case strings.HasPrefix(parquetType, "INT"):
-		return "BIGINT"
-	case parquetType == "STRING":
-		return "VARCHAR"
-	case parquetType == "BYTE_ARRAY":
-		return "BLOB"
-	default:
-		return parquetType
-	}
 }

@@ -7,9 +7,17 @@ package main
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 
 func renderMetrics(out *bytes.Buffer) error {
@@ -30,10 +38,17 @@ func renderMetrics(out *bytes.Buffer) error {
 	}
 	agentRows.writeTo(out)
 
-	out.WriteString("\n## Table server\n\nThe table server serves these at `:8080/metrics`.\n\n")
-	tableRows := markdownTable{{"Metric", "Type", "Description"}}
-	for _, counter := range table.Counters {
-		tableRows = append(tableRows, []string{code(counter.Name), "counter", escapeMarkup(counter.Help)})
+	out.WriteString("\n## Table server\n\n" +
+		"The table server serves these at `:8080/metrics`, together with the standard metrics of a Go process.\n\n")
+	families, err := gatherTableMetrics()
+	if err != nil {
+		return fmt.Errorf("gather the metrics of the table server: %w", err)
+	}
+	tableRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
+	for _, family := range families {
+		metricType := strings.ToLower(family.GetType().String())
+		tableRows = append(tableRows,
+			[]string{code(family.GetName()), metricType, labelNames(family), escapeMarkup(family.GetHelp())})
 	}
 	tableRows.writeTo(out)
 
@@ -47,4 +62,34 @@ func renderMetrics(out *bytes.Buffer) error {
 		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
 	}.writeTo(out)
 	return nil
+}
+
+// gatherTableMetrics opens an empty table with every option that adds metrics, and returns its metrics sorted by name.
+func gatherTableMetrics() ([]*dto.MetricFamily, error) {
+	directory, err := os.MkdirTemp("", "sidenote-reference-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(directory)
+
+	// No event arrives, so neither the authenticator nor the endpoint is used.
+	tableServer, err := server.Open(server.Options{
+		DB:            db.Options{Dir: directory},
+		Authenticator: &ingest.Authenticator{},
+		OTLPEndpoint:  "http://localhost:4318",
+	})
+	if err != nil {
+		return nil, err
+	}
+	families, err := tableServer.Metrics.Gather()
+	return families, errors.Join(err, tableServer.Close())
+}
+
+// labelNames lists the labels of a gathered family, which has at least one metric.
+func labelNames(family *dto.MetricFamily) string {
+	var names []string
+	for _, label := range family.GetMetric()[0].GetLabel() {
+		names = append(names, code(label.GetName()))
+	}
+	return strings.Join(names, ", ")
 }
