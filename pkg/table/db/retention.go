@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -34,16 +35,33 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 	if err != nil {
 		return err
 	}
-	// Like an erasure, this turns the old rows of the head into blocks first.
-	_, err = r.head.ErasePending(isExpired)
 	return errors.Join(
-		err,
-		r.flusher.flushClosed(ctx),
+		r.flushExpired(ctx, isExpired),
 		r.deleteFiles(ctx, block.DayPrefix, isExpired),
 		r.deleteFiles(ctx, block.ReplayPrefix, isExpired),
 		r.head.ExpireQuarantine(cutoff),
 		r.head.ExpireAgents(cutoff),
 	)
+}
+
+// flushExpired drops the expired pending events of the head, and turns its expired rows into blocks. It seldom has any,
+// and is then left alone: each retry would otherwise cut a small segment.
+func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) error {
+	snapshot, err := r.head.Snapshot()
+	if err != nil {
+		return err
+	}
+	hasExpired := func(rows *head.RowSet) bool {
+		return rows.NumRows() > 0 && rows.TimeRange.Overlaps(isExpired.TimeRange())
+	}
+	isAffected := hasExpired(snapshot.Pending) || slices.ContainsFunc(snapshot.Segments, hasExpired)
+	snapshot.Release()
+	if !isAffected {
+		return nil
+	}
+
+	_, err = r.head.ErasePending(isExpired)
+	return errors.Join(err, r.flusher.flushClosed(ctx))
 }
 
 func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *table.Matcher) error {
