@@ -46,11 +46,12 @@ type DB struct {
 
 	// The remaining fields are not set if the DB is read-only.
 
-	head    *head.Head
-	state   *stateFile
-	engine  *query.Engine
-	flusher *flusher
-	purger  *purger
+	head      *head.Head
+	state     *stateFile
+	engine    *query.Engine
+	flusher   *flusher
+	purger    *purger
+	retention *retention
 
 	// writeLock is held while the bucket is changed.
 	writeLock *semaphore.Weighted
@@ -118,6 +119,9 @@ func (db *DB) assemble() (err error) {
 	db.clock = newClockGuard(db.state.get().ClockReading)
 	db.purger = &purger{bucket: db.options.Bucket, state: db.state}
 	db.flusher = newFlusher(db.head, db.files, db.purger, db.options.TeamBy)
+	db.retention = &retention{
+		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, logger: db.options.Logger,
+	}
 	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView})
 	db.Querier = db.engine
 	return db.registerMetrics()

@@ -334,12 +334,14 @@ func TestHostileEventsStayReadable(t *testing.T) {
 			event.SetExtension("agentsequence", "1")
 			check(t, event.SetData("text/plain", []byte("hello")))
 			change(&event)
-			check(t, ingest.NewHandler(ingest.Options{Appender: db, Pipeline: pipeline, Now: atNoon}).Ingest(t.Context(), &event))
+			handler := ingest.NewHandler(ingest.Options{Appender: db, Pipeline: pipeline, Now: atNoon})
+			check(t, handler.Ingest(t.Context(), &event))
 			check(t, numberedExchange(1).appendTo(t.Context(), db))
 
 			checkBoth := func(where string, querier table.Querier) {
 				filter := table.Filter{Since: noon.Add(-time.Hour), Until: noon.Add(time.Hour)}
-				if rows, err := collect(querier.Select(t.Context(), table.Query{Filter: filter})); err != nil || len(rows) != 2 {
+				rows, err := collect(querier.Select(t.Context(), table.Query{Filter: filter}))
+				if err != nil || len(rows) != 2 {
 					t.Errorf("%s: got %d rows, %v, want 2", where, len(rows), err)
 				}
 			}

@@ -54,8 +54,10 @@ func TestLargeListingIsReused(t *testing.T) {
 		checkCount := func(when string, wantRows, wantListings int) {
 			t.Helper()
 			count, err := db.Count(t.Context(), table.Filter{Since: noon})
-			if listings := bucket.Calls(objstoretest.OpList); err != nil || count.Exchanges != wantRows || listings != wantListings {
-				t.Errorf("%s: got %+v, %v and %d listings, want %d rows and %d", when, count, err, listings, wantRows, wantListings)
+			check(t, err)
+			rows, listings := count.Exchanges, bucket.Calls(objstoretest.OpList)
+			if rows != wantRows || listings != wantListings {
+				t.Errorf("%s: got %d rows and %d listings, want %d and %d", when, rows, listings, wantRows, wantListings)
 			}
 		}
 

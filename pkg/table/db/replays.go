@@ -45,7 +45,8 @@ func (db *DB) SaveReplay(
 	name := block.NewReplayName(db.options.Now(), target)
 	err = db.changeBucket(ctx, func() error {
 		if db.erasures.Load() != erasures {
-			return fmt.Errorf("exchanges were erased during the replay, so its results were discarded: %w", table.ErrConflict)
+			return fmt.Errorf("exchanges were erased during the replay, so its results were discarded: %w",
+				table.ErrConflict)
 		}
 		return db.files.create(ctx, name, func(w io.Writer) error {
 			_, err := io.Copy(w, io.NewSectionReader(spool, 0, math.MaxInt64))

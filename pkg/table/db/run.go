@@ -35,37 +35,18 @@ func (db *DB) Run(ctx context.Context) {
 	// The loops are separate, so that a slow bucket does not delay an expiry, nor a cold cache a flush.
 	var loops sync.WaitGroup
 	loops.Go(func() { db.runFlushes(ctx) })
-	loops.Go(func() {
-		start := time.Now()
-		interval := min(backgroundInterval, db.options.FlushInterval, db.options.JoinWindow)
-		db.repeat(ctx, interval, "failed to expire pending events", func() error { return db.expireDue(time.Since(start)) })
-	})
-	loops.Go(func() {
-		var doneDay time.Time
-		db.repeat(ctx, backgroundInterval, "failed to apply retention or to purge old versions", func() error {
-			day, isSteady := db.clock.steadyDay()
-			if !isSteady || day.Equal(doneDay) {
-				return nil
-			}
-			err := db.cleanUp(ctx, day)
-			if err == nil {
-				doneDay = day
-			}
-			return err
-		})
-	})
-	loops.Go(func() {
-		db.repeat(ctx, backgroundInterval, "failed to read the bucket", func() error { return db.files.refreshCaches(ctx) })
-	})
+	loops.Go(func() { db.runExpiry(ctx) })
+	loops.Go(func() { db.runCleanUp(ctx) })
+	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to read the bucket", db.files.refreshCaches) })
 	loops.Wait()
 }
 
 // repeat runs a task at once, and then at an interval until ctx is done.
-func (db *DB) repeat(ctx context.Context, interval time.Duration, failure string, task func() error) {
+func (db *DB) repeat(ctx context.Context, interval time.Duration, failure string, task func(context.Context) error) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
-		if err := task(); err != nil && ctx.Err() == nil {
+		if err := task(ctx); err != nil && ctx.Err() == nil {
 			db.options.Logger.Error(failure+"; will retry", zap.Error(err))
 		}
 		select {
@@ -128,6 +109,14 @@ func (db *DB) runFlushes(ctx context.Context) {
 	}
 }
 
+func (db *DB) runExpiry(ctx context.Context) {
+	start := time.Now()
+	interval := min(backgroundInterval, db.options.FlushInterval, db.options.JoinWindow)
+	db.repeat(ctx, interval, "failed to expire pending events", func(context.Context) error {
+		return db.expireDue(time.Since(start))
+	})
+}
+
 // expireDue reads the clock, and expires the pending events and the knowledge of duplicates whose time is over.
 func (db *DB) expireDue(uptime time.Duration) error {
 	now := db.options.Now()
@@ -149,7 +138,23 @@ func (db *DB) expireDue(uptime time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// cleanUp is the daily work: it applies retention, and retries the purges that have failed, as under Object Lock.
+// runCleanUp cleans up once a day. Nothing brings deleted data back, so it waits until the date is steady.
+func (db *DB) runCleanUp(ctx context.Context) {
+	var doneDay time.Time
+	db.repeat(ctx, backgroundInterval, "failed to delete old data", func(ctx context.Context) error {
+		day, isSteady := db.clock.steadyDay()
+		if !isSteady || day.Equal(doneDay) {
+			return nil
+		}
+		if err := db.cleanUp(ctx, day); err != nil {
+			return err
+		}
+		doneDay = day
+		return nil
+	})
+}
+
+// cleanUp applies retention, and retries the purges that have failed, as under Object Lock.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	everything, err := table.Compile(table.Filter{})
 	if err != nil {
@@ -158,8 +163,7 @@ func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	return db.changeBucket(ctx, func() error {
 		var retentionErr error
 		if days := db.options.RetentionDays; days > 0 {
-			r := retention{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, logger: db.options.Logger}
-			retentionErr = r.deleteBefore(ctx, today.AddDate(0, 0, -days))
+			retentionErr = db.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
 			db.engine.Purge()
 		}
 
