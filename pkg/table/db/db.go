@@ -57,6 +57,8 @@ type DB struct {
 	writeLock *semaphore.Weighted
 	// segmentClosed tells Run that a segment is waiting for its flush.
 	segmentClosed chan struct{}
+	// cleanedDay is the last day on which cleanUp has succeeded. Only cleanUpDue uses it.
+	cleanedDay time.Time
 	// erasures counts the finished calls of Erase.
 	erasures      atomic.Uint64
 	flushFailures atomic.Uint64

@@ -36,9 +36,19 @@ func (db *DB) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { db.runFlushes(ctx) })
 	loops.Go(func() { db.runExpiry(ctx) })
-	loops.Go(func() { db.runCleanUp(ctx) })
+	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to delete old data", db.cleanUpDue) })
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to read the bucket", db.files.refreshCaches) })
 	loops.Wait()
+}
+
+// Tick does once what Run does every minute: it reads the clock, expires pending events, and applies retention. It is
+// for a caller that simulates time, and so calls Tick and Flush instead of Run. uptime is the simulated time since
+// Open, and must not decrease. Calls must not be concurrent.
+func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
+	if db.isReadOnly() {
+		return ErrReadOnly
+	}
+	return errors.Join(db.expireDue(uptime), db.cleanUpDue(ctx))
 }
 
 // repeat runs a task at once, and then at an interval until ctx is done.
@@ -138,20 +148,17 @@ func (db *DB) expireDue(uptime time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// runCleanUp cleans up once a day. Nothing brings deleted data back, so it waits until the date is steady.
-func (db *DB) runCleanUp(ctx context.Context) {
-	var doneDay time.Time
-	db.repeat(ctx, backgroundInterval, "failed to delete old data", func(ctx context.Context) error {
-		day, isSteady := db.clock.steadyDay()
-		if !isSteady || day.Equal(doneDay) {
-			return nil
-		}
-		if err := db.cleanUp(ctx, day); err != nil {
-			return err
-		}
-		doneDay = day
+// cleanUpDue cleans up once a day. Nothing brings deleted data back, so it waits until the date is steady.
+func (db *DB) cleanUpDue(ctx context.Context) error {
+	day, isSteady := db.clock.steadyDay()
+	if !isSteady || day.Equal(db.cleanedDay) {
 		return nil
-	})
+	}
+	if err := db.cleanUp(ctx, day); err != nil {
+		return err
+	}
+	db.cleanedDay = day
+	return nil
 }
 
 // cleanUp applies retention, and retries the purges that have failed, as under Object Lock.
