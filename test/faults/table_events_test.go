@@ -88,6 +88,8 @@ type eventFormat func(plan exchangePlan, start time.Time) (request, response eve
 
 // sidenoteFormat imitates Sidenote's agent, whose events have sequence numbers. Each user has a separate agent.
 func sidenoteFormat(plan exchangePlan, start time.Time) (request, response eventAttributes) {
+	// An agent's ID outlives an erasure, so it must not look like the user's data.
+	agent := fmt.Sprintf("agent-%x", plan.prefix)
 	newAttributes := func(kind string, timestamp time.Time, sequenceNumber uint64) eventAttributes {
 		return eventAttributes{
 			"id":                   plan.id() + "-" + kind,
@@ -99,7 +101,7 @@ func sidenoteFormat(plan exchangePlan, start time.Time) (request, response event
 			"correlationid":        plan.id(),
 			"namespace":            "models",
 			"inferenceservicename": "fraud",
-			"agentinstance":        "agent-" + plan.prefix,
+			"agentinstance":        agent,
 			"agentsequence":        fmt.Sprintf("%012d", sequenceNumber),
 			"userid":               plan.prefix,
 			"team":                 "Prüfung",

@@ -10,7 +10,6 @@ package faults
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -23,64 +22,18 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/page"
+	"github.com/sidenote-dev/sidenote/pkg/table/api"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 const (
-	// tableServerCommand, followed by a directory, makes the test binary run a table server instead of the tests.
-	tableServerCommand = "table"
-	// listenerFD is the descriptor of the first entry in exec.Cmd.ExtraFiles.
-	listenerFD = 3
-
 	// deliveryConcurrency is the number of events that are sent to the table server in parallel.
 	deliveryConcurrency = 16
 	// eventsPerFlush is how many events are delivered between two flushes.
 	eventsPerFlush = 100
+	// tableRequestTimeout only stops a hung test.
+	tableRequestTimeout = 5 * time.Minute
 )
-
-// runTableServer serves the inference table in dir, and never returns. Unlike `sidenote table`, it uses a single port,
-// keeps its files small, and has no flush timer: it flushes only on POST /flush?skew=DURATION, which also sets the
-// offset of its clock.
-func runTableServer(dir string) {
-	// The parent owns the listener, so the address survives restarts and new connections wait during a restart.
-	listener, err := net.FileListener(os.NewFile(listenerFD, "listener"))
-	if err != nil {
-		panic(err)
-	}
-
-	var clockSkew atomic.Int64
-	logger := zap.Must(zap.NewProduction())
-	inferenceTable, err := table.Open(table.Options{
-		Dir:           dir,
-		Files:         table.Directory(dir),
-		JoinWithin:    table.DefaultJoinWithin,
-		FileBytes:     20_000,
-		RetentionDays: 30,
-		Logger:        logger,
-		Now:           func() time.Time { return time.Now().Add(time.Duration(clockSkew.Load())) },
-	})
-	if err != nil {
-		panic(err)
-	}
-
-	mux := http.NewServeMux()
-	mux.Handle("/events", inferenceTable.Receiver())
-	mux.HandleFunc("GET /metrics", inferenceTable.Metrics)
-	mux.Handle("/", page.New(page.Options{Table: inferenceTable, Logger: logger}))
-	mux.HandleFunc("POST /flush", func(w http.ResponseWriter, r *http.Request) {
-		skew, parseErr := time.ParseDuration(r.URL.Query().Get("skew"))
-		clockSkew.Store(int64(skew))
-		flushErr := inferenceTable.Write(context.Background(), false)
-		if err := errors.Join(parseErr, flushErr); err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-		}
-	})
-	panic(http.Serve(listener, mux))
-}
 
 // tableHarness runs a table server as a child process, and tracks what the inference table should contain.
 type tableHarness struct {
@@ -94,9 +47,12 @@ type tableHarness struct {
 	exchangeCount uint64
 	// corruptFiles holds the base names of the files that the server must report as unreadable.
 	corruptFiles []string
+	// startDay is the UTC day on which the test began.
+	startDay time.Time
 	// clockSkew is the offset that the next flush applies to the server's clock.
 	clockSkew time.Duration
 
+	api      *api.Client
 	client   *http.Client
 	baseURL  string
 	listener *os.File
@@ -127,7 +83,7 @@ func newTableHarness(t *testing.T, rng *rand.Rand) *tableHarness {
 	}
 
 	client := agenttest.HTTP1Client(t)
-	client.Timeout = 5 * time.Minute // Only to stop a hung test.
+	client.Timeout = tableRequestTimeout
 	client.Transport.(*http.Transport).MaxIdleConnsPerHost = deliveryConcurrency
 
 	h := &tableHarness{
@@ -135,6 +91,8 @@ func newTableHarness(t *testing.T, rng *rand.Rand) *tableHarness {
 		rng:       rng,
 		dir:       t.TempDir(),
 		exchanges: make(map[string]*expectedExchange),
+		startDay:  currentDay(),
+		api:       api.NewClient(&url.URL{Scheme: "http", Host: listener.Addr().String()}),
 		client:    client,
 		baseURL:   "http://" + listener.Addr().String(),
 		listener:  listenerFile,
@@ -151,6 +109,10 @@ func newTableHarness(t *testing.T, rng *rand.Rand) *tableHarness {
 		}
 	})
 	return h
+}
+
+func currentDay() time.Time {
+	return time.Now().UTC().Truncate(24 * time.Hour)
 }
 
 // start starts a server process. The test fails if that process exits without being killed.
@@ -227,25 +189,43 @@ func (h *tableHarness) withRandomKills(fn func()) {
 type tableResponse struct {
 	statusCode int
 	body       string
-	trailer    http.Header
 }
 
-// do sends a request, and retries it whenever a kill interrupts it. If the server crashes or fails to send a complete
-// response, the test is marked as failed and do returns false.
-func (h *tableHarness) do(method, path string, header http.Header, body []byte) (tableResponse, bool) {
+// retryAfterKills calls attempt again whenever a kill interrupts it. If the server crashes, or if an attempt fails for
+// another reason, the test is marked as failed and the result is false.
+func (h *tableHarness) retryAfterKills(description string, attempt func() error) bool {
 	for {
 		generation := h.generation.Load()
-		resp, err := h.doOnce(method, path, header, body)
+		err := attempt()
 		switch {
 		case err == nil:
-			return resp, true
+			return true
 		case h.hasCrashed():
-			return tableResponse{}, false
+			return false
 		case h.ranWithoutKillSince(generation):
-			h.t.Errorf("%s %.100s: incomplete response: %v", method, path, err)
-			return tableResponse{}, false
+			h.t.Errorf("%.100s: %v", description, err)
+			return false
 		}
 	}
+}
+
+// callAPI is retryAfterKills for a call of h.api. It stops the test after a failure.
+func (h *tableHarness) callAPI(description string, call func(context.Context) error) {
+	h.t.Helper()
+	ctx, cancel := context.WithTimeout(h.ctx, tableRequestTimeout)
+	defer cancel()
+	if !h.retryAfterKills(description, func() error { return call(ctx) }) {
+		h.t.FailNow()
+	}
+}
+
+// do sends a request with retryAfterKills, and reports whether it got a complete response.
+func (h *tableHarness) do(method, path string, header http.Header, body []byte) (resp tableResponse, ok bool) {
+	ok = h.retryAfterKills(method+" "+path, func() (err error) {
+		resp, err = h.doOnce(method, path, header, body)
+		return err
+	})
+	return resp, ok
 }
 
 func (h *tableHarness) doOnce(method, path string, header http.Header, body []byte) (tableResponse, error) {
@@ -270,7 +250,7 @@ func (h *tableHarness) doOnce(method, path string, header http.Header, body []by
 	if err != nil {
 		return tableResponse{}, err
 	}
-	return tableResponse{statusCode: resp.StatusCode, body: string(respBody), trailer: resp.Trailer}, nil
+	return tableResponse{statusCode: resp.StatusCode, body: string(respBody)}, nil
 }
 
 // doExpectingOK sends a request without a body, and checks that the status is 200. It stops the test after a crash.

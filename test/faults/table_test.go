@@ -8,18 +8,19 @@ SPDX-License-Identifier: Apache-2.0
 package faults
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const oneYear = 365 * 24 * time.Hour
@@ -135,6 +136,18 @@ func TestTableDetectsForgedSequenceNumbers(t *testing.T) {
 			tableBody := regexp.MustCompile(`(?s)<tbody>.*</tbody>`).FindString(pageAfter)
 			t.Errorf("/complete is unchanged after forged events: %s", tableBody)
 		}
+
+		var total table.Completeness
+		h.callAPI("Completeness", func(ctx context.Context) error {
+			verdicts, err := h.api.Completeness(ctx, h.startDay)
+			for _, verdict := range verdicts {
+				total.Merge(verdict)
+			}
+			return err
+		})
+		if total.Conflicts == 0 {
+			t.Errorf("got completeness %q after forged events, want conflicts", total)
+		}
 	})
 }
 
@@ -164,7 +177,7 @@ func runClockSkewScenario(h *tableHarness, skew time.Duration, restart bool) {
 	h.deliver(h.validEvents(userID, 10, sidenoteFormat, kserveFormat))
 
 	h.clockSkew = 0
-	h.flush(100) // A real server flushes once a minute, so this stands for 100 minutes with a correct clock.
+	h.flush(100) // This stands for 100 minutes with a correct clock.
 	h.deliver(events[half:])
 	h.verify()
 }
@@ -180,7 +193,8 @@ func runCorruptFileScenario(h *tableHarness) {
 	if err := os.MkdirAll(partitionDir, 0o700); err != nil {
 		h.t.Fatal(err)
 	}
-	name := "models.fraud." + uuid.Must(uuid.NewV7()).String() + ".parquet"
+	// The name is either that of a block which spans the day, or one that a user might choose.
+	name := pickOne(h.rng, "models.000000-235959.", "copy-") + uuid.Must(uuid.NewV7()).String() + ".parquet"
 	if err := os.WriteFile(filepath.Join(partitionDir, name), []byte("not Parquet"), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
@@ -191,13 +205,21 @@ func runCorruptFileScenario(h *tableHarness) {
 	h.verify()
 }
 
+func userFilter(userID string) table.Filter {
+	return table.Filter{Where: map[string]string{"userid": userID}}
+}
+
 // eraseUser deletes all exchanges of a user. It then redelivers their events, as a Broker might, which must not bring
 // them back.
 func eraseUser(h *tableHarness, userID string) {
 	h.t.Helper()
 	generation := h.generation.Load()
-	body := h.doExpectingOK(http.MethodDelete, "/exchanges?userid="+userID).body
-	h.checkReportsCorruptFiles("DELETE /exchanges", body)
+	var erasure table.Erasure
+	h.callAPI("Erase", func(ctx context.Context) (err error) {
+		erasure, err = h.api.Erase(ctx, userFilter(userID))
+		return err
+	})
+	h.checkUnreadable("Erase", erasure.Unreadable)
 
 	var erasedCount int
 	var erasedEvents []tableEvent
@@ -210,9 +232,9 @@ func eraseUser(h *tableHarness, userID string) {
 	}
 
 	// After a kill, the count covers only what the interrupted attempt had not yet erased.
-	interrupted := h.generation.Load() != generation
-	if !interrupted && !strings.Contains(body, fmt.Sprintf(`"exchanges":%d,`, erasedCount)) {
-		h.t.Errorf("DELETE /exchanges: got %.300s, want %d erased exchanges", body, erasedCount)
+	interrupted := !h.ranWithoutKillSince(generation)
+	if !interrupted && erasure.Exchanges != erasedCount {
+		h.t.Errorf("Erase: got %d erased exchanges, want %d", erasure.Exchanges, erasedCount)
 	}
 
 	h.deliver(erasedEvents)

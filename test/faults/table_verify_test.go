@@ -9,6 +9,7 @@ package faults
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"html"
@@ -21,6 +22,9 @@ import (
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/api"
 )
 
 // exchangeLinkPattern matches a link from the web UI's list to the page of one exchange.
@@ -49,54 +53,107 @@ func (h *tableHarness) verify() {
 	h.t.Helper()
 	h.flush(2)
 
-	rowCount := h.verifyExport()
+	rowCount := h.verifyQueries()
+	h.verifyExport()
 	h.checkRows("Parquet files", h.scanFiles())
-	h.verifyCount(rowCount)
-	h.verifyWebUI()
+	h.verifyWebUI(rowCount)
 	h.verifyMetrics()
 }
 
-// verifyExport checks the JSON Lines export, and returns its number of rows.
-func (h *tableHarness) verifyExport() int {
+// verifyQueries checks the rows and their count through the API, and returns the count. It needs no flush.
+func (h *tableHarness) verifyQueries() int {
 	h.t.Helper()
-	const path = "/exchanges.jsonl"
-	resp := h.get(path)
+	rows := h.selectRows()
+	h.checkRows("Select", rows)
 
-	var rows []tableRow
-	for line := range strings.Lines(resp.body) {
-		var row tableRow
-		if err := json.Unmarshal([]byte(line), &row); err != nil {
-			h.t.Errorf("%s: failed to decode line %.100s: %v", path, line, err)
-		}
-		rows = append(rows, row)
+	var count table.Count
+	h.callAPI("Count", func(ctx context.Context) (err error) {
+		count, err = h.api.Count(ctx, table.Filter{})
+		return err
+	})
+	if count.Exchanges != len(rows) {
+		h.t.Errorf("Count: got %d exchanges, want %d", count.Exchanges, len(rows))
 	}
-	h.checkRows(path, rows)
-
-	// The trailer is a JSON array.
-	unreadableFiles := resp.trailer.Get("Sidenote-Unreadable")
-	h.checkReportsCorruptFiles(path, unreadableFiles)
-	if len(h.corruptFiles) == 0 && len(unreadableFiles) > len("[]") {
-		h.t.Errorf("%s: got unreadable files %.300s, want none", path, unreadableFiles)
-	}
+	h.checkUnreadable("Count", count.Unreadable)
 	return len(rows)
 }
 
-func (h *tableHarness) verifyCount(want int) {
+// selectRows returns all rows, and checks which files the query reports as unreadable.
+func (h *tableHarness) selectRows() []tableRow {
 	h.t.Helper()
-	body := h.get("/count").body
-	if !strings.Contains(body, fmt.Sprintf(`"exchanges":%d`, want)) {
-		h.t.Errorf("/count: got %.300s, want %d exchanges", body, want)
+	var rows []tableRow
+	var unreadable []*table.UnreadableError
+	h.callAPI("Select", func(ctx context.Context) error {
+		rows, unreadable = nil, nil
+		for x, err := range h.api.Select(ctx, table.Query{}) {
+			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+				unreadable = append(unreadable, file)
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			rows = append(rows, tableRow{
+				Time:           x.Time.Time(),
+				CorrelationID:  x.CorrelationID,
+				Request:        x.Request,
+				RequestBinary:  x.RequestBinary,
+				Response:       x.Response,
+				ResponseBinary: x.ResponseBinary,
+			})
+		}
+		return nil
+	})
+	h.checkUnreadable("Select", unreadable)
+	return rows
+}
+
+// verifyExport checks the rows as JSON Lines, which api.Client does not use.
+func (h *tableHarness) verifyExport() {
+	h.t.Helper()
+	const path = api.Prefix + "/exchanges"
+
+	var rows []tableRow
+	var unreadable []*table.UnreadableError
+	isComplete := false
+	for line := range strings.Lines(h.get(path).body) {
+		var record struct {
+			Exchange   *tableRow              `json:"exchange"`
+			Unreadable *table.UnreadableError `json:"unreadable"`
+			End        bool                   `json:"end"`
+		}
+		if err := json.Unmarshal([]byte(line), &record); err != nil {
+			h.t.Errorf("%s: failed to decode line %.100s: %v", path, line, err)
+		}
+		if record.Exchange != nil {
+			rows = append(rows, *record.Exchange)
+		}
+		if record.Unreadable != nil {
+			unreadable = append(unreadable, record.Unreadable)
+		}
+		isComplete = record.End
 	}
-	h.checkReportsCorruptFiles("/count", body)
+	if !isComplete {
+		h.t.Errorf("%s: the last line does not mark the end", path)
+	}
+	h.checkRows(path, rows)
+	h.checkUnreadable(path, unreadable)
 }
 
 // verifyWebUI checks that the list of exchanges, the exchanges that it links to, and the completeness page all load.
-func (h *tableHarness) verifyWebUI() {
+func (h *tableHarness) verifyWebUI(rowCount int) {
 	h.t.Helper()
 	listPage := h.get("/").body
-	h.checkReportsCorruptFiles("web UI", listPage)
+	// After midnight, the first page may be full before the query reaches a corrupt file.
+	if currentDay().Equal(h.startDay) {
+		h.checkReportsCorruptFiles("web UI", listPage)
+	}
 
-	for _, match := range exchangeLinkPattern.FindAllStringSubmatch(listPage, -1) {
+	links := exchangeLinkPattern.FindAllStringSubmatch(listPage, -1)
+	if rowCount > 0 && len(links) == 0 {
+		h.t.Errorf("web UI: got no link to any of %d exchanges", rowCount)
+	}
+	for _, match := range links {
 		h.get(html.UnescapeString(match[1]))
 	}
 	h.get("/complete")
@@ -108,6 +165,16 @@ func (h *tableHarness) verifyMetrics() {
 	metrics := h.get("/metrics").body
 	if h.sawServerError.Load() && strings.Contains(metrics, "\n"+metric+" 0\n") {
 		h.t.Errorf("%s: got 0 after a 5xx response, want more", metric)
+	}
+}
+
+// checkUnreadable checks that a result names all corrupt files, and that it names none if there are none.
+func (h *tableHarness) checkUnreadable(resultName string, unreadable []*table.UnreadableError) {
+	h.t.Helper()
+	report := fmt.Sprint(unreadable)
+	h.checkReportsCorruptFiles(resultName, report)
+	if len(h.corruptFiles) == 0 && len(unreadable) > 0 {
+		h.t.Errorf("%s: got unreadable files %.300s, want none", resultName, report)
 	}
 }
 
