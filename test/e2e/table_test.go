@@ -8,15 +8,17 @@ SPDX-License-Identifier: Apache-2.0
 package e2e
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"net/http"
+	"net/url"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/api"
 )
 
 const tableDeployment = "deployment/sidenote-table"
@@ -87,7 +89,7 @@ func TestInferenceTable(t *testing.T) {
 	}
 }
 
-// fetchTableRows exports the inference table from the web UI through kubectl port-forward. It returns the rows grouped
+// fetchTableRows exports the inference table from its API through kubectl port-forward. It returns the rows grouped
 // by client request ID.
 func (ns *testNamespace) fetchTableRows() (map[string][]table.Exchange, error) {
 	portForward := exec.Command("kubectl", "--namespace", ns.name, "port-forward", tableDeployment, ":9080")
@@ -108,20 +110,16 @@ func (ns *testNamespace) fetchTableRows() (map[string][]table.Exchange, error) {
 		return nil, fmt.Errorf("read local port from kubectl port-forward: %w", err)
 	}
 
-	resp, err := http.Get(fmt.Sprintf("http://localhost:%d/exchanges.jsonl?_limit=0", localPort))
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	client := api.NewClient(&url.URL{Scheme: "http", Host: fmt.Sprintf("localhost:%d", localPort)})
 
 	rows := make(map[string][]table.Exchange)
-	decoder := json.NewDecoder(resp.Body)
-	for decoder.More() {
-		var row table.Exchange
-		if err := decoder.Decode(&row); err != nil {
-			return nil, fmt.Errorf("decode row: %w", err)
+	for row, err := range client.Select(ctx, table.Query{}) {
+		if err != nil {
+			return nil, fmt.Errorf("select rows: %w", err)
 		}
-		rows[row.RequestID] = append(rows[row.RequestID], row)
+		rows[row.RequestID] = append(rows[row.RequestID], *row)
 	}
 	return rows, nil
 }

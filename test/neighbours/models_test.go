@@ -17,8 +17,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/replay"
+	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // Each server script takes one of these model variants as its last argument.
@@ -335,9 +335,9 @@ func assertReplay(
 	}
 
 	var gotChanged []string
-	for _, difference := range report.Worst {
+	for _, finding := range report.TopFindings {
 		for requestID, row := range rows {
-			if row.CorrelationID == difference.ID {
+			if row.CorrelationID == finding.CorrelationID {
 				gotChanged = append(gotChanged, requestID)
 			}
 		}

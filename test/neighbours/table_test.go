@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 package neighbours
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,7 +18,8 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
 )
 
 // parquetQuery is a query over the inference table's Parquet files.
@@ -229,21 +231,32 @@ func writeSampleRows(t *testing.T, tableDir string) {
 		},
 	}
 	for i, row := range rows {
-		row.Time = table.MicrosOf(time.Date(2026, 12, 21, 14+i, 0, 0, 0, time.UTC))
+		row.Time = table.NewTimestamp(time.Date(2026, 12, 21, 14+i, 0, 0, 0, time.UTC))
 		row.Namespace = "default"
 		row.Service = "my-model"
-		row.ReadTexts()
+		row.DecodeBodies()
 	}
 
-	allRows := func(yield func(*table.Exchange, error) bool) {
-		for _, row := range rows {
-			if !yield(row, nil) {
-				return
-			}
+	store, err := db.Open(db.Options{Dir: tableDir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	for _, row := range rows {
+		event := &table.Event{
+			Kind:       table.KindRequest,
+			ID:         table.NewDigest(row.CorrelationID),
+			Time:       row.Time.Time(),
+			ReceivedAt: time.Now(),
+			Exchange:   *row,
+		}
+		if err := store.Append(t.Context(), event); err != nil {
+			t.Fatalf("append %s: %v", row.CorrelationID, err)
 		}
 	}
-	if err := table.Save(t.Context(), table.Directory(tableDir), allRows); err != nil {
-		t.Fatalf("save rows: %v", err)
+	// Each event has all columns of its row, so it needs no second one.
+	if err := errors.Join(store.ExpirePending(), store.Flush(t.Context())); err != nil {
+		t.Fatalf("flush rows: %v", err)
 	}
 }
 
