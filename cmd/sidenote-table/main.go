@@ -19,10 +19,9 @@ import (
 	_ "gocloud.dev/blob/gcsblob"   // gs://
 	_ "gocloud.dev/blob/s3blob"    // s3://
 
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/bucket"
-	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/catalog"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/command"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/server"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
+	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -53,7 +52,7 @@ func newRootCommand() *cobra.Command {
 	root.SetOut(terminal.NewWriter(os.Stdout))
 	root.SetErr(terminal.NewWriter(os.Stderr))
 
-	root.AddCommand(server.Command(bucket.Open, catalog.Open))
-	root.AddCommand(command.All(bucket.Open)...)
+	backends := tablecmd.Backends{OpenBucket: cloudbucket.Open, OpenCatalog: icebergbucket.Open}
+	root.AddCommand(tablecmd.NewCommands(backends)...)
 	return root
 }

@@ -11,8 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/command"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/server"
+	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -30,7 +29,7 @@ func NewCommand(version string, stdout, stderr io.Writer) *cobra.Command {
 	root.SetOut(terminal.NewWriter(stdout))
 	root.SetErr(terminal.NewWriter(stderr))
 
-	root.AddCommand(newDevCommand(), server.Command(nil, nil))
-	root.AddCommand(command.All(nil)...)
+	root.AddCommand(newDevCommand())
+	root.AddCommand(tablecmd.NewCommands(tablecmd.Backends{})...)
 	return root
 }

@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,8 +18,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/page"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // hostileString contains ESC, CSI, DEL, a bidi override and BEL.
@@ -28,7 +28,7 @@ const hostileString = "hostile \x1b[1m \u009b1m \x7f \u202e \a"
 // returns hostileString in an exchange, or in an error if the query filters by team.
 func startHostileServer(t *testing.T) (url string) {
 	size := int64(len(hostileString))
-	row := page.Line{Exchange: &table.Exchange{
+	row := &table.Exchange{
 		Service:       hostileString,
 		Path:          "/",
 		Input:         hostileString,
@@ -39,7 +39,7 @@ func startHostileServer(t *testing.T) (url string) {
 		ResponseBytes: &size,
 		Failed:        new(false),
 		Metadata:      map[string]string{"team": hostileString},
-	}}
+	}
 
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", r.Header.Get("Accept"))
@@ -48,10 +48,12 @@ func startHostileServer(t *testing.T) (url string) {
 			fmt.Fprint(w, "a different output")
 		case r.URL.Query().Has("team"):
 			http.Error(w, hostileString, http.StatusInternalServerError)
-		case r.Header.Get("Accept") == page.CBOR:
-			_ = cbor.NewEncoder(w).Encode(row)
+		case r.Method == http.MethodGet && r.URL.Path == "/api/v1/exchanges":
+			_ = cbor.NewEncoder(w).Encode(map[string]any{"exchange": row})
+			_ = cbor.NewEncoder(w).Encode(map[string]any{"end": true})
 		default:
-			_ = json.NewEncoder(w).Encode(row)
+			_, _ = io.Copy(io.Discard, r.Body)
+			fmt.Fprint(w, "{}")
 		}
 	}))
 	t.Cleanup(server.Close)

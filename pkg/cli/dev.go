@@ -14,8 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/page"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/table/otlp"
 )
 
 // defaultAgentPort is the port that "sidenote dev" tries first for its agents.
@@ -81,13 +82,13 @@ func newDevCommand() *cobra.Command {
 		"`file` or directory with InferenceService, LoggerBinding and Trigger manifests. Can be repeated")
 	flags.IntVar(&options.Port, "port", defaultAgentPort,
 		"`port` that the agent listens on. If it is in use, the next free port is used")
-	flags.IntVar(&options.UIPort, "ui-port", page.DefaultPort,
+	flags.IntVar(&options.UIPort, "ui-port", access.DefaultPort,
 		"`port` of the web UI. If it is in use, the next free port is used")
 	flags.StringVar(&options.SaveDir, "save", "",
 		"`directory` in which to save the exchanges as Parquet files. By default they are deleted on exit")
-	flags.StringVar(&options.OTLP, "otlp", "", table.OTLPHelp)
-	flags.BoolVar(&options.OTLPContent, "otlp-content", false, table.OTLPContentHelp)
-	flags.StringSliceVar(&options.Redact, "redact", nil, table.RedactHelp)
+	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
+	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
+	flags.StringSliceVar(&options.Redact, "redact", nil, ingest.RedactHelp)
 	flags.BoolVar(&options.Full, "full", false,
 		"print complete request and response bodies instead of one-line previews")
 	flags.StringVarP(&outputFormat, "output", "o", "",

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/page"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
 )
 
 // modelPollInterval is the delay between attempts to connect to a model server that is not up yet.
@@ -28,7 +28,7 @@ const modelPollInterval = 500 * time.Millisecond
 func printBanner(w io.Writer, topology *topology, uiURL string) {
 	var banner strings.Builder
 	fmt.Fprintf(&banner, "Web UI: %s\n", uiURL)
-	if parsed, err := url.Parse(uiURL); err == nil && parsed.Port() != strconv.Itoa(page.DefaultPort) {
+	if parsed, err := url.Parse(uiURL); err == nil && parsed.Port() != strconv.Itoa(access.DefaultPort) {
 		fmt.Fprintf(&banner, "To use sidenote find, replay or erase, add --from http://%s\n", parsed.Host)
 	}
 

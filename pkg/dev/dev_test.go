@@ -26,9 +26,12 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/dev"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/command"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 	"github.com/sidenote-dev/sidenote/test/freeport"
 )
@@ -101,10 +104,10 @@ func writeManifest(t *testing.T, content string) string {
 	return path
 }
 
-// openSavedTable opens the inference table that a finished run has left in Options.SaveDir.
-func openSavedTable(t *testing.T, dir string) *table.Table {
+// openSavedTable opens the Parquet files that a finished run has left in Options.SaveDir, without the head.
+func openSavedTable(t *testing.T, dir string) *db.DB {
 	t.Helper()
-	savedTable, err := table.Open(table.Options{Dir: dir, Files: table.Directory(dir), Now: time.Now})
+	savedTable, err := db.OpenReadOnly("", objstore.NewDirectory(dir, fsync.None{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -451,8 +454,9 @@ func TestLargePromptIsSavedInFull(t *testing.T) {
 	waitForMatch(t, output, exchangePattern)
 	stop()
 
+	query := table.Query{Filter: table.Filter{Text: "what is this?"}}
 	var exchanges []*table.Exchange
-	for exchange, err := range openSavedTable(t, dir).Find(t.Context(), table.Filter{Text: "what is this?"}) {
+	for exchange, err := range openSavedTable(t, dir).Select(t.Context(), query) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -470,7 +474,7 @@ func TestLargePromptIsSavedInFull(t *testing.T) {
 // runTableCommand runs find, replay or erase, and returns its combined output, which includes any error.
 func runTableCommand(name string, args ...string) string {
 	var output bytes.Buffer
-	for _, cmd := range command.All(nil) {
+	for _, cmd := range tablecmd.NewCommands(tablecmd.Backends{}) {
 		if cmd.Name() == name {
 			cmd.SetArgs(args)
 			cmd.SetOut(&output)
@@ -537,7 +541,13 @@ func TestSavedExchangesSurviveRestart(t *testing.T) {
 	if got := countParquetRows(t, dir); got != len(instances) {
 		t.Errorf("got %d rows in the Parquet files, want %d", got, len(instances))
 	}
-	completeness, err := openSavedTable(t, dir).Completeness(time.Time{})
+	// Only a table that is open for writing has the sequence numbers.
+	reopened, err := db.Open(db.Options{Dir: dir, Syncer: fsync.None{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reopened.Close()
+	completeness, err := reopened.Completeness(t.Context(), time.Time{})
 	if err != nil || len(completeness) != 1 || !strings.HasPrefix(completeness[0].String(), "complete up to ") {
 		t.Errorf("got completeness %v and error %v, want one that is complete", completeness, err)
 	}

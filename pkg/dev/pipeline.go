@@ -96,8 +96,8 @@ func (p *pipeline) builtinTriggers() []broker.Trigger {
 	printEvent := func(_ context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
 		return nil, p.printer.add(event)
 	}
-	storeEvent := func(_ context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
-		err := p.table.Add(event)
+	storeEvent := func(ctx context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+		err := p.table.Ingest.Ingest(ctx, event)
 		if err != nil {
 			fmt.Fprintf(p.options.Stderr, "Failed to store an event in the inference table: %v\n", err)
 		}
@@ -126,16 +126,14 @@ func (p *pipeline) run(ctx context.Context) error {
 		return p.sendSamplePredictions(ctx)
 	}
 
-	if err := p.recordModelURLs(); err != nil {
+	if err := p.registerModels(); err != nil {
 		return err
 	}
 	uiURL, err := p.startUI()
 	if err != nil {
 		return err
 	}
-	if !p.table.temporary {
-		p.workers.Go(func() { p.table.Run(p.workersCtx) })
-	}
+	p.workers.Go(func() { p.table.DB.Run(p.workersCtx) })
 	printBanner(p.options.infoWriter(), p.topology, uiURL)
 
 	var instructionPrinters sync.WaitGroup

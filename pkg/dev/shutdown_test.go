@@ -19,7 +19,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
@@ -102,9 +102,9 @@ func TestShutdownAfterBurstSavesEveryExchange(t *testing.T) {
 	clients.Wait()
 	stop()
 
-	got, _, err := openSavedTable(t, dir).Count(t.Context(), table.Filter{})
-	if want := clientCount * requestsPerClient; err != nil || got != want {
-		t.Errorf("got %d exchanges and error %v, want %d exchanges", got, err, want)
+	got, err := openSavedTable(t, dir).Count(t.Context(), table.Filter{})
+	if want := clientCount * requestsPerClient; err != nil || got.Exchanges != want {
+		t.Errorf("got %d exchanges and error %v, want %d exchanges", got.Exchanges, err, want)
 	}
 }
 

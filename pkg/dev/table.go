@@ -14,45 +14,43 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/page"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 
 // localTable is the inference table behind the web UI.
 type localTable struct {
-	*table.Table
+	*server.Server
+	dir string
 	// temporary is true if --save is not set. The table's directory is then removed by close.
 	temporary bool
 }
 
 // openTable opens the table in the directory of --save, or in a temporary directory.
 func openTable(options Options) (*localTable, error) {
-	t := &localTable{temporary: options.SaveDir == ""}
-	dir := options.SaveDir
+	t := &localTable{dir: options.SaveDir, temporary: options.SaveDir == ""}
 	var err error
 	if t.temporary {
-		dir, err = os.MkdirTemp("", "sidenote-")
+		t.dir, err = os.MkdirTemp("", "sidenote-")
 		if err != nil {
 			return nil, fmt.Errorf("create a directory for the inference table: %w", err)
 		}
 	}
 
-	t.Table, err = table.Open(table.Options{
-		Dir:           dir,
-		Files:         table.Directory(dir),
-		JoinWithin:    table.DefaultJoinWithin,
-		FlushInterval: time.Minute,
-		FileBytes:     table.DefaultFileBytes,
-		Redact:        options.Redact,
-		OTLP:          options.OTLP,
-		OTLPContent:   options.OTLPContent,
-		NoSync:        true,
-		Now:           time.Now,
-		Logger:        newErrorLogger(options.Stderr),
+	t.Server, err = server.Open(server.Options{
+		// The Broker delivers one event at a time, so an fsync for each would limit the throughput.
+		DB:           db.Options{Dir: t.dir, Syncer: fsync.None{}},
+		Redact:       options.Redact,
+		OTLPEndpoint: options.OTLP,
+		OTLPContent:  options.OTLPContent,
+		Logger:       newErrorLogger(options.Stderr),
 	})
 	if err != nil {
 		if t.temporary {
-			os.RemoveAll(dir)
+			os.RemoveAll(t.dir)
 		}
 		return nil, err
 	}
@@ -62,13 +60,8 @@ func openTable(options Options) (*localTable, error) {
 // close flushes and closes the table. Canceling ctx ends the wait for the OTLP endpoint, but does not
 // interrupt the flush.
 func (t *localTable) close(ctx context.Context) error {
-	var errs []error
-	// The flush also creates the spans of exchanges that have only one event.
-	if !t.temporary || t.OTLP != "" {
-		const includeIncomplete = true
-		flushErr := t.Write(context.WithoutCancel(ctx), includeIncomplete)
-		errs = append(errs, flushErr)
-	}
+	// This also creates the spans of exchanges that have only one event.
+	errs := []error{t.DB.ExpirePending()}
 	waitWhileProgressing(ctx, func() uint64 { return t.SpanStats().Pending() })
 
 	errs = append(errs, t.Close())
@@ -76,7 +69,7 @@ func (t *localTable) close(ctx context.Context) error {
 		errs = append(errs, fmt.Errorf("%d spans were not exported to the OTLP endpoint", spans.Total-spans.Exported))
 	}
 	if t.temporary {
-		errs = append(errs, os.RemoveAll(t.Dir))
+		errs = append(errs, os.RemoveAll(t.dir))
 	}
 	return errors.Join(errs...)
 }
@@ -95,14 +88,15 @@ func waitWhileProgressing(ctx context.Context, pending func() uint64) {
 	})
 }
 
-// recordModelURLs stores the model servers' URLs in the table, so that "sidenote replay" can tell when it would send
-// requests back to them.
-func (p *pipeline) recordModelURLs() error {
+// registerModels tells the table where the models take requests. The web UI offers to resend a request to the agent,
+// and "sidenote replay" can tell when it would send requests back to the model that answered them.
+func (p *pipeline) registerModels() error {
 	for _, m := range p.topology.models {
-		if m.isSample {
-			continue
+		model := table.Model{Namespace: m.Namespace, Source: m.Service, AgentURL: m.agentURL}
+		if !m.isSample { // The port of a sample model means nothing after this run.
+			model.ServerURLs = []string{m.targetURL}
 		}
-		if err := p.table.AddModel(m.Namespace, m.Service, m.targetURL); err != nil {
+		if err := p.table.DB.RegisterModel(model); err != nil {
 			return fmt.Errorf("record the URL of model %s: %w", m.Name, err)
 		}
 	}
@@ -115,27 +109,13 @@ func (p *pipeline) startUI() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	token := rand.Text()
-	uiURL, removeTokenFile := page.Publish(listener, token)
+	guard := access.Guard{Token: rand.Text()}
+	uiURL, removeTokenFile := access.Publish(listener.Addr(), guard.Token)
 	p.workers.Go(func() {
 		<-p.workersCtx.Done()
 		removeTokenFile()
 	})
 
-	p.serveInBackground(listener, page.New(page.Options{
-		Table:   p.table.Table,
-		Token:   token,
-		Logger:  p.table.Logger,
-		Address: p.resendURL,
-	}))
+	p.serveInBackground(listener, p.table.UIHandler(guard))
 	return uiURL, nil
-}
-
-// resendURL returns the URL that the web UI shows for resending the request of the given exchange. It returns a
-// placeholder for an exchange that an earlier run saved for a different model.
-func (p *pipeline) resendURL(exchange *table.Exchange) string {
-	if m := p.topology.findModel(exchange.Namespace, exchange.Source); m != nil {
-		return m.agentURL
-	}
-	return "http://my-model"
 }
