@@ -32,6 +32,7 @@ func NewCommands(backends Backends) []*cobra.Command {
 	return []*cobra.Command{
 		newTableCommand(backends),
 		newFindCommand(backends),
+		newReplayCommand(backends),
 		newEraseCommand(),
 	}
 }

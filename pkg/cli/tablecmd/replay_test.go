@@ -1,0 +1,507 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/api"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+)
+
+// replayCase is a recorded response, with one that is equivalent and one that is not.
+type replayCase struct {
+	path, recorded, equivalent, different string
+}
+
+var replayCases = []replayCase{
+	{"/v1/models/items:predict", `{"predictions":[4812345]}`, `{"predictions": [4812345]}`, `{"predictions":[4812346]}`},
+	{"/v1/models/scores:predict", `{"predictions":[0.25]}`, `{"predictions":[0.251]}`, `{"predictions":[0.5]}`},
+	{
+		"/v1/embeddings",
+		`{"data":[{"embedding":[0.5,0.25]}]}`,
+		`{"data":[{"embedding":[0.501,0.25]}]}`,
+		`{"data":[{"embedding":[0.25,0.5]}]}`,
+	},
+	{
+		"/v1/rerank",
+		`{"results":[{"index":1,"relevance_score":0.75}]}`,
+		`{"results":[{"index":1,"relevance_score":0.750001}]}`,
+		`{"results":[{"index":2,"relevance_score":0.75}]}`,
+	},
+	{
+		"/v1/chat/completions",
+		`{"choices":[{"message":{"tool_calls":[{"id":"1","function":{"name":"book","arguments":"{\"a\":1,\"b\":2}"}}]}}]}`,
+		`{"choices":[{"message":{"tool_calls":[{"id":"2","function":{"name":"book","arguments":"{\"b\":2,\"a\":1}"}}]}}]}`,
+		`{"choices":[{"message":{"tool_calls":[{"id":"1","function":{"name":"book","arguments":"{\"a\":1,\"b\":3}"}}]}}]}`,
+	},
+	{
+		"/v1/completions",
+		`{"id":"1","choices":[{"text":"It is Paris."}]}`,
+		`{"id":"2","choices":[{"text":"It is\nParis."}]}`,
+		`{"id":"1","choices":[{"text":"It is London."}]}`,
+	},
+	{
+		"/predict",
+		`{"label":"cat","request":{"id":"a"}}`,
+		`{"label":"cat","request":{"id":"b"}}`,
+		`{"label":"dog","request":{"id":"a"}}`,
+	},
+}
+
+// addEvent stores one event of exchange-N of my-model. A higher N is later.
+func (tt *testTable) addEvent(n int, kind, path, body string) {
+	tt.t.Helper()
+	event := cloudevents.New()
+	event.SetID(fmt.Sprint(n, kind))
+	event.SetSource("my-model")
+	event.SetSubject(path)
+	event.SetType("io.kubeflow.serving.inference." + kind)
+	event.SetTime(time.Now().Add(time.Duration(n-100) * time.Minute))
+	event.SetExtension("correlationid", fmt.Sprint("exchange-", n))
+	if err := event.SetData("application/json", []byte(body)); err != nil {
+		tt.t.Fatal(err)
+	}
+	if err := tt.handler.Ingest(tt.t.Context(), &event); err != nil {
+		tt.t.Fatal(err)
+	}
+}
+
+func (tt *testTable) addExchange(n int, path, response string) {
+	tt.t.Helper()
+	tt.addEvent(n, "request", path, fmt.Sprintf(`{"n":%d}`, n))
+	tt.addEvent(n, "response", path, response)
+}
+
+func newReplayTable(t *testing.T) *testTable {
+	source := newTestTable(t)
+	for n, c := range replayCases {
+		source.addExchange(n, c.path, c.recorded)
+	}
+	return source
+}
+
+func serveHTTP(t *testing.T, handler http.HandlerFunc) string {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// serveCases serves a model that responds to the path of each replayCase.
+func serveCases(t *testing.T, response func(replayCase) string) string {
+	return serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+		for _, c := range replayCases {
+			if c.path == r.URL.Path {
+				fmt.Fprint(w, response(c))
+			}
+		}
+	})
+}
+
+func recordedResponse(c replayCase) string  { return c.recorded }
+func differentResponse(c replayCase) string { return c.different }
+
+// replayJSON runs replay with arguments that contain no spaces, and decodes its report.
+func replayJSON(t *testing.T, format string, args ...any) (replay.Report, commandResult) {
+	t.Helper()
+	got := runCommand(t, "replay -o json "+fmt.Sprintf(format, args...))
+	var report replay.Report
+	if err := json.Unmarshal([]byte(got.stdout), &report); err != nil {
+		t.Fatalf("decode the report: %v\n%s", err, got)
+	}
+	return report, got
+}
+
+// storedReplay returns the report and the results of the replay at a URL of the web UI.
+func (tt *testTable) storedReplay(pageURL string) (string, []*table.Exchange) {
+	tt.t.Helper()
+	name, isReplayPage := strings.CutPrefix(pageURL, tt.url+"/replay/")
+	if !isReplayPage {
+		tt.t.Fatalf("the report links to %q, want a replay at %s", pageURL, tt.url)
+	}
+	report, err := tt.ReplayReport(tt.t.Context(), name)
+	if err != nil {
+		tt.t.Fatal(err)
+	}
+	var results []*table.Exchange
+	for x, err := range tt.SelectReplay(tt.t.Context(), name, table.Query{OldestFirst: true}) {
+		if err != nil {
+			tt.t.Fatal(err)
+		}
+		results = append(results, x)
+	}
+	return string(report), results
+}
+
+func TestReplayDecidesAboutAModel(t *testing.T) {
+	source := newReplayTable(t)
+	equivalent := serveCases(t, func(c replayCase) string { return c.equivalent })
+	different := serveCases(t, differentResponse)
+	unauthorized := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "key" {
+			http.Error(w, `{"error":{"message":"missing API key"}}`, http.StatusUnauthorized)
+		}
+	})
+	// Only root can listen on this port.
+	const unreachable = "http://127.0.0.1:1"
+
+	for _, test := range []struct {
+		name, to, flags string
+		wantOutcome     string
+		wantRequests    int
+		wantError       string
+		wantStored      string
+	}{
+		{"equivalent", equivalent, "--max-changed 0%", "same", 7, "", ""},
+		{"different", different, "", "changed", 7, "", ""},
+		{"over the limit", different, "--max-changed 0.5", "changed", 7, "exceeds --max-changed 50%", ""},
+		{"unreachable", unreachable, "", "failed", 7, "exceeds --max-failed 0%", `refused":7`},
+		{"failures allowed", unreachable, "--max-failed 100%", "failed", 7, "", ""},
+		{"nothing compared", unreachable, "--max-failed 1 --max-changed 1", "failed", 7, "cannot check --max-changed", ""},
+		{"unauthorized", unauthorized, "", "failed", 7, "exceeds --max-failed", `"401":7`},
+		{"authorized", unauthorized, "--header Authorization:key --limit 2", "changed", 2, "", ""},
+		{"URL with /v1", equivalent + "/v1", "--where path=/v1/rerank", "same", 1, "", ""},
+		{"failing baseline", equivalent, "--baseline " + unreachable, "same", 7, "the baseline or the judge failed", ""},
+		{"failing judge", different, "--judge-model m --judge " + unreachable, "changed", 7, "or the judge failed", ""},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			report, got := replayJSON(t, "--from %s --to %s --tolerance 1%% --ignore request.id %s",
+				source.url, test.to, test.flags)
+			if (got.err != nil) != (test.wantError != "") || !strings.Contains(got.stderr, test.wantError) {
+				t.Errorf("got error %v, want %q", got.err, test.wantError)
+			}
+			if want := map[string]int{test.wantOutcome: test.wantRequests}; !maps.Equal(report.Outcomes, want) {
+				t.Errorf("got outcomes %v, want %v", report.Outcomes, want)
+			}
+
+			stored, results := source.storedReplay(report.WebURL)
+			if !strings.Contains(stored, test.wantStored) || strings.Contains(stored, "London") {
+				t.Errorf("got the stored report %s, want one with %q and without content", stored, test.wantStored)
+			}
+			if len(results) != test.wantRequests || results[0].Outcome != test.wantOutcome {
+				t.Errorf("got %d stored results, want %d that are %s", len(results), test.wantRequests, test.wantOutcome)
+			}
+		})
+	}
+}
+
+func TestEraseReachesReplayResults(t *testing.T) {
+	source := newReplayTable(t)
+	report, _ := replayJSON(t, "--from %s --to %s", source.url, serveCases(t, differentResponse))
+	isLondon := func(x *table.Exchange) bool { return strings.Contains(x.Output, "London") }
+	if _, results := source.storedReplay(report.WebURL); !slices.ContainsFunc(results, isLondon) {
+		t.Fatal("the stored results lack the new response")
+	}
+
+	if got := runCommand(t, "erase --yes London --from "+source.url); got.err != nil {
+		t.Fatal(got)
+	}
+	stored, results := source.storedReplay(report.WebURL)
+	if len(results) != len(replayCases)-1 || slices.ContainsFunc(results, isLondon) || stored == "" {
+		t.Errorf("got %d results and the report %q, want all but the erased one, and a report", len(results), stored)
+	}
+}
+
+func TestReplaySelectsRequests(t *testing.T) {
+	source := newTestTable(t)
+	source.addExchange(4, "/last", "1")
+	source.addExchange(1, "/api/copy", "1")
+	source.addExchange(2, "@127.0.0.1:9/v1", "1")
+	source.addExchange(3, "/first", "1")
+	source.addEvent(5, "request", "/pending", "1")
+
+	for flags, wantPaths := range map[string]string{"": "/first /last ", "--limit 1": "/first "} {
+		var paths atomic.Value
+		paths.Store("")
+		model := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
+			paths.Store(fmt.Sprint(paths.Load(), r.URL.Path, " "))
+		})
+		got := runCommand(t, fmt.Sprintf("replay --concurrency 1 --from %s --to %s %s", source.url, model, flags))
+		const wantSkipped = "skipped    1 × invalid path\n           1 × management call\n"
+		if got.err != nil || paths.Load() != wantPaths || !strings.Contains(got.stdout, wantSkipped) {
+			t.Errorf("%q: the model got %q, want %q and two skipped requests\n%s", flags, paths.Load(), wantPaths, got)
+		}
+	}
+}
+
+func TestReplaySkipsTheRecordedModel(t *testing.T) {
+	source := newReplayTable(t)
+	model := serveCases(t, recordedResponse)
+	if err := source.RegisterModel(table.Model{Source: "my-model", ServerURLs: []string{model}}); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, from := range []string{source.url, source.dir} {
+		for _, to := range []string{model, "http://my-model.invalid"} {
+			got := runCommand(t, fmt.Sprintf("replay --from %s --to %s", from, to))
+			if got.err == nil || !strings.Contains(got.stderr, "(skipped: 7 × "+sameModelReason) {
+				t.Errorf("from %s to %s: want all requests skipped, got %s", from, to, got)
+			}
+		}
+		report, got := replayJSON(t, "--from %s --to %s --to-same-model", from, model)
+		if got.err != nil || report.Outcomes[replay.OutcomeSame] != len(replayCases) {
+			t.Errorf("from %s with --to-same-model: want all requests replayed, got %s", from, got)
+		}
+	}
+}
+
+func TestReplayOfNothingFails(t *testing.T) {
+	source := newReplayTable(t)
+	for filter, want := range map[string]string{
+		"--where service=other": "no replayable requests",
+		"--where servce=other":  `unknown column or attribute "servce"`,
+	} {
+		got := runCommand(t, fmt.Sprintf("replay --from %s --to http://127.0.0.1:1 %s", source.url, filter))
+		if got.err == nil || !strings.Contains(got.stderr, want) || got.stdout != "" {
+			t.Errorf("%s: want only the error %q, got %s", filter, want, got)
+		}
+	}
+	if names, err := source.ListReplays(t.Context()); err != nil || len(names) > 0 {
+		t.Errorf("ListReplays() = %v, %v, want none", names, err)
+	}
+}
+
+func TestReplayRejectsInvalidFlags(t *testing.T) {
+	for _, flag := range []string{
+		"--to=", "--to=new-model", "--to=http://user:secret@new-model", "--baseline=old-model", "--judge=judge",
+		"--concurrency=0", "--concurrency=-1", "--timeout=0s", "--limit=-1", "--output=yaml",
+		"--rate=0", "--rate=fast", "--rate=NaN", "--tolerance=2", "--max-changed=NaN", "--max-failed=-1%",
+		"--header=secret", "--header=:secret", "--baseline-header=secret",
+	} {
+		name, _, _ := strings.Cut(flag, "=")
+		got := runCommand(t, "replay --from http://127.0.0.1:1 --to http://new-model "+flag)
+		if got.err == nil || !strings.Contains(got.stderr, name) || strings.Contains(got.stderr, "secret") {
+			t.Errorf("%s: want an error that names the flag and no secret, got %s", flag, got)
+		}
+	}
+}
+
+// readSavedResults returns the results and the report in the directory of --save, which must have no other file.
+func readSavedResults(t *testing.T, dir string) ([]*table.Exchange, string) {
+	t.Helper()
+	bucket := objstore.NewDirectory(dir, fsync.None{})
+	objects, err := bucket.List(t.Context(), "results.parquet")
+	if err != nil || len(objects) != 1 || len(readTree(t, dir)) != 1 {
+		t.Fatalf("got the files %v, %v, want only results.parquet", slices.Collect(maps.Keys(readTree(t, dir))), err)
+	}
+	file, err := block.Open(t.Context(), bucket, objects[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	results, err := file.Read(t.Context(), table.AllRows(file), table.AllColumns)
+	if err != nil {
+		t.Fatal(err)
+	}
+	report, _ := file.Property(block.ReportProperty)
+	return results, report
+}
+
+func TestReplaySavesResults(t *testing.T) {
+	source := newReplayTable(t)
+	source.mustFlush()
+	tableFiles := readTree(t, source.dir)
+	saveDir := filepath.Join(t.TempDir(), "new", "replay")
+
+	// The second replay replaces the results of the first, and the third, of nothing, keeps them.
+	for _, flags := range []string{
+		"--limit 1 --to " + serveCases(t, recordedResponse),
+		"--to " + serveCases(t, differentResponse),
+		"--where service=other --to http://127.0.0.1:1",
+	} {
+		got := runCommand(t, fmt.Sprintf("replay --from %s --save %s %s", source.dir, saveDir, flags))
+		if (got.err != nil) != strings.Contains(flags, "--where") || strings.Contains(got.stdout, "web UI") {
+			t.Fatalf("%s: %s", flags, got)
+		}
+	}
+
+	results, report := readSavedResults(t, saveDir)
+	if len(results) != len(replayCases) || !strings.Contains(report, `"changed":7`) || strings.Contains(report, "London") {
+		t.Fatalf("got %d results and the report %s", len(results), report)
+	}
+	for n, x := range results {
+		isPaired := x.CorrelationID == fmt.Sprint("exchange-", n)
+		if !isPaired || x.Response != replayCases[n].different || x.Outcome != replay.OutcomeChanged {
+			t.Errorf("result %d is %+v", n, x)
+		}
+	}
+	if !maps.Equal(tableFiles, readTree(t, source.dir)) {
+		t.Error("the replay modified the table's directory")
+	}
+}
+
+func TestReplayChecksSaveBeforeItSends(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	model := serveHTTP(t, func(http.ResponseWriter, *http.Request) { t.Error("a request was sent") })
+	got := runCommand(t, fmt.Sprintf("replay --from %s --to %s --save %s", newReplayTable(t).url, model, file))
+	if got.err == nil || !strings.Contains(got.stderr, "cannot use --save") {
+		t.Errorf("want an error about --save, got %s", got)
+	}
+}
+
+func TestReplayNamesUnreadableFilesAfterItsWork(t *testing.T) {
+	source := newReplayTable(t)
+	const corruptFile = "day=2020-01-01/corrupt.parquet"
+	if err := os.Mkdir(filepath.Join(source.dir, filepath.Dir(corruptFile)), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(source.dir, corruptFile), []byte("PAR1"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	report, got := replayJSON(t, "--from %s --to %s", source.url, serveCases(t, recordedResponse))
+	if got.err == nil || !strings.Contains(got.stderr, corruptFile) || !strings.Contains(report.Interrupted, corruptFile) {
+		t.Errorf("want an error and a report that name the file, got %s", got)
+	}
+	if _, results := source.storedReplay(report.WebURL); len(results) != len(replayCases) {
+		t.Errorf("got %d results, want %d", len(results), len(replayCases))
+	}
+}
+
+func TestInterruptedReplayKeepsItsResults(t *testing.T) {
+	source := newReplayTable(t)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+
+	// The model responds only to the first request, and the command is interrupted once that result is being uploaded.
+	model := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if r.URL.Path != replayCases[0].path {
+			<-r.Context().Done()
+		}
+	})
+	replays := hookedReplayStore{ReplayStore: source, onResult: func() error {
+		interrupt()
+		return nil
+	}}
+	source.url = serveHTTP(t, api.NewServer(source, replays, zap.NewNop()).ServeHTTP)
+
+	var stdout strings.Builder
+	saveDir := t.TempDir()
+	command := newReplayCommand(Backends{})
+	command.SilenceUsage, command.SilenceErrors = true, true
+	command.SetOut(&stdout)
+	command.SetArgs([]string{"-o", "json", "--from", source.url, "--to", model, "--save", saveDir})
+	if err := command.ExecuteContext(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("got error %v, want context.Canceled", err)
+	}
+
+	var report replay.Report
+	if err := json.Unmarshal([]byte(stdout.String()), &report); err != nil {
+		t.Fatal(err)
+	}
+	stored, uploaded := source.storedReplay(report.WebURL)
+	saved, _ := readSavedResults(t, saveDir)
+	if report.Requests != 1 || len(uploaded) != 1 || len(saved) != 1 || !strings.Contains(stored, `"interrupted"`) {
+		t.Errorf("got %d requests, %d uploaded, %d saved, and the report %s", report.Requests, len(uploaded), len(saved), stored)
+	}
+}
+
+// hookedReplayStore calls onResult for each result that is being saved. Its error fails the upload.
+type hookedReplayStore struct {
+	table.ReplayStore
+	onResult func() error
+}
+
+func (s hookedReplayStore) SaveReplay(
+	ctx context.Context, target string, results iter.Seq2[*table.Exchange, error], report func() []byte,
+) (string, error) {
+	hooked := func(yield func(*table.Exchange, error) bool) {
+		for x, err := range results {
+			if !yield(x, errors.Join(err, s.onResult())) {
+				return
+			}
+		}
+	}
+	return s.ReplayStore.SaveReplay(ctx, target, hooked, report)
+}
+
+func TestFailedUploadDoesNotStopAReplay(t *testing.T) {
+	source := newReplayTable(t)
+	replays := hookedReplayStore{ReplayStore: source, onResult: func() error { return table.ErrUnavailable }}
+	from := serveHTTP(t, api.NewServer(source, replays, zap.NewNop()).ServeHTTP)
+
+	report, got := replayJSON(t, "--from %s --to %s", from, serveCases(t, recordedResponse))
+	isComplete := got.err == nil && report.Requests == len(replayCases)
+	if !isComplete || report.WebURL != "" || !strings.Contains(got.stderr, "Failed to publish the results") {
+		t.Errorf("want a complete report without a link, and a warning, got %s", got)
+	}
+}
+
+// stalledReplayStore accepts a number of results, and then hangs.
+type stalledReplayStore struct {
+	table.ReplayStore
+	accepts int
+}
+
+func (s stalledReplayStore) SaveReplay(
+	ctx context.Context, _ string, results iter.Seq2[*table.Exchange, error], _ func() []byte,
+) (string, error) {
+	for range results {
+		if s.accepts--; s.accepts == 0 {
+			break
+		}
+	}
+	<-ctx.Done()
+	return "", ctx.Err()
+}
+
+func TestStalledUploadTimesOutOnce(t *testing.T) {
+	for accepts, wantDelay := range map[int]time.Duration{1: uploadStallTimeout, 10: uploadCommitTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			upload := startResultUpload(t.Context(), stalledReplayStore{accepts: accepts}, "new-model")
+			for range 5 {
+				upload.add(&table.Exchange{})
+			}
+			if _, err := upload.commit(nil); !errors.Is(err, errUploadTimeout) || time.Since(start) != wantDelay {
+				t.Errorf("got %v after %v, want a timeout after %v", err, time.Since(start), wantDelay)
+			}
+		})
+	}
+}
+
+func TestReplayPageURLHidesCredentials(t *testing.T) {
+	serverURL, err := url.Parse("https://user:password@table.example.com/prefix/?token=secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for includeToken, want := range map[bool]string{
+		false: "https://table.example.com/prefix/replay/name",
+		true:  "https://table.example.com/prefix/replay/name?token=secret",
+	} {
+		if got := replayPageURL(serverURL, "name", includeToken); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
