@@ -1,0 +1,162 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"fmt"
+	"hash/fnv"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestOutcomes(t *testing.T) {
+	paris := serve(t, respondWith(chatResponse("Paris")))
+	failing := serve(t, http.NotFound)
+	omitted := newExchange(chatPath, chatRequest, chatResponse("Paris"))
+	omitted.ResponseBytes = nil
+	recordedAs := func(text string) *table.Exchange { return newExchange(chatPath, chatRequest, chatResponse(text)) }
+
+	for name, test := range map[string]struct {
+		recorded *table.Exchange
+		options  Options
+		want     string
+	}{
+		"same":                     {recordedAs(" Paris\n"), Options{Target: paris}, OutcomeSame},
+		"changed":                  {recordedAs("London"), Options{Target: paris}, OutcomeChanged},
+		"fails now":                {recordedAs("Paris"), Options{Target: failing}, OutcomeFailed},
+		"failed both times":        {newExchange(chatPath, chatRequest, ""), Options{Target: failing}, OutcomeFailedBefore},
+		"failed only before":       {newExchange(chatPath, chatRequest, ""), Options{Target: paris}, OutcomeNew},
+		"response not stored":      {omitted, Options{Target: paris}, OutcomeNew},
+		"redacted":                 {recordedAs(table.RedactedValue), Options{Target: paris}, OutcomeNew},
+		"redacted with a baseline": {recordedAs(table.RedactedValue), Options{Target: paris, Baseline: paris}, OutcomeNew},
+	} {
+		if got := newReplayer(t, test.options).Send(t.Context(), test.recorded).Replayed.Outcome; got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestBaselineDiscountsNoise(t *testing.T) {
+	baseline := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); r.Header.Get("Authorization") != "" || !strings.Contains(string(body), "old") {
+			t.Errorf("the baseline got the target's key or model: %v %s", r.Header, body)
+		}
+		fmt.Fprint(w, chatResponse("in Paris tomorrow"))
+	})
+	for name, test := range map[string]struct {
+		response  string
+		baseline  Endpoint
+		want      string
+		wantError bool
+	}{
+		"no baseline":      {"in Paris now", Endpoint{}, OutcomeChanged, false},
+		"within the noise": {"in Paris now", baseline, OutcomeSame, false},
+		"beyond the noise": {"somewhere else entirely", baseline, OutcomeChanged, false},
+		"failing baseline": {"in Paris now", serve(t, http.NotFound), OutcomeChanged, true},
+	} {
+		target := serve(t, respondWith(chatResponse(test.response)))
+		target.Model, target.Header = "new", http.Header{"Authorization": {"key"}}
+		replayer := newReplayer(t, Options{Target: target, Baseline: test.baseline})
+		result := replayer.Send(t.Context(), newExchange(chatPath, `{"model":"old"}`, chatResponse("in Paris today")))
+		if result.Replayed.Outcome != test.want || (result.EvaluationError != nil) != test.wantError {
+			t.Errorf("%s: got %q and error %v, want %q", name, result.Replayed.Outcome, result.EvaluationError, test.want)
+		}
+	}
+}
+
+func TestBaselineTellsARandomModelFromAnother(t *testing.T) {
+	// sample returns six of a model's ten words. They depend on the request and the seed.
+	sample := func(model, request, seed string) string {
+		hash := fnv.New64a()
+		var words []string
+		for range 6 {
+			fmt.Fprint(hash, request, seed)
+			words = append(words, fmt.Sprint(model, hash.Sum64()>>32%10))
+		}
+		return fmt.Sprintf(`{"choices":[{"text":%q}]}`, strings.Join(words, " "))
+	}
+	serveModel := func(model, seed string) Endpoint {
+		return serve(t, func(w http.ResponseWriter, r *http.Request) {
+			request, _ := io.ReadAll(r.Body)
+			fmt.Fprint(w, sample(model, string(request), seed))
+		})
+	}
+	var exchanges []*table.Exchange
+	for n := range 300 {
+		request := fmt.Sprintf(`{"prompt":"%d"}`, n)
+		exchanges = append(exchanges, newExchange("/v1/completions", request, sample("old", request, "before")))
+	}
+
+	baseline := serveModel("old", "again")
+	same, _ := runAll(t, newReplayer(t, Options{Target: serveModel("old", "now"), Baseline: baseline}), exchanges...)
+	if share := same.ChangedShare(); share > 0.1 || same.ByChance == 0 {
+		t.Errorf("the same model changed by %.2f, with %d by chance", share, same.ByChance)
+	}
+	other, _ := runAll(t, newReplayer(t, Options{Target: serveModel("new", "now"), Baseline: baseline}), exchanges...)
+	if share := other.ChangedShare(); share < 0.9 {
+		t.Errorf("another model changed by only %.2f", share)
+	}
+}
+
+func TestJudge(t *testing.T) {
+	preferring := func(word string) func(string) string {
+		return func(outputB string) string {
+			if strings.Contains(outputB, word) {
+				return "A is wrong.\nB"
+			}
+			return "A"
+		}
+	}
+	target := serve(t, respondWith(chatResponse("in Paris")))
+	for name, test := range map[string]struct {
+		decide    func(outputB string) string
+		apiKey    string
+		want      string
+		wantError string
+	}{
+		"prefers the new":      {preferring("Paris"), "key", OutcomeBetter, "<nil>"},
+		"prefers the recorded": {preferring("London"), "key", OutcomeWorse, "<nil>"},
+		"prefers the first":    {preferring("Rome"), "key", OutcomeTie, "<nil>"},
+		"gives no verdict":     {func(string) string { return "I like both." }, "key", OutcomeTie, "<nil>"},
+		"refuses the key":      {nil, "", OutcomeChanged, "the judge responded with 401 Unauthorized: no key"},
+	} {
+		server := serve(t, func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			prompt, outputB, _ := strings.Cut(string(body), "Answer B:")
+			switch {
+			case r.URL.Path == "/api/v1/models":
+				fmt.Fprint(w, `{"data":[{"id":"first"},{"id":"second"}]}`)
+			case r.Header.Get("Authorization") != "Bearer key":
+				http.Error(w, `{"error":{"message":"no key"}}`, http.StatusUnauthorized)
+			case !strings.Contains(string(body), `"model":"first"`) || !strings.Contains(prompt, `system: Be brief.\n\nWhere?`):
+				t.Errorf("%s: the request lacks the model or the conversation: %s", name, body)
+			default:
+				fmt.Fprint(w, chatResponse(test.decide(outputB)))
+			}
+		})
+		baseURL := mustParseURL(t, server.URL.String()+"/api/v1/")
+		judge, err := NewJudge(t.Context(), JudgeOptions{URL: baseURL, APIKey: test.apiKey})
+		if err != nil {
+			t.Fatal(err)
+		}
+		replayer := newReplayer(t, Options{Target: target, Judge: judge})
+		result := replayer.Send(t.Context(), newExchange(chatPath, chatRequest, chatResponse("in London")))
+		if result.Replayed.Outcome != test.want || fmt.Sprint(result.EvaluationError) != test.wantError {
+			t.Errorf("%s: got %q and error %v, want %q", name, result.Replayed.Outcome, result.EvaluationError, test.want)
+		}
+	}
+}
+
+func TestJudgeNeedsAModel(t *testing.T) {
+	_, err := NewJudge(t.Context(), JudgeOptions{URL: serve(t, respondWith(`{"data":[]}`)).URL})
+	if err == nil || !strings.Contains(err.Error(), "--judge-model") {
+		t.Errorf("got error %v, want one that names --judge-model", err)
+	}
+}

@@ -1,0 +1,201 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestReportNamesWhatChanged(t *testing.T) {
+	var exchanges []*table.Exchange
+	for n := range 100 {
+		x := newExchange(predictPath, fmt.Sprintf(`{"instances":[%d]}`, n), fmt.Sprintf(`{"predictions":[%d]}`, 2*n))
+		x.CorrelationID = fmt.Sprint(n)
+		x.Failed = new(n == 7)
+		x.DurationMS = nil
+		exchanges = append(exchanges, x)
+	}
+	target := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		var n int
+		_, _ = fmt.Fscanf(r.Body, `{"instances":[%d]}`, &n)
+		switch n {
+		case 42:
+			fmt.Fprint(w, `{"predictions": [85]}`)
+		case 43:
+			http.Error(w, "not ready", http.StatusServiceUnavailable)
+		default:
+			fmt.Fprintf(w, `{"predictions": [%d]}`, 2*n)
+		}
+	})
+
+	report, _ := runAll(t, newReplayer(t, Options{Target: target, Concurrency: 8}), exchanges...)
+	const want = `requests   100, 1 new failures (0 also failed before)
+failures   1 × 503 not ready
+outputs    97 unchanged, 1 changed (1%)
+           1 have no recorded output to compare with
+changed    predictions (1). Use --ignore to exclude IDs and timestamps
+
+Top differences:
+
+failed  {"instances":[43]}
+        before  {"predictions":[86]}
+        now     503 not ready
+
+100%    {"instances":[42]}
+        before  {"predictions":[84]}
+        now     {"predictions": [85]}
+`
+	if got := report.Text(); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+func newResult(outcome string, changedShare float64) Result {
+	return Result{
+		Recorded:   &table.Exchange{Path: chatPath},
+		Replayed:   &table.Exchange{Outcome: outcome},
+		Difference: Difference{Share: changedShare},
+	}
+}
+
+// Scripts read the JSON of a report, and the table stores that of a summary.
+func TestReportFormats(t *testing.T) {
+	var builder ReportBuilder
+	builder.Add(Result{
+		Recorded: &table.Exchange{
+			CorrelationID: "id", Input: "in", Output: "old", DurationMS: new(int64(10)), InputTokens: new(int64(5)),
+		},
+		Replayed: &table.Exchange{
+			Outcome: OutcomeWorse, Output: "new", DurationMS: new(int64(20)), OutputTokens: new(int64(7)),
+		},
+		Difference:        Difference{Share: 0.5, MaxRelativeError: 0.025, Fields: []string{"score"}},
+		EvaluationError:   errors.New("problem"),
+		IsBaselineOutlier: true,
+	})
+	for _, message := range []string{"first", "second"} {
+		result := newResult(OutcomeFailedBefore, 0)
+		result.Failure = &Failure{Kind: "500", Message: message}
+		builder.Add(result)
+	}
+	builder.Skip("gRPC")
+	builder.Interrupt(errors.New("stopped"))
+	report := builder.Report()
+	report.WebURL = "http://table"
+
+	const (
+		counts  = `{"requests":3,"outcomes":{"failed before":2,"worse":1},"byChance":1,`
+		figures = `"numbers":{"values":1,"p50":0.025,"p99":0.025,"max":0.025},` +
+			`"latencyMs":{"before":{"values":1,"p50":10,"p99":10,"max":10},"now":{"values":1,"p50":20,"p99":20,"max":20}},` +
+			`"tokens":{"before":{"input":5,"output":0},"now":{"input":0,"output":7}},`
+		wantSummary = counts + `"failures":{"500":2},"skipped":{"gRPC":1},` + figures + `"interrupted":"stopped"}`
+		wantReport  = counts + `"failures":{"500 first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +
+			`"where":{"score":1},` + figures + `"page":"http://table",` +
+			`"worst":[{"id":"id","outcome":"worse","changed":0.5,"input":"in","before":"old","now":"new"}],` +
+			`"interrupted":"stopped"}`
+		wantText = `requests   3, 0 new failures (2 also failed before)
+failures   2 × 500 first
+skipped    1 × gRPC
+outputs    0 unchanged, 1 changed (0%, excluding 1 attributed to baseline noise)
+problems   1 × problem
+judge      better 0, worse 1, tie 0
+changed    score (1). Use --ignore to exclude IDs and timestamps
+numbers    median difference 2.5%, maximum 2.5%, in 1 outputs
+latency    p50 20 ms (10 before), p99 20 ms (10 before)
+tokens     0 in (5 before), 7 out (0 before)
+web UI     http://table
+
+Top differences:
+
+worse   in
+        before  old
+        now     new
+`
+	)
+	for want, report := range map[string]*Report{wantReport: report, wantSummary: builder.Summary()} {
+		if got, err := json.Marshal(report); err != nil || string(got) != want {
+			t.Errorf("error %v\n got %s\nwant %s", err, got, want)
+		}
+	}
+	if got := report.Text(); got != wantText {
+		t.Errorf("got:\n%s\nwant:\n%s", got, wantText)
+	}
+}
+
+func TestNoiseOfOneServiceDoesNotExcuseAnother(t *testing.T) {
+	var builder ReportBuilder
+	add := func(count int, service string, result Result) {
+		result.Recorded.Service = service
+		for range count {
+			builder.Add(result)
+		}
+	}
+	outlier := newResult(OutcomeSame, 0)
+	outlier.IsBaselineOutlier = true
+	add(6, "noisy", outlier)
+	add(4, "noisy", newResult(OutcomeChanged, 1))
+	add(4, "exact", newResult(OutcomeChanged, 1))
+	add(4, "exact", newResult(OutcomeSame, 0))
+
+	if report := builder.Report(); report.ByChance != 4 || report.ChangedShare() != 4.0/18 {
+		t.Errorf("got %d by chance and a share of %v, want 4 and 4/18", report.ByChance, report.ChangedShare())
+	}
+}
+
+func TestFindingsAreRankedAndBounded(t *testing.T) {
+	results := []Result{
+		newResult(OutcomeBetter, 1), newResult(OutcomeSame, 0), newResult(OutcomeNew, 0), newResult(OutcomeTie, 1),
+	}
+	results = append(results, slices.Repeat([]Result{newResult(OutcomeChanged, 0.5)}, 6)...)
+	results = append(results, newResult(OutcomeChanged, 0.9), newResult(OutcomeWorse, 0.1), newResult(OutcomeFailed, 0))
+
+	var builder ReportBuilder
+	for n, result := range results {
+		result.Recorded.CorrelationID = fmt.Sprint(n)
+		builder.Add(result)
+	}
+	var got []string
+	for _, finding := range builder.Report().TopFindings {
+		got = append(got, finding.CorrelationID)
+	}
+	if want := "[12 11 10 4 5 6 7 8 9 3]"; fmt.Sprint(got) != want {
+		t.Errorf("got findings %v, want %s", got, want)
+	}
+}
+
+func TestReasonsAreBounded(t *testing.T) {
+	var builder ReportBuilder
+	for n := range maxCounterKeys + 50 {
+		result := newResult(OutcomeFailed, 0)
+		result.Failure = &Failure{Kind: fmt.Sprint(n)}
+		result.Difference.Fields = []string{fmt.Sprint(n)}
+		builder.Add(result)
+	}
+	report := builder.Report()
+	for _, counts := range []map[string]int{report.Failures, report.ChangedFields} {
+		if len(counts) != maxCounterKeys+1 || counts["other"] != 50 {
+			t.Errorf("got %d keys and %d others, want %d and 50", len(counts), counts["other"], maxCounterKeys+1)
+		}
+	}
+}
+
+func TestQuantilesUseTheNearestRank(t *testing.T) {
+	for count, want := range map[int]Quantiles{1: {1, 1, 1, 1}, 3: {3, 2, 3, 3}, 200: {200, 100, 198, 200}} {
+		var values []float64
+		for n := range count {
+			values = append(values, float64(count-n))
+		}
+		if got := newQuantiles(values); *got != want {
+			t.Errorf("got %+v, want %+v", *got, want)
+		}
+	}
+}
