@@ -97,6 +97,31 @@ func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
 	checkOpen("after a compaction", 0)
 }
 
+func TestErasurePurgesCachedResults(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket})
+	flushEach(t, db, 1)
+	// No block stays open, so a query opens one unless its result is cached, under a key that contains the phrase.
+	db.files.cache.close()
+	search := table.Filter{Text: "Erika"}
+	isCached := func() bool {
+		before := bucket.Calls(objstoretest.OpOpen)
+		_, err := db.Count(t.Context(), search)
+		check(t, err)
+		return bucket.Calls(objstoretest.OpOpen) == before
+	}
+
+	if isCached() || !isCached() {
+		t.Fatal("the first query did not cache its result")
+	}
+	_, err := db.Erase(t.Context(), search)
+	check(t, err)
+	if isCached() {
+		t.Error("the phrase is still cached after the erasure")
+	}
+}
+
 func TestBlockThatIsErasedWhileItOpensIsNotCached(t *testing.T) {
 	dir := t.TempDir()
 	bucket := faultyDirectory(dir)
