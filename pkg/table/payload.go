@@ -8,7 +8,6 @@ package table
 import (
 	"cmp"
 	"encoding/json"
-	"net/http"
 	"unicode/utf8"
 	"unsafe"
 
@@ -22,7 +21,7 @@ const RedactedValue = "***"
 func (x *Exchange) Decoder() payload.Decoder {
 	request := payload.Request{Method: x.Method, Path: x.Path, Body: x.RequestBody()}
 	if method := x.Metadata["mcpmethod"]; method != "" {
-		request.Header = http.Header{"Mcp-Method": {method}}
+		request.Header = map[string][]string{"Mcp-Method": {method}}
 	}
 	decoder := payload.Detect(request)
 	if len(request.Body.Data) == 0 {
