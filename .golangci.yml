@@ -150,6 +150,136 @@ linters:
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
+        # The import rules of docs/architecture/inference-table.md. Each package of the table may import the root
+        # package, and of its siblings only those that its rule allows.
+        table:
+          list-mode: lax
+          files: ["**/pkg/table/**", "**/pkg/replay/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/egress$
+            - github.com/sidenote-dev/sidenote/pkg/metadata$
+            - github.com/sidenote-dev/sidenote/pkg/payload$
+            - github.com/sidenote-dev/sidenote/pkg/replay$
+            - github.com/sidenote-dev/sidenote/pkg/table
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/, desc: the table imports only the shared packages of this repository}
+        table-leaves:
+          list-mode: lax
+          files:
+            - "**/pkg/table/*.go"
+            - "**/pkg/table/access/**"
+            - "**/pkg/table/fsync/**"
+            - "**/pkg/table/ingest/**"
+            - "**/pkg/table/otlp/**"
+            - "**/pkg/table/query/**"
+            - "**/pkg/replay/**"
+            - "!$test"
+          deny: &table-packages
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/, desc: see the order of packages in docs/architecture/inference-table.md}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/replay, desc: see the order of packages in docs/architecture/inference-table.md}
+        table-storage:
+          list-mode: lax
+          files: ["**/pkg/table/head/**", "**/pkg/table/objstore/*.go", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/table/fsync$
+          deny: *table-packages
+        table-block:
+          list-mode: lax
+          files: ["**/pkg/table/block/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
+          deny: *table-packages
+        table-db:
+          list-mode: lax
+          files: ["**/pkg/table/db/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/table/block$
+            - github.com/sidenote-dev/sidenote/pkg/table/fsync$
+            - github.com/sidenote-dev/sidenote/pkg/table/head$
+            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
+            - github.com/sidenote-dev/sidenote/pkg/table/query$
+          deny: *table-packages
+        table-api:
+          list-mode: lax
+          files: ["**/pkg/table/api/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/table/access$
+          deny: *table-packages
+        table-web:
+          list-mode: lax
+          files: ["**/pkg/table/web/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/replay$
+            - github.com/sidenote-dev/sidenote/pkg/table/access$
+          deny: *table-packages
+        table-server:
+          list-mode: lax
+          files: ["**/pkg/table/server/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/table/access$
+            - github.com/sidenote-dev/sidenote/pkg/table/api$
+            - github.com/sidenote-dev/sidenote/pkg/table/db$
+            - github.com/sidenote-dev/sidenote/pkg/table/ingest$
+            - github.com/sidenote-dev/sidenote/pkg/table/otlp$
+            - github.com/sidenote-dev/sidenote/pkg/table/web$
+          deny: *table-packages
+        table-commands:
+          list-mode: lax
+          files: ["**/pkg/cli/**", "**/pkg/dev/**", "!$test"]
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/head, desc: the commands reach the head through package db}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/query, desc: the commands query a table.Querier}
+        table-without-io:
+          list-mode: lax
+          files: ["**/pkg/table/*.go", "**/pkg/table/query/**", "!$test"]
+          deny:
+            - {pkg: database/, desc: the root package and query do no I/O}
+            - {pkg: io/fs, desc: the root package and query do no I/O}
+            - {pkg: io/ioutil, desc: the root package and query do no I/O}
+            - {pkg: log, desc: the root package and query do no I/O}
+            - {pkg: go.uber.org/zap, desc: the root package and query do no I/O}
+            - {pkg: net$, desc: the root package and query do no I/O}
+            - {pkg: net/http, desc: the root package and query do no I/O}
+            - {pkg: os, desc: the root package and query do no I/O}
+            - {pkg: path/filepath, desc: the root package and query do no I/O}
+            - {pkg: syscall, desc: the root package and query do no I/O}
+        # One package owns each dependency.
+        owner-parquet:
+          list-mode: lax
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/block/**", "!$test"]
+          deny:
+            - {pkg: github.com/parquet-go/, desc: only package block knows Parquet}
+        owner-bbolt:
+          list-mode: lax
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/head/**", "!$test"]
+          deny:
+            - {pkg: go.etcd.io/bbolt, desc: only package head knows bbolt}
+        owner-html:
+          list-mode: lax
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/web/**", "!$test"]
+          deny:
+            - {pkg: html/template, desc: only package web writes HTML}
+            - {pkg: github.com/yuin/goldmark, desc: only package web writes HTML}
+        owner-cloudevents:
+          list-mode: lax
+          files:
+            - "**/pkg/table/**"
+            - "**/pkg/replay/**"
+            - "**/pkg/cli/tablecmd/**"
+            - "!**/pkg/table/ingest/**"
+            - "!$test"
+          deny:
+            - {pkg: github.com/cloudevents/, desc: only package ingest knows CloudEvents}
+        owner-otlp:
+          list-mode: lax
+          files:
+            - "**/pkg/table/**"
+            - "**/pkg/replay/**"
+            - "**/pkg/cli/tablecmd/**"
+            - "!**/pkg/table/otlp/**"
+            - "!$test"
+          deny:
+            - {pkg: go.opentelemetry.io/, desc: only package otlp knows OpenTelemetry}
         production:
           list-mode: lax
           files:
