@@ -25,8 +25,14 @@ spec:
     matchLabels: {app: sidenote-table}
   template:
     metadata:
-      labels: {app: sidenote-table}
+      labels:
+        app: sidenote-table
+        # The PodMonitor in config/monitoring selects these labels, which are the same for all shards of the chart.
+        app.kubernetes.io/name: sidenote
+        app.kubernetes.io/component: table
     spec:
+      # A shutdown takes up to 10 s to drain requests, 20 s to flush the head, and 5 s to export spans.
+      terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
@@ -64,7 +70,7 @@ spec:
   ports: [{port: 80, targetPort: events}]
 ---
 # Only Knative's Brokers may send events. Each other namespace needs its own
-# policy, see docs/guides/inference-table.md.
+# policy, see docs/install/inference-table.md.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

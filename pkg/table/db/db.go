@@ -24,7 +24,7 @@ import (
 
 const (
 	headDirName = "head"
-	// closeTimeout bounds the last flush. Kubernetes kills a pod 30 seconds after it has asked it to stop.
+	// closeTimeout bounds the last flush. It must fit in terminationGracePeriodSeconds of config/table.
 	closeTimeout = 20 * time.Second
 )
 
