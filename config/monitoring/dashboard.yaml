@@ -15,7 +15,7 @@ data:
     {
       "uid": "sidenote",
       "title": "Sidenote",
-      "description": "Event delivery by Sidenote's agents, and the health of its controllers. The metrics are described in docs/reference/metrics.md.",
+      "description": "Event delivery by Sidenote's agents, and the health of its controllers and table servers. The metrics are described in docs/reference/metrics.md.",
       "tags": ["sidenote"],
       "annotations": {"list": []},
       "schemaVersion": 39,
@@ -120,6 +120,47 @@ data:
             {"refId": "B", "legendFormat": "{{component}}: queue depth", "expr": "sum by (component) (kn_workqueue_depth{job=\"sidenote\"})"}
           ],
           "fieldConfig": {"defaults": {"min": 0, "decimals": 0}, "overrides": []}
+        },
+        {"id": 8, "title": "Table servers, in all namespaces", "type": "row", "collapsed": false, "gridPos": {"x": 0, "y": 32, "w": 24, "h": 1}, "panels": []},
+        {
+          "id": 9, "title": "Accepted and rejected events", "type": "timeseries", "gridPos": {"x": 0, "y": 33, "w": 12, "h": 8},
+          "description": "Senders retry rejected events, but not invalid ones.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{namespace}}/{{server}}: accepted", "expr": "sum by (namespace, server) (rate(sidenote_table_events_accepted_total[$__rate_interval]))"},
+            {"refId": "B", "legendFormat": "{{namespace}}/{{server}}: rejected", "expr": "sum by (namespace, server) (rate(sidenote_table_events_rejected_total[$__rate_interval]))"},
+            {"refId": "C", "legendFormat": "{{namespace}}/{{server}}: invalid", "expr": "sum by (namespace, server) (rate(sidenote_table_events_invalid_total[$__rate_interval]))"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "eps", "min": 0}, "overrides": []}
+        },
+        {
+          "id": 10, "title": "Head size", "type": "timeseries", "gridPos": {"x": 12, "y": 33, "w": 12, "h": 8},
+          "description": "Disk space of the rows and events that are not in a Parquet file yet. It shrinks with each flush.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{namespace}}/{{server}}", "expr": "max by (namespace, server) (sidenote_table_head_bytes)"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "bytes", "min": 0}, "overrides": []}
+        },
+        {
+          "id": 11, "title": "Flushes and flush failures", "type": "timeseries", "gridPos": {"x": 0, "y": 41, "w": 12, "h": 8},
+          "description": "Flushed segments and failed attempts in the preceding 10 minutes.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{namespace}}/{{server}}: flushes", "expr": "round(sum by (namespace, server) (increase(sidenote_table_flushes_total[10m])))"},
+            {"refId": "B", "legendFormat": "{{namespace}}/{{server}}: failures", "expr": "round(sum by (namespace, server) (increase(sidenote_table_flush_failures_total[10m])))"}
+          ],
+          "fieldConfig": {"defaults": {"min": 0, "decimals": 0}, "overrides": []}
+        },
+        {
+          "id": 12, "title": "Age of the oldest unflushed row", "type": "timeseries", "gridPos": {"x": 12, "y": 41, "w": 12, "h": 8},
+          "description": "It stays below the flush interval while flushes succeed.",
+          "datasource": {"type": "prometheus", "uid": "${datasource}"},
+          "targets": [
+            {"refId": "A", "legendFormat": "{{namespace}}/{{server}}: age", "expr": "max by (namespace, server) (sidenote_table_oldest_unflushed_row_age_seconds)"},
+            {"refId": "B", "legendFormat": "{{namespace}}/{{server}}: flush interval", "expr": "max by (namespace, server) (sidenote_table_flush_interval_seconds)"}
+          ],
+          "fieldConfig": {"defaults": {"unit": "s", "min": 0}, "overrides": []}
         }
       ]
     }

@@ -58,3 +58,27 @@ spec:
     relabelings:
     - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component]
       targetLabel: component
+---
+# Scrapes the table servers in all namespaces. Their NetworkPolicy must allow Prometheus: see
+# docs/guides/monitoring.md.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: sidenote-table
+  namespace: sidenote-system
+  labels:
+    app.kubernetes.io/name: sidenote
+    app.kubernetes.io/version: devel
+spec:
+  namespaceSelector: {any: true}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: sidenote
+      app.kubernetes.io/component: table
+  podMetricsEndpoints:
+  - port: events
+    relabelings:
+    - {targetLabel: job, replacement: sidenote-table}
+    # The server label is the name of the Deployment, which outlives its pods.
+    - sourceLabels: [__meta_kubernetes_pod_label_app]
+      targetLabel: server

@@ -65,3 +65,77 @@ spec:
         summary: Sidenote's {{ $labels.component }} is failing to reconcile.
         description: Reconciliation has been failing or stuck for 30 minutes. Agents keep their last settings.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcileerrors
+  - name: sidenote-table
+    rules:
+    - alert: SidenoteTableDown
+      expr: max by (namespace, server) (up{job="sidenote-table"}) == 0
+      for: 5m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot be scraped.
+        description: >-
+          It is down, or a NetworkPolicy blocks Prometheus. If it is down, the Broker drops events when its retries
+          run out.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetabledown
+    - alert: SidenoteTableRejectingEvents
+      # Senders retry, so a few rejections among many accepted events lose nothing.
+      expr: |
+        sum by (namespace, server) (increase(sidenote_table_events_rejected_total[5m]))
+          > 0.01 *
+        sum by (namespace, server) (increase(sidenote_table_events_accepted_total[5m]))
+      for: 2m
+      labels: {severity: critical}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} is rejecting events.
+        description: >-
+          About {{ $value | printf "%.0f" }} deliveries were rejected in the last 5 minutes. The Broker drops events
+          when its retries run out.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablerejectingevents
+    - alert: SidenoteTableFlushFailing
+      # A failed flush is retried at least once a minute, but an attempt can take minutes to time out.
+      expr: sum by (namespace, server) (increase(sidenote_table_flush_failures_total[5m])) > 0
+      for: 15m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} is failing to flush.
+        description: >-
+          Rows stay in the head, which grows until the volume is full. No event is lost until then.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableflushfailing
+    - alert: SidenoteTableFlushOverdue
+      expr: |
+        max by (namespace, server) (
+          sidenote_table_oldest_unflushed_row_age_seconds > sidenote_table_flush_interval_seconds + 900
+        )
+      for: 5m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} is behind with its flushes.
+        description: >-
+          A row has waited {{ $value | humanizeDuration }} for its flush. The web UI shows it, but readers of the
+          files do not see it.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableflushoverdue
+    - alert: SidenoteTableHeadLarge
+      # The limit is a fifth of the default volume.
+      expr: max by (namespace, server) (sidenote_table_head_bytes) > 2 * 1024 ^ 3
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: The head of the table server {{ $labels.namespace }}/{{ $labels.server }} is large.
+        description: >-
+          It takes {{ $value | humanize1024 }}B. When the volume is full, the table server rejects events.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableheadlarge
+    - alert: SidenoteTableVolumeFilling
+      # Without a bucket, the Parquet files fill the volume while the head stays small.
+      expr: |
+        min by (namespace, persistentvolumeclaim) (
+          kubelet_volume_stats_available_bytes{persistentvolumeclaim=~"sidenote-table(-[0-9]+)?"}
+            /
+          kubelet_volume_stats_capacity_bytes
+        ) < 0.15
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: The volume {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is almost full.
+        description: >-
+          {{ $value | humanizePercentage }} of it is free. When it is full, the table server rejects events.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablevolumefilling

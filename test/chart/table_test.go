@@ -101,6 +101,29 @@ func TestTableChartRejectsInvalidValues(t *testing.T) {
 	}
 }
 
+// TestEveryShardIsScraped verifies that the PodMonitor selects the pod of each shard, and one of its ports.
+func TestEveryShardIsScraped(t *testing.T) {
+	monitor := parseManifests(t, releaseManifests(t, "monitoring"))["PodMonitor sidenote-system/sidenote-table"]
+	selector, _ := nestedField(monitor, "spec", "selector", "matchLabels").(map[string]any)
+	endpoints, _ := nestedField(monitor, "spec", "podMetricsEndpoints").([]any)
+	if len(selector) == 0 || len(endpoints) != 1 {
+		t.Fatalf("got PodMonitor %v, want one with a selector and one endpoint", monitor)
+	}
+
+	objects := renderTable(t, "{tables: 2, catalog: 'https://catalog.example.com'}")
+	for _, name := range []string{"sidenote-table", "sidenote-table-1"} {
+		pod := nestedField(objects["Deployment /"+name], "spec", "template")
+		for label, want := range selector {
+			if got := nestedField(pod, "metadata", "labels", label); got != want {
+				t.Errorf("%s: got label %s=%v, want %v", name, label, got, want)
+			}
+		}
+		container := nestedField(pod, "spec", "containers").([]any)[0]
+		port := nestedField(container, "ports").([]any)[0]
+		assertField(t, port, "name", nestedField(endpoints[0], "port"))
+	}
+}
+
 // TestTableForMultipleNamespaces verifies that each source namespace gets a Trigger for each shard.
 func TestTableForMultipleNamespaces(t *testing.T) {
 	objects := renderTable(t, "{namespaces: [team-a, team-b], tables: 2, catalog: 'https://catalog.example.com'}")
