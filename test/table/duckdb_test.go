@@ -39,6 +39,7 @@ func TestDocumentedQueries(t *testing.T) {
 		{`["request"] ["response"]`, "Hello Hi", "What came? An invoice"},
 		{"2026-12-21 14:02:00 Hello Hi", "2026-12-21 14:03:00 What came? An invoice"},
 		{"risk 6 4", "search <nil> <nil>"},
+		{"2026-12-21 14:02:00 1 2 Hello", "2026-12-21 14:03:00 1 2 What came?"},
 		{
 			`2026-12-21 14:04:00 my-model 1000 {"instances":[1]}`,
 			"2026-12-21 14:02:00 my-model 30 Hello",
