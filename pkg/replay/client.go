@@ -6,70 +6,35 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/egress"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
 	// maxResponseBytes bounds a response body. A larger one is a failure.
 	maxResponseBytes = 64 << 20
-	// maxHeaderBytes bounds the headers of a response, together with those of the 1xx responses before it.
-	maxHeaderBytes = 256 << 10
-	// idleTimeout is below the keep-alive timeouts of common servers (Gunicorn: 2 s, Uvicorn: 5 s). A request that crosses
-	// the server's close fails, because it cannot be told from one that crashed the server.
-	idleTimeout = time.Second
 	// firstBackoff is the minimum wait before the first retry. It doubles with each retry.
 	firstBackoff = time.Second
 )
 
-var errResponseTooLarge = errors.New("response too large")
-
-// newTransport returns a transport for HTTP/1.1. Used without an http.Client, it follows no redirects. It has no proxy,
-// which would bypass the egress guard.
-func newTransport() *http.Transport {
-	return &http.Transport{
-		DialContext:            egress.Dial,
-		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12},
-		TLSHandshakeTimeout:    30 * time.Second,
-		DisableCompression:     true,
-		MaxResponseHeaderBytes: maxHeaderBytes,
-		IdleConnTimeout:        idleTimeout,
-		// The caller's concurrency bounds the connections.
-		MaxIdleConnsPerHost: math.MaxInt,
-	}
-}
-
 // client sends recorded requests to one endpoint.
 type client struct {
-	endpoint  Endpoint
-	timeout   time.Duration
-	transport *http.Transport
+	endpoint Endpoint
+	timeout  time.Duration
+	pool     *connectionPool
 }
 
 func newClient(endpoint Endpoint, timeout time.Duration) *client {
-	return &client{endpoint: endpoint, timeout: timeout, transport: newTransport()}
-}
-
-// response is a complete HTTP response.
-type response struct {
-	status int
-	header http.Header
-	body   []byte
-	// firstChunk is when the first byte of the body arrived.
-	firstChunk time.Time
+	return &client{endpoint: endpoint, timeout: timeout, pool: newConnectionPool(endpoint.URL)}
 }
 
 // send returns the exchange with the new response, and the failure if that response is not usable. It retries while the
@@ -83,7 +48,7 @@ func (c *client) send(ctx context.Context, recorded *table.Exchange) (*table.Exc
 	replayed.Source = c.endpoint.URL.Host
 	for backoff := firstBackoff; ; backoff *= 2 {
 		start := time.Now()
-		response, err := c.attempt(ctx, recorded)
+		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, recorded), maxResponseBytes)
 		end := time.Now()
 		replayed.DurationMS = new(end.Sub(start).Milliseconds())
 		if err != nil {
@@ -96,61 +61,6 @@ func (c *client) send(ctx context.Context, recorded *table.Exchange) (*table.Exc
 			return replayed, setResponse(replayed, response, start)
 		}
 	}
-}
-
-// attempt sends a request once, as far as the server is concerned.
-func (c *client) attempt(ctx context.Context, recorded *table.Exchange) (*response, error) {
-	response, err := roundTrip(c.transport, newRequest(ctx, c.endpoint, recorded), maxResponseBytes)
-	// This error is not exported. It means that the server had closed the connection before the request began.
-	if err != nil && err.Error() == "http: server closed idle connection" {
-		return roundTrip(c.transport, newRequest(ctx, c.endpoint, recorded), maxResponseBytes)
-	}
-	return response, err
-}
-
-// roundTrip sends a request and reads a response of at most maxBytes.
-func roundTrip(transport *http.Transport, request *http.Request, maxBytes int64) (*response, error) {
-	received, err := transport.RoundTrip(request)
-	if err != nil {
-		return nil, err
-	}
-	defer received.Body.Close()
-
-	result := &response{status: received.StatusCode, header: received.Header}
-	if received.StatusCode == http.StatusSwitchingProtocols {
-		// The body is the raw connection, which the deadline no longer covers.
-		return result, nil
-	}
-
-	reader := &firstByteReader{reader: io.LimitReader(received.Body, maxBytes+1)}
-	var body bytes.Buffer
-	if _, err := body.ReadFrom(reader); err != nil {
-		return nil, err
-	}
-	if int64(body.Len()) > maxBytes {
-		return nil, errResponseTooLarge
-	}
-	result.body = body.Bytes()
-	result.firstChunk = reader.firstByte
-	return result, nil
-}
-
-// firstByteReader notes when the first byte was read.
-type firstByteReader struct {
-	reader    io.Reader
-	firstByte time.Time
-}
-
-func (r *firstByteReader) Read(buffer []byte) (int, error) {
-	if !r.firstByte.IsZero() {
-		return r.reader.Read(buffer)
-	}
-	// A longer read of a chunked body can wait for the rest of the chunk.
-	n, err := r.reader.Read(buffer[:min(len(buffer), 1)])
-	if n > 0 {
-		r.firstByte = time.Now()
-	}
-	return n, err
 }
 
 // retryDelay reports whether a response asks for a retry: any 429, and a 503 with Retry-After. The delay is at least

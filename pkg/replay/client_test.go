@@ -6,8 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"maps"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -287,4 +290,39 @@ func TestStreamedResponseBecomesAnExchange(t *testing.T) {
 			t.Errorf("\n got %swant %s", got, want)
 		}
 	})
+}
+
+func TestConnectionReuse(t *testing.T) {
+	for name, test := range map[string]struct {
+		header    http.Header
+		pause     time.Duration
+		wantDials int
+	}{
+		"back to back":          {nil, 0, 1},
+		"after a pause":         {nil, 2 * time.Second, 3},
+		"after an event stream": {http.Header{"Content-Type": {"text/event-stream; charset=utf-8"}}, 0, 3},
+		"closed by the server":  {http.Header{"Connection": {"close"}}, 0, 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			replayer := newInMemoryReplayer(t, Options{}, func(w http.ResponseWriter, r *http.Request) {
+				maps.Copy(w.Header(), test.header)
+				echoRequest(w, r)
+			})
+			dials := 0
+			dial := replayer.target.pool.transport.DialContext
+			replayer.target.pool.transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+				dials++
+				return dial(ctx, network, address)
+			}
+			for range 3 {
+				if failure := replayer.Send(t.Context(), newExchange("/", "1", "1")).Failure; failure != nil {
+					t.Errorf("%s: %v", name, failure)
+				}
+				time.Sleep(test.pause)
+			}
+			if dials != test.wantDials {
+				t.Errorf("%s: got %d connections, want %d", name, dials, test.wantDials)
+			}
+		})
+	}
 }

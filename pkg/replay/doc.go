@@ -14,6 +14,6 @@ SPDX-License-Identifier: Apache-2.0
 // [SkipReason] or [IsSameModel] says so, and stores the results.
 //
 // Recorded requests are untrusted. Their paths cannot change the host, connections go through [egress.Dial], and
-// neither redirects nor proxies are followed. A request is repeated only if the server cannot have processed it, or
-// asks for that with status 429 or 503.
+// neither redirects nor proxies are followed. A request is repeated only if the server asks for that with status 429
+// or 503.
 package replay

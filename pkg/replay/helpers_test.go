@@ -108,7 +108,7 @@ func newInMemoryReplayer(t *testing.T, options Options, target http.HandlerFunc)
 
 	options.Target.URL = mustParseURL(t, "http://new-model")
 	replayer := newReplayer(t, options)
-	replayer.target.transport.DialContext = listener.dial
+	replayer.target.pool.transport.DialContext = listener.dial
 	return replayer
 }
 

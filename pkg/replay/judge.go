@@ -55,10 +55,10 @@ type JudgeOptions struct {
 	APIKey string
 }
 
-// Judge is an LLM that decides which of two responses is better. Its idle connections close by themselves.
+// Judge is an LLM that decides which of two responses is better. Its [Replayer] closes its connections.
 type Judge struct {
-	options   JudgeOptions
-	transport *http.Transport
+	options JudgeOptions
+	pool    *connectionPool
 }
 
 // NewJudge returns a Judge. If no model is named, it asks the API for one, within the deadline of ctx.
@@ -67,10 +67,11 @@ func NewJudge(ctx context.Context, options JudgeOptions) (*Judge, error) {
 	baseURL.Path = strings.TrimSuffix(strings.TrimSuffix(baseURL.Path, "/"), "/v1")
 	options.URL = &baseURL
 
-	judge := &Judge{options: options, transport: newTransport()}
+	judge := &Judge{options: options, pool: newConnectionPool(options.URL)}
 	if options.Model != "" {
 		return judge, nil
 	}
+	defer judge.pool.closeIdle()
 	body, err := judge.call(ctx, http.MethodGet, "/v1/models", nil)
 	if err != nil {
 		return nil, err
@@ -139,17 +140,13 @@ func (j *Judge) ask(ctx context.Context, history, input, outputA, outputB string
 
 // call returns the body of a response with status 200.
 func (j *Judge) call(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	request := &http.Request{
-		Method: method,
-		URL:    requestURL(j.options.URL, path),
-		Header: http.Header{"Content-Type": {"application/json"}},
-	}
+	header := http.Header{"Content-Type": {"application/json"}}
 	if j.options.APIKey != "" {
-		request.Header.Set("Authorization", "Bearer "+j.options.APIKey)
+		header.Set("Authorization", "Bearer "+j.options.APIKey)
 	}
-	setBody(request, body)
+	request := newRawRequest(ctx, method, requestURL(j.options.URL, path), header, body)
 
-	response, err := roundTrip(j.transport, request.WithContext(ctx), maxJudgeResponseBytes)
+	response, err := j.pool.roundTrip(request, maxJudgeResponseBytes)
 	if err != nil {
 		return nil, fmt.Errorf("call the judge: %w", connectionFailure(err))
 	}

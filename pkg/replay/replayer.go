@@ -72,9 +72,12 @@ func New(options Options) *Replayer {
 
 // Close closes the idle connections.
 func (r *Replayer) Close() {
-	r.target.transport.CloseIdleConnections()
+	r.target.pool.closeIdle()
 	if r.baseline != nil {
-		r.baseline.transport.CloseIdleConnections()
+		r.baseline.pool.closeIdle()
+	}
+	if r.options.Judge != nil {
+		r.options.Judge.pool.closeIdle()
 	}
 }
 

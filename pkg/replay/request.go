@@ -47,45 +47,16 @@ func newRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange
 	for name, values := range endpoint.Header {
 		header[http.CanonicalHeaderKey(name)] = values
 	}
+	return newRawRequest(ctx, cmp.Or(recorded.Method, defaultMethod), requestURL(endpoint.URL, path), header, body)
+}
 
-	request := &http.Request{
-		Method: cmp.Or(recorded.Method, defaultMethod),
-		URL:    requestURL(endpoint.URL, path),
-		Header: header,
+// newRawRequest is like [http.NewRequestWithContext], but does not parse the URL again.
+func newRawRequest(ctx context.Context, method string, target *url.URL, header http.Header, body []byte) *http.Request {
+	request := &http.Request{Method: method, URL: target, Header: header, ContentLength: int64(len(body))}
+	if len(body) > 0 {
+		request.Body = io.NopCloser(bytes.NewReader(body))
 	}
-	setBody(request, body)
 	return request.WithContext(ctx)
-}
-
-// setBody sets the body so that net/http never repeats a request that it has written.
-//
-// When a reused connection closes, net/http repeats a request if none of it was written, or if it is idempotent by its
-// method or by a header. Both need a body that is absent or can be rewound, so idempotent requests get neither.
-func setBody(request *http.Request, body []byte) {
-	isIdempotent := isIdempotent(request)
-	if len(body) == 0 && !isIdempotent {
-		return
-	}
-
-	newBody := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
-	request.Body, _ = newBody()
-	request.ContentLength = int64(len(body))
-	if len(body) == 0 {
-		// A length of 0 means unknown, and the empty body would be chunked.
-		request.TransferEncoding = []string{"identity"}
-	}
-	if !isIdempotent {
-		request.GetBody = newBody
-	}
-}
-
-// isIdempotent follows the definition at [http.Transport].
-func isIdempotent(request *http.Request) bool {
-	switch request.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
-		return true
-	}
-	return request.Header["Idempotency-Key"] != nil || request.Header["X-Idempotency-Key"] != nil
 }
 
 // requestURL appends a path with an optional query to base, so that net/http sends it byte for byte.
