@@ -44,8 +44,8 @@ func TestRequestsAreSentAsRecorded(t *testing.T) {
 			want:     "POST /v1/a " + jsonHeader + " {}",
 		},
 		"method, query and type": {
-			recorded: table.Exchange{Method: "PUT", Path: "/a", Query: "api-version=1&b", RequestType: "text/csv", Request: "1"},
-			want:     "PUT /a?api-version=1&b map[Content-Type:[text/csv]] 1",
+			recorded: table.Exchange{Method: "PUT", Path: "/a", Query: "version=1&b", RequestType: "text/csv", Request: "1"},
+			want:     "PUT /a?version=1&b map[Content-Type:[text/csv]] 1",
 		},
 		"no body":           {recorded: table.Exchange{Path: "/a"}, want: "GET /a map[] "},
 		"POST without body": {recorded: table.Exchange{Method: "POST", Path: "/a"}, want: "POST /a map[] "},
@@ -99,7 +99,8 @@ func TestRedirectsAndForbiddenAddressesAreNotCalled(t *testing.T) {
 	redirecting := serve(t, http.RedirectHandler(other.String(), http.StatusPermanentRedirect).ServeHTTP)
 	forbidden := Endpoint{URL: mustParseURL(t, "http://0.0.0.0:"+other.Port())}
 
-	for wantKind, endpoint := range map[string]Endpoint{"308": redirecting, egress.ErrForbiddenAddress.Error(): forbidden} {
+	endpoints := map[string]Endpoint{"308": redirecting, egress.ErrForbiddenAddress.Error(): forbidden}
+	for wantKind, endpoint := range endpoints {
 		result := newReplayer(t, Options{Target: endpoint}).Send(t.Context(), newExchange("/", "1", "1"))
 		if result.Failure == nil || result.Failure.Kind != wantKind {
 			t.Errorf("target %s: got failure %v, want %s", endpoint.URL, result.Failure, wantKind)
@@ -282,8 +283,9 @@ func TestStreamedResponseBecomesAnExchange(t *testing.T) {
 		recorded.Metadata = map[string]string{"team": "risk"}
 
 		x := replayer.Send(t.Context(), recorded).Replayed
-		got := fmt.Sprintln(x.Key(), x.UserID, x.ConversationID, x.Metadata, x.Service, x.Source, x.Input, x.Status, x.Model,
-			x.Output, x.FinishReason, *x.InputTokens, *x.OutputTokens, x.CachedTokens, *x.FirstChunkMS, *x.DurationMS, x.Outcome)
+		got := fmt.Sprintln(x.Key(), x.UserID, x.ConversationID, x.Metadata, x.Service, x.Source, x.Input,
+			x.Status, x.Model, x.Output, x.FinishReason,
+			*x.InputTokens, *x.OutputTokens, x.CachedTokens, *x.FirstChunkMS, *x.DurationMS, x.Outcome)
 		want := "1-id user conversation map[team:risk] old-model new-model Where? 200 large " +
 			"In Paris stop 12 3 <nil> 100 400 same\n"
 		if got != want {
@@ -309,8 +311,9 @@ func TestConnectionReuse(t *testing.T) {
 				echoRequest(w, r)
 			})
 			dials := 0
-			dial := replayer.target.pool.transport.DialContext
-			replayer.target.pool.transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+			transport := replayer.target.pool.transport
+			dial := transport.DialContext
+			transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 				dials++
 				return dial(ctx, network, address)
 			}

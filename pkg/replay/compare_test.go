@@ -191,7 +191,8 @@ func TestCompareChats(t *testing.T) {
 		{"no tolerance", calls(call(1, "pay", `{"sum":1000.5}`)), calls(call(1, "pay", `{"sum":1001.5}`)), 0.5, ""},
 		{
 			"argument beyond float64",
-			calls(call(1, "pay", `{"order":12345678901234567}`)), calls(call(1, "pay", `{"order":12345678901234568}`)), 0.5, "",
+			calls(call(1, "pay", `{"order":12345678901234567}`)),
+			calls(call(1, "pay", `{"order":12345678901234568}`)), 0.5, "",
 		},
 	}
 	assertDifferences(t, table.Exchange{Path: chatPath}, cases)

@@ -81,8 +81,8 @@ func (r *Replayer) Close() {
 	}
 }
 
-// Send replays one request, and compares the response with the recorded one. It does not modify the exchange. The caller
-// must have checked [SkipReason].
+// Send replays one request, and compares the response with the recorded one. It does not modify the exchange. The
+// caller must have checked [SkipReason].
 func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 	result := Result{Recorded: recorded}
 	result.Replayed, result.Failure = r.target.send(ctx, recorded)

@@ -135,7 +135,8 @@ func TestJudge(t *testing.T) {
 				fmt.Fprint(w, `{"data":[{"id":"first"},{"id":"second"}]}`)
 			case r.Header.Get("Authorization") != "Bearer key":
 				http.Error(w, `{"error":{"message":"no key"}}`, http.StatusUnauthorized)
-			case !strings.Contains(string(body), `"model":"first"`) || !strings.Contains(prompt, `system: Be brief.\n\nWhere?`):
+			case !strings.Contains(string(body), `"model":"first"`),
+				!strings.Contains(prompt, `system: Be brief.\n\nWhere?`):
 				t.Errorf("%s: the request lacks the model or the conversation: %s", name, body)
 			default:
 				fmt.Fprint(w, chatResponse(test.decide(outputB)))

@@ -173,7 +173,7 @@ func (b *ReportBuilder) Report() *Report {
 	return report
 }
 
-// Summary is like Report, but has nothing from any request or response. It can be stored where an erasure does not look.
+// Summary is like Report, but has nothing from any request or response. So an erasure never has to change it.
 func (b *ReportBuilder) Summary() *Report {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -42,7 +42,7 @@ func TestSkipReason(t *testing.T) {
 			path: "/", want: "request body not stored",
 			modify: func(x *table.Exchange) { x.RequestBytes = nil },
 		},
-		"gRPC":      {path: "/", want: "gRPC", modify: func(x *table.Exchange) { x.RequestType = "application/grpc+proto" }},
+		"gRPC":      {path: "/", want: "gRPC", modify: func(x *table.Exchange) { x.RequestType = "application/grpc" }},
 		"WebSocket": {path: "/", want: "WebSocket", modify: func(x *table.Exchange) { x.ResponseOmitted = "upgrade" }},
 		"DELETE":    {path: "/", want: "DELETE request", modify: func(x *table.Exchange) { x.Method = "DELETE" }},
 	} {

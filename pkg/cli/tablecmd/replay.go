@@ -22,7 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A replay can run in the pod of a table server, and share its memory. Below the limit, garbage is collected less often.
+// A replay can run in the pod of a table server, and share its memory. Below the limit, it collects garbage rarely.
 const (
 	replayMemoryLimit = 128 << 20
 	replayGCPercent   = 400

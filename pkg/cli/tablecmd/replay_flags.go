@@ -76,7 +76,8 @@ func (f *replayFlags) addTo(command *cobra.Command) {
 	f.from.addTo(command)
 
 	flags := command.Flags()
-	flags.IntVar(&f.limit, "limit", 0, "maximum `number` of requests to replay, oldest first. By default all are replayed")
+	flags.IntVar(&f.limit, "limit", 0,
+		"maximum `number` of requests to replay, oldest first. By default all are replayed")
 	flags.BoolVar(&f.allowsSameModel, "to-same-model", false,
 		"allow --to to be the model that served the recorded requests. By default such requests are skipped")
 
@@ -228,7 +229,8 @@ func parseRate(value string) (perSecond float64, isRecorded bool, err error) {
 	}
 	perSecond, err = strconv.ParseFloat(value, 64)
 	if err != nil || math.IsNaN(perSecond) || perSecond <= 0 {
-		return 0, false, fmt.Errorf("invalid --rate %q: must be a positive number of requests per second, or recorded", value)
+		return 0, false, fmt.Errorf(
+			"invalid --rate %q: must be a positive number of requests per second, or recorded", value)
 	}
 	return perSecond, false, nil
 }

@@ -30,7 +30,7 @@ const (
 
 var errUploadTimeout = errors.New("the table server did not respond in time")
 
-// resultFile writes the results of a replay to a temporary file, which replaces the previous results when it is complete.
+// resultFile writes the results of a replay to a temporary file, which replaces the previous results on commit.
 type resultFile struct {
 	dir    string
 	temp   *os.File

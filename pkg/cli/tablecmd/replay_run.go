@@ -99,8 +99,8 @@ func (r *replayRun) replayAll(ctx context.Context, models []table.Model) error {
 	return nil
 }
 
-// selectExchanges yields the exchanges to replay, and counts the others in the report. If files were unreadable, it ends
-// with an error that names them.
+// selectExchanges yields the exchanges to replay, and counts the others in the report. If files were unreadable, it
+// ends with an error that names them.
 func (r *replayRun) selectExchanges(ctx context.Context, models []table.Model) iter.Seq2[*table.Exchange, error] {
 	query := table.Query{Filter: r.config.filter, OldestFirst: true, SkipPending: true, Projection: table.AllColumns}
 	return func(yield func(*table.Exchange, error) bool) {
@@ -140,8 +140,8 @@ func (r *replayRun) skipReason(models []table.Model, x *table.Exchange) string {
 	return replay.SkipReason(x)
 }
 
-// keepResults completes the file and the upload, and sets the report's WebURL. A failed upload is only a warning, because
-// it says nothing about the model.
+// keepResults completes the file and the upload, and sets the report's WebURL. A failed upload is only a warning,
+// because it says nothing about the model.
 func (r *replayRun) keepResults(report *replay.Report) error {
 	summary, err := json.Marshal(r.report.Summary())
 	if err != nil {

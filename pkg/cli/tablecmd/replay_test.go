@@ -343,7 +343,8 @@ func TestReplaySavesResults(t *testing.T) {
 	}
 
 	results, report := readSavedResults(t, saveDir)
-	if len(results) != len(replayCases) || !strings.Contains(report, `"changed":7`) || strings.Contains(report, "London") {
+	isSummary := strings.Contains(report, `"changed":7`) && !strings.Contains(report, "London")
+	if len(results) != len(replayCases) || !isSummary {
 		t.Fatalf("got %d results and the report %s", len(results), report)
 	}
 	for n, x := range results {
@@ -380,7 +381,8 @@ func TestReplayNamesUnreadableFilesAfterItsWork(t *testing.T) {
 	}
 
 	report, got := replayJSON(t, "--from %s --to %s", source.url, serveCases(t, recordedResponse))
-	if got.err == nil || !strings.Contains(got.stderr, corruptFile) || !strings.Contains(report.Interrupted, corruptFile) {
+	namesFile := strings.Contains(got.stderr, corruptFile) && strings.Contains(report.Interrupted, corruptFile)
+	if got.err == nil || !namesFile {
 		t.Errorf("want an error and a report that name the file, got %s", got)
 	}
 	if _, results := source.storedReplay(report.WebURL); len(results) != len(replayCases) {
@@ -423,7 +425,8 @@ func TestInterruptedReplayKeepsItsResults(t *testing.T) {
 	stored, uploaded := source.storedReplay(report.WebURL)
 	saved, _ := readSavedResults(t, saveDir)
 	if report.Requests != 1 || len(uploaded) != 1 || len(saved) != 1 || !strings.Contains(stored, `"interrupted"`) {
-		t.Errorf("got %d requests, %d uploaded, %d saved, and the report %s", report.Requests, len(uploaded), len(saved), stored)
+		t.Errorf("got %d requests, %d uploaded, %d saved, and the report %s",
+			report.Requests, len(uploaded), len(saved), stored)
 	}
 }
 

@@ -122,7 +122,8 @@ func TestIncludeContent(t *testing.T) {
 		newChat(): {
 			"gen_ai.input.messages": `[{"parts":[{"content":"Be kind.","type":"text"}],"role":"system"},` +
 				`{"parts":[{"content":"Who?","type":"text"}],"role":"user"}]`,
-			"gen_ai.output.messages": `[{"finish_reason":"stop","parts":[{"content":"Me.","type":"text"}],"role":"assistant"}]`,
+			"gen_ai.output.messages": `[{"finish_reason":"stop",` +
+				`"parts":[{"content":"Me.","type":"text"}],"role":"assistant"}]`,
 		},
 	} {
 		got := exportSpan(t, Options{IncludeContent: true}, x).attributes
