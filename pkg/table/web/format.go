@@ -95,6 +95,15 @@ func formatConversationTokens(conversation table.Conversation) string {
 	return formatTokens(conversation.InputTokens, conversation.OutputTokens)
 }
 
+// formatCompactTokens is for a row of the list. The sums of an agent's run reach millions.
+func formatCompactTokens(conversation table.Conversation) string {
+	if conversation.InputTokens == 0 && conversation.OutputTokens == 0 {
+		return ""
+	}
+	input, output := float64(conversation.InputTokens), float64(conversation.OutputTokens)
+	return formatCompact(input) + " in, " + formatCompact(output) + " out"
+}
+
 func formatTokens(input, output int64) string {
 	return fmt.Sprintf("%d in, %d out", input, output)
 }

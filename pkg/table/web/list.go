@@ -64,9 +64,8 @@ type listView struct {
 
 // listRow is a conversation, or a single exchange.
 type listRow struct {
-	// ID stays the same when a conversation gets a new turn, so that the row keeps the focus.
-	ID, URL string
-	Latest  *table.Exchange
+	URL    string
+	Latest *table.Exchange
 	// Summary counts the requests of a conversation. It is empty for a single exchange.
 	Summary string
 	Tokens  string
@@ -201,21 +200,17 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	latest := conversation.Latest
 	row := listRow{
-		ID:     latest.Key().String(),
 		URL:    filter.url(exchangePath(latest.Key())),
 		Latest: latest,
 		Tokens: formatExchangeTokens(latest),
 		Tags:   newRowTags(filter, latest),
-	}
-	if latest.ConversationID != "" && !listsExchanges(filter.Filter) {
-		row.ID = latest.ConversationID
 	}
 	if conversation.Turns == 1 {
 		return row
 	}
 
 	row.URL = filter.url(conversationPath(latest.ConversationID))
-	row.Tokens = formatConversationTokens(conversation)
+	row.Tokens = formatCompactTokens(conversation)
 	row.Summary = formatCount(conversation.Turns, "request")
 	if !filter.isEmpty() {
 		row.Summary = formatCount(conversation.Turns, "matching request")

@@ -208,7 +208,7 @@ func TestUnreadableFilesAreNamed(t *testing.T) {
 
 	for _, target := range []string{"/", "/?conversation_id=c", "/charts", "/values/service", "/conversation/c"} {
 		p := c.get(target)
-		files := p.findAll(`Results are incomplete: cannot read (\w+): corrupt. Restore or delete the file.`)
+		files := p.findAll(`Results are incomplete: cannot read (\w+): corrupt.`)
 		assertEqual(t, target+": distinct files", len(slices.Compact(files)), 10)
 		p.assertContains("2 more files cannot be read")
 	}

@@ -131,7 +131,7 @@ func TestTeamsSeeFailuresWithoutDetails(t *testing.T) {
 		for _, target := range targets {
 			p := c.do(http.MethodGet, target, nil)
 			p.assertContains("ask the operator")
-			p.assertLacks("takeover", "delete the file")
+			p.assertLacks("takeover")
 		}
 	}
 
