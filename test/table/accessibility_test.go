@@ -6,9 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +21,9 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // TestAccessibility runs axe-core on every kind of page in the web UI, in the light and the dark color scheme.
@@ -31,22 +36,24 @@ func TestAccessibility(t *testing.T) {
 
 	server := newTestServer(t)
 	server.addEvents(accessibilityEvents(time.Now())...)
+	replayName := saveReplay(t, server, replayTarget.URL)
 	b := newBrowser(t)
 	b.navigate(server.loginURL())
 
 	paths := []string{
 		"/", "/?team=risk", "/?team=none", "/trigger?team=risk", "/complete", "/replays", "/exchange/none",
+		"/replay/" + replayName,
 	}
 	rowPaths := evaluate[[]string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")]
 		.map(link => link.pathname)`)
 	for _, path := range rowPaths {
 		paths = append(paths, path)
 		if strings.HasPrefix(path, "/exchange/") {
-			paths = append(paths, path+"?_as=raw", path+"/again")
+			paths = append(paths, path+"?_format=raw", path+"/resend")
 		}
 	}
-	// Seven fixed pages, one conversation, and three pages for each of three exchanges.
-	const wantPages = 7 + 1 + 3*3
+	// Eight fixed pages, one conversation, and three pages for each of three exchanges.
+	const wantPages = 8 + 1 + 3*3
 	if len(paths) != wantPages {
 		t.Fatalf("got %d pages, want %d: %v", len(paths), wantPages, paths)
 	}
@@ -57,10 +64,47 @@ func TestAccessibility(t *testing.T) {
 	}
 
 	// The last page is the replay form of an exchange. Submitting it shows a diff of the responses.
-	b.run(chromedp.SetValue(`//input[@name="to"]`, replayTarget.URL))
+	b.run(chromedp.SetValue(`//input[@name="url"]`, replayTarget.URL))
 	clickAndWaitForLoad(b, `//button[text()="Send"]`)
 	b.run(chromedp.WaitVisible(chromedp.CSS("ins")))
+	assertNoAxeViolations(b, axeSource, "resent request")
+
+	b.navigate(server.url + "/replay/" + replayName)
+	b.navigateToLink(rowLinkSelector)
+	b.run(chromedp.WaitVisible(chromedp.CSS("ins")))
 	assertNoAxeViolations(b, axeSource, "replay result")
+}
+
+// saveReplay replays the successful exchanges to a model, and returns the name of the replay.
+func saveReplay(t *testing.T, server *testServer, modelURL string) string {
+	t.Helper()
+	target, err := url.Parse(modelURL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	replayer := replay.New(replay.Options{Target: replay.Endpoint{URL: target}})
+	defer replayer.Close()
+
+	var builder replay.ReportBuilder
+	query := table.Query{Filter: table.Filter{Where: map[string]string{"status": "200"}}, OldestFirst: true}
+	results := func(yield func(*table.Exchange, error) bool) {
+		for result, err := range replayer.Run(t.Context(), server.table.Select(t.Context(), query)) {
+			if err == nil {
+				builder.Add(result)
+			}
+			if !yield(result.Replayed, err) {
+				return
+			}
+		}
+	}
+	name, err := server.table.SaveReplay(t.Context(), target.Host, results, func() []byte {
+		report, _ := json.Marshal(builder.Summary())
+		return report
+	})
+	if err != nil {
+		t.Fatalf("save replay: %v", err)
+	}
+	return name
 }
 
 // accessibilityEvents returns a chat with Markdown, a failed prediction, a failed chat, and a session of two requests.

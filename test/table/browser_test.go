@@ -16,7 +16,7 @@ import (
 )
 
 // rowLinkSelector selects the link in each row of the list of exchanges. The link's text is the exchange's input.
-const rowLinkSelector = "a.question"
+const rowLinkSelector = "a.row-input"
 
 // browser is a headless Chromium. Its methods fail the test on error.
 type browser struct {
@@ -62,7 +62,24 @@ func (b *browser) run(actions ...chromedp.Action[chromedp.Void]) {
 
 func (b *browser) navigate(url string) {
 	b.t.Helper()
-	b.run(chromedp.Navigate(url))
+	b.loadPage(chromedp.Navigate(url))
+}
+
+// loadPage runs an action that leaves the current page, and waits until the next one has loaded. chromedp's own wait
+// sometimes ends while the previous page is still there, or before the next one is parsed.
+func (b *browser) loadPage(action chromedp.Action[chromedp.Void]) {
+	b.t.Helper()
+	const isLoaded = `window.isPreviousPage === undefined && document.readyState === "complete"`
+
+	evaluate[bool](b, `window.isPreviousPage = true`)
+	b.run(action)
+	for b.ctx.Err() == nil {
+		// The evaluation fails if the page is replaced at that moment.
+		if done, _ := chromedp.Run(b.ctx, chromedp.Evaluate[bool](isLoaded)); done {
+			return
+		}
+	}
+	b.t.Fatal(b.ctx.Err())
 }
 
 // navigateToLink navigates to the target of the first link that matches a CSS selector.
@@ -102,9 +119,7 @@ func (b *browser) rowCount() int {
 // clickAndWaitForLoad clicks an element that navigates to another page, and waits until that page has loaded.
 func clickAndWaitForLoad[S chromedp.Selectable](b *browser, selector S) {
 	b.t.Helper()
-	if _, err := chromedp.RunResponse(b.ctx, chromedp.Click(selector)); err != nil {
-		b.t.Fatal(err)
-	}
+	b.loadPage(chromedp.Click(selector))
 }
 
 // evaluate runs JavaScript in the page and returns the value of its last expression.

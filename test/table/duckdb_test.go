@@ -6,10 +6,11 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"bytes"
 	"database/sql"
 	"fmt"
-	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,7 +20,8 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	_ "github.com/duckdb/duckdb-go/v2"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
 )
 
 const inferenceTableGuide = "../../docs/guides/inference-table.md"
@@ -64,10 +66,15 @@ func TestDocumentedQueries(t *testing.T) {
 	if _, err := db.Exec("SET TimeZone = 'UTC'"); err != nil {
 		t.Fatal(err)
 	}
-	placeholders := strings.NewReplacer("my-table", server.table.Dir, "my-replay", replayDir)
+	placeholders := strings.NewReplacer("my-table", server.dir, "my-replay", replayDir)
 	for i, codeBlock := range codeBlocks {
 		query := codeBlock[1]
-		if got := queryRows(t, db, placeholders.Replace(query)); !slices.Equal(got, wantRows[i]) {
+		got := queryRows(t, db, placeholders.Replace(query))
+		if !strings.Contains(query, "ORDER BY") {
+			slices.Sort(got)
+			slices.Sort(wantRows[i])
+		}
+		if !slices.Equal(got, wantRows[i]) {
 			t.Errorf("%s\ngot  %q\nwant %q", query, got, wantRows[i])
 		}
 	}
@@ -134,27 +141,30 @@ func newKServeEvent(kind string, timestamp time.Time) *cloudevents.Event {
 
 // writeReplayResults writes what "sidenote replay --save" would for a model that always responds with "Hi". It returns
 // the output directory.
-func writeReplayResults(t *testing.T, source *table.Table) string {
+func writeReplayResults(t *testing.T, source table.Querier) string {
 	t.Helper()
 	const replayOutput = "Hi"
-	filter := table.Filter{Where: map[string]string{"service": "my-model", "status": "2xx"}, OldestFirst: true}
-	results := func(yield func(*table.Exchange, error) bool) {
-		for row, err := range source.Find(t.Context(), filter) {
-			row.Outcome = "same"
-			if row.Output != replayOutput {
-				row.Output = replayOutput
-				row.Outcome = "changed"
-			}
-			yield(row, err)
+	filter := table.Filter{Where: map[string]string{"service": "my-model", "status": "2xx"}}
+	var results table.Rows
+	for row, err := range source.Select(t.Context(), table.Query{Filter: filter, OldestFirst: true}) {
+		if err != nil {
+			t.Fatal(err)
 		}
+		row.Outcome = "same"
+		if row.Output != replayOutput {
+			row.Output = replayOutput
+			row.Outcome = "changed"
+		}
+		results = append(results, row)
 	}
 
+	var content bytes.Buffer
+	if err := block.Write(t.Context(), &content, results, table.AllRows(results), nil); err != nil {
+		t.Fatalf("encode replay results: %v", err)
+	}
 	dir := t.TempDir()
-	err := table.Directory(dir).Write(t.Context(), table.File{Name: "answers.parquet"}, func(w io.Writer) error {
-		return table.WriteParquet(w, results, nil)
-	})
-	if err != nil {
-		t.Fatalf("write replay results: %v", err)
+	if err := os.WriteFile(filepath.Join(dir, "answers.parquet"), content.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
 	}
 	return dir
 }

@@ -7,6 +7,7 @@ package table
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -62,6 +63,65 @@ func TestListGroupsConversations(t *testing.T) {
 		if linkedExchanges != 2 {
 			t.Errorf("conversation %q: got links to %d exchanges, want 2", row, linkedExchanges)
 		}
+	}
+}
+
+// TestLongConversationIsOneRowOnOnePage verifies that a conversation of 200 turns is one row with its totals, although
+// its turns lie between the rows of several pages, some in Parquet files and some in the head.
+func TestLongConversationIsOneRowOnOnePage(t *testing.T) {
+	const turns, otherRequests = 200, 120
+	server := newTestServer(t)
+	start := time.Now().Add(-time.Hour)
+	attributes := []string{"subject", chatPath, "statuscode", "200", "genaiinputtokens", "10", "genaioutputtokens", "2"}
+	addChat := func(exchangeNumber int, history, prompt string) {
+		timestamp := start.Add(time.Duration(exchangeNumber) * time.Second)
+		request := `{"messages":[` + history + `{"role":"user","content":"` + prompt + `"}]}`
+		server.addEvents(
+			newEvent("request", exchangeNumber, timestamp, request, attributes...),
+			newEvent("response", exchangeNumber, timestamp, `{"choices":[{"message":{"content":"OK"}}]}`, attributes...),
+		)
+	}
+
+	var history string
+	var wantTurns, wantRows []string
+	for n := 1; n <= turns; n++ {
+		prompt := fmt.Sprint("Turn ", n)
+		addChat(2*n-1, history, prompt)
+		history += `{"role":"user","content":"` + prompt + `"},{"role":"assistant","content":"OK"},`
+		wantTurns = append(wantTurns, prompt)
+
+		if n <= otherRequests {
+			addChat(2*n, "", fmt.Sprint("Other ", n))
+			wantRows = append(wantRows, fmt.Sprint("Other ", n))
+		}
+		if n%70 == 0 {
+			server.flush()
+		}
+	}
+	wantRows = append(wantRows, "Turn 200")
+	slices.Reverse(wantRows)
+
+	b := newBrowser(t)
+	textsOf := func(selector string) []string {
+		return evaluate[[]string](b, `[...document.querySelectorAll("`+selector+`")].map(node => node.innerText)`)
+	}
+	b.navigate(server.loginURL())
+	b.waitVisible(`//li[.//b="200 requests" and .//span="2000 in, 400 out"]`)
+
+	rows := textsOf(rowLinkSelector)
+	for range 2 {
+		b.navigateToLink("a[rel=next]")
+		rows = append(rows, textsOf(rowLinkSelector)...)
+	}
+	if !slices.Equal(rows, wantRows) || len(textsOf("a[rel=next]")) > 0 {
+		t.Errorf("got rows %q, want %q on exactly three pages", rows, wantRows)
+	}
+
+	b.navigate(server.url)
+	b.navigateToLink(rowLinkSelector)
+	b.waitVisible(`//p[b="200 requests" and span="Tokens: 2000 in, 400 out"]`)
+	if got := textsOf(".turns .input"); !slices.Equal(got, wantTurns) {
+		t.Errorf("got turns %q, want %q", got, wantTurns)
 	}
 }
 
@@ -127,7 +187,7 @@ func TestListShortcutsAndTextSelection(t *testing.T) {
 	b.waitVisible(`//a[text()="Question number 1"]`)
 
 	const minSelectionLength = 5
-	for _, selector := range []string{rowLinkSelector, ".about"} {
+	for _, selector := range []string{rowLinkSelector, ".meta"} {
 		if got := selectByDragging(b, selector); len(got) < minSelectionLength {
 			t.Errorf("%s: got selection %q, want at least %d characters", selector, got, minSelectionLength)
 		}

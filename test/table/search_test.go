@@ -20,7 +20,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // notReplayableNotice is the web UI's own text on the page of a retrieved response.
@@ -30,7 +30,7 @@ const notReplayableNotice = "Cannot be replayed: depends on server state"
 var wordPattern = regexp.MustCompile(`\pL{5,}`)
 
 // detailViews are the query strings of the formatted and the raw view of an exchange.
-var detailViews = []string{"", "?_as=raw"}
+var detailViews = []string{"", "?_format=raw"}
 
 // TestDisplayedWordsAreSearchableAndErasable verifies that every payload word that the web UI displays is found by the
 // text search, which the web UI and the CLI share, and by SQL. After a word is erased, no search and no file has it.
@@ -41,7 +41,7 @@ func TestDisplayedWordsAreSearchableAndErasable(t *testing.T) {
 	db := openDuckDB(t)
 
 	var rows []*table.Exchange
-	for row, err := range server.table.Find(t.Context(), table.Filter{OldestFirst: true}) {
+	for row, err := range server.table.Select(t.Context(), table.Query{OldestFirst: true}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,13 +53,13 @@ func TestDisplayedWordsAreSearchableAndErasable(t *testing.T) {
 		if _, err := server.table.Erase(t.Context(), table.Filter{Text: word}); err != nil {
 			t.Fatalf("erase %q: %v", word, err)
 		}
-		if count, _, err := server.table.Count(t.Context(), table.Filter{Text: word}); err != nil || count != 0 {
-			t.Errorf("search for erased word %q: got %d rows and error %v, want 0 rows", word, count, err)
+		if count, err := server.table.Count(t.Context(), table.Filter{Text: word}); err != nil || count.Exchanges != 0 {
+			t.Errorf("search for erased word %q: got %d rows and error %v, want 0 rows", word, count.Exchanges, err)
 		}
-		if count := countRowsWithSQL(t, db, server.table.Dir, word); count != 0 {
+		if count := countRowsWithSQL(t, db, server.dir, word); count != 0 {
 			t.Errorf("SQL query for erased word %q: got %d rows, want 0", word, count)
 		}
-		assertNoFileContains(t, server.table.Dir, word)
+		assertNoFileContains(t, server.dir, word)
 	}
 
 	// The second exchange of the corpus contained "München".
@@ -145,7 +145,7 @@ func assertDisplayedWordsSearchable(
 	}
 
 	// These labels only appear if there is a payload.
-	uiWords := append(displayedWords(emptyRow), "Question", "Answer", "Reasoning", "earlier", "Parameters")
+	uiWords := append(displayedWords(emptyRow), "Input", "Output", "Reasoning", "earlier", "Parameters", "Conversation")
 	// This label replaces "Send again".
 	uiWords = append(uiWords, wordPattern.FindAllString("Cannot be replayed: depends on server state", -1)...)
 
@@ -158,10 +158,10 @@ func assertDisplayedWordsSearchable(
 			checkedWords[word] = true
 
 			filter := table.Filter{Where: map[string]string{"correlation_id": row.CorrelationID}, Text: word}
-			if count, _, err := server.table.Count(t.Context(), filter); err != nil || count != 1 {
-				t.Errorf("%s: search for %q: got %d rows and error %v, want 1 row", row.Path, word, count, err)
+			if count, err := server.table.Count(t.Context(), filter); err != nil || count.Exchanges != 1 {
+				t.Errorf("%s: search for %q: got %d rows and error %v, want 1 row", row.Path, word, count.Exchanges, err)
 			}
-			if countRowsWithSQL(t, db, server.table.Dir, word) == 0 {
+			if countRowsWithSQL(t, db, server.dir, word) == 0 {
 				t.Errorf("%s: SQL query for %q: got no rows, want at least one", row.Path, word)
 			}
 		}

@@ -14,10 +14,12 @@ import (
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy"
-	"github.com/sidenote-dev/sidenote/pkg/table/legacy/page"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 
 // uiToken is the access token of the web UI in all tests.
@@ -32,7 +34,9 @@ const (
 // testServer is an inference table in a temporary directory, with its web UI.
 type testServer struct {
 	t        *testing.T
-	table    *table.Table
+	dir      string
+	table    *db.DB
+	ingest   *ingest.Handler
 	uiServer *httptest.Server
 	// url is the base URL of the web UI.
 	url string
@@ -41,23 +45,26 @@ type testServer struct {
 func newTestServer(t *testing.T) *testServer {
 	t.Helper()
 	dir := t.TempDir()
-	inferenceTable, err := table.Open(table.Options{
-		Dir:           dir,
-		Files:         table.Directory(dir),
-		JoinWithin:    time.Hour,
-		FlushInterval: time.Hour,
-		FileBytes:     table.DefaultFileBytes,
-		Now:           time.Now,
-		Logger:        zap.NewNop(),
-	})
+	tableServer, err := server.Open(server.Options{DB: db.Options{Dir: dir}})
 	if err != nil {
 		t.Fatalf("open table: %v", err)
 	}
-	t.Cleanup(func() { inferenceTable.Close() })
+	t.Cleanup(func() {
+		if err := tableServer.Close(); err != nil {
+			t.Errorf("close table: %v", err)
+		}
+	})
 
-	uiServer := httptest.NewServer(page.New(page.Options{Table: inferenceTable, Token: uiToken, Logger: zap.NewNop()}))
+	uiServer := httptest.NewServer(tableServer.UIHandler(access.Guard{Token: uiToken}))
 	t.Cleanup(uiServer.Close)
-	return &testServer{t: t, table: inferenceTable, uiServer: uiServer, url: uiServer.URL}
+	return &testServer{
+		t:        t,
+		dir:      dir,
+		table:    tableServer.DB,
+		ingest:   tableServer.Ingest,
+		uiServer: uiServer,
+		url:      uiServer.URL,
+	}
 }
 
 // loginURL returns the URL that sets the access cookie and shows the list of exchanges.
@@ -67,13 +74,13 @@ func (s *testServer) loginURL() string {
 
 // exchangeURL returns the URL of the detail page of an exchange.
 func (s *testServer) exchangeURL(row *table.Exchange) string {
-	return fmt.Sprintf("%s/exchange/%d-%s", s.url, row.Time, row.CorrelationID)
+	return s.url + "/exchange/" + row.Key().String()
 }
 
 func (s *testServer) addEvents(events ...*cloudevents.Event) {
 	s.t.Helper()
 	for _, event := range events {
-		if err := s.table.Add(event); err != nil {
+		if err := s.ingest.Ingest(s.t.Context(), event); err != nil {
 			s.t.Fatalf("add event %s: %v", event.ID(), err)
 		}
 	}
@@ -82,7 +89,7 @@ func (s *testServer) addEvents(events ...*cloudevents.Event) {
 // flush writes all exchanges to Parquet files.
 func (s *testServer) flush() {
 	s.t.Helper()
-	if err := s.table.Write(s.t.Context(), true); err != nil {
+	if err := s.table.Flush(s.t.Context()); err != nil {
 		s.t.Fatalf("flush table: %v", err)
 	}
 }

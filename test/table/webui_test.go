@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -35,7 +36,7 @@ func TestUntrustedContentIsEscaped(t *testing.T) {
 	b.navigate(server.loginURL())
 
 	// No link leads to the last two URLs: they are fragments that the list page loads with JavaScript.
-	queue := []string{server.url + "/", server.url + "/figures?_by=team", server.url + "/values/team"}
+	queue := []string{server.url + "/", server.url + "/charts?_tokens_by=team", server.url + "/values/team"}
 	visited := make(map[string]bool)
 	for len(queue) > 0 && len(visited) < maxPages {
 		url := queue[0]
@@ -64,6 +65,10 @@ func TestUntrustedContentIsEscaped(t *testing.T) {
 		}
 	}
 
+	isConversation := func(url string) bool { return strings.Contains(url, "/conversation/") }
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(visited)), isConversation) {
+		t.Error("no conversation was visited")
+	}
 	if len(visited) < minPages {
 		t.Errorf("got %d visited pages, want at least %d", len(visited), minPages)
 	}
@@ -84,7 +89,7 @@ func xssEvents(now time.Time) []*cloudevents.Event {
 
 	attributes := []string{"subject", "/" + payload, "correlationid", "javascript:owned=1//" + payload}
 	attributeNames := []string{
-		"inferenceservicename", "namespace", "component", "revision", "clientrequestid", "team",
+		"inferenceservicename", "namespace", "component", "revision", "userid", "sessionid", "clientrequestid", "team",
 		"genairequestmodel", "genairesponsemodel", "genaifinishreasons", "statuscode", "durationms",
 	}
 	for _, name := range attributeNames {
@@ -159,7 +164,7 @@ func TestReplayForm(t *testing.T) {
 	b.navigate(server.loginURL())
 	b.navigateToLink(rowLinkSelector)
 	b.navigateToLink("a.button")
-	b.run(chromedp.SetValue(`//input[@name="to"]`, replayTarget.URL))
+	b.run(chromedp.SetValue(`//input[@name="url"]`, replayTarget.URL))
 	clickAndWaitForLoad(b, `//button[text()="Send"]`)
 	b.waitVisible(`//ins[text()="another answer"]`)
 }
@@ -201,10 +206,7 @@ func TestFilters(t *testing.T) {
 
 	// Type a value that does not exist.
 	b.run(chromedp.Click(`//summary[starts-with(text(), "model")]`))
-	submitModel := chromedp.SendKeys(`//input[@name="model"]`, "llama"+kb.Enter)
-	if _, err := chromedp.RunResponse(b.ctx, submitModel); err != nil {
-		t.Fatal(err)
-	}
+	b.loadPage(chromedp.SendKeys(`//input[@name="model"]`, "llama"+kb.Enter))
 	assertQueryString("?model=llama&team=risk")
 }
 
@@ -226,14 +228,14 @@ func TestChartBarLinksToTimeRange(t *testing.T) {
 	const tableToggle = `//summary[text()="As a table"]`
 	b.waitVisible(tableToggle)
 	b.run(chromedp.Click(tableToggle))
-	got := evaluate[string](b, `[...document.querySelectorAll("#figures tbody tr")]
+	got := evaluate[string](b, `[...document.querySelectorAll("#charts tbody tr")]
 		.map(row => [...row.cells].slice(1, 3).map(cell => cell.innerText))
 		.join(" ")`)
 	if want := "2,2 1,1"; got != want {
 		t.Errorf("got request and failure counts %q, want %q", got, want)
 	}
 
-	clickAndWaitForLoad(b, chromedp.CSS("#figures .steps a"))
+	clickAndWaitForLoad(b, chromedp.CSS("#charts .steps a"))
 	if got := b.rowCount(); got != 2 {
 		t.Errorf("after clicking the first bar: got %d rows, want 2", got)
 	}
@@ -359,7 +361,7 @@ func TestTimesUseBrowserTimeZone(t *testing.T) {
 	}
 
 	sendCommand(b, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
-	b.run(chromedp.Reload())
+	b.loadPage(chromedp.Reload())
 	if got := displayedTimes(); !strings.Contains(got, "20:00:00 UTC") {
 		t.Errorf("detail page without JavaScript: got times %q, want 20:00:00 UTC", got)
 	}
