@@ -166,6 +166,10 @@ down: ## Stop that cluster. Its binaries are kept.
 bench: ## Measure throughput to a slow sink, and CPU, latency and memory against KServe's agent.
 	@go run ./test/compare -throughput -cost
 
+.PHONY: bench-table
+bench-table: ## Measure the table server's disk, CPU, memory and queries against an earlier commit. Needs 7 GB.
+	@go run ./test/tablebench
+
 .PHONY: compare-kserve
 compare-kserve: ## Compare the agent with KServe's during a sink outage.
 	@go run ./test/compare
