@@ -163,7 +163,7 @@ func writeReplayResults(t *testing.T, source table.Querier) string {
 		t.Fatalf("encode replay results: %v", err)
 	}
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "answers.parquet"), content.Bytes(), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "results.parquet"), content.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return dir
