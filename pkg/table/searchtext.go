@@ -35,9 +35,31 @@ func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
 		if split.Text != readable {
 			lines = append(lines, excerptsAround(split.Text, split.Seams)...)
 		}
+		if separated, seams := separateParts(split); separated != readable {
+			lines = append(lines, excerptsAround(separated, seams)...)
+		}
 	}
 	lines = append(lines, deepEscapeExcerpts(body.Data)...)
 	x.SearchText = strings.ToValidUTF8(strings.Join(lines, "\n"), "")
+}
+
+// separateParts returns a split text with each part on its own line, because a part can end with a word as well as
+// within one. seams has the offsets of the line breaks that make a difference to a search.
+func separateParts(split payload.SplitText) (text string, seams []int) {
+	var separated strings.Builder
+	start := 0
+	for _, seam := range split.Seams {
+		separated.WriteString(split.Text[start:seam])
+		start = seam
+
+		neighbours := split.Text[max(seam-1, 0):min(seam+1, len(split.Text))]
+		if !strings.ContainsAny(neighbours, " \t\r\n") {
+			seams = append(seams, separated.Len())
+		}
+		separated.WriteByte('\n')
+	}
+	separated.WriteString(split.Text[start:])
+	return separated.String(), seams
 }
 
 // deepEscape is the beginning of \uXXXX in JSON that is nested in strings more than once, as in the result of a tool

@@ -87,10 +87,10 @@ func TestHistoryIsFoundWithoutBeingCopied(t *testing.T) {
 		"plain":         {chatPath, history(`{"role":"user","content":"` + padding + name + `"}`), 0},
 		"nested JSON":   {chatPath, escaped(2), 0},
 		"deeper JSON":   {chatPath, escaped(3), 512},
-		"content parts": {chatPath, history(`{"role":"user","content":[` + split + `]}`), 512},
-		"system parts":  {anthropicPath, `{"system":[` + split + `],"messages":[{"role":"user","content":"Hi"}]}`, 512},
+		"content parts": {chatPath, history(`{"role":"user","content":[` + split + `]}`), 1025},
+		"system parts":  {anthropicPath, `{"system":[` + split + `],"messages":[{"role":"user","content":"Hi"}]}`, 1025},
 		"tool result": {
-			anthropicPath, history(`{"role":"user","content":[{"type":"tool_result","content":[` + split + `]}]}`), 512,
+			anthropicPath, history(`{"role":"user","content":[{"type":"tool_result","content":[` + split + `]}]}`), 1025,
 		},
 		"streamed turns": {
 			geminiPath,
@@ -98,12 +98,32 @@ func TestHistoryIsFoundWithoutBeingCopied(t *testing.T) {
 				`{"role":"model","parts":[{"text":"gen"}]},` +
 				`{"role":"model","parts":[{"text":" Mustermann ` + padding + `"}]},` +
 				`{"role":"user","parts":[{"text":"Hi"}]}]}`,
-			515,
+			1028,
 		},
 	} {
 		x := newFixture(t, PipelineOptions{}).row(newExchange(1, test.path, test.request, `{}`)...)
 		if !isFound(t, x, name) || len(x.SearchText) > test.maxBytes || !utf8.ValidString(x.SearchText) {
 			t.Errorf("%s: search_text has %d bytes: %.600q", title, len(x.SearchText), x.SearchText)
+		}
+	}
+}
+
+func TestPhraseIsFoundAcrossPartsThatEndWithAWord(t *testing.T) {
+	const parts = `[{"type":"text","text":"Ask Erika"},{"type":"text","text":""},{"type":"text","text":"Mustermann"}]`
+	const later = `{"role":"assistant","content":"Yes"},{"role":"user","content":"Thanks"}`
+
+	for title, test := range map[string]struct{ path, request string }{
+		"last message":    {chatPath, `{"messages":[{"role":"user","content":` + parts + `}]}`},
+		"earlier message": {chatPath, `{"messages":[{"role":"user","content":` + parts + `},` + later + `]}`},
+		"system prompt":   {anthropicPath, `{"system":` + parts + `,"messages":[` + later + `]}`},
+		"tool result": {
+			anthropicPath,
+			`{"messages":[{"role":"user","content":[{"type":"tool_result","content":` + parts + `}]},` + later + `]}`,
+		},
+	} {
+		x := newFixture(t, PipelineOptions{}).row(newExchange(1, test.path, test.request, `{}`)...)
+		if !isFound(t, x, "Erika Mustermann") {
+			t.Errorf("%s: not found, search_text is %q", title, x.SearchText)
 		}
 	}
 }
