@@ -303,3 +303,35 @@ func TestCompactionDuringErasure(t *testing.T) {
 		})
 	}
 }
+
+func TestRunningSelectReturnsNoErasedRow(t *testing.T) {
+	for _, place := range []string{"head", "block", "replay"} {
+		t.Run(place, func(t *testing.T) {
+			ctx := t.Context()
+			db := openTable(t, Options{Now: atNoon})
+			for number := 1; number <= 3; number++ {
+				check(t, numberedExchange(number).appendTo(ctx, db))
+			}
+			rows := db.Select(ctx, table.Query{})
+			switch place {
+			case "block":
+				check(t, db.Flush(ctx))
+			case "replay":
+				name, err := db.SaveReplay(ctx, "new-model", rows, func() []byte { return []byte("{}") })
+				check(t, err)
+				rows = db.SelectReplay(ctx, name, table.Query{})
+			}
+
+			var got []string
+			for x, err := range rows {
+				check(t, err)
+				got = append(got, x.CorrelationID)
+				_, err = db.Erase(ctx, table.Filter{Text: "x000002"})
+				check(t, err)
+			}
+			if diff := cmp.Diff([]string{"x000003", "x000001"}, got); diff != "" {
+				t.Errorf("rows (-want +got):\n%s", diff)
+			}
+		})
+	}
+}

@@ -40,6 +40,7 @@ type DB struct {
 	table.Querier
 
 	options Options
+	engine  *query.Engine
 	files   *fileStore
 	models  *modelRegistry
 	clock   *clockGuard
@@ -48,7 +49,6 @@ type DB struct {
 
 	head      *head.Head
 	state     *stateFile
-	engine    *query.Engine
 	flusher   *flusher
 	purger    *purger
 	retention *retention

@@ -56,6 +56,7 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*DB, error) {
 	engine := query.NewEngine(&source{files: r.files, takeView: r.takeView})
 	return &DB{
 		Querier: engine,
+		engine:  engine,
 		options: options,
 		files:   r.files,
 		models:  &modelRegistry{state: saved},

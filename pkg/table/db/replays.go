@@ -120,7 +120,7 @@ func (db *DB) SelectReplay(ctx context.Context, name string, q table.Query) iter
 		}
 		return query.Snapshot{Partitions: []query.Partition{partition}, Release: func() { _ = opened.Close() }}, nil
 	})
-	return query.NewEngine(replay).Select(ctx, q)
+	return db.engine.WithSource(replay).Select(ctx, q)
 }
 
 // openReplay returns a block that the caller must close.

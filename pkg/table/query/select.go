@@ -8,8 +8,10 @@ package query
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -37,7 +39,7 @@ func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 		for attempt := 1; ; attempt++ {
 			returnedBefore := s.returned
 			err := s.run(ctx)
-			if s.returned > returnedBefore {
+			if s.returned > returnedBefore || errors.Is(err, errPurged) {
 				attempt = 1
 			}
 			canResume := errors.Is(err, table.ErrConflict) && attempt < maxAttempts && !s.isKeySplit
@@ -66,13 +68,17 @@ type selector struct {
 	isKeySplit bool
 }
 
+// errPurged ends a run whose snapshot may have erased rows.
+var errPurged = fmt.Errorf("exchanges were erased during the query: %w", table.ErrConflict)
+
 // run yields the exchanges after lastKey from one snapshot. It returns nil if there are no more or the caller stopped.
 func (s *selector) run(ctx context.Context) error {
+	purged := s.engine.purges.next()
 	p, err := s.engine.newPlan(ctx, s.query.Filter, &s.unreadable)
 	if err != nil {
 		return err
 	}
-	defer p.close()
+	s.endAfter(p.partitions)
 	if s.query.SkipPending {
 		p.partitions = slices.DeleteFunc(p.partitions, func(partition Partition) bool { return partition.IsPending })
 	}
@@ -81,35 +87,45 @@ func (s *selector) run(ctx context.Context) error {
 	if s.query.OldestFirst {
 		order = oldestFirst
 	}
-	m := newMerger(p, order, s.lastKey)
-	defer m.close()
+	reader := &batchReader{merger: newMerger(p, order, s.lastKey), projection: s.query.Projection}
+	defer reader.close()
+	// A caller can stall for a day, and open files would keep the erased bytes on the disk.
+	defer context.AfterFunc(purged, reader.close)()
 
 	for batchRows := minBatchRows; s.query.Limit == 0 || s.returned < s.query.Limit; {
 		if s.query.Limit > 0 {
 			batchRows = min(batchRows, s.query.Limit-s.returned)
 		}
-		refs, err := m.peek(ctx, batchRows)
+		next, err := reader.next(ctx, batchRows)
 		if err != nil {
 			return err
 		}
-		exchanges, err := m.read(ctx, refs, s.query.Projection)
-		if err != nil {
-			return err
-		}
-		if !s.yieldUnreadable() || len(refs) == 0 || !s.yieldExchanges(exchanges) {
+		if !s.yieldUnreadable() || len(next.exchanges) == 0 {
 			return nil
 		}
+		if hasStopped, err := s.yieldBatch(purged, next); hasStopped {
+			return err
+		}
 
-		count := len(exchanges)
-		s.isKeySplit = count < len(m.queue) && m.queue[count].hasSameKey(m.queue[count-1])
-		m.consume(count)
-		if count < len(refs) {
-			batchRows = count
+		if next.isFull {
+			batchRows = len(next.exchanges)
 		} else {
 			batchRows = min(batchGrowth*batchRows, maxBatchRows)
 		}
 	}
 	return nil
+}
+
+// endAfter keeps later snapshots from extending the query. A replay would otherwise go on to its own requests.
+func (s *selector) endAfter(partitions []Partition) {
+	var latest table.Timestamp
+	for _, partition := range partitions {
+		latest = max(latest, partition.Times.Max)
+	}
+	until := (min(latest, table.MaxTimestamp) + 1).Time()
+	if filter := &s.query.Filter; filter.Until.IsZero() || until.Before(filter.Until) {
+		filter.Until = until
+	}
 }
 
 func (s *selector) yieldUnreadable() bool {
@@ -121,18 +137,77 @@ func (s *selector) yieldUnreadable() bool {
 	return true
 }
 
-func (s *selector) yieldExchanges(exchanges []*table.Exchange) bool {
-	for _, x := range exchanges {
+// yieldBatch stops early if the caller does, or with errPurged.
+func (s *selector) yieldBatch(purged context.Context, b batch) (hasStopped bool, err error) {
+	for _, x := range b.exchanges {
 		if x == nil {
 			continue
 		}
+		key := x.Key()
+		if purged.Err() != nil {
+			s.isKeySplit = s.lastKey != nil && *s.lastKey == key
+			return true, errPurged
+		}
 		s.returned++
-		s.lastKey = new(x.Key())
+		s.lastKey = &key
 		if !s.yield(x, nil) {
-			return false
+			return true, nil
 		}
 	}
-	return true
+	s.isKeySplit = b.isKeySplit
+	return false, nil
+}
+
+// batch is the rows that were read together. The row of an unreadable partition is nil.
+type batch struct {
+	exchanges []*table.Exchange
+	// isFull is true if more rows would have exceeded maxBatchBytes.
+	isFull bool
+	// isKeySplit is true if the row after the batch has the key of its last row.
+	isKeySplit bool
+}
+
+// batchReader reads the rows of a merger. It owns the merger and its plan, and can be closed concurrently.
+type batchReader struct {
+	projection table.Projection
+
+	mu sync.Mutex
+	// merger is nil once the reader is closed.
+	merger *merger
+}
+
+// next returns up to count rows, and none only at the end. The error is errPurged if the reader is closed.
+func (r *batchReader) next(ctx context.Context, count int) (batch, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := r.merger
+	if m == nil {
+		return batch{}, errPurged
+	}
+
+	refs, err := m.peek(ctx, count)
+	if err != nil || len(refs) == 0 {
+		return batch{}, err
+	}
+	exchanges, err := m.read(ctx, refs, r.projection)
+	if err != nil {
+		return batch{}, err
+	}
+
+	count = len(exchanges)
+	isKeySplit := count < len(m.queue) && m.queue[count].hasSameKey(m.queue[count-1])
+	m.consume(count)
+	return batch{exchanges: exchanges, isFull: count < len(refs), isKeySplit: isKeySplit}, nil
+}
+
+func (r *batchReader) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.merger != nil {
+		r.merger.close()
+		r.merger.plan.close()
+		r.merger = nil
+	}
 }
 
 // read returns the rows for as many of the first references as fit into a batch, and for at least one. The row of an

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -146,4 +147,45 @@ func TestSelectDoesNotResumeBetweenEqualKeys(t *testing.T) {
 	if !errors.Is(err, table.ErrConflict) {
 		t.Errorf("got %v, want a conflict", err)
 	}
+}
+
+func TestPurgeRestartsASelectThatCanStillReadErasedRows(t *testing.T) {
+	s, engine := newStorage(t, table.Rows{row("a", 1), row("b", 2), row("c", 2), row("d", 3), row("e", 4)})
+	erased := []string{"b", "d"}
+	got := must(selectIDs(t.Context(), engine, table.Query{OldestFirst: true}, func() {
+		if len(erased) > 0 {
+			s.files[0].erase(erased[0])
+			erased = erased[1:]
+			engine.Purge()
+		}
+	}))
+	expectEqual(t, "rows", got, "a c e")
+}
+
+func TestPurgeDoesNotResumeBetweenEqualKeys(t *testing.T) {
+	_, engine := newStorage(t, table.Rows{row("same", 0), row("same", 0)})
+	if _, err := selectIDs(t.Context(), engine, table.Query{}, engine.Purge); !errors.Is(err, table.ErrConflict) {
+		t.Errorf("got %v, want a conflict", err)
+	}
+}
+
+func TestPurgeReleasesTheFilesOfAStalledSelect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, engine := newStorage(t, consecutiveFiles(2, 2)...)
+		got := must(selectIDs(t.Context(), engine, table.Query{}, func() {
+			engine.Purge()
+			synctest.Wait()
+			expectEqual(t, "open snapshots and files", s.held, 0)
+		}))
+		expectEqual(t, "rows", got, "3 2 1 0")
+	})
+}
+
+func TestResumedSelectDoesNotFollowNewRows(t *testing.T) {
+	s, engine := newStorage(t, table.Rows{row("a", 1), row("b", 2)})
+	got := must(selectIDs(t.Context(), engine, table.Query{OldestFirst: true, Limit: 10}, func() {
+		s.add(row("new", 2+len(s.files)))
+		engine.Purge()
+	}))
+	expectEqual(t, "rows", got, "a b")
 }
