@@ -76,9 +76,10 @@ func TestLongConversationIsOneRowOnOnePage(t *testing.T) {
 	addChat := func(exchangeNumber int, history, prompt string) {
 		timestamp := start.Add(time.Duration(exchangeNumber) * time.Second)
 		request := `{"messages":[` + history + `{"role":"user","content":"` + prompt + `"}]}`
+		const response = `{"choices":[{"message":{"content":"OK"}}]}`
 		server.addEvents(
 			newEvent("request", exchangeNumber, timestamp, request, attributes...),
-			newEvent("response", exchangeNumber, timestamp, `{"choices":[{"message":{"content":"OK"}}]}`, attributes...),
+			newEvent("response", exchangeNumber, timestamp, response, attributes...),
 		)
 	}
 

@@ -159,7 +159,8 @@ func assertDisplayedWordsSearchable(
 
 			filter := table.Filter{Where: map[string]string{"correlation_id": row.CorrelationID}, Text: word}
 			if count, err := server.table.Count(t.Context(), filter); err != nil || count.Exchanges != 1 {
-				t.Errorf("%s: search for %q: got %d rows and error %v, want 1 row", row.Path, word, count.Exchanges, err)
+				t.Errorf("%s: search for %q: got %d rows and error %v, want 1 row",
+					row.Path, word, count.Exchanges, err)
 			}
 			if countRowsWithSQL(t, db, server.dir, word) == 0 {
 				t.Errorf("%s: SQL query for %q: got no rows, want at least one", row.Path, word)

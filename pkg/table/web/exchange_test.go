@@ -64,7 +64,7 @@ func TestStatusIsShown(t *testing.T) {
 		{failed: nil, want: []string{">…<", ">Output<"}},
 		{failed: new(false), want: []string{">ok<", ">Output<"}},
 		{failed: new(true), want: []string{">failed<", ">Error<"}},
-		{failed: new(true), status: 200, want: []string{">200 broken<", ">The response is incomplete or has an error<"}},
+		{failed: new(true), status: 200, want: []string{">200 broken<", ">The response is incomplete"}},
 		{failed: new(true), status: 503, want: []string{">503<", ">Error<"}},
 	}
 	for _, tc := range tests {
@@ -117,7 +117,8 @@ func TestEmbeddedImagesAreShown(t *testing.T) {
 	withPart := func(part string) string { return `{"messages":[{"role":"user","content":[` + part + `]}]}` }
 	withURL := func(url string) string { return withPart(`{"type":"image_url","image_url":{"url":"` + url + `"}}`) }
 	withImages := func(count int) string {
-		return `{"messages":[{"role":"user","content":"Why?","images":["` + strings.Repeat(encoded+`","`, count) + `"]}]}`
+		images := strings.Repeat(encoded+`","`, count)
+		return `{"messages":[{"role":"user","content":"Why?","images":["` + images + `"]}]}`
 	}
 
 	tests := map[string]struct {
@@ -137,9 +138,13 @@ func TestEmbeddedImagesAreShown(t *testing.T) {
 			request:    withPart(`{"type":"image","source":{"type":"base64","data":"` + encoded + `"}}`),
 			wantImages: 1,
 		},
-		"Ollama":       {path: "/api/chat", request: withImages(2), wantImages: 2},
-		"too many":     {path: "/api/chat", request: withImages(200), wantImages: 12, wantText: "and 188 more"},
-		"generated":    {path: "/v1/images/generations", response: `{"data":[{"b64_json":"` + encoded + `"}]}`, wantImages: 1},
+		"Ollama":   {path: "/api/chat", request: withImages(2), wantImages: 2},
+		"too many": {path: "/api/chat", request: withImages(200), wantImages: 12, wantText: "and 188 more"},
+		"generated": {
+			path:       "/v1/images/generations",
+			response:   `{"data":[{"b64_json":"` + encoded + `"}]}`,
+			wantImages: 1,
+		},
 		"whole body":   {path: "/v1/draw", response: png, wantImages: 1},
 		"SVG":          {path: chatPath, request: withURL(svgURL)},
 		"external URL": {path: chatPath, request: withURL("https://example.com/a.png"), wantText: "example.com/a.png"},

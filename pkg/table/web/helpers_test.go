@@ -77,7 +77,9 @@ func (s *memoryStore) Erase(context.Context, table.Filter) (table.Erasure, error
 	panic("the web UI must not erase")
 }
 
-func (s *memoryStore) SaveReplay(context.Context, string, iter.Seq2[*table.Exchange, error], func() []byte) (string, error) {
+func (s *memoryStore) SaveReplay(
+	context.Context, string, iter.Seq2[*table.Exchange, error], func() []byte,
+) (string, error) {
 	panic("the web UI must not save replays")
 }
 
@@ -161,7 +163,8 @@ type client struct {
 }
 
 func newClient(t *testing.T, store *memoryStore) client {
-	return client{t: t, handler: web.New(web.Options{Store: store, Replays: store, AllowLoopback: true, Now: fixedClock})}
+	options := web.Options{Store: store, Replays: store, AllowLoopback: true, Now: fixedClock}
+	return client{t: t, handler: web.New(options)}
 }
 
 func (c client) do(method, target string, form url.Values) page {
@@ -170,7 +173,7 @@ func (c client) do(method, target string, form url.Values) page {
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	recorder := httptest.NewRecorder()
 	c.handler.ServeHTTP(recorder, request)
-	return page{t: c.t, url: target, status: recorder.Code, header: recorder.Result().Header, body: recorder.Body.String()}
+	return page{t: c.t, url: target, status: recorder.Code, header: recorder.Header(), body: recorder.Body.String()}
 }
 
 // get returns a page that must have status 200 and, if it has a layout, must be rendered to its end.

@@ -50,7 +50,8 @@ func TestPagingShowsEachConversationOnce(t *testing.T) {
 	// The turns of the long conversation lie between the rows of all pages.
 	store := newStore()
 	for n := 1; n <= 120; n++ {
-		store.rows = append(store.rows, newTurn(2*n, fmt.Sprint("c", n), fmt.Sprint(n), "ok"), newTurn(2*n+1, "long", "long", "ok"))
+		store.rows = append(store.rows, newTurn(2*n, fmt.Sprint("c", n), fmt.Sprint(n), "ok"))
+		store.rows = append(store.rows, newTurn(2*n+1, "long", "long", "ok"))
 	}
 	c := newClient(t, store)
 
@@ -202,7 +203,8 @@ func TestCharts(t *testing.T) {
 func TestUnreadableFilesAreNamed(t *testing.T) {
 	store := newStore(newTurn(1, "c", "one", "ok"))
 	for n := range 12 {
-		store.unreadable = append(store.unreadable, &table.UnreadableError{File: fmt.Sprintf("f%02d", n), Reason: "corrupt"})
+		file := &table.UnreadableError{File: fmt.Sprintf("f%02d", n), Reason: "corrupt"}
+		store.unreadable = append(store.unreadable, file)
 	}
 	c := newClient(t, store)
 

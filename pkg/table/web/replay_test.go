@@ -28,11 +28,17 @@ func newReplayStore(t *testing.T) *memoryStore {
 	results[0].Output, results[0].Outcome = "It is grey", replay.OutcomeChanged
 
 	report, err := json.Marshal(replay.Report{
-		Requests:    len(results),
-		Outcomes:    map[string]int{replay.OutcomeSame: 60, replay.OutcomeChanged: 1},
-		Skipped:     map[string]int{"gRPC": 3},
-		LatencyMS:   replay.LatencyChange{Before: &replay.Quantiles{P50: 10, P99: 40}, Now: &replay.Quantiles{P50: 20, P99: 30}},
-		Tokens:      replay.TokenChange{Before: replay.Tokens{Input: 5, Output: 6}, Now: replay.Tokens{Input: 7, Output: 8}},
+		Requests: len(results),
+		Outcomes: map[string]int{replay.OutcomeSame: 60, replay.OutcomeChanged: 1},
+		Skipped:  map[string]int{"gRPC": 3},
+		LatencyMS: replay.LatencyChange{
+			Before: &replay.Quantiles{P50: 10, P99: 40},
+			Now:    &replay.Quantiles{P50: 20, P99: 30},
+		},
+		Tokens: replay.TokenChange{
+			Before: replay.Tokens{Input: 5, Output: 6},
+			Now:    replay.Tokens{Input: 7, Output: 8},
+		},
 		Interrupted: "canceled",
 	})
 	if err != nil {

@@ -36,7 +36,8 @@ func startRecorder(t *testing.T, response string) (string, <-chan receivedReques
 	requests := make(chan receivedRequest, 10)
 	return startModel(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		requests <- receivedRequest{r.URL.Path, r.Header.Get("Content-Type"), r.Header.Get("Authorization"), string(body)}
+		contentType, authorization := r.Header.Get("Content-Type"), r.Header.Get("Authorization")
+		requests <- receivedRequest{r.URL.Path, contentType, authorization, string(body)}
 		_, _ = io.WriteString(w, response)
 	}), requests
 }
@@ -71,10 +72,14 @@ func TestResendMarksDifferences(t *testing.T) {
 		wantVerdict       string
 	}{
 		"chat": {
-			recorded:    newChat(1, "Why?", "It is blue, today."),
-			request:     chatRequest("Why not?"),
-			response:    stream,
-			wantTexts:   []string{"Why<ins> not</ins>?", "It is <del>blue</del>, today.", "It is <ins>grey</ins>, today."},
+			recorded: newChat(1, "Why?", "It is blue, today."),
+			request:  chatRequest("Why not?"),
+			response: stream,
+			wantTexts: []string{
+				"Why<ins> not</ins>?",
+				"It is <del>blue</del>, today.",
+				"It is <ins>grey</ins>, today.",
+			},
 			wantVerdict: "of the output changed",
 		},
 		"prediction": {
@@ -124,7 +129,8 @@ func TestResendIsRefused(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			c := client{t: t, handler: web.New(web.Options{Store: store, Replays: store, AllowLoopback: tc.allowLoopback})}
+			options := web.Options{Store: store, Replays: store, AllowLoopback: tc.allowLoopback}
+			c := client{t: t, handler: web.New(options)}
 			p := c.do(http.MethodPost, pathOf(tc.exchange)+"/resend", url.Values{"url": {tc.url}, "request": {"{}"}})
 			p.assertStatus(http.StatusBadRequest)
 			p.assertContains(tc.wantText)

@@ -41,8 +41,8 @@ type Options struct {
 	// Store and Replays are required.
 	Store   table.Store
 	Replays table.ReplayStore
-	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one it
-	// runs in a pod, where localhost is the table server itself.
+	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
+	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
 	// Now defaults to time.Now, and Logger to no logging.
 	Now    func() time.Time

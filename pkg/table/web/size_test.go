@@ -65,7 +65,9 @@ func TestExchangePagesAreProportionalToTheBodies(t *testing.T) {
 			c := newClient(t, newStore(x))
 
 			path := pathOf(x)
-			targets := []string{"/", "/conversation/c", path, path + "?_format=json", path + "?_format=raw", path + "/resend"}
+			targets := []string{
+				"/", "/conversation/c", path, path + "?_format=json", path + "?_format=raw", path + "/resend",
+			}
 			for _, target := range targets {
 				assertProportional(t, 2*len(body), func() page { return c.get(target) })
 			}
