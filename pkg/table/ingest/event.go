@@ -45,22 +45,22 @@ func parseKind(eventType string) (table.EventKind, bool) {
 }
 
 // convertEvent maps the attributes and the data of a CloudEvent to columns. An invalid attribute counts as absent.
-func convertEvent(source *cloudevents.Event, kind table.EventKind, now, latest time.Time) *table.Event {
+func convertEvent(cloudEvent *cloudevents.Event, kind table.EventKind, now, latest time.Time) *table.Event {
 	event := &table.Event{Kind: kind}
-	event.Time, event.ReceivedAt = plausibleTimes(source.Time(), now, latest)
+	event.Time, event.ReceivedAt = plausibleTimes(cloudEvent.Time(), now, latest)
 
-	attributes := newAttributes(source)
-	setCommonColumns(&event.Exchange, source, attributes)
-	setEventID(event, source, attributes)
+	attributes := newAttributes(cloudEvent)
+	setCommonColumns(&event.Exchange, cloudEvent, attributes)
+	setEventID(event, cloudEvent, attributes)
 
 	switch kind {
 	case table.KindRequest:
-		setRequestColumns(event, source, attributes)
+		setRequestColumns(event, cloudEvent, attributes)
 	case table.KindResponse, table.KindFailure:
-		setResponseColumns(event, source, attributes)
+		setResponseColumns(event, cloudEvent, attributes)
 	case table.KindReport:
 		var report struct{ Final bool }
-		_ = json.Unmarshal(source.Data(), &report) // Its sequence number counts even if its data is unreadable.
+		_ = json.Unmarshal(cloudEvent.Data(), &report) // Its sequence number counts even if its data is unreadable.
 		event.IsFinal = report.Final
 	}
 	return event
@@ -80,26 +80,26 @@ func plausibleTimes(sent, now, latest time.Time) (sentAt, receivedAt time.Time) 
 	return sent, now
 }
 
-func setEventID(event *table.Event, source *cloudevents.Event, attributes attributes) {
+func setEventID(event *table.Event, cloudEvent *cloudevents.Event, attributes attributes) {
 	agent := validName(attributes.text("agentinstance"))
 	sequence := attributes.count("agentsequence")
 	if agent == "" || sequence == nil || *sequence == 0 {
 		// A client of KServe's logger can give many exchanges the same ID.
-		event.ID = table.NewDigest(source.Source(), source.ID(), source.Type(), source.Time().String())
+		event.ID = table.NewDigest(cloudEvent.Source(), cloudEvent.ID(), cloudEvent.Type(), cloudEvent.Time().String())
 		return
 	}
-	event.ID = table.NewDigest(source.Source(), source.ID(), source.Type())
+	event.ID = table.NewDigest(cloudEvent.Source(), cloudEvent.ID(), cloudEvent.Type())
 	event.Sequence = uint64(*sequence)
 	event.Exchange.Agent = agent
 }
 
-func setCommonColumns(x *table.Exchange, source *cloudevents.Event, attributes attributes) {
+func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attributes attributes) {
 	x.Namespace = validName(attributes.text("namespace"))
-	x.Source = source.Source()
+	x.Source = cloudEvent.Source()
 	x.Service = cmp.Or(validName(attributes.text("inferenceservicename")), validName(x.Source))
 	x.Component = attributes.text("component")
 	x.Revision = attributes.text("revision")
-	x.Path = cmp.Or(attributes.decoded["subject"], source.Subject())
+	x.Path = cmp.Or(attributes.decoded["subject"], cloudEvent.Subject())
 
 	x.Metadata = attributes.metadata()
 	x.UserID = x.Metadata["userid"]
@@ -107,12 +107,12 @@ func setCommonColumns(x *table.Exchange, source *cloudevents.Event, attributes a
 
 	x.RequestID = attributes.text("clientrequestid")
 	// KServe's logger gives both events the same ID instead.
-	x.CorrelationID = cmp.Or(attributes.text("correlationid"), source.ID())
+	x.CorrelationID = cmp.Or(attributes.text("correlationid"), cloudEvent.ID())
 	x.TraceID, x.SpanID = parseTraceParent(attributes.text("traceparent"))
 	x.SampledRate = attributes.count("sampledrate")
 }
 
-func setRequestColumns(event *table.Event, source *cloudevents.Event, attributes attributes) {
+func setRequestColumns(event *table.Event, cloudEvent *cloudevents.Event, attributes attributes) {
 	x := &event.Exchange
 	x.Time = table.NewTimestamp(event.Time)
 	x.RequestSequence = int64(event.Sequence)
@@ -122,16 +122,16 @@ func setRequestColumns(event *table.Event, source *cloudevents.Event, attributes
 	x.RequestModel = attributes.text("genairequestmodel")
 	x.Model = x.RequestModel
 
-	x.RequestType = source.DataContentType()
+	x.RequestType = cloudEvent.DataContentType()
 	x.RequestJSONBytes = attributes.count("inferenceheaderlen")
 	x.RequestOmitted = attributes.text("omitted")
-	x.SetRequestBody(source.Data())
+	x.SetRequestBody(cloudEvent.Data())
 	if x.RequestOmitted == "" {
-		x.RequestBytes = new(int64(len(source.Data())))
+		x.RequestBytes = new(int64(len(cloudEvent.Data())))
 	}
 }
 
-func setResponseColumns(event *table.Event, source *cloudevents.Event, attributes attributes) {
+func setResponseColumns(event *table.Event, cloudEvent *cloudevents.Event, attributes attributes) {
 	x := &event.Exchange
 	x.Time = table.NewTimestamp(event.Time)
 	if duration := attributes.count("durationms"); duration != nil && *duration <= maxDuration.Milliseconds() {
@@ -155,12 +155,12 @@ func setResponseColumns(event *table.Event, source *cloudevents.Event, attribute
 	x.OutputTokens = attributes.count("genaioutputtokens")
 	x.ReasoningTokens = attributes.count("genaireasoningtokens")
 
-	x.ResponseType = source.DataContentType()
+	x.ResponseType = cloudEvent.DataContentType()
 	x.ResponseJSONBytes = attributes.count("inferenceheaderlen")
 	x.ResponseOmitted = attributes.text("omitted")
-	x.SetResponseBody(source.Data())
+	x.SetResponseBody(cloudEvent.Data())
 	if x.ResponseOmitted == "" {
-		x.ResponseBytes = new(int64(len(source.Data())))
+		x.ResponseBytes = new(int64(len(cloudEvent.Data())))
 	}
 }
 
