@@ -66,7 +66,8 @@ func convertEvent(cloudEvent *cloudevents.Event, kind table.EventKind, now, late
 	return event
 }
 
-// plausibleTimes returns when an event was sent and received. If one clock is wrong, the other one stands in for it.
+// plausibleTimes returns when an event was sent and received. If the sender's or the table's clock is wrong, the other
+// one stands in for it. latest is the result of Options.LatestTime.
 func plausibleTimes(sent, now, latest time.Time) (sentAt, receivedAt time.Time) {
 	if now.Before(table.MinPlausibleTime) {
 		return sent, sent
@@ -228,7 +229,8 @@ func (a attributes) count(name string) *int64 {
 	return new(count)
 }
 
-// metadata returns the user-defined attributes, those of a tool call, and the list of omitted attributes.
+// metadata returns the user-defined attributes, those of a tool call, and the list of omitted attributes. Any attribute
+// whose name is not reserved counts as user-defined, even if it also fills a column.
 func (a attributes) metadata() map[string]string {
 	var pairs map[string]string
 	if annotations := a.text("annotations"); annotations != "" {

@@ -60,8 +60,8 @@ func (p *Pipeline) prepareEvent(event *table.Event) {
 }
 
 // FinalizeRow completes a row whose events came from a Handler: it redacts what the response repeats of a redacted
-// request, and sets ConversationID. Call it after a join or an expiry, and again after a backfill. An event
-// has a ConversationID before only if it suffices to derive one.
+// request, and sets ConversationID. Call it after a join or an expiry, and again after a backfill. Until
+// then, an event has a ConversationID only if one can be derived from that event alone.
 func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	if p.redactor.redactInputRepeats(x) {
 		x.DecodeBodies()

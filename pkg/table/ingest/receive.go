@@ -27,7 +27,7 @@ const MaxHeaderBytes = 32 << 10
 const (
 	// maxEventBytes bounds the HTTP body. It fits a payload of 16 MiB in base64.
 	maxEventBytes = 32 << 20
-	// A sender may take readGracePeriod, plus one second for each minBytesPerSecond that it has sent.
+	// The read timeout is readGracePeriod, plus the time that the bytes received so far take at minBytesPerSecond.
 	readGracePeriod   = 10 * time.Second
 	minBytesPerSecond = 1 << 20
 )
@@ -83,7 +83,8 @@ func readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]by
 	}
 }
 
-// growBuffer doubles a buffer, but not beyond the announced length and one byte in which to find the end.
+// growBuffer doubles a buffer, up to Content-Length plus one byte. The extra byte leaves room for the read that
+// returns io.EOF.
 func growBuffer(buffer []byte, contentLength int64) []byte {
 	const unknownLengthBytes = 1 << 10
 
@@ -94,7 +95,7 @@ func growBuffer(buffer []byte, contentLength int64) []byte {
 	return append(make([]byte, 0, size), buffer...)
 }
 
-// trimBuffer frees the unused half of a buffer, because the row keeps the body for a long time.
+// trimBuffer frees unused capacity above an eighth of the length, because the row keeps the body for a long time.
 func trimBuffer(buffer []byte) []byte {
 	if unused := cap(buffer) - len(buffer); unused > len(buffer)/8 {
 		return bytes.Clone(buffer)
