@@ -22,7 +22,8 @@ type staged struct {
 	// commit must succeed before the event is acknowledged. For a duplicate, it covers the original.
 	commit *commit
 	// newRow is the row that the event has created, or nil.
-	newRow     *table.Exchange
+	newRow *table.Exchange
+	// isOverfull is true if the open segment is full, or if too many events are pending.
 	isOverfull bool
 }
 
@@ -33,6 +34,7 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	}
 	result, err := h.stage(event)
 	if errors.Is(err, errNeedsRollback) {
+		// update rolls back before it calls the function, so the function has nothing left to do.
 		if err = h.update(func() error { return nil }); err == nil {
 			result, err = h.stage(event)
 		}
@@ -58,6 +60,7 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 
 var errNeedsRollback = errors.New("an earlier write has failed")
 
+// stage deduplicates an event and writes it to the log, without waiting for an fsync.
 func (h *Head) stage(event *table.Event) (result staged, err error) {
 	arrival := newReceipt(event)
 	key := joinKey(&event.Exchange)
@@ -105,8 +108,9 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 	}
 
 	isRequest := event.Kind == table.KindRequest
-	if isOtherRequest := other.Failed == nil; isRequest == isOtherRequest {
-		// A client of KServe's logger gave two exchanges the same ID.
+	isOtherRequest := other.Failed == nil // Only a response or a failure sets Failed.
+	if isRequest == isOtherRequest {
+		// A client of KServe's logger gave two exchanges the same ID. The earlier event becomes a row of its own.
 		return other, h.write(h.rowEntry(key, other), waiting)
 	}
 	request, response := other, &event.Exchange

@@ -103,7 +103,7 @@ func (h *Head) removePending(key table.Digest) {
 	}
 }
 
-// await returns once a commit has finished. The first caller to get the token syncs for all. It needs no lock.
+// await returns once a commit has finished. The first caller to get h.syncToken syncs for all. Call it without locks.
 func (h *Head) await(c *commit) error {
 	if c == nil {
 		return nil
@@ -165,7 +165,7 @@ func (h *Head) makeDurable() error {
 	return nil
 }
 
-// lock takes both locks.
+// lock takes h.syncToken and then h.mu. Other comments call these "both locks".
 func (h *Head) lock() {
 	h.syncToken <- struct{}{}
 	h.mu.Lock()

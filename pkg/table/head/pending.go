@@ -41,8 +41,8 @@ func anyEvent(pendingEvent) bool {
 	return true
 }
 
-// ExpirePending makes a row of each pending event that arrived at or before one time, or after another. Without the
-// second bound, an event that arrived while the clock was ahead would wait for ever. Equal times expire all events.
+// ExpirePending makes a row of each pending event whose arrival time is outside the interval (before, after]. Without
+// the upper bound, an event that arrived while the clock was ahead would wait forever. Equal times expire all events.
 func (h *Head) ExpirePending(before, after time.Time) error {
 	var due []keyedEvent
 	err := h.update(func() error {
