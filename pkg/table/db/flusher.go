@@ -29,7 +29,7 @@ type flusher struct {
 	teamBy string
 
 	// attempts has an entry for each segment that may have blocks already. It lists those that are known to be durable,
-	// which a retry must skip: another engine may have compacted them since. The write lock guards it.
+	// which a retry must skip: another engine may have compacted them since. DB.writeLock guards it.
 	attempts map[uuid.UUID]map[block.Name]bool
 	// flushes counts the flushed segments.
 	flushes atomic.Uint64
@@ -56,7 +56,7 @@ func newFlusher(h *head.Head, files *fileStore, purger *purger, teamBy string) *
 	return f
 }
 
-// flushClosed flushes the segments that are closed now. One that fails does not stop the others. It needs the write lock.
+// flushClosed flushes the segments that are closed now. One that fails does not stop the others. It needs DB.writeLock.
 func (f *flusher) flushClosed(ctx context.Context) error {
 	var errs []error
 	for _, id := range f.head.ClosedSegments() {

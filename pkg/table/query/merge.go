@@ -27,7 +27,7 @@ func (d direction) compare(a, b table.Timestamp) int {
 	return int(d) * cmp.Compare(a, b)
 }
 
-// ends returns the end of a period that a query reaches first, and the other.
+// ends returns the bounds of a period in the order in which the query reaches them.
 func (d direction) ends(times table.TimeRange) (first, last table.Timestamp) {
 	if d == oldestFirst {
 		return times.Min, times.Max
@@ -47,7 +47,7 @@ type cursor struct {
 	release   func()
 	// unmerged has the matching rows that are not in the merger's queue yet, in the order of the query.
 	unmerged []timedRow
-	// unconsumed also counts those in the queue. The partition is released when it reaches zero.
+	// unconsumed counts the unmerged rows and those in the queue. The partition is released when it reaches zero.
 	unconsumed int
 	// isUnreadable is set if the partition turns out to be corrupt. Its references stay, but give no values or rows.
 	isUnreadable bool
@@ -72,7 +72,7 @@ type merger struct {
 	// after is the key after which the queue starts, or nil.
 	after *table.Key
 
-	// unopened has the partition that the query reaches first at its beginning.
+	// unopened has the partitions that are not open yet, in the order in which the query reaches them.
 	unopened []Partition
 	// openCount is how many partitions are opened next. It grows, so that a short query opens few.
 	openCount int
@@ -234,7 +234,7 @@ func (m *merger) scan(ctx context.Context, refs []reference, column *table.Colum
 	})
 }
 
-// referenceGroup is those of a list of references that are in one partition.
+// referenceGroup is the part of a list of references that points to one partition.
 type referenceGroup struct {
 	cursor *cursor
 	rows   table.Selection

@@ -203,6 +203,7 @@ func selectByKey(
 		return kept, err
 	}
 
+	// A scan skips NULL values, so each row starts with the order of an empty correlation ID.
 	orders := slices.Repeat([]int{strings.Compare("", bound.CorrelationID)}, len(tied))
 	err = scanIndexed(ctx, set, table.CorrelationIDColumn, tied, func(i int, value table.Value) {
 		orders[i] = strings.Compare(value.Text, bound.CorrelationID)
