@@ -15,7 +15,8 @@ SPDX-License-Identifier: Apache-2.0
 // that they can fail.
 //
 // The tests named TestTable* do the same for the table server. They send it valid and malicious events, corrupt its
-// files, skew its clock and kill it. Afterwards every valid exchange must be present, and no erased data may remain.
+// blocks and its head, skew its clock, and kill it: at random, and at each fsync of a flush or an erasure. Afterwards
+// every valid exchange must be present, and no erased data may remain.
 //
 // To run each scenario once, or 50 times with different random choices:
 //

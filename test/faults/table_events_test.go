@@ -83,6 +83,15 @@ func (e *expectedExchange) userID() string {
 	return e.plan.prefix
 }
 
+// bodies returns the bodies of the exchange's events.
+func (e *expectedExchange) bodies() []string {
+	var bodies []string
+	for _, event := range e.events {
+		bodies = append(bodies, string(event.data))
+	}
+	return bodies
+}
+
 // eventFormat returns the attributes of the two events of an exchange, as one kind of producer would set them.
 type eventFormat func(plan exchangePlan, start time.Time) (request, response eventAttributes)
 

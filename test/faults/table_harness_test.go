@@ -45,7 +45,7 @@ type tableHarness struct {
 	exchanges map[string]*expectedExchange
 	// exchangeCount is the number of generated exchanges, valid or malicious.
 	exchangeCount uint64
-	// corruptFiles holds the base names of the files that the server must report as unreadable.
+	// corruptFiles holds the base names, or parts of them, of the files that the server must report as unreadable.
 	corruptFiles []string
 	// startDay is the UTC day on which the test began.
 	startDay time.Time

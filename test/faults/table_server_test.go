@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 
@@ -30,6 +32,8 @@ const (
 	tableServerCommand = "table"
 	// listenerFD is the descriptor of the first entry in exec.Cmd.ExtraFiles.
 	listenerFD = 3
+	// stallHeader has the number of the fsync at which an operation stalls, counted from 1.
+	stallHeader = "Stall-At-Sync"
 )
 
 // tableServer is the table server under test. Unlike `sidenote table`, it uses a single port, keeps its segments small,
@@ -37,6 +41,7 @@ const (
 type tableServer struct {
 	*server.Server
 	clockSkew atomic.Int64
+	syncer    stallingSyncer
 
 	// cycleMu serializes the flush cycles, and guards uptime.
 	cycleMu sync.Mutex
@@ -51,10 +56,11 @@ func runTableServer(dir string) {
 		panic(err)
 	}
 
-	s := new(tableServer)
+	s := &tableServer{syncer: stallingSyncer{stalled: make(chan struct{})}}
 	s.Server, err = server.Open(server.Options{
 		DB: db.Options{
 			Dir:           dir,
+			Syncer:        &s.syncer,
 			SegmentBytes:  20_000,
 			RetentionDays: 30,
 			Now:           func() time.Time { return time.Now().Add(time.Duration(s.clockSkew.Load())) },
@@ -77,6 +83,13 @@ func runTableServer(dir string) {
 		ui.ServeHTTP(w, r)
 	})
 	mux.HandleFunc("POST /flush", s.handleFlush)
+	mux.Handle("POST /stall/flush", s.stallHandler(func(*http.Request) error {
+		return s.DB.Flush(context.Background())
+	}))
+	mux.Handle("POST /stall/erase", s.stallHandler(func(r *http.Request) error {
+		_, err := s.DB.Erase(context.Background(), userFilter(r.URL.Query().Get("userid")))
+		return err
+	}))
 	panic(http.Serve(listener, mux))
 }
 
@@ -92,5 +105,54 @@ func (s *tableServer) handleFlush(w http.ResponseWriter, r *http.Request) {
 	ctx := context.Background()
 	if err := errors.Join(parseErr, s.DB.Tick(ctx, s.uptime), s.DB.Flush(ctx)); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+// stallHandler runs an operation up to the fsync in stallHeader. The status is 202 if the operation has stalled there,
+// and the server must then be killed. It is 200 if the operation has completed before.
+func (s *tableServer) stallHandler(operation func(*http.Request) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		syncNumber, err := strconv.ParseInt(r.Header.Get(stallHeader), 10, 64)
+		if err != nil {
+			panic(err)
+		}
+		s.syncer.remaining.Store(syncNumber)
+
+		done := make(chan error, 1)
+		go func() { done <- operation(r) }()
+		select {
+		case <-s.syncer.stalled:
+			w.WriteHeader(http.StatusAccepted)
+		case err := <-done:
+			s.syncer.remaining.Store(0)
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusInternalServerError)
+			}
+		}
+	}
+}
+
+// stallingSyncer syncs to the disk, but can block one call for ever. Each step of a change to the table's files ends
+// with an fsync, so a kill during that call hits the moment between two steps.
+type stallingSyncer struct {
+	// remaining counts down to the call that blocks. No call does if it is 0 or less.
+	remaining atomic.Int64
+	stalled   chan struct{}
+}
+
+func (s *stallingSyncer) SyncFile(file *os.File) error {
+	s.stallIfDue()
+	return fsync.Disk{}.SyncFile(file)
+}
+
+func (s *stallingSyncer) SyncDir(path string) error {
+	s.stallIfDue()
+	return fsync.Disk{}.SyncDir(path)
+}
+
+func (s *stallingSyncer) stallIfDue() {
+	if s.remaining.Add(-1) == 0 {
+		close(s.stalled)
+		select {}
 	}
 }

@@ -224,11 +224,14 @@ func eraseUser(h *tableHarness, userID string) {
 	var erasedCount int
 	var erasedEvents []tableEvent
 	for _, exchange := range h.exchanges {
-		if exchange.userID() == userID && !exchange.erased {
-			exchange.erased = true
-			erasedCount++
-			erasedEvents = append(erasedEvents, exchange.events...)
+		if exchange.userID() != userID {
+			continue
 		}
+		if !exchange.erased {
+			erasedCount++
+		}
+		exchange.erased = true
+		erasedEvents = append(erasedEvents, exchange.events...)
 	}
 
 	// After a kill, the count covers only what the interrupted attempt had not yet erased.

@@ -206,10 +206,7 @@ func (h *tableHarness) checkRows(sourceName string, rows []tableRow) {
 		var wantBodies []string
 		if !exchange.erased {
 			wantRows = 1
-			wantBodies = []string{
-				string(exchange.plan.body(requestDirection)),
-				string(exchange.plan.body(responseDirection)),
-			}
+			wantBodies = exchange.bodies()
 		}
 
 		slices.Sort(wantBodies)
