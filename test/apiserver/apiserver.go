@@ -16,7 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,6 +41,8 @@ import (
 	"knative.dev/pkg/ptr"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
+
+	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 // LocalImagePrefix replaces "ko://" in the image names of manifests. Knative does not resolve the tags of such images,
@@ -261,18 +263,16 @@ func StartProcess(t testing.TB, env []string, program string, args ...string) *e
 	return cmd
 }
 
-// FreePorts returns count distinct loopback ports that are not in use at the time of the call.
+// FreePorts returns count distinct loopback ports for servers that start later. See [freeport.Reserve].
 func FreePorts(t testing.TB, count int) []int {
 	t.Helper()
 	var ports []int
 	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		address, err := freeport.Reserve()
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The listeners stay open until the function returns, so that no port is assigned twice.
-		defer listener.Close()
-		ports = append(ports, listener.Addr().(*net.TCPAddr).Port)
+		ports = append(ports, int(netip.MustParseAddrPort(address).Port()))
 	}
 	return ports
 }

@@ -23,6 +23,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/test/freeport"
 	"github.com/sidenote-dev/sidenote/test/queueproxy"
 )
 
@@ -337,7 +338,7 @@ func generateLoad(
 // startSinkProcess runs this program again as the sink. It uses the SCHED_IDLE policy so that, like a Broker on another
 // node, it does not compete with the measured processes for CPU.
 func startSinkProcess(ctx context.Context) (*process, error) {
-	address, err := freeAddress()
+	address, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}

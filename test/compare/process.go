@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/test/freeport"
 )
 
 const (
@@ -41,7 +43,7 @@ func startProcess(cmd *exec.Cmd, address string) (*process, error) {
 
 // startAgent starts Sidenote's or KServe's agent in front of a model. env has additional NAME=value pairs.
 func startAgent(binary string, modelPort int, sinkAddress string, env ...string) (*process, error) {
-	address, err := freeAddress()
+	address, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}

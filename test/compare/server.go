@@ -39,15 +39,6 @@ func startServer(address string, handler http.Handler) (*server, error) {
 	return s, nil
 }
 
-// freeAddress returns a loopback host:port that is currently unused.
-func freeAddress() (string, error) {
-	listener, err := net.Listen("tcp", anyLoopbackPort)
-	if err != nil {
-		return "", fmt.Errorf("find a free port: %w", err)
-	}
-	return listener.Addr().String(), listener.Close()
-}
-
 // parsePort returns the port of a host:port address.
 func parsePort(address string) int {
 	_, portString, _ := net.SplitHostPort(address)
