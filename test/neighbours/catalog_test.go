@@ -31,33 +31,11 @@ var (
 func TestIcebergCatalogGuide(t *testing.T) {
 	weed := requireInstalled(t, "weed")
 	sparkSQL := requireInstalled(t, "spark/bin/spark-sql")
-	samplesDir, err := filepath.Abs("../../samples/analysts")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	// Start SeaweedFS, which provides both the bucket and the Iceberg REST catalog.
-	startProcess(t, "env", "-C", t.TempDir(), weed, "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
-		"-dir="+t.TempDir(), "-s3.config="+filepath.Join(samplesDir, "identities.json"))
-	getWithRetry(t, "http://127.0.0.1:8181")
-	runWeedShell(t, weed, "s3tables.bucket -create -name warehouse -account 000000000000")
+	samplesDir := startCatalog(t, weed)
 
 	// Start the table server, and send it the exchanges of both teams.
-	binDir := t.TempDir()
-	for _, dir := range []string{"cmd/sidenote", "cmd/sidenote-table"} {
-		build := exec.CommandContext(t.Context(), "go", "-C", "../../"+dir, "build", "-o", binDir, ".")
-		if output := runAndLog(t, build); output != "" {
-			t.Fatalf("build %s: %s", dir, output)
-		}
-	}
-	startProcess(t, "env", "-C", t.TempDir(),
-		"ICEBERG_CREDENTIAL=sidenote:sidenote-secret",
-		"AWS_ACCESS_KEY_ID=sidenote",
-		"AWS_SECRET_ACCESS_KEY=sidenote-secret",
-		filepath.Join(binDir, "sidenote-table"), "table", "--flush-interval=1s", "--listen=127.0.0.1:8080",
-		"--catalog=http://localhost:8181?warehouse=warehouse&s3.endpoint=http://localhost:8333&s3.region=us-east-1")
-	getWithRetry(t, "http://127.0.0.1:8080")
-	runAndLog(t, exec.CommandContext(t.Context(), filepath.Join(binDir, "sidenote"),
+	startCatalogTableServer(t, "--flush-interval=1s")
+	runAndLog(t, exec.CommandContext(t.Context(), buildBinary(t, "sidenote"),
 		"dev", "-f", filepath.Join(samplesDir, "models.yaml"), "--once"))
 
 	// Grant the analyst access. This fails until the table server has created the table.
@@ -91,23 +69,112 @@ func TestIcebergCatalogGuide(t *testing.T) {
 		{name: "other team's table", query: teamQueries[1][1], wantOutput: []string{"TABLE_OR_VIEW_NOT_FOUND"}},
 		{name: "yesterday's failures", query: failuresQuery, wantOutput: []string{"Time taken"}},
 	}
-	sparkWorkDir := t.TempDir() // Spark writes files to its working directory.
 	for _, tc := range tests {
-		cmd := exec.CommandContext(t.Context(), sparkSQL,
-			"--properties-file", filepath.Join(samplesDir, "spark.conf"),
-			"--conf", "spark.ui.enabled=false",
-			"-e", tc.query,
-		)
-		cmd.Dir = sparkWorkDir
-		cmd.Env = append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1", "PATH="+filepath.Dir(sparkSQL)+":"+os.Getenv("PATH"))
-
-		output := runAndLog(t, cmd)
+		output := runAndLog(t, sparkCommand(t, sparkSQL, samplesDir, "-e", tc.query))
 		for _, want := range tc.wantOutput {
 			if !strings.Contains(output, want) {
 				t.Errorf("%s: got output %s, want it to contain %q", tc.name, output, want)
 			}
 		}
 	}
+}
+
+// TestIcebergReadersReadLargePages queries a long conversation through the catalog. Both engines use other code for
+// this than for plain Parquet files, and Daft needs the files to have field IDs.
+func TestIcebergReadersReadLargePages(t *testing.T) {
+	samplesDir := startCatalog(t, requireInstalled(t, "weed"))
+
+	// The server stops at the end of this subtest, and only then flushes, so the conversation is in one file.
+	var queries []parquetQuery
+	isWritten := t.Run("write", func(t *testing.T) {
+		queries = sendConversation(t, startCatalogTableServer(t), "team-a")
+	})
+	if !isWritten || len(queries) == 0 {
+		t.Fatal("the conversation was not written")
+	}
+	var statements, want []string
+	for _, query := range queries {
+		statements = append(statements, query.sql)
+		want = append(want, query.want)
+	}
+
+	// assertOutput ignores whether values are separated by spaces, tabs or line breaks.
+	assertOutput := func(t *testing.T, cmd *exec.Cmd) {
+		var stderr strings.Builder
+		cmd.Stderr = &stderr
+		output, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", cmd, err, &stderr)
+		}
+		got := strings.Join(strings.Fields(string(output)), " ")
+		if !strings.HasSuffix(" "+got, " "+strings.Join(want, " ")) {
+			t.Errorf("got output %q, want it to end with the results %q", got, want)
+		}
+	}
+
+	t.Run("Daft", func(t *testing.T) {
+		args := append([]string{"query_catalog.py", "sidenote.team_a"}, statements...)
+		cmd := exec.CommandContext(t.Context(), requireInstalled(t, "daft/bin/python"), args...)
+		cmd.Env = append(os.Environ(), noTelemetry)
+		assertOutput(t, cmd)
+	})
+
+	t.Run("Spark", func(t *testing.T) {
+		script := strings.ReplaceAll(strings.Join(statements, ";\n"), "FROM exchanges", "FROM company.sidenote.team_a")
+		assertOutput(t, sparkCommand(t, requireInstalled(t, "spark/bin/spark-sql"), samplesDir,
+			"--conf", "spark.sql.catalog.company.credential=sidenote:sidenote-secret",
+			"--conf", "spark.sql.catalog.company.s3.access-key-id=sidenote",
+			"--conf", "spark.sql.catalog.company.s3.secret-access-key=sidenote-secret",
+			"-e", script))
+	})
+}
+
+// startCatalog starts SeaweedFS, which provides both the bucket and the Iceberg REST catalog. It returns the absolute
+// path of samples/analysts.
+func startCatalog(t *testing.T, weed string) string {
+	t.Helper()
+	samplesDir, err := filepath.Abs("../../samples/analysts")
+	if err != nil {
+		t.Fatal(err)
+	}
+	startProcess(t, "env", "-C", t.TempDir(), weed, "mini", "-ip=127.0.0.1", "-ip.bind=127.0.0.1",
+		"-dir="+t.TempDir(), "-s3.config="+filepath.Join(samplesDir, "identities.json"))
+	getWithRetry(t, "http://127.0.0.1:8181")
+	runWeedShell(t, weed, "s3tables.bucket -create -name warehouse -account 000000000000")
+	return samplesDir
+}
+
+// startCatalogTableServer starts a table server that writes to the catalog, and returns the URL for events.
+func startCatalogTableServer(t *testing.T, extraArgs ...string) string {
+	t.Helper()
+	const eventsURL = "http://127.0.0.1:8080"
+	binary := filepath.Join(t.TempDir(), "sidenote-table")
+	build := exec.CommandContext(t.Context(), "go", "-C", "../../cmd/sidenote-table", "build", "-o", binary, ".")
+	if output, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build sidenote-table: %v: %s", err, output)
+	}
+
+	args := []string{
+		"-C", t.TempDir(),
+		"ICEBERG_CREDENTIAL=sidenote:sidenote-secret",
+		"AWS_ACCESS_KEY_ID=sidenote",
+		"AWS_SECRET_ACCESS_KEY=sidenote-secret",
+		binary, "table", "--listen=127.0.0.1:8080",
+		"--catalog=http://localhost:8181?warehouse=warehouse&s3.endpoint=http://localhost:8333&s3.region=us-east-1",
+	}
+	startProcess(t, "env", append(args, extraArgs...)...)
+	getWithRetry(t, eventsURL)
+	return eventsURL
+}
+
+// sparkCommand returns a spark-sql command with the analyst's configuration.
+func sparkCommand(t *testing.T, sparkSQL, samplesDir string, extraArgs ...string) *exec.Cmd {
+	t.Helper()
+	args := []string{"--properties-file", filepath.Join(samplesDir, "spark.conf"), "--conf", "spark.ui.enabled=false"}
+	cmd := exec.CommandContext(t.Context(), sparkSQL, append(args, extraArgs...)...)
+	cmd.Dir = t.TempDir() // Spark writes files to its working directory.
+	cmd.Env = append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1", "PATH="+filepath.Dir(sparkSQL)+":"+os.Getenv("PATH"))
+	return cmd
 }
 
 // runWeedShell runs a command in SeaweedFS's admin shell and returns its output.

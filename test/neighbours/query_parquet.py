@@ -3,12 +3,13 @@
 
 """Runs SQL queries over the Parquet files of an inference table, which they see as the view "exchanges".
 
-Usage: query_parquet.py duckdb|chdb|polars|pandas|spark TABLE_DIR QUERY...
+Usage: query_parquet.py duckdb|chdb|polars|pandas|daft|spark TABLE_DIR QUERY...
 
 For each query, it prints all values of the result on one line.
 """
 
 import glob
+import re
 import sys
 
 engine, table_dir, *queries = sys.argv[1:]
@@ -61,6 +62,22 @@ def open_pandas():
     return lambda query: database.execute(query).fetchall()
 
 
+def open_daft():
+    import functools
+
+    import daft
+
+    frames = [daft.read_parquet(path) for path in sorted(glob.glob(file_pattern))]
+    exchanges = functools.reduce(daft.DataFrame.union_all_by_name, frames)
+
+    def run_query(query):
+        # Daft does not compare a timestamp with a string.
+        query = re.sub(r"'(\d{4}-\d\d-\d\d [\d:]{8})'", r"TIMESTAMP '\1 +00:00'", query)
+        return [row.values() for row in daft.sql(query, exchanges=exchanges).to_pylist()]
+
+    return run_query
+
+
 def open_spark():
     from pyspark.sql import SparkSession
 
@@ -70,7 +87,8 @@ def open_spark():
         "spark.driver.host": "127.0.0.1",
     }
     spark = SparkSession.builder.config(map=config).getOrCreate()
-    spark.read.parquet(table_dir, mergeSchema=True).createTempView("exchanges")
+    # Spark rejects table_dir itself, because head/ is not a partition.
+    spark.read.parquet(file_pattern, mergeSchema=True).createTempView("exchanges")
     return lambda query: spark.sql(query).collect()
 
 
@@ -79,6 +97,7 @@ ENGINES = {
     "chdb": open_clickhouse,
     "polars": open_polars,
     "pandas": open_pandas,
+    "daft": open_daft,
     "spark": open_spark,
 }
 

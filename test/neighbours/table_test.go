@@ -8,7 +8,10 @@ SPDX-License-Identifier: Apache-2.0
 package neighbours
 
 import (
+	"bytes"
 	"errors"
+	"io"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,7 +23,11 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
+
+// noTelemetry is the environment variable that switches off Daft's usage reports.
+const noTelemetry = "DO_NOT_TRACK=1"
 
 // parquetQuery is a query over the inference table's Parquet files.
 type parquetQuery struct {
@@ -111,12 +118,77 @@ func TestQueryEngines(t *testing.T) {
 	tableDir := t.TempDir()
 	writeSampleRows(t, tableDir)
 	writeOlderSchemaFile(t, tableDir)
+	assertEnginesReturn(t, tableDir, parquetQueries)
+}
 
+// TestQueryEnginesReadLargePages does the same for a long conversation, whose pages are much larger than is usual for
+// Parquet.
+func TestQueryEnginesReadLargePages(t *testing.T) {
+	requireInstallDir(t)
+	tableDir := t.TempDir()
+	tableServer, err := server.Open(server.Options{DB: db.Options{Dir: tableDir}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tableServer.Close()
+	events := httptest.NewServer(tableServer.EventHandler())
+	defer events.Close()
+
+	queries := sendConversation(t, events.URL, "default")
+	if err := tableServer.DB.Flush(t.Context()); err != nil {
+		t.Fatalf("flush: %v", err)
+	}
+
+	const wantPageBytes = 8 << 20
+	if got := largestRequestPage(t, tableDir); got < wantPageBytes {
+		t.Fatalf("got pages of up to %d bytes, want at least %d", got, wantPageBytes)
+	}
+	assertEnginesReturn(t, tableDir, queries)
+}
+
+// largestRequestPage returns the uncompressed size in bytes of the largest page in the column request.
+func largestRequestPage(t *testing.T, tableDir string) int64 {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(tableDir, "day=*", "*.parquet"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var largest int64
+	for _, path := range paths {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		file, err := parquet.OpenFile(bytes.NewReader(content), int64(len(content)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages := file.Root().Column("request").Pages()
+		defer pages.Close()
+		for {
+			page, err := pages.ReadPage()
+			if errors.Is(err, io.EOF) {
+				break
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			largest = max(largest, page.Size())
+		}
+	}
+	return largest
+}
+
+// assertEnginesReturn runs the queries over the files in tableDir, in one subtest for each engine.
+func assertEnginesReturn(t *testing.T, tableDir string, allQueries []parquetQuery) {
+	t.Helper()
 	engines := []queryEngine{
 		{name: "DuckDB", interpreter: "python3", module: "duckdb"},
 		{name: "ClickHouse", interpreter: "python3", module: "chdb"},
 		{name: "Polars", interpreter: "python3", module: "polars"},
 		{name: "pandas", interpreter: "pandas/bin/python", module: "pandas"},
+		{name: "Daft", interpreter: "daft/bin/python", module: "daft"},
 		{name: "Spark", interpreter: "spark/bin/python", module: "spark"},
 		{name: "hyparquet", interpreter: "node", module: "node_modules/hyparquet", usesFilters: true},
 	}
@@ -125,7 +197,7 @@ func TestQueryEngines(t *testing.T) {
 			requireInstalled(t, engine.module)
 
 			var queries, want []string
-			for _, query := range parquetQueries {
+			for _, query := range allQueries {
 				statement := query.sql
 				if engine.usesFilters {
 					statement = query.filter
@@ -165,6 +237,7 @@ func (e queryEngine) run(t *testing.T, tableDir string, queries []string) []stri
 	// When the script comes from stdin, both Python and Node.js resolve modules from the working directory.
 	cmd := exec.CommandContext(t.Context(), e.interpreter, append([]string{"-", e.module, tableDir}, queries...)...)
 	cmd.Dir = *installDir
+	cmd.Env = append(os.Environ(), noTelemetry)
 	cmd.Stdin = script
 	cmd.Stderr = os.Stderr
 	output, err := cmd.Output()
