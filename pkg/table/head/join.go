@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package head
 
 import (
-	"cmp"
-
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -20,20 +18,19 @@ func joinKey(x *table.Exchange) table.Digest {
 // answered, and at which rate failures are sampled.
 func join(request, response *table.Exchange) *table.Exchange {
 	row := *response
-	for _, column := range table.Columns {
-		if column.Type == table.TypeMap {
-			if isNull(column, response) {
-				column.Values(request, func(entry table.Value) { column.Set(&row, entry) })
-			}
-			continue
-		}
-		if value, isSet := column.Get(request); isSet && isNull(column, response) {
-			column.Set(&row, value)
-		}
-	}
+	fillNulls(&row, request)
 	row.Time = request.Time
 	row.SearchText = joinLines(request.SearchText, response.SearchText)
 	return &row
+}
+
+// fillNulls copies the columns that are NULL in x from another exchange.
+func fillNulls(x, from *table.Exchange) {
+	for _, column := range table.Columns {
+		if isNull(column, x) {
+			column.Values(from, func(value table.Value) { column.Set(x, value) })
+		}
+	}
 }
 
 func isNull(column *table.Column, x *table.Exchange) bool {
@@ -67,8 +64,8 @@ func hadBody(event *table.Event) bool {
 	return omitted == table.OmittedRedaction || omitted == "" && size > 0
 }
 
-// addBody copies the body of a duplicate, and the columns that derive from it, to an exchange with the same join key.
-// All other columns keep their values. It reports false unless x contains the same event without a body.
+// addBody copies the body of a duplicate to an exchange with the same join key. The columns that derive from the body
+// are NULL until then, so it fills all that are. It reports false unless x contains the same event without a body.
 func addBody(x *table.Exchange, duplicate *table.Event) bool {
 	from := &duplicate.Exchange
 	isRequest := duplicate.Kind == table.KindRequest
@@ -76,37 +73,26 @@ func addBody(x *table.Exchange, duplicate *table.Event) bool {
 	case x.Agent != from.Agent:
 		return false
 	case isRequest && x.RequestSequence == from.RequestSequence && lacksRequestBody(x):
-		x.Request = from.Request
-		x.RequestBinary = from.RequestBinary
 		x.RequestType = from.RequestType
 		x.RequestBytes = from.RequestBytes
 		x.RequestJSONBytes = from.RequestJSONBytes
 		x.RequestOmitted = from.RequestOmitted
-		x.Input = from.Input
 		x.SearchText = joinLines(from.SearchText, x.SearchText)
 	case !isRequest && x.ResponseSequence == from.ResponseSequence && lacksResponseBody(x):
-		x.Response = from.Response
-		x.ResponseBinary = from.ResponseBinary
 		x.ResponseType = from.ResponseType
 		x.ResponseBytes = from.ResponseBytes
 		x.ResponseJSONBytes = from.ResponseJSONBytes
 		x.ResponseOmitted = from.ResponseOmitted
-		x.ResponseID = from.ResponseID
-		x.Output = from.Output
-		x.Reasoning = from.Reasoning
 		x.SearchText = joinLines(x.SearchText, from.SearchText)
 	default:
 		return false
 	}
 
-	x.UserID = cmp.Or(x.UserID, from.UserID)
-	x.SessionID = cmp.Or(x.SessionID, from.SessionID)
-	x.ConversationID = cmp.Or(x.ConversationID, from.ConversationID)
-	x.Model = cmp.Or(x.Model, from.Model)
-	if x.TraceID == "" {
-		x.TraceID = from.TraceID
-		x.SpanID = from.SpanID
+	traceID, spanID := x.TraceID, x.SpanID
+	fillNulls(x, from)
+	if traceID != "" {
+		// A trace that is not sampled must not get the span of another.
+		x.SpanID = spanID
 	}
-	x.Redacted = x.Redacted || from.Redacted
 	return true
 }
