@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -53,6 +54,8 @@ type DB struct {
 	purger    *purger
 	retention *retention
 
+	// resumedSegment was the newest segment at Open.
+	resumedSegment uuid.UUID
 	// writeLock is held while the bucket is changed.
 	writeLock *semaphore.Weighted
 	// segmentClosed tells Run that a segment is waiting for its flush.
@@ -111,6 +114,9 @@ func (db *DB) assemble() (err error) {
 	if err := db.state.ensureOwner(db.options.Now()); err != nil {
 		return err
 	}
+	if db.resumedSegment, err = lastSegment(db.head); err != nil {
+		return err
+	}
 
 	maxListingAge := maxSoleListingAge
 	if db.options.Servers > 1 {
@@ -120,7 +126,7 @@ func (db *DB) assemble() (err error) {
 	db.models = &modelRegistry{state: db.state}
 	db.clock = newClockGuard(db.state.get().ClockReading)
 	db.purger = &purger{bucket: db.options.Bucket, state: db.state}
-	db.flusher = newFlusher(db.head, db.files, db.purger, db.options.TeamBy)
+	db.flusher = newFlusher(db.head, db.files, db.purger, db.options.TeamBy, db.options.Logger)
 	db.retention = &retention{
 		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, logger: db.options.Logger,
 	}

@@ -24,6 +24,11 @@ SPDX-License-Identifier: Apache-2.0
 // A flush (flusher.go) writes each closed segment of the head as one block for each day, namespace and team, and then
 // removes the segment. Block names contain the segment's ID, so a flush can be repeated after a crash at any point.
 //
+// # Restore
+//
+// A segment that was open at a restart gets no more rows. If it has blocks before its flush has begun, the head is from
+// a backup, and the blocks win. Pending events that are in a block are dropped (restore.go).
+//
 // # Query
 //
 // A query (source.go) takes a snapshot of the head, and then lists the bucket. It ignores the blocks of the segments

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -47,6 +48,10 @@ func (l fileList) find(name string) (file, bool) {
 		return file{}, false
 	}
 	return l[index], true
+}
+
+func (l fileList) hasSegment(id uuid.UUID) bool {
+	return slices.ContainsFunc(l, func(f file) bool { return f.name.Segment() == id })
 }
 
 // fileStore is the bucket with its caches. All changes go through it, which keeps the caches valid. It is safe for

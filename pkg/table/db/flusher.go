@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/google/uuid"
+	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/block"
@@ -27,10 +28,13 @@ type flusher struct {
 	files  *fileStore
 	purger *purger
 	teamBy string
+	logger *zap.Logger
 
 	// attempts has an entry for each segment that may have blocks already. It lists those that are known to be durable,
 	// which a retry must skip: another engine may have compacted them since. DB.writeLock guards it.
 	attempts map[uuid.UUID]map[block.Name]bool
+	// recovered has the segments whose blocks, if there are any, come from after a backup. The write lock guards it.
+	recovered map[uuid.UUID]bool
 	// flushes counts the flushed segments.
 	flushes atomic.Uint64
 
@@ -40,18 +44,23 @@ type flusher struct {
 	openViews map[*view]bool
 }
 
-func newFlusher(h *head.Head, files *fileStore, purger *purger, teamBy string) *flusher {
+func newFlusher(h *head.Head, files *fileStore, purger *purger, teamBy string, logger *zap.Logger) *flusher {
 	f := &flusher{
 		head:      h,
 		files:     files,
 		purger:    purger,
 		teamBy:    teamBy,
+		logger:    logger,
+		recovered: make(map[uuid.UUID]bool),
 		attempts:  make(map[uuid.UUID]map[block.Name]bool),
 		openViews: make(map[*view]bool),
 	}
 	// The previous process may have been flushing these.
 	for _, id := range h.ClosedSegments() {
 		f.attempts[id] = make(map[block.Name]bool)
+	}
+	for _, id := range h.RecoveredSegments() {
+		f.recovered[id] = true
 	}
 	return f
 }
@@ -74,6 +83,20 @@ func (f *flusher) flushClosed(ctx context.Context) error {
 }
 
 func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
+	if f.recovered[id] {
+		blocks, err := f.files.listBlocks(ctx)
+		if err != nil {
+			return err
+		}
+		if blocks.hasSegment(id) {
+			return f.dropRestored(id)
+		}
+		if err := f.head.AdoptSegment(id); err != nil {
+			return err
+		}
+		delete(f.recovered, id)
+	}
+	// This follows the adoption, so that no view takes the new blocks as a sign of a restore.
 	f.hideFromOpenViews(id)
 
 	// The head has quarantined the corrupt row when it reports one, so each attempt gets further.
@@ -90,6 +113,19 @@ func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
 	}
 	delete(f.attempts, id)
 	f.flushes.Add(1)
+	return nil
+}
+
+// dropRestored removes a segment that was flushed after the head's backup. Its blocks have the rows that were added
+// since, and lack those that were erased.
+func (f *flusher) dropRestored(id uuid.UUID) error {
+	if err := f.head.RemoveSegment(id); err != nil {
+		return err
+	}
+	delete(f.recovered, id)
+	delete(f.attempts, id)
+	f.logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
+		zap.Stringer("segment", id))
 	return nil
 }
 
@@ -200,6 +236,7 @@ func (f *flusher) takeView(ctx context.Context) (*view, error) {
 		v.head.Release()
 		return nil, err
 	}
+	v.findRestored(v.blocks, func(rows *head.RowSet) bool { return rows.IsRecovered && !v.laterSegments[rows.ID] })
 	return v, nil
 }
 

@@ -110,6 +110,8 @@ func (r *reader) takeView(ctx context.Context) (*view, error) {
 		return v, nil
 	}
 
+	v.findRestored(earlierBlocks, func(rows *head.RowSet) bool { return rows.IsRecovered || !rows.IsClosed })
+
 	lastID := v.head.Segments[len(v.head.Segments)-1].ID
 	for _, f := range v.blocks {
 		if id := f.name.Segment(); bytes.Compare(id[:], lastID[:]) > 0 {

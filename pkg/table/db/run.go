@@ -8,6 +8,7 @@ package db
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -32,7 +33,7 @@ func (db *DB) Run(ctx context.Context) {
 		return
 	}
 
-	// The loops are separate, so that a slow bucket does not delay an expiry, nor a cold cache a flush.
+	// The loops are separate, so that a slow bucket does not delay each expiry, nor a cold cache a flush.
 	var loops sync.WaitGroup
 	loops.Go(func() { db.runFlushes(ctx) })
 	loops.Go(func() { db.runExpiry(ctx) })
@@ -122,8 +123,17 @@ func (db *DB) runFlushes(ctx context.Context) {
 func (db *DB) runExpiry(ctx context.Context) {
 	start := time.Now()
 	interval := min(backgroundInterval, db.options.FlushInterval, db.options.JoinWindow)
-	db.repeat(ctx, interval, "failed to expire pending events", func(context.Context) error {
-		return db.expireDue(time.Since(start))
+	isReconciled := false
+	db.repeat(ctx, interval, "failed to expire pending events", func(ctx context.Context) error {
+		var err error
+		if !isReconciled {
+			// Events expire even if this fails: an unavailable bucket is far more likely than a restore.
+			if err = db.dropFlushedEvents(ctx); err != nil {
+				err = fmt.Errorf("look for pending events in the bucket: %w", err)
+			}
+			isReconciled = err == nil
+		}
+		return errors.Join(err, db.expireDue(time.Since(start)))
 	})
 }
 

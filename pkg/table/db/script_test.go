@@ -63,6 +63,8 @@ import (
 //	    Write the input to a file.
 //	compact [name=PART]
 //	    Merge blocks into one file without a day, as another engine would.
+//	back-up, restore
+//	    Copy the head and state.json, or replace them with that copy while the table is closed. The blocks stay.
 //	corrupt text=TEXT
 //	    Damage the last record of the head that contains a text.
 //
@@ -103,6 +105,7 @@ type script struct {
 	exchanges map[string]exchangeSpec
 	segments  []string
 	replay    string
+	backup    string
 	output    strings.Builder
 }
 
@@ -145,6 +148,12 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 		check(t, os.WriteFile(path, []byte(d.Input), 0o600))
 	case "compact":
 		compact(t, s.dir, scanString(t, d, "name"))
+	case "back-up":
+		s.backup = t.TempDir()
+		copyVolume(t, s.dir, s.backup)
+	case "restore":
+		copyVolume(t, s.backup, s.dir)
+		s.mount(s.dir)
 	case "corrupt":
 		s.corrupt(t, scanString(t, d, "text"))
 	default:
@@ -252,7 +261,13 @@ func (s *script) append(t *testing.T, d *datadriven.TestData) error {
 			kinds = []table.EventKind{table.EventKind(fields[0])}
 		}
 		for _, kind := range kinds {
-			if err := s.db.Append(t.Context(), spec.event(kind, s.now())); err != nil {
+			event := spec.event(kind, s.now())
+			if kind == table.KindRequest {
+				event.Exchange.RequestSequence = int64(event.Sequence)
+			} else {
+				event.Exchange.ResponseSequence = int64(event.Sequence)
+			}
+			if err := s.db.Append(t.Context(), event); err != nil {
 				return err
 			}
 		}
@@ -329,6 +344,15 @@ func (s *script) injectFailure(t *testing.T, d *datadriven.TestData) {
 	} else {
 		s.bucket.Before(hook)
 	}
+}
+
+// copyVolume replaces the files of a table that are not in its bucket.
+func copyVolume(t *testing.T, from, to string) {
+	check(t, os.RemoveAll(filepath.Join(to, headDirName)))
+	check(t, os.CopyFS(filepath.Join(to, headDirName), os.DirFS(filepath.Join(from, headDirName))))
+	content, err := os.ReadFile(filepath.Join(from, stateName))
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(to, stateName), content, 0o600))
 }
 
 // compact merges the blocks whose names contain part.

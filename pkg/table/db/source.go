@@ -26,11 +26,25 @@ type view struct {
 	blocks fileList
 	// laterSegments were flushed after the head's snapshot. Their rows include events that are still pending in it.
 	laterSegments map[uuid.UUID]bool
+	// restoredSegments were flushed after the head's backup. Their blocks are visible instead of their rows.
+	restoredSegments []uuid.UUID
+}
+
+// findRestored notes the segments that have blocks, although this head cannot have begun to flush them.
+func (v *view) findRestored(blocks fileList, isUnflushed func(*head.RowSet) bool) {
+	for _, rows := range v.head.Segments {
+		if isUnflushed(rows) && blocks.hasSegment(rows.ID) {
+			v.restoredSegments = append(v.restoredSegments, rows.ID)
+		}
+	}
 }
 
 func (v *view) hides(f file) bool {
 	segment := f.name.Segment()
-	return v.head != nil && (v.laterSegments[segment] || v.head.Segment(segment) != nil)
+	if v.head == nil || slices.Contains(v.restoredSegments, segment) {
+		return false
+	}
+	return v.laterSegments[segment] || v.head.Segment(segment) != nil
 }
 
 // source implements [query.Source].
@@ -60,7 +74,7 @@ func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Sn
 	snapshot.Unreadable = v.head.Unreadable
 	snapshot.Release = v.head.Release
 	for _, rows := range append(slices.Clone(v.head.Segments), v.head.Pending) {
-		if rows.NumRows() == 0 {
+		if rows.NumRows() == 0 || slices.Contains(v.restoredSegments, rows.ID) {
 			continue
 		}
 		snapshot.Partitions = append(snapshot.Partitions, query.Partition{

@@ -33,9 +33,9 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 		return err
 	}
 	result, err := h.stage(event)
-	if errors.Is(err, errNeedsRollback) {
-		// update rolls back before it calls the function, so the function has nothing left to do.
-		if err = h.update(func() error { return nil }); err == nil {
+	if errors.Is(err, errNeedsRollback) || errors.Is(err, errNotDurable) {
+		// update commits or rolls back the earlier write before it calls the function.
+		if err = h.update(h.closeRecovered); err == nil {
 			result, err = h.stage(event)
 		}
 	}
@@ -58,7 +58,10 @@ func (h *Head) Append(ctx context.Context, event *table.Event) error {
 	return nil
 }
 
-var errNeedsRollback = errors.New("an earlier write has failed")
+var (
+	errNeedsRollback = errors.New("an earlier write has failed")
+	errNotDurable    = errors.New("an earlier write is not durable yet")
+)
 
 // stage deduplicates an event and writes it to the log, without waiting for an fsync.
 func (h *Head) stage(event *table.Event) (result staged, err error) {

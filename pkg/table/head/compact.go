@@ -150,16 +150,21 @@ func (h *Head) writeFile(name string, write func(io.Writer) error) error {
 	return fsync.WriteFile(h.options.Syncer, filepath.Join(dir, name), filepath.Join(dir, tempName), write)
 }
 
-func (h *Head) markFlushed(s *segment) error {
-	if s.extension != flushedExtension {
-		flushed := s.segmentName
-		flushed.extension = flushedExtension
-		if err := h.dir.Rename(s.fileName(), flushed.fileName()); err != nil {
+// renameSegment durably changes the extension of a segment's file.
+func (h *Head) renameSegment(s *segment, extension string) error {
+	if s.extension != extension {
+		renamed := s.segmentName
+		renamed.extension = extension
+		if err := h.dir.Rename(s.fileName(), renamed.fileName()); err != nil {
 			return err
 		}
-		s.extension = flushedExtension
+		s.extension = extension
 	}
-	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
+	return h.options.Syncer.SyncDir(h.options.Dir)
+}
+
+func (h *Head) markFlushed(s *segment) error {
+	if err := h.renameSegment(s, flushedExtension); err != nil {
 		return err
 	}
 	s.isFlushed = true

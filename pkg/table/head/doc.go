@@ -8,12 +8,13 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Files
 //
-//	0000000007-UUID.flushed   a segment whose rows are in blocks, kept for the pending events in it
-//	0000000008-UUID.log       a closed segment, waiting to be flushed
-//	0000000009-UUID.log       the open segment: always the last one
-//	checkpoint.db             the ledger as of the last closed segment, and the writer's lock (bbolt)
-//	reserve                   disk space that is set aside while flushes lag behind
-//	quarantine/UUID-OFFSET    a copy of corrupt bytes
+//	0000000007-UUID.flushed     a segment whose rows are in blocks, kept for the pending events in it
+//	0000000008-UUID.log         a closed segment, waiting to be flushed
+//	0000000009-UUID.recovered   a segment that was open before a restart, and gets no more events or rows
+//	0000000010-UUID.log         the open segment: always the last one
+//	checkpoint.db               the ledger as of the last closed segment, and the writer's lock (bbolt)
+//	reserve                     disk space that is set aside while flushes lag behind
+//	quarantine/UUID-OFFSET      a copy of corrupt bytes
 //
 // The segments form one append-only log. The first event of an exchange is written as a pending event. When the other
 // arrives, the whole row is written, which supersedes that record. Memory holds only the locations of records, and is

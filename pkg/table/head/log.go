@@ -7,6 +7,7 @@ package head
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -19,6 +20,13 @@ type entry struct {
 	record
 	// exchange is nil for a record without columns.
 	exchange *table.Exchange
+}
+
+// needsNewSegment reports whether a recovered segment must not take the entry. A backfill has to be in the segment of
+// its row, and if that has blocks, the body is as late as after any flush.
+func (e entry) needsNewSegment() bool {
+	isEmpty := e.kind == recordReceipt && e.receipt == nil
+	return !isEmpty && e.kind != recordBackfill
 }
 
 // commit is the outcome of one fsync, which all writes since the previous one share.
@@ -39,6 +47,11 @@ func (c *commit) finish(err error) {
 // write appends records to the open segment and applies them: all of them, or none. They are durable once h.lastCommit
 // has succeeded. It needs h.mu.
 func (h *Head) write(entries ...entry) error {
+	if slices.ContainsFunc(entries, entry.needsNewSegment) {
+		if err := h.closeRecovered(); err != nil {
+			return err
+		}
+	}
 	s := h.openSegment()
 	buf := h.buffer[:0]
 	sizes := make([]sectionSizes, len(entries))
@@ -66,6 +79,25 @@ func (h *Head) write(entries ...entry) error {
 			return err
 		}
 		s.size += sizes[i].recordBytes()
+	}
+	return nil
+}
+
+// closeRecovered keeps new events and rows out of a recovered segment, whose ID may be taken in the bucket. It needs
+// h.mu, and returns errNotDurable if a backfill still waits for its fsync.
+func (h *Head) closeRecovered() error {
+	s := h.openSegment()
+	if !s.isRecovered() {
+		return nil
+	}
+	if s.durableSize < s.size {
+		return errNotDurable
+	}
+	if err := h.createSegment(); err != nil {
+		return err
+	}
+	if s.needsFlush() {
+		h.options.OnCut()
 	}
 	return nil
 }

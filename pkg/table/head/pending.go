@@ -132,6 +132,11 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 // call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go
 // on, call it before the flush: otherwise a matching event can be joined in between, and escapes the erasure.
 func (h *Head) ErasePending(matcher *table.Matcher) (erased int, err error) {
+	return h.ErasePendingFunc(matcher.Matches)
+}
+
+// ErasePendingFunc is [Head.ErasePending] with a predicate, which must not call the head.
+func (h *Head) ErasePendingFunc(matches func(*table.Exchange) bool) (erased int, err error) {
 	err = h.update(func() error {
 		// This record forces the compaction even if no event matches.
 		erasures := []entry{{record: record{kind: recordErasure}}}
@@ -140,7 +145,7 @@ func (h *Head) ErasePending(matcher *table.Matcher) (erased int, err error) {
 			if err != nil {
 				return err
 			}
-			if x != nil && matcher.Matches(x) {
+			if x != nil && matches(x) {
 				erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}})
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/google/uuid"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -154,13 +155,47 @@ func (h *Head) resumeLog() error {
 	if err := h.options.Syncer.SyncFile(last.file); err != nil {
 		return err
 	}
+
+	wasOpen := !last.isFlushed && last.size >= segmentHeaderBytes && last.number > h.ledger.lastSegment
+	if wasOpen {
+		// The next segment is created only by the first write, so that a head on a full disk can be opened and flushed.
+		return h.renameSegment(last, recoveredExtension)
+	}
 	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
 		return err
 	}
+	return h.createSegment()
+}
 
-	isAppendable := !last.isFlushed && last.size >= segmentHeaderBytes && last.number > h.ledger.lastSegment
-	if !isAppendable {
-		return h.createSegment()
+// RecoveredSegments returns the IDs of the segments with rows that were open when this or an earlier process opened
+// the head, and have not been adopted. No flush of this head has written their rows. If one has blocks all the same,
+// the head was restored from a backup, and the blocks are newer.
+func (h *Head) RecoveredSegments() []uuid.UUID {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	var ids []uuid.UUID
+	for _, s := range h.segments {
+		if s.isRecovered() && s.needsFlush() {
+			ids = append(ids, s.id)
+		}
+	}
+	return ids
+}
+
+// AdoptSegment durably makes a closed, recovered segment an ordinary one. It must succeed before the segment's first
+// block is written.
+func (h *Head) AdoptSegment(id uuid.UUID) error {
+	err := h.update(func() error {
+		for _, s := range h.closedSegments() {
+			if s.id == id && s.needsFlush() {
+				return h.renameSegment(s, logExtension)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("adopt segment %s: %w", id, err)
 	}
 	return nil
 }

@@ -34,9 +34,11 @@ const (
 
 	logExtension     = "log"
 	flushedExtension = "flushed"
+	// recoveredExtension marks a segment that was open when the head was opened, until it is adopted or removed.
+	recoveredExtension = "recovered"
 )
 
-var segmentNamePattern = regexp.MustCompile(`^(\d{10})-([0-9a-f-]{36})\.(log|flushed)$`)
+var segmentNamePattern = regexp.MustCompile(`^(\d{10})-([0-9a-f-]{36})\.(log|flushed|recovered)$`)
 
 // segmentName is the parsed name of a segment's file.
 type segmentName struct {
@@ -58,6 +60,10 @@ func parseSegmentName(name string) (parsed segmentName, isSegment bool) {
 
 func (n segmentName) fileName() string {
 	return fmt.Sprintf("%010d-%s.%s", n.number, n.id, n.extension)
+}
+
+func (n segmentName) isRecovered() bool {
+	return n.extension == recoveredExtension
 }
 
 func (n segmentName) header() []byte {

@@ -61,6 +61,7 @@ func (h *Head) Snapshot() (*Snapshot, error) {
 			isOpen := s == h.openSegment()
 			if s.needsFlush() || isOpen && !s.isFlushed {
 				rows := &RowSet{ID: s.id, TimeRange: s.times, IsClosed: !isOpen, head: h, rows: s.rows}
+				rows.IsRecovered = s.isRecovered()
 				snapshot.Segments = append(snapshot.Segments, rows)
 			}
 		}
@@ -97,6 +98,8 @@ type RowSet struct {
 	TimeRange table.TimeRange
 	// IsClosed is true for a segment that gets no more rows.
 	IsClosed bool
+	// IsRecovered is explained at [Head.RecoveredSegments].
+	IsRecovered bool
 
 	head *Head
 	rows []location
