@@ -96,7 +96,7 @@ func (s *fileStore) list(ctx context.Context, prefix string) (fileList, []*table
 		if name, err := block.ParseName(object.Name); err == nil {
 			files = append(files, file{name: name, object: object})
 		} else {
-			misnamed = append(misnamed, &table.UnreadableError{File: object.Name, Reason: "invalid file name"})
+			misnamed = append(misnamed, &table.UnreadableError{File: object.Name, Reason: "invalid file name: rename or delete the file"})
 		}
 	}
 	return files, misnamed, nil
