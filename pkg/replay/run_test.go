@@ -140,7 +140,10 @@ func TestLeavingARunStopsItsRequestsAndItsSource(t *testing.T) {
 			isReading = false
 		}
 		start := time.Now()
-		for range newInMemoryReplayer(t, Options{Concurrency: 4}, respondAfterDelay).Run(t.Context(), exchanges) {
+		for _, err := range newInMemoryReplayer(t, Options{Concurrency: 4}, respondAfterDelay).Run(t.Context(), exchanges) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			break
 		}
 		if elapsed := time.Since(start); isReading || elapsed != time.Second {

@@ -470,7 +470,10 @@ type stalledReplayStore struct {
 func (s stalledReplayStore) SaveReplay(
 	ctx context.Context, _ string, results iter.Seq2[*table.Exchange, error], _ func() []byte,
 ) (string, error) {
-	for range results {
+	for _, err := range results {
+		if err != nil {
+			return "", err
+		}
 		if s.accepts--; s.accepts == 0 {
 			break
 		}

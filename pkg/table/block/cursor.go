@@ -45,6 +45,7 @@ func (c chunk) hasRunLengthBooleans() bool {
 // isFullyIndexed reports whether the footer says that every value is in the dictionary.
 func (c chunk) isFullyIndexed() bool {
 	for _, stats := range c.metadata.EncodingStats {
+		//nolint:staticcheck // Other engines still write the deprecated encoding.
 		isIndexed := stats.Encoding == format.RLEDictionary || stats.Encoding == format.PlainDictionary
 		if stats.PageType != format.DictionaryPage && !isIndexed {
 			return false

@@ -30,7 +30,7 @@ const (
 // Writer writes exchanges to a file in the order in which they are appended. It holds at most one row group in memory.
 // It is not safe for concurrent use, and must be discarded after an error. It needs no Close to release resources.
 type Writer struct {
-	file    *parquet.Writer
+	file    *parquet.GenericWriter[any]
 	columns []columnWriter
 
 	groupBytes    int64
@@ -52,7 +52,7 @@ func NewWriter(output io.Writer) *Writer {
 		}
 	}
 
-	w := &Writer{file: parquet.NewWriter(output, options...), maxGroupBytes: maxRowGroupBytes}
+	w := &Writer{file: parquet.NewGenericWriter[any](output, options...), maxGroupBytes: maxRowGroupBytes}
 	leafWriters := w.file.ColumnWriters()
 	for _, column := range table.Columns {
 		leaves := ownLayout[column]

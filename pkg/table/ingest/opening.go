@@ -21,13 +21,12 @@ type link struct {
 	digest table.Digest
 }
 
+// linkKind is zero for a request that is not a chat, or that has no user message.
 type linkKind int
 
 const (
-	// linkNone is a request that is not a chat, or that has no user message.
-	linkNone linkKind = iota
 	// linkComplete identifies the conversation: by an opening turn with its answer, or by a server-side ID.
-	linkComplete
+	linkComplete linkKind = iota + 1
 	// linkPrevious has a previous_response_id.
 	linkPrevious
 	// linkQuestion has the question of an opening turn, which the response answers.

@@ -71,7 +71,10 @@ func TestSelectReadsOnlyWhatItReturns(t *testing.T) {
 	expectEqual(t, "read rows", s.readRows, 50)
 	expectEqual(t, "opened files", s.count("open"), 2)
 
-	for range engine.Select(t.Context(), table.Query{}) {
+	for _, err := range engine.Select(t.Context(), table.Query{}) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		break
 	}
 	expectEqual(t, "opened files after a caller stopped at once", s.count("open"), 4)
