@@ -30,6 +30,8 @@ const (
 	megabyte = 1e6
 	mebibyte = 1 << 20
 
+	eventTypePrefix = "io.kubeflow.serving.inference."
+
 	// chatSenders is the number of events in flight. Those that arrive together share an fsync.
 	chatSenders = 64
 )
@@ -81,9 +83,20 @@ func (w chatsWorkload) measure(ctx context.Context, b build, dir string) ([]figu
 		return nil, err
 	}
 	count := float64(w.count)
+	meanBodyBytes := float64(bodyBytes) / count
+
+	// The server receives and parses an event of an unknown type, and then ignores it.
+	receiving, err := b.withServer(ctx, dir, func(s *server) error {
+		_, err := send(ctx, s.eventsURL, "com.example.ignored.", exchanges, chatSenders)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
 	return []figure{
-		{name: "bodies per exchange", value: float64(bodyBytes) / count, unit: "B"},
+		{name: "bodies per exchange", value: meanBodyBytes, unit: "B"},
 		{name: "CPU per exchange", value: float64(result.cpu.Microseconds()) / count, unit: "µs"},
+		{name: "the same without HTTP", value: float64((result.cpu - receiving.cpu).Microseconds()) / count, unit: "µs"},
 		{name: "Parquet per million exchanges", value: float64(result.parquetBytes) / count, unit: "MB"},
 		{name: "whole directory, peak", value: float64(result.peakBytes) / megabyte, unit: "MB"},
 		{name: "peak memory", value: float64(result.peakMemoryBytes) / mebibyte, unit: "MiB"},
@@ -109,7 +122,7 @@ func ingest(
 
 	var sent int64
 	receiving, err := b.withServer(ctx, dir, func(s *server) (err error) {
-		sent, err = send(ctx, s.eventsURL, exchanges, senders)
+		sent, err = send(ctx, s.eventsURL, eventTypePrefix, exchanges, senders)
 		return err
 	})
 	if err != nil {
@@ -137,7 +150,9 @@ func ingest(
 }
 
 // send posts both events of each exchange, and returns the number of exchanges.
-func send(ctx context.Context, url string, exchanges iter.Seq[*table.Exchange], senders int) (int64, error) {
+func send(
+	ctx context.Context, url, typePrefix string, exchanges iter.Seq[*table.Exchange], senders int,
+) (int64, error) {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(senders)
 	var count int64
@@ -147,21 +162,21 @@ func send(ctx context.Context, url string, exchanges iter.Seq[*table.Exchange], 
 		}
 		count++
 		group.Go(func() error {
-			if err := postEvent(groupCtx, url, x, table.KindRequest); err != nil {
+			if err := postEvent(groupCtx, url, typePrefix, x, table.KindRequest); err != nil {
 				return err
 			}
-			return postEvent(groupCtx, url, x, table.KindResponse)
+			return postEvent(groupCtx, url, typePrefix, x, table.KindResponse)
 		})
 	}
 	return count, errors.Join(group.Wait(), ctx.Err())
 }
 
 // postEvent sends one event of an exchange in binary content mode, as the agent does.
-func postEvent(ctx context.Context, url string, x *table.Exchange, kind table.EventKind) error {
+func postEvent(ctx context.Context, url, typePrefix string, x *table.Exchange, kind table.EventKind) error {
 	attributes := map[string]any{
 		"specversion":          "1.0",
 		"id":                   x.CorrelationID + "-" + string(kind),
-		"type":                 "io.kubeflow.serving.inference." + kind,
+		"type":                 typePrefix + string(kind),
 		"source":               x.Source,
 		"subject":              x.Path,
 		"correlationid":        x.CorrelationID,
