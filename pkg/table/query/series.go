@@ -143,8 +143,13 @@ func computeSteps(
 
 	hasTokens := slices.ContainsFunc(tokens, func(count int64) bool { return count > 0 })
 	if hasTokens && tokensBy != "" {
+		// A value is valid only during the call. Most rows repeat the value before them, and can share its copy.
+		group := ""
 		err := scanField(ctx, set, table.ParseField(tokensBy), rows, func(i int, value string) {
-			stepByRow[i].addGroupTokens(value, tokens[i])
+			if value != group {
+				group = strings.Clone(strings.ToValidUTF8(value, "\uFFFD"))
+			}
+			stepByRow[i].addGroupTokens(group, tokens[i])
 			tokens[i] = 0
 		})
 		if err != nil {
@@ -206,6 +211,7 @@ func newStepTotals() *stepTotals {
 	return &stepTotals{durations: make(histogram)}
 }
 
+// addGroupTokens keeps group, which must be valid UTF-8.
 func (s *stepTotals) addGroupTokens(group string, count int64) {
 	if count == 0 {
 		return
@@ -213,13 +219,11 @@ func (s *stepTotals) addGroupTokens(group string, count int64) {
 	if s.tokens == nil {
 		s.tokens = make(map[string]int64)
 	}
-	_, exists := s.tokens[group]
+	sum, exists := s.tokens[group]
 	if !exists && (len(s.tokens) >= maxTokenGroups || len(group) > maxTokenGroupBytes) {
-		group = ""
+		group, sum = "", s.tokens[""]
 	}
-	// Assigning to a map replaces the key too, so it must be a copy each time.
-	group = strings.Clone(strings.ToValidUTF8(group, "\uFFFD"))
-	s.tokens[group] = addTokens(s.tokens[group], count)
+	s.tokens[group] = addTokens(sum, count)
 }
 
 // histogram counts durations in buckets of exponential width.
