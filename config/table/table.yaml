@@ -50,8 +50,8 @@ spec:
           resources:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 1Gi}
-          # The live heap is small, so the default GOGC would run the garbage collector constantly.
-          env: [{name: GOMEMLIMIT, value: 800MiB}, {name: GOGC, value: "400"}, {name: TMPDIR, value: /data}]
+          # GOGC=200 saves about a tenth of the CPU time. More saves little, and 400 takes 640 MiB for long chats.
+          env: [{name: GOMEMLIMIT, value: 800MiB}, {name: GOGC, value: "200"}, {name: TMPDIR, value: /data}]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
