@@ -53,12 +53,13 @@ type tableHarness struct {
 	clockSkew time.Duration
 
 	api      *api.Client
-	client   *http.Client
 	baseURL  string
 	listener *os.File
 	logs     agenttest.SyncBuffer
 
 	cmd *exec.Cmd
+	// client is replaced for each process, so that no request is sent over a pooled connection to a killed one.
+	client atomic.Pointer[http.Client]
 	// processDone is closed when the current process has exited.
 	processDone chan struct{}
 	// generation is incremented by both start and kill, so it is odd while a server process is meant to be running.
@@ -82,10 +83,6 @@ func newTableHarness(t *testing.T, rng *rand.Rand) *tableHarness {
 		t.Fatal(err)
 	}
 
-	client := agenttest.HTTP1Client(t)
-	client.Timeout = tableRequestTimeout
-	client.Transport.(*http.Transport).MaxIdleConnsPerHost = deliveryConcurrency
-
 	h := &tableHarness{
 		t:         t,
 		rng:       rng,
@@ -93,7 +90,6 @@ func newTableHarness(t *testing.T, rng *rand.Rand) *tableHarness {
 		exchanges: make(map[string]*expectedExchange),
 		startDay:  currentDay(),
 		api:       api.NewClient(&url.URL{Scheme: "http", Host: listener.Addr().String()}),
-		client:    client,
 		baseURL:   "http://" + listener.Addr().String(),
 		listener:  listenerFile,
 	}
@@ -124,6 +120,11 @@ func (h *tableHarness) start() {
 	if err := cmd.Start(); err != nil {
 		panic(err)
 	}
+
+	client := agenttest.HTTP1Client(h.t)
+	client.Timeout = tableRequestTimeout
+	client.Transport.(*http.Transport).MaxIdleConnsPerHost = deliveryConcurrency
+	h.client.Store(client)
 
 	done := make(chan struct{})
 	h.cmd = cmd
@@ -236,11 +237,8 @@ func (h *tableHarness) doOnce(method, path string, header http.Header, body []by
 	for name, values := range header {
 		req.Header[name] = values
 	}
-	// net/http does not send an Idempotency-Key header that has no values, but its presence lets net/http retry when a
-	// pooled connection belonged to a killed process.
-	req.Header["Idempotency-Key"] = []string{}
 
-	resp, err := h.client.Do(req)
+	resp, err := h.client.Load().Do(req)
 	if err != nil {
 		return tableResponse{}, err
 	}
