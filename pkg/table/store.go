@@ -39,7 +39,7 @@ type Store interface {
 	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
 	// Erase permanently deletes the matching exchanges, and their results in replays. The filter must have a condition.
 	// After an error or a crash, the same call finishes the work.
-	Erase(ctx context.Context, filter Filter) (Erasure, error)
+	Erase(ctx context.Context, request EraseRequest) (Erasure, error)
 }
 
 // Query is the argument of [Querier.Select].
@@ -141,17 +141,6 @@ type Step struct {
 type Latency struct {
 	P50MS int64 `json:"p50_ms"`
 	P99MS int64 `json:"p99_ms"`
-}
-
-// Erasure is the result of [Store.Erase].
-type Erasure struct {
-	// Exchanges is the number of deleted exchanges, and Files the number of files that were rewritten or deleted.
-	Exchanges int `json:"exchanges"`
-	Files     int `json:"files"`
-	// Remains describes the places where copies may still exist, such as locked object versions.
-	Remains []string `json:"remains,omitempty"`
-	// Unreadable lists the files that could not be checked.
-	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 }
 
 // Get returns the exchange with the given key, or an error that matches [ErrNotFound]. If a file that may contain it

@@ -20,6 +20,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
@@ -87,7 +88,7 @@ func runTableServer(dir string) {
 		return s.DB.Flush(context.Background())
 	}))
 	mux.Handle("POST /stall/erase", s.stallHandler(func(r *http.Request) error {
-		_, err := s.DB.Erase(context.Background(), userFilter(r.URL.Query().Get("userid")))
+		_, err := s.DB.Erase(context.Background(), table.EraseRequest{Filter: userFilter(r.URL.Query().Get("userid"))})
 		return err
 	}))
 	panic(http.Serve(listener, mux))

@@ -216,7 +216,7 @@ func eraseUser(h *tableHarness, userID string) {
 	generation := h.generation.Load()
 	var erasure table.Erasure
 	h.callAPI("Erase", func(ctx context.Context) (err error) {
-		erasure, err = h.api.Erase(ctx, userFilter(userID))
+		erasure, err = h.api.Erase(ctx, table.EraseRequest{Filter: userFilter(userID)})
 		return err
 	})
 	h.checkUnreadable("Erase", erasure.Unreadable)

@@ -50,7 +50,7 @@ func TestDisplayedWordsAreSearchableAndErasable(t *testing.T) {
 	assertDisplayedWordsSearchable(t, server, db, rows[0], rows[1:])
 
 	for _, word := range []string{"München", "correspondence", "Erika", "weather"} {
-		if _, err := server.table.Erase(t.Context(), table.Filter{Text: word}); err != nil {
+		if _, err := server.table.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: word}}); err != nil {
 			t.Fatalf("erase %q: %v", word, err)
 		}
 		if count, err := server.table.Count(t.Context(), table.Filter{Text: word}); err != nil || count.Exchanges != 0 {

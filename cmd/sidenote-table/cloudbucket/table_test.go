@@ -73,7 +73,7 @@ func TestSecondTableIsRefused(t *testing.T) {
 	second := openTable(t, t.TempDir(), openBucket(t, server.URL()))
 	appendRow(t, second, "two")
 	errs := map[string]error{"AcquireOwnership": second.AcquireOwnership(t.Context()), "Flush": second.Flush(t.Context())}
-	_, errs["Erase"] = second.Erase(t.Context(), table.Filter{Text: "one"})
+	_, errs["Erase"] = second.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
 	for method, err := range errs {
 		if !errors.Is(err, db.ErrOwned) {
 			t.Errorf("%s: got error %v, want ErrOwned", method, err)
@@ -95,7 +95,7 @@ func TestErasureUnderObjectLock(t *testing.T) {
 	addRows(t, database, "one", "two")
 
 	server.Locked.Store(true)
-	erasure, err := database.Erase(t.Context(), table.Filter{Text: "one"})
+	erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
 	must(t, err)
 	namesLock := len(erasure.Remains) == 1 && strings.Contains(erasure.Remains[0], "locked until "+s3test.RetainUntil)
 	if versions := server.CountVersions(block.DayPrefix); erasure.Exchanges != 1 || !namesLock || versions != 2 {
@@ -103,7 +103,7 @@ func TestErasureUnderObjectLock(t *testing.T) {
 	}
 
 	server.Locked.Store(false)
-	erasure, err = database.Erase(t.Context(), table.Filter{Text: "one"})
+	erasure, err = database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "one"}})
 	must(t, err)
 	if versions := server.CountVersions(block.DayPrefix); len(erasure.Remains) > 0 || versions != 1 {
 		t.Errorf("unlocked: got %+v and %d versions, want no remains and 1 version", erasure, versions)

@@ -72,7 +72,7 @@ func (s server) flush() {
 
 func (s server) erase(text string, wantExchanges, wantRemains int) {
 	s.t.Helper()
-	got, err := s.Erase(s.t.Context(), table.Filter{Text: text})
+	got, err := s.Erase(s.t.Context(), table.EraseRequest{Filter: table.Filter{Text: text}})
 	if got.Exchanges != wantExchanges || len(got.Remains) != wantRemains || len(got.Unreadable) > 0 || err != nil {
 		s.t.Errorf("erase %q: got %+v, %v, want %d exchanges and %d remains", text, got, err, wantExchanges, wantRemains)
 	}

@@ -19,6 +19,7 @@ import (
 type eraseOptions struct {
 	filter      filterFlags
 	from        location
+	reason      string
 	isConfirmed bool
 }
 
@@ -46,6 +47,9 @@ prints when the lock expires, and the table server deletes them later.`,
 	}
 	options.filter.addTo(command)
 	options.from.addTo(command)
+	command.Flags().StringVar(&options.reason, "reason", "",
+		"`text` that says why, such as a ticket number. It is stored as written and cannot be erased, "+
+			"so it must not contain personal data")
 	command.Flags().BoolVar(&options.isConfirmed, "yes", false, "do not ask for confirmation")
 	return command
 }
@@ -57,6 +61,10 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	}
 	if len(filter.Values()) == 0 {
 		return errors.New("a filter is required, such as --where user_id=42")
+	}
+	request := table.EraseRequest{Filter: filter, Reason: o.reason}
+	if err := request.Validate(); err != nil {
+		return err
 	}
 	if !o.from.isServer() {
 		return fmt.Errorf("invalid --from %s: erase requires a running table server. "+
@@ -84,7 +92,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 		return errors.New("nothing was erased")
 	}
 
-	erasure, err := server.Erase(ctx, filter)
+	erasure, err := server.Erase(ctx, request)
 	if err != nil {
 		return err
 	}

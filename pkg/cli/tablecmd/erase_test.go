@@ -61,6 +61,11 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		{name: "misspelled name", args: []string{"--yes", "--where=user=1"}, wantOutput: "use user_id"},
 		{name: "limit", args: []string{"--yes", "--where=team=risk", "--limit=1"}, wantOutput: "unknown flag: --limit"},
 		{name: "invalid status", args: []string{"--yes", "--where=status=high"}, wantOutput: `invalid status "high"`},
+		{name: "reason", args: []string{"--yes", "--where=team=risk", "--reason=Ticket 7"}, wantErased: true},
+		{name: "reason of two lines", args: []string{"--yes", "--where=team=risk", "--reason=a\nb"},
+			wantOutput: "invalid reason"},
+		{name: "long reason", args: []string{"--yes", "--where=team=risk", "--reason=" + strings.Repeat("a", 1025)},
+			wantOutput: "invalid reason"},
 		{name: "directory", args: []string{"--yes", "--where=team=risk", "--from=my-table"},
 			wantOutput: "erase requires a running table server"},
 	}

@@ -110,8 +110,8 @@ func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]table.Co
 	}}, f.record(since)
 }
 
-func (f *fakeStore) Erase(_ context.Context, filter table.Filter) (table.Erasure, error) {
-	return table.Erasure{Exchanges: 1, Files: 2, Remains: []string{"locked"}, Unreadable: corruptFiles}, f.record(filter)
+func (f *fakeStore) Erase(_ context.Context, request table.EraseRequest) (table.Erasure, error) {
+	return table.Erasure{Exchanges: 1, Files: 2, Remains: []string{"locked"}, Unreadable: corruptFiles}, f.record(request)
 }
 
 func (f *fakeStore) SaveReplay(
@@ -183,7 +183,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Series":       func(ctx context.Context, s fullStore) (any, error) { return s.Series(ctx, sampleFilter, "team") },
 	"MetadataKeys": func(ctx context.Context, s fullStore) (any, error) { return s.MetadataKeys(ctx, sampleFilter) },
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
-	"Erase":        func(ctx context.Context, s fullStore) (any, error) { return s.Erase(ctx, sampleFilter) },
+	"Erase": func(ctx context.Context, s fullStore) (any, error) {
+		return s.Erase(ctx, table.EraseRequest{Filter: sampleFilter, Reason: " Ticket #7 & Zürich"})
+	},
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {
 		return s.SaveReplay(ctx, "new-model:80", oneResult, sampleReport)
 	},
@@ -318,7 +320,8 @@ func TestMalformedRequestsNeverReachTheStore(t *testing.T) {
 
 func TestClientNeverDropsAScope(t *testing.T) {
 	var store fakeStore
-	_, err := serveStore(t, &store).Erase(t.Context(), table.Filter{Text: "a", Scope: &table.Scope{Teams: []string{"b"}}})
+	filter := table.Filter{Text: "a", Scope: &table.Scope{Teams: []string{"b"}}}
+	_, err := serveStore(t, &store).Erase(t.Context(), table.EraseRequest{Filter: filter})
 	if !errors.Is(err, table.ErrInvalid) || len(store.arguments) > 0 {
 		t.Errorf("got error %v and arguments %v, want ErrInvalid and no call", err, store.arguments)
 	}
@@ -333,7 +336,7 @@ func TestClientExplainsForeignResponses(t *testing.T) {
 		"302 Found":                            newTestClient(t, http.RedirectHandler("/login", http.StatusFound), "my-token"),
 		"cannot connect to a table server at ": NewClient(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}),
 	} {
-		_, err := client.Erase(t.Context(), table.Filter{Text: "personal"})
+		_, err := client.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: "personal"}})
 		if err == nil || !strings.Contains(err.Error(), wantMessage) || strings.Contains(err.Error(), "personal") {
 			t.Errorf("got error %v, want %q without the filter", err, wantMessage)
 		}

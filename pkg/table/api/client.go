@@ -116,8 +116,17 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 }
 
 // Erase implements [table.Store].
-func (c *Client) Erase(ctx context.Context, filter table.Filter) (table.Erasure, error) {
-	return callJSON[table.Erasure](ctx, c, request{method: http.MethodDelete, path: "/exchanges", filter: filter})
+func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Erasure, error) {
+	options := make(url.Values)
+	if strings.TrimSpace(erase.Reason) != "" {
+		options.Set(reasonParameter, erase.Reason)
+	}
+	return callJSON[table.Erasure](ctx, c, request{
+		method:  http.MethodDelete,
+		path:    "/exchanges",
+		filter:  erase.Filter,
+		options: options,
+	})
 }
 
 // SaveReplay implements [table.ReplayStore]. It uploads the results as they are produced. If the upload fails, it stops

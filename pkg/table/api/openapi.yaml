@@ -36,6 +36,10 @@ paths:
       description: The filter must have a condition. After an error, the same request finishes the work.
       parameters:
         - $ref: '#/components/parameters/Filter'
+        - name: _reason
+          in: query
+          description: One line of up to 1024 bytes that says why. It is stored as written, and cannot be erased.
+          schema: {type: string}
       responses:
         '200':
           description: What was deleted, and where copies may remain.

@@ -27,6 +27,7 @@ const (
 	limitParameter       = "_limit"
 	oldestFirstParameter = "_oldest_first"
 	projectionParameter  = "_projection"
+	reasonParameter      = "_reason"
 	skipPendingParameter = "_skip_pending"
 	targetParameter      = "_target"
 	tokensByParameter    = "_tokens_by"

@@ -69,7 +69,7 @@ func (s *Server) routes() []route {
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.selectExchanges},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
-		{http.MethodDelete, "/exchanges", nil, s.erase},
+		{http.MethodDelete, "/exchanges", []string{reasonParameter}, s.erase},
 		{http.MethodGet, "/count", nil, s.count},
 		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
 		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
@@ -102,7 +102,8 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 	if len(params.filter.Values()) == 0 {
 		return table.Invalidf("a filter is required, such as user_id=42")
 	}
-	erasure, err := s.store.Erase(r.Context(), params.filter)
+	request := table.EraseRequest{Filter: params.filter, Reason: params.options.Get(reasonParameter)}
+	erasure, err := s.store.Erase(r.Context(), request)
 	if err != nil {
 		return fmt.Errorf("the erasure is incomplete: %w", err)
 	}

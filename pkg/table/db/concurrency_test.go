@@ -200,7 +200,7 @@ func TestEraseDuringAppendsAndFlushes(t *testing.T) {
 
 	erased := 0
 	appendConcurrently(t, db, exchanges, userExchange, func(acked []string) {
-		erasure, err := db.Erase(t.Context(), oddUser)
+		erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
 		check(t, err)
 		erased += erasure.Exchanges
 		for _, id := range acked {
@@ -242,7 +242,7 @@ func TestJoinDuringErasureDoesNotEscape(t *testing.T) {
 			hasArrived = true
 			return db.Append(t.Context(), spec.event(table.KindResponse, noon))
 		})
-		erasure, err := db.Erase(t.Context(), oddUser)
+		erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
 		bucket.Before(nil)
 
 		if paths := findOnDisk(t, dir, "SECRET"); err != nil || erasure.Exchanges != 2 || len(paths) > 0 {
@@ -258,7 +258,7 @@ func TestBlockChangesAfterItWasListed(t *testing.T) {
 	const both, second = 2, 1
 	erase := func(filter table.Filter) func(*testing.T, *DB, string) {
 		return func(t *testing.T, db *DB, _ string) {
-			_, err := db.Erase(t.Context(), filter)
+			_, err := db.Erase(t.Context(), table.EraseRequest{Filter: filter})
 			check(t, err)
 		}
 	}
@@ -296,7 +296,7 @@ func TestCompactionDuringErasure(t *testing.T) {
 			check(t, userExchange(2).appendTo(t.Context(), db))
 
 			bucket.Before(onCall(op, 1, func() { compact(t, dir, "") }))
-			if erasure, err := db.Erase(t.Context(), oddUser); err != nil || erasure.Exchanges != 1 {
+			if erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser}); err != nil || erasure.Exchanges != 1 {
 				t.Errorf("got %+v, %v, want one exchange", erasure, err)
 			}
 			checkRows(t, flushedRows(t, dir), "x000002: question / answer")
@@ -326,7 +326,7 @@ func TestRunningSelectReturnsNoErasedRow(t *testing.T) {
 			for x, err := range rows {
 				check(t, err)
 				got = append(got, x.CorrelationID)
-				_, err = db.Erase(ctx, table.Filter{Text: "x000002"})
+				_, err = db.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: "x000002"}})
 				check(t, err)
 			}
 			if diff := cmp.Diff([]string{"x000003", "x000001"}, got); diff != "" {

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -201,15 +200,14 @@ func (db *DB) countFailure(flushErr error) error {
 
 // Erase implements [table.Store]. The events of an erased exchange are still known as duplicates, so a redelivery does
 // not restore it. After an error, the result counts what is known to be erased.
-func (db *DB) Erase(ctx context.Context, filter table.Filter) (table.Erasure, error) {
+func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Erasure, error) {
 	if db.isReadOnly() {
 		return table.Erasure{}, ErrReadOnly
 	}
-	hasPeriod := !filter.Since.IsZero() || !filter.Until.IsZero()
-	if len(filter.Where) == 0 && strings.TrimSpace(filter.Text) == "" && !hasPeriod {
-		return table.Erasure{}, table.Invalidf("refusing to erase every exchange: give a text, a field or a period")
+	if err := request.Validate(); err != nil {
+		return table.Erasure{}, err
 	}
-	matcher, err := table.Compile(filter)
+	matcher, err := table.Compile(request.Filter)
 	if err != nil {
 		return table.Erasure{}, err
 	}

@@ -127,7 +127,7 @@ func TestReadOnly(t *testing.T) {
 	checkRows(t, selectAll(t, db), "x000001: question / answer", "x000002: question / answer", "x000003: question / -")
 	checkRows(t, selectAll(t, openReadOnly(t, "", faultyDirectory(dir))), "x000001: question / answer")
 
-	_, eraseErr := db.Erase(ctx, table.Filter{Text: "question"})
+	_, eraseErr := db.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: "question"}})
 	_, replayErr := db.SaveReplay(ctx, "model", nil, nil)
 	_, completenessErr := db.Completeness(ctx, noon)
 	for i, err := range []error{

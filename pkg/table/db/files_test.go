@@ -89,7 +89,7 @@ func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
 
 	selectAll(t, db)
 	checkOpen("after a query", 3)
-	_, err := db.Erase(t.Context(), oddUser)
+	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
 	check(t, err)
 	checkOpen("after an erasure", 1)
 	compact(t, dir, "")
@@ -115,7 +115,7 @@ func TestErasurePurgesCachedResults(t *testing.T) {
 	if isCached() || !isCached() {
 		t.Fatal("the first query did not cache its result")
 	}
-	_, err := db.Erase(t.Context(), search)
+	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: search})
 	check(t, err)
 	if isCached() {
 		t.Error("the phrase is still cached after the erasure")
@@ -129,7 +129,7 @@ func TestBlockThatIsErasedWhileItOpensIsNotCached(t *testing.T) {
 	flushEach(t, db, 1)
 
 	bucket.After(onCall(objstoretest.OpOpen, 1, func() {
-		_, err := db.Erase(t.Context(), oddUser)
+		_, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
 		check(t, err)
 	}))
 	selectAll(t, db)

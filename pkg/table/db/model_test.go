@@ -191,7 +191,7 @@ func (s *simulation) eraseOperation() operation {
 	var counts []int
 
 	call := func() error {
-		erasure, err := s.db.Erase(s.t.Context(), table.Filter{Where: map[string]string{"user_id": user}})
+		erasure, err := s.db.Erase(s.t.Context(), table.EraseRequest{Filter: table.Filter{Where: map[string]string{"user_id": user}}})
 		counts = append(counts, erasure.Exchanges)
 		if err == nil && len(erasure.Remains) > 0 {
 			return fmt.Errorf("%w: %s remains", table.ErrUnavailable, erasure.Remains[0])

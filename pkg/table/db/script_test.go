@@ -294,7 +294,7 @@ func (s *script) newExchange(t *testing.T, id string, attributes []string) excha
 }
 
 func (s *script) erase(ctx context.Context, filter table.Filter) error {
-	erasure, err := s.db.Erase(ctx, filter)
+	erasure, err := s.db.Erase(ctx, table.EraseRequest{Filter: filter})
 	s.println("exchanges:", erasure.Exchanges, "files:", erasure.Files)
 	s.printLines("remains: ", erasure.Remains)
 	for _, unreadable := range erasure.Unreadable {

@@ -73,7 +73,7 @@ func (s *memoryStore) Completeness(context.Context, time.Time) ([]table.Complete
 	return s.verdicts, s.err
 }
 
-func (s *memoryStore) Erase(context.Context, table.Filter) (table.Erasure, error) {
+func (s *memoryStore) Erase(context.Context, table.EraseRequest) (table.Erasure, error) {
 	panic("the web UI must not erase")
 }
 

@@ -1,0 +1,48 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// MaxReasonBytes bounds EraseRequest.Reason.
+const MaxReasonBytes = 1024
+
+// EraseRequest is the argument of [Store.Erase].
+type EraseRequest struct {
+	// Filter selects the exchanges. It must have a condition.
+	Filter Filter
+	// Reason is optional: one line of up to MaxReasonBytes of UTF-8, such as a ticket number. It is stored as written
+	// and cannot be erased, so it must not contain personal data.
+	Reason string
+}
+
+// Validate checks what [Compile] does not. The error matches [ErrInvalid].
+func (r EraseRequest) Validate() error {
+	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
+	if len(r.Filter.Where) == 0 && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
+		return Invalidf("refusing to erase every exchange: give a text, a field or a period")
+	}
+	isOneLine := utf8.ValidString(r.Reason) && !strings.ContainsFunc(r.Reason, unicode.IsControl)
+	if !isOneLine || len(r.Reason) > MaxReasonBytes {
+		return Invalidf("invalid reason: must be one line of at most %d bytes of UTF-8", MaxReasonBytes)
+	}
+	return nil
+}
+
+// Erasure is the result of [Store.Erase].
+type Erasure struct {
+	// Exchanges is the number of deleted exchanges, and Files the number of files that were rewritten or deleted.
+	Exchanges int `json:"exchanges"`
+	Files     int `json:"files"`
+	// Remains describes the places where copies may still exist, such as locked object versions.
+	Remains []string `json:"remains,omitempty"`
+	// Unreadable lists the files that could not be checked.
+	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+}
