@@ -189,6 +189,12 @@ linters:
           allow:
             - github.com/sidenote-dev/sidenote/pkg/table/objstore$
           deny: *table-packages
+        table-seal:
+          list-mode: lax
+          files: ["**/pkg/table/seal/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
+          deny: *table-packages
         table-db:
           list-mode: lax
           files: ["**/pkg/table/db/**", "!$test"]
@@ -198,6 +204,7 @@ linters:
             - github.com/sidenote-dev/sidenote/pkg/table/head$
             - github.com/sidenote-dev/sidenote/pkg/table/objstore$
             - github.com/sidenote-dev/sidenote/pkg/table/query$
+            - github.com/sidenote-dev/sidenote/pkg/table/seal$
           deny: *table-packages
         table-api:
           list-mode: lax

@@ -78,6 +78,7 @@ var (
 	CorrelationIDColumn  = MustColumn("correlation_id")
 	ConversationIDColumn = MustColumn("conversation_id")
 	NamespaceColumn      = MustColumn("namespace")
+	SaltColumn           = MustColumn("salt")
 	MetadataColumn       = MustColumn("metadata")
 )
 

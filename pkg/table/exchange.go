@@ -167,6 +167,10 @@ type Exchange struct {
 	// failed, "failed before" or new. NULL except in the files that sidenote replay writes.
 	Outcome string `json:"outcome,omitempty" column:"54,label"`
 
+	// Salt is 128 random bits in hexadecimal, which keep the row's hash in a seal from revealing anything once the row
+	// is erased. A text search ignores it. NULL while an event waits for the other one, and in the results of a replay.
+	Salt string `json:"salt,omitempty" column:"58,scalar"`
+
 	// Keep this field last: Telegraf misaligns the columns that follow a map.
 
 	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and

@@ -218,7 +218,9 @@ func textCondition(wanted phrase) condition {
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
 		for _, column := range Columns {
 			hasStrings := column.Type == TypeString || column.Type == TypeBytes || column.Type == TypeMap
-			if hasStrings && column.Class == class {
+			// The table makes these up, so a word such as "ada" would occur in them by chance.
+			isGenerated := column == SaltColumn || column == ConversationIDColumn
+			if hasStrings && !isGenerated && column.Class == class {
 				columns = append(columns, column)
 			}
 		}

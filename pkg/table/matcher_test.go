@@ -83,7 +83,7 @@ func TestMatcherAppliesTheScope(t *testing.T) {
 	}
 }
 
-func TestTextIsFoundInEveryStringColumn(t *testing.T) {
+func TestTextIsFoundInEveryStringColumnThatIsNotGenerated(t *testing.T) {
 	rows := map[string]*table.Exchange{"metadata key": {Metadata: map[string]string{"zürich": "a"}}}
 	for _, column := range table.Columns {
 		if column.Type == table.TypeString || column.Type == table.TypeBytes || column.Type == table.TypeMap {
@@ -95,7 +95,8 @@ func TestTextIsFoundInEveryStringColumn(t *testing.T) {
 		t.Fatalf("got %d columns", len(rows))
 	}
 	for name, x := range rows {
-		if !matches(t, table.Filter{Text: "ZÜRICH"}, x) || matches(t, table.Filter{Text: "Bern"}, x) {
+		isGenerated := name == "salt" || name == "conversation_id"
+		if matches(t, table.Filter{Text: "ZÜRICH"}, x) == isGenerated || matches(t, table.Filter{Text: "Bern"}, x) {
 			t.Errorf("wrong result for %s", name)
 		}
 	}

@@ -86,7 +86,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 			return nil, unavailable(err)
 		}
 		for _, entry := range page {
-			if strings.HasSuffix(entry.Key, objstore.Extension) {
+			if objstore.HasExtension(entry.Key) {
 				objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
 			}
 		}
@@ -135,13 +135,13 @@ func (b *Bucket) Create(ctx context.Context, name string, write func(io.Writer) 
 	case !errors.Is(err, table.ErrNotFound):
 		return err
 	}
-	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType, IfNotExist: true}, write)
+	return b.upload(ctx, name, &blob.WriterOptions{ContentType: contentType(name), IfNotExist: true}, write)
 }
 
 // Put is like Create for a name that is known to be unique. It needs neither conditional writes nor the permission to
 // list the whole bucket.
 func (b *Bucket) Put(ctx context.Context, name string, write func(io.Writer) error) error {
-	return b.upload(ctx, name, &blob.WriterOptions{ContentType: parquetContentType}, write)
+	return b.upload(ctx, name, &blob.WriterOptions{ContentType: contentType(name)}, write)
 }
 
 // Replace implements objstore.Bucket.
@@ -283,4 +283,11 @@ func replacedError(name string) error {
 
 func unavailable(err error) error {
 	return fmt.Errorf("%w: %w", table.ErrUnavailable, err)
+}
+
+func contentType(name string) string {
+	if strings.HasSuffix(name, objstore.SealExtension) {
+		return "text/plain; charset=utf-8"
+	}
+	return parquetContentType
 }

@@ -82,7 +82,7 @@ func (d *Directory) appendObjects(objects []Object, dir, prefix string) ([]Objec
 			if objects, err = d.appendObjects(objects, name+"/", prefix); err != nil {
 				return nil, err
 			}
-		case !entry.IsDir() && matches && strings.HasSuffix(name, Extension):
+		case !entry.IsDir() && matches && HasExtension(name):
 			info, err := os.Stat(d.path(name))
 			if ignoreNotExist(err) != nil {
 				return nil, err

@@ -17,18 +17,20 @@ import (
 )
 
 const (
-	// Extension ends the name of every object.
+	// Extension ends the name of every object but a seal.
 	Extension = ".parquet"
+	// SealExtension ends the name of a seal.
+	SealExtension = ".seal"
 	// OwnerName is the file in which a bucket records its owner. Deleting it releases the bucket.
 	OwnerName = "sidenote-owner"
 )
 
-// Bucket stores Parquet files under names that use slashes as separators. It is safe for concurrent use, and every
-// implementation passes the test suite in objstoretest.
+// Bucket stores Parquet files and seals under names that use slashes as separators. It is safe for concurrent use, and
+// every implementation passes the test suite in objstoretest.
 //
 // Any method can return an error that matches table.ErrUnavailable. No call blocks without a deadline.
 type Bucket interface {
-	// List returns the objects whose names begin with prefix and end in ".parquet", sorted by name. It reflects all
+	// List returns the objects whose names begin with prefix and satisfy [HasExtension], sorted by name. It reflects all
 	// changes made through this Bucket. Those of other processes may show only after AcquireOwnership, or after a call has
 	// failed because of them, so list again after table.ErrNotFound and table.ErrConflict.
 	List(ctx context.Context, prefix string) ([]Object, error)
@@ -67,10 +69,16 @@ type Reader interface {
 	Size() int64
 }
 
-// ValidateName returns an error unless name is a clean relative path that ends in [Extension].
+// HasExtension reports whether a name ends in [Extension] or [SealExtension]. Other files are not objects.
+func HasExtension(name string) bool {
+	return strings.HasSuffix(name, Extension) || strings.HasSuffix(name, SealExtension)
+}
+
+// ValidateName returns an error unless name is a clean relative path that satisfies [HasExtension].
 func ValidateName(name string) error {
-	if !fs.ValidPath(name) || !filepath.IsLocal(name) || !strings.HasSuffix(name, Extension) {
-		return fmt.Errorf("invalid object name %q: must be a relative path that ends in %s", name, Extension)
+	if !fs.ValidPath(name) || !filepath.IsLocal(name) || !HasExtension(name) {
+		return fmt.Errorf("invalid object name %q: must be a relative path that ends in %s or %s",
+			name, Extension, SealExtension)
 	}
 	return nil
 }

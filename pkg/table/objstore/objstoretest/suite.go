@@ -27,6 +27,7 @@ const (
 	secondName = "day=2026-12-21/team-b.120000-120059.01900000-0000-7000-8000-000000000001.parquet"
 	laterName  = "day=2026-12-22/team-a.120000-120059.01900000-0000-7000-8000-000000000002.parquet"
 	replayName = "replay=2026-12-22T1200-model-abcdef/results.parquet"
+	sealName   = "seals/0a1b2c3d/000000000001.seal"
 )
 
 var errWrite = errors.New("the writer gave up")
@@ -49,6 +50,7 @@ func (s Suite) Run(t *testing.T) {
 		run  func(*fixture)
 	}{
 		{"List", testList},
+		{"Seal", testSeal},
 		{"ReadAt", testReadAt},
 		{"CreateKeepsExistingObject", testCreateKeepsExistingObject},
 		{"FailedWriteChangesNothing", testFailedWriteChangesNothing},
@@ -66,6 +68,20 @@ func (s Suite) Run(t *testing.T) {
 			tc.run(&fixture{T: t, suite: s, bucket: s.NewBucket(t)})
 		})
 	}
+}
+
+func testSeal(f *fixture) {
+	f.create(firstName, "old")
+	f.create(sealName, "old")
+	f.wantNames("seals/", sealName)
+	f.wantNames("day=", firstName)
+	if err := f.bucket.Create(f.Context(), sealName, WriteBytes(nil)); !errors.Is(err, table.ErrConflict) {
+		f.Errorf("got %v for a name that is taken, want ErrConflict", err)
+	}
+	if err := f.bucket.Delete(f.Context(), MustFind(f, f.bucket, sealName)); err != nil {
+		f.Fatal(err)
+	}
+	f.wantNames("seals/")
 }
 
 func testList(f *fixture) {
