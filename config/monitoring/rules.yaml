@@ -101,6 +101,15 @@ spec:
         description: >-
           Rows stay in the head, which grows until the volume is full. No event is lost until then.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableflushfailing
+    - alert: SidenoteTableBlocksDiverted
+      # By default a table server flushes once an hour.
+      expr: sum by (namespace, server) (increase(sidenote_table_diverted_blocks_total[2h])) > 0
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot write to one Iceberg table.
+        description: >-
+          That team's files are stored outside the catalog. The web UI shows them, but other engines do not.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableblocksdiverted
     - alert: SidenoteTableFlushOverdue
       expr: |
         max by (namespace, server) (

@@ -11,7 +11,7 @@ SPDX-License-Identifier: Apache-2.0
 // succeeds only on the snapshot that it was prepared for, so several table servers and other engines can share a table.
 //
 // Replays belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
-// catalog was configured also stay.
+// catalog was configured also stay. It also takes the blocks of a table that keeps failing while others work.
 package icebergbucket
 
 import (
@@ -24,6 +24,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/iceberg-go"
@@ -64,9 +65,15 @@ type Bucket struct {
 	schema *iceberg.Schema
 	logger *zap.Logger
 	now    func() time.Time
+
+	failures failureLog
+	diverted atomic.Uint64
 }
 
-var _ objstore.Bucket = (*Bucket)(nil)
+var (
+	_ objstore.Bucket   = (*Bucket)(nil)
+	_ objstore.Diverter = (*Bucket)(nil)
+)
 
 // Open connects to the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote.
 // All parameters except namespace are catalog properties. The environment variable ICEBERG_CREDENTIAL can hold
@@ -114,16 +121,23 @@ func New(options Options) *Bucket {
 	}
 }
 
-// List implements objstore.Bucket. The commits of other processes show within a minute.
+// List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be loaded is
+// listed as one object, and opening it returns a table.UnreadableError. So it fails only the callers that need its rows.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	objects, err := b.fallback.List(ctx, prefix)
 	mayMatchBlocks := strings.HasPrefix(prefix, block.DayPrefix) || strings.HasPrefix(block.DayPrefix, prefix)
 	if err != nil || !mayMatchBlocks {
 		return objects, err
 	}
-	tables, err := b.tables.all(ctx)
+	tables, faults, err := b.tables.all(ctx)
 	if err != nil {
 		return nil, err
+	}
+	objects = withoutCopies(objects, tables)
+	for tableName, fault := range faults {
+		if object := faultObject(tableName, fault); strings.HasPrefix(object.Name, prefix) {
+			objects = append(objects, object)
+		}
 	}
 	for _, team := range tables {
 		for name, location := range team.locations {
@@ -139,6 +153,9 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 // Open implements objstore.Bucket.
 func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
 	name, isBlock := parseBlockName(object.Name)
+	if reason, isFault := strings.CutPrefix(object.Version, faultPrefix); isFault {
+		return nil, &table.UnreadableError{File: "Iceberg table " + name.CatalogTable(), Reason: reason}
+	}
 	location, isInCatalog := strings.CutPrefix(object.Version, versionPrefix)
 	if !isBlock || !isInCatalog {
 		return b.fallback.Open(ctx, object)
@@ -155,8 +172,10 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 		return nil, fmt.Errorf("%s was replaced or deleted: %w", name, table.ErrNotFound)
 	}
 	content, err := team.storage.OpenCurrent(ctx, keyOf(location))
+	if errors.Is(err, table.ErrNotFound) {
+		return nil, b.explainNotFound(ctx, name, location, err)
+	}
 	if err != nil {
-		b.tables.invalidateIfNotFound(err)
 		return nil, err
 	}
 	return reader{Reader: content, tables: b.tables}, nil
@@ -177,15 +196,19 @@ func (b *Bucket) Create(ctx context.Context, objectName string, write func(io.Wr
 		return err
 	}
 	if isInFallback {
-		// This repeats a flush that began before the catalog was configured.
+		// This repeats a flush that was diverted, or that began before the catalog was configured.
 		return b.fallback.Create(ctx, objectName, write)
 	}
 
 	team, err := b.loadOrCreateTable(ctx, name.CatalogTable())
-	if err != nil {
+	if err == nil {
+		err = b.put(ctx, team, change{name: name}, write)
+	}
+	if err == nil || errors.Is(err, table.ErrConflict) {
+		b.failures.clear(name.CatalogTable())
 		return err
 	}
-	return b.put(ctx, team, change{name: name}, write)
+	return b.divertIfIsolated(ctx, name, write, err)
 }
 
 // Replace implements objstore.Bucket.
@@ -201,6 +224,9 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	}
 	if team == nil {
 		return conflictError(name)
+	}
+	if err := b.deleteCopy(ctx, team, name); err != nil {
+		return err
 	}
 	return b.put(ctx, team, change{name: name, from: location}, write)
 }
@@ -225,6 +251,9 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 
 	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
 	if err != nil || team == nil {
+		return err
+	}
+	if err := b.deleteCopy(ctx, team, name); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)

@@ -70,9 +70,13 @@ func (s server) flush() {
 	must(s.t, s.Flush(s.t.Context()))
 }
 
+func (s server) tryErase(text string) (table.Erasure, error) {
+	return s.Erase(s.t.Context(), table.EraseRequest{Filter: table.Filter{Text: text}})
+}
+
 func (s server) erase(text string, wantExchanges, wantRemains int) {
 	s.t.Helper()
-	got, err := s.Erase(s.t.Context(), table.EraseRequest{Filter: table.Filter{Text: text}})
+	got, err := s.tryErase(text)
 	if got.Exchanges != wantExchanges || len(got.Remains) != wantRemains || len(got.Unreadable) > 0 || err != nil {
 		s.t.Errorf("erase %q: got %+v, %v, want %d exchanges and %d remains", text, got, err, wantExchanges, wantRemains)
 	}

@@ -100,6 +100,8 @@ type cacheEntry struct {
 	table *teamTable
 	// load orders the results of concurrent loads. A slow one must not hide a commit that a later one has seen.
 	load uint64
+	// fault is why the last refresh could not load the table. table is then its last known state, if there is one.
+	fault error
 }
 
 func newTableCache(client catalog.Catalog, namespace []string, now func() time.Time) *tableCache {
@@ -137,20 +139,25 @@ func (c *tableCache) invalidateIfNotFound(err error) {
 	}
 }
 
-// all returns the tables that Sidenote manages.
-func (c *tableCache) all(ctx context.Context) ([]*teamTable, error) {
+// all returns the tables that Sidenote manages, and by name the faults of those that cannot be loaded. It fails only if
+// the catalog does not list its tables.
+func (c *tableCache) all(ctx context.Context) ([]*teamTable, map[string]error, error) {
 	if err := c.refreshIfStale(ctx); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var tables []*teamTable
-	for _, entry := range c.entries {
-		if entry.table != nil {
+	faults := map[string]error{}
+	for name, entry := range c.entries {
+		switch {
+		case entry.fault != nil:
+			faults[name] = entry.fault
+		case entry.table != nil:
 			tables = append(tables, entry.table)
 		}
 	}
-	return tables, nil
+	return tables, faults, nil
 }
 
 // refreshIfStale shares one refresh between concurrent callers. It continues if they give up, to serve the next ones.
@@ -185,7 +192,8 @@ func (c *tableCache) recordRefresh(generation int, err error) {
 	}
 	c.refreshErr = err
 	c.freshUntil = c.now().Add(refreshInterval)
-	if err != nil {
+	hasFault := func(entry cacheEntry) bool { return entry.fault != nil }
+	if err != nil || slices.ContainsFunc(slices.Collect(maps.Values(c.entries)), hasFault) {
 		c.freshUntil = c.now().Add(retryInterval)
 	}
 }
@@ -215,13 +223,22 @@ func (c *tableCache) loadAll(ctx context.Context) error {
 	group.SetLimit(maxConcurrentLoads)
 	for _, name := range names {
 		group.Go(func() error {
-			if _, err := c.loadIfExists(ctx, name); !errors.Is(err, errUnmanaged) {
-				return err
+			load, previous := c.beginLoad(name)
+			if _, err := c.loadIfExists(ctx, name); err != nil && !errors.Is(err, errUnmanaged) {
+				c.store(name, cacheEntry{table: previous, load: load, fault: err})
 			}
 			return nil
 		})
 	}
 	return group.Wait()
+}
+
+// beginLoad returns the number of a new load, and the last known state of the table.
+func (c *tableCache) beginLoad(name string) (uint64, *teamTable) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.loads++
+	return c.loads, c.entries[name].table
 }
 
 // load returns the current state of a table that is known to exist.
@@ -237,10 +254,8 @@ func (c *tableCache) load(ctx context.Context, name string) (*teamTable, error) 
 func (c *tableCache) loadIfExists(ctx context.Context, name string) (*teamTable, error) {
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()
-	c.mu.Lock()
-	c.loads++
-	entry, previous := cacheEntry{load: c.loads}, c.entries[name].table
-	c.mu.Unlock()
+	load, previous := c.beginLoad(name)
+	entry := cacheEntry{load: load}
 
 	loaded, err := c.catalog.LoadTable(ctx, c.identifier(name))
 	switch {

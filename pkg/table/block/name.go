@@ -294,6 +294,29 @@ func (n Name) MayMatch(matcher *table.Matcher) bool {
 	}
 }
 
+// IsOfOtherTeam reports whether this is a compacted file, and the filter asks only for teams that have other Iceberg
+// tables. teamBy is the current team attribute. Unlike [Name.MayMatch] this is no proof, because that can have changed.
+func (n Name) IsOfOtherTeam(filter table.Filter, teamBy string) bool {
+	if n.kind != KindCompacted {
+		return false
+	}
+	isOwner := func(team string) bool { return strings.ReplaceAll(teamSlug(team), "-", "_") == n.catalogTable }
+	if scope := filter.Scope; scope != nil && scope.TeamBy == teamBy && !slices.ContainsFunc(scope.Teams, isOwner) {
+		return true
+	}
+	for name, value := range filter.Where {
+		field := table.ParseField(name)
+		isTeam := field.IsMetadata() && field.MetadataKey == teamBy
+		if teamBy == "" {
+			isTeam = field.Columns[0] == table.NamespaceColumn
+		}
+		if isTeam && !isOwner(value) {
+			return true
+		}
+	}
+	return false
+}
+
 func (n Name) hasNamespace(namespace string) bool {
 	return n.namespace == namespaceSlug(namespace)
 }

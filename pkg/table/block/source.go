@@ -82,6 +82,9 @@ func (s *source) explain(err error) error {
 
 // bucketError blames the file for an error such as a bad sector or a missing permission, so that queries continue.
 func bucketError(name string, err error) error {
+	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+		return unreadable
+	}
 	blameless := []error{table.ErrUnavailable, table.ErrNotFound, context.Canceled, context.DeadlineExceeded}
 	for _, target := range blameless {
 		if errors.Is(err, target) {

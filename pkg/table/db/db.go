@@ -129,7 +129,7 @@ func (db *DB) assemble() (err error) {
 	db.retention = &retention{
 		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, logger: db.options.Logger,
 	}
-	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView})
+	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
 	db.Querier = db.engine
 	return db.registerMetrics()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sidenote-dev/sidenote/pkg/table/head"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
 
 // sample is what the metrics are computed from.
@@ -19,6 +20,7 @@ type sample struct {
 	oldestUnflushedSeconds float64
 	flushIntervalSeconds   float64
 	flushes, flushFailures uint64
+	divertedBlocks         uint64
 }
 
 type metric struct {
@@ -61,6 +63,9 @@ var metrics = []metric{
 	counter("sidenote_table_flush_failures_total",
 		"Total number of flushes that failed. Their rows stay in the head, and the flush is retried.",
 		func(s *sample) uint64 { return s.flushFailures }),
+	counter("sidenote_table_diverted_blocks_total",
+		"Total number of Parquet files that were stored outside the catalog, because their Iceberg table kept failing.",
+		func(s *sample) uint64 { return s.divertedBlocks }),
 	counter("sidenote_table_duplicate_events_total",
 		"Total number of accepted events that had been stored before.",
 		func(s *sample) uint64 { return s.Duplicates }),
@@ -109,6 +114,9 @@ func (db *DB) takeSample() *sample {
 		flushIntervalSeconds: db.options.FlushInterval.Seconds(),
 		flushes:              db.flusher.flushes.Load(),
 		flushFailures:        db.flushFailures.Load(),
+	}
+	if bucket, canDivert := db.options.Bucket.(objstore.Diverter); canDivert {
+		s.divertedBlocks = bucket.Diverted()
 	}
 	if !s.OldestUnflushed.IsZero() {
 		s.oldestUnflushedSeconds = max(db.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)

@@ -51,6 +51,7 @@ func (v *view) hides(f file) bool {
 type source struct {
 	files    *fileStore
 	takeView func(context.Context) (*view, error)
+	teamBy   string
 }
 
 // Snapshot implements [query.Source].
@@ -63,9 +64,14 @@ func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Sn
 	conversationID := matcher.Filter().Where[table.ConversationIDColumn.Name]
 	var snapshot query.Snapshot
 	for _, f := range v.blocks {
-		if f.name.MayMatch(matcher) && !v.hides(f) {
-			snapshot.Partitions = append(snapshot.Partitions, s.blockPartition(f, v.blocks, conversationID))
+		if !f.name.MayMatch(matcher) || v.hides(f) {
+			continue
 		}
+		partition := s.blockPartition(f, v.blocks, conversationID)
+		if f.name.IsOfOtherTeam(matcher.Filter(), s.teamBy) {
+			partition = isolate(partition, matcher)
+		}
+		snapshot.Partitions = append(snapshot.Partitions, partition)
 	}
 	if v.head == nil {
 		return snapshot, nil
@@ -105,6 +111,23 @@ func (s *source) blockPartition(f file, listed fileList, conversationID string) 
 			return s.mayContain(ctx, f, ids)
 		},
 	}
+}
+
+// isolate keeps the faults of another team's file from a query. The file is still searched, because it can have rows of
+// this team from before the team attribute was changed.
+func isolate(partition query.Partition, matcher *table.Matcher) query.Partition {
+	open := func(ctx context.Context) (table.RowSet, func(), error) {
+		rows, release, err := partition.Open(ctx)
+		if err != nil {
+			return table.Rows{}, nil, ctx.Err()
+		}
+		if matched, err := matcher.Select(ctx, rows, table.AllRows(rows)); err != nil || len(matched) == 0 {
+			return table.Rows{}, release, nil
+		}
+		return rows, release, nil
+	}
+	// Without a cache key, no other query gets the empty result.
+	return query.Partition{Name: partition.Name, Times: partition.Times, Open: open}
 }
 
 func (s *source) mayContain(ctx context.Context, f file, conversationIDs []string) (bool, error) {

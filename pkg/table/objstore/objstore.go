@@ -34,11 +34,12 @@ type Bucket interface {
 	// changes made through this Bucket. Those of other processes may show only after AcquireOwnership, or after a call has
 	// failed because of them, so list again after table.ErrNotFound and table.ErrConflict.
 	List(ctx context.Context, prefix string) ([]Object, error)
-	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. The reader
-	// outlives ctx.
+	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. It is a
+	// table.UnreadableError if the object is listed but missing. The reader outlives ctx.
 	Open(ctx context.Context, object Object) (Reader, error)
 	// Create stores a new object, completely or not at all. It is durable when Create returns. The error matches
 	// table.ErrConflict if the name is taken. That object is then durable too, so a retry may treat this as success.
+	// write may be called again, with another writer, after a failure.
 	Create(ctx context.Context, name string, write func(io.Writer) error) error
 	// Replace atomically replaces an object, which only an erasure does. The error matches table.ErrConflict if the object
 	// no longer has this version. write may read the object.
@@ -51,6 +52,12 @@ type Bucket interface {
 	PurgeVersions(ctx context.Context, name string) error
 	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
+}
+
+// Diverter is a [Bucket] that stores an object in a second place if the proper one keeps failing.
+type Diverter interface {
+	// Diverted returns how many objects Create has diverted.
+	Diverted() uint64
 }
 
 // Object is one version of a stored file.
