@@ -6,9 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 // Package icebergbucket implements objstore.Bucket with the Apache Iceberg tables of one catalog namespace. Each team
 // has its own table, so the catalog's access control decides who reads what.
 //
-// An object is a data file in the current snapshot of a table, and its version is the file's location. Data files never
-// change: Create and Replace upload one under a new location, and then commit a snapshot that refers to it. A commit
-// succeeds only on the snapshot that it was prepared for, so several table servers and other engines can share a table.
+// An object is a data file in the current snapshot of a table, and its version stands for the file's location and the
+// delete files that apply to it. Data files never change: Create and Replace upload one under a new location, and then
+// commit a snapshot that refers to it. A commit succeeds only on the snapshot that it was prepared for, so several table
+// servers and other engines can share a table.
 //
 // Replays belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
 // catalog was configured also stay. It also takes the blocks of a table that keeps failing while others work.
@@ -142,7 +143,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 	for _, team := range tables {
 		for name, location := range team.locations {
 			if strings.HasPrefix(name, prefix) {
-				objects = append(objects, objstore.Object{Name: name, Version: versionPrefix + location})
+				objects = append(objects, objstore.Object{Name: name, Version: team.versionAt(location)})
 			}
 		}
 	}
@@ -156,29 +157,40 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	if reason, isFault := strings.CutPrefix(object.Version, faultPrefix); isFault {
 		return nil, &table.UnreadableError{File: "Iceberg table " + name.CatalogTable(), Reason: reason}
 	}
-	location, isInCatalog := strings.CutPrefix(object.Version, versionPrefix)
-	if !isBlock || !isInCatalog {
+	if !isBlock || !isInCatalog(object) {
 		return b.fallback.Open(ctx, object)
 	}
 
 	team := b.tables.cached(name.CatalogTable())
-	if team.locationOf(name) != location {
+	if team.versionOf(name) != object.Version {
 		var err error
 		if team, err = b.tables.loadIfExists(ctx, name.CatalogTable()); err != nil {
 			return nil, err
 		}
 	}
-	if team == nil || team.locationOf(name) != location {
-		return nil, fmt.Errorf("%s was replaced or deleted: %w", name, table.ErrNotFound)
+	if team == nil || team.versionOf(name) != object.Version {
+		return nil, replacedError(name)
 	}
+
+	location := team.locationOf(name)
 	content, err := team.storage.OpenCurrent(ctx, keyOf(location))
 	if errors.Is(err, table.ErrNotFound) {
-		return nil, b.explainNotFound(ctx, name, location, err)
+		reason := fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name)
+		return nil, b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: location, Reason: reason})
 	}
 	if err != nil {
 		return nil, err
 	}
-	return reader{Reader: content, tables: b.tables}, nil
+	opened := reader{Reader: content, tables: b.tables}
+	if len(team.deletes[location]) == 0 {
+		return opened, nil
+	}
+	deleted, err := team.readDeletes(ctx, location)
+	if err != nil {
+		_ = content.Close() // Nothing was written.
+		return nil, b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: location, Reason: err.Error()})
+	}
+	return maskedReader{Reader: opened, deleted: deleted}, nil
 }
 
 // Create implements objstore.Bucket. If a commit took effect but its response was lost, the retry returns
@@ -214,8 +226,7 @@ func (b *Bucket) Create(ctx context.Context, objectName string, write func(io.Wr
 // Replace implements objstore.Bucket.
 func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func(io.Writer) error) error {
 	name, isBlock := parseBlockName(object.Name)
-	location, isInCatalog := strings.CutPrefix(object.Version, versionPrefix)
-	if !isBlock || !isInCatalog {
+	if !isBlock || !isInCatalog(object) {
 		return b.fallback.Replace(ctx, object, write)
 	}
 	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
@@ -228,7 +239,7 @@ func (b *Bucket) Replace(ctx context.Context, object objstore.Object, write func
 	if err := b.deleteCopy(ctx, team, name); err != nil {
 		return err
 	}
-	return b.put(ctx, team, change{name: name, from: location}, write)
+	return b.put(ctx, team, change{name: name, from: object.Version}, write)
 }
 
 // Delete implements objstore.Bucket. If the name no longer exists because another engine may have compacted the file,
@@ -238,8 +249,7 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 	if !isBlock {
 		return b.fallback.Delete(ctx, object)
 	}
-	location, isInCatalog := strings.CutPrefix(object.Version, versionPrefix)
-	if !isInCatalog {
+	if !isInCatalog(object) {
 		if err := b.fallback.Delete(ctx, object); err != nil {
 			return err
 		}
@@ -258,7 +268,7 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.WriteTimeout)
 	defer cancel()
-	return b.commit(ctx, team, change{name: name, from: location})
+	return b.commit(ctx, team, change{name: name, from: object.Version})
 }
 
 // AcquireOwnership implements objstore.Bucket. Only the fallback bucket has an owner: table servers can share a
@@ -283,6 +293,14 @@ func (r reader) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := r.Reader.ReadAt(p, offset)
 	r.tables.invalidateIfNotFound(err)
 	return n, err
+}
+
+func isInCatalog(object objstore.Object) bool {
+	return strings.HasPrefix(object.Version, versionPrefix)
+}
+
+func replacedError(name block.Name) error {
+	return fmt.Errorf("%s was replaced or deleted: %w", name, table.ErrNotFound)
 }
 
 func conflictError(name block.Name) error {

@@ -28,7 +28,8 @@ const (
 // errOutcomeUnknown marks a commit that may have taken effect, or still may.
 var errOutcomeUnknown = errors.New("the outcome of the commit is unknown")
 
-// change moves a name from one data file to another. from is empty for a creation, and to for a deletion.
+// change moves a name from a version to the location of a data file. from is empty for a creation, and to for a
+// deletion.
 type change struct {
 	name     block.Name
 	from, to string
@@ -36,7 +37,7 @@ type change struct {
 
 // put uploads a data file, and commits a change to it.
 func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(io.Writer) error) error {
-	if team.locationOf(c.name) != c.from {
+	if team.versionOf(c.name) != c.from {
 		return conflictError(c.name)
 	}
 	// PurgeVersions relies on this deadline to tell an abandoned upload from one that is about to be committed.
@@ -67,7 +68,7 @@ func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(
 func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
 	isCommitted := false
 	for attempt := 1; !isCommitted && team.locationOf(c.name) != c.to; attempt++ {
-		if team.locationOf(c.name) != c.from {
+		if team.versionOf(c.name) != c.from {
 			return conflictError(c.name)
 		}
 		if attempt > maxCommitAttempts {
@@ -111,7 +112,7 @@ func (b *Bucket) outcomeUnknown(c change, cause error) error {
 func (b *Bucket) prepareCommit(ctx context.Context, team *teamTable, c change) (*icebergtable.Transaction, error) {
 	var removed, added []string
 	if c.from != "" {
-		removed = append(removed, c.from)
+		removed = append(removed, team.locationOf(c.name))
 	}
 	if c.to != "" {
 		added = append(added, c.to)

@@ -8,7 +8,6 @@ package icebergbucket
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -37,20 +36,17 @@ func faultObject(tableName string, fault error) objstore.Object {
 	return objstore.Object{Name: block.NewCompactedName(tableName, "").String(), Version: faultPrefix + cause}
 }
 
-// explainNotFound tells a data file that another process has just purged from one that is missing.
-func (b *Bucket) explainNotFound(ctx context.Context, name block.Name, location string, notFound error) error {
+// unlessReplaced returns a fault of an object, unless the cause may be that another process has just replaced and purged
+// it.
+func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version string, fault error) error {
 	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
-	if err != nil {
-		// The next List has the table's fault.
-		b.tables.invalidate()
-		return notFound
-	}
-	if team.locationOf(name) != location {
-		return notFound
-	}
-	return &table.UnreadableError{
-		File:   location,
-		Reason: fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name),
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err == nil && team.versionOf(name) != version:
+		return replacedError(name)
+	default:
+		return fault
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
 	"github.com/apache/iceberg-go/io/gocloud/blobfs"
 	icebergtable "github.com/apache/iceberg-go/table"
@@ -45,6 +46,8 @@ type teamTable struct {
 	name string
 	// locations maps the names of objects to their data files.
 	locations map[string]string
+	// deletes maps the locations of data files to the delete files that may apply to them.
+	deletes map[string][]iceberg.DataFile
 
 	// storage is the cloud bucket that has the data files.
 	storage     *cloudbucket.Bucket
@@ -305,6 +308,7 @@ func (c *tableCache) newTeamTable(
 	}
 	if isSameTable && previous.snapshotID() == team.snapshotID() {
 		team.locations = previous.locations
+		team.deletes = previous.deletes
 		return team, nil
 	}
 	tasks, err := loaded.Scan().PlanFiles(ctx)
@@ -312,9 +316,13 @@ func (c *tableCache) newTeamTable(
 		return nil, err
 	}
 	team.locations = make(map[string]string, len(tasks))
+	team.deletes = map[string][]iceberg.DataFile{}
 	for _, task := range tasks {
 		objectName, _ := parseLocation(name, task.File.FilePath())
 		team.locations[objectName.String()] = task.File.FilePath()
+		if files := slices.Concat(task.DeleteFiles, task.DeletionVectorFiles, task.EqualityDeleteFiles); len(files) > 0 {
+			team.deletes[task.File.FilePath()] = files
+		}
 	}
 	return team, nil
 }

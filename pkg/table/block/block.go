@@ -48,7 +48,8 @@ type Meta struct {
 	SizeBytes int64
 }
 
-// Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use.
+// Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use. Its rows are all that
+// the file stores. [Block.Live] leaves out those that another engine has marked as deleted.
 //
 // The file stays open until the owner has called [Block.Close] and every reader has called [Block.Release], so a cache
 // can evict a block that queries still use.
@@ -63,6 +64,8 @@ type Block struct {
 	properties map[string]string
 	layout     layout
 	rowGroups  []rowGroup
+	// deleted has the rows that another engine has marked as deleted.
+	deleted table.Selection
 
 	mu       sync.Mutex
 	readers  int
@@ -89,6 +92,7 @@ func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Bloc
 		_ = reader.Close() // Nothing was written, and the first error is the one that helps.
 		return nil, err
 	}
+	b.deleted = deletedRows(reader, b.meta.NumRows)
 	return b, nil
 }
 

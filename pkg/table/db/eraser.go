@@ -236,7 +236,7 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 	if report, exists := opened.Property(block.ReportProperty); exists {
 		properties[block.ReportProperty] = report
 	}
-	if kept := table.AllRows(opened).Without(r.rows); len(kept) > 0 {
+	if kept := opened.LiveRows().Without(r.rows); len(kept) > 0 {
 		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, opened, kept, properties) })
 	} else {
 		err = files.delete(ctx, r.file)

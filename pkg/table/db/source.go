@@ -172,13 +172,13 @@ func (s *fileStore) openRows(ctx context.Context, f file) (table.RowSet, func(),
 	if err != nil {
 		return nil, nil, err
 	}
-	return evictingRows{block: opened, evict: func() { s.forget(f) }}, opened.Release, nil
+	return evictingRows{block: opened.Live(), evict: func() { s.forget(f) }}, opened.Release, nil
 }
 
 // evictingRows evicts a cached block once a read shows that another process has replaced it. The query then retries,
 // and must not get the same block again.
 type evictingRows struct {
-	block *block.Block
+	block table.RowSet
 	evict func()
 }
 

@@ -81,6 +81,14 @@ func HasExtension(name string) bool {
 	return strings.HasSuffix(name, Extension) || strings.HasSuffix(name, SealExtension)
 }
 
+// MaskedReader is a [Reader] of a file in which another engine has marked rows as deleted, without rewriting it. The
+// object's version changes with the marks.
+type MaskedReader interface {
+	Reader
+	// IsDeleted reports whether the row with this number, counted from 0, is marked.
+	IsDeleted(row int) bool
+}
+
 // ValidateName returns an error unless name is a clean relative path that satisfies [HasExtension].
 func ValidateName(name string) error {
 	if !fs.ValidPath(name) || !filepath.IsLocal(name) || !HasExtension(name) {

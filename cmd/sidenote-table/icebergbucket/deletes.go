@@ -1,0 +1,158 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/parquet"
+	"github.com/apache/arrow-go/v18/parquet/file"
+	"github.com/apache/iceberg-go"
+	icebergtable "github.com/apache/iceberg-go/table"
+	"github.com/apache/iceberg-go/table/dv"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+)
+
+// errCorruptDeletes replaces the errors of the Parquet reader, which can quote the file.
+var errCorruptDeletes = errors.New("it is corrupt, or could not be downloaded")
+
+// maskedReader implements objstore.MaskedReader.
+type maskedReader struct {
+	objstore.Reader
+	deleted *dv.RoaringPositionBitmap
+}
+
+func (r maskedReader) IsDeleted(row int) bool {
+	return r.deleted.Contains(uint64(row))
+}
+
+// versionOf returns the empty string if the table does not have the object, or is nil.
+func (t *teamTable) versionOf(name block.Name) string {
+	if location := t.locationOf(name); location != "" {
+		return t.versionAt(location)
+	}
+	return ""
+}
+
+// versionAt changes with the delete files, so that cached results expire, and a rewrite that has not seen one conflicts.
+func (t *teamTable) versionAt(location string) string {
+	var paths []string
+	for _, deletes := range t.deletes[location] {
+		paths = append(paths, deletes.FilePath())
+	}
+	if len(paths) == 0 {
+		return versionPrefix + location
+	}
+	slices.Sort(paths)
+	return fmt.Sprintf("%s%s#%x", versionPrefix, location, sha256.Sum256([]byte(strings.Join(paths, "\n"))))
+}
+
+// readDeletes returns the rows of a data file that are marked as deleted. It fails unless it can apply every delete file.
+func (t *teamTable) readDeletes(ctx context.Context, location string) (*dv.RoaringPositionBitmap, error) {
+	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
+	defer cancel()
+	deleted := dv.NewRoaringPositionBitmap()
+	for _, deletes := range t.deletes[location] {
+		var err error
+		switch {
+		case deletes.ContentType() == iceberg.EntryContentEqDeletes:
+			err = errors.New("equality deletes are not supported: compact the table with the engine that wrote them")
+		case icebergtable.IsDeletionVector(deletes):
+			err = t.readDeletionVector(ctx, deletes, deleted)
+		default:
+			_, err = t.readPositions(ctx, deletes, func(path []byte, position uint64) {
+				if string(path) == location {
+					deleted.Set(position)
+				}
+			})
+		}
+		if err != nil {
+			return nil, fmt.Errorf("cannot apply the delete file %s: %w", deletes.FilePath(), err)
+		}
+	}
+	return deleted, nil
+}
+
+func (t *teamTable) readDeletionVector(
+	ctx context.Context, vector iceberg.DataFile, deleted *dv.RoaringPositionBitmap,
+) error {
+	fileIO, err := t.FS(ctx)
+	if err != nil {
+		return err
+	}
+	positions, err := dv.ReadDV(fileIO, vector)
+	if err != nil {
+		return err
+	}
+	deleted.Or(positions)
+	return nil
+}
+
+// readPositions visits the entries of a position delete file. hasRows is true if the file also has the optional copies
+// of the deleted rows.
+func (t *teamTable) readPositions(
+	ctx context.Context, deletes iceberg.DataFile, visit func(path []byte, position uint64),
+) (hasRows bool, err error) {
+	if deletes.FileFormat() != iceberg.ParquetFile {
+		return false, fmt.Errorf("the format %s is not supported: compact the table", deletes.FileFormat())
+	}
+	content, err := t.storage.OpenCurrent(ctx, keyOf(deletes.FilePath()))
+	if err != nil {
+		return false, err
+	}
+	defer content.Close()
+	// A column that is missing or has another type causes a panic, as a corrupt file can.
+	defer func() {
+		if recover() != nil {
+			err = errCorruptDeletes
+		}
+	}()
+
+	reader, err := file.NewParquetReader(io.NewSectionReader(content, 0, content.Size()))
+	if err != nil {
+		return false, errCorruptDeletes
+	}
+	schema := reader.MetaData().Schema
+	var count int64
+	for i := range reader.NumRowGroups() {
+		paths, pathsErr := reader.RowGroup(i).Column(schema.ColumnIndexByName("file_path"))
+		positions, positionsErr := reader.RowGroup(i).Column(schema.ColumnIndexByName("pos"))
+		if pathsErr != nil || positionsErr != nil {
+			return false, errCorruptDeletes
+		}
+		count += visitPositions(paths.(*file.ByteArrayColumnChunkReader), positions.(*file.Int64ColumnChunkReader), visit)
+	}
+	if count != deletes.Count() {
+		return false, errCorruptDeletes
+	}
+	return schema.NumColumns() > 2, nil
+}
+
+// visitPositions returns how many entries it has visited. It stops at the first that it cannot read.
+func visitPositions(
+	paths *file.ByteArrayColumnChunkReader, positions *file.Int64ColumnChunkReader, visit func([]byte, uint64),
+) int64 {
+	var path [1]parquet.ByteArray
+	var position [1]int64
+	var level [1]int16
+	for count := int64(0); ; count++ {
+		_, pathCount, pathErr := paths.ReadBatch(1, path[:], level[:], nil)
+		_, positionCount, positionErr := positions.ReadBatch(1, position[:], level[:], nil)
+		if pathCount != 1 || positionCount != 1 || pathErr != nil || positionErr != nil || position[0] < 0 {
+			return count
+		}
+		visit(path[0], uint64(position[0]))
+	}
+}
