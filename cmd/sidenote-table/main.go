@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
@@ -38,7 +39,7 @@ func main() {
 	}
 
 	if err := newRootCommand().ExecuteContext(ctx); err != nil {
-		os.Exit(1)
+		os.Exit(exitstatus.Of(err))
 	}
 }
 

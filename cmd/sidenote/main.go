@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 )
 
 // version is set with -ldflags in release builds.
@@ -25,6 +26,6 @@ func main() {
 	context.AfterFunc(ctx, stop)
 
 	if err := cli.NewCommand(version, os.Stdout, os.Stderr).ExecuteContext(ctx); err != nil {
-		os.Exit(1)
+		os.Exit(exitstatus.Of(err))
 	}
 }

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/dev"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
@@ -68,7 +70,11 @@ func newDevCommand() *cobra.Command {
 			abort, stop := notifyOnSecondSignal()
 			defer stop()
 			options.Abort = abort
-			return dev.Run(cmd.Context(), options)
+			err := dev.Run(cmd.Context(), options)
+			if _, hasLost := errors.AsType[dev.LossError](err); hasLost {
+				return exitstatus.Found(err)
+			}
+			return err
 		},
 	}
 

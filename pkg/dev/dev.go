@@ -56,9 +56,12 @@ func (o Options) infoWriter() io.Writer {
 	return o.Stdout
 }
 
+// LossError says how many events were lost, and where.
+type LossError struct{ error }
+
 // Run serves until ctx is done, or, if Options.Once is set, until the sample predictions are complete. It then shuts
-// down gracefully, waiting until all events are delivered. It returns an error if the options are invalid or if any
-// event was lost.
+// down gracefully, waiting until all events are delivered. It returns an error if the options are invalid, and a
+// [LossError] if any event was lost.
 func Run(ctx context.Context, options Options) error {
 	topology, err := newTopology(options)
 	if err != nil {

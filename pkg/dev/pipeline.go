@@ -204,7 +204,10 @@ func (p *pipeline) lossError() error {
 	for _, name := range slices.Sorted(maps.Keys(lost)) {
 		errs = append(errs, fmt.Errorf("%d events were not delivered to %s", lost[name], name))
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return LossError{err}
+	}
+	return nil
 }
 
 // startProgressReports periodically prints what the shutdown is waiting for, until stop is called.

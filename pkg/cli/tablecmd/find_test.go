@@ -24,7 +24,7 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		args       string
 		wantLines  int
 		wantStderr string
-		wantErr    bool
+		wantStatus int
 	}{
 		{args: "", wantLines: 15, wantStderr: "5 of 5"},
 		{args: "--limit 2", wantLines: 6, wantStderr: "2 of 5"},
@@ -33,15 +33,15 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: "--limit 1 --where user_id=3", wantLines: 3, wantStderr: "1 of 1"},
 		{args: "--where user_id=9", wantStderr: "No exchange matches"},
 		{args: "user_id=3", wantStderr: "use --where user_id=3"},
-		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantErr: true},
-		{args: "--limit -1", wantStderr: "invalid --limit -1", wantErr: true},
-		{args: "-o yaml", wantStderr: "invalid --output", wantErr: true},
+		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
+		{args: "--limit -1", wantStderr: "invalid --limit -1", wantStatus: 2},
+		{args: "-o yaml", wantStderr: "invalid --output", wantStatus: 2},
 	}
 	for _, from := range []string{source.url, source.dir} {
 		for _, test := range tests {
 			got := runCommand(t, "find --from "+from+" "+test.args)
 			hasWantedOutput := strings.Count(got.stdout, "\n") == test.wantLines && strings.Contains(got.stderr, test.wantStderr)
-			if !hasWantedOutput || (got.err != nil) != test.wantErr {
+			if !hasWantedOutput || got.status() != test.wantStatus {
 				t.Errorf("find --from %s %s: want %+v, got %s", from, test.args, test, got)
 			}
 		}
@@ -101,7 +101,7 @@ func TestFindExplainsAWrongLocation(t *testing.T) {
 		"http://":            "invalid --from",
 		"http://127.0.0.1:1": "Start sidenote dev or sidenote table",
 	} {
-		if got := runCommand(t, "find --from "+from); got.err == nil || !strings.Contains(got.stderr, wantMessage) {
+		if got := runCommand(t, "find --from "+from); got.status() != 2 || !strings.Contains(got.stderr, wantMessage) {
 			t.Errorf("--from %s: want an error with %q, got %s", from, wantMessage, got)
 		}
 	}
@@ -129,7 +129,7 @@ func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
 	} {
 		got := runCommand(t, args+" --from "+source.url)
 		namesFiles := strings.Contains(got.stderr, corruptPrefix) && strings.Contains(got.stderr, "and 5 more")
-		if got.err == nil || !namesFiles || !strings.Contains(got.stdout, wantStdout) {
+		if got.status() != 1 || !namesFiles || !strings.Contains(got.stdout, wantStdout) {
 			t.Errorf("%s: want %q and an error that names the files, got %s", args, wantStdout, got)
 		}
 	}

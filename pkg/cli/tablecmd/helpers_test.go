@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
@@ -36,18 +37,25 @@ type testTable struct {
 
 func newTestTable(t *testing.T) *testTable {
 	t.Helper()
+	return newTestTableWith(t, func(*db.Options) {})
+}
+
+func newTestTableWith(t *testing.T, configure func(*db.Options)) *testTable {
+	t.Helper()
 	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	database, err := db.Open(db.Options{
+	options := db.Options{
 		Dir:                 dir,
 		Bucket:              objstore.NewDirectory(dir, fsync.None{}),
 		Syncer:              fsync.None{},
 		FinalizeRow:         pipeline.FinalizeRow,
 		PrepareReplayResult: pipeline.PrepareReplayResult,
-	})
+	}
+	configure(&options)
+	database, err := db.Open(options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,6 +91,20 @@ func (tt *testTable) addChat(n int, input, output string) {
 	}
 }
 
+// addRequest stores a request event whose correlation ID is id.
+func (tt *testTable) addRequest(id, contentType, body string) {
+	tt.t.Helper()
+	event := cloudevents.New()
+	event.SetID(id)
+	event.SetSource("my-model")
+	event.SetType("io.kubeflow.serving.inference.request")
+	event.SetDataContentType(contentType)
+	event.DataEncoded = []byte(body)
+	if err := tt.handler.Ingest(tt.t.Context(), &event); err != nil {
+		tt.t.Fatal(err)
+	}
+}
+
 func (tt *testTable) mustFlush() {
 	tt.t.Helper()
 	if err := tt.Flush(tt.t.Context()); err != nil {
@@ -96,8 +118,12 @@ type commandResult struct {
 	err            error
 }
 
+func (r commandResult) status() int {
+	return exitstatus.Of(r.err)
+}
+
 func (r commandResult) String() string {
-	return fmt.Sprintf("stdout:\n%sstderr:\n%s", r.stdout, r.stderr)
+	return fmt.Sprintf("status %d\nstdout:\n%sstderr:\n%s", r.status(), r.stdout, r.stderr)
 }
 
 // runCommand runs a command line whose arguments contain no spaces.

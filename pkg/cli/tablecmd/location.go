@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
@@ -23,12 +24,14 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
 
+var defaultLocation = fmt.Sprintf("http://localhost:%d", access.DefaultPort)
+
 // location is the value of --from: the URL of a table server's web UI, the URL of a bucket, or a directory.
 type location string
 
 func (l *location) addTo(command *cobra.Command) {
-	command.Flags().StringVar((*string)(l), "from", fmt.Sprintf("http://localhost:%d", access.DefaultPort),
-		"`location` of the inference table: the URL of its web UI or, for find and replay, a directory or bucket with "+
+	command.Flags().StringVar((*string)(l), "from", defaultLocation,
+		"`location` of the inference table: the URL of its web UI, or a directory or bucket with "+
 			"its files. For a web UI of another user or machine, use the URL with the token that it printed at startup")
 }
 
@@ -101,7 +104,7 @@ func withRemedy(err error) error {
 	return err
 }
 
-// unreadableFilesError returns an error that lists the files that a command had to skip, or nil if there are none.
+// unreadableFilesError returns a finding that lists the files that a command had to skip, or nil if there are none.
 func unreadableFilesError(files []*table.UnreadableError) error {
 	const maxListed = 20
 	if len(files) == 0 {
@@ -115,5 +118,5 @@ func unreadableFilesError(files []*table.UnreadableError) error {
 	if len(files) > maxListed {
 		lines = append(lines, fmt.Sprintf("and %d more", len(files)-maxListed))
 	}
-	return errors.New(strings.Join(lines, "\n  "))
+	return exitstatus.Found(errors.New(strings.Join(lines, "\n  ")))
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -38,7 +39,8 @@ model, oldest first. Then report how its outputs, failures, latency and token
 usage differ from the recorded ones.
 
 The command exits with status 1 if --max-failed or --max-changed is exceeded. By
-default, that is when any request fails that succeeded before.`,
+default, that is when any request fails that succeeded before. It exits with
+status 2 if it could not run, or could not check a limit.`,
 		Example: `  # Compare a new model on a team's traffic of the last 24 hours:
   sidenote replay --since 24h --where team=risk --to http://new-model
 
@@ -141,9 +143,9 @@ type replayLimits struct {
 	requiresComparison bool
 }
 
-// check returns an error for each reason why the new model does not pass.
+// check returns an error for each reason why the new model does not pass. Only an exceeded limit is a finding.
 func (l replayLimits) check(report *replay.Report) error {
-	var errs []error
+	var errs, exceeded []error
 	if l.requiresComparison && report.Compared() == 0 {
 		errs = append(errs, errors.New("cannot check --max-changed: no outputs could be compared"))
 	}
@@ -151,12 +153,12 @@ func (l replayLimits) check(report *replay.Report) error {
 		errs = append(errs, errors.New("the baseline or the judge failed: see the problems in the report"))
 	}
 	if share := report.ChangedShare(); share > l.maxChanged {
-		errs = append(errs, fmt.Errorf("%.3g%% of the outputs changed, which exceeds --max-changed %.6g%%",
+		exceeded = append(exceeded, fmt.Errorf("%.3g%% of the outputs changed, which exceeds --max-changed %.6g%%",
 			100*share, 100*l.maxChanged))
 	}
 	if share := report.FailedShare(); share > l.maxFailed {
-		errs = append(errs, fmt.Errorf("%.3g%% of the requests are new failures, which exceeds --max-failed %.6g%%",
+		exceeded = append(exceeded, fmt.Errorf("%.3g%% of the requests are new failures, which exceeds --max-failed %.6g%%",
 			100*share, 100*l.maxFailed))
 	}
-	return errors.Join(errs...)
+	return errors.Join(errors.Join(errs...), exitstatus.Found(errors.Join(exceeded...)))
 }

@@ -194,8 +194,14 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			report, got := replayJSON(t, "--from %s --to %s --tolerance 1%% --ignore request.id %s",
 				source.url, test.to, test.flags)
-			if (got.err != nil) != (test.wantError != "") || !strings.Contains(got.stderr, test.wantError) {
-				t.Errorf("got error %v, want %q", got.err, test.wantError)
+			wantStatus := 0
+			if strings.HasPrefix(test.wantError, "exceeds") {
+				wantStatus = 1
+			} else if test.wantError != "" {
+				wantStatus = 2
+			}
+			if got.status() != wantStatus || !strings.Contains(got.stderr, test.wantError) {
+				t.Errorf("got status %d and error %v, want %d and %q", got.status(), got.err, wantStatus, test.wantError)
 			}
 			if want := map[string]int{test.wantOutcome: test.wantRequests}; !maps.Equal(report.Outcomes, want) {
 				t.Errorf("got outcomes %v, want %v", report.Outcomes, want)
@@ -261,7 +267,7 @@ func TestReplaySkipsTheRecordedModel(t *testing.T) {
 	for _, from := range []string{source.url, source.dir} {
 		for _, to := range []string{model, "http://my-model.invalid"} {
 			got := runCommand(t, fmt.Sprintf("replay --from %s --to %s", from, to))
-			if got.err == nil || !strings.Contains(got.stderr, "(skipped: 7 × "+sameModelReason) {
+			if got.status() != 2 || !strings.Contains(got.stderr, "(skipped: 7 × "+sameModelReason) {
 				t.Errorf("from %s to %s: want all requests skipped, got %s", from, to, got)
 			}
 		}
@@ -279,7 +285,7 @@ func TestReplayOfNothingFails(t *testing.T) {
 		"--where servce=other":  `unknown column or attribute "servce"`,
 	} {
 		got := runCommand(t, fmt.Sprintf("replay --from %s --to http://127.0.0.1:1 %s", source.url, filter))
-		if got.err == nil || !strings.Contains(got.stderr, want) || got.stdout != "" {
+		if got.status() != 2 || !strings.Contains(got.stderr, want) || got.stdout != "" {
 			t.Errorf("%s: want only the error %q, got %s", filter, want, got)
 		}
 	}
@@ -297,7 +303,7 @@ func TestReplayRejectsInvalidFlags(t *testing.T) {
 	} {
 		name, _, _ := strings.Cut(flag, "=")
 		got := runCommand(t, "replay --from http://127.0.0.1:1 --to http://new-model "+flag)
-		if got.err == nil || !strings.Contains(got.stderr, name) || strings.Contains(got.stderr, "secret") {
+		if got.status() != 2 || !strings.Contains(got.stderr, name) || strings.Contains(got.stderr, "secret") {
 			t.Errorf("%s: want an error that names the flag and no secret, got %s", flag, got)
 		}
 	}
@@ -365,7 +371,7 @@ func TestReplayChecksSaveBeforeItSends(t *testing.T) {
 	}
 	model := serveHTTP(t, func(http.ResponseWriter, *http.Request) { t.Error("a request was sent") })
 	got := runCommand(t, fmt.Sprintf("replay --from %s --to %s --save %s", newReplayTable(t).url, model, file))
-	if got.err == nil || !strings.Contains(got.stderr, "cannot use --save") {
+	if got.status() != 2 || !strings.Contains(got.stderr, "cannot use --save") {
 		t.Errorf("want an error about --save, got %s", got)
 	}
 }
@@ -382,7 +388,7 @@ func TestReplayNamesUnreadableFilesAfterItsWork(t *testing.T) {
 
 	report, got := replayJSON(t, "--from %s --to %s", source.url, serveCases(t, recordedResponse))
 	namesFile := strings.Contains(got.stderr, corruptFile) && strings.Contains(report.Interrupted, corruptFile)
-	if got.err == nil || !namesFile {
+	if got.status() != 1 || !namesFile {
 		t.Errorf("want an error and a report that name the file, got %s", got)
 	}
 	if _, results := source.storedReplay(report.WebURL); len(results) != len(replayCases) {
