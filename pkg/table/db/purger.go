@@ -35,13 +35,14 @@ func (p *purger) schedule(files []file) error {
 }
 
 // purge purges the scheduled files that may have had a matching row, and describes what remains. Those files stay
-// scheduled, unless the bucket cannot purge at all.
+// scheduled. If the bucket cannot purge at all, the list would grow forever, so one file stands for all with its error.
 func (p *purger) purge(ctx context.Context, matcher *table.Matcher) (remains []string, err error) {
-	scheduled := p.state.get().Purges
-	var unfinished []string
-	for _, text := range scheduled {
+	before := p.state.get()
+	var unfinished, unsupported []string
+	for _, text := range sortedUnion(before.Purges, before.UnsupportedPurges) {
+		standsForOthers := slices.Contains(before.UnsupportedPurges, text)
 		name, err := block.ParseName(text)
-		if ctx.Err() != nil || err == nil && !name.MayMatch(matcher) {
+		if !standsForOthers && (ctx.Err() != nil || err == nil && !name.MayMatch(matcher)) {
 			unfinished = append(unfinished, text)
 			continue
 		}
@@ -50,16 +51,20 @@ func (p *purger) purge(ctx context.Context, matcher *table.Matcher) (remains []s
 		if err == nil {
 			continue
 		}
-		if !slices.Contains(remains, err.Error()) {
+		isNew := !slices.Contains(remains, err.Error())
+		if isNew {
 			remains = append(remains, err.Error())
 		}
-		if !errors.Is(err, errors.ErrUnsupported) {
+		switch isUnsupported := errors.Is(err, errors.ErrUnsupported); {
+		case isUnsupported && isNew, !isUnsupported && standsForOthers:
+			unsupported = append(unsupported, text)
+		case !isUnsupported:
 			unfinished = append(unfinished, text)
 		}
 	}
 
-	if len(unfinished) < len(scheduled) {
-		err = p.state.update(func(s *state) { s.Purges = unfinished })
+	if !slices.Equal(unfinished, before.Purges) || !slices.Equal(unsupported, before.UnsupportedPurges) {
+		err = p.state.update(func(s *state) { s.Purges, s.UnsupportedPurges = unfinished, unsupported })
 	}
 	return remains, errors.Join(err, ctx.Err())
 }

@@ -38,8 +38,10 @@ type state struct {
 	// ClockReading is a recent reading of the wall clock.
 	ClockReading time.Time `json:"clock_reading,omitzero"`
 	// Purges has the sorted names of the files whose old versions may still be in the bucket.
-	Purges []string      `json:"purges,omitempty"`
-	Models []table.Model `json:"models,omitempty"`
+	Purges []string `json:"purges,omitempty"`
+	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.
+	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
+	Models            []table.Model `json:"models,omitempty"`
 }
 
 // stateFile keeps the state in memory and on disk. It is safe for concurrent use.
