@@ -19,7 +19,8 @@ type Filter struct {
 	// Where maps the name of a [Field] to the value that it must have. A status can also be a class, such as 5xx.
 	Where map[string]string
 	// Text is a phrase of up to MaxPhraseLength characters that occurs in any string or body of the exchange. Case, JSON
-	// escapes, and line breaks, punctuation or digits between its words are ignored.
+	// escapes, and line breaks, punctuation or digits between its words are ignored. A body can be in UTF-8, UTF-16 or
+	// Latin-1.
 	Text string
 	// Since and Until bound the time of the exchange. Since is inclusive and Until exclusive. Zero means unbounded.
 	Since, Until time.Time

@@ -20,6 +20,8 @@ type Matcher struct {
 	filter Filter
 	// conditions must all hold. The cheapest come first.
 	conditions []condition
+	// search is nil for a filter without a text.
+	search *textSearch
 }
 
 // condition holds for a row if any of its columns has a value that satisfies the predicate.
@@ -45,11 +47,11 @@ func Compile(filter Filter) (*Matcher, error) {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
 	}
 	if filter.Text != "" {
-		wanted, err := newPhrase(filter.Text)
-		if err != nil {
+		var err error
+		if m.search, err = newTextSearch(filter.Text); err != nil {
 			return nil, err
 		}
-		m.conditions = append(m.conditions, textCondition(wanted))
+		m.conditions = append(m.conditions, textCondition(m.search))
 	}
 	return m, nil
 }
@@ -213,7 +215,7 @@ func parseStatusRange(wanted string) (low, high int64, err error) {
 
 // textCondition searches every string column. Bodies come last: they have most of the bytes, and what a person would
 // search for is often in a shorter column too.
-func textCondition(wanted phrase) condition {
+func textCondition(wanted *textSearch) condition {
 	var columns []*Column
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
 		for _, column := range Columns {
