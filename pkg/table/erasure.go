@@ -21,6 +21,9 @@ type EraseRequest struct {
 	// Reason is optional: one line of up to MaxReasonBytes of UTF-8, such as a ticket number. It is stored as written
 	// and cannot be erased, so it must not contain personal data.
 	Reason string
+	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
+	// heads are listed in Erasure.Remains.
+	AllServers bool
 }
 
 // Validate checks what [Compile] does not. The error matches [ErrInvalid].
@@ -45,4 +48,16 @@ type Erasure struct {
 	Remains []string `json:"remains,omitempty"`
 	// Unreadable lists the files that could not be checked.
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
+	// [Matcher.CountOpaqueBodies]. Servers that share a catalog each count the bodies in it.
+	OpaqueBodies int `json:"opaque_bodies,omitempty"`
+}
+
+// ServerInfo identifies a table server among those that share a catalog.
+type ServerInfo struct {
+	// ID is unique, and survives restarts.
+	ID string `json:"id"`
+	// Shard is the index of this server, from 0 to Servers - 1.
+	Shard   int `json:"shard"`
+	Servers int `json:"servers"`
 }

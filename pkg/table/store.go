@@ -40,6 +40,8 @@ type Store interface {
 	// Erase permanently deletes the matching exchanges, and their results in replays. The filter must have a condition.
 	// After an error or a crash, the same call finishes the work.
 	Erase(ctx context.Context, request EraseRequest) (Erasure, error)
+	// ServerInfo says which server this is, and how many an erasure has to reach.
+	ServerInfo(ctx context.Context) (ServerInfo, error)
 }
 
 // Query is the argument of [Querier.Select].

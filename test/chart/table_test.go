@@ -80,6 +80,14 @@ func TestTableSharding(t *testing.T) {
 				if got, want := strings.Contains(args, shardsFlag), shards > 1; got != want {
 					t.Errorf("%s: args %s contain %s: got %t, want %t", key, args, shardsFlag, got, want)
 				}
+				// The command erase names the Deployment of a missing shard.
+				_, suffix, _ := strings.Cut(fmt.Sprint(nestedField(object, "metadata", "name")), "sidenote-table-")
+				if suffix == "" {
+					suffix = "0"
+				}
+				if shardFlag := "--shard=" + suffix; strings.Contains(args, shardFlag) != (shards > 1) {
+					t.Errorf("%s: got args %s, want %s if there are several shards", key, args, shardFlag)
+				}
 			}
 		})
 	}

@@ -47,7 +47,8 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- $_ := set $object.spec.resources.requests "storage" $.Values.storage }}
 {{- else if eq $object.kind "Deployment" }}
 {{- $container := first $object.spec.template.spec.containers }}
-{{- $_ := set $container "args" (concat $container.args $args) }}
+{{- $shardArgs := ternary (list (printf "--shard=%d" $shard)) (list) (gt (int $.Values.tables) 1) }}
+{{- $_ := set $container "args" (concat $container.args $args $shardArgs) }}
 {{- $_ := mergeOverwrite $container.resources $.Values.resources }}
 {{- $_ := set $object.spec.template.spec "containers" (concat $object.spec.template.spec.containers $.Values.containers) }}
 {{- with $.Values.secret }}{{ $_ := set $container "envFrom" (list (dict "secretRef" (dict "name" .))) }}{{ end }}

@@ -6,21 +6,29 @@ SPDX-License-Identifier: Apache-2.0
 package tablecmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+const outsideCopiesNote = `Note: copies outside the table are not erased. They can be in the Broker and its
+Kafka topics, the agents' spools, dead letter sinks, other subscribers, OTLP
+backends, the files of replay --save, and backups.`
+
 type eraseOptions struct {
-	filter      filterFlags
-	from        location
-	reason      string
-	isConfirmed bool
+	filter       filterFlags
+	from         []string
+	reason       string
+	allowsOpaque bool
+	isConfirmed  bool
 }
 
 func newEraseCommand() *cobra.Command {
@@ -33,24 +41,32 @@ example to fulfill a user's deletion request. The filters are the same as for
 find, and at least one is required. The command prints the number of matches and
 asks for confirmation. It needs a running sidenote dev or sidenote table.
 
-The affected Parquet files are rewritten. In a versioned S3 bucket, their
-noncurrent versions are deleted too. If Object Lock prevents that, the command
-prints when the lock expires, and the table server deletes them later.`,
+Exit status 0 means that the exchanges are gone from the head, the files, the
+catalog and the bucket's object versions. With status 1, the command lists what
+remains or what it could not check, such as a version under Object Lock. Status
+2 means that it could not run or finish. It is safe to run it again.`,
 		Example: `  # Erase the exchanges of one user in one team:
-  sidenote erase --where user_id=42 --where team=risk
+  sidenote erase --where user_id=42 --where team=risk --reason "Ticket 1234"
 
   # Erase every exchange that contains an email address:
-  sidenote erase user@example.com`,
-		RunE: func(command *cobra.Command, args []string) error {
-			return withRemedy(options.run(command, args))
-		},
+  sidenote erase user@example.com
+
+  # Erase in two table servers that share a catalog:
+  sidenote erase --where user_id=42 --from http://localhost:9090 --from http://localhost:9091`,
+		RunE: options.run,
 	}
 	options.filter.addTo(command)
-	options.from.addTo(command)
-	command.Flags().StringVar(&options.reason, "reason", "",
+	flags := command.Flags()
+	flags.StringArrayVar(&options.from, "from", []string{defaultLocation},
+		"`URL` of the table server's web UI. Repeat it for each server that shares the catalog. "+
+			"For a web UI of another user or machine, use the URL with the token that it printed at startup")
+	flags.StringVar(&options.reason, "reason", "",
 		"`text` that says why, such as a ticket number. It is stored as written and cannot be erased, "+
 			"so it must not contain personal data")
-	command.Flags().BoolVar(&options.isConfirmed, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&options.allowsOpaque, "allow-opaque-bodies", false,
+		"exit with status 0 even if there are bodies that can be searched for TEXT only as bytes, "+
+			"such as images, tensors and compressed files")
+	flags.BoolVar(&options.isConfirmed, "yes", false, "do not ask for confirmation")
 	return command
 }
 
@@ -62,45 +78,107 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	if len(filter.Values()) == 0 {
 		return errors.New("a filter is required, such as --where user_id=42")
 	}
-	request := table.EraseRequest{Filter: filter, Reason: o.reason}
+	request := table.EraseRequest{Filter: filter, Reason: o.reason, AllServers: true}
 	if err := request.Validate(); err != nil {
-		return err
-	}
-	if !o.from.isServer() {
-		return fmt.Errorf("invalid --from %s: erase requires a running table server. "+
-			"Start sidenote table with this table's --dir, and omit --from", o.from)
-	}
-	server, err := o.from.connect()
-	if err != nil {
 		return err
 	}
 
 	ctx := command.Context()
-	count, err := server.Count(ctx, filter)
+	servers, err := connectAll(ctx, o.from)
 	if err != nil {
-		return err
+		return fmt.Errorf("nothing was erased: %w", err)
 	}
-	if count.Exchanges == 0 {
-		if err := table.CheckFields(ctx, server, filter); err != nil {
-			return err
-		}
+	count, err := countMatches(ctx, servers, filter)
+	if err != nil {
+		return fmt.Errorf("nothing was erased: %w", err)
+	}
+	// An unknown attribute is misspelled, or an earlier erasure has deleted its last rows and may have left remains.
+	var fieldErr error
+	if count == 0 {
+		fieldErr = checkFields(ctx, servers, filter)
 	}
 
 	out := command.OutOrStdout()
-	fmt.Fprintf(out, "The table at %s has %d matching exchanges. ", server.name, count.Exchanges)
+	subject := fmt.Sprintf("The table at %s has", servers[0].name)
+	if len(servers) > 1 {
+		subject = fmt.Sprintf("The %d table servers have", len(servers))
+	}
+	fmt.Fprintf(out, "%s %d matching exchanges. ", subject, count)
 	if !o.isConfirmed && !confirm(command.InOrStdin(), out, "Erase them, including from previous file versions?") {
-		return errors.New("nothing was erased")
+		return errors.Join(errors.New("nothing was erased"), fieldErr)
+	}
+	return errors.Join(o.eraseAll(ctx, out, servers, request), fieldErr)
+}
+
+// eraseAll takes one server at a time, so that they do not rewrite the same files. One that fails stops no other.
+func (o *eraseOptions) eraseAll(
+	ctx context.Context, out io.Writer, servers []*openedTable, request table.EraseRequest,
+) error {
+	var report erasureReport
+	var errs []error
+	for _, server := range servers {
+		erasure, err := server.Erase(ctx, request)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", server.name, err))
+			continue
+		}
+		report.add(server.name, erasure)
 	}
 
-	erasure, err := server.Erase(ctx, request)
-	if err != nil {
-		return err
+	if len(errs) < len(servers) {
+		report.print(out)
 	}
-	fmt.Fprintf(out, "Erased %d exchanges from %d files.\n", erasure.Exchanges, erasure.Files)
-	if len(erasure.Remains) > 0 {
-		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(erasure.Remains, "\n  "))
+	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
+}
+
+// erasureReport sums up the erasures of several servers.
+type erasureReport struct {
+	exchanges, files int
+	remains          []string
+	unreadable       []*table.UnreadableError
+	// opaque has a line for each server with opaque bodies. A sum would count those in a shared catalog several times.
+	opaque []string
+}
+
+func (r *erasureReport) add(server string, erasure table.Erasure) {
+	r.exchanges += erasure.Exchanges
+	r.files += erasure.Files
+	for _, place := range erasure.Remains {
+		r.remains = append(r.remains, server+": "+place)
 	}
-	return unreadableFilesError(erasure.Unreadable)
+	for _, file := range erasure.Unreadable {
+		if !slices.ContainsFunc(r.unreadable, func(listed *table.UnreadableError) bool { return *listed == *file }) {
+			r.unreadable = append(r.unreadable, file)
+		}
+	}
+	if erasure.OpaqueBodies > 0 {
+		r.opaque = append(r.opaque, fmt.Sprintf("%s: %d bodies", server, erasure.OpaqueBodies))
+	}
+}
+
+func (r *erasureReport) print(out io.Writer) {
+	fmt.Fprintf(out, "Erased %d exchanges from %d files.\n", r.exchanges, r.files)
+	if len(r.remains) > 0 {
+		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))
+	}
+	if len(r.opaque) > 0 {
+		fmt.Fprintf(out, "Could not be read as text, and were searched only as bytes:\n  %s\n",
+			strings.Join(r.opaque, "\n  "))
+	}
+	fmt.Fprintln(out, outsideCopiesNote)
+}
+
+// check returns a finding unless the exchanges are known to be gone.
+func (r *erasureReport) check(allowsOpaque bool) error {
+	errs := []error{unreadableFilesError(r.unreadable)}
+	if len(r.remains) > 0 {
+		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
+	}
+	if len(r.opaque) > 0 && !allowsOpaque {
+		errs = append(errs, errors.New("bodies that could not be read may still contain the text: "+
+			"erase their exchanges with --where, or accept this with --allow-opaque-bodies"))
+	}
+	return exitstatus.Found(errors.Join(errs...))
 }
 
 // confirm asks a question. Anything but yes, including the end of the input, means no.

@@ -6,8 +6,16 @@ SPDX-License-Identifier: Apache-2.0
 package tablecmd
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
 )
 
 func TestEraseDeletesWhatFindShows(t *testing.T) {
@@ -84,4 +92,128 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 			}
 		})
 	}
+}
+
+func checkResult(t *testing.T, got commandResult, wantStatus int, wantOutput ...string) {
+	t.Helper()
+	if got.status() != wantStatus {
+		t.Errorf("want status %d, got %s", wantStatus, got)
+	}
+	for _, want := range wantOutput {
+		if !strings.Contains(got.stdout+got.stderr, want) {
+			t.Errorf("want %q, got %s", want, got)
+		}
+	}
+}
+
+func TestEraseReportsRemainsUntilTheyAreGone(t *testing.T) {
+	for _, cause := range []error{errors.New("locked"), errors.ErrUnsupported} {
+		t.Run(cause.Error(), func(t *testing.T) {
+			var bucket *objstoretest.FaultyBucket
+			source := newTestTableWith(t, func(options *db.Options) {
+				bucket = objstoretest.NewFaultyBucket(options.Bucket)
+				options.Bucket = bucket
+			})
+			source.addChat(1, "What arrived?", "A parcel.")
+			bucket.Before(func(op objstoretest.Op, _ string) error {
+				if op == objstoretest.OpPurgeVersions {
+					return cause
+				}
+				return nil
+			})
+
+			erase := "erase --yes --where user_id=1 --from " + source.url
+			checkResult(t, runCommand(t, erase), 1, "Erased 1 ", "Copies may remain", cause.Error())
+			checkResult(t, runCommand(t, erase), 1, "Erased 0 ", "Copies may remain", cause.Error())
+			// No row has this attribute any more.
+			checkResult(t, runCommand(t, erase+" --where team=risk"), 2, "unknown column or attribute", cause.Error())
+
+			bucket.Before(nil)
+			checkResult(t, runCommand(t, erase), 0, "Erased 0 ", "Kafka", "spools", "backups")
+		})
+	}
+}
+
+func TestEraseByTextReadsOtherEncodings(t *testing.T) {
+	source := newTestTable(t)
+	add := func(prefix string) {
+		source.addRequest(prefix+"latin1", "text/plain; charset=iso-8859-1", "Frau M\xfcller")
+		source.addRequest(prefix+"utf16", "text/plain", "\xff\xfeM\x00\xfc\x00l\x00l\x00e\x00r\x00")
+		source.addRequest(prefix+"binary", "application/octet-stream", "\x00\xffMüller\x01")
+		source.addRequest(prefix+"image", "image/png", "\x89PNG\r\n\x1a\n\x00")
+		source.addRequest(prefix+"other", "text/plain", "Herr M\xf6ller")
+	}
+	add("flushed-")
+	if err := source.ExpirePending(); err != nil {
+		t.Fatal(err)
+	}
+	source.mustFlush()
+	add("pending-")
+
+	erase := "erase --yes Müller --from " + source.url
+	checkResult(t, runCommand(t, erase), 1, "Erased 6 ", ": 2 bodies", "--allow-opaque-bodies")
+	checkResult(t, runCommand(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 2 bodies")
+	checkResult(t, runCommand(t, erase+" --where request_type=text/plain"), 0)
+	checkResult(t, runCommand(t, "erase --yes --where request_type=image/png --from "+source.url), 0, "Erased 2 ")
+	checkResult(t, runCommand(t, erase), 0)
+	checkResult(t, runCommand(t, "find Möller --from "+source.url), 0, "2 of 2 exchanges")
+}
+
+// sharedBucket has no owner, like a catalog.
+type sharedBucket struct{ objstore.Bucket }
+
+func (sharedBucket) AcquireOwnership(_ context.Context, candidate string) (string, error) {
+	return candidate, nil
+}
+
+func TestEraseReachesAllServers(t *testing.T) {
+	catalog := sharedBucket{objstore.NewDirectory(t.TempDir(), fsync.None{})}
+	var from []string
+	for shard := range 3 {
+		server := newTestTableWith(t, func(options *db.Options) {
+			options.Bucket, options.Servers, options.Shard = catalog, 3, shard
+		})
+		server.addChat(10+shard, "What arrived?", "A secret.")
+		server.addChat(20+shard, "What arrived?", "Nothing.")
+		server.mustFlush()
+		server.addChat(30+shard, "What arrived?", "A secret.")
+		from = append(from, " --from "+server.url)
+	}
+	stranger := newTestTableWith(t, func(options *db.Options) { options.Servers = 3 })
+	const erase = "erase --yes secret"
+	all := strings.Join(from, "")
+
+	for flags, want := range map[string]string{
+		from[1] + from[2]:                  "shard 0 of --tables=3 (the Helm chart's Deployment sidenote-table)",
+		from[0] + from[1] + from[1] + "/":  "shard 2 of --tables=3 (the Helm chart's Deployment sidenote-table-2)",
+		all + " --from " + stranger.url:    "shard 1 of",
+		all + " --from http://127.0.0.1:1": "cannot connect to a table server at 127.0.0.1:1",
+	} {
+		checkResult(t, runCommand(t, erase+flags), 2, "nothing was erased", want)
+	}
+
+	checkResult(t, runCommand(t, erase+all+from[0]), 0, "The 3 table servers have 6 matching", "Erased 6 ")
+	for _, flag := range from {
+		checkResult(t, runCommand(t, "find secret"+flag), 0, "No exchange matches")
+		checkResult(t, runCommand(t, "find"+flag), 0, "3 of 3 exchanges")
+	}
+}
+
+func TestEraseNamesTheServerThatFails(t *testing.T) {
+	broken := newTestTableWith(t, func(options *db.Options) {
+		bucket := objstoretest.NewFaultyBucket(options.Bucket)
+		bucket.Before(func(op objstoretest.Op, _ string) error {
+			if op == objstoretest.OpCreate {
+				return errors.New("out of space")
+			}
+			return nil
+		})
+		options.Bucket = bucket
+	})
+	healthy := newTestTable(t)
+	broken.addChat(1, "What arrived?", "A secret.")
+	healthy.addChat(2, "What arrived?", "A secret.")
+
+	got := runCommand(t, fmt.Sprintf("erase --yes secret --from %s --from %s", broken.url, healthy.url))
+	checkResult(t, got, 2, "Erased 1 ", strings.TrimPrefix(broken.url, "http://")+": the erasure is incomplete")
 }

@@ -96,7 +96,9 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends Backends
 				"Set ICEBERG_CREDENTIAL to ID:SECRET, or ICEBERG_TOKEN, to authenticate")
 	}
 	flags.IntVar(&o.server.DB.Servers, "tables", 1,
-		"`number` of table servers that share the catalog. If it is above 1, erase reminds you to run it on the others")
+		"`number` of table servers that share the catalog. An erasure has to reach all of them")
+	flags.IntVar(&o.server.DB.Shard, "shard", 0,
+		"`index` of this server among those of --tables, from 0. Each server must have its own")
 	flags.StringVar(&o.server.DB.TeamBy, "team-by", "",
 		"metadata `attribute` whose value is the team of an exchange. By default each namespace is a team")
 	flags.DurationVar(&o.server.DB.FlushInterval, "flush-interval", db.DefaultFlushInterval,
@@ -188,6 +190,8 @@ func (o *tableOptions) validate() error {
 			storage.FlushInterval, minFlushInterval)
 	case storage.Servers < 1:
 		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)
+	case storage.Shard < 0 || storage.Shard >= storage.Servers:
+		return fmt.Errorf("invalid --shard %d: must be from 0 to %d, or set --tables", storage.Shard, storage.Servers-1)
 	case o.server.OTLPContent && o.server.OTLPEndpoint == "":
 		return errors.New("--otlp-content requires --otlp")
 	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0):

@@ -28,6 +28,7 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		"--retention=0d":                       "invalid --retention",
 		"--retention=9999999999d":              "invalid --retention",
 		"--tables=0":                           "invalid --tables",
+		"--tables=2 --shard=2":                 "invalid --shard",
 		"--dir=":                               "invalid --dir",
 		"--listen=":                            "invalid --listen",
 		"--listen=8080":                        "invalid --listen",
@@ -40,7 +41,7 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 	} {
 		dir := filepath.Join(t.TempDir(), "my-table")
 		got := runCommand(t, "table --listen=127.0.0.1:0 --ui-address=127.0.0.1:0 --dir="+dir+" "+args)
-		if got.err == nil || !strings.Contains(got.stderr, wantMessage) {
+		if got.status() != 2 || !strings.Contains(got.stderr, wantMessage) {
 			t.Errorf("%s: want an error with %q, got %s", args, wantMessage, got)
 		}
 		if _, err := os.Stat(dir); err == nil {

@@ -111,7 +111,13 @@ func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]table.Co
 }
 
 func (f *fakeStore) Erase(_ context.Context, request table.EraseRequest) (table.Erasure, error) {
-	return table.Erasure{Exchanges: 1, Files: 2, Remains: []string{"locked"}, Unreadable: corruptFiles}, f.record(request)
+	return table.Erasure{
+		Exchanges: 1, Files: 2, Remains: []string{"locked"}, Unreadable: corruptFiles, OpaqueBodies: 3,
+	}, f.record(request)
+}
+
+func (f *fakeStore) ServerInfo(context.Context) (table.ServerInfo, error) {
+	return table.ServerInfo{ID: "my-server", Shard: 1, Servers: 4}, f.record()
 }
 
 func (f *fakeStore) SaveReplay(
@@ -184,8 +190,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"MetadataKeys": func(ctx context.Context, s fullStore) (any, error) { return s.MetadataKeys(ctx, sampleFilter) },
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
-		return s.Erase(ctx, table.EraseRequest{Filter: sampleFilter, Reason: " Ticket #7 & Zürich"})
+		return s.Erase(ctx, table.EraseRequest{Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true})
 	},
+	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {
 		return s.SaveReplay(ctx, "new-model:80", oneResult, sampleReport)
 	},

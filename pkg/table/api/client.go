@@ -117,7 +117,7 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 
 // Erase implements [table.Store].
 func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Erasure, error) {
-	options := make(url.Values)
+	options := url.Values{allServersParameter: {strconv.FormatBool(erase.AllServers)}}
 	if strings.TrimSpace(erase.Reason) != "" {
 		options.Set(reasonParameter, erase.Reason)
 	}
@@ -127,6 +127,11 @@ func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Era
 		filter:  erase.Filter,
 		options: options,
 	})
+}
+
+// ServerInfo implements [table.Store].
+func (c *Client) ServerInfo(ctx context.Context) (table.ServerInfo, error) {
+	return callJSON[table.ServerInfo](ctx, c, request{path: "/server"})
 }
 
 // SaveReplay implements [table.ReplayStore]. It uploads the results as they are produced. If the upload fails, it stops

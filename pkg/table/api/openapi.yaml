@@ -36,6 +36,12 @@ paths:
       description: The filter must have a condition. After an error, the same request finishes the work.
       parameters:
         - $ref: '#/components/parameters/Filter'
+        - name: _all_servers
+          in: query
+          description: >-
+            Declares that the caller sends this request to all servers that share the catalog. Otherwise their
+            unflushed exchanges are listed in `remains`.
+          schema: {type: boolean}
         - name: _reason
           in: query
           description: One line of up to 1024 bytes that says why. It is stored as written, and cannot be erased.
@@ -302,6 +308,25 @@ paths:
                     items: {$ref: '#/components/schemas/Model'}
         default: {$ref: '#/components/responses/Error'}
 
+  /server:
+    get:
+      operationId: getServer
+      summary: Get the identity of this server, and the number of servers that share its catalog.
+      responses:
+        '200':
+          description: The server.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [id, shard, servers]
+                properties:
+                  id: {type: string, description: Is unique and survives restarts.}
+                  shard: {type: integer, description: The index of this server. The first is 0.}
+                  servers: {type: integer}
+        default: {$ref: '#/components/responses/Error'}
+
   /openapi.yaml:
     get:
       operationId: getOpenAPIDocument
@@ -486,6 +511,9 @@ components:
         exchanges: {type: integer}
         files: {type: integer, description: The files that were rewritten or deleted.}
         remains: {type: array, items: {type: string}, description: The places where copies may still exist.}
+        opaque_bodies:
+          type: integer
+          description: The kept bodies that could be searched for the filter's text only as bytes, such as images.
         unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
     Model:
       type: object

@@ -21,6 +21,7 @@ const Prefix = "/api/v1"
 
 // URL parameters other than the filter. They begin with an underscore, which no field does.
 const (
+	allServersParameter  = "_all_servers"
 	asOfParameter        = "_as_of"
 	beforeParameter      = "_before"
 	fieldParameter       = "_field"

@@ -69,7 +69,7 @@ func (s *Server) routes() []route {
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.selectExchanges},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
-		{http.MethodDelete, "/exchanges", []string{reasonParameter}, s.erase},
+		{http.MethodDelete, "/exchanges", []string{allServersParameter, reasonParameter}, s.erase},
 		{http.MethodGet, "/count", nil, s.count},
 		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
 		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
@@ -81,6 +81,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/replays/{name}", nil, s.replayReport},
 		{http.MethodGet, "/replays/{name}/exchanges", queryOptions, s.selectReplay},
 		{http.MethodGet, "/models", nil, s.models},
+		{http.MethodGet, "/server", nil, s.serverInfo},
 		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
 	}
 }
@@ -102,7 +103,15 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 	if len(params.filter.Values()) == 0 {
 		return table.Invalidf("a filter is required, such as user_id=42")
 	}
-	request := table.EraseRequest{Filter: params.filter, Reason: params.options.Get(reasonParameter)}
+	allServers, err := params.flag(allServersParameter)
+	if err != nil {
+		return err
+	}
+	request := table.EraseRequest{
+		Filter:     params.filter,
+		Reason:     params.options.Get(reasonParameter),
+		AllServers: allServers,
+	}
 	erasure, err := s.store.Erase(r.Context(), request)
 	if err != nil {
 		return fmt.Errorf("the erasure is incomplete: %w", err)
@@ -232,6 +241,14 @@ func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) er
 		return err
 	}
 	return writeJSON(w, http.StatusOK, modelsResponse{Models: emptyIfNil(models)})
+}
+
+func (s *Server) serverInfo(w http.ResponseWriter, r *http.Request, _ parameters) error {
+	info, err := s.store.ServerInfo(r.Context())
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusOK, info)
 }
 
 func serveOpenAPIDocument(w http.ResponseWriter, _ *http.Request, _ parameters) error {

@@ -218,7 +218,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		defer db.engine.Purge()
 		return e.run(ctx)
 	})
-	if others := db.options.Servers - 1; others > 0 {
+	if others := db.options.Servers - 1; others > 0 && !request.AllServers {
 		e.result.Remains = append(e.result.Remains,
 			fmt.Sprintf("the unflushed exchanges of the other table servers (%d): run erase against each", others))
 	}
@@ -226,6 +226,14 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return e.result, fmt.Errorf("erase: %w", err)
 	}
 	return e.result, nil
+}
+
+// ServerInfo implements [table.Store].
+func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
+	if db.isReadOnly() {
+		return table.ServerInfo{}, ErrReadOnly
+	}
+	return table.ServerInfo{ID: db.state.get().Owner, Shard: db.options.Shard, Servers: db.options.Servers}, nil
 }
 
 // Completeness implements [table.Store].

@@ -43,6 +43,7 @@ func TestInvalidOptions(t *testing.T) {
 		"segment size":   {Dir: dir, SegmentBytes: -1},
 		"retention of -": {Dir: dir, RetentionDays: -1},
 		"retention of 1": {Dir: dir, RetentionDays: 1 << 30},
+		"shard":          {Dir: dir, Servers: 2, Shard: 2},
 		"servers":        {Dir: dir, Servers: -1},
 	} {
 		if _, err := Open(options); !errors.Is(err, table.ErrInvalid) || !strings.Contains(err.Error(), field) {

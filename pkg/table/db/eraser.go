@@ -21,6 +21,8 @@ import (
 // maxEraseAttempts bounds how often an erasure lists the bucket again because someone else has changed a file.
 const maxEraseAttempts = 3
 
+var errFilesChanging = fmt.Errorf("files keep changing during the erasure: %w", table.ErrConflict)
+
 // eraser carries out one erasure. It needs the write lock.
 type eraser struct {
 	head    *head.Head
@@ -64,6 +66,9 @@ func (e *eraser) run(ctx context.Context) error {
 		return err
 	}
 	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
+		return err
+	}
+	if err := e.countOpaqueBodies(ctx); err != nil {
 		return err
 	}
 	return e.reportQuarantine()
@@ -141,7 +146,7 @@ func (e *eraser) eraseFiles(ctx context.Context, prefix string, selectRows rowSe
 			return err
 		}
 	}
-	return fmt.Errorf("files keep changing during the erasure: %w", table.ErrConflict)
+	return errFilesChanging
 }
 
 func (e *eraser) findRemovals(ctx context.Context, prefix string, selectRows rowSelector) ([]removal, error) {

@@ -50,6 +50,8 @@ type Options struct {
 	RetentionDays int
 	// Servers is the number of table servers that share the bucket through a catalog. Zero means one.
 	Servers int
+	// Shard is the index of this server among them, from 0.
+	Shard int
 
 	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill.
 	FinalizeRow func(*table.Exchange)
@@ -80,6 +82,8 @@ func (o *Options) validate() error {
 			o.RetentionDays, maxRetentionDays)
 	case o.Servers < 0:
 		return table.Invalidf("invalid number of table servers %d: must be positive", o.Servers)
+	case o.Shard < 0 || o.Shard >= max(o.Servers, 1):
+		return table.Invalidf("invalid shard %d: must be from 0 to %d", o.Shard, max(o.Servers, 1)-1)
 	default:
 		return nil
 	}

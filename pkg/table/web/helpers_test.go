@@ -77,6 +77,10 @@ func (s *memoryStore) Erase(context.Context, table.EraseRequest) (table.Erasure,
 	panic("the web UI must not erase")
 }
 
+func (s *memoryStore) ServerInfo(context.Context) (table.ServerInfo, error) {
+	return table.ServerInfo{Servers: 1}, s.err
+}
+
 func (s *memoryStore) SaveReplay(
 	context.Context, string, iter.Seq2[*table.Exchange, error], func() []byte,
 ) (string, error) {
