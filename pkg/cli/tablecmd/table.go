@@ -106,6 +106,9 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends Backends
 			"The web UI shows exchanges immediately")
 	flags.StringVar(&o.retention, "retention", "",
 		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
+	flags.StringVar(&o.server.DB.SigningKeyFile, "signing-key", "",
+		"`file` with the Ed25519 key that signs the seals, as from 'openssl genpkey -algorithm ed25519'. "+
+			"By default a key is created in --dir. The public key is written to sidenote.pub there")
 }
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/head"
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table/query"
+	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 )
 
 const (
@@ -51,6 +52,7 @@ type DB struct {
 	state     *stateFile
 	flusher   *flusher
 	purger    *purger
+	sealer    *sealer
 	retention *retention
 
 	// resumedSegment was the newest segment at Open.
@@ -59,6 +61,7 @@ type DB struct {
 	writeLock *semaphore.Weighted
 	// segmentClosed tells Run that a segment is waiting for its flush.
 	segmentClosed chan struct{}
+	openedAt      time.Time
 	// cleanedDay is the last day on which cleanUp has succeeded. Only cleanUpDue uses it.
 	cleanedDay time.Time
 	// erasures counts the finished calls of Erase.
@@ -83,14 +86,21 @@ func Open(options Options) (*DB, error) {
 	if _, err := loadState(options.Dir, options.Syncer); err != nil {
 		return nil, err
 	}
+	var key *seal.PrivateKey
+	var err error
+	if options.SigningKeyFile != "" {
+		if key, err = readSigningKey(options.SigningKeyFile); err != nil {
+			return nil, err
+		}
+	}
 
 	db := &DB{options: options, writeLock: semaphore.NewWeighted(1), segmentClosed: make(chan struct{}, 1)}
-	var err error
+	db.openedAt = options.Now()
 	db.head, err = head.Open(head.Options{
 		Dir:          filepath.Join(options.Dir, headDirName),
 		Syncer:       options.Syncer,
 		SegmentBytes: options.SegmentBytes,
-		FinalizeRow:  options.FinalizeRow,
+		FinalizeRow:  withSalt(options.FinalizeRow),
 		OnCommit:     options.OnCommit,
 		OnCut:        db.requestFlush,
 		Now:          options.Now,
@@ -99,14 +109,14 @@ func Open(options Options) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := db.assemble(); err != nil {
+	if err := db.assemble(key); err != nil {
 		return nil, errors.Join(err, db.head.Close())
 	}
 	return db, nil
 }
 
-// assemble runs once the head has locked the directory.
-func (db *DB) assemble() (err error) {
+// assemble runs once the head has locked the directory. key may be nil.
+func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	if db.state, err = loadState(db.options.Dir, db.options.Syncer); err != nil {
 		return err
 	}
@@ -114,6 +124,9 @@ func (db *DB) assemble() (err error) {
 		return err
 	}
 	if db.resumedSegment, err = lastSegment(db.head); err != nil {
+		return err
+	}
+	if key, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
 		return err
 	}
 
@@ -125,17 +138,19 @@ func (db *DB) assemble() (err error) {
 	db.models = &modelRegistry{state: db.state}
 	db.clock = newClockGuard(db.state.get().ClockReading)
 	db.purger = &purger{bucket: db.options.Bucket, state: db.state}
-	db.flusher = newFlusher(db.head, db.files, db.purger, db.options.TeamBy, db.options.Logger)
+	db.sealer = newSealer(key, db.head, db.state, &db.options)
+	db.flusher = newFlusher(db.head, db.files, db.purger, db.sealer, &db.options)
 	db.retention = &retention{
-		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, logger: db.options.Logger,
+		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, sealer: db.sealer,
+		logger: db.options.Logger,
 	}
 	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
 	db.Querier = db.engine
 	return db.registerMetrics()
 }
 
-// Close flushes all rows, for at most 20 seconds, and closes the files. Pending events, and the rows that could not be
-// flushed, stay in the head for the next start. Run must have returned. Further calls do nothing.
+// Close flushes all rows and seals the shutdown, for at most 20 seconds, and closes the files. Pending events, and the
+// rows that could not be flushed, stay in the head for the next start. Run must have returned. Further calls do nothing.
 func (db *DB) Close() error {
 	if db.isClosed.Swap(true) {
 		return nil
@@ -150,6 +165,8 @@ func (db *DB) Close() error {
 	err := db.Flush(ctx)
 	if err != nil {
 		err = fmt.Errorf("unflushed rows stay in %s until the next start: %w", db.options.Dir, err)
+	} else {
+		db.sealShutdown(ctx)
 	}
 	return errors.Join(err, db.head.Close())
 }
@@ -213,6 +230,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 	}
 
 	e := &eraser{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, querier: db, matcher: matcher}
+	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
 	err = db.changeBucket(ctx, func() error {
 		defer db.erasures.Add(1)
 		defer db.engine.Purge()

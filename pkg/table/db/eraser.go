@@ -30,6 +30,7 @@ type eraser struct {
 	files   *fileStore
 	purger  *purger
 	querier table.Querier
+	seals   *removalSealer
 
 	matcher *table.Matcher
 	// result counts what is done, also after an error.
@@ -65,6 +66,7 @@ func (e *eraser) run(ctx context.Context) error {
 	if err := e.eraseFiles(ctx, block.DayPrefix, e.selectMatching); err != nil {
 		return err
 	}
+	e.seals.finish()
 	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
 		return err
 	}
@@ -177,6 +179,9 @@ func (e *eraser) findRemovals(ctx context.Context, prefix string, selectRows row
 }
 
 func (e *eraser) applyRemovals(ctx context.Context, removals []removal) error {
+	if err := e.seals.seal(ctx, removals); err != nil {
+		return err
+	}
 	if err := e.purger.schedule(affectedFiles(removals)); err != nil {
 		return err
 	}

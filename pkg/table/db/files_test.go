@@ -66,11 +66,11 @@ func TestLargeListingIsReused(t *testing.T) {
 		if opened := bucket.Calls(objstoretest.OpOpen); opened != 1 {
 			t.Errorf("opened %d blocks, want only the one whose name matches", opened)
 		}
-		flushEach(t, db, 1)
-		checkCount("after a flush", 2, 2)
+		flushEach(t, db, 1) // The first flush also lists the seals.
+		checkCount("after a flush", 2, 3)
 		copyBlock(t, dir, 1)
 		time.Sleep(maxSharedListingAge)
-		checkCount("after another server's flush", 3, 3)
+		checkCount("after another server's flush", 3, 4)
 	})
 }
 

@@ -27,6 +27,7 @@ type flusher struct {
 	head   *head.Head
 	files  *fileStore
 	purger *purger
+	sealer *sealer
 	teamBy string
 	logger *zap.Logger
 
@@ -44,13 +45,14 @@ type flusher struct {
 	openViews map[*view]bool
 }
 
-func newFlusher(h *head.Head, files *fileStore, purger *purger, teamBy string, logger *zap.Logger) *flusher {
+func newFlusher(h *head.Head, files *fileStore, purger *purger, sealer *sealer, options *Options) *flusher {
 	f := &flusher{
 		head:      h,
 		files:     files,
 		purger:    purger,
-		teamBy:    teamBy,
-		logger:    logger,
+		sealer:    sealer,
+		teamBy:    options.TeamBy,
+		logger:    options.Logger,
 		recovered: make(map[uuid.UUID]bool),
 		attempts:  make(map[uuid.UUID]map[block.Name]bool),
 		openViews: make(map[*view]bool),
@@ -112,6 +114,7 @@ func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
 		return err
 	}
 	delete(f.attempts, id)
+	f.sealer.finish(ofSegment(id))
 	f.flushes.Add(1)
 	return nil
 }
@@ -124,6 +127,7 @@ func (f *flusher) dropRestored(id uuid.UUID) error {
 	}
 	delete(f.recovered, id)
 	delete(f.attempts, id)
+	f.sealer.finish(ofSegment(id))
 	f.logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
 		zap.Stringer("segment", id))
 	return nil
@@ -144,6 +148,9 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 	}
 
 	plans, err := block.PlanFlush(ctx, rows, f.teamBy, id)
+	if err == nil {
+		err = f.sealer.sealFlush(ctx, rows, plans)
+	}
 	if err == nil {
 		err = f.writePlans(ctx, rows, plans)
 	}

@@ -19,6 +19,7 @@ type sample struct {
 	head.Stats
 	oldestUnflushedSeconds float64
 	flushIntervalSeconds   float64
+	lastSealSeconds        float64
 	flushes, flushFailures uint64
 	divertedBlocks         uint64
 }
@@ -57,6 +58,10 @@ var metrics = []metric{
 	gauge("sidenote_table_flush_interval_seconds",
 		"The configured flush interval, in seconds.",
 		func(s *sample) float64 { return s.flushIntervalSeconds }),
+	gauge("sidenote_table_last_seal_timestamp_seconds",
+		"Time of the last seal, in seconds since the Unix epoch. A seal is written about every hour, or more often. "+
+			"It is 0 before the first.",
+		func(s *sample) float64 { return s.lastSealSeconds }),
 	counter("sidenote_table_flushes_total",
 		"Total number of head segments that were flushed to Parquet files.",
 		func(s *sample) uint64 { return s.flushes }),
@@ -117,6 +122,9 @@ func (db *DB) takeSample() *sample {
 	}
 	if bucket, canDivert := db.options.Bucket.(objstore.Diverter); canDivert {
 		s.divertedBlocks = bucket.Diverted()
+	}
+	if last := db.sealer.current().LastTime; !last.IsZero() {
+		s.lastSealSeconds = float64(last.Unix())
 	}
 	if !s.OldestUnflushed.IsZero() {
 		s.oldestUnflushedSeconds = max(db.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)

@@ -135,6 +135,12 @@ func (s *simulation) step() {
 			break
 		}
 		s.checkBetween(s.model, op.want)
+		// The seals must also come true if nobody repeats the operation.
+		if s.random.IntN(4) == 0 {
+			s.history = append(s.history, "  background work")
+			check(s.t, errors.Join(s.db.Flush(s.t.Context()), s.db.sealDue(s.t.Context())))
+			s.checkSeals()
+		}
 	}
 
 	s.model = op.want
@@ -144,6 +150,13 @@ func (s *simulation) step() {
 	s.checkEqual("rows", s.model.describe(false), rows)
 	if op.verify != nil {
 		op.verify()
+		s.checkSeals()
+	}
+}
+
+func (s *simulation) checkSeals() {
+	if findings := audit(s.t, s.dir); len(findings) > 0 {
+		s.t.Fatalf("the seals do not account for the files: %q", findings)
 	}
 }
 

@@ -52,6 +52,8 @@ type Options struct {
 	Servers int
 	// Shard is the index of this server among them, from 0.
 	Shard int
+	// SigningKeyFile has the private key that signs the seals. By default a key is created in Dir.
+	SigningKeyFile string
 
 	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill.
 	FinalizeRow func(*table.Exchange)

@@ -67,6 +67,7 @@ func writeReplay(
 		if err != nil {
 			return err
 		}
+		x.Salt = "" // A copy would let the hash of the recorded exchange outlive its erasure.
 		prepare(x)
 		if err := writer.Append(x); err != nil {
 			return fmt.Errorf("save replay: %w", err)

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -17,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/block"
 	"github.com/sidenote-dev/sidenote/pkg/table/head"
+	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 )
 
 // retention deletes whole days. Its methods need the write lock.
@@ -25,6 +27,7 @@ type retention struct {
 	flusher *flusher
 	files   *fileStore
 	purger  *purger
+	sealer  *sealer
 	logger  *zap.Logger
 }
 
@@ -35,13 +38,17 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(
+	err = errors.Join(
 		r.flushExpired(ctx, isExpired),
 		r.deleteFiles(ctx, block.DayPrefix, isExpired),
 		r.deleteFiles(ctx, block.ReplayPrefix, isExpired),
 		r.head.ExpireQuarantine(cutoff),
 		r.head.ExpireAgents(cutoff),
 	)
+	if err != nil {
+		return err
+	}
+	return r.sealer.expire(ctx, cutoff)
 }
 
 // flushExpired drops the expired pending events of the head, and turns its expired rows into blocks. It seldom has any,
@@ -96,6 +103,10 @@ func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *t
 		}
 	}
 
+	seals := &removalSealer{sealer: r.sealer, files: r.files, kind: seal.KindRetention}
+	if err := r.seal(ctx, seals, expired, removals); err != nil {
+		return err
+	}
 	errs = r.appendError(errs, r.purger.schedule(append(affectedFiles(removals), expired...)))
 	for _, f := range expired {
 		if err := r.files.delete(ctx, f); err != nil {
@@ -105,7 +116,25 @@ func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *t
 	for _, removal := range removals {
 		errs = r.appendError(errs, removal.apply(ctx, r.files))
 	}
+	if len(errs) == 0 {
+		seals.finish()
+	}
 	return summarize(errs)
+}
+
+// seal lists the rows that go, unless there is no room for that. Only deleting them then makes room, and the checkpoint
+// that follows accounts for their days.
+func (r *retention) seal(ctx context.Context, seals *removalSealer, expired []file, removals []removal) error {
+	removals = slices.Clone(removals)
+	for _, f := range expired {
+		removals = append(removals, removal{file: f})
+	}
+	err := seals.seal(ctx, removals)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		r.logger.Warn("the volume is full; deleting expired rows without listing them in a seal", zap.Error(err))
+		return nil
+	}
+	return err
 }
 
 // appendError only logs an unreadable file, because a retry cannot help.

@@ -38,6 +38,7 @@ func (db *DB) Run(ctx context.Context) {
 	loops.Go(func() { db.runFlushes(ctx) })
 	loops.Go(func() { db.runExpiry(ctx) })
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to delete old data", db.cleanUpDue) })
+	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to keep the seals up to date", db.sealDue) })
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to read the bucket", db.files.refreshCaches) })
 	loops.Wait()
 }
@@ -49,7 +50,7 @@ func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
 	if db.isReadOnly() {
 		return ErrReadOnly
 	}
-	return errors.Join(db.expireDue(uptime), db.cleanUpDue(ctx))
+	return errors.Join(db.expireDue(uptime), db.cleanUpDue(ctx), db.sealDue(ctx))
 }
 
 // repeat runs a task at once, and then at an interval until ctx is done.
@@ -173,22 +174,26 @@ func (db *DB) cleanUpDue(ctx context.Context) error {
 
 // cleanUp applies retention, and retries the purges that have failed, as under Object Lock.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
-	everything, err := table.Compile(table.Filter{})
-	if err != nil {
-		return err
-	}
 	return db.changeBucket(ctx, func() error {
 		var retentionErr error
 		if days := db.options.RetentionDays; days > 0 {
 			retentionErr = db.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))
 			db.engine.Purge()
 		}
-
-		remains, err := db.purger.purge(ctx, everything)
-		if len(remains) > 0 {
-			db.options.Logger.Warn("old versions of deleted files remain in the bucket",
-				zap.Int("files", len(remains)), zap.String("first", remains[0]))
-		}
-		return errors.Join(retentionErr, err)
+		return errors.Join(retentionErr, db.purgeAll(ctx))
 	})
+}
+
+// purgeAll purges the old versions of all scheduled files. It needs the write lock.
+func (db *DB) purgeAll(ctx context.Context) error {
+	everything, err := table.Compile(table.Filter{})
+	if err != nil {
+		return err
+	}
+	remains, err := db.purger.purge(ctx, everything)
+	if len(remains) > 0 {
+		db.options.Logger.Warn("old versions of deleted files remain in the bucket",
+			zap.Int("files", len(remains)), zap.String("first", remains[0]))
+	}
+	return err
 }

@@ -46,7 +46,7 @@ import (
 //	    A line with a known ID is a redelivery, or the other event of that exchange.
 //	flush, expire
 //	    Call Flush or ExpirePending.
-//	erase FILTER
+//	erase FILTER [reason=TEXT]
 //	save-replay [erase=TEXT]
 //	    Save the result "replayed" for each row. With erase, that text is erased while the replay runs.
 //
@@ -54,6 +54,8 @@ import (
 //
 //	advance duration=1h
 //	    Let time pass.
+//	tick duration=1h
+//	    Let time pass, and call Tick every minute. Unlike run, this does the background work in a fixed order.
 //	set-clock (time=2027-01-01T00:00 | right)
 //	    Make the wall clock jump, or undo all jumps.
 //	fail op=Create [name=PART] [times=1] [after] [unsupported]
@@ -67,11 +69,19 @@ import (
 //	    Copy the head and state.json, or replace them with that copy while the table is closed. The blocks stay.
 //	corrupt text=TEXT
 //	    Damage the last record of the head that contains a text.
+//	tamper text=TEXT
+//	    Replace a text in the responses in the files.
+//	drop-seal number=1, forge-seal number=1
+//	    Delete a seal, or put junk in its place.
+//	backup-state, restore-state
+//	    Copy state.json, or put the copy back.
 //
 // These print something:
 //
 //	select [FILTER] [read-only], select-replay
 //	files, old-versions, completeness, latest-time
+//	seals
+//	    List the seals, and after "!" how they differ from the files.
 //	grep text=TEXT
 //	    List the files that contain a text.
 //	metrics names=(head_rows,flushes_total)
@@ -102,11 +112,12 @@ type script struct {
 	// cancelRun is nil unless the background work is running.
 	cancelRun func()
 
-	exchanges map[string]exchangeSpec
-	segments  []string
-	replay    string
-	backup    string
-	output    strings.Builder
+	exchanges   map[string]exchangeSpec
+	segments    []string
+	replay      string
+	backup      string
+	stateBackup []byte
+	output      strings.Builder
 }
 
 func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
@@ -127,11 +138,16 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 	case "expire":
 		return s.db.ExpirePending()
 	case "erase":
-		return s.erase(ctx, s.scanFilter(t, d))
+		return s.erase(ctx, table.EraseRequest{Filter: s.scanFilter(t, d), Reason: scanString(t, d, "reason")})
 	case "save-replay":
 		return s.saveReplay(t, d)
 	case "advance":
 		time.Sleep(scanDuration(t, d, "duration"))
+	case "tick":
+		for range scanDuration(t, d, "duration") / time.Minute {
+			time.Sleep(time.Minute)
+			check(t, s.db.Tick(ctx, time.Since(s.start)))
+		}
 	case "set-clock":
 		s.clockError.Store(0)
 		if !d.HasArg("right") {
@@ -156,6 +172,16 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 		s.mount(s.dir)
 	case "corrupt":
 		s.corrupt(t, scanString(t, d, "text"))
+	case "tamper":
+		tamper(t, s.dir, scanString(t, d, "text"))
+	case "drop-seal":
+		return os.Remove(s.sealPath(t, d))
+	case "forge-seal":
+		return os.WriteFile(s.sealPath(t, d), []byte("junk"), 0o600)
+	case "backup-state":
+		s.stateBackup = readTree(t, s.dir)[stateName]
+	case "restore-state":
+		return os.WriteFile(filepath.Join(s.dir, stateName), s.stateBackup, 0o600)
 	default:
 		return s.print(t, d)
 	}
@@ -188,6 +214,8 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 			s.println(name)
 			s.printLines("  ", describeAll(files[name]))
 		}
+	case "seals":
+		s.printSeals(t)
 	case "old-versions":
 		s.printLines("", s.versions.list())
 	case "grep":
@@ -293,8 +321,8 @@ func (s *script) newExchange(t *testing.T, id string, attributes []string) excha
 	return spec
 }
 
-func (s *script) erase(ctx context.Context, filter table.Filter) error {
-	erasure, err := s.db.Erase(ctx, table.EraseRequest{Filter: filter})
+func (s *script) erase(ctx context.Context, request table.EraseRequest) error {
+	erasure, err := s.db.Erase(ctx, request)
 	s.println("exchanges:", erasure.Exchanges, "files:", erasure.Files)
 	s.printLines("remains: ", erasure.Remains)
 	for _, unreadable := range erasure.Unreadable {
@@ -311,7 +339,7 @@ func (s *script) saveReplay(t *testing.T, d *datadriven.TestData) error {
 			yield(x, nil)
 		}
 		if d.HasArg("erase") {
-			check(t, s.erase(t.Context(), table.Filter{Text: scanString(t, d, "erase")}))
+			check(t, s.erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: scanString(t, d, "erase")}}))
 		}
 	}
 	name, err := s.db.SaveReplay(t.Context(), "new-model", results, func() []byte { return []byte("{}") })
@@ -425,8 +453,10 @@ func (s *script) printLines(prefix string, lines []string) {
 
 var (
 	segmentPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	// randomPattern matches the hash of a compacted file, the suffix of a replay, and the offset of a corrupt record.
-	randomPattern = regexp.MustCompile(`(models\.)[0-9a-f]{32}|(new-model-)\w{6}|(quarantine.S\d+-)\d+`)
+	// randomPattern matches the hash of a compacted file, the suffix of a replay, the offset of a corrupt record, and
+	// the ID of a key.
+	randomPattern = regexp.MustCompile(
+		`((?:models|\*)\.)[0-9a-f]{32}|(new-model-)\w{6}|(quarantine.S\d+-)\d+|(seals/)[0-9a-f]{8}`)
 )
 
 func (s *script) normalize(output string) string {
@@ -437,7 +467,7 @@ func (s *script) normalize(output string) string {
 		}
 		return fmt.Sprint("S", slices.Index(s.segments, id)+1)
 	})
-	return randomPattern.ReplaceAllString(output, "${1}${2}${3}X")
+	return randomPattern.ReplaceAllString(output, "${1}${2}${3}${4}X")
 }
 
 func (s *script) scanFilter(t *testing.T, d *datadriven.TestData) table.Filter {
@@ -445,6 +475,7 @@ func (s *script) scanFilter(t *testing.T, d *datadriven.TestData) table.Filter {
 	for _, arg := range d.CmdArgs {
 		values[arg.Key] = arg.Vals
 	}
+	values.Del("reason")
 	filter, err := table.ParseFilter(values, s.now())
 	check(t, err)
 	return filter

@@ -42,6 +42,7 @@ type state struct {
 	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.
 	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
 	Models            []table.Model `json:"models,omitempty"`
+	Chain             chainState    `json:"chain,omitzero"`
 }
 
 // stateFile keeps the state in memory and on disk. It is safe for concurrent use.
