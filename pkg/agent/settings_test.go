@@ -239,6 +239,10 @@ func TestDynamicSettingsFromConfigMapVolume(t *testing.T) {
 	waitForSettings("the path filter applies", inferPath, "")
 
 	updateConfigMapVolume(t, mountDir, "")
+	agenttest.Eventually(t, "the empty file is counted", func() bool { return h.Status().SettingsErrors == 1 })
+	waitForSettings("the path filter still applies", inferPath, "")
+
+	updateConfigMapVolume(t, mountDir, "{}")
 	waitForSettings("the defaults apply again", predictPath, "")
 }
 

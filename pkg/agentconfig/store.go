@@ -8,8 +8,13 @@ package agentconfig
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // SettingsStore tracks the effective settings of an agent: first those from its arguments, then the most recent
@@ -20,8 +25,9 @@ type SettingsStore struct {
 	// Revision arrive.
 	config Config
 	// lastYAML is the input of the previous call to Update, whether or not it was valid.
-	lastYAML []byte
-	current  Settings
+	lastYAML   []byte
+	hasUpdated bool
+	current    Settings
 }
 
 // NewSettingsStore returns a store for an agent in a pod of the given Revision and Knative Service. service is
@@ -66,15 +72,17 @@ func (s *SettingsStore) URL() string { return s.config.SettingsURL }
 // Current returns the effective settings, with defaults applied as in Config.SettingsFor.
 func (s *SettingsStore) Current() Settings { return s.current }
 
-// Update applies polled dynamic settings and reports whether they differ from those of the previous call. Invalid
-// settings leave the current ones in effect. Repeating the previous input is a no-op, so each error is returned once.
+// Update applies polled dynamic settings and reports whether they differ from those of the previous call. Empty or
+// invalid settings leave the current ones in effect, and "{}" selects the defaults. Repeating the previous input is a
+// no-op, so each error is returned once.
 func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
-	if s.lastYAML != nil && bytes.Equal(settingsYAML, s.lastYAML) {
+	if s.hasUpdated && bytes.Equal(settingsYAML, s.lastYAML) {
 		return false, nil
 	}
+	s.hasUpdated = true
 	s.lastYAML = settingsYAML
 
-	dynamic, err := ParseSettings(settingsYAML)
+	dynamic, err := parseDynamicSettings(settingsYAML)
 	if err != nil {
 		return false, fmt.Errorf("invalid dynamic settings from --settings-url: %w", err)
 	}
@@ -86,4 +94,34 @@ func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {
 		s.config.Settings.Metadata = s.current.Metadata
 	}
 	return true, nil
+}
+
+// parseDynamicSettings is like ParseSettings, but rejects a document that would select the defaults by accident: one
+// that is empty, like a file that is being rewritten, or one that has only unknown fields.
+func parseDynamicSettings(settingsYAML []byte) (Settings, error) {
+	settings, err := ParseSettings(settingsYAML)
+	if err != nil {
+		return Settings{}, err
+	}
+
+	var fields map[string]any
+	if err := yaml.Unmarshal(settingsYAML, &fields); err != nil || fields == nil {
+		return Settings{}, errors.New("must not be empty: to restore the defaults, use {}")
+	}
+	for name, value := range fields {
+		if value != nil && isSettingsField(name) {
+			return settings, nil
+		}
+	}
+	if len(fields) > 0 {
+		return Settings{}, errors.New("must set a known field, such as payload: to restore the defaults, use {}")
+	}
+	return settings, nil
+}
+
+// isSettingsField reports whether name is the YAML name of a field of Settings.
+func isSettingsField(name string) bool {
+	return slices.ContainsFunc(reflect.VisibleFields(reflect.TypeFor[Settings]()), func(field reflect.StructField) bool {
+		return strings.HasPrefix(field.Tag.Get("yaml"), name+",")
+	})
 }

@@ -55,9 +55,18 @@ func TestSettingsStoreUpdate(t *testing.T) {
 			yaml: "mode: [", // The error is returned only once.
 			want: result{modelVersion: "1", sink: updatedSink},
 		}, {
-			yaml: "",
+			yaml: "{}",
 			want: result{changed: true, modelVersion: "1", sink: initialSink},
 		}},
+		"only explicit settings restore the defaults": {
+			{yaml: "sink: {url: 'http://updated'}", want: result{changed: true, modelVersion: "1", sink: updatedSink}},
+			{yaml: "", want: result{failed: true, modelVersion: "1", sink: updatedSink}},
+			{yaml: "# A comment\n", want: result{failed: true, modelVersion: "1", sink: updatedSink}},
+			{yaml: "---\nnull", want: result{failed: true, modelVersion: "1", sink: updatedSink}},
+			{yaml: `{"status":"ok"}`, want: result{failed: true, modelVersion: "1", sink: updatedSink}},
+			{yaml: "payload:", want: result{failed: true, modelVersion: "1", sink: updatedSink}},
+			{yaml: "payload: All\nfuture: 1", want: result{changed: true, modelVersion: "1", sink: initialSink}},
+		},
 		"unchanged settings": {{
 			yaml: "payload: None",
 			want: result{changed: true, modelVersion: "1", sink: initialSink},
