@@ -100,6 +100,7 @@ linters:
             - "**/pkg/binding/**"
             - "**/pkg/knativeconfig/**"
             - "**/pkg/knativeservice/**"
+            - "**/pkg/settingsroot/**"
             - "**/pkg/reconciler/**"
             - "**/pkg/webhook/**"
             - "!$test"

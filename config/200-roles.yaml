@@ -109,7 +109,7 @@ rules:
   verbs: ["update"]
   resourceNames: ["sidenote-system"]
 ---
-# Permissions in Sidenote's namespace, for configuration and leader election.
+# Permissions in Sidenote's namespace, for configuration, leader election and signing settings.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -128,8 +128,13 @@ rules:
 - apiGroups: [""]
   resources: ["events"]
   verbs: ["create", "patch"]
+# To read the root key of the dynamic settings, and to generate it if the Secret is empty.
+- apiGroups: [""]
+  resources: ["secrets"]
+  verbs: ["get", "update"]
+  resourceNames: ["settings-root"]
 ---
-# The webhook's certificate is the only Secret that Sidenote can read.
+# Apart from settings-root, the webhook's certificate is the only Secret that Sidenote can read.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

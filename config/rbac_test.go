@@ -93,10 +93,11 @@ func assertLeastPrivilege(t *testing.T, role boundRole, rule rbacv1.PolicyRule) 
 		t.Errorf("%s must not use wildcards: %+v", role.name, rule)
 	}
 
-	isWebhookCertOnly := role.namespace == systemNamespace &&
-		slices.Equal(rule.ResourceNames, []string{"webhook-certs"})
-	if slices.Contains(rule.Resources, "secrets") && !isWebhookCertOnly {
-		t.Errorf("%s must not access Secrets other than the webhook's certificate: %+v", role.name, rule)
+	isOwnSecret := role.namespace == systemNamespace && len(rule.ResourceNames) == 1 &&
+		slices.Contains([]string{"webhook-certs", "settings-root"}, rule.ResourceNames[0])
+	if slices.Contains(rule.Resources, "secrets") && !isOwnSecret {
+		t.Errorf("%s must not access Secrets other than the webhook's certificate and the root key: %+v",
+			role.name, rule)
 	}
 
 	canWrite := slices.ContainsFunc(rule.Verbs, func(verb string) bool { return slices.Contains(writeVerbs, verb) })

@@ -65,6 +65,16 @@ spec:
         summary: Sidenote's {{ $labels.component }} is failing to reconcile.
         description: Reconciliation has been failing or stuck for 30 minutes. Agents keep their last settings.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotereconcileerrors
+    - alert: SidenoteSettingsFrozen
+      expr: max by (namespace) (sidenote_settings_frozen_services) > 0
+      for: 5m
+      labels: {severity: warning}
+      annotations:
+        summary: The agents of {{ $value }} services no longer accept changes to their settings.
+        description: >-
+          The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Agents keep their last settings.
+          Restore the Secret, or create a new Revision of each service whose condition AgentCurrent is false.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsfrozen
   - name: sidenote-table
     rules:
     - alert: SidenoteTableDown

@@ -58,6 +58,10 @@ func renderMetrics(out *bytes.Buffer) error {
 	markdownTable{
 		{"Metric", "Type", "Description"},
 		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
+		{code("sidenote_settings_frozen_services"), "gauge",
+			"Number of Knative Services whose agents accept no settings, for lack of their root key."},
+		{code("sidenote_settings_withheld_total"), "counter",
+			"Number of polls that got no settings, because the API server did not confirm them."},
 		{code("kn_workqueue_depth"), "gauge", "Number of objects waiting to be reconciled."},
 		{code("kn_workqueue_unfinished_work_seconds"), "gauge", "Time spent in reconciles that are still running."},
 	}.writeTo(out)

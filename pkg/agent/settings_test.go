@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package agent_test
 
 import (
+	"crypto/ed25519"
 	"errors"
 	"io"
 	"net/http"
@@ -18,7 +19,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
+)
+
+var (
+	rootKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	// rootFlag makes an agent trust every fakeSettingsServer.
+	rootFlag = "--settings-root=" + agentconfig.FormatRoot(rootKey)
 )
 
 // fakeSettingsServer serves the dynamic settings of testService. It responds with 404 while it has none.
@@ -26,12 +34,19 @@ type fakeSettingsServer struct {
 	*agenttest.Server
 	settingsYAML atomic.Pointer[string]
 	polls        atomic.Int64
+	signer       *agentconfig.Signer
+	// impostor, if set, answers instead of the server.
+	impostor atomic.Pointer[http.HandlerFunc]
 	// latency delays each response. Set it before an agent starts.
 	latency time.Duration
 }
 
 func newFakeSettingsServer(t *testing.T) *fakeSettingsServer {
-	s := new(fakeSettingsServer)
+	signer, err := agentconfig.NewSigner(rootKey, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &fakeSettingsServer{signer: signer}
 	s.Server = agenttest.Serve(t, http.HandlerFunc(s.handlePoll))
 	return s
 }
@@ -39,6 +54,10 @@ func newFakeSettingsServer(t *testing.T) *fakeSettingsServer {
 func (s *fakeSettingsServer) handlePoll(w http.ResponseWriter, r *http.Request) {
 	defer s.polls.Add(1)
 	time.Sleep(s.latency)
+	if impostor := s.impostor.Load(); impostor != nil {
+		(*impostor)(w, r)
+		return
+	}
 
 	settingsYAML := s.settingsYAML.Load()
 	if settingsYAML == nil || r.URL.Path != "/"+testService {
@@ -48,12 +67,26 @@ func (s *fakeSettingsServer) handlePoll(w http.ResponseWriter, r *http.Request) 
 
 	// The ETag is the quoted content, so different settings always have different ETags.
 	etag := strconv.Quote(*settingsYAML)
-	w.Header().Set("ETag", etag)
 	if r.Header.Get("If-None-Match") == etag {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	_, _ = io.WriteString(w, *settingsYAML)
+	writeSettings(w, s.signer.Sign(pollOf(r), etag, []byte(*settingsYAML)))
+}
+
+func pollOf(r *http.Request) agentconfig.Poll {
+	return agentconfig.Poll{
+		Service: testService,
+		Nonce:   r.Header.Get(agentconfig.NonceHeader),
+		ETag:    r.Header.Get("If-None-Match"),
+	}
+}
+
+func writeSettings(w http.ResponseWriter, signed agentconfig.SignedSettings) {
+	w.Header().Set("ETag", signed.ETag)
+	w.Header().Set(agentconfig.CertificateHeader, signed.Certificate)
+	w.Header().Set(agentconfig.SignatureHeader, signed.Signature)
+	_, _ = w.Write(signed.YAML)
 }
 
 func (s *fakeSettingsServer) setSettings(settingsYAML string) { s.settingsYAML.Store(&settingsYAML) }
@@ -140,7 +173,7 @@ func TestHeaderAttributes(t *testing.T) {
 // cover other sequences of updates.
 func TestDynamicSettings(t *testing.T) {
 	server := newFakeSettingsServer(t)
-	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), "--metadata=version=1"))
+	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag, "--metadata=version=1"))
 
 	// waitForSettings sends requests until an event has the given version attribute, with or without a body.
 	waitForSettings := func(description, wantVersion string, wantBody bool) {
@@ -179,6 +212,47 @@ func TestDynamicSettings(t *testing.T) {
 	}
 	if logs := h.Logs.String(); strings.Contains(logs, "1-beta") {
 		t.Errorf("the logs contain a metadata value:\n%s", logs)
+	}
+}
+
+// Whoever else answers at the settings URL changes nothing, and is counted.
+func TestImpostorCannotChangeSettings(t *testing.T) {
+	server := newFakeSettingsServer(t)
+	withBodies := []byte("payload: All")
+	var earlierPoll atomic.Pointer[agentconfig.Poll]
+	impostors := map[string]http.HandlerFunc{
+		"empty body":        func(http.ResponseWriter, *http.Request) {},
+		"health check":      func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"status":"ok"}`) },
+		"unsigned settings": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(withBodies) },
+		"settings of another service": func(w http.ResponseWriter, r *http.Request) {
+			poll := pollOf(r)
+			poll.Service = "models/another"
+			writeSettings(w, server.signer.Sign(poll, `"1"`, withBodies))
+		},
+		"response to an earlier poll": func(w http.ResponseWriter, r *http.Request) {
+			if earlierPoll.CompareAndSwap(nil, new(pollOf(r))) {
+				return
+			}
+			writeSettings(w, server.signer.Sign(*earlierPoll.Load(), `"1"`, withBodies))
+		},
+	}
+	server.setSettings("payload: None")
+	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
+	agenttest.Eventually(t, "the settings apply", func() bool {
+		return strings.Contains(h.Logs.String(), `"payload":"None"`)
+	})
+
+	for name, impostor := range impostors {
+		server.impostor.Store(&impostor)
+		// The first error may be due to the previous impostor.
+		wantErrors := h.Status().SettingsErrors + 3
+		agenttest.Eventually(t, name+" is counted", func() bool { return h.Status().SettingsErrors >= wantErrors })
+
+		previousCount := len(h.Sink.Events())
+		h.Post("/", `{"instances":[]}`)
+		for _, e := range waitForNextExchange(h.Sink, previousCount) {
+			checkPayloadOmitted(t, e)
+		}
 	}
 }
 
@@ -251,7 +325,7 @@ func TestFirstRequestWaitsForDynamicSettings(t *testing.T) {
 	server := newFakeSettingsServer(t)
 	server.latency = 200 * time.Millisecond
 	server.setSettings("payload: None")
-	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService)))
+	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag))
 
 	h.Post("/", `{"instances":[]}`)
 
@@ -269,7 +343,7 @@ func TestTurningOffSendsFinalReport(t *testing.T) {
 	server.setSettings("sink: {url: " + dynamicSink.URL + "}")
 	unblockModel := make(chan struct{})
 	model := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-unblockModel })
-	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService)), agenttest.WithModel(model))
+	h := newHarness(t, agenttest.WithArgs(server.urlFlag(testService), rootFlag), agenttest.WithModel(model))
 
 	var wg sync.WaitGroup
 	wg.Go(func() { h.Post("/", `{}`) })
@@ -303,7 +377,7 @@ func TestSettingsURLForOtherServiceDisablesLogging(t *testing.T) {
 
 	otherServices := []string{"team-b/" + agenttest.Source, "team-b/", "models/another", agenttest.Source, ""}
 	for _, service := range otherServices {
-		h := newHarness(t, agenttest.WithArgs(server.urlFlag(service)))
+		h := newHarness(t, agenttest.WithArgs(server.urlFlag(service), rootFlag))
 		if code, _ := h.Post("/", `{}`); code != http.StatusOK {
 			t.Errorf("service %q: got status %d, want 200", service, code)
 		}
@@ -332,7 +406,7 @@ func TestGeneratedServiceName(t *testing.T) {
 				server.setSettings(test.dynamicSettings)
 			}
 			namespaceOnly := strings.TrimSuffix(testService, agenttest.Source)
-			h := newHarness(t, agenttest.WithArgs(server.urlFlag(namespaceOnly), "--settings={}"))
+			h := newHarness(t, agenttest.WithArgs(server.urlFlag(namespaceOnly), rootFlag, "--settings={}"))
 
 			agenttest.Eventually(t, "an event has the expected team attribute", func() bool {
 				h.Post("/", `{}`)
@@ -365,7 +439,7 @@ func TestInvalidSettingsOmitPayloads(t *testing.T) {
 		wantErrors: 2,
 	}, {
 		name:       "invalid arguments and dynamic settings",
-		args:       []string{"--settings=" + invalidSettings, server.urlFlag(testService), "--port=none"},
+		args:       []string{"--settings=" + invalidSettings, server.urlFlag(testService), rootFlag, "--port=none"},
 		wantErrors: 3,
 	}}
 	for _, test := range tests {

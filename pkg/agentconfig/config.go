@@ -62,6 +62,9 @@ type Config struct {
 	// "<namespace>/<name>", or in "<namespace>/" if Kubernetes has not generated the name yet. It can also be a file
 	// URL, such as file:///etc/sidenote/settings. If it is empty, Settings never change.
 	SettingsURL string
+	// SettingsRoot is an Ed25519 public key in base64. Settings from an http or https SettingsURL apply only if they
+	// are signed under this key, so none apply if it is empty.
+	SettingsRoot string
 	// TokenDir is the directory in which the tokens for the sinks are mounted. If it is empty, no tokens are sent.
 	TokenDir string
 

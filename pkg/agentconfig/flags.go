@@ -71,6 +71,8 @@ func (c *Config) bindFlags(settings *settingsFlags) *flag.FlagSet {
 	flags.StringVar(&c.SettingsURL, "settings-url", c.SettingsURL,
 		"The `URL` to poll for dynamic settings, which replace --settings. "+
 			"Can be a file URL, such as file:///etc/sidenote/settings.")
+	flags.StringVar(&c.SettingsRoot, "settings-root", c.SettingsRoot,
+		"The controller's public root `key`. Settings from an http or https --settings-url must be signed under it.")
 
 	flags.Var(funcValue{set: c.SetTarget, get: func() string { return c.Target.String() }}, "target",
 		"The `URL` of the model server. An https URL must have a loopback address.")

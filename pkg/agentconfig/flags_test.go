@@ -21,6 +21,7 @@ func TestArgsRoundTrip(t *testing.T) {
 	want.Target.Host = "127.0.0.1:8000"
 	want.AdminPort = 0
 	want.SettingsURL = "http://settings/shop/churn"
+	want.SettingsRoot = "cm9vdA=="
 	want.SpoolBytes = 1 << 30
 	want.Settings = agentconfig.Settings{
 		Revision:     "churn-00002",

@@ -25,6 +25,7 @@ import (
 	"knative.dev/serving/pkg/deployment"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 
 	// Without this workaround, sharedmain exits at startup.
 	_ "github.com/sidenote-dev/sidenote/pkg/knativeconfig/schema"
@@ -36,13 +37,13 @@ const ServingNamespaceEnv = "SERVING_NAMESPACE"
 
 const defaultServingNamespace = "knative-serving"
 
-// NewStore returns a config store for a reconciler, with the configuration of both Sidenote and Knative Serving.
-// watcher supplies Sidenote's ConfigMaps. onChange is called after any of the ConfigMaps changes.
+// NewStore returns a config store for a reconciler, with the configuration of both Sidenote and Knative Serving,
+// and the root key of the settings. watcher supplies Sidenote's ConfigMaps. onChange is called after any change.
 func NewStore(ctx context.Context, watcher configmap.Watcher, onChange func()) reconciler.ConfigStore {
 	onAfterStore := func(string, any) { onChange() }
 	sidenoteStore := config.NewStore(logging.FromContext(ctx).Named("config-store"), onAfterStore)
 	sidenoteStore.WatchConfigs(watcher)
-	return compositeStore{sidenoteStore, NewServingStore(ctx, onAfterStore)}
+	return compositeStore{sidenoteStore, NewServingStore(ctx, onAfterStore), settingsroot.NewStore(ctx, onChange)}
 }
 
 // NewServingStore returns a config store with Knative Serving's configuration, which it watches until ctx is done. The

@@ -114,6 +114,7 @@ func (a *Agent) baseFlags() agentconfig.Config {
 	flags := agentconfig.Default()
 	flags.Settings = a.Settings
 	flags.SettingsURL = a.SettingsURL
+	flags.SettingsRoot = a.SettingsRoot
 	return flags
 }
 

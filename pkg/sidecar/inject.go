@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 )
 
 // Template is the Revision template of a Knative Service. Every change to it creates a Revision, which starts new
@@ -48,6 +49,8 @@ type Agent struct {
 	Settings agentconfig.Settings
 	// SettingsURL is where the agent polls its dynamic settings.
 	SettingsURL string
+	// RootErr says why the controllers cannot sign settings at the moment. It does not prevent injection.
+	RootErr error
 	// Problems are the errors and warnings from resolving the logger.
 	Problems []loggerspec.Problem
 }
@@ -63,7 +66,7 @@ func Inject(userTemplate *Template, agent *Agent) *Template {
 	record := InjectionRecord{Template: *userTemplate}
 	if agent != nil {
 		if agent.FitsQueueProxy() {
-			record.Agent = &ContainerOptions{InQueueProxy: true}
+			record.Agent = &ContainerOptions{InQueueProxy: true, SettingsRoot: agent.SettingsRoot}
 			agent.addQueueProxyAnnotations(template.Annotations)
 		} else {
 			record.Agent = &agent.ContainerOptions
@@ -115,9 +118,9 @@ func HasAgent(template *Template) bool {
 	return findAgentContainer(template) != nil || hasQueueProxyAgent(template)
 }
 
-// ReportProblems adds a problem if the injected agent has an outdated image or token audience, which only the next
-// Revision can update, and one for each probe of the model that injection disabled. The given name identifies the
-// template in the messages. The template must have an injection record with an agent.
+// ReportProblems adds a problem if the injected agent has an outdated root key, image or token audience, which only
+// the next Revision can update, and one for each probe of the model that injection disabled. The given name identifies
+// the template in the messages. The template must have an injection record with an agent.
 func ReportProblems(name string, template *Template, desired *Agent, problems v1beta1.Problems) {
 	current := GetInjectionRecord(template).Agent
 	reportOutdated := func(part string) {
@@ -125,6 +128,15 @@ func ReportProblems(name string, template *Template, desired *Agent, problems v1
 		problems.Add(v1beta1.AgentCurrent, "Behind", message)
 	}
 
+	switch {
+	case desired.RootErr != nil:
+		problems.Add(v1beta1.AgentCurrent, "RootLost",
+			fmt.Sprintf("the agents of %s keep their last settings, because %v", name, desired.RootErr))
+	case current.SettingsRoot != desired.SettingsRoot:
+		problems.Add(v1beta1.AgentCurrent, "RootChanged",
+			fmt.Sprintf("the agents of %s keep their last settings, because they do not trust the key in the Secret %s: "+
+				"restore the previous Secret, or create a new Revision", name, settingsroot.SecretName))
+	}
 	if !current.InQueueProxy && current.Image != desired.Image {
 		reportOutdated("agent image")
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 )
 
 // LoggedService is a Knative Service whose traffic is logged, together with its logging configuration. It is either
@@ -48,7 +49,7 @@ type LoggedService struct {
 }
 
 // DesiredAgent returns the agent to inject into a new template of the Service. If the logger is invalid, the agent
-// starts with logging turned off. ctx must carry Knative Serving's configuration.
+// starts with logging turned off. ctx must carry Knative Serving's configuration and the root key of the settings.
 func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Agent {
 	settings, problems := s.Settings(cfg)
 	if settings == nil {
@@ -57,9 +58,11 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 
 	features := servingconfig.FromContextOrDefaults(ctx).Features
 	settingsHost := network.GetServiceHostname(s.SettingsService, system.Namespace())
+	root := settingsroot.FromContext(ctx)
 	return &Agent{
 		ContainerOptions: ContainerOptions{
 			Image:                 cfg.Agent.Image,
+			SettingsRoot:          root.PublicKey,
 			Audience:              tokenAudience(s.Sink),
 			DeadLetterAudience:    tokenAudience(s.DeadLetterSink),
 			MultiContainerProbing: features.MultiContainerProbing == servingconfig.Enabled,
@@ -71,6 +74,7 @@ func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Ag
 		ClusterDefaults:     cfg.Agent,
 		Settings:            *settings,
 		SettingsURL:         fmt.Sprintf("http://%s/%s/%s", settingsHost, s.Namespace, s.Service),
+		RootErr:             root.Err,
 		Problems:            problems,
 	}
 }

@@ -7,6 +7,7 @@ package sidecar
 
 import (
 	"encoding/json"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -34,6 +35,8 @@ type ContainerOptions struct {
 	InQueueProxy bool `json:"inQueueProxy,omitempty"`
 	// Image is the image of the agent container.
 	Image string `json:"image,omitempty"`
+	// SettingsRoot is the public key with which the agent verifies its dynamic settings.
+	SettingsRoot string `json:"settingsRoot,omitempty"`
 	// Audience is the OIDC audience of the service account token for the sink. Empty means no token.
 	Audience string `json:"audience,omitempty"`
 	// DeadLetterAudience is the OIDC audience of the token for the dead-letter sink. Empty means no token.
@@ -70,6 +73,12 @@ func GetInjectionRecord(template *Template) *InjectionRecord {
 		return nil
 	}
 	return record
+}
+
+// TrustsRoot reports whether the agent of a template was injected with the given root key. It does not decode the
+// record, so it is cheap enough to call for every Knative Service in a cluster.
+func TrustsRoot(template *Template, publicKey string) bool {
+	return strings.Contains(recordAnnotation(template), `"settingsRoot":"`+publicKey+`"`)
 }
 
 // parseRecord decodes the record annotation. It returns nil if the annotation is missing or invalid.

@@ -28,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/binding"
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
@@ -51,6 +52,7 @@ func NewInjectionController(ctx context.Context, watcher configmap.Watcher) *con
 		bindingResolver:    binding.NewResolver(ctx),
 		loadClusterConfig:  configStore.Load,
 		servingConfigStore: knativeconfig.NewServingStore(ctx),
+		rootStore:          settingsroot.NewStore(ctx, func() {}),
 	}
 	return injector.newController(ctx, injector)
 }
@@ -62,6 +64,7 @@ type sidecarInjector struct {
 	bindingResolver    binding.Resolver
 	loadClusterConfig  func() *config.Config
 	servingConfigStore pkgreconciler.ConfigStore
+	rootStore          pkgreconciler.ConfigStore
 }
 
 // Path implements webhook.AdmissionController.
@@ -214,7 +217,7 @@ func (s *sidecarInjector) desiredAgent(
 		return nil, nil
 	}
 
-	agent := match.DesiredAgent(ctx, s.loadClusterConfig())
+	agent := match.DesiredAgent(s.rootStore.ToContext(ctx), s.loadClusterConfig())
 	if sidecar.CheckInjectable(ctx, userTemplate, agent) != nil {
 		return nil, nil
 	}

@@ -171,6 +171,12 @@ func TestMetadataUpdate(t *testing.T) {
 		return nil
 	})
 	model.assertRevisionCount(1)
+
+	// The agent has a root key, so the change must have been signed.
+	podArgs := ns.kubectl("get", "pods", "--selector="+model.serviceSelector(), "--output=yaml")
+	if !strings.Contains(podArgs, "--settings-root=") {
+		t.Error("got an agent without the argument --settings-root")
+	}
 }
 
 // TestColdStart verifies that requests succeed during a scale from zero if the model is slow to listen or to load.

@@ -134,7 +134,7 @@ var Metrics = []Metric{
 	{
 		Name: "sidenote_settings_errors_total",
 		Type: TypeCounter,
-		Help: "Total number of invalid command-line arguments and dynamic settings that the agent ignored.",
+		Help: "Total number of invalid arguments, and of invalid or untrusted dynamic settings, that the agent ignored.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.SettingsErrors) },
 	},
 }

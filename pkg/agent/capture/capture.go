@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -91,6 +92,8 @@ type Capture struct {
 	// hasPolled is true after the first poll, and lastPollOK is true if the most recent poll succeeded.
 	hasPolled  bool
 	lastPollOK bool
+	// lastRejection is why the most recent poll was rejected, or empty if it was not.
+	lastRejection string
 
 	// reportMu guards the next two fields. It is held until a report has its sequence number.
 	reportMu sync.Mutex
@@ -131,7 +134,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Captur
 		done:           make(chan struct{}),
 	}
 	if settingsURL := settingsStore.URL(); settingsURL != "" {
-		c.poller = newSettingsPoller(settingsURL)
+		c.poller = newSettingsPoller(settingsURL, config.SettingsRoot)
 	}
 	for _, err := range configErrs {
 		c.recordSettingsError(err)
@@ -227,7 +230,8 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 	c.withRecovery(func() { c.pollSettings(ctx) })
 	markSynced()
 
-	pollTicker := time.NewTicker(addJitter(cmp.Or(c.env.PollInterval, defaultPollInterval)))
+	pollInterval := addJitter(cmp.Or(c.env.PollInterval, defaultPollInterval))
+	pollTicker := time.NewTicker(pollInterval)
 	defer pollTicker.Stop()
 	reportTicker := time.NewTicker(reportInterval)
 	defer reportTicker.Stop()
@@ -241,6 +245,8 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 				c.setReportBuilder(nil)
 			}
 			c.withRecovery(func() { c.pollSettings(ctx) })
+			// To keep settings in order, the settings server relies on a pause between a response and the next poll.
+			pollTicker.Reset(pollInterval)
 		case <-reportTicker.C:
 			c.withRecovery(c.sendPeriodicReport)
 		case <-ctx.Done():
@@ -281,6 +287,11 @@ func (c *Capture) pollSettings(ctx context.Context) {
 	}
 
 	settingsYAML, modified, err := c.poller.poll(ctx)
+	if errors.Is(err, errRejected) {
+		c.recordRejection(err)
+		return
+	}
+	c.lastRejection = ""
 	if ctx.Err() == nil { // A poll that is canceled by the shutdown has not failed.
 		c.logPollResult(err)
 	}
@@ -311,6 +322,15 @@ func (c *Capture) logPollResult(err error) {
 	} else {
 		c.logger.Info("failed to poll dynamic settings; keeping the current settings", zap.Error(err))
 	}
+}
+
+// recordRejection counts every rejected response, but does not log the same reason twice in a row.
+func (c *Capture) recordRejection(err error) {
+	c.settingsErrors.Add(1)
+	if err.Error() != c.lastRejection {
+		c.logger.Error("ignoring untrusted dynamic settings; keeping the current settings", zap.Error(err))
+	}
+	c.lastRejection = err.Error()
 }
 
 func (c *Capture) recordSettingsError(err error) {

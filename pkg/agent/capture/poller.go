@@ -7,12 +7,15 @@ package capture
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/egress"
 )
 
@@ -24,14 +27,22 @@ const (
 
 	// maxSettingsBytes is large enough for the CA bundles of the sink and the dead letter sink.
 	maxSettingsBytes = 1 << 20
+	// maxHeaderBytes leaves ample room for the ETag, the certificate and the signature.
+	maxHeaderBytes = 16 << 10
 )
 
-// settingsPoller fetches the dynamic settings from an http, https or file URL, using conditional requests. It is not
-// safe for concurrent use.
+// errRejected marks a response that claims to hold the settings but cannot be trusted, unlike an outage.
+var errRejected = errors.New("rejected the response from --settings-url")
+
+// settingsPoller fetches the dynamic settings from an http, https or file URL, using conditional requests. Except for
+// a file, it returns only settings that the controller has signed for this very request. It is not safe for concurrent
+// use.
 type settingsPoller struct {
 	client *http.Client
 	url    string
-	// etag is the ETag of the last successful response.
+	// root is Config.SettingsRoot.
+	root string
+	// etag is the ETag of the last accepted response.
 	etag string
 	// pending receives the result of the fetch in progress. It is nil if there is none.
 	pending chan fetchResult
@@ -43,17 +54,19 @@ type fetchResult struct {
 	err          error
 }
 
-func newSettingsPoller(url string) *settingsPoller {
+func newSettingsPoller(url, root string) *settingsPoller {
 	transport := &http.Transport{
 		DialContext: egress.Dial,
 		// An idle connection for every agent in the cluster would dominate the memory usage of the settings server.
-		DisableKeepAlives:  true,
-		DisableCompression: true,
+		DisableKeepAlives:      true,
+		DisableCompression:     true,
+		MaxResponseHeaderBytes: maxHeaderBytes,
 	}
 	transport.RegisterProtocol("file", http.NewFileTransport(http.Dir("/")))
 
 	return &settingsPoller{
-		url: url,
+		url:  url,
+		root: root,
 		client: &http.Client{
 			Timeout:       requestTimeout,
 			Transport:     transport,
@@ -101,7 +114,9 @@ func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 	if err != nil {
 		return fetchResult{err: fmt.Errorf("create request: %w", err)}
 	}
-	request.Header.Set("If-None-Match", p.etag)
+	poll := agentconfig.Poll{Service: strings.TrimPrefix(request.URL.Path, "/"), Nonce: rand.Text(), ETag: p.etag}
+	request.Header.Set("If-None-Match", poll.ETag)
+	request.Header.Set(agentconfig.NonceHeader, poll.Nonce)
 
 	response, err := p.client.Do(request)
 	if err != nil {
@@ -109,7 +124,7 @@ func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 	}
 	defer response.Body.Close()
 
-	if response.StatusCode == http.StatusNotModified {
+	if response.StatusCode == http.StatusNotModified && poll.ETag != "" {
 		return fetchResult{modified: false}
 	}
 	if response.StatusCode != http.StatusOK {
@@ -117,9 +132,25 @@ func (p *settingsPoller) fetch(ctx context.Context) fetchResult {
 	}
 
 	settingsYAML, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, maxSettingsBytes))
+	if _, isTooLarge := errors.AsType[*http.MaxBytesError](err); isTooLarge {
+		return fetchResult{err: fmt.Errorf("%w: the settings must not exceed %d bytes", errRejected, maxSettingsBytes)}
+	}
 	if err != nil {
 		return fetchResult{err: fmt.Errorf("read response: %w", err)}
 	}
-	p.etag = response.Header.Get("ETag")
+	if request.URL.Scheme == "file" {
+		return fetchResult{settingsYAML: settingsYAML, modified: true}
+	}
+
+	signed := agentconfig.SignedSettings{
+		YAML:        settingsYAML,
+		ETag:        response.Header.Get("ETag"),
+		Certificate: response.Header.Get(agentconfig.CertificateHeader),
+		Signature:   response.Header.Get(agentconfig.SignatureHeader),
+	}
+	if err := signed.Verify(p.root, poll, time.Now()); err != nil {
+		return fetchResult{err: fmt.Errorf("%w: %w", errRejected, err)}
+	}
+	p.etag = signed.ETag
 	return fetchResult{settingsYAML: settingsYAML, modified: true}
 }

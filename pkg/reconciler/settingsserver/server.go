@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 // so a change to a logger takes effect without a new Revision.
 //
 // An agent sends GET /<namespace>/<Knative Service name>, with the ETag of its current settings in If-None-Match.
+// The response is signed for that request: see agentconfig.SignedSettings.
 package settingsserver
 
 import (
@@ -41,6 +42,7 @@ import (
 	loggerbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
@@ -82,6 +84,10 @@ type Server struct {
 	// server.
 	buildMu     sync.Mutex
 	cacheSynced []cache.InformerSynced
+
+	signers signerCache
+	// withheld counts the polls for which the inputs could not be confirmed.
+	withheld atomic.Int64
 }
 
 // New returns a Server backed by the injected informers. extraInformers watch any further objects that settingsFunc
@@ -118,6 +124,10 @@ func New(
 	s.watch(namespaceinformer.Get(ctx).Informer(), onSelectionChange)
 	for _, informer := range extraInformers {
 		s.watch(informer, controller.HandleAll(func(any) { s.invalidateETags() }))
+	}
+
+	if err := s.registerMetrics(); err != nil {
+		logging.FromContext(ctx).Fatalw("Failed to create the metrics of the settings server", "error", err)
 	}
 	return s
 }
@@ -170,13 +180,33 @@ func (s *Server) listenAndServe(ctx context.Context) error {
 }
 
 func (s *Server) handlePoll(ctx context.Context, request *fasthttp.RequestCtx) {
-	serviceKey := strings.TrimPrefix(string(request.Path()), "/")
-	ifNoneMatch := string(request.Request.Header.Peek("If-None-Match"))
-
-	status, etag, body := s.Lookup(ctx, serviceKey, ifNoneMatch)
+	status, signed := s.Answer(ctx, agentconfig.Poll{
+		Service: strings.TrimPrefix(string(request.Path()), "/"),
+		Nonce:   string(request.Request.Header.Peek(agentconfig.NonceHeader)),
+		ETag:    string(request.Request.Header.Peek("If-None-Match")),
+	})
 	request.SetStatusCode(status)
-	request.Response.Header.Set("ETag", etag)
-	request.SetBody(body)
+	request.Response.Header.Set("ETag", signed.ETag)
+	if status == http.StatusOK {
+		request.Response.Header.Set(agentconfig.CertificateHeader, signed.Certificate)
+		request.Response.Header.Set(agentconfig.SignatureHeader, signed.Signature)
+		request.SetBody(signed.YAML)
+	}
+}
+
+// Answer is like Lookup, but signs the settings. If the root key is unavailable, the status is 503 instead of 200.
+func (s *Server) Answer(ctx context.Context, poll agentconfig.Poll) (status int, signed agentconfig.SignedSettings) {
+	status, etag, body := s.Lookup(ctx, poll.Service, poll.ETag)
+	if status != http.StatusOK {
+		return status, agentconfig.SignedSettings{ETag: etag}
+	}
+
+	signer, err := s.signers.get(settingsroot.FromContext(s.ConfigStore.ToContext(ctx)), time.Now())
+	if err != nil {
+		logging.FromContext(ctx).Debugw("Failed to sign dynamic settings", "service", poll.Service, "error", err)
+		return http.StatusServiceUnavailable, agentconfig.SignedSettings{}
+	}
+	return http.StatusOK, signer.Sign(poll, etag, body)
 }
 
 // Lookup returns the response to a poll for the Knative Service with the key "namespace/name". The status is:
