@@ -257,6 +257,7 @@ func TestSettingsServerInvalidatesETagOnChange(t *testing.T) {
 	}
 	h := newControllerHarness(t)
 	server := settingsserver.New(h.ctx, h.configWatcher, emptySettings)
+	server.Confirmer = nil
 	h.start()
 
 	status, etag, _ := server.Lookup(h.ctx, serviceKey, "")

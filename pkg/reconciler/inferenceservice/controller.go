@@ -46,7 +46,8 @@ func NewController(ctx context.Context, watcher configmap.Watcher) *controller.I
 	})
 
 	settingsFunc := NewSettingsFunc(isvcInformer.Lister(), r.BindingResolver)
-	settingsServer := settingsserver.New(ctx, watcher, settingsFunc, isvcInformer.Informer())
+	owners := settingsserver.Source{Informer: isvcInformer.Informer(), Query: ownerQuery}
+	settingsServer := settingsserver.New(ctx, watcher, settingsFunc, owners)
 	settingsServer.Start(ctx)
 	return impl
 }

@@ -63,6 +63,19 @@ func NewSettingsFunc(
 	}
 }
 
+// ownerQuery selects the InferenceService that owns a Knative Service, if there is one.
+func ownerQuery(service *servingv1.Service) settingsserver.Query {
+	name := service.Name // Any name will do for a Knative Service that gets no settings here.
+	if owner := metav1.GetControllerOfNoCopy(service); owner != nil {
+		name = owner.Name
+	}
+	return settingsserver.Query{
+		Resource:  v1beta1.SchemeGroupVersion.WithResource("inferenceservices"),
+		Namespace: service.Namespace,
+		Name:      name,
+	}
+}
+
 // findComponent returns the component whose Knative Service is named serviceName.
 func findComponent(isvc *v1beta1.InferenceService, serviceName string) (knativeservice.Component, bool) {
 	for _, componentType := range isvc.Spec.Components() {

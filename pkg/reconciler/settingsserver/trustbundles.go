@@ -47,6 +47,9 @@ var trustBundleSelector = labels.SelectorFromSet(labels.Set{netapi.TrustBundleLa
 type TrustBundles struct {
 	// Listers has one lister per watched namespace.
 	Listers []corev1listers.ConfigMapNamespaceLister
+
+	// namespaces has the namespace of each lister.
+	namespaces []string
 }
 
 // WatchTrustBundles watches the trust bundles in the namespaces of Knative Eventing and Sidenote, and calls onChange
@@ -56,7 +59,7 @@ func WatchTrustBundles(ctx context.Context, onChange func()) (*TrustBundles, err
 	eventingNamespace := cmp.Or(os.Getenv(EventingNamespaceEnv), defaultEventingNamespace)
 	namespaces := slices.Compact([]string{eventingNamespace, system.Namespace()})
 
-	bundles := new(TrustBundles)
+	bundles := &TrustBundles{namespaces: namespaces}
 	for _, namespace := range namespaces {
 		factory := informers.NewSharedInformerFactoryWithOptions(kubeclient.Get(ctx), controller.GetResyncPeriod(ctx),
 			informers.WithNamespace(namespace),
@@ -92,6 +95,23 @@ func (b *TrustBundles) CACerts(ctx context.Context) (string, error) {
 		}
 	}
 	return certs.String(), nil
+}
+
+// inputs returns one input for each watched namespace.
+func (b *TrustBundles) inputs() []input {
+	var inputs []input
+	for i, namespace := range b.namespaces {
+		query := Query{Resource: configMapsResource, Namespace: namespace, LabelSelector: trustBundleSelector.String()}
+		inputs = append(inputs, newInput(query, func() []metav1.Object {
+			bundles, _ := b.Listers[i].List(trustBundleSelector) // Listing from the cache does not fail.
+			objects := make([]metav1.Object, len(bundles))
+			for j, bundle := range bundles {
+				objects[j] = bundle
+			}
+			return objects
+		}))
+	}
+	return inputs
 }
 
 func appendBundle(ctx context.Context, certs *strings.Builder, bundle *corev1.ConfigMap) {

@@ -1,0 +1,223 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package reconciler_test
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	fakekubeclient "knative.dev/pkg/client/injection/kube/client/fake"
+	"knative.dev/pkg/system"
+	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
+
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/binding"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+)
+
+var rootKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+
+// replica is a settings server whose caches hold a fixed state of the cluster.
+type replica struct {
+	*controllerHarness
+	server *settingsserver.Server
+}
+
+func newReplica(t *testing.T, objects ...kubeObject) *replica {
+	r := &replica{controllerHarness: newControllerHarness(t)}
+	r.putRoot(rootKey)
+	// Create the objects with their resourceVersions, which apply would take for updates.
+	for _, object := range objects {
+		resourceVersion := object.GetResourceVersion()
+		object = object.DeepCopyObject().(kubeObject)
+		object.SetResourceVersion("")
+		r.apply(object)
+		if resourceVersion != "" {
+			object.SetResourceVersion(resourceVersion)
+			r.apply(object)
+		}
+	}
+	r.server = settingsserver.New(r.ctx, r.configWatcher, loggerbinding.NewSettingsFunc(binding.NewResolver(r.ctx)))
+	r.server.Confirmer.List = r.list
+	r.start()
+	synctest.Wait()
+	return r
+}
+
+// putRoot replaces the Secret with the root key. If key is nil, it only deletes the Secret.
+func (r *replica) putRoot(key ed25519.PrivateKey) {
+	secrets := fakekubeclient.Get(r.ctx).CoreV1().Secrets(system.Namespace())
+	_ = secrets.Delete(r.ctx, settingsroot.SecretName, metav1.DeleteOptions{})
+	if key != nil {
+		r.must(createOrUpdate(r.ctx, secrets, &corev1.Secret{
+			ObjectMeta: metav1.ObjectMeta{Name: settingsroot.SecretName},
+			Data:       map[string][]byte{"seed": key.Seed()},
+		}))
+	}
+}
+
+// list answers like an API server that has the same objects as the replica's caches.
+func (r *replica) list(ctx context.Context, query settingsserver.Query) ([]metav1.Object, error) {
+	var list runtime.Object
+	var err error
+	switch query.Resource.Resource {
+	case "services":
+		list, err = fakeservingclient.Get(r.ctx).ServingV1().Services(query.Namespace).List(ctx, metav1.ListOptions{})
+	case "namespaces":
+		list, err = fakekubeclient.Get(r.ctx).CoreV1().Namespaces().List(ctx, metav1.ListOptions{})
+	case "loggerbindings":
+		list, err = r.bindingsClient.LoggerBindings(query.Namespace).List(ctx, metav1.ListOptions{})
+	case "clusterloggerbindings":
+		list, err = r.bindingsClient.ClusterLoggerBindings().List(ctx, metav1.ListOptions{})
+	case "configmaps":
+		if query.Name == "" {
+			return nil, nil
+		}
+		return []metav1.Object{&metav1.ObjectMeta{Name: query.Name}}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var objects []metav1.Object
+	err = meta.EachListItem(list, func(object runtime.Object) error {
+		objects = append(objects, object.(metav1.Object))
+		return nil
+	})
+	return objects, err
+}
+
+// pollingAgent is an agent of the Knative Service iris.
+type pollingAgent struct {
+	etag     string
+	settings string
+}
+
+// poll waits for the poll interval, polls r, and reports whether it got valid settings.
+func (a *pollingAgent) poll(r *replica) bool {
+	time.Sleep(10 * time.Second)
+	poll := agentconfig.Poll{Service: testNamespace + "/iris", Nonce: time.Now().String(), ETag: a.etag}
+	status, signed := r.server.Answer(r.ctx, poll)
+	if status != http.StatusOK || signed.Verify(agentconfig.FormatRoot(rootKey), poll, time.Now()) != nil {
+		return false
+	}
+	a.etag = signed.ETag
+	a.settings = string(signed.YAML)
+	return true
+}
+
+func TestOlderSettingsNeverReplaceNewerOnes(t *testing.T) {
+	const withoutBodies = "spec: {logger: {payload: None}}"
+	namespace := newNamespace(testNamespace)
+	optedOut := newNamespace(testNamespace)
+	optedOut.Labels = nil
+	optedOut.ResourceVersion = "2"
+	service := newKnativeService("iris")
+	payloads := newLoggerBinding("payloads", withSinkURL, `metadata: {resourceVersion: "7"}`)
+	selective := newLoggerBinding("payloads", withSinkURL, "spec: {subject: {selector: {matchLabels: {a: b}}}}")
+	withVersion := func(version string) kubeObject {
+		return newLoggerBinding("payloads", withSinkURL, withoutBodies, `metadata: {resourceVersion: "`+version+`"}`)
+	}
+
+	tests := map[string]struct{ before, after []kubeObject }{
+		"binding updated": {
+			before: []kubeObject{namespace, service, payloads},
+			after:  []kubeObject{namespace, service, withVersion("8")},
+		},
+		"etcd restored": {
+			before: []kubeObject{namespace, service, payloads},
+			after:  []kubeObject{namespace, service, withVersion("3")},
+		},
+		"binding deleted": {
+			before: []kubeObject{namespace, service, payloads},
+			after:  []kubeObject{namespace, service},
+		},
+		"cluster binding created": {
+			before: []kubeObject{namespace, service, payloads},
+			after:  []kubeObject{namespace, service, payloads, newClusterBinding("audit", withSinkURL, withoutBodies)},
+		},
+		"namespace opted out": {
+			before: []kubeObject{namespace, service, payloads},
+			after:  []kubeObject{optedOut, service, payloads},
+		},
+		"service relabeled": {
+			before: []kubeObject{namespace, newKnativeService("iris", "metadata: {labels: {a: b}}"), selective},
+			after:  []kubeObject{namespace, newKnativeService("iris", asUpdate), selective},
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				lagging := newReplica(t, test.before...)
+				time.Sleep(time.Second) // Replicas tell their ETags apart by their start times.
+				fresh := newReplica(t, test.after...)
+				var agent pollingAgent
+				if !agent.poll(lagging) {
+					t.Fatal("got no settings before the change")
+				}
+				oldSettings := agent.settings
+
+				lagging.server.Confirmer.List = fresh.list
+				if !agent.poll(fresh) || agent.settings == oldSettings {
+					t.Fatalf("got settings %q from the fresh replica, want new ones", agent.settings)
+				}
+				if agent.poll(lagging) || new(pollingAgent).poll(lagging) {
+					t.Error("got settings from the lagging replica")
+				}
+
+				lagging.server.Confirmer.List = func(context.Context, settingsserver.Query) ([]metav1.Object, error) {
+					return nil, errors.New("connection refused")
+				}
+				if agent.poll(lagging) || new(pollingAgent).poll(lagging) {
+					t.Error("got settings from a replica that is cut off from the API server")
+				}
+			})
+		})
+	}
+}
+
+func TestSigningKeysRotateUnderTheRoot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service := newKnativeService("iris")
+		service.Spec.Template = *sidecar.Inject(&service.Spec.Template, &sidecar.Agent{
+			ContainerOptions:    sidecar.ContainerOptions{SettingsRoot: agentconfig.FormatRoot(rootKey)},
+			QueueProxyAvailable: true,
+		})
+		r := newReplica(t, newNamespace(testNamespace), service, newLoggerBinding("payloads", withSinkURL))
+		check := func(state string, wantSettings bool, wantFrozen int64) {
+			t.Helper()
+			if got := new(pollingAgent).poll(r); got != wantSettings {
+				t.Errorf("%s: got settings: %t, want %t", state, got, wantSettings)
+			}
+			if got := r.server.FrozenServices(r.ctx); got != wantFrozen {
+				t.Errorf("%s: got %d frozen services, want %d", state, got, wantFrozen)
+			}
+		}
+
+		check("installed", true, 0)
+		time.Sleep(agentconfig.SigningKeyLifetime + time.Hour)
+		check("first signing key expired", true, 0)
+		r.putRoot(nil)
+		check("root lost", false, 1)
+		r.putRoot(ed25519.NewKeyFromSeed([]byte(strings.Repeat("x", ed25519.SeedSize))))
+		check("root replaced", false, 1)
+		r.putRoot(rootKey)
+		check("root restored", true, 0)
+	})
+}

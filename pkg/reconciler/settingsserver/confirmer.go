@@ -1,0 +1,118 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package settingsserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/rest"
+)
+
+const (
+	// confirmationLifetime is how long one read serves all agents, from its start. It must be shorter than the pause
+	// between two polls of an agent, so that the read is more recent than the agent's current settings.
+	confirmationLifetime = time.Second
+	// confirmTimeout limits one read, including the wait for the client's rate limit.
+	confirmTimeout = 2 * time.Second
+	// confirmQPS limits the reads. They have their own client, so that polls cannot starve the reconcilers.
+	confirmQPS = 200
+)
+
+// errStaleCache means that a cached input differs from the API server's.
+var errStaleCache = errors.New("the informer cache is stale")
+
+// ListFunc returns the current result of a query, with a consistent read from the API server.
+type ListFunc func(ctx context.Context, query Query) ([]metav1.Object, error)
+
+// newListFunc returns a ListFunc that reads only the metadata of the objects.
+func newListFunc(config *rest.Config) (ListFunc, error) {
+	config = rest.CopyConfig(config)
+	config.QPS = confirmQPS
+	config.Burst = confirmQPS
+	client, err := metadata.NewForConfig(config)
+	if err != nil {
+		return nil, err
+	}
+
+	return func(ctx context.Context, query Query) ([]metav1.Object, error) {
+		// List even a single object. That needs no permission beyond those of the informers.
+		options := metav1.ListOptions{LabelSelector: query.LabelSelector}
+		if query.Name != "" {
+			options.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, query.Name).String()
+		}
+		list, err := client.Resource(query.Resource).Namespace(query.Namespace).List(ctx, options)
+		if apierrors.IsNotFound(err) {
+			return nil, nil // The sink's CRD was uninstalled, or its kind is not namespaced.
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		objects := make([]metav1.Object, len(list.Items))
+		for i := range list.Items {
+			objects[i] = &list.Items[i]
+		}
+		return objects, nil
+	}, nil
+}
+
+// Confirmer keeps a replica with a lagging cache from replacing an agent's settings with older ones.
+//
+// An agent's ETag lists the versions of the inputs of its settings. Where a replica has cached another version, it
+// cannot tell which one is newer, so it asks the API server whether its own is current. No clocks are compared, and a
+// replica that cannot reach the API server changes nothing.
+type Confirmer struct {
+	// List is required.
+	List ListFunc
+
+	// recent maps the version of an input to a func() error that waits for its confirmation.
+	recent sync.Map
+}
+
+// confirm returns an error unless the version of each input is either in known or current.
+func (c *Confirmer) confirm(ctx context.Context, inputs []input, known []string) error {
+	var wg sync.WaitGroup
+	errs := make([]error, len(inputs))
+	for i, in := range inputs {
+		if !slices.Contains(known, in.version) {
+			wg.Go(func() { errs[i] = c.confirmShared(ctx, in) })
+		}
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// confirmShared shares a read among polls, so that a change for thousands of agents costs one read per second.
+func (c *Confirmer) confirmShared(ctx context.Context, in input) error {
+	wait, isShared := c.recent.LoadOrStore(in.version, sync.OnceValue(func() error { return c.read(ctx, in) }))
+	if !isShared {
+		time.AfterFunc(confirmationLifetime, func() { c.recent.Delete(in.version) })
+	}
+	return wait.(func() error)()
+}
+
+func (c *Confirmer) read(ctx context.Context, in input) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+
+	objects, err := c.List(ctx, in.query)
+	if err == nil && in.query.version(objects) != in.version {
+		err = errStaleCache
+	}
+	if err != nil {
+		return fmt.Errorf("confirm %s: %w", in.query.Resource.GroupResource(), err)
+	}
+	return nil
+}
