@@ -28,6 +28,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
@@ -359,6 +360,27 @@ func TestOutdatedAgentIsReportedWithoutRevision(t *testing.T) {
 			c.assertRevisionCount(2, predictorName)
 		})
 	}
+}
+
+func TestLostRootIsReportedWithoutRevision(t *testing.T) {
+	c := newClusterWithReadyISVC(t)
+	setRoot := func(root settingsroot.Root) {
+		c.ctx = settingsroot.ToContext(c.ctx, root)
+		c.converge()
+	}
+
+	setRoot(settingsroot.Root{Err: errors.New("the Secret is missing")})
+	c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/RootLost", "the Secret is missing")
+	c.assertCondition(isvcName, apis.ConditionReady, "True")
+
+	setRoot(settingsroot.Root{PublicKey: "new-root"})
+	c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/RootChanged", "create a new Revision")
+	c.assertRevisionCount(1, predictorName)
+
+	// The user's next change updates the agent.
+	c.updateISVC(withModelV2)
+	c.assertCondition(isvcName, v1beta1.AgentCurrent, "True")
+	c.assertEqual("--settings-root", c.agentConfig().SettingsRoot, "new-root")
 }
 
 func TestAgentResourcesRespectLimitRange(t *testing.T) {

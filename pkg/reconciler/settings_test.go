@@ -24,6 +24,7 @@ import (
 	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/binding"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
@@ -199,6 +200,10 @@ func TestSigningKeysRotateUnderTheRoot(t *testing.T) {
 			ContainerOptions:    sidecar.ContainerOptions{SettingsRoot: agentconfig.FormatRoot(rootKey)},
 			QueueProxyAvailable: true,
 		})
+		args := service.Spec.Template.Annotations[bindings.AgentAnnotationKey]
+		if !strings.Contains(args, "--settings-root="+agentconfig.FormatRoot(rootKey)) {
+			t.Errorf("got arguments %s for queue-proxy, want them to include the root", args)
+		}
 		r := newReplica(t, newNamespace(testNamespace), service, newLoggerBinding("payloads", withSinkURL))
 		check := func(state string, wantSettings bool, wantFrozen int64) {
 			t.Helper()

@@ -115,7 +115,7 @@ func testConfigMapsCannotOverrideSettings(t *testing.T, tn *tenant) {
 					t.Fatalf("service %s: got ConfigMap volume %s, want none", service.Name, volume.ConfigMap.Name)
 				}
 			}
-			settings, err := tn.pollSettings(service.Name)
+			settings, err := tn.pollSettings(service)
 			if err != nil {
 				return fmt.Errorf("poll settings for service %s: %w", service.Name, err)
 			}

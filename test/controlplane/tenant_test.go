@@ -8,11 +8,13 @@ SPDX-License-Identifier: Apache-2.0
 package controlplane
 
 import (
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
@@ -23,6 +25,7 @@ import (
 	servingv1client "knative.dev/serving/pkg/client/clientset/versioned/typed/serving/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
@@ -388,13 +391,15 @@ func (tn *tenant) waitForUnboundServicesReported() {
 	})
 }
 
-// pollSettings returns the dynamic settings that the settings server serves to the agents of a service.
-func (tn *tenant) pollSettings(serviceName string) (string, error) {
-	url := settingsServerURL + "/" + tn.namespace + "/" + serviceName
-	req, err := http.NewRequestWithContext(tn.t.Context(), http.MethodGet, url, nil)
+// pollSettings returns the dynamic settings that the settings server serves to the agents of a service. It
+// verifies them with the root key in the agent's arguments.
+func (tn *tenant) pollSettings(service *servingv1.Service) (string, error) {
+	poll := agentconfig.Poll{Service: tn.namespace + "/" + service.Name, Nonce: rand.Text()}
+	req, err := http.NewRequestWithContext(tn.t.Context(), http.MethodGet, settingsServerURL+"/"+poll.Service, nil)
 	if err != nil {
 		return "", err
 	}
+	req.Header.Set(agentconfig.NonceHeader, poll.Nonce)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return "", err
@@ -402,5 +407,16 @@ func (tn *tenant) pollSettings(serviceName string) (string, error) {
 	defer resp.Body.Close()
 
 	body, err := io.ReadAll(resp.Body)
-	return string(body), err
+	if err != nil {
+		return "", err
+	}
+	signed := agentconfig.SignedSettings{
+		YAML:        body,
+		ETag:        resp.Header.Get("ETag"),
+		Certificate: resp.Header.Get(agentconfig.CertificateHeader),
+		Signature:   resp.Header.Get(agentconfig.SignatureHeader),
+	}
+	containers := service.Spec.Template.Spec.Containers
+	config, _ := agentconfig.Parse(containers[len(containers)-1].Args)
+	return string(body), signed.Verify(config.SettingsRoot, poll, time.Now())
 }
