@@ -13,7 +13,10 @@ SPDX-License-Identifier: Apache-2.0
 // # Files
 //
 //	DIR/head/         the write-ahead log: see package head
-//	DIR/state.json    the owner's name, versions to purge, the last clock reading, and the URLs of models
+//	DIR/state.json    the owner's name, versions to purge, the last clock reading and seal, and the URLs of models
+//	DIR/sidenote.key  the key that signs the seals, unless one is configured
+//	DIR/sidenote.pub  the public key
+//	BUCKET/seals/     the seals: see package seal
 //	BUCKET/day=…/     the blocks: see package block
 //	BUCKET/replay=…/  the results of replays
 //
@@ -39,6 +42,13 @@ SPDX-License-Identifier: Apache-2.0
 // An erasure (eraser.go) flushes the head, so that it has to deal with blocks only. It replaces or deletes those with a
 // matching row, and then purges their old versions from the bucket. The intent to purge is durable before a block
 // changes. Retention (retention.go) does the same for whole days, once the clock has proven steady (clock.go).
+//
+// # Seals
+//
+// A flush, an erasure and retention each write a seal before they change a file (sealrows.go). The state lists the
+// seals whose work may be unfinished (sealer.go), which is completed after a crash (sealupkeep.go).
+//
+// # Concurrency
 //
 // Flushes, erasures, retention and saving a replay exclude each other, and first check that this table owns the bucket.
 // Appends and queries run concurrently with all of them.
