@@ -31,11 +31,12 @@ func (x *Exchange) Sanitize() (isTruncated bool) {
 			continue
 		}
 		field := column.field(x).(*string)
-		if column.IsShort() && len(*field) > maxShortBytes {
-			*field = (*field)[:maxShortBytes]
-			isTruncated = true
+		if column.IsShort() {
+			isTruncated = isTruncated || len(*field) > maxShortBytes
+			*field = toShortUTF8(*field)
+		} else {
+			*field = toValidUTF8(*field)
 		}
-		*field = toValidUTF8(*field)
 	}
 
 	if !isMetadataValid(x.Metadata) {
@@ -62,8 +63,8 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 	for _, name := range slices.Sorted(maps.Keys(x.Metadata)) {
 		value := x.Metadata[name]
 		isTruncated = isTruncated || max(len(name), len(value)) > maxShortBytes
-		name = toValidUTF8(name[:min(len(name), maxShortBytes)])
-		value = toValidUTF8(value[:min(len(value), maxShortBytes)])
+		name = toShortUTF8(name)
+		value = toShortUTF8(value)
 
 		size += metadataEntryBytes + len(name) + len(value)
 		if size > maxMetadataBytes {
@@ -74,6 +75,16 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 	}
 	x.Metadata = sanitized
 	return isTruncated
+}
+
+// toShortUTF8 returns a text that it would not change again, because a row must have the same hash at each reading.
+func toShortUTF8(text string) string {
+	text = toValidUTF8(text[:min(len(text), maxShortBytes)])
+	if len(text) > maxShortBytes {
+		// A replacement character is longer than the byte that it replaces.
+		text = toValidUTF8(text[:maxShortBytes])
+	}
+	return text
 }
 
 func toValidUTF8(text string) string {

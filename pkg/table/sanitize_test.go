@@ -70,3 +70,16 @@ func TestExcerpt(t *testing.T) {
 		}
 	}
 }
+
+func TestSanitizeChangesNothingTheSecondTime(t *testing.T) {
+	for padding := range 4 {
+		text := strings.Repeat("x", padding) + strings.Repeat("a\xff", 30_000)
+		x := &table.Exchange{Model: text, Metadata: map[string]string{"team": text}}
+		x.Sanitize()
+		model, team := x.Model, x.Metadata["team"]
+		x.Sanitize()
+		if x.Model != model || x.Metadata["team"] != team {
+			t.Errorf("padding %d: got %d and %d bytes, want %d", padding, len(x.Model), len(x.Metadata["team"]), len(model))
+		}
+	}
+}
