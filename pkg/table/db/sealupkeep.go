@@ -104,9 +104,8 @@ func (db *DB) completeRemovals(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := db.flusher.flushClosed(ctx); err != nil {
-		return err
-	}
+	// If the flush fails, the rows in the files still go, but no seal is finished.
+	flushErr := db.flusher.flushClosed(ctx)
 
 	defer db.erasures.Add(1)
 	defer db.engine.Purge()
@@ -119,9 +118,11 @@ func (db *DB) completeRemovals(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("remove the rows of seal %d: %w", next.Sequence, err)
 		}
-		db.sealer.finish(isNext)
+		if flushErr == nil {
+			db.sealer.finish(isNext)
+		}
 	}
-	return db.purgeAll(ctx)
+	return errors.Join(flushErr, db.purgeAll(ctx))
 }
 
 func (db *DB) removeListed(ctx context.Context, listed *listedRows) error {
