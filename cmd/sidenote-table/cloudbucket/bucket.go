@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -44,12 +45,16 @@ type Bucket struct {
 	name   string
 	prefix string
 	cache  *Cache
+	now    func() time.Time
 
 	// changeMu makes checking a version and replacing or deleting it one step.
 	changeMu sync.Mutex
 }
 
-var _ objstore.Bucket = (*Bucket)(nil)
+var (
+	_ objstore.Bucket  = (*Bucket)(nil)
+	_ objstore.Sweeper = (*Bucket)(nil)
+)
 
 // Open opens the bucket at a URL of gocloud.dev/blob, such as s3://my-bucket?region=eu-central-1&prefix=sidenote/. The
 // program must import the driver for the URL's scheme.
@@ -67,7 +72,7 @@ func Open(ctx context.Context, address string) (objstore.Bucket, error) {
 
 // New returns the Bucket for a client that was opened for location.
 func New(client *blob.Bucket, location *url.URL, cache *Cache) *Bucket {
-	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache}
+	b := &Bucket{name: location.Host, prefix: location.Query().Get("prefix"), cache: cache, now: time.Now}
 	b.client.Store(client)
 	return b
 }
@@ -79,6 +84,13 @@ func (b *Bucket) SetClient(client *blob.Bucket) {
 
 // List implements objstore.Bucket.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	objects, err := b.ListAll(ctx, prefix)
+	isForeign := func(object objstore.Object) bool { return !objstore.HasExtension(object.Name) }
+	return slices.DeleteFunc(objects, isForeign), err
+}
+
+// ListAll is like List for names with any extension.
+func (b *Bucket) ListAll(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	var objects []objstore.Object
 	for token := blob.FirstPageToken; len(token) > 0; {
 		page, next, err := b.listPage(ctx, prefix, token)
@@ -86,9 +98,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 			return nil, unavailable(err)
 		}
 		for _, entry := range page {
-			if objstore.HasExtension(entry.Key) {
-				objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
-			}
+			objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
 		}
 		token = next
 	}

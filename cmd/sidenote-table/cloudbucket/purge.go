@@ -35,9 +35,15 @@ func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(na
 	}
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-	return purge.run(ctx, b.prefix+prefix, func(key *string) bool {
-		return match(strings.TrimPrefix(aws.ToString(key), b.prefix))
-	})
+	matchKey := func(key *string) bool { return match(b.nameOf(key)) }
+	if err := purge.run(ctx, b.prefix+prefix, matchKey); err != nil {
+		return err
+	}
+	return purge.abortUploads(ctx, b.prefix+prefix, matchKey, b.now())
+}
+
+func (b *Bucket) nameOf(key *string) string {
+	return strings.TrimPrefix(aws.ToString(key), b.prefix)
 }
 
 // s3Purge deletes noncurrent versions, and remembers why some remain.
@@ -74,8 +80,8 @@ func (p *s3Purge) run(ctx context.Context, prefix string, match func(key *string
 			}
 		}
 	}
-	if p.remaining > 0 {
-		return fmt.Errorf("cannot delete %d noncurrent versions: %w%s", p.remaining, shorten(p.lastError), p.describeLock())
+	if err := p.describeRemaining(); err != nil {
+		return err
 	}
 
 	// Deleting a current delete marker restores the version below it, so these go last. They hold no data, so it is no
@@ -84,6 +90,48 @@ func (p *s3Purge) run(ctx context.Context, prefix string, match func(key *string
 		p.deleteVersion(ctx, marker.Key, marker.VersionId)
 	}
 	return nil
+}
+
+func (p *s3Purge) describeRemaining() error {
+	if p.remaining == 0 {
+		return nil
+	}
+	return fmt.Errorf("cannot delete %d noncurrent versions: %w%s", p.remaining, shorten(p.lastError), p.describeLock())
+}
+
+// abortUploads deletes the parts that an interrupted upload has left. They cannot be searched.
+func (p *s3Purge) abortUploads(ctx context.Context, prefix string, match func(key *string) bool, now time.Time) error {
+	var recentErr error
+	input := &s3.ListMultipartUploadsInput{Bucket: &p.bucket, Prefix: &prefix}
+	for pages := s3.NewListMultipartUploadsPaginator(p.client, input); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if isNoSuchUpload(err) {
+			break
+		}
+		if err != nil {
+			return fmt.Errorf("cannot list incomplete uploads: %w", shorten(err))
+		}
+		for _, upload := range page.Uploads {
+			if !match(upload.Key) {
+				continue
+			}
+			if now.Sub(aws.ToTime(upload.Initiated)) < WriteTimeout {
+				recentErr = fmt.Errorf("the upload of %s is interrupted or ongoing: erase again in ten minutes",
+					aws.ToString(upload.Key))
+				continue
+			}
+			abort := &s3.AbortMultipartUploadInput{Bucket: &p.bucket, Key: upload.Key, UploadId: upload.UploadId}
+			if _, err := p.client.AbortMultipartUpload(ctx, abort); err != nil && !isNoSuchUpload(err) {
+				return fmt.Errorf("cannot abort the incomplete upload of %s: %w", aws.ToString(upload.Key), shorten(err))
+			}
+		}
+	}
+	return recentErr
+}
+
+func isNoSuchUpload(err error) bool {
+	answer, isAnswer := errors.AsType[smithy.APIError](err)
+	return isAnswer && answer.ErrorCode() == "NoSuchUpload"
 }
 
 func (p *s3Purge) deleteVersion(ctx context.Context, key, versionID *string) {
@@ -129,7 +177,7 @@ func shorten(err error) error {
 type unsupportedPurgeError struct{}
 
 func (unsupportedPurgeError) Error() string {
-	return "the bucket may keep earlier versions of files: delete them with the tools of your cloud"
+	return "cannot check the bucket for earlier and soft-deleted versions of files: delete them with your cloud's tools"
 }
 
 func (unsupportedPurgeError) Unwrap() error { return errors.ErrUnsupported }

@@ -73,6 +73,7 @@ type Bucket struct {
 
 var (
 	_ objstore.Bucket   = (*Bucket)(nil)
+	_ objstore.Sweeper  = (*Bucket)(nil)
 	_ objstore.Diverter = (*Bucket)(nil)
 )
 

@@ -72,7 +72,7 @@ func (t *teamTable) readDeletes(ctx context.Context, location string) (*dv.Roari
 		case icebergtable.IsDeletionVector(deletes):
 			err = t.readDeletionVector(ctx, deletes, deleted)
 		default:
-			_, err = t.readPositions(ctx, deletes, func(path []byte, position uint64) {
+			err = t.readPositions(ctx, deletes, func(path []byte, position uint64) {
 				if string(path) == location {
 					deleted.Set(position)
 				}
@@ -100,17 +100,16 @@ func (t *teamTable) readDeletionVector(
 	return nil
 }
 
-// readPositions visits the entries of a position delete file. hasRows is true if the file also has the optional copies
-// of the deleted rows.
+// readPositions visits the entries of a position delete file.
 func (t *teamTable) readPositions(
 	ctx context.Context, deletes iceberg.DataFile, visit func(path []byte, position uint64),
-) (hasRows bool, err error) {
+) (err error) {
 	if deletes.FileFormat() != iceberg.ParquetFile {
-		return false, fmt.Errorf("the format %s is not supported: compact the table", deletes.FileFormat())
+		return fmt.Errorf("the format %s is not supported: compact the table", deletes.FileFormat())
 	}
 	content, err := t.storage.OpenCurrent(ctx, keyOf(deletes.FilePath()))
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer content.Close()
 	// A column that is missing or has another type causes a panic, as a corrupt file can.
@@ -122,7 +121,7 @@ func (t *teamTable) readPositions(
 
 	reader, err := file.NewParquetReader(io.NewSectionReader(content, 0, content.Size()))
 	if err != nil {
-		return false, errCorruptDeletes
+		return errCorruptDeletes
 	}
 	schema := reader.MetaData().Schema
 	var count int64
@@ -130,14 +129,14 @@ func (t *teamTable) readPositions(
 		paths, pathsErr := reader.RowGroup(i).Column(schema.ColumnIndexByName("file_path"))
 		positions, positionsErr := reader.RowGroup(i).Column(schema.ColumnIndexByName("pos"))
 		if pathsErr != nil || positionsErr != nil {
-			return false, errCorruptDeletes
+			return errCorruptDeletes
 		}
 		count += visitPositions(paths.(*file.ByteArrayColumnChunkReader), positions.(*file.Int64ColumnChunkReader), visit)
 	}
 	if count != deletes.Count() {
-		return false, errCorruptDeletes
+		return errCorruptDeletes
 	}
-	return schema.NumColumns() > 2, nil
+	return nil
 }
 
 // visitPositions returns how many entries it has visited. It stops at the first that it cannot read.
@@ -155,4 +154,15 @@ func visitPositions(
 		}
 		visit(path[0], uint64(position[0]))
 	}
+}
+
+// hasOnlyPositions reports whether a file is a position delete file without the optional copies of the deleted rows.
+func hasOnlyPositions(content objstore.Reader) (isPlain bool) {
+	defer func() { _ = recover() }() // The file is corrupt.
+	reader, err := file.NewParquetReader(io.NewSectionReader(content, 0, content.Size()))
+	if err != nil {
+		return false
+	}
+	schema := reader.MetaData().Schema
+	return schema.NumColumns() == 2 && schema.ColumnIndexByName("file_path") >= 0 && schema.ColumnIndexByName("pos") >= 0
 }

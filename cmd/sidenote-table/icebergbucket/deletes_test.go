@@ -21,10 +21,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// deleteRequest deletes a row of the table "risk" as another engine does, in one of Iceberg's write modes.
-func (w *warehouse) deleteRequest(mode, request string) {
+// deleteRequest marks a row of the table "risk" as deleted, as another engine does.
+func (w *warehouse) deleteRequest(request string) {
 	w.t.Helper()
-	w.setProperty(icebergtable.WriteDeleteModeKey, mode)
+	w.setProperty(icebergtable.WriteDeleteModeKey, icebergtable.WriteModeMergeOnRead)
 	w.alter(func(tx *icebergtable.Transaction) error {
 		return tx.Delete(w.t.Context(), iceberg.EqualTo(iceberg.Reference("request"), request), nil)
 	})
@@ -68,7 +68,7 @@ func TestDeleteFilesAreApplied(t *testing.T) {
 			s.wantCount(table.Filter{}, 6)
 			w.alter(func(tx *icebergtable.Transaction) error { return tx.UpgradeFormatVersion(formatVersion) })
 
-			w.deleteRequest(icebergtable.WriteModeMergeOnRead, "b2")
+			w.deleteRequest("b2")
 			w.advance(time.Minute)
 			s.wantCount(table.Filter{}, 5)
 			s.wantRequests(table.Filter{}, "a1 c3 d4 e5 f6")
@@ -77,14 +77,14 @@ func TestDeleteFilesAreApplied(t *testing.T) {
 
 			// The second delete is committed while the file is being rewritten.
 			w.aroundCommit = func(commit func() error) error {
-				w.deleteRequest(icebergtable.WriteModeMergeOnRead, "d4")
+				w.deleteRequest("d4")
 				return commit()
 			}
 			s.erase("a1", 1, 0)
 			w.wantRequests("risk", "c3 e5 f6")
 
 			// A row that is only marked is still in the file.
-			w.deleteRequest(icebergtable.WriteModeMergeOnRead, "e5")
+			w.deleteRequest("e5")
 			s.erase("e5", 1, 0)
 			s.erase("e5", 0, 0)
 			w.wantRequests("risk", "c3 f6")
@@ -96,7 +96,7 @@ func TestDeleteFilesAreApplied(t *testing.T) {
 func TestFileWithInapplicableDeletesIsNamed(t *testing.T) {
 	damaged := func(content string) func(*warehouse) {
 		return func(w *warehouse) {
-			w.deleteRequest(icebergtable.WriteModeMergeOnRead, "two")
+			w.deleteRequest("two")
 			w.damage("/risk/data/0", content)
 		}
 	}

@@ -44,8 +44,8 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
 		return err
 	}
 
-	if err := expireSnapshots(ctx, team, 0); err != nil {
-		return fmt.Errorf("cannot expire the old snapshots of its Iceberg table: %w", err)
+	if team, err = b.dropHistory(ctx, team); err != nil {
+		return err
 	}
 	remaining, err := b.tables.load(ctx, team.name)
 	if err != nil {
@@ -55,7 +55,27 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
 		return fmt.Errorf("%d old snapshots of Iceberg table %s have a tag or branch and may still contain it",
 			count, team.name)
 	}
-	return b.purgeDataFiles(ctx, remaining, name)
+	if err := b.purgeDataFiles(ctx, remaining, name); err != nil {
+		return err
+	}
+	// Expiry has deleted manifests and statistics, in which other engines may have put values.
+	return remaining.storage.PurgeMatching(ctx, keyOf(team.Location()+"/metadata/"), func(string) bool { return true })
+}
+
+// dropHistory removes from the current snapshot what describes rows that are gone, and then expires all other snapshots
+// that have no tag or branch. It returns the state from before the expiry.
+func (b *Bucket) dropHistory(ctx context.Context, team *teamTable) (*teamTable, error) {
+	// Dropping a delete file leaves an entry for it, so the entries go last.
+	for _, stage := range []stageFunc{stageDanglingDeletes, stageDeletedEntries} {
+		var err error
+		if team, err = b.commitStaged(ctx, team, stage); err != nil {
+			return nil, fmt.Errorf("cannot clean up the manifests of its Iceberg table: %w", err)
+		}
+	}
+	if err := expireSnapshots(ctx, team, 0); err != nil {
+		return nil, fmt.Errorf("cannot expire the old snapshots of its Iceberg table: %w", err)
+	}
+	return team, nil
 }
 
 // countOldSnapshots counts the snapshots that were not current before an expiry, and still exist after it. It ignores

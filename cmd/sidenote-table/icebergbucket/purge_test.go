@@ -66,6 +66,9 @@ func TestPurgeVersions(t *testing.T) {
 func TestPurgeVersionsDeletesAbandonedUploads(t *testing.T) {
 	w := newWarehouse(t)
 	bucket := w.newBucket()
+	// The first commit to a new table completes its schema.
+	must(t, bucket.Delete(t.Context(), create(t, bucket, 2, "zero")))
+	must(t, bucket.PurgeVersions(t.Context(), blockName(2)))
 	w.aroundCommit = func(func() error) error { return errTimeout }
 	wantError(t, bucket.Create(t.Context(), blockName(1), writeBlock(t, "one", "two")), table.ErrUnavailable)
 	create(t, bucket, 1, "two")

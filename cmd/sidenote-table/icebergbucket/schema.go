@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
@@ -181,6 +182,9 @@ func upgrades(metadata icebergtable.Metadata, want *iceberg.Schema) ([]icebergta
 	maps.DeleteFunc(properties, func(key, value string) bool { return metadata.Properties()[key] == value })
 
 	var updates []icebergtable.Update
+	if overrides := metricsOverrides(metadata.Properties()); len(overrides) > 0 {
+		updates = append(updates, icebergtable.NewRemovePropertiesUpdate(overrides))
+	}
 	if len(missing) > 0 {
 		newest := slices.MaxFunc(metadata.Schemas(), func(a, b *iceberg.Schema) int { return cmp.Compare(a.ID, b.ID) })
 		fields := slices.Concat(current.Fields(), missing)
@@ -200,4 +204,17 @@ func upgrades(metadata icebergtable.Metadata, want *iceberg.Schema) ([]icebergta
 		updates = append(updates, icebergtable.NewSetPropertiesUpdate(properties))
 	}
 	return updates, nil
+}
+
+// metricsOverrides returns the properties that exempt a column from metricsProperties.
+func metricsOverrides(properties iceberg.Properties) []string {
+	var keys []string
+	for key, mode := range properties {
+		_, isOwn := metricsProperties[key]
+		hasBounds := mode != "counts" && mode != "none"
+		if strings.HasPrefix(key, icebergtable.MetricsModeColumnConfPrefix+".") && !isOwn && hasBounds {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }

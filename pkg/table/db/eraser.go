@@ -70,6 +70,9 @@ func (e *eraser) run(ctx context.Context) error {
 	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
 		return err
 	}
+	if e.result.Remains, err = e.purger.sweep(ctx, e.matcher, e.result.Remains); err != nil {
+		return err
+	}
 	if err := e.countOpaqueBodies(ctx); err != nil {
 		return err
 	}

@@ -54,6 +54,22 @@ type Bucket interface {
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
 }
 
+// Sweeper is a [Bucket] that can hold rows which List does not show, and which others have left there: in noncurrent
+// versions, old snapshots and abandoned uploads. No name of theirs is known that PurgeVersions could be called with.
+type Sweeper interface {
+	// Sweep deletes such data if it may have a row that is searched for. Each error says what remains, or what could not
+	// be checked.
+	Sweep(ctx context.Context, search Search) []error
+}
+
+// Search tells a [Sweeper] which rows have to go.
+type Search interface {
+	// MayMatch returns false if the files with this name need not be looked at.
+	MayMatch(name string) bool
+	// Matches reports whether a Parquet file has one of the rows. It closes the file.
+	Matches(ctx context.Context, name string, file Reader) (bool, error)
+}
+
 // Diverter is a [Bucket] that stores an object in a second place if the proper one keeps failing.
 type Diverter interface {
 	// Diverted returns how many objects Create has diverted.

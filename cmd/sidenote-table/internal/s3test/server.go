@@ -8,6 +8,7 @@ package s3test
 
 import (
 	"io"
+	"iter"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -115,6 +116,33 @@ func (s *Server) CountVersions(part string) int {
 		}
 	}
 	return count
+}
+
+// Versions yields the key and the content of every version, current or not.
+func (s *Server) Versions() iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		list, err := s.Backend.ListBucketVersions(BucketName, nil, nil)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		for _, item := range list.Versions {
+			version, hasContent := item.(*gofakes3.Version)
+			if !hasContent {
+				continue
+			}
+			object, err := s.Backend.GetObjectVersion(BucketName, version.Key, version.VersionID, nil)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			content, err := io.ReadAll(object.Contents)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			if !yield(version.Key, content) {
+				return
+			}
+		}
+	}
 }
 
 // Objects returns the current content of the keys that contain part.

@@ -1,0 +1,82 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cloudbucket_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
+)
+
+// wantRemains erases a text. want is a part of the only remain, or empty for none.
+func wantRemains(t *testing.T, database *db.DB, text, want string) {
+	t.Helper()
+	erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: text}})
+	must(t, err)
+	if len(erasure.Remains) != min(len(want), 1) || !strings.Contains(strings.Join(erasure.Remains, ""), want) {
+		t.Errorf("erase %q: got remains %q, want %q", text, erasure.Remains, want)
+	}
+}
+
+func TestErasureFindsVersionsThatOthersLeft(t *testing.T) {
+	server := s3test.Start(t)
+	server.EnableVersioning()
+	bucket := openBucket(t, server.URL()+"&prefix=sidenote/")
+	database := openTable(t, t.TempDir(), bucket)
+	addRows(t, database, "one", "two")
+	must(t, database.Flush(t.Context()))
+	must(t, bucket.Delete(t.Context(), objstoretest.MustFind(t, bucket, block.DayPrefix)))
+
+	steps := []struct {
+		text         string
+		locked       bool
+		wantRemains  string
+		wantVersions int
+	}{
+		{text: "three", wantVersions: 2},
+		{text: "one", locked: true, wantRemains: "AccessDenied", wantVersions: 2},
+		{text: "one", wantVersions: 1}, // Only the delete marker is left.
+	}
+	for _, step := range steps {
+		server.Locked.Store(step.locked)
+		wantRemains(t, database, step.text, step.wantRemains)
+		if got := server.CountVersions(block.DayPrefix); got != step.wantVersions {
+			t.Errorf("%+v: got %d versions", step, got)
+		}
+	}
+}
+
+func TestErasureAbortsInterruptedUploads(t *testing.T) {
+	server := s3test.Start(t)
+	bucket := openBucket(t, server.URL()).(*cloudbucket.Bucket)
+	database := openTable(t, t.TempDir(), bucket)
+	response, err := http.Post(server.Endpoint+"/"+s3test.BucketName+"/"+name+"?uploads", "", nil)
+	must(t, err)
+	must(t, response.Body.Close())
+	wantRemains(t, database, "one", "erase again in ten minutes")
+
+	bucket.SetClock(func() time.Time { return time.Now().Add(time.Hour) })
+	wantRemains(t, database, "one", "")
+	bucket.SetClock(time.Now)
+	wantRemains(t, database, "one", "")
+}
+
+// The second erasure finds no row, but the versions that the first could not check are still there.
+func TestErasureAlwaysSaysThatOtherCloudsAreNotChecked(t *testing.T) {
+	database := openTable(t, t.TempDir(), openBucket(t, "mem://"))
+	addRows(t, database, "one", "two")
+	for range 2 {
+		wantRemains(t, database, "one", "cannot check the bucket")
+	}
+}

@@ -1,0 +1,291 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
+	"github.com/apache/arrow-go/v18/parquet/file"
+	"github.com/apache/arrow-go/v18/parquet/pqarrow"
+	"github.com/apache/iceberg-go"
+	icebergtable "github.com/apache/iceberg-go/table"
+	"github.com/twmb/avro/ocf"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// secret sorts before the other requests, so it is a lower bound. It is too short to be truncated there.
+const secret = "Erika-Muster"
+
+// decompress returns the bytes of a file, followed by those of its pages or records.
+func decompress(t *testing.T, key string, content []byte) []byte {
+	t.Helper()
+	plain := bytes.Clone(content)
+	switch path.Ext(key) {
+	case ".parquet":
+		reader, err := file.NewParquetReader(bytes.NewReader(content))
+		must(t, err)
+		for group := range reader.NumRowGroups() {
+			for column := range reader.MetaData().Schema.NumColumns() {
+				pages, err := reader.RowGroup(group).GetColumnPageReader(column)
+				must(t, err)
+				for pages.Next() {
+					plain = append(plain, pages.Page().Data()...)
+				}
+				must(t, pages.Err())
+			}
+		}
+	case ".avro":
+		reader, err := ocf.NewReader(bytes.NewReader(content))
+		must(t, err)
+		for {
+			var record any
+			err := reader.Decode(&record)
+			if errors.Is(err, io.EOF) {
+				break
+			}
+			must(t, err)
+			plain = fmt.Appendf(plain, "%s", record)
+		}
+	}
+	return plain
+}
+
+// findSecret returns the keys of which any version contains the secret.
+func (w *warehouse) findSecret() []string {
+	w.t.Helper()
+	var keys []string
+	for key, content := range w.s3.Versions() {
+		if bytes.Contains(decompress(w.t, key, content), []byte(secret)) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func (w *warehouse) riskKey(name string) string {
+	return strings.TrimPrefix(w.load(riskTable).Location(), "s3://"+s3test.BucketName+"/") + "/" + name
+}
+
+// rewrite replaces the only data file of the table "risk" by one with these requests, as another engine's DELETE does.
+func (w *warehouse) rewrite(requests ...string) {
+	w.t.Helper()
+	loaded := w.load(riskTable)
+	tasks, err := loaded.Scan().PlanFiles(w.t.Context())
+	must(w.t, err)
+	name := fmt.Sprintf("data/%d.parquet", loaded.CurrentSnapshot().SnapshotID)
+	w.putObject(w.riskKey(name), string(blockContent(w.t, requests...)))
+	from, to := tasks[0].File.FilePath(), loaded.Location()+"/"+name
+	w.alter(func(tx *icebergtable.Transaction) error {
+		return tx.ReplaceDataFiles(w.t.Context(), []string{from}, []string{to}, nil)
+	})
+}
+
+// rewriteWithBounds acts as an engine that ignores the table's metrics mode.
+func (w *warehouse) rewriteWithBounds() {
+	w.t.Helper()
+	w.setProperty(icebergtable.DefaultWriteMetricsModeKey, "full")
+	w.rewrite(secret, "kept")
+	w.setProperty(icebergtable.DefaultWriteMetricsModeKey, "counts")
+	if !slices.ContainsFunc(w.findSecret(), func(key string) bool { return path.Ext(key) == ".avro" }) {
+		w.t.Fatal("no manifest has the secret")
+	}
+}
+
+// deleteWithCopy deletes the first row of the only data file with a position delete that has a copy of the secret.
+func (w *warehouse) deleteWithCopy() {
+	w.t.Helper()
+	loaded := w.load(riskTable)
+	tasks, err := loaded.Scan().PlanFiles(w.t.Context())
+	must(w.t, err)
+	schema := arrow.NewSchema([]arrow.Field{
+		{Name: "file_path", Type: arrow.BinaryTypes.String},
+		{Name: "pos", Type: arrow.PrimitiveTypes.Int64},
+		{Name: "row", Type: arrow.StructOf(arrow.Field{Name: "request", Type: arrow.BinaryTypes.String})},
+	}, nil)
+	entry := fmt.Sprintf(`[{"file_path": %q, "pos": 0, "row": {"request": %q}}]`, tasks[0].File.FilePath(), secret)
+	entries, err := array.TableFromJSON(memory.DefaultAllocator, schema, []string{entry})
+	must(w.t, err)
+	var content bytes.Buffer
+	must(w.t, pqarrow.WriteTable(entries, &content, 1, nil, pqarrow.DefaultWriterProps()))
+
+	const name = "data/00000-0-deletes.parquet"
+	w.putObject(w.riskKey(name), content.String())
+	deletes, err := iceberg.NewDataFileBuilder(*iceberg.UnpartitionedSpec, iceberg.EntryContentPosDeletes,
+		loaded.Location()+"/"+name, iceberg.ParquetFile, nil, nil, nil, 1, int64(content.Len()))
+	must(w.t, err)
+	w.alter(func(tx *icebergtable.Transaction) error {
+		return tx.NewRowDelta(nil).AddDeletes(deletes.Build()).Commit(w.t.Context())
+	})
+}
+
+func (w *warehouse) update(update icebergtable.Update) {
+	w.t.Helper()
+	_, _, err := w.Catalog.CommitTable(w.t.Context(), riskTable, nil, []icebergtable.Update{update})
+	must(w.t, err)
+}
+
+// An erasure either says what remains, or leaves the secret in no byte of any object version.
+func TestErasureLeavesNoBytes(t *testing.T) {
+	tests := []struct {
+		name    string
+		prepare func(*warehouse)
+		// wantRemains is a part of what the erasure reports, and remedy removes the cause.
+		wantRemains string
+		remedy      func(*warehouse)
+	}{
+		{name: "flushed", prepare: func(*warehouse) {}},
+		{name: "compacted", prepare: (*warehouse).compact},
+		{name: "deleted by position", prepare: func(w *warehouse) { w.deleteRequest(secret) }},
+		{name: "copied into a delete file", prepare: (*warehouse).deleteWithCopy},
+		{name: "only in an old snapshot", prepare: func(w *warehouse) { w.rewrite("kept") }},
+		{
+			name: "only in a noncurrent version",
+			prepare: func(w *warehouse) {
+				w.rewrite("kept")
+				w.alter(func(tx *icebergtable.Transaction) error {
+					return tx.ExpireSnapshots(icebergtable.WithOlderThan(0))
+				})
+			},
+		},
+		{
+			name: "only in an equality delete",
+			prepare: func(w *warehouse) {
+				w.rewrite("kept")
+				w.deleteByEquality(secret)
+				w.compact()
+			},
+		},
+		{name: "in another engine's bounds", prepare: (*warehouse).rewriteWithBounds},
+		{
+			name: "in the bounds of a file that another engine has removed",
+			prepare: func(w *warehouse) {
+				w.rewriteWithBounds()
+				w.rewrite("kept")
+			},
+		},
+		{
+			name: "in the bounds of an orphan manifest",
+			prepare: func(w *warehouse) {
+				w.rewriteWithBounds()
+				for key, content := range w.s3.Objects("/risk/metadata/") {
+					if bytes.Contains(decompress(w.t, key, content), []byte(secret)) {
+						w.putObject(w.riskKey("metadata/orphan.avro"), string(content))
+					}
+				}
+			},
+			wantRemains: "/orphan.avro may contain it",
+			remedy:      func(w *warehouse) { w.damage("/orphan.avro", "") },
+		},
+		{
+			name: "in statistics",
+			prepare: func(w *warehouse) {
+				w.putObject(w.riskKey("metadata/1.stats"), secret)
+				loaded := w.load(riskTable)
+				w.update(icebergtable.NewSetStatisticsUpdate(icebergtable.StatisticsFile{
+					SnapshotID:     loaded.CurrentSnapshot().SnapshotID,
+					StatisticsPath: loaded.Location() + "/metadata/1.stats",
+					BlobMetadata:   []icebergtable.BlobMetadata{},
+				}))
+			},
+		},
+		{
+			name: "only under a tag",
+			prepare: func(w *warehouse) {
+				w.tag()
+				w.rewrite("kept")
+			},
+			wantRemains: "remove old tags",
+			remedy:      func(w *warehouse) { w.update(icebergtable.NewRemoveSnapshotRefUpdate("year")) },
+		},
+		{
+			name: "in an abandoned upload",
+			prepare: func(w *warehouse) {
+				w.aroundCommit = func(func() error) error { return errTimeout }
+				wantMessage(w.t, w.newBucket().Create(w.t.Context(), blockName(1), writeBlock(w.t, secret)), "unknown")
+			},
+			wantRemains: "erase again in ten minutes",
+			remedy:      func(w *warehouse) { w.advance(10 * time.Minute) },
+		},
+		{
+			name:        "in another engine's orphan",
+			prepare:     func(w *warehouse) { w.putObject(w.riskKey("data/0.parquet"), string(blockContent(w.t, secret))) },
+			wantRemains: "/data/0.parquet may contain it: it is an orphan",
+			remedy:      func(w *warehouse) { w.damage("/data/0.parquet", "") },
+		},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			w := newWarehouse(t)
+			w.s3.EnableVersioning()
+			s := w.startServer(t.TempDir(), 1)
+			s.add("risk", secret)
+			s.add("risk", "kept", "other")
+			s.flush()
+			tc.prepare(w)
+			if len(w.findSecret()) == 0 {
+				t.Fatal("the search does not find the secret before the erasure")
+			}
+
+			if tc.remedy != nil {
+				got, err := s.tryErase(secret)
+				if len(got.Remains) != 1 || !strings.Contains(got.Remains[0], tc.wantRemains) || err != nil {
+					t.Fatalf("got remains %q, %v, want %q", got.Remains, err, tc.wantRemains)
+				}
+				tc.remedy(w)
+			}
+			if got, err := s.tryErase(secret); len(got.Remains)+len(got.Unreadable) > 0 || err != nil {
+				t.Fatalf("got remains %q, unreadable files %v, %v, want none", got.Remains, got.Unreadable, err)
+			}
+			if keys := w.findSecret(); len(keys) > 0 {
+				t.Errorf("the secret remains in %q", keys)
+			}
+			s.wantRequests(table.Filter{Text: "kept"}, "kept")
+		})
+	}
+}
+
+func TestErasureKeepsUnrelatedHistory(t *testing.T) {
+	w := newWarehouse(t)
+	s := w.startServer(t.TempDir(), 1)
+	s.add("risk", "one", "two")
+	s.add("sales", secret)
+	s.flush()
+	w.tag()
+	w.rewrite("two")
+	w.aroundCommit = func(func() error) error { return errTimeout }
+	wantMessage(t, w.newBucket().Create(t.Context(), blockName(1), writeBlock(t, "three")), "unknown")
+	before := slices.Clone(w.load(riskTable).Metadata().Snapshots())
+
+	s.erase(secret, 1, 0)
+	if after := w.load(riskTable).Metadata().Snapshots(); len(after) != len(before) {
+		t.Errorf("got %d snapshots, want %d", len(after), len(before))
+	}
+}
+
+func TestColumnCannotOptIntoBounds(t *testing.T) {
+	w := newWarehouse(t)
+	w.s3.EnableVersioning()
+	bucket := w.newBucket()
+	create(t, bucket, 1, "one")
+	w.setProperty(icebergtable.MetricsModeColumnConfPrefix+".user_id", "full")
+	create(t, bucket, 2, secret)
+	if keys := w.findSecret(); len(keys) != 1 || path.Ext(keys[0]) != ".parquet" {
+		t.Errorf("got the secret in %q, want it only in the data file", keys)
+	}
+}
