@@ -221,8 +221,10 @@ func TestImpostorCannotChangeSettings(t *testing.T) {
 	withBodies := []byte("payload: All")
 	var earlierPoll atomic.Pointer[agentconfig.Poll]
 	impostors := map[string]http.HandlerFunc{
-		"empty body":        func(http.ResponseWriter, *http.Request) {},
-		"health check":      func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"status":"ok"}`) },
+		"empty body": func(http.ResponseWriter, *http.Request) {},
+		"health check": func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, `{"status":"ok"}`)
+		},
 		"unsigned settings": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(withBodies) },
 		"settings of another service": func(w http.ResponseWriter, r *http.Request) {
 			poll := pollOf(r)

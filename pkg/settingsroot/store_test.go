@@ -50,7 +50,8 @@ func TestRootLifecycle(t *testing.T) {
 		must(secrets.Delete(ctx, settingsroot.SecretName, metav1.DeleteOptions{}))
 		<-changes
 		if got := load(store); got.Err == nil || got.PrivateKey != nil || got.PublicKey != original.PublicKey {
-			t.Errorf("lost: got root %q and error %v, want only the last public key and an error", got.PublicKey, got.Err)
+			t.Errorf("lost: got root %q and error %v, want only the last public key and an error",
+				got.PublicKey, got.Err)
 		}
 
 		_, err = secrets.Create(ctx, backup, metav1.CreateOptions{})

@@ -134,8 +134,9 @@ func ReportProblems(name string, template *Template, desired *Agent, problems v1
 			fmt.Sprintf("the agents of %s keep their last settings, because %v", name, desired.RootErr))
 	case current.SettingsRoot != desired.SettingsRoot:
 		problems.Add(v1beta1.AgentCurrent, "RootChanged",
-			fmt.Sprintf("the agents of %s keep their last settings, because they do not trust the key in the Secret %s: "+
-				"restore the previous Secret, or create a new Revision", name, settingsroot.SecretName))
+			fmt.Sprintf("the agents of %s keep their last settings, because they do not trust the key "+
+				"in the Secret %s: restore the previous Secret, or create a new Revision",
+				name, settingsroot.SecretName))
 	}
 	if !current.InQueueProxy && current.Image != desired.Image {
 		reportOutdated("agent image")

@@ -166,7 +166,10 @@ func bindingSources(ctx context.Context) []Source {
 	return []Source{{
 		Informer: loggerbindinginformer.Get(ctx).Informer(),
 		Query: func(service *servingv1.Service) Query {
-			return Query{Resource: v1alpha1.SchemeGroupVersion.WithResource("loggerbindings"), Namespace: service.Namespace}
+			return Query{
+				Resource:  v1alpha1.SchemeGroupVersion.WithResource("loggerbindings"),
+				Namespace: service.Namespace,
+			}
 		},
 	}, {
 		Informer: clusterbindinginformer.Get(ctx).Informer(),

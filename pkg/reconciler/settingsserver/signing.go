@@ -59,7 +59,8 @@ func (c *signerCache) get(root settingsroot.Root, now time.Time) (*agentconfig.S
 func (s *Server) registerMetrics() error {
 	meter := otel.Meter("sidenote")
 	_, frozenErr := meter.Int64ObservableGauge("sidenote.settings.frozen_services",
-		metric.WithDescription("Number of Knative Services whose agents accept no settings, for lack of their root key."),
+		metric.WithDescription(
+			"Number of Knative Services whose agents accept no settings, for lack of their root key."),
 		metric.WithInt64Callback(func(ctx context.Context, observer metric.Int64Observer) error {
 			observer.Observe(s.FrozenServices(ctx))
 			return nil
