@@ -51,6 +51,8 @@ type Erasure struct {
 	// OpaqueBodies is the number of bodies that were kept although they may contain the filter's text: see
 	// [Matcher.CountOpaqueBodies]. Servers that share a catalog each count the bodies in it.
 	OpaqueBodies int `json:"opaque_bodies,omitempty"`
+	// CoversLateEvents is true if matching events from before the erasure are dropped for [TombstoneLifetime].
+	CoversLateEvents bool `json:"covers_late_events,omitempty"`
 }
 
 // ServerInfo identifies a table server among those that share a catalog.

@@ -23,6 +23,9 @@ const outsideCopiesNote = `Note: copies outside the table are not erased. They c
 Kafka topics, the agents' spools, dead letter sinks, other subscribers, OTLP
 backends, the files of replay --save, and backups.`
 
+const lateEventsNote = `Note: matching events that are still on their way will be stored. Only an erasure
+by user_id or session_id, without a text, also applies to those.`
+
 type eraseOptions struct {
 	filter       filterFlags
 	from         []string
@@ -40,6 +43,9 @@ func newEraseCommand() *cobra.Command {
 example to fulfill a user's deletion request. The filters are the same as for
 find, and at least one is required. The command prints the number of matches and
 asks for confirmation. It needs a running sidenote dev or sidenote table.
+
+An erasure by user_id or session_id, without TEXT, also drops the matching events
+from before it that arrive within 14 days.
 
 Exit status 0 means that the exchanges are gone from the head, the files, the
 catalog and the bucket's object versions. With status 1, the command lists what
@@ -137,12 +143,14 @@ type erasureReport struct {
 	remains          []string
 	unreadable       []*table.UnreadableError
 	// opaque has a line for each server with opaque bodies. A sum would count those in a shared catalog several times.
-	opaque []string
+	opaque          []string
+	keepsLateEvents bool
 }
 
 func (r *erasureReport) add(server string, erasure table.Erasure) {
 	r.exchanges += erasure.Exchanges
 	r.files += erasure.Files
+	r.keepsLateEvents = r.keepsLateEvents || !erasure.CoversLateEvents
 	for _, place := range erasure.Remains {
 		r.remains = append(r.remains, server+": "+place)
 	}
@@ -164,6 +172,9 @@ func (r *erasureReport) print(out io.Writer) {
 	if len(r.opaque) > 0 {
 		fmt.Fprintf(out, "Could not be read as text, and were searched only as bytes:\n  %s\n",
 			strings.Join(r.opaque, "\n  "))
+	}
+	if r.keepsLateEvents {
+		fmt.Fprintln(out, lateEventsNote)
 	}
 	fmt.Fprintln(out, outsideCopiesNote)
 }

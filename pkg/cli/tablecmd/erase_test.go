@@ -152,7 +152,7 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 
 	erase := "erase --yes Müller --from " + source.url
 	checkResult(t, runCommand(t, erase), 1, "Erased 6 ", ": 2 bodies", "--allow-opaque-bodies")
-	checkResult(t, runCommand(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 2 bodies")
+	checkResult(t, runCommand(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 2 bodies", lateEventsNote)
 	checkResult(t, runCommand(t, erase+" --where request_type=text/plain"), 0)
 	checkResult(t, runCommand(t, "erase --yes --where request_type=image/png --from "+source.url), 0, "Erased 2 ")
 	checkResult(t, runCommand(t, erase), 0)

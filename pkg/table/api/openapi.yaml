@@ -511,6 +511,9 @@ components:
         exchanges: {type: integer}
         files: {type: integer, description: The files that were rewritten or deleted.}
         remains: {type: array, items: {type: string}, description: The places where copies may still exist.}
+        covers_late_events:
+          type: boolean
+          description: Matching events from before the erasure are dropped if they arrive within 14 days.
         opaque_bodies:
           type: integer
           description: The kept bodies that could be searched for the filter's text only as bytes, such as images.

@@ -194,7 +194,8 @@ var oddUser = table.Filter{Where: map[string]string{"user_id": "odd"}}
 func TestEraseDuringAppendsAndFlushes(t *testing.T) {
 	const exchanges = 80
 	dir := t.TempDir()
-	db := openTable(t, Options{Dir: dir, SegmentBytes: 1000})
+	// The exchanges are from after noon, so that no tombstone drops them.
+	db := openTable(t, Options{Dir: dir, SegmentBytes: 1000, Now: atNoon})
 	stop := runInBackground(t, db)
 	defer stop()
 
@@ -227,7 +228,7 @@ func TestJoinDuringErasureDoesNotEscape(t *testing.T) {
 	for n, hasArrived := int32(1), true; hasArrived; n++ {
 		dir := t.TempDir()
 		bucket := faultyDirectory(dir)
-		db := openTable(t, Options{Dir: dir, Bucket: bucket})
+		db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
 		check(t, userExchange(1).appendTo(t.Context(), db))
 		spec := userExchange(3)
 		spec.request = "SECRET"

@@ -48,12 +48,13 @@ type DB struct {
 
 	// The remaining fields are not set if the DB is read-only.
 
-	head      *head.Head
-	state     *stateFile
-	flusher   *flusher
-	purger    *purger
-	sealer    *sealer
-	retention *retention
+	head       *head.Head
+	state      *stateFile
+	flusher    *flusher
+	purger     *purger
+	sealer     *sealer
+	retention  *retention
+	tombstones *tombstoneStore
 
 	// resumedSegment was the newest segment at Open.
 	resumedSegment uuid.UUID
@@ -96,11 +97,13 @@ func Open(options Options) (*DB, error) {
 
 	db := &DB{options: options, writeLock: semaphore.NewWeighted(1), segmentClosed: make(chan struct{}, 1)}
 	db.openedAt = options.Now()
+	db.tombstones = newTombstoneStore(options.Dir, options.Syncer)
 	db.head, err = head.Open(head.Options{
 		Dir:          filepath.Join(options.Dir, headDirName),
 		Syncer:       options.Syncer,
 		SegmentBytes: options.SegmentBytes,
 		FinalizeRow:  withSalt(options.FinalizeRow),
+		IsErased:     db.tombstones.matches,
 		OnCommit:     options.OnCommit,
 		OnCut:        db.requestFlush,
 		Now:          options.Now,
@@ -127,6 +130,10 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 		return err
 	}
 	if key, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
+		return err
+	}
+
+	if err := db.tombstones.load(); err != nil {
 		return err
 	}
 
@@ -234,7 +241,15 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 	err = db.changeBucket(ctx, func() error {
 		defer db.erasures.Add(1)
 		defer db.engine.Purge()
-		return e.run(ctx)
+
+		isCovered, remains, err := db.coverLateEvents(matcher)
+		if err != nil {
+			return err
+		}
+		err = e.run(ctx)
+		e.result.CoversLateEvents = isCovered
+		e.result.Remains = append(e.result.Remains, remains...)
+		return err
 	})
 	if others := db.options.Servers - 1; others > 0 && !request.AllServers {
 		e.result.Remains = append(e.result.Remains,

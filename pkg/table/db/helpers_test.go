@@ -80,6 +80,8 @@ type exchangeSpec struct {
 	user, agent       string
 	conversation      string
 	request, response string
+	// isUserInBody leaves the user out of all events that lack the body of the request.
+	isUserInBody bool
 }
 
 func numberedExchange(number int) exchangeSpec {
@@ -96,6 +98,15 @@ func numberedExchange(number int) exchangeSpec {
 
 // event returns one event of the exchange, as package ingest would.
 func (s exchangeSpec) event(kind table.EventKind, receivedAt time.Time) *table.Event {
+	if s.isUserInBody && kind != table.KindRequest {
+		s.user = ""
+	}
+	if kind == "request-without-body" {
+		event := s.event(table.KindRequest, receivedAt)
+		event.Exchange.Request, event.Exchange.RequestOmitted = "", table.OmittedSize
+		return event
+	}
+
 	event := &table.Event{
 		Kind:       kind,
 		ID:         table.NewDigest(s.id, string(kind)),

@@ -78,6 +78,9 @@ var metrics = []metric{
 		"Total number of bodies that were discarded because the event was already stored without its body, "+
 			"and its row had been flushed or erased.",
 		func(s *sample) uint64 { return s.LateBodies }),
+	counter("sidenote_table_erased_events_total",
+		"Total number of accepted events that were dropped because they arrived after the erasure of their exchange.",
+		func(s *sample) uint64 { return s.ErasedEvents }),
 	counter("sidenote_table_early_expiries_total",
 		"Total number of events that became a row by themselves before the join window was over, "+
 			"because too many events were pending.",

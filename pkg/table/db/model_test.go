@@ -47,6 +47,8 @@ func TestModel(t *testing.T) {
 type model struct {
 	exchanges []modelExchange
 	seen      []table.Digest
+	// erasedUsers lose their events from before noon. orphaned has the IDs of exchanges that were erased while pending.
+	erasedUsers, orphaned []string
 }
 
 type modelExchange struct {
@@ -58,7 +60,12 @@ func (m model) append(event *table.Event) model {
 	if slices.Contains(m.seen, event.ID) {
 		return m
 	}
-	next := model{exchanges: slices.Clone(m.exchanges), seen: append(slices.Clone(m.seen), event.ID)}
+	next := m
+	next.exchanges, next.seen = slices.Clone(m.exchanges), append(slices.Clone(m.seen), event.ID)
+	isLate := event.Time.Before(noon) && slices.Contains(m.erasedUsers, event.Exchange.UserID)
+	if isLate || slices.Contains(m.orphaned, event.Exchange.CorrelationID) {
+		return next
+	}
 	for i, other := range next.exchanges {
 		if other.isPending && other.CorrelationID == event.Exchange.CorrelationID {
 			other.Request += event.Exchange.Request
@@ -80,6 +87,12 @@ func (m model) expire() model {
 }
 
 func (m model) erase(user string) model {
+	m.erasedUsers = append(slices.Clone(m.erasedUsers), user)
+	for _, x := range m.exchanges {
+		if x.UserID == user && x.isPending {
+			m.orphaned = append(slices.Clone(m.orphaned), x.CorrelationID)
+		}
+	}
 	m.exchanges = slices.DeleteFunc(slices.Clone(m.exchanges), func(x modelExchange) bool { return x.UserID == user })
 	return m
 }

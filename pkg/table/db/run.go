@@ -165,7 +165,7 @@ func (db *DB) cleanUpDue(ctx context.Context) error {
 	if !isSteady || day.Equal(db.cleanedDay) {
 		return nil
 	}
-	if err := db.cleanUp(ctx, day); err != nil {
+	if err := errors.Join(db.tombstones.expire(day), db.cleanUp(ctx, day)); err != nil {
 		return err
 	}
 	db.cleanedDay = day

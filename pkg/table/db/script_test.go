@@ -43,7 +43,8 @@ import (
 //	    Shut down cleanly, or cut the power.
 //	append
 //	    Each line is "request|response|exchange ID [user=] [team=] [namespace=] [agent=] [time=] [request=] [response=]".
-//	    A line with a known ID is a redelivery, or the other event of that exchange.
+//	    A line with a known ID is a redelivery, or the other event of that exchange. With user-in-body=true, only the
+//	    body of the request names the user. The kind request-without-body is a request whose body was omitted for its size.
 //	flush, expire
 //	    Call Flush or ExpirePending.
 //	erase FILTER [reason=TEXT]
@@ -309,6 +310,7 @@ func (s *script) newExchange(t *testing.T, id string, attributes []string) excha
 	spec := numberedExchange(len(s.exchanges) + 1)
 	spec.id = id
 	spec.user = values.Get("user")
+	spec.isUserInBody = values.Has("user-in-body")
 	spec.team = values.Get("team")
 	spec.namespace = cmp.Or(values.Get("namespace"), spec.namespace)
 	spec.agent = cmp.Or(values.Get("agent"), spec.agent)

@@ -104,15 +104,20 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 	if err != nil {
 		return nil, err
 	}
+	isRequest := event.Kind == table.KindRequest
+	canJoin := other != nil && isRequestOnly(other) != isRequest
+	if !canJoin {
+		if isDropped, err := h.dropIfErased(&event.Exchange, key, arrival); isDropped || err != nil {
+			return nil, err
+		}
+	}
+
 	waiting := pendingEntry(key, &event.Exchange, arrival.receivedAt)
 	waiting.receipt = arrival
 	if other == nil {
 		return nil, h.write(waiting)
 	}
-
-	isRequest := event.Kind == table.KindRequest
-	isOtherRequest := other.Failed == nil // Only a response or a failure sets Failed.
-	if isRequest == isOtherRequest {
+	if !canJoin {
 		// A client of KServe's logger gave two exchanges the same ID. The earlier event becomes a row of its own.
 		return other, h.write(h.rowEntry(key, other), waiting)
 	}
@@ -121,6 +126,9 @@ func (h *Head) joinOrWait(event *table.Event, key table.Digest, arrival *receipt
 		request, response = response, request
 	}
 	row := h.rowEntry(key, join(request, response))
+	if h.options.IsErased(row.exchange) {
+		return nil, h.drop(arrival, entry{record: record{kind: recordErasure, key: key}})
+	}
 	row.receipt = arrival
 	return row.exchange, h.write(row)
 }
@@ -143,6 +151,9 @@ func (h *Head) backfill(duplicate *table.Event, key table.Digest, arrival *recei
 	}
 
 	arrival.isLateCopy = true
+	if update.exchange != nil && h.options.IsErased(update.exchange) {
+		return h.dropBackfill(update, arrival)
+	}
 	update.receipt = arrival
 	if err := h.write(update); err != nil {
 		return err

@@ -51,6 +51,9 @@ type Options struct {
 	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill. It must not call
 	// the head.
 	FinalizeRow func(*table.Exchange)
+	// IsErased reports whether a new event or row belongs to an earlier erasure. If so, its exchange is dropped, but its
+	// events count as received. It must not call the head.
+	IsErased func(*table.Exchange) bool
 	// OnCommit is called once for each new row after it is durable, but not for a backfill. Calls can be concurrent.
 	OnCommit func(*table.Exchange)
 	// OnCut is called when a segment with rows has been closed. It must not block or call the head.
@@ -68,6 +71,9 @@ func (o *Options) applyDefaults() {
 	}
 	if o.FinalizeRow == nil {
 		o.FinalizeRow = func(*table.Exchange) {}
+	}
+	if o.IsErased == nil {
+		o.IsErased = func(*table.Exchange) bool { return false }
 	}
 	if o.OnCommit == nil {
 		o.OnCommit = func(*table.Exchange) {}
@@ -212,6 +218,8 @@ type Counters struct {
 	Duplicates uint64
 	// LateBodies counts the bodies that could not be backfilled, because their row was closed or erased.
 	LateBodies uint64
+	// ErasedEvents counts the events that were dropped because their exchange had been erased.
+	ErasedEvents uint64
 	// EarlyExpiries counts the pending events that became rows because of Options.MaxPending.
 	EarlyExpiries uint64
 	// Quarantined counts the runs of corrupt bytes that were quarantined.

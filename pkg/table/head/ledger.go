@@ -46,6 +46,7 @@ var (
 	pagesBucket   = []byte("pages")   // sender, sequence number / pageLength -> page
 	recentBucket  = []byte("recent")  // hour of arrival, event ID -> nothing
 	omittedBucket = []byte("omitted") // omittedKey -> time of the event
+	orphansBucket = []byte("orphans") // orphanKey -> arrival of the erased event
 
 	versionKey     = []byte("version")
 	lastSegmentKey = []byte("last_segment")
@@ -136,12 +137,13 @@ type ledger struct {
 
 	senders map[table.Digest]*senderOverlay
 	recent  map[recentKey]struct{}
-	// omitted has bodyArrived for a key that is to be deleted.
+	// omitted and orphans have hasArrived for a key that is to be deleted.
 	omitted      map[table.Digest]table.Timestamp
+	orphans      map[table.Digest]table.Timestamp
 	overlayBytes int
 }
 
-const bodyArrived table.Timestamp = -1
+const hasArrived table.Timestamp = -1
 
 // senderOverlay replaces a sender's history, and some of its pages.
 type senderOverlay struct {
@@ -177,7 +179,7 @@ func openLedger(dir string, syncer fsync.Syncer) (*ledger, error) {
 }
 
 func (l *ledger) initialize(tx *bolt.Tx) error {
-	for _, name := range [][]byte{metaBucket, sendersBucket, pagesBucket, recentBucket, omittedBucket} {
+	for _, name := range [][]byte{metaBucket, sendersBucket, pagesBucket, recentBucket, omittedBucket, orphansBucket} {
 		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
 			return err
 		}
@@ -229,6 +231,7 @@ func (l *ledger) resetOverlay() {
 	l.senders = make(map[table.Digest]*senderOverlay)
 	l.recent = make(map[recentKey]struct{})
 	l.omitted = make(map[table.Digest]table.Timestamp)
+	l.orphans = make(map[table.Digest]table.Timestamp)
 	l.overlayBytes = 0
 }
 
@@ -281,7 +284,7 @@ func (l *ledger) classify(r *receipt) (arrivalStatus, error) {
 func (l *ledger) awaitsBody(r *receipt, joinKey table.Digest) (bool, error) {
 	key := r.omittedKey(joinKey)
 	if sentAt, exists := l.omitted[key]; exists {
-		return sentAt != bodyArrived, nil
+		return sentAt != hasArrived, nil
 	}
 	value, err := l.get(omittedBucket, key[:])
 	return value != nil, err
@@ -301,7 +304,7 @@ func (l *ledger) page(sender table.Digest, number uint64) (*page, error) {
 // add records a receipt in the overlay.
 func (l *ledger) add(r *receipt, joinKey table.Digest) error {
 	if r.isLateCopy {
-		l.omitted[r.omittedKey(joinKey)] = bodyArrived
+		l.omitted[r.omittedKey(joinKey)] = hasArrived
 		l.overlayBytes += overlayEntryBytes
 		return nil
 	}
@@ -371,7 +374,8 @@ func (l *ledger) checkpoint(lastSegment uint64) error {
 		return errors.Join(
 			l.storeSenders(tx),
 			l.storeRecent(tx.Bucket(recentBucket)),
-			l.storeOmitted(tx.Bucket(omittedBucket)),
+			storeTimes(tx.Bucket(omittedBucket), l.omitted),
+			storeTimes(tx.Bucket(orphansBucket), l.orphans),
 			tx.Bucket(metaBucket).Put(lastSegmentKey, encodeUint(lastSegment)),
 		)
 	})
@@ -416,12 +420,13 @@ func (l *ledger) storeRecent(bucket *bolt.Bucket) error {
 	return nil
 }
 
-func (l *ledger) storeOmitted(bucket *bolt.Bucket) (err error) {
-	for _, key := range slices.SortedFunc(maps.Keys(l.omitted), compareDigests) {
-		if sentAt := l.omitted[key]; sentAt == bodyArrived {
+// storeTimes deletes the keys whose time is hasArrived.
+func storeTimes(bucket *bolt.Bucket, times map[table.Digest]table.Timestamp) (err error) {
+	for _, key := range slices.SortedFunc(maps.Keys(times), compareDigests) {
+		if times[key] == hasArrived {
 			err = bucket.Delete(key[:])
 		} else {
-			err = bucket.Put(key[:], encodeUint(uint64(sentAt)))
+			err = bucket.Put(key[:], encodeUint(uint64(times[key])))
 		}
 		if err != nil {
 			return err

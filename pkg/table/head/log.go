@@ -116,13 +116,23 @@ func (h *Head) apply(s *segment, r *record, offset int64, sizes sectionSizes) er
 		s.removeRow(r.replaces)
 		s.addRow(r, s.locate(r, offset, sizes))
 	case recordErasure:
-		h.removePending(r.key)
+		if r.replaces > 0 {
+			s.removeRow(r.replaces)
+		} else {
+			h.removePending(r.key)
+		}
 		s.hasErasure = true
-	case recordReceipt:
+	case recordReceipt, recordOrphan:
 	}
 
 	// Applying a receipt that the checkpoint includes would count its conflict twice.
-	if r.receipt == nil || h.ledger == nil || s.number <= h.ledger.lastSegment {
+	if h.ledger == nil || s.number <= h.ledger.lastSegment {
+		return nil
+	}
+	if r.kind == recordOrphan {
+		h.ledger.setOrphan(r.key, r.storedAt)
+	}
+	if r.receipt == nil {
 		return nil
 	}
 	return h.ledger.add(r.receipt, r.key)

@@ -126,7 +126,8 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 }
 
 // ErasePending deletes the pending events that match, and returns their number. If they are delivered again, they are
-// duplicates. It blocks appends while it reads all pending events.
+// duplicates, and their other events are dropped when they arrive. It blocks appends while it reads all pending
+// events.
 //
 // It also closes the open segment. Once all segments that are closed by then have been flushed, before or after this
 // call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go
@@ -146,7 +147,8 @@ func (h *Head) ErasePendingFunc(matches func(*table.Exchange) bool) (erased int,
 				return err
 			}
 			if x != nil && matches(x) {
-				erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}})
+				erasure := entry{record: record{kind: recordErasure, key: event.key}}
+				erasures = append(erasures, orphanEntry(event.key, x, event.receivedAt), erasure)
 			}
 		}
 		if err := h.write(erasures...); err != nil {
@@ -155,7 +157,7 @@ func (h *Head) ErasePendingFunc(matches func(*table.Exchange) bool) (erased int,
 		if err := h.commitWrites(); err != nil {
 			return err
 		}
-		erased = len(erasures) - 1
+		erased = len(erasures) / 2 // Each event has two records.
 		if err := h.cut(); err != nil {
 			return err
 		}

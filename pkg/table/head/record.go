@@ -68,9 +68,11 @@ const (
 	recordRow
 	// recordBackfill is a row that supersedes an earlier row of the same segment.
 	recordBackfill
-	// recordErasure deletes the pending event that has the same key, if there is one. It also makes the head delete all
-	// segments up to its own as soon as they are flushed.
+	// recordErasure deletes the row that it replaces, or else the pending event that has the same key, if there is one.
+	// It also makes the head delete all segments up to its own as soon as they are flushed.
 	recordErasure
+	// recordOrphan makes the ledger expect the event whose orphanKey it has, or stop if storedAt is hasArrived.
+	recordOrphan
 )
 
 // record is what a replay needs to know about an entry of the log.
@@ -80,7 +82,7 @@ type record struct {
 	key table.Digest
 	// storedAt is when a pending event arrived, or when a row was created.
 	storedAt table.Timestamp
-	// replaces is the offset of the row that a recordBackfill supersedes.
+	// replaces is the offset of the row that a recordBackfill or a recordErasure supersedes, or 0.
 	replaces int64
 	// receipt is nil unless the record was caused by the arrival of an event.
 	receipt *receipt
@@ -346,7 +348,7 @@ func (d *decoder) record() (r record) {
 	r.storedAt = table.Timestamp(d.int())
 	r.time = table.Timestamp(d.int())
 	r.replaces = d.int()
-	if r.kind < recordReceipt || r.kind > recordErasure {
+	if r.kind < recordReceipt || r.kind > recordOrphan {
 		d.fail()
 	}
 	if !hasReceipt {

@@ -20,10 +20,14 @@ import (
 const lateBodyWindow = 7 * 24 * time.Hour
 
 // ExpireDuplicates forgets the unnumbered events that arrived before the previous hour of the clock, and stops counting
-// the late bodies of events that are older than seven days. Call it regularly, with a time that is not in the future.
+// the late bodies of events that are older than seven days. It stops expecting the other event of an erased one after
+// table.TombstoneLifetime. Call it regularly, with a time that is not in the future.
 func (h *Head) ExpireDuplicates(now time.Time) error {
 	return h.update(func() error {
 		if err := h.ledger.expireRecent(now.Add(-time.Hour)); err != nil {
+			return err
+		}
+		if err := h.ledger.expireOrphans(table.NewTimestamp(now.Add(-table.TombstoneLifetime))); err != nil {
 			return err
 		}
 		return h.ledger.expireOmitted(table.NewTimestamp(now.Add(-lateBodyWindow)))
@@ -68,12 +72,17 @@ func (l *ledger) expireRecent(before time.Time) error {
 
 func (l *ledger) expireOmitted(before table.Timestamp) error {
 	maps.DeleteFunc(l.omitted, func(_ table.Digest, sentAt table.Timestamp) bool {
-		return sentAt != bodyArrived && sentAt < before
+		return sentAt != hasArrived && sentAt < before
 	})
 
-	return l.deleteKeys(omittedBucket, func(cursor *bolt.Cursor, collect func([]byte) bool) {
-		for key, sentAt := cursor.First(); key != nil; key, sentAt = cursor.Next() {
-			if table.Timestamp(decodeUint(sentAt)) < before && !collect(key) {
+	return l.deleteBefore(omittedBucket, before)
+}
+
+// deleteBefore deletes the keys whose value is an earlier time.
+func (l *ledger) deleteBefore(bucket []byte, before table.Timestamp) error {
+	return l.deleteKeys(bucket, func(cursor *bolt.Cursor, collect func([]byte) bool) {
+		for key, value := cursor.First(); key != nil; key, value = cursor.Next() {
+			if table.Timestamp(decodeUint(value)) < before && !collect(key) {
 				return
 			}
 		}

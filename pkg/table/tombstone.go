@@ -1,0 +1,169 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// TombstoneLifetime is how long an erasure applies to late events. It is twice Kafka's default retention.
+const TombstoneLifetime = 14 * 24 * time.Hour
+
+// identityFields are the fields that name a user or a session. Each is spelled as by [Field.canonicalName].
+var identityFields = []string{"user_id", "session_id", metadataPrefix + "userid", metadataPrefix + "sessionid"}
+
+// Tombstone recognizes the exchanges that an erasure by user or session would have deleted, had they arrived in time.
+// It has the names of the filter's fields, but only keyed hashes of their values.
+type Tombstone struct {
+	// Identity is the hash of the condition on the user or the session.
+	Identity []byte `json:"identity"`
+	// Conditions maps the name of each other field to the hash of its value.
+	Conditions map[string][]byte `json:"conditions,omitempty"`
+	// MinTime and MaxTime are a [TimeRange] that ends before the erasure. As dates, not all would be valid in JSON.
+	MinTime   int64     `json:"min_time"`
+	MaxTime   int64     `json:"max_time"`
+	ExpiresAt time.Time `json:"expires_at"`
+}
+
+// NeedsTombstone reports whether a filter selects a user or a session, and has no condition that a hash cannot stand
+// for, such as a text.
+func (m *Matcher) NeedsTombstone() bool {
+	return m.identityName() != "" && m.filter.Text == "" && m.filter.Scope == nil
+}
+
+// identityName returns the first name in the filter that is one of identityFields, or the empty string.
+func (m *Matcher) identityName() string {
+	for _, name := range slices.Sorted(maps.Keys(m.filter.Where)) {
+		if slices.Contains(identityFields, ParseField(name).canonicalName()) {
+			return name
+		}
+	}
+	return ""
+}
+
+// NewTombstone returns the tombstone for an erasure at a time. NeedsTombstone must be true.
+func (m *Matcher) NewTombstone(key []byte, now time.Time) Tombstone {
+	identity := m.identityName()
+	t := Tombstone{
+		Identity:   keyedHash(key, ParseField(identity).canonicalName(), m.filter.Where[identity]),
+		Conditions: make(map[string][]byte),
+		MinTime:    int64(m.TimeRange().Min),
+		MaxTime:    int64(min(m.TimeRange().Max, NewTimestamp(now)-1)),
+		ExpiresAt:  now.UTC().Add(TombstoneLifetime),
+	}
+
+	for name, wanted := range m.filter.Where {
+		if name == identity {
+			continue
+		}
+		if column := ParseField(name).Columns[0]; column.Type == TypeInt || column.Type == TypeBool {
+			low, high, _ := parseIntRange(column, wanted) // Compile has checked it.
+			wanted = formatRange(low, high)
+		}
+		t.Conditions[name] = t.conditionHash(key, name, wanted)
+	}
+	return t
+}
+
+// conditionHash includes the identity, so that two tombstones do not show that they have the same team.
+func (t Tombstone) conditionHash(key []byte, name, value string) []byte {
+	return keyedHash(key, string(t.Identity), name, value)
+}
+
+// Covers reports whether t matches all that other does.
+func (t Tombstone) Covers(other Tombstone) bool {
+	hasSameFilter := hmac.Equal(t.Identity, other.Identity) && maps.EqualFunc(t.Conditions, other.Conditions, hmac.Equal)
+	return hasSameFilter && t.MinTime <= other.MinTime && other.MaxTime <= t.MaxTime
+}
+
+// matches checks all but the identity.
+func (t Tombstone) matches(key []byte, x *Exchange) bool {
+	if int64(x.Time) < t.MinTime || int64(x.Time) > t.MaxTime {
+		return false
+	}
+	for name, wanted := range t.Conditions {
+		isWanted := func(value string) bool { return hmac.Equal(wanted, t.conditionHash(key, name, value)) }
+		if !slices.ContainsFunc(ParseField(name).matchingValues(x), isWanted) {
+			return false
+		}
+	}
+	return true
+}
+
+// TombstoneSet matches exchanges against tombstones, in a time that does not depend on their number. It is immutable.
+type TombstoneSet struct {
+	key        []byte
+	byIdentity map[string][]Tombstone
+}
+
+// NewTombstoneSet indexes tombstones that were made with a key.
+func NewTombstoneSet(key []byte, tombstones []Tombstone) *TombstoneSet {
+	s := &TombstoneSet{key: key, byIdentity: make(map[string][]Tombstone)}
+	for _, t := range tombstones {
+		s.byIdentity[string(t.Identity)] = append(s.byIdentity[string(t.Identity)], t)
+	}
+	return s
+}
+
+// Matches reports whether an exchange matches any tombstone of the set, whether or not that has expired.
+func (s *TombstoneSet) Matches(x *Exchange) bool {
+	if len(s.byIdentity) == 0 {
+		return false
+	}
+	for _, name := range identityFields {
+		for _, value := range ParseField(name).matchingValues(x) {
+			candidates := s.byIdentity[string(keyedHash(s.key, name, value))]
+			if slices.ContainsFunc(candidates, func(t Tombstone) bool { return t.matches(s.key, x) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// canonicalName is the same for all spellings of a metadata attribute. It does not apply to the field id.
+func (f Field) canonicalName() string {
+	if f.IsMetadata() {
+		return metadataPrefix + f.MetadataKey
+	}
+	return f.Columns[0].Name
+}
+
+// matchingValues returns each value that a filter on the field can have to match an exchange. Numbers are ranges.
+func (f Field) matchingValues(x *Exchange) []string {
+	var values []string
+	for _, column := range f.Columns {
+		column.Values(x, func(v Value) {
+			switch {
+			case column.Name == "status":
+				class := v.Int / 100 * 100
+				values = append(values, formatRange(v.Int, v.Int), formatRange(class, class+99))
+			case column.Type == TypeInt || column.Type == TypeBool:
+				values = append(values, formatRange(v.Int, v.Int))
+			case v.Key == f.MetadataKey:
+				values = append(values, v.Text)
+			}
+		})
+	}
+	return values
+}
+
+func formatRange(low, high int64) string {
+	return fmt.Sprintf("%d..%d", low, high)
+}
+
+func keyedHash(key []byte, parts ...string) []byte {
+	mac := hmac.New(sha256.New, key)
+	for _, part := range parts {
+		mac.Write(fmt.Appendf(nil, "%d:%s", len(part), part))
+	}
+	return mac.Sum(nil)
+}
