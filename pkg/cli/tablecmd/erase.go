@@ -120,6 +120,10 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 func (o *eraseOptions) eraseAll(
 	ctx context.Context, out io.Writer, servers []*openedTable, request table.EraseRequest,
 ) error {
+	if err := eraseSharedReplays(ctx, servers, request); err != nil {
+		return err
+	}
+
 	var report erasureReport
 	var errs []error
 	for _, server := range servers {
@@ -135,6 +139,17 @@ func (o *eraseOptions) eraseAll(
 		report.print(out)
 	}
 	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
+}
+
+// eraseSharedReplays must precede the deletion of any exchange that another server may have replayed.
+func eraseSharedReplays(ctx context.Context, servers []*openedTable, request table.EraseRequest) error {
+	request.OnlyReplays = true
+	for _, server := range servers[1:] { // The first server begins with its replays anyway.
+		if _, err := server.Erase(ctx, request); err != nil {
+			return fmt.Errorf("no exchange was erased: %s: %w", server.name, err)
+		}
+	}
+	return nil
 }
 
 // erasureReport sums up the erasures of several servers.

@@ -9,9 +9,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/table/block"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
@@ -159,19 +161,29 @@ func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 	checkResult(t, runCommand(t, "find Möller --from "+source.url), 0, "2 of 2 exchanges")
 }
 
-// sharedBucket has no owner, like a catalog.
-type sharedBucket struct{ objstore.Bucket }
+// sharedBucket is like a catalog: it has no owner, and each server sees only its own replays.
+type sharedBucket struct {
+	objstore.Bucket
+	hidesReplays bool
+}
+
+func (b sharedBucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
+	if b.hidesReplays && prefix == block.ReplayPrefix {
+		return nil, nil
+	}
+	return b.Bucket.List(ctx, prefix)
+}
 
 func (sharedBucket) AcquireOwnership(_ context.Context, candidate string) (string, error) {
 	return candidate, nil
 }
 
 func TestEraseReachesAllServers(t *testing.T) {
-	catalog := sharedBucket{objstore.NewDirectory(t.TempDir(), fsync.None{})}
+	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	var from []string
 	for shard := range 3 {
 		server := newTestTableWith(t, func(options *db.Options) {
-			options.Bucket, options.Servers, options.Shard = catalog, 3, shard
+			options.Bucket, options.Servers, options.Shard = sharedBucket{Bucket: catalog}, 3, shard
 		})
 		server.addChat(10+shard, "What arrived?", "A secret.")
 		server.addChat(20+shard, "What arrived?", "Nothing.")
@@ -216,4 +228,24 @@ func TestEraseNamesTheServerThatFails(t *testing.T) {
 
 	got := runCommand(t, fmt.Sprintf("erase --yes secret --from %s --from %s", broken.url, healthy.url))
 	checkResult(t, got, 2, "Erased 1 ", strings.TrimPrefix(broken.url, "http://")+": the erasure is incomplete")
+}
+
+func TestEraseReachesReplayResultsOfOtherServers(t *testing.T) {
+	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
+	newShard := func(shard int) *testTable {
+		return newTestTableWith(t, func(options *db.Options) {
+			options.Bucket, options.Servers, options.Shard = sharedBucket{Bucket: catalog, hidesReplays: shard == 0}, 2, shard
+		})
+	}
+	first, second := newShard(0), newShard(1)
+	first.addChat(1, "What arrived?", "A secret.")
+	first.addChat(2, "What arrived?", "Nothing.")
+	first.mustFlush()
+	model := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") })
+	report, _ := replayJSON(t, "--from %s --to %s", second.url, model)
+
+	checkResult(t, runCommand(t, "erase --yes secret --from "+first.url+" --from "+second.url), 0, "Erased 1 ")
+	if _, results := second.storedReplay(report.WebURL); len(results) != 1 || results[0].CorrelationID != "exchange-2" {
+		t.Errorf("got %d results, want only that of the exchange that was kept", len(results))
+	}
 }

@@ -191,7 +191,9 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"MetadataKeys": func(ctx context.Context, s fullStore) (any, error) { return s.MetadataKeys(ctx, sampleFilter) },
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
-		return s.Erase(ctx, table.EraseRequest{Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true})
+		return s.Erase(ctx, table.EraseRequest{
+			Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true, OnlyReplays: true,
+		})
 	},
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {

@@ -117,7 +117,9 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 
 // Erase implements [table.Store].
 func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Erasure, error) {
-	options := url.Values{allServersParameter: {strconv.FormatBool(erase.AllServers)}}
+	options := make(url.Values)
+	options.Set(allServersParameter, strconv.FormatBool(erase.AllServers))
+	options.Set(onlyReplaysParameter, strconv.FormatBool(erase.OnlyReplays))
 	if strings.TrimSpace(erase.Reason) != "" {
 		options.Set(reasonParameter, erase.Reason)
 	}

@@ -42,6 +42,12 @@ paths:
             Declares that the caller sends this request to all servers that share the catalog. Otherwise their
             unflushed exchanges are listed in `remains`.
           schema: {type: boolean}
+        - name: _only_replays
+          in: query
+          description: >-
+            Deletes only the results in this server's replays. Send this to all servers that share a catalog first,
+            because only the recorded exchanges tell which results are theirs.
+          schema: {type: boolean}
         - name: _reason
           in: query
           description: One line of up to 1024 bytes that says why. It is stored as written, and cannot be erased.

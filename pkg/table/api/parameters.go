@@ -104,6 +104,21 @@ func (p parameters) query() (table.Query, error) {
 	return query, nil
 }
 
+// eraseOptions are the options of a table.EraseRequest.
+var eraseOptions = []string{allServersParameter, onlyReplaysParameter, reasonParameter}
+
+func (p parameters) eraseRequest() (table.EraseRequest, error) {
+	request := table.EraseRequest{Filter: p.filter, Reason: p.options.Get(reasonParameter)}
+	var err error
+	if request.AllServers, err = p.flag(allServersParameter); err != nil {
+		return table.EraseRequest{}, err
+	}
+	if request.OnlyReplays, err = p.flag(onlyReplaysParameter); err != nil {
+		return table.EraseRequest{}, err
+	}
+	return request, nil
+}
+
 func (p parameters) conversationQuery() (table.ConversationQuery, error) {
 	const defaultLimit = 50
 

@@ -27,6 +27,7 @@ const (
 	fieldParameter       = "_field"
 	limitParameter       = "_limit"
 	oldestFirstParameter = "_oldest_first"
+	onlyReplaysParameter = "_only_replays"
 	projectionParameter  = "_projection"
 	reasonParameter      = "_reason"
 	skipPendingParameter = "_skip_pending"

@@ -69,7 +69,7 @@ func (s *Server) routes() []route {
 	return []route{
 		{http.MethodGet, "/exchanges", queryOptions, s.selectExchanges},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
-		{http.MethodDelete, "/exchanges", []string{allServersParameter, reasonParameter}, s.erase},
+		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
 		{http.MethodGet, "/count", nil, s.count},
 		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
 		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
@@ -103,14 +103,9 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters
 	if len(params.filter.Values()) == 0 {
 		return table.Invalidf("a filter is required, such as user_id=42")
 	}
-	allServers, err := params.flag(allServersParameter)
+	request, err := params.eraseRequest()
 	if err != nil {
 		return err
-	}
-	request := table.EraseRequest{
-		Filter:     params.filter,
-		Reason:     params.options.Get(reasonParameter),
-		AllServers: allServers,
 	}
 	erasure, err := s.store.Erase(r.Context(), request)
 	if err != nil {

@@ -242,6 +242,9 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		defer db.erasures.Add(1)
 		defer db.engine.Purge()
 
+		if request.OnlyReplays {
+			return e.eraseReplays(ctx)
+		}
 		isCovered, remains, err := db.coverLateEvents(matcher)
 		if err != nil {
 			return err
