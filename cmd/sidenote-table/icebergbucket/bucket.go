@@ -8,8 +8,8 @@ SPDX-License-Identifier: Apache-2.0
 //
 // An object is a data file in the current snapshot of a table, and its version stands for the file's location and the
 // delete files that apply to it. Data files never change: Create and Replace upload one under a new location, and then
-// commit a snapshot that refers to it. A commit succeeds only on the snapshot that it was prepared for, so several table
-// servers and other engines can share a table.
+// commit a snapshot that refers to it. A commit succeeds only on the snapshot that it was prepared for, so several
+// table servers and other engines can share a table.
 //
 // Replays belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
 // catalog was configured also stay. It also takes the blocks of a table that keeps failing while others work.
@@ -123,8 +123,9 @@ func New(options Options) *Bucket {
 	}
 }
 
-// List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be loaded is
-// listed as one object, and opening it returns a table.UnreadableError. So it fails only the callers that need its rows.
+// List implements objstore.Bucket. The commits of other processes show within a minute. A table that cannot be loaded
+// is listed as one object, and opening it returns a table.UnreadableError. So it fails only the callers that need its
+// rows.
 func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	objects, err := b.fallback.List(ctx, prefix)
 	mayMatchBlocks := strings.HasPrefix(prefix, block.DayPrefix) || strings.HasPrefix(block.DayPrefix, prefix)

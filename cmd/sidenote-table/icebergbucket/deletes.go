@@ -46,7 +46,8 @@ func (t *teamTable) versionOf(name block.Name) string {
 	return ""
 }
 
-// versionAt changes with the delete files, so that cached results expire, and a rewrite that has not seen one conflicts.
+// versionAt changes with the delete files, so that cached results expire, and a rewrite that has not seen one
+// conflicts.
 func (t *teamTable) versionAt(location string) string {
 	var paths []string
 	for _, deletes := range t.deletes[location] {
@@ -59,7 +60,8 @@ func (t *teamTable) versionAt(location string) string {
 	return fmt.Sprintf("%s%s#%x", versionPrefix, location, sha256.Sum256([]byte(strings.Join(paths, "\n"))))
 }
 
-// readDeletes returns the rows of a data file that are marked as deleted. It fails unless it can apply every delete file.
+// readDeletes returns the rows of a data file that are marked as deleted. It fails unless it can apply every delete
+// file.
 func (t *teamTable) readDeletes(ctx context.Context, location string) (*dv.RoaringPositionBitmap, error) {
 	ctx, cancel := context.WithTimeout(ctx, cloudbucket.RequestTimeout)
 	defer cancel()

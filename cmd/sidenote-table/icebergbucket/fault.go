@@ -36,8 +36,8 @@ func faultObject(tableName string, fault error) objstore.Object {
 	return objstore.Object{Name: block.NewCompactedName(tableName, "").String(), Version: faultPrefix + cause}
 }
 
-// unlessReplaced returns a fault of an object, unless the cause may be that another process has just replaced and purged
-// it.
+// unlessReplaced returns a fault of an object, unless the cause may be that another process has just replaced and
+// purged it.
 func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version string, fault error) error {
 	team, err := b.tables.loadIfExists(ctx, name.CatalogTable())
 	switch {

@@ -212,8 +212,8 @@ func (s *tableSweep) isSuspect(ctx context.Context, key string) bool {
 	}
 }
 
-// purgeFile deletes a file that no snapshot refers to, if Sidenote has uploaded it. Another engine may yet commit one of
-// its own, however old.
+// purgeFile deletes a file that no snapshot refers to, if Sidenote has uploaded it. Another engine may yet commit one
+// of its own, however old.
 func (s *tableSweep) purgeFile(ctx context.Context, key string) error {
 	if s.referenced[key] {
 		return errors.New("it is a delete file that still applies, or belongs to a snapshot that cannot expire: " +
