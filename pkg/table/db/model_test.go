@@ -231,7 +231,9 @@ func (s *simulation) eraseOperation() operation {
 		if len(counts) == 1 && counts[0] != wantCount {
 			s.t.Fatalf("erased %d exchanges, want %d", counts[0], wantCount)
 		}
-		if paths := findOnDisk(s.t, s.dir, "-"+user); len(paths) > 0 {
+		// A shorter text, such as "-ada", can occur in a UUID.
+		paths := append(findOnDisk(s.t, s.dir, "question-of-"+user), findOnDisk(s.t, s.dir, "answer-for-"+user)...)
+		if len(paths) > 0 {
 			s.t.Fatalf("erased data remains in %s", paths)
 		}
 		if names := s.versions.list(); len(names) > 0 {
