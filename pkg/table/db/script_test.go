@@ -291,7 +291,7 @@ func (s *script) append(t *testing.T, d *datadriven.TestData) error {
 		}
 		for _, kind := range kinds {
 			event := spec.event(kind, s.now())
-			if kind == table.KindRequest {
+			if event.Kind == table.KindRequest {
 				event.Exchange.RequestSequence = int64(event.Sequence)
 			} else {
 				event.Exchange.ResponseSequence = int64(event.Sequence)
