@@ -59,7 +59,7 @@ type Appender interface {
 // Digest is a truncated SHA-256 hash, for use as a key of fixed size.
 type Digest [16]byte
 
-// NewDigest hashes a list of strings, of which only the last may contain a NUL byte.
+// NewDigest hashes a list of strings, of which only the last, and those of a fixed length, may contain a NUL byte.
 func NewDigest(parts ...string) Digest {
 	checksum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
 	return Digest(checksum[:])

@@ -197,6 +197,12 @@ func (x *Exchange) Team(teamBy string) string {
 	return x.Metadata[teamBy]
 }
 
+// Tenant identifies the namespace and the team of the exchange. A sender chooses its IDs freely, so every key by which
+// one event can affect another must include the tenant.
+func (x *Exchange) Tenant(teamBy string) Digest {
+	return NewDigest(x.Namespace, x.Team(teamBy))
+}
+
 // SizeBytes estimates the uncompressed size of the exchange.
 func (x *Exchange) SizeBytes() int64 {
 	// The short columns of a typical row.

@@ -104,6 +104,7 @@ func Open(options Options) (*DB, error) {
 		SegmentBytes: options.SegmentBytes,
 		FinalizeRow:  withSalt(options.FinalizeRow),
 		IsErased:     db.tombstones.matches,
+		TeamBy:       options.TeamBy,
 		OnCommit:     options.OnCommit,
 		OnCut:        db.requestFlush,
 		Now:          options.Now,

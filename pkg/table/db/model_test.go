@@ -113,6 +113,12 @@ type simulation struct {
 	model   model
 	specs   []exchangeSpec
 	history []string
+
+	teamBy string
+	// firstSpec is the first exchange since teamBy has changed, and isAppending keeps it from changing. The team is part
+	// of an event's identity, so the events from before a change are neither joined nor recognized after it.
+	firstSpec   int
+	isAppending bool
 }
 
 // operation is a call to the table, with the model after it.
@@ -125,6 +131,7 @@ type operation struct {
 }
 
 func (s *simulation) step() {
+	s.isAppending = false
 	op := s.chooseOperation()
 	s.history = append(s.history, op.name)
 	for {
@@ -192,7 +199,8 @@ func (s *simulation) chooseOperation() operation {
 
 // appendOperation sends an event of a recent exchange, so that some are joined and some are duplicates.
 func (s *simulation) appendOperation() operation {
-	if len(s.specs) == 0 || s.random.IntN(3) == 0 {
+	s.isAppending = true
+	if len(s.specs) == s.firstSpec || s.random.IntN(3) == 0 {
 		spec := numberedExchange(len(s.specs) + 1)
 		spec.time = spec.time.AddDate(0, 0, -s.random.IntN(2))
 		spec.team = s.choose("risk", "search")
@@ -201,7 +209,7 @@ func (s *simulation) appendOperation() operation {
 		spec.response = "answer-for-" + spec.user
 		s.specs = append(s.specs, spec)
 	}
-	spec := s.specs[max(len(s.specs)-1-int(2*s.random.ExpFloat64()), 0)]
+	spec := s.specs[max(len(s.specs)-1-int(2*s.random.ExpFloat64()), s.firstSpec)]
 	kind := bothKinds[s.random.IntN(2)]
 	return operation{
 		name: fmt.Sprint("append ", kind, " ", spec.id, " of ", spec.user),
@@ -280,8 +288,12 @@ func (s *simulation) crashRandom() *rand.Rand {
 }
 
 func (s *simulation) restart() {
+	if teamBy := s.choose("", "team"); teamBy != s.teamBy && !s.isAppending {
+		s.teamBy = teamBy
+		s.firstSpec = len(s.specs)
+	}
 	options := Options{
-		TeamBy:       s.choose("", "team"),
+		TeamBy:       s.teamBy,
 		SegmentBytes: int64(200 << s.random.IntN(5)),
 		Now:          atNoon,
 	}

@@ -65,8 +65,9 @@ var (
 
 // stage deduplicates an event and writes it to the log, without waiting for an fsync.
 func (h *Head) stage(event *table.Event) (result staged, err error) {
-	arrival := newReceipt(event)
-	key := joinKey(&event.Exchange)
+	tenant := event.Exchange.Tenant(h.options.TeamBy)
+	arrival := newReceipt(tenant, event)
+	key := joinKey(tenant, &event.Exchange)
 
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -48,6 +48,9 @@ type Options struct {
 	// MaxPending bounds the number of pending events, of which each takes about 150 bytes of memory. When it is
 	// exceeded, the oldest sixteenth of them expires early.
 	MaxPending int
+	// TeamBy is the metadata attribute that names the team of an event. See table.Exchange.Team. Events of different
+	// teams or namespaces are never joined, and are never duplicates of each other.
+	TeamBy string
 	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill. It must not call
 	// the head.
 	FinalizeRow func(*table.Exchange)

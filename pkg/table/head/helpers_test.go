@@ -80,7 +80,7 @@ func newEvent(line string, now time.Time) *table.Event {
 	}
 	x := &event.Exchange
 	x.Time = table.NewTimestamp(event.Time)
-	x.Namespace = "models"
+	x.Namespace = cmp.Or(options["namespace"], "models")
 	x.Service = cmp.Or(options["service"], "fraud")
 	x.CorrelationID = correlationID
 	x.UserID = options["user"]

@@ -10,8 +10,8 @@ import (
 )
 
 // joinKey is the same for both events of an exchange.
-func joinKey(x *table.Exchange) table.Digest {
-	return table.NewDigest(x.Namespace, x.Service, x.Component, x.CorrelationID)
+func joinKey(tenant table.Digest, x *table.Exchange) table.Digest {
+	return table.NewDigest(string(tenant[:]), x.Service, x.Component, x.CorrelationID)
 }
 
 // join returns the row of a request and its response. Where both have a column, the response wins: it knows which model

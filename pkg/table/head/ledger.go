@@ -54,6 +54,7 @@ var (
 
 // receipt is what the ledger learns from an event. It has no personal data.
 type receipt struct {
+	// eventID is confined to the tenant of the event.
 	eventID table.Digest
 	// sender identifies an agent process, or all senders of a service that do not number their events.
 	sender     table.Digest
@@ -72,10 +73,10 @@ type receipt struct {
 	isLateCopy bool
 }
 
-func newReceipt(event *table.Event) *receipt {
+func newReceipt(tenant table.Digest, event *table.Event) *receipt {
 	x := &event.Exchange
 	r := &receipt{
-		eventID:    event.ID,
+		eventID:    table.NewDigest(string(tenant[:]), string(event.ID[:])),
 		namespace:  x.Namespace,
 		service:    x.Service,
 		sequence:   event.Sequence,
@@ -87,7 +88,8 @@ func newReceipt(event *table.Event) *receipt {
 	if event.Sequence == 0 {
 		r.sender = table.NewDigest("service", x.Namespace, x.Service)
 	} else {
-		r.sender = table.NewDigest("agent", x.Agent)
+		// One agent numbers the events of all its teams, so the team is no part of this key.
+		r.sender = table.NewDigest("agent", x.Namespace, x.Agent)
 		r.lacksBody = lacksRequestBody(x) || lacksResponseBody(x)
 	}
 	return r

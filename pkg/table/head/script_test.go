@@ -26,7 +26,7 @@ import (
 
 // TestScripts runs the files in testdata/scripts. The clock starts at noon. The commands are:
 //
-//	init [segment-bytes=N] [max-pending=N]   open a new head
+//	init [segment-bytes=N] [max-pending=N]   open a new head, optionally with team-by=ATTRIBUTE
 //	append                                   append one event per line (see newEvent), and print the calls of OnCommit
 //	advance by=DURATION                      move the clock
 //	expire                                   expire what has been pending for an hour, or arrived in the future
@@ -140,6 +140,7 @@ func (s *script) init(t *testing.T, d *datadriven.TestData) {
 	}
 	d.MaybeScanArgs(t, "segment-bytes", &s.options.SegmentBytes)
 	d.MaybeScanArgs(t, "max-pending", &s.options.MaxPending)
+	d.MaybeScanArgs(t, "team-by", &s.options.TeamBy)
 	s.open(t, t.TempDir())
 }
 

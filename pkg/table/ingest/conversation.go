@@ -105,7 +105,7 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 		return c.sessionID(x), true
 	}
 	// An exchange that stood alone may have got its missing body since.
-	if id, isKnown := parseID(x.ConversationID); isKnown && id != ownID(x) {
+	if id, isKnown := parseID(x.ConversationID); isKnown && id != c.ownID(x) {
 		return id, true
 	}
 	if !mayBeChat(x) {
@@ -126,7 +126,7 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 	default:
 		// A chat without messages may fetch a response that was generated earlier.
 		fetched := c.scoped(x, responseDigest(x.ResponseID))
-		return c.conversationOf(fetched, ownID(x)), hasChatPath(x)
+		return c.conversationOf(fetched, c.ownID(x)), hasChatPath(x)
 	}
 }
 
@@ -162,9 +162,9 @@ func (c *conversations) answerOf(x *table.Exchange, link link) answer {
 	return newAnswer(prefill, x.Decoder().DecodeResponse(x.ResponseBody()))
 }
 
-// bodyKey identifies a body together with the path, which decides how it is decoded.
+// bodyKey identifies a body together with the path, which decides how it is decoded. Tenants share no entries.
 func (c *conversations) bodyKey(x *table.Exchange, body string) uint64 {
-	return maphash.Comparable(c.seed, [2]string{x.Path, body})
+	return maphash.Comparable(c.seed, [4]string{x.Namespace, x.Team(c.teamBy), x.Path, body})
 }
 
 // conversationOf returns the conversation of a scoped response ID, or fallback if that is unknown.
@@ -181,14 +181,15 @@ func (c *conversations) sessionID(x *table.Exchange) table.Digest {
 
 func (c *conversations) openingID(x *table.Exchange, link link, answer answer) table.Digest {
 	if !answer.exists {
-		return ownID(x)
+		return c.ownID(x)
 	}
 	return c.scoped(x, turnDigest(link.digest, answer.digest))
 }
 
 // ownID is the ID of a conversation that only this exchange can begin. It omits the user, whom a late body can name.
-func ownID(x *table.Exchange) table.Digest {
-	return table.NewDigest("exchange", x.Namespace, x.Service, x.Agent, x.Key().String())
+func (c *conversations) ownID(x *table.Exchange) table.Digest {
+	tenant := x.Tenant(c.teamBy)
+	return table.NewDigest("exchange", string(tenant[:]), x.Service, x.Agent, x.Key().String())
 }
 
 // scoped confines a digest to the namespace, team and user of an exchange. The last two may contain any byte.
