@@ -111,6 +111,21 @@ func admit(t *testing.T, manifest string, object admissible) error {
 	return nil
 }
 
+// TestSamplePolicyNamesWholeTables verifies that no wildcard extends a table's name, as team_a* does to team_analytics.
+func TestSamplePolicyNamesWholeTables(t *testing.T) {
+	identities := readFile(t, "samples/analysts/identities.json")
+	grants := regexp.MustCompile(`"Read:([^"]*)"`).FindAllStringSubmatch(identities, -1)
+	if len(grants) == 0 {
+		t.Fatal("the sample grants no read access")
+	}
+	wholeTable := regexp.MustCompile(`^warehouse/sidenote/\w+/\*$`)
+	for _, grant := range grants {
+		if !wholeTable.MatchString(grant[1]) {
+			t.Errorf("got a grant for %s, want one that matches %s", grant[1], wholeTable)
+		}
+	}
+}
+
 // validateChartValues checks that the sidenote-table chart has every top-level key of an example.
 func validateChartValues(t *testing.T, example string) error {
 	t.Helper()

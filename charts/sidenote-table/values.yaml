@@ -53,5 +53,8 @@ args: []
 # UI.
 containers: []
 
+# Extra volumes for those containers.
+volumes: []
+
 # Resource requests and limits of each table server, merged over the defaults.
 resources: {}

@@ -109,6 +109,14 @@ func TestTableChartRejectsInvalidValues(t *testing.T) {
 	}
 }
 
+func TestTableExtraVolumes(t *testing.T) {
+	objects := renderTable(t, "volumes: [{name: proxy, configMap: {name: my-config}}]")
+	volumes := fmt.Sprint(nestedField(objects["Deployment /sidenote-table"], "spec", "template", "spec", "volumes"))
+	if !strings.Contains(volumes, "my-config") || !strings.Contains(volumes, "persistentVolumeClaim") {
+		t.Errorf("got volumes %s, want the data volume and the extra one", volumes)
+	}
+}
+
 // TestEveryShardIsScraped verifies that the PodMonitor selects the pod of each shard, and one of its ports.
 func TestEveryShardIsScraped(t *testing.T) {
 	monitor := parseManifests(t, releaseManifests(t, "monitoring"))["PodMonitor sidenote-system/sidenote-table"]

@@ -51,6 +51,7 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- $_ := set $container "args" (concat $container.args $args $shardArgs) }}
 {{- $_ := mergeOverwrite $container.resources $.Values.resources }}
 {{- $_ := set $object.spec.template.spec "containers" (concat $object.spec.template.spec.containers $.Values.containers) }}
+{{- $_ := set $object.spec.template.spec "volumes" (concat $object.spec.template.spec.volumes $.Values.volumes) }}
 {{- with $.Values.secret }}{{ $_ := set $container "envFrom" (list (dict "secretRef" (dict "name" .))) }}{{ end }}
 {{- else if eq $object.kind "Trigger" }}
 {{- $_ := set $object.spec "broker" $.Values.broker }}

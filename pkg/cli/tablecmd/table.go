@@ -50,6 +50,7 @@ type tableOptions struct {
 	requiresToken bool
 	teamUIAddress string
 	teamProxy     string
+	plainGroups   bool
 }
 
 func newTableCommand(backends Backends) *cobra.Command {
@@ -133,12 +134,15 @@ func (o *tableOptions) addUIFlags(command *cobra.Command) {
 		"require the access token in the URL that is printed at startup. "+
 			"With --ui-token=false, anyone who can reach the web UI can read and erase all data")
 	flags.StringSliceVar(&o.uiHosts, "ui-host", nil,
-		"`hostname` under which the web UI may be accessed, in addition to localhost. Can be repeated")
+		"`hostname` under which the web UIs may be accessed, in addition to localhost. Can be repeated")
 	flags.StringVar(&o.teamUIAddress, "team-ui-address", "",
 		"`host:port` of a second, read-only web UI that shows users only the exchanges of their teams. "+
-			"An authenticating proxy must pass the teams in X-Forwarded-Groups. Requires --team-proxy")
+			"An authenticating proxy must pass the encoded teams in X-Forwarded-Groups. Requires --team-proxy")
 	flags.StringVar(&o.teamProxy, "team-proxy", "",
 		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
+	flags.BoolVar(&o.plainGroups, "team-plain-groups", false,
+		"expect plain names in X-Forwarded-Groups. "+
+			"Safe only if no group's name can contain a comma, or begin or end with white space")
 	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
 }
 
@@ -246,6 +250,7 @@ func (o *tableOptions) listen(listeners *server.Listeners) (err error) {
 	if o.teamUIAddress == "" {
 		return nil
 	}
+	listeners.PlainGroups = o.plainGroups
 	if listeners.TeamProxy, err = parseTeamProxy(o.teamProxy); err != nil {
 		return err
 	}

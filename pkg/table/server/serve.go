@@ -40,9 +40,11 @@ type Listeners struct {
 	// UI serves [Server.UIHandler] behind UIGuard.
 	UI      net.Listener
 	UIGuard access.Guard
-	// TeamUI is optional, and serves [Server.TeamUIHandler] to TeamProxy.
+	// TeamUI is optional, and serves the web UI for teams to TeamProxy, under the hosts of UIGuard.
 	TeamUI    net.Listener
 	TeamProxy netip.Prefix
+	// PlainGroups means that TeamProxy does not encode the groups. See web.TeamOptions.
+	PlainGroups bool
 }
 
 // Serve runs the table until ctx is done or a port fails. It returns once no request is in flight, and the caller then
@@ -67,7 +69,7 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	add(func() error { return s.servePort(ctx, context.WithoutCancel(ctx), listeners.Events, s.EventHandler()) })
 	add(func() error { return s.servePort(ctx, ctx, listeners.UI, s.UIHandler(listeners.UIGuard)) })
 	if listeners.TeamUI != nil {
-		add(func() error { return s.servePort(ctx, ctx, listeners.TeamUI, s.TeamUIHandler(listeners.TeamProxy)) })
+		add(func() error { return s.servePort(ctx, ctx, listeners.TeamUI, s.teamUIHandler(listeners)) })
 	}
 	return group.Run()
 }

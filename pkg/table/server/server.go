@@ -15,7 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/netip"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -151,13 +150,15 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	return guard.Wrap(mux)
 }
 
-// TeamUIHandler serves the read-only web UI for teams, to an authenticating proxy at one of the given addresses.
-func (s *Server) TeamUIHandler(proxy netip.Prefix) http.Handler {
+// teamUIHandler serves the read-only web UI for teams, to an authenticating proxy.
+func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
 	return web.NewForTeams(s.DB, web.TeamOptions{
-		TeamBy: s.options.DB.TeamBy,
-		Proxy:  proxy,
-		Now:    s.options.DB.Now,
-		Logger: s.options.Logger,
+		TeamBy:      s.options.DB.TeamBy,
+		Proxy:       listeners.TeamProxy,
+		Hosts:       listeners.UIGuard.Hosts,
+		PlainGroups: listeners.PlainGroups,
+		Now:         s.options.DB.Now,
+		Logger:      s.options.Logger,
 	})
 }
 

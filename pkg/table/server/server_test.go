@@ -192,8 +192,8 @@ func TestEachPortServesOnlyItsOwnRoutes(t *testing.T) {
 
 	const storedText = "Where is my parcel?"
 	operator := http.Header{"Authorization": {"Bearer " + token}}
-	ownTeam := http.Header{"X-Forwarded-Groups": {"team-a"}}
-	otherTeam := http.Header{"X-Forwarded-Groups": {"team-b"}}
+	ownTeam := http.Header{"X-Forwarded-Groups": {"Basic dGVhbS1hOng="}}   // team-a:x
+	otherTeam := http.Header{"X-Forwarded-Groups": {"Basic dGVhbS1iOng="}} // team-b:x
 	tests := []struct {
 		target     string
 		header     http.Header

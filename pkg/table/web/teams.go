@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"encoding/base64"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -15,9 +16,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
 )
 
-// groupsHeader lists the user's groups, separated by commas, as OAuth2 Proxy sets it.
+// groupsHeader lists the user's groups, separated by commas. OAuth2 Proxy does not escape them, so the group "a,b"
+// looks like the groups "a" and "b", and " b" like "b". Its only way to encode a value is that of basic authentication.
 const groupsHeader = "X-Forwarded-Groups"
 
 // TeamOptions configures the UI for teams.
@@ -26,36 +29,48 @@ type TeamOptions struct {
 	TeamBy string
 	// Proxy contains the addresses of the authenticating proxy. Requests from all other addresses are rejected.
 	Proxy netip.Prefix
+	// Hosts lists the host names that are allowed in addition to localhost and loopback addresses.
+	Hosts []string
+	// PlainGroups means that the proxy does not encode the groups. That is safe only if no group's name can contain a
+	// comma, or begin or end with white space.
+	PlainGroups bool
 	// Now defaults to time.Now, and Logger to no logging.
 	Now    func() time.Time
 	Logger *zap.Logger
 }
 
 // NewForTeams returns a read-only UI that shows each user the exchanges of their own teams. A proxy in front of it must
-// authenticate the user, and pass their teams in the header X-Forwarded-Groups.
-func NewForTeams(querier table.Querier, options TeamOptions) *Server {
+// authenticate the user, and pass their teams in the header X-Forwarded-Groups, each as "Basic BASE64(TEAM:PASSWORD)".
+// The password is ignored.
+func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 	s := newServer(options.Now, options.Logger)
 	s.authorize = func(r *http.Request) (table.Querier, error) {
-		teams, err := userTeams(r, options.Proxy)
+		teams, err := userTeams(r, options)
 		if err != nil {
 			return nil, err
 		}
 		return table.Scoped(querier, table.Scope{TeamBy: options.TeamBy, Teams: teams}), nil
 	}
-	return s
+	return access.Guard{Hosts: options.Hosts}.Wrap(s)
 }
 
 // userTeams returns at least one team, or an error that matches [table.ErrForbidden].
-func userTeams(r *http.Request, proxy netip.Prefix) ([]string, error) {
+func userTeams(r *http.Request, options TeamOptions) ([]string, error) {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil || !proxy.Contains(peer.Addr().Unmap()) {
+	if err != nil || !options.Proxy.Contains(peer.Addr().Unmap()) {
 		return nil, fmt.Errorf("%w: open this UI through its authenticating proxy", table.ErrForbidden)
 	}
 
 	var teams []string
 	for _, header := range r.Header.Values(groupsHeader) {
 		for group := range strings.SplitSeq(header, ",") {
-			if team := strings.TrimSpace(group); team != "" {
+			team := strings.TrimSpace(group)
+			if team != "" && !options.PlainGroups {
+				if team, err = decodeGroup(team); err != nil {
+					return nil, err
+				}
+			}
+			if team != "" {
 				teams = append(teams, team)
 			}
 		}
@@ -64,4 +79,16 @@ func userTeams(r *http.Request, proxy netip.Prefix) ([]string, error) {
 		return nil, fmt.Errorf("%w: you are not in any group, ask the operator of the proxy", table.ErrForbidden)
 	}
 	return teams, nil
+}
+
+// decodeGroup returns the name in "Basic BASE64(NAME:PASSWORD)". The name may contain colons, and the password may not.
+func decodeGroup(value string) (string, error) {
+	encoded, isBasic := strings.CutPrefix(value, "Basic ")
+	decoded, err := base64.StdEncoding.DecodeString(encoded)
+	end := strings.LastIndexByte(string(decoded), ':')
+	if !isBasic || err != nil || end < 0 {
+		return "", fmt.Errorf("%w: the groups in %s are not encoded, ask the operator to set basicAuthPassword "+
+			"for this header in the proxy", table.ErrForbidden, groupsHeader)
+	}
+	return string(decoded[:end]), nil
 }

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
@@ -23,9 +24,19 @@ import (
 // testProxy contains the address from which httptest's requests come.
 var testProxy = netip.MustParsePrefix("192.0.2.0/24")
 
+// newTeamClient encodes the groups as OAuth2 Proxy does, unless the options ask for plain groups.
 func newTeamClient(t *testing.T, store *memoryStore, options web.TeamOptions, groups ...string) client {
 	options.Now = fixedClock
-	return client{t: t, handler: web.NewForTeams(store, options), header: http.Header{"X-Forwarded-Groups": groups}}
+	options.Hosts = []string{"example.com"}
+	var values []string
+	for _, group := range groups {
+		if !options.PlainGroups {
+			group = "Basic " + base64.StdEncoding.EncodeToString([]byte(group+":unused"))
+		}
+		values = append(values, group)
+	}
+	header := http.Header{"X-Forwarded-Groups": {strings.Join(values, ",")}}
+	return client{t: t, handler: web.NewForTeams(store, options), header: header}
 }
 
 // newTeamStore has two turns for each team. They share a service, a user, a session, and even a conversation ID, as
@@ -59,7 +70,7 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 			store := newTeamStore(teamBy)
 			options := web.TeamOptions{TeamBy: teamBy, Proxy: testProxy}
 			sales := newTeamClient(t, store, options, "sales")
-			user := newTeamClient(t, store, options, " risk,other", "legal")
+			user := newTeamClient(t, store, options, "risk", "other", "legal")
 
 			sales.get("/").assertContains("secret", "2 requests")
 			user.get("/conversation/shared").assertContains("blue", "green", "4 requests")
@@ -76,6 +87,7 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 					isVisited[target] = true
 					p := user.do(http.MethodGet, target, nil)
 					p.assertLacks("secret", "/resend", "/replays", "/complete")
+					assertEqual(t, "Cache-Control of "+target, p.header.Get("Cache-Control"), "no-store")
 					queue = append(queue, p.findAll(linkPattern)...)
 				}
 			}
@@ -103,7 +115,7 @@ func TestTeamsNeedTheProxyAndAGroup(t *testing.T) {
 	}{
 		"allowed":       {testProxy, []string{"risk"}, http.StatusOK},
 		"no header":     {testProxy, nil, http.StatusForbidden},
-		"blank groups":  {testProxy, []string{" , "}, http.StatusForbidden},
+		"blank groups":  {testProxy, []string{"", ""}, http.StatusForbidden},
 		"another proxy": {netip.MustParsePrefix("10.1.2.3/32"), []string{"risk"}, http.StatusForbidden},
 		"no proxy":      {netip.Prefix{}, []string{"risk"}, http.StatusForbidden},
 	}
@@ -119,6 +131,44 @@ func TestTeamsNeedTheProxyAndAGroup(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestGroupNamesAreExact(t *testing.T) {
+	store := newTeamStore("team")
+	options := web.TeamOptions{TeamBy: "team", Proxy: testProxy}
+	for _, group := range []string{"x,sales", "sales,x", " sales", "sales ", "sales:x", "x,Basic c2FsZXM6eA=="} {
+		p := newTeamClient(t, store, options, group, "risk").get("/")
+		p.assertContains("blue")
+		p.assertLacks("secret")
+	}
+
+	store.rows[0].Metadata["team"] = "a, b:c"
+	assertEqual(t, "rows of an unusual team", len(newTeamClient(t, store, options, "a, b:c").get("/").rowInputs()), 1)
+}
+
+func TestPlainGroupsNeedAnOption(t *testing.T) {
+	store := newTeamStore("")
+	c := newTeamClient(t, store, web.TeamOptions{Proxy: testProxy})
+	for _, header := range []string{"sales", "x,sales", "x,Basic c2FsZXM6eA==", "c2FsZXM6eA==", "Basic c2FsZXM="} {
+		c.header.Set("X-Forwarded-Groups", header)
+		p := c.do(http.MethodGet, "/", nil)
+		p.assertStatus(http.StatusForbidden)
+		p.assertContains("basicAuthPassword")
+	}
+
+	plain := web.TeamOptions{Proxy: testProxy, PlainGroups: true}
+	newTeamClient(t, store, plain, "x", " sales").get("/").assertContains("secret")
+	newTeamClient(t, store, plain, " ", "").do(http.MethodGet, "/", nil).assertStatus(http.StatusForbidden)
+}
+
+func TestTeamsNeedAKnownHost(t *testing.T) {
+	c := newTeamClient(t, newTeamStore(""), web.TeamOptions{Proxy: testProxy}, "sales")
+	c.get("http://example.com/").assertContains("secret")
+	c.get("http://127.0.0.1:9090/").assertContains("secret")
+
+	p := c.do(http.MethodGet, "http://rebound.example.org/", nil)
+	p.assertStatus(http.StatusForbidden)
+	p.assertLacks("secret")
 }
 
 func TestTeamsSeeFailuresWithoutDetails(t *testing.T) {
