@@ -118,7 +118,8 @@ func TestSamplePolicyNamesWholeTables(t *testing.T) {
 	if len(grants) == 0 {
 		t.Fatal("the sample grants no read access")
 	}
-	wholeTable := regexp.MustCompile(`^warehouse/sidenote/\w+/\*$`)
+	// No table has a dash in its name. SeaweedFS can append one, with the table's UUID, to its location.
+	wholeTable := regexp.MustCompile(`^warehouse/sidenote/\w+[/-]\*$`)
 	for _, grant := range grants {
 		if !wholeTable.MatchString(grant[1]) {
 			t.Errorf("got a grant for %s, want one that matches %s", grant[1], wholeTable)
