@@ -16,7 +16,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
-	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 
@@ -76,11 +75,10 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	}
 	defer os.RemoveAll(directory)
 
-	// No event arrives, so neither the authenticator nor the endpoint is used.
+	// No event arrives, so the endpoint is not used.
 	tableServer, err := server.Open(server.Options{
-		DB:            db.Options{Dir: directory},
-		Authenticator: &ingest.Authenticator{},
-		OTLPEndpoint:  "http://localhost:4318",
+		DB:           db.Options{Dir: directory},
+		OTLPEndpoint: "http://localhost:4318",
 	})
 	if err != nil {
 		return nil, err

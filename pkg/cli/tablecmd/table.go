@@ -13,6 +13,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -43,7 +44,10 @@ type tableOptions struct {
 	retention  string
 
 	eventAddress string
-	senders      ingest.AuthenticatorOptions
+	routesPath   string
+	// hasRoutes is true even for an empty routesPath, which must not switch the routes off.
+	hasRoutes bool
+	senders   ingest.AuthenticatorOptions
 
 	uiAddress     string
 	uiHosts       []string
@@ -73,6 +77,7 @@ The port that receives events also serves /metrics and /healthz.`,
   duckdb -c "FROM 'my-table/day=*/*.parquet'"`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
+			options.hasRoutes = command.Flags().Changed("routes")
 			return options.run(command.Context(), backends, command.OutOrStdout())
 		},
 	}
@@ -115,12 +120,17 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends Backends
 func (o *tableOptions) addEventFlags(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&o.eventAddress, "listen", ":8080", "`host:port` on which to receive events")
+	flags.StringVar(&o.routesPath, "routes", "",
+		"`file` with lines of the form NAME /SECRET NAMESPACES. Events are accepted only at these paths, and only for "+
+			"their namespaces: a list with commas, or *. "+
+			"Without --routes or --sender, any sender can claim any namespace")
 	flags.StringVar(&o.senders.Issuer, "issuer", "",
 		"https `URL` of the cluster's OIDC issuer, which is used to verify the tokens of senders. Requires --sender")
-	flags.StringSliceVar(&o.senders.Subjects, "sender", nil,
-		"OIDC `subject` that may send events, such as system:serviceaccount:team-a:my-sender. Can be repeated. "+
-			"By default senders are not authenticated")
+	flags.StringArrayVar(&o.senders.Subjects, "sender", nil,
+		"OIDC `subject` that may send the events of its own namespace, such as system:serviceaccount:team-a:my-sender. "+
+			"SUBJECT=team-a,team-b allows those namespaces instead, and SUBJECT=* any. Can be repeated")
 	command.MarkFlagsRequiredTogether("issuer", "sender")
+	command.MarkFlagsMutuallyExclusive("routes", "sender")
 	flags.StringSliceVar(&o.server.Redact, "redact", nil, ingest.RedactHelp)
 	flags.StringVar(&o.server.OTLPEndpoint, "otlp", "", otlp.EndpointHelp)
 	flags.BoolVar(&o.server.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
@@ -160,10 +170,8 @@ func (o *tableOptions) run(ctx context.Context, backends Backends, out io.Writer
 	if o.server.DB.Bucket, err = o.openBucket(ctx, backends); err != nil {
 		return err
 	}
-	if o.senders.Issuer != "" {
-		if o.server.Authenticator, err = ingest.NewAuthenticator(ctx, o.senders); err != nil {
-			return err
-		}
+	if err := o.restrictSenders(ctx); err != nil {
+		return err
 	}
 
 	// The ports come before the table, so that a mistake in them leaves no directory behind.
@@ -207,6 +215,30 @@ func (o *tableOptions) validate() error {
 	default:
 		return nil
 	}
+}
+
+func (o *tableOptions) restrictSenders(ctx context.Context) (err error) {
+	switch {
+	case o.senders.Issuer != "":
+		o.server.Authenticator, err = ingest.NewAuthenticator(ctx, o.senders)
+	case o.hasRoutes:
+		o.server.Routes, err = readRoutes(o.routesPath)
+	case o.catalogURL != "" || o.teamUIAddress != "":
+		o.server.Logger.Warn("any sender can write to the table of any team; set --routes or --sender")
+	}
+	return err
+}
+
+func readRoutes(path string) (*ingest.Routes, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read --routes: %w", err)
+	}
+	routes, err := ingest.ParseRoutes(string(content))
+	if err != nil {
+		return nil, fmt.Errorf("invalid --routes %s: %w", path, err)
+	}
+	return routes, nil
 }
 
 // parseRetention returns 0 for an empty value, which retains everything.

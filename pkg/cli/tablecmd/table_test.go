@@ -36,6 +36,10 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		"--otlp-content":                       "requires --otlp",
 		"--otlp=localhost":                     "--otlp",
 		"--redact=*":                           "--redact",
+		"--routes=":                            "read --routes",
+		"--routes=" + os.DevNull:               "there is no route",
+		"--issuer= --sender=":                  "both must have a value",
+		"--routes=a --issuer=b --sender=c":     "none of the others",
 		"--issuer= --sender=someone":           "both must have a value",
 		"--team-ui-address=127.0.0.1:0 --team-proxy=my-proxy": "invalid --team-proxy",
 	} {

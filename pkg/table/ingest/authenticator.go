@@ -15,7 +15,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -28,14 +27,19 @@ const Audience = "sidenote-table"
 
 const (
 	defaultServiceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+	serviceAccountPrefix     = "system:serviceaccount:"
 	issuerTimeout            = 10 * time.Second
 )
+
+// errKeysUnavailable means that a token may be valid, so its sender must retry.
+var errKeysUnavailable = errors.New("failed to fetch the issuer's signing keys, retry later")
 
 // AuthenticatorOptions configures an Authenticator.
 type AuthenticatorOptions struct {
 	// Issuer is the https URL of the cluster's OIDC issuer.
 	Issuer string
-	// Subjects may send events, such as system:serviceaccount:team-a:my-sender.
+	// Subjects may send events. A service account, such as system:serviceaccount:team-a:my-sender, carries its own
+	// namespace. SUBJECT=NAMESPACE[,NAMESPACE...] carries those instead, and SUBJECT=* carries any.
 	Subjects []string
 	// ServiceAccountDir has the optional files ca.crt and token, with which the issuer is contacted. It defaults to
 	// where Kubernetes mounts them.
@@ -44,7 +48,7 @@ type AuthenticatorOptions struct {
 
 // Authenticator admits the senders that present an OIDC token for an allowed subject.
 type Authenticator struct {
-	subjects  []string
+	grants    map[string]grant
 	verifier  *oidc.IDTokenVerifier
 	transport *issuerTransport
 }
@@ -54,6 +58,10 @@ func NewAuthenticator(ctx context.Context, options AuthenticatorOptions) (*Authe
 	if !strings.HasPrefix(options.Issuer, "https://") {
 		return nil, fmt.Errorf("invalid --issuer %q: must be an https URL, because it receives the pod's token",
 			options.Issuer)
+	}
+	grants, err := parseSubjects(options.Subjects)
+	if err != nil {
+		return nil, err
 	}
 	transport, err := newIssuerTransport(cmp.Or(options.ServiceAccountDir, defaultServiceAccountDir))
 	if err != nil {
@@ -70,25 +78,64 @@ func NewAuthenticator(ctx context.Context, options AuthenticatorOptions) (*Authe
 		return nil, fmt.Errorf("OIDC discovery for --issuer %s: %w", options.Issuer, err)
 	}
 	return &Authenticator{
-		subjects:  options.Subjects,
+		grants:    grants,
 		verifier:  provider.Verifier(&oidc.Config{ClientID: Audience}),
 		transport: transport,
 	}, nil
 }
 
-// authenticate returns an error for the sender, and its HTTP status, unless the request may pass.
-func (a *Authenticator) authenticate(r *http.Request) (status int, err error) {
-	token, err := a.verifier.Verify(r.Context(), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
-	switch {
-	case err != nil && a.transport.isFailing.Load():
-		// The token may be valid, so the sender must retry.
-		return http.StatusServiceUnavailable, errors.New("failed to fetch the issuer's signing keys, retry later")
-	case err != nil:
-		return http.StatusUnauthorized, errors.New("a valid bearer token is required for the audience " + Audience)
-	case !slices.Contains(a.subjects, token.Subject):
-		return http.StatusForbidden, fmt.Errorf("%s is not listed in --sender", token.Subject)
+func parseSubjects(values []string) (map[string]grant, error) {
+	grants := make(map[string]grant, len(values))
+	for _, value := range values {
+		subject, namespaces := splitSubject(value)
+		if subject == "" || namespaces == "" || strings.Contains(subject, ",") {
+			return nil, fmt.Errorf("invalid --sender %q: must be one service account, or SUBJECT=NAMESPACES", value)
+		}
+		if _, exists := grants[subject]; exists {
+			return nil, fmt.Errorf("invalid --sender %q: list the subject once, with all its namespaces", value)
+		}
+		g, err := newGrant("the sender "+subject, "--sender=SUBJECT=NAMESPACES", namespaces)
+		if err != nil {
+			return nil, fmt.Errorf("invalid --sender %q: %w", value, err)
+		}
+		grants[subject] = g
 	}
-	return http.StatusOK, nil
+	return grants, nil
+}
+
+// splitSubject returns no namespaces for a subject that lists none and is no service account.
+func splitSubject(value string) (subject, namespaces string) {
+	if i := strings.LastIndexByte(value, '='); i >= 0 {
+		return value[:i], value[i+1:]
+	}
+	if account, isAccount := strings.CutPrefix(value, serviceAccountPrefix); isAccount {
+		namespaces, _, _ = strings.Cut(account, ":")
+	}
+	return value, namespaces
+}
+
+// authenticate returns the grant of a request's token, or a *refusalError, or errKeysUnavailable.
+func (a *Authenticator) authenticate(r *http.Request) (grant, error) {
+	token, err := a.verifier.Verify(r.Context(), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+	if err != nil && a.transport.isFailing.Load() {
+		return grant{}, errKeysUnavailable
+	}
+	if err != nil {
+		return grant{}, &refusalError{
+			status:  http.StatusUnauthorized,
+			reason:  reasonToken,
+			message: "a valid bearer token is required: set the Trigger's subscriber.audience to " + Audience,
+		}
+	}
+	g, exists := a.grants[token.Subject]
+	if !exists {
+		return grant{}, &refusalError{
+			status:  http.StatusForbidden,
+			reason:  reasonSubject,
+			message: token.Subject + " may not send events: if it should, add it to --sender",
+		}
+	}
+	return g, nil
 }
 
 // issuerTransport adds the pod's token to requests, because Kubernetes serves its keys only to authenticated clients.

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	allowedSubject = "system:serviceaccount:team-a:trigger"
+	allowedSubject = "system:serviceaccount:models:trigger"
 	podToken       = "pod-token"
 )
 
@@ -134,8 +134,37 @@ func TestOnlyAllowedSendersAreAccepted(t *testing.T) {
 			t.Errorf("%s: status = %d, want %d: %s", name, w.Code, test.want, w.Body)
 		}
 	}
-	f.requireCounts(map[string]int{"accepted": 1, "unauthorized": 6})
+	f.requireCounts(map[string]int{"accepted": 1, "unauthorized/token": 5, "unauthorized/subject": 1})
 	f.takeEvent()
+}
+
+func TestTokenDecidesTheNamespace(t *testing.T) {
+	const (
+		foreign = "system:serviceaccount:team-a:trigger"
+		central = "system:serviceaccount:central:trigger"
+		moved   = "system:serviceaccount:models:moved"
+	)
+	c := newCluster(t)
+	c.options.Subjects = []string{allowedSubject, foreign, central + "=team-a,models", moved + "=team-a", "a=b=*"}
+	f := c.newFixture()
+
+	// The event claims the namespace "models".
+	for subject, want := range map[string]int{allowedSubject: 200, foreign: 403, central: 200, moved: 403, "a=b": 200} {
+		if w := f.serve(c.request(c.key, func(c *jwt.Claims) { c.Subject = subject })); w.Code != want {
+			t.Errorf("%s: status = %d, want %d: %s", subject, w.Code, want, w.Body)
+		}
+	}
+	f.requireCounts(map[string]int{"accepted": 3, "unauthorized/namespace": 2})
+}
+
+func TestInvalidSubjects(t *testing.T) {
+	options := newCluster(t).options
+	for _, subjects := range []string{"someone", "someone=", "=*", "someone=a,*", allowedSubject + ",b", "a=b a=c"} {
+		options.Subjects = strings.Fields(subjects)
+		if _, err := NewAuthenticator(t.Context(), options); err == nil || !strings.Contains(err.Error(), "--sender") {
+			t.Errorf("%s: error = %v, want one about --sender", subjects, err)
+		}
+	}
 }
 
 func TestUnavailableKeysAreRetryable(t *testing.T) {

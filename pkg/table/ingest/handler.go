@@ -7,9 +7,11 @@ SPDX-License-Identifier: Apache-2.0
 //
 // A [Handler] takes each HTTP request through these steps:
 //
-//	authenticate   authenticator.go   the sender's OIDC token, if senders are restricted
+//	authenticate   authenticator.go   the sender's OIDC token, or else
+//	               routes.go          its secret path, if senders are restricted
 //	receive        receive.go         the body, within limits on size, memory and time
 //	convert        event.go           attributes become columns
+//	admit          grant.go           the sender must be allowed to carry the event's namespace
 //	redact         redact.go          credentials, and the fields that the operator named
 //	decode         pipeline.go        bodies become input, output and search_text
 //	append                            the table.Appender makes the event durable, and then the sender gets 200
@@ -40,8 +42,10 @@ type Options struct {
 	Appender table.Appender
 	// Pipeline is required, and must be the one whose FinalizeRow the Appender calls.
 	Pipeline *Pipeline
-	// Authenticator restricts who may send events over HTTP. If it is nil, anyone may.
+	// Authenticator, or else Routes, restricts who may send the events of which namespaces over HTTP. If both are nil,
+	// anyone may send any event.
 	Authenticator *Authenticator
+	Routes        *Routes
 	// Now defaults to time.Now.
 	Now func() time.Time
 	// LatestTime optionally returns the latest time that the table's clock has shown. Events up to that time stay
@@ -54,9 +58,10 @@ type Options struct {
 
 // Handler receives the CloudEvents of agents and of KServe's logger. It is safe for concurrent use.
 type Handler struct {
-	options Options
-	budget  *memoryBudget
-	metrics *metrics
+	options  Options
+	budget   *memoryBudget
+	metrics  *metrics
+	refusals refusalLimiter
 }
 
 // NewHandler returns a Handler, and registers its metrics. It panics if a required option is missing.
@@ -76,20 +81,18 @@ func NewHandler(options Options) *Handler {
 	return &Handler{
 		options: options,
 		budget:  newMemoryBudget(maxReceivingBytes),
-		metrics: newMetrics(options.Registerer, options.Authenticator != nil),
+		metrics: newMetrics(options.Registerer),
 	}
 }
 
-// ServeHTTP accepts one event in binary or structured mode, at any path. The status is 200 once the event is durable,
-// and also for an event of another type, which is ignored. It is 408 or 503 if the sender should retry, and 400, 401,
-// 403, 405 or 413 if not. The server must limit headers to [MaxHeaderBytes].
+// ServeHTTP accepts one event in binary or structured mode. The status is 200 once the event is durable, and also for
+// an event of another type, which is ignored. It is 408 or 503 if the sender should retry, and 400, 401, 403, 405 or
+// 413 if not. The server must limit headers to [MaxHeaderBytes].
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if h.options.Authenticator != nil {
-		if status, err := h.options.Authenticator.authenticate(r); err != nil {
-			h.metrics.unauthorized.Inc()
-			http.Error(w, err.Error(), status)
-			return
-		}
+	sender, err := h.authenticate(r)
+	if err != nil {
+		h.refuse(w, r, err)
+		return
 	}
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
@@ -101,12 +104,26 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer memory.release()
 	event, err := receiveEvent(w, r, &memory)
 	if err != nil {
-		h.refuse(w, err)
+		h.refuse(w, r, err)
 		return
 	}
-	if err := h.store(r.Context(), event); err != nil {
+	err = h.store(r.Context(), sender, event)
+	if _, isRefused := errors.AsType[*refusalError](err); isRefused {
+		h.refuse(w, r, err)
+	} else if err != nil {
 		h.options.Logger.Error("failed to store an event; the sender may retry", zap.Error(err))
 		http.Error(w, "failed to store the event, retry later", http.StatusServiceUnavailable)
+	}
+}
+
+func (h *Handler) authenticate(r *http.Request) (grant, error) {
+	switch {
+	case h.options.Authenticator != nil:
+		return h.options.Authenticator.authenticate(r)
+	case h.options.Routes != nil:
+		return h.options.Routes.authenticate(r)
+	default:
+		return unrestricted, nil
 	}
 }
 
@@ -119,17 +136,22 @@ func (h *Handler) Ingest(ctx context.Context, event *cloudevents.Event) error {
 	}
 	owned := *event
 	owned.DataEncoded = slices.Clone(event.Data())
-	return h.store(ctx, &owned)
+	return h.store(ctx, unrestricted, &owned)
 }
 
 // store takes ownership of the data of a valid event.
-func (h *Handler) store(ctx context.Context, cloudEvent *cloudevents.Event) error {
+func (h *Handler) store(ctx context.Context, sender grant, cloudEvent *cloudevents.Event) error {
 	kind, isKnown := parseKind(cloudEvent.Type())
 	if !isKnown {
 		h.metrics.ignored.Inc()
 		return nil
 	}
 	event := convertEvent(cloudEvent, kind, h.options.Now(), h.options.LatestTime())
+	namespace, refusal := sender.admit(event.Exchange.Namespace)
+	if refusal != nil {
+		return refusal
+	}
+	event.Exchange.Namespace = namespace
 	isTruncated := event.Exchange.Sanitize()
 	h.options.Pipeline.prepareEvent(event)
 
@@ -144,17 +166,25 @@ func (h *Handler) store(ctx context.Context, cloudEvent *cloudevents.Event) erro
 	return nil
 }
 
-// refuse counts an event that could not be received, and tells its sender why.
-func (h *Handler) refuse(w http.ResponseWriter, err error) {
+// refuse counts an event that was not authorized or could not be received, and tells its sender why.
+func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	var tooLarge *http.MaxBytesError
+	var refusal *refusalError
 	switch {
+	case errors.As(err, &refusal):
+		h.metrics.unauthorized.WithLabelValues(refusal.reason).Inc()
+		if h.refusals.allow(refusal, h.options.Now()) {
+			h.options.Logger.Warn("refused an event; more of this kind are only counted for a minute",
+				zap.String("reason", refusal.reason), zap.String("peer", r.RemoteAddr), zap.Error(refusal))
+		}
+		http.Error(w, refusal.message, refusal.status)
 	case errors.As(err, &tooLarge):
 		h.metrics.tooLarge.Inc()
 		http.Error(w, fmt.Sprintf("the event exceeds %d bytes", tooLarge.Limit), http.StatusRequestEntityTooLarge)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		h.metrics.rejected.Inc()
 		http.Error(w, "timed out reading the event", http.StatusRequestTimeout)
-	case errors.Is(err, errBudgetExhausted):
+	case errors.Is(err, errBudgetExhausted), errors.Is(err, errKeysUnavailable):
 		h.metrics.rejected.Inc()
 		w.Header().Set("Retry-After", "10")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)

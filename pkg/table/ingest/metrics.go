@@ -12,10 +12,11 @@ import (
 
 // metrics count the outcomes of events. Each event has exactly one, and truncated is a subset of accepted.
 type metrics struct {
-	accepted, truncated, ignored, rejected, invalid, tooLarge, unauthorized prometheus.Counter
+	accepted, truncated, ignored, rejected, invalid, tooLarge prometheus.Counter
+	unauthorized                                              *prometheus.CounterVec
 }
 
-func newMetrics(registerer prometheus.Registerer, isAuthenticated bool) *metrics {
+func newMetrics(registerer prometheus.Registerer) *metrics {
 	factory := promauto.With(registerer)
 	invalid := factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "sidenote_table_events_invalid_total",
@@ -43,12 +44,14 @@ func newMetrics(registerer prometheus.Registerer, isAuthenticated bool) *metrics
 		}),
 		invalid:  invalid.WithLabelValues("malformed"),
 		tooLarge: invalid.WithLabelValues("too_large"),
-	}
-	if isAuthenticated {
-		m.unauthorized = factory.NewCounter(prometheus.CounterOpts{
+		unauthorized: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "sidenote_table_events_unauthorized_total",
-			Help: "Total number of events without a valid token from an allowed sender. Exported only with --sender.",
-		})
+			Help: "Total number of events refused because their sender may not deliver them, " +
+				"by reason: route, token, subject or namespace.",
+		}, []string{"reason"}),
+	}
+	for _, reason := range []string{reasonRoute, reasonToken, reasonSubject, reasonNamespace} {
+		m.unauthorized.WithLabelValues(reason)
 	}
 	return m
 }

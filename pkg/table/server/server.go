@@ -35,8 +35,9 @@ type Options struct {
 	DB db.Options
 	// Redact lists the JSON fields whose values are redacted before anything is written.
 	Redact []string
-	// Authenticator restricts who may send events. If it is nil, anyone may.
+	// Authenticator, or else Routes, restricts who may send the events of which namespaces. Both are optional.
 	Authenticator *ingest.Authenticator
+	Routes        *ingest.Routes
 	// OTLPEndpoint is the URL that receives a span for each exchange, or empty.
 	OTLPEndpoint string
 	// OTLPContent adds inputs and outputs to the spans.
@@ -95,6 +96,7 @@ func Open(options Options) (*Server, error) {
 		Appender:      s.DB,
 		Pipeline:      pipeline,
 		Authenticator: options.Authenticator,
+		Routes:        options.Routes,
 		Now:           storage.Now,
 		LatestTime:    s.DB.LatestTime,
 		Logger:        options.Logger,
@@ -123,7 +125,7 @@ func (s *Server) SpanStats() otlp.Stats {
 	return s.exporter.Stats()
 }
 
-// EventHandler receives events at any path, and serves GET /healthz and GET /metrics.
+// EventHandler serves GET /healthz and GET /metrics, and takes all other requests for events.
 func (s *Server) EventHandler() http.Handler {
 	runtimeMetrics := prometheus.NewRegistry()
 	runtimeMetrics.MustRegister(collectors.NewGoCollector())
