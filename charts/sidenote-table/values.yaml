@@ -29,6 +29,21 @@ namespaces: []
 # The name of the Broker to subscribe to in each of those namespaces.
 broker: default
 
+# Each Trigger delivers to a secret path of the table server, which accepts only the events of the
+# Trigger's own namespace there. The Secret sidenote-table-routes lists the paths.
+routes:
+  # If false, any sender can claim any namespace, unless args has --sender.
+  enabled: true
+  # The secret from which the paths are derived, of at least 32 characters. By default, it is
+  # generated at installation, and read from the Secret at each upgrade. Set it if your tool renders
+  # the chart without a cluster, as "helm template" and Argo CD do: otherwise each rendering changes
+  # all paths, and the events that are in flight are refused.
+  key: ""
+  # The namespaces that each route may carry, such as {central: [team-a, team-b], gateway: ["*"]}.
+  # A name from "namespaces" changes the route of that Trigger. Any other name adds a route for a
+  # sender that needs no Broker.
+  namespaces: {}
+
 # How the Broker delivers events to the table server. By default, the Trigger retries for over 7
 # minutes and then drops the event. A Trigger's delivery replaces the Broker's as a whole, so the
 # Broker's dead letter sink does not apply.

@@ -4,6 +4,8 @@
 # A table server for one namespace. It stores the requests and responses that
 # reach the Broker "default", and serves a web UI. Install it with:
 #   ko apply -f config/table -- -n team-a
+# It believes the namespace that an event claims. Before tenants share it, give
+# each a route: see docs/install/inference-table.md.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -33,7 +33,7 @@ func TestTableChartMatchesRelease(t *testing.T) {
 	claimMetadata := nestedField(want["PersistentVolumeClaim /sidenote-table"], "metadata").(map[string]any)
 	claimMetadata["annotations"] = map[string]any{"helm.sh/resource-policy": "keep"}
 
-	if diff := cmp.Diff(want, renderTable(t, "")); diff != "" {
+	if diff := cmp.Diff(want, renderTable(t, "routes: {enabled: false}")); diff != "" {
 		t.Errorf("objects differ (-release, +chart): %s", diff)
 	}
 }
@@ -41,16 +41,18 @@ func TestTableChartMatchesRelease(t *testing.T) {
 // TestTableSharding verifies that every event is routed to exactly one table server, for every number of shards.
 func TestTableSharding(t *testing.T) {
 	const (
-		broker     = "other"
-		catalogURL = "https://catalog.example.com/api?warehouse=company"
+		// sharedObjects counts the Secret of the routes.
+		sharedObjects = 1
+		broker        = "other"
+		catalogURL    = "https://catalog.example.com/api?warehouse=company"
 	)
-	objectsPerShard := len(renderTable(t, ""))
+	objectsPerShard := len(renderTable(t, "routes: {enabled: false}"))
 
 	for shards := 1; shards <= maxShards; shards++ {
 		t.Run(fmt.Sprintf("%d shards", shards), func(t *testing.T) {
 			values := fmt.Sprintf("{tables: %d, catalog: '%s', secret: keys, broker: %s}", shards, catalogURL, broker)
 			objects := renderTable(t, values)
-			if got, want := len(objects), shards*objectsPerShard; got != want {
+			if got, want := len(objects), shards*objectsPerShard+sharedObjects; got != want {
 				t.Errorf("got %d objects, want %d", got, want)
 			}
 
@@ -95,10 +97,15 @@ func TestTableSharding(t *testing.T) {
 
 func TestTableChartRejectsInvalidValues(t *testing.T) {
 	tests := map[string]string{
-		"shards without a catalog": "tables: 2",
-		"too many shards":          "tables: 17",
-		"unknown key":              "table: 1",
-		"both bucket and catalog":  "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
+		"shards without a catalog":  "tables: 2",
+		"too many shards":           "tables: 17",
+		"short route key":           "routes: {key: guessable}",
+		"route without a namespace": "routes: {namespaces: {central: []}}",
+		"route with a pattern":      "routes: {namespaces: {central: ['team-*']}}",
+		"route with a line break":   `routes: {namespaces: {"a\nb": [team-a]}}`,
+		"no routes":                 "routes: null",
+		"unknown key":               "table: 1",
+		"both bucket and catalog":   "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
 	}
 	for name, values := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -24,6 +24,31 @@ and renders one copy per table server.
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
 {{- if gt (int .Values.tables) 1 }}{{ $args = append $args (printf "--tables=%d" (int .Values.tables)) }}{{ end }}
+{{- $routesSecret := "sidenote-table-routes" }}
+{{- $routePaths := dict }}
+{{- $routesFile := "" }}
+{{- if .Values.routes.enabled }}
+{{- $storedKey := dig "data" "key" "" (lookup "v1" "Secret" .Release.Namespace $routesSecret) | b64dec }}
+{{- $key := coalesce .Values.routes.key $storedKey (randAlphaNum 40) }}
+{{- $routes := dict }}
+{{- range .Values.namespaces | default (list .Release.Namespace) }}{{ $_ := set $routes . (list .) }}{{ end }}
+{{- range $route, $namespaces := .Values.routes.namespaces }}{{ $_ := set $routes $route $namespaces }}{{ end }}
+{{- range $route, $namespaces := $routes }}
+{{- /* Helm has no HMAC. Half of a hash cannot be extended to the hash of a longer name. */}}
+{{- $path := printf "%s:%s" $key $route | sha256sum | trunc 32 | printf "/%s" }}
+{{- $_ := set $routePaths $route $path }}
+{{- $routesFile = printf "%s%s %s %s\n" $routesFile $route $path (join "," $namespaces) }}
+{{- end }}
+{{- $args = append $args "--routes=/etc/sidenote/routes/routes" }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $routesSecret }}
+data:
+  key: {{ b64enc $key | quote }}
+  routes: {{ b64enc $routesFile | quote }}
+{{- end }}
 {{- range $shard := until (int .Values.tables) }}
 {{- /* The first shard has no suffix, so that it keeps its name and volume when shards are added. */}}
 {{- $name := ternary "sidenote-table" (printf "sidenote-table-%d" $shard) (eq $shard 0) }}
@@ -52,6 +77,15 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- $_ := mergeOverwrite $container.resources $.Values.resources }}
 {{- $_ := set $object.spec.template.spec "containers" (concat $object.spec.template.spec.containers $.Values.containers) }}
 {{- $_ := set $object.spec.template.spec "volumes" (concat $object.spec.template.spec.volumes $.Values.volumes) }}
+{{- if $routesFile }}
+{{- $pod := $object.spec.template }}
+{{- $secret := dict "secretName" $routesSecret "items" (list (dict "key" "routes" "path" "routes")) }}
+{{- $_ := set $pod.spec "volumes" (append $pod.spec.volumes (dict "name" "routes" "secret" $secret)) }}
+{{- $mount := dict "name" "routes" "mountPath" "/etc/sidenote/routes" "readOnly" true }}
+{{- $_ := set $container "volumeMounts" (append $container.volumeMounts $mount) }}
+{{- /* The table server reads its routes only when it starts. */}}
+{{- $_ := set $pod.metadata "annotations" (dict "checksum/routes" (sha256sum $routesFile)) }}
+{{- end }}
 {{- with $.Values.secret }}{{ $_ := set $container "envFrom" (list (dict "secretRef" (dict "name" .))) }}{{ end }}
 {{- else if eq $object.kind "Trigger" }}
 {{- $_ := set $object.spec "broker" $.Values.broker }}
@@ -61,7 +95,9 @@ same table server. Shard 0 lists the prefixes of all other shards and negates th
 {{- $anyFilter := dict "any" $prefixFilters }}
 {{- $_ := set $object.spec "filters" (list (ternary (dict "not" $anyFilter) $anyFilter (eq $shard 0))) }}
 {{- end }}
+{{- with get $routePaths $.Release.Namespace }}{{ $_ := set $object.spec.subscriber "uri" . }}{{ end }}
 {{- range $.Values.namespaces }}
+{{- with get $routePaths . }}{{ $_ := set $object.spec.subscriber "uri" . }}{{ end }}
 {{- $_ := set $object.metadata "namespace" . }}
 {{- $_ := set $object.spec.subscriber.ref "namespace" $.Release.Namespace }}
 ---
