@@ -2,7 +2,7 @@
 # Copyright 2026 The Sidenote Authors
 # SPDX-License-Identifier: Apache-2.0
 
-# Runs the TLS and OIDC end-to-end test. It switches Knative Eventing to strict transport encryption
+# Runs the TLS and OIDC end-to-end tests. It switches Knative Eventing to strict transport encryption
 # and OIDC authentication, creates the certificates and the trust bundle that cert-manager and
 # trust-manager would normally provide, and reverts these changes on exit.
 #
@@ -136,5 +136,5 @@ fi
 set_features strict enabled
 restart_eventing
 
-log_step 'Running the TLS and OIDC end-to-end test'
+log_step 'Running the TLS and OIDC end-to-end tests'
 go test -tags=e2e,tls -count=1 -timeout=20m -run='^TestStrictTLS' ./test/e2e "$@"

@@ -9,6 +9,7 @@ package e2e
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/url"
@@ -35,24 +36,19 @@ func TestInferenceTable(t *testing.T) {
 		predictor:   "logger: {metadataAnnotations: [team]}",
 	})
 
-	_, err := runCommand("", "ko", "apply", "--sbom=none", "-f", "config/table", "--", "--namespace", ns.name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
+	// These are the steps of docs/install/inference-table.md, with the same result as the chart.
+	route := "/" + rand.Text()
+	ns.kubectl("create", "secret", "generic", "sidenote-table-routes", "--from-literal=routes=own "+route+" "+ns.name)
+	ns.installTable(fmt.Sprintf("{uri: %s}", route), `[
+		{"op": "add", "path": "/spec/template/spec/volumes/-",
+			"value": {"name": "routes", "secret": {"secretName": "sidenote-table-routes"}}},
+		{"op": "add", "path": "/spec/template/spec/containers/0/volumeMounts/-",
+			"value": {"name": "routes", "mountPath": "/etc/sidenote/routes"}},
+		{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--routes=/etc/sidenote/routes/routes"}
+	]`)
 
 	// A new Trigger drops events at first. After the first exchange has arrived, no later exchange may be lost.
-	ns.waitFor("the first exchange in the table", func() error {
-		model.predict()
-		rows, err := ns.fetchTableRows()
-		if err != nil {
-			return err
-		}
-		if len(rows) == 0 {
-			return errors.New("the table is empty")
-		}
-		return nil
-	})
+	model.predictUntilStored()
 
 	const (
 		predictions = 60
@@ -87,6 +83,64 @@ func TestInferenceTable(t *testing.T) {
 	if !noneChanged || noneUnchanged {
 		t.Errorf("replay to the same model: got report %q, want only unchanged responses", report)
 	}
+
+	// The route works no longer once it is meant for another namespace.
+	ns.kubectl("patch", "secret", "sidenote-table-routes", "--patch",
+		fmt.Sprintf(`{"stringData": {"routes": "other %s team-b"}}`, route))
+	ns.kubectl("rollout", "restart", tableDeployment)
+	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
+	model.predictUntilRefused("the route other may not carry the namespace " + ns.name)
+}
+
+// installTable applies config/table, and then a merge patch to its Trigger's subscriber and a JSON patch to its
+// Deployment.
+func (ns *testNamespace) installTable(subscriberPatch, deploymentPatch string) {
+	ns.t.Helper()
+	_, err := runCommand("", "ko", "apply", "--sbom=none", "-f", "config/table", "--", "--namespace", ns.name)
+	if err != nil {
+		ns.t.Fatal(err)
+	}
+	ns.kubectl("patch", "trigger/sidenote-table", "--type=merge", "--patch", "spec: {subscriber: "+subscriberPatch+"}")
+	ns.patchTable(deploymentPatch)
+}
+
+// patchTable applies a JSON patch to the table server's Deployment, and waits for the new pod.
+func (ns *testNamespace) patchTable(patch string) {
+	ns.t.Helper()
+	ns.kubectl("patch", tableDeployment, "--type=json", "--patch", patch)
+	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
+}
+
+// predictUntilStored sends predictions until the table has an exchange.
+func (m *testModel) predictUntilStored() {
+	m.ns.t.Helper()
+	m.ns.waitFor("the first exchange in the table", func() error {
+		m.predict()
+		rows, err := m.ns.fetchTableRows()
+		if err != nil {
+			return err
+		}
+		if len(rows) == 0 {
+			return errors.New("the table is empty")
+		}
+		return nil
+	})
+}
+
+// predictUntilRefused sends predictions until the table server logs a refusal.
+func (m *testModel) predictUntilRefused(message string) {
+	m.ns.t.Helper()
+	m.ns.waitFor("a refusal in the table server's log", func() error {
+		m.predict()
+		log, err := runCommand("", "kubectl", "--namespace", m.ns.name, "logs", tableDeployment)
+		if err != nil {
+			return err
+		}
+		if !strings.Contains(log, message) {
+			return fmt.Errorf("got log %q, want %q", log, message)
+		}
+		return nil
+	})
 }
 
 // fetchTableRows exports the inference table from its API through kubectl port-forward. It returns the rows grouped

@@ -8,6 +8,8 @@ SPDX-License-Identifier: Apache-2.0
 package e2e
 
 import (
+	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -26,4 +28,34 @@ func TestStrictTLS(t *testing.T) {
 	if !strings.HasPrefix(sinkURL, "https://") {
 		t.Errorf("got sink URL %q, want an https URL", sinkURL)
 	}
+}
+
+// TestStrictTLSTable verifies --issuer and --sender with the tokens that Knative Eventing sends for a Trigger.
+func TestStrictTLSTable(t *testing.T) {
+	ns := newTestNamespace(t)
+	ns.createBroker()
+	model := ns.deployInferenceService(inferenceServiceOptions{name: "my-model", predictor: "logger: {}"})
+
+	var discovery struct{ Issuer string }
+	document := ns.kubectl("get", "--raw", "/.well-known/openid-configuration")
+	if err := json.Unmarshal([]byte(document), &discovery); err != nil {
+		t.Fatalf("decode the OIDC discovery document: %v", err)
+	}
+	withSender := func(sender string) string {
+		return fmt.Sprintf(`[
+			{"op": "replace", "path": "/spec/template/spec/automountServiceAccountToken", "value": true},
+			{"op": "replace", "path": "/spec/template/spec/containers/0/args",
+				"value": ["table", "--dir=/data", "--ui-token=false", "--issuer=%s", "--sender=%s"]}
+		]`, discovery.Issuer, sender)
+	}
+	subject := "system:serviceaccount:" + ns.name + ":sidenote-table-oidc-eventing.knative.dev-trigger"
+
+	ns.installTable("{audience: sidenote-table}", withSender(subject))
+	model.predictUntilStored()
+
+	ns.patchTable(withSender(subject + "=team-b"))
+	model.predictUntilRefused(subject + " may not carry the namespace " + ns.name)
+
+	ns.patchTable(withSender("system:serviceaccount:" + ns.name + ":someone-else"))
+	model.predictUntilRefused(subject + " may not send events")
 }
