@@ -17,7 +17,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"path/filepath"
 	"runtime/debug"
 	"strconv"
 	"sync"
@@ -85,9 +84,13 @@ type Agent struct {
 	logger  *zap.Logger
 	capture *capture.Capture
 	proxy   *proxy.Proxy
+	// keyPair is used only if Config.TLSDir is set.
+	keyPair *keyPair
 
 	// ready is true once the model server has accepted a connection and the proxy port is open.
 	ready atomic.Bool
+	// lacksKeyPair is true while the agent waits for its first valid certificate and key.
+	lacksKeyPair atomic.Bool
 	// draining is closed by Drain.
 	draining  chan struct{}
 	drainOnce sync.Once
@@ -123,6 +126,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Agent 
 		logger:   env.Logger,
 		capture:  eventCapture,
 		proxy:    proxy.New(config.Target, eventCapture.Transport, maxRequests, maxClientConns, env.Logger),
+		keyPair:  &keyPair{dir: config.TLSDir, logger: env.Logger},
 		draining: make(chan struct{}),
 
 		servingStopped: servingStopped,
@@ -164,6 +168,12 @@ func (a *Agent) Run(ctx context.Context) error {
 
 	if !a.waitForModel(ctx) {
 		return nil
+	}
+	if a.config.TLSDir != "" {
+		if !a.waitForKeyPair(ctx) {
+			return nil
+		}
+		background.Go(func() { a.keyPair.run(captureCtx) })
 	}
 	// Wait for the dynamic settings, which might have turned off payloads since the pod's arguments were written.
 	<-a.capture.SettingsSynced()
@@ -233,6 +243,7 @@ func (a *Agent) Status() admin.Status {
 	openRequests := a.proxy.InFlight() // Read before the later stages: see capture.Capture.Status.
 	status := a.capture.Status()
 	status.Ready = a.ready.Load()
+	status.LacksCertificate = a.lacksKeyPair.Load()
 	status.Model = a.config.Target.Host
 	status.OpenRequests = int64(openRequests)
 	status.RequestLimit = int64(a.proxy.MaxInFlight())
@@ -255,7 +266,7 @@ func (a *Agent) listenForRequests() (net.Listener, error) {
 	if a.config.Target.Scheme == "https" {
 		protocols = []string{"h2", "http/1.1"}
 	}
-	return tls.NewListener(listener, &tls.Config{GetCertificate: a.loadCertificate, NextProtos: protocols}), nil
+	return tls.NewListener(listener, &tls.Config{GetCertificate: a.keyPair.getCertificate, NextProtos: protocols}), nil
 }
 
 func listenUnlessProvided(listener net.Listener, host string, port int) (net.Listener, error) {
@@ -269,16 +280,20 @@ func listenUnlessProvided(listener net.Listener, host string, port int) (net.Lis
 	return listener, nil
 }
 
-// loadCertificate reads the key pair on every handshake to pick up rotated certificates. Reading the files costs less
-// than the handshake itself.
-func (a *Agent) loadCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	certFile := filepath.Join(a.config.TLSDir, "tls.crt")
-	keyFile := filepath.Join(a.config.TLSDir, "tls.key")
-	certificate, err := tls.LoadX509KeyPair(certFile, keyFile)
-	if err != nil {
-		a.logger.Error("failed to load the TLS certificate; clients cannot connect", zap.Error(err))
-	}
-	return &certificate, err
+// waitForKeyPair blocks until there is a valid certificate and key, or Drain is called. It returns false if ctx is done
+// first. No client could connect in the meantime, so the agent must not be ready.
+func (a *Agent) waitForKeyPair(ctx context.Context) bool {
+	return capture.PollUntil(ctx, func() bool {
+		select {
+		case <-a.draining:
+			return true
+		default:
+		}
+
+		isMissing := a.keyPair.load() == nil
+		a.lacksKeyPair.Store(isMissing)
+		return !isMissing
+	})
 }
 
 // waitForModel blocks until the model server accepts a connection or Drain is called. It returns false if ctx is done

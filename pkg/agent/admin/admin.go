@@ -39,6 +39,8 @@ type Status struct {
 	Revision string `json:"revision"`
 	// Ready is true once the model server has accepted a connection and the agent has opened its proxy port.
 	Ready bool `json:"ready"`
+	// LacksCertificate is true while the agent is not ready because it has not yet found a valid certificate and key.
+	LacksCertificate bool `json:"lacksCertificate,omitempty"`
 	// Model is the address of the model server.
 	Model string `json:"model"`
 	// Events are the delivery statistics.
@@ -83,7 +85,10 @@ func newHandler(getStatus func() Status) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if status := getStatus(); !status.Ready {
+		switch status := getStatus(); {
+		case status.LacksCertificate:
+			http.Error(w, "waiting for a valid certificate and key in --tls-dir", http.StatusServiceUnavailable)
+		case !status.Ready:
 			http.Error(w, "waiting for the model server at "+status.Model, http.StatusServiceUnavailable)
 		}
 	})

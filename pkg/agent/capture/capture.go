@@ -15,7 +15,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -84,6 +83,7 @@ type Capture struct {
 	limiter  *memory.Limiter
 	recorder *exchange.Recorder
 	sender   *delivery.Sender
+	caFile   caFile
 
 	// The following fields are accessed only by pollAndReport while it is running.
 	settingsStore *agentconfig.SettingsStore
@@ -128,6 +128,7 @@ func New(config agentconfig.Config, configErrs []error, env Environment) *Captur
 		logger:         env.Logger,
 		instanceID:     uuid.NewString(),
 		limiter:        memory.NewLimiter(bufferBytes),
+		caFile:         caFile{path: config.CACertsFile, logger: env.Logger},
 		settingsStore:  settingsStore,
 		settingsSynced: make(chan struct{}),
 		draining:       make(chan struct{}),
@@ -245,6 +246,9 @@ func (c *Capture) pollAndReport(ctx context.Context) {
 				c.setReportBuilder(nil)
 			}
 			c.withRecovery(func() { c.pollSettings(ctx) })
+			if c.caFile.reload() {
+				c.withRecovery(c.applySettings)
+			}
 			// To keep settings in order, the settings server relies on a pause between a response and the next poll.
 			pollTicker.Reset(pollInterval)
 		case <-reportTicker.C:
@@ -358,10 +362,8 @@ func (c *Capture) applySettings() {
 
 func (c *Capture) deliveryConfig() delivery.Config {
 	settings := c.settingsStore.Current()
-	if c.config.CACertsFile != "" {
-		extraCerts, _ := os.ReadFile(c.config.CACertsFile) // The file is optional: KServe mounts it only if it exists.
-		settings.Sink.CACerts += string(extraCerts)
-	}
+	c.caFile.reload()
+	settings.Sink.CACerts += c.caFile.certs
 	return delivery.Config{
 		Sink:            settings.Sink,
 		Delivery:        settings.Delivery,
