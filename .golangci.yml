@@ -48,6 +48,7 @@ linters:
             - "**/pkg/dev/filter/**"
             - "**/pkg/loggerspec/**"
             - "**/pkg/egress/**"
+            - "**/pkg/connlimit/**"
             - "**/pkg/wildcard/**"
             - "**/pkg/apis/**"
             - "**/pkg/payload/**"
@@ -69,6 +70,7 @@ linters:
             - "**/pkg/dev/filter/**"
             - "**/pkg/loggerspec/**"
             - "**/pkg/egress/**"
+            - "**/pkg/connlimit/**"
             - "**/pkg/wildcard/**"
             - "**/pkg/payload/**"
             - "**/pkg/metadata/**"
@@ -157,6 +159,7 @@ linters:
           list-mode: lax
           files: ["**/pkg/table/**", "**/pkg/replay/**", "!$test"]
           allow:
+            - github.com/sidenote-dev/sidenote/pkg/connlimit$
             - github.com/sidenote-dev/sidenote/pkg/egress$
             - github.com/sidenote-dev/sidenote/pkg/metadata$
             - github.com/sidenote-dev/sidenote/pkg/payload$

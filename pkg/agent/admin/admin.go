@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/net/netutil"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
+	"github.com/sidenote-dev/sidenote/pkg/connlimit"
 )
 
 // Any pod can reach the admin port, so the server limits connections, their duration and the size of requests.
@@ -67,6 +67,7 @@ func Serve(ctx context.Context, listener net.Listener, getStatus func() Status, 
 	server := &http.Server{
 		Handler:        newHandler(getStatus),
 		ErrorLog:       zap.NewStdLog(logger.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
+		ConnState:      connlimit.ConnState,
 		ReadTimeout:    readTimeout,
 		WriteTimeout:   writeTimeout,
 		IdleTimeout:    idleTimeout,
@@ -75,7 +76,7 @@ func Serve(ctx context.Context, listener net.Listener, getStatus func() Status, 
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 
-	err := server.Serve(netutil.LimitListener(listener, maxConnections))
+	err := server.Serve(connlimit.NewListener(listener, connlimit.Options{MaxConns: maxConnections, Logger: logger}))
 	if !errors.Is(err, http.ErrServerClosed) {
 		logger.Error("admin server failed", zap.Error(err))
 	}

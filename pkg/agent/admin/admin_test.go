@@ -14,18 +14,20 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
 // startServer runs an admin server until the test finishes and returns its address.
-func startServer(t *testing.T, getStatus func() admin.Status) string {
+func startServer(t *testing.T, getStatus func() admin.Status, logOptions ...zap.Option) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -36,7 +38,7 @@ func startServer(t *testing.T, getStatus func() admin.Status) string {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		admin.Serve(ctx, listener, getStatus, zaptest.NewLogger(t))
+		admin.Serve(ctx, listener, getStatus, zaptest.NewLogger(t).WithOptions(logOptions...))
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -142,16 +144,18 @@ func TestMetricsEndpoint(t *testing.T) {
 	}
 }
 
-// Connections that never send a request time out, so they cannot exhaust the connection limit.
+// If connections waited for a free slot, the probe would wait for the read timeout, and nothing would be logged.
 func TestIdleConnectionsDoNotBlockServer(t *testing.T) {
-	address := startServer(t, exampleStatus)
-	for range 100 {
-		conn, err := net.DialTimeout("tcp", address, time.Second)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-	}
+	var warnings atomic.Int64
+	countWarnings := zap.Hooks(func(zapcore.Entry) error {
+		warnings.Add(1)
+		return nil
+	})
+	address := startServer(t, exampleStatus, countWarnings)
+	agenttest.HoldConnections(t, "127.0.0.1", address, 200, "")
 
 	get(t, address, "/healthz", http.StatusOK)
+	if warnings.Load() == 0 {
+		t.Error("got no warning about evicted connections")
+	}
 }

@@ -14,7 +14,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -23,7 +22,6 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
-	"go.uber.org/zap"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -56,8 +54,6 @@ const (
 	listenAddress = ":8081"
 	// ioTimeout applies separately to reading a request and to writing its response.
 	ioTimeout = 5 * time.Second
-	// maxConcurrentRequests is the limit above which requests are rejected.
-	maxConcurrentRequests = 1000
 	// sinkTrackerLease is effectively infinite. A poll that returns 304 does not resolve sinks, so nothing would renew
 	// a shorter lease.
 	sinkTrackerLease = 100 * 365 * 24 * time.Hour
@@ -206,30 +202,6 @@ func (s *Server) Start(ctx context.Context) {
 			logging.FromContext(ctx).Errorw("Failed to run the settings server", "error", err)
 		}
 	}()
-}
-
-func (s *Server) listenAndServe(ctx context.Context) error {
-	// 10,000 agents send 1,000 polls per second. fasthttp serves them with two thirds of the CPU time of net/http. HTTP
-	// keep-alive is disabled because the idle connections would use more memory than all informer caches together.
-	server := &fasthttp.Server{
-		Handler:               func(request *fasthttp.RequestCtx) { s.handlePoll(ctx, request) },
-		Logger:                zap.NewStdLog(logging.FromContext(ctx).Desugar()),
-		GetOnly:               true,
-		DisableKeepalive:      true,
-		SecureErrorLogMessage: true,
-		ReadTimeout:           ioTimeout,
-		WriteTimeout:          ioTimeout,
-		Concurrency:           maxConcurrentRequests,
-	}
-
-	// Each connection is closed after one response, so TCP keep-alive probes are not needed either.
-	listenConfig := net.ListenConfig{KeepAlive: -1}
-	listener, err := listenConfig.Listen(ctx, "tcp", listenAddress)
-	if err != nil {
-		return err
-	}
-	context.AfterFunc(ctx, func() { listener.Close() })
-	return server.Serve(listener)
 }
 
 func (s *Server) handlePoll(ctx context.Context, request *fasthttp.RequestCtx) {

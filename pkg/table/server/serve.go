@@ -15,14 +15,14 @@ import (
 
 	"github.com/oklog/run"
 	"go.uber.org/zap"
-	"golang.org/x/net/netutil"
 
+	"github.com/sidenote-dev/sidenote/pkg/connlimit"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
 )
 
 const (
-	// maxConnections bounds the connections of each port. Further ones wait.
+	// maxConnections bounds the connections of each port. At the limit, one is closed for each new one.
 	maxConnections = 512
 	// drainTimeout is how long a shutdown waits for the requests in flight, before the head is flushed.
 	drainTimeout = 10 * time.Second
@@ -79,6 +79,7 @@ func (s *Server) servePort(ctx, requestCtx context.Context, listener net.Listene
 	server := &http.Server{
 		Handler:           handler,
 		BaseContext:       func(net.Listener) context.Context { return requestCtx },
+		ConnState:         connlimit.ConnState,
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       idleTimeout,
@@ -88,8 +89,9 @@ func (s *Server) servePort(ctx, requestCtx context.Context, listener net.Listene
 	defer server.Close()
 
 	s.options.Logger.Info("listening", zap.Stringer("address", listener.Addr()))
+	limited := connlimit.NewListener(listener, connlimit.Options{MaxConns: maxConnections, Logger: s.options.Logger})
 	failure := make(chan error, 1)
-	go func() { failure <- server.Serve(netutil.LimitListener(listener, maxConnections)) }()
+	go func() { failure <- server.Serve(limited) }()
 	select {
 	case err := <-failure:
 		return fmt.Errorf("serve on %s: %w", listener.Addr(), err)

@@ -1,0 +1,223 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package connlimit bounds the connections of a server in a way that keeps one client from shutting out the others.
+//
+// There is no quota per source address, because behind a mesh or SNAT many clients share one. A single address can use
+// all connections, but gives them up when they are needed.
+package connlimit
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// logInterval is the minimum time between two warnings.
+const logInterval = time.Minute
+
+// Options configure a Listener.
+type Options struct {
+	// MaxConns is the number of open connections. It must be positive.
+	MaxConns int
+	// MaxTurns is the number of calls to [Do] that run at once for one source address. Only Do needs it.
+	MaxTurns int
+	// Logger is required.
+	Logger *zap.Logger
+}
+
+// Listener keeps at most MaxConns connections open. At the limit, it closes one for each that arrives: see chooseVictim
+// for the order. If none may be closed, it closes the new one, since waiting would block the clients behind it.
+//
+// A connection is idle unless the server says that it is working on a request, through [ConnState] or [Do].
+type Listener struct {
+	net.Listener
+	options Options
+
+	// slots is a semaphore for the connections that the server has not closed, including the evicted ones, whose
+	// handlers may still be running.
+	slots     chan struct{}
+	closed    chan struct{}
+	closeOnce sync.Once
+
+	mu sync.Mutex
+	// conns are the open connections, in the order of arrival.
+	conns    []*conn
+	sources  map[netip.Addr]*source
+	dropped  int64
+	loggedAt time.Time
+}
+
+// source is the state that the connections from one address share.
+type source struct {
+	addr netip.Addr
+	// open is the number of its connections in Listener.conns.
+	open int
+	// turns is a semaphore for Do.
+	turns chan struct{}
+}
+
+// NewListener wraps a TCP listener. The server holds at most twice MaxConns connections, including evicted ones.
+func NewListener(listener net.Listener, options Options) *Listener {
+	return &Listener{
+		Listener: listener,
+		options:  options,
+		slots:    make(chan struct{}, 2*options.MaxConns),
+		closed:   make(chan struct{}),
+		sources:  make(map[netip.Addr]*source),
+	}
+}
+
+// Accept implements net.Listener.
+func (l *Listener) Accept() (net.Conn, error) {
+	select {
+	case l.slots <- struct{}{}:
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+
+	for {
+		accepted, err := l.Listener.Accept()
+		if err != nil {
+			<-l.slots
+			return nil, err
+		}
+
+		newcomer := &conn{Conn: accepted, listener: l, removed: make(chan struct{})}
+		victim := l.admit(newcomer, time.Now())
+		if victim != nil {
+			victim.Conn.Close()
+		}
+		if victim != newcomer {
+			return newcomer, nil
+		}
+	}
+}
+
+// Close implements net.Listener. It leaves the connections open.
+func (l *Listener) Close() error {
+	l.closeOnce.Do(func() { close(l.closed) })
+	return l.Listener.Close()
+}
+
+// admit adds a connection. At the limit it also removes one, possibly the newcomer, and returns it for closing.
+func (l *Listener) admit(newcomer *conn, now time.Time) (victim *conn) {
+	var addr netip.Addr
+	if remote, ok := newcomer.RemoteAddr().(*net.TCPAddr); ok {
+		addr = remote.AddrPort().Addr().Unmap()
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.sources[addr] == nil {
+		l.sources[addr] = &source{addr: addr, turns: make(chan struct{}, l.options.MaxTurns)}
+	}
+	newcomer.source = l.sources[addr]
+	newcomer.source.open++
+	newcomer.since = now
+	l.conns = append(l.conns, newcomer)
+	if len(l.conns) <= l.options.MaxConns {
+		return nil
+	}
+
+	victim = chooseVictim(l.conns, newcomer, now)
+	l.dropped++
+	if now.Sub(l.loggedAt) >= logInterval {
+		l.loggedAt = now
+		l.options.Logger.Warn("connection limit reached; closing connections to make room for new ones",
+			zap.Stringer("address", l.Addr()),
+			zap.Stringer("client", victim.source.addr),
+			zap.Int("clientConnections", victim.source.open),
+			zap.Int64("closedTotal", l.dropped))
+	}
+	l.remove(victim)
+	return victim
+}
+
+// remove does nothing if the connection is already removed. The caller must hold mu.
+func (l *Listener) remove(c *conn) {
+	index := slices.Index(l.conns, c)
+	if index < 0 {
+		return
+	}
+	l.conns = slices.Delete(l.conns, index, index+1)
+	close(c.removed)
+
+	c.source.open--
+	if c.source.open == 0 {
+		delete(l.sources, c.source.addr)
+	}
+}
+
+// conn is a connection of a Listener.
+type conn struct {
+	net.Conn
+	listener *Listener
+	source   *source
+	// removed is closed when the connection is evicted or closed.
+	removed   chan struct{}
+	closeOnce sync.Once
+
+	// isBusy, and the time since when it has had its value, are guarded by Listener.mu.
+	isBusy bool
+	since  time.Time
+}
+
+func (c *conn) Close() error {
+	c.closeOnce.Do(func() {
+		c.listener.mu.Lock()
+		defer c.listener.mu.Unlock()
+		c.listener.remove(c)
+		<-c.listener.slots
+	})
+
+	// The server did not close an evicted connection itself, and would log the error.
+	if err := c.Conn.Close(); !errors.Is(err, net.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+func (c *conn) setBusy(isBusy bool) {
+	c.listener.mu.Lock()
+	defer c.listener.mu.Unlock()
+	c.isBusy = isBusy
+	c.since = time.Now()
+}
+
+// ConnState is the http.Server.ConnState hook of a server that accepts directly from a Listener.
+func ConnState(netConn net.Conn, state http.ConnState) {
+	if c, ok := netConn.(*conn); ok {
+		c.setBusy(state == http.StateActive)
+	}
+}
+
+// Do calls work for a request on netConn, which must come from a Listener with MaxTurns. It first waits for a turn of
+// the source address, so that one client cannot fill the queues that work waits in. It returns false without calling
+// work if the connection is evicted or ctx is done in the meantime.
+func Do(ctx context.Context, netConn net.Conn, work func()) bool {
+	c := netConn.(*conn)
+	select {
+	case c.source.turns <- struct{}{}:
+	case <-c.removed:
+		return false
+	case <-ctx.Done():
+		return false
+	}
+	defer func() { <-c.source.turns }()
+
+	c.setBusy(true)
+	defer c.setBusy(false)
+	work()
+	return true
+}
