@@ -116,6 +116,17 @@ type sinkResolver struct {
 // resolve returns the address of a sink. It returns the last known address if the sink has no usable one at the moment,
 // and nil if the sink must not receive events.
 func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) *duckv1.Addressable {
+	address := r.findAddress(ctx, sink)
+	// The other place for a secret, the user info, makes an address invalid.
+	if address != nil && address.URL != nil && address.URL.RawQuery != "" {
+		r.problems.Add(v1beta1.SinkShareable, "QueryString", sink.description()+
+			" has a query string in its URL, which any pod can read from the controller: "+
+			"if it holds a secret, revoke that and authenticate with OIDC instead")
+	}
+	return address
+}
+
+func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) *duckv1.Addressable {
 	if !r.checkDestination(sink) {
 		return nil
 	}

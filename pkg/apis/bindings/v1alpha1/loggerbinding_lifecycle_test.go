@@ -117,6 +117,7 @@ func TestIsReadyWithLoggerProblems(t *testing.T) {
 		v1beta1.MetadataReady: true,
 		v1beta1.LoggerValid:   true,
 		v1beta1.AgentCurrent:  true,
+		v1beta1.SinkShareable: true,
 	}
 	for conditionType, wantReady := range wantReadyWithProblem {
 		t.Run(string(conditionType), func(t *testing.T) {

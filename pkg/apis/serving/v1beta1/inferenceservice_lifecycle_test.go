@@ -127,8 +127,12 @@ func TestReadyIgnoresLoggerConditions(t *testing.T) {
 	}
 	status.MarkLoggers(problems)
 	for _, conditionType := range loggerConditions {
-		if got := status.GetCondition(conditionType); !got.IsFalse() || got.Severity != apis.ConditionSeverityInfo {
-			t.Errorf("%s: got %+v, want False with severity Info", conditionType, got)
+		wantSeverity := apis.ConditionSeverityInfo
+		if conditionType == v1beta1.SinkShareable {
+			wantSeverity = apis.ConditionSeverityWarning
+		}
+		if got := status.GetCondition(conditionType); !got.IsFalse() || got.Severity != wantSeverity {
+			t.Errorf("%s: got %+v, want False with severity %s", conditionType, got, wantSeverity)
 		}
 	}
 	if got := formatCondition(&status, apis.ConditionReady); got != "True" {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
@@ -26,6 +27,9 @@ const (
 	// AgentCurrent: running agents use the current settings, and have the same image and token as a newly injected
 	// agent would.
 	AgentCurrent apis.ConditionType = "AgentCurrent"
+	// SinkShareable: the URLs of the sink and the dead letter sink have no query string. Any pod can read these URLs,
+	// so they must not hold a secret. This is only a warning: events are still sent.
+	SinkShareable apis.ConditionType = "SinkShareable"
 )
 
 // ReasonNotResolved is the condition reason for a sink that has no address.
@@ -43,7 +47,7 @@ const (
 
 // LoggerConditions returns the logger conditions that InferenceServices and bindings have in common.
 func LoggerConditions() []apis.ConditionType {
-	return []apis.ConditionType{SinkResolved, MetadataReady, LoggerValid, AgentCurrent}
+	return []apis.ConditionType{SinkResolved, MetadataReady, LoggerValid, AgentCurrent, SinkShareable}
 }
 
 // Problems collects the logger problems found during a reconciliation, keyed by the condition that reports them.
@@ -109,6 +113,17 @@ func (p Problems) Mark(manager apis.ConditionManager, conditionTypes ...apis.Con
 		messages := make([]string, 0, len(problems))
 		for _, problem := range problems {
 			messages = append(messages, problem.Message)
+		}
+		if conditionType == SinkShareable {
+			// MarkFalse cannot set this severity.
+			manager.SetCondition(apis.Condition{
+				Type:     conditionType,
+				Status:   corev1.ConditionFalse,
+				Severity: apis.ConditionSeverityWarning,
+				Reason:   problems[0].Reason,
+				Message:  JoinTruncated(messages),
+			})
+			continue
 		}
 		manager.MarkFalse(conditionType, problems[0].Reason, "%s", JoinTruncated(messages))
 	}
