@@ -314,3 +314,15 @@ func TestMisuse(t *testing.T) {
 		t.Errorf("appending after Close: got %v, want ErrClosed", err)
 	}
 }
+
+func TestErasePendingFuncKeepsTheOtherEvent(t *testing.T) {
+	h := openHead(t, head.Options{Dir: t.TempDir()})
+	check(t, h.Append(t.Context(), newEvent("request c1 seq=1", noon)))
+	_, err := h.ErasePendingFunc(func(*table.Exchange) bool { return true })
+	check(t, err)
+	check(t, h.Append(t.Context(), newEvent("response c1 seq=2", noon)))
+
+	if stats := h.Stats(); stats.PendingEvents != 1 || stats.ErasedEvents != 0 {
+		t.Errorf("got %+v, want the response to be pending", stats)
+	}
+}

@@ -133,31 +133,41 @@ func (h *Head) expireBatch(due []keyedEvent) (committed []entry, remaining []key
 // call, no file of the head has a byte of their rows or of the erased events, except in quarantine. While appends go
 // on, call it before the flush: otherwise a matching event can be joined in between, and escapes the erasure.
 func (h *Head) ErasePending(matcher *table.Matcher) (erased int, err error) {
-	return h.ErasePendingFunc(matcher.Matches)
+	return h.erasePending(matcher.Matches, true)
 }
 
-// ErasePendingFunc is [Head.ErasePending] with a predicate, which must not call the head.
+// ErasePendingFunc is [Head.ErasePending] with a predicate, which must not call the head. It is for events that are
+// stored elsewhere, so their other events are kept.
 func (h *Head) ErasePendingFunc(matches func(*table.Exchange) bool) (erased int, err error) {
+	return h.erasePending(matches, false)
+}
+
+func (h *Head) erasePending(matches func(*table.Exchange) bool, dropsOrphans bool) (erased int, err error) {
 	err = h.update(func() error {
 		// This record forces the compaction even if no event matches.
 		erasures := []entry{{record: record{kind: recordErasure}}}
+		// These are written first, so that no torn write erases an event without them.
+		var orphans []entry
 		for _, event := range h.selectPending(anyEvent) {
 			x, err := h.readPending(event.key)
 			if err != nil {
 				return err
 			}
-			if x != nil && matches(x) {
-				erasure := entry{record: record{kind: recordErasure, key: event.key}}
-				erasures = append(erasures, orphanEntry(event.key, x, event.receivedAt), erasure)
+			if x == nil || !matches(x) {
+				continue
+			}
+			erasures = append(erasures, entry{record: record{kind: recordErasure, key: event.key}})
+			if dropsOrphans {
+				orphans = append(orphans, orphanEntry(event.key, x, event.receivedAt))
 			}
 		}
-		if err := h.write(erasures...); err != nil {
+		if err := h.write(append(orphans, erasures...)...); err != nil {
 			return err
 		}
 		if err := h.commitWrites(); err != nil {
 			return err
 		}
-		erased = len(erasures) / 2 // Each event has two records.
+		erased = len(erasures) - 1
 		if err := h.cut(); err != nil {
 			return err
 		}
