@@ -94,8 +94,8 @@ func decode(from encoding.Encoding, value string) string {
 }
 
 // CountOpaqueBodies returns the number of bodies that a search for the filter's text can read only as bytes, in the
-// rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an unknown encoding.
-// It returns 0 for a filter without a text.
+// rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an unknown
+// encoding. It returns 0 for a filter without a text.
 func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet) (int, error) {
 	if m.search == nil {
 		return 0, nil

@@ -225,7 +225,8 @@ func (s *simulation) eraseOperation() operation {
 	var counts []int
 
 	call := func() error {
-		erasure, err := s.db.Erase(s.t.Context(), table.EraseRequest{Filter: table.Filter{Where: map[string]string{"user_id": user}}})
+		filter := table.Filter{Where: map[string]string{"user_id": user}}
+		erasure, err := s.db.Erase(s.t.Context(), table.EraseRequest{Filter: filter})
 		counts = append(counts, erasure.Exchanges)
 		if err == nil && len(erasure.Remains) > 0 {
 			return fmt.Errorf("%w: %s remains", table.ErrUnavailable, erasure.Remains[0])

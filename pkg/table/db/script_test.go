@@ -44,7 +44,7 @@ import (
 //	append
 //	    Each line is "request|response|exchange ID [user=] [team=] [namespace=] [agent=] [time=] [request=] [response=]".
 //	    A line with a known ID is a redelivery, or the other event of that exchange. With user-in-body=true, only the
-//	    body of the request names the user. The kind request-without-body is a request whose body was omitted for its size.
+//	    body of the request names the user. The kind request-without-body has a body that was omitted for its size.
 //	flush, expire
 //	    Call Flush or ExpirePending.
 //	erase FILTER [reason=TEXT]

@@ -125,8 +125,8 @@ func (s *tombstoneStore) use(content tombstoneFile) {
 	s.set.Store(table.NewTombstoneSet(content.Key, content.Tombstones))
 }
 
-// coverLateEvents makes an erasure by user or session apply to the events that have not arrived yet. It must precede the
-// other steps, or an event could arrive in between.
+// coverLateEvents makes an erasure by user or session apply to the events that have not arrived yet. It must precede
+// the other steps, or an event could arrive in between.
 func (db *DB) coverLateEvents(matcher *table.Matcher) (isCovered bool, remains []string, err error) {
 	if !matcher.NeedsTombstone() {
 		return false, nil, nil

@@ -11,9 +11,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// An orphan is an event that has not arrived yet, and whose other event was erased. It may have nothing that the erasure
-// could match: a response does not name the user that the request's body does. So the ledger expects it, and it is
-// dropped when it arrives. The ledger expects it only once, because a client of KServe's logger can reuse an ID.
+// An orphan is an event that has not arrived yet, and whose other event was erased. It may have nothing that the
+// erasure could match: a response does not name the user that the request's body does. So the ledger expects it, and it
+// is dropped when it arrives. The ledger expects it only once, because a client of KServe's logger can reuse an ID.
 
 func orphanKey(joinKey table.Digest, isRequest bool) table.Digest {
 	if isRequest {
@@ -49,8 +49,8 @@ func (h *Head) dropIfErased(x *table.Exchange, joinKey table.Digest, arrival *re
 	}
 }
 
-// drop writes records in place of an erased event. The last has its receipt, so that the event leaves no gap, and so that
-// a redelivery after a torn write repeats them all.
+// drop writes records in place of an erased event. The last has its receipt, so that the event leaves no gap, and so
+// that a redelivery after a torn write repeats them all.
 func (h *Head) drop(arrival *receipt, entries ...entry) error {
 	arrival.lacksBody = false
 	entries[len(entries)-1].receipt = arrival
