@@ -60,6 +60,7 @@ type Block struct {
 	// tail holds the last bytes of the file.
 	tail []byte
 
+	file       *parquet.File
 	meta       Meta
 	properties map[string]string
 	layout     layout
@@ -116,6 +117,7 @@ func (b *Block) readFooter(src *source) error {
 		return err
 	}
 
+	b.file = file
 	b.properties = make(map[string]string)
 	for _, entry := range file.Metadata().KeyValueMetadata {
 		b.properties[entry.Key] = entry.Value
@@ -137,6 +139,11 @@ func (b *Block) readFooter(src *source) error {
 
 // checkFooter verifies the lengths of the footer and of the lists in it, which parquet-go allocates before it reads.
 func (b *Block) checkFooter(src *source) error {
+	// Decoding into an empty struct walks over every element without keeping it.
+	return b.decodeFooter(src, &struct{}{})
+}
+
+func (b *Block) decodeFooter(src *source, target any) error {
 	length := int64(binary.LittleEndian.Uint32(b.tail[len(b.tail)-trailerBytes:]))
 	if length > b.size-trailerBytes {
 		return errCorrupt
@@ -145,8 +152,7 @@ func (b *Block) checkFooter(src *source) error {
 	if _, err := src.ReadAt(footer, b.size-trailerBytes-length); err != nil {
 		return err
 	}
-	// Decoding into an empty struct walks over every element without keeping it.
-	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, &struct{}{})
+	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, target)
 }
 
 func parseVersion(properties map[string]string) (int, error) {
@@ -188,6 +194,7 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 		group.chunks = append(group.chunks, chunk{
 			FileColumnChunk: columnChunk.(*parquet.FileColumnChunk),
 			metadata:        &metadata.Columns[i].MetaData,
+			footer:          &metadata.Columns[i],
 		})
 	}
 	for _, column := range table.Columns {

@@ -28,6 +28,9 @@ type rowGroup struct {
 type chunk struct {
 	*parquet.FileColumnChunk
 	metadata *format.ColumnMetaData
+	footer   *format.ColumnChunk
+	// hasNullCount tells a count of 0 from none. Only an Inspector sets it.
+	hasNullCount bool
 }
 
 func (c chunk) isAllNull() bool {
@@ -69,6 +72,8 @@ type cursor struct {
 	offsets *parquet.FileOffsetIndex
 	// unreadLevels counts down to the end of a chunk without a page index.
 	unreadLevels int64
+	// check is nil unless the cursor belongs to an Inspector.
+	check *chunkCheck
 
 	dictionary       parquet.Dictionary
 	dictionaryVector vector
@@ -201,7 +206,10 @@ func (c *cursor) advance(row int) error {
 		if err := c.loadLevels(); err != nil {
 			return err
 		}
-		return c.loadValues()
+		if err := c.loadValues(); err != nil || c.check == nil {
+			return err
+		}
+		return c.check.checkPage(c)
 	})
 }
 

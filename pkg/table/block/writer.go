@@ -27,6 +27,9 @@ const (
 	shortPageBytes = 64 << 10
 )
 
+// aboveAllStrings is the upper bound of the pages of a column without bounds.
+var aboveAllStrings = bytes.Repeat([]byte{0xFF}, parquet.DefaultColumnIndexSizeLimit)
+
 // Writer writes exchanges to a file in the order in which they are appended. It holds at most one row group in memory.
 // It is not safe for concurrent use, and must be discarded after an error. It needs no Close to release resources.
 type Writer struct {
@@ -124,7 +127,6 @@ func (w *Writer) flushRowGroup() error {
 // widenPageBounds corrects the page index of the last row group. For a column without bounds, parquet-go records the
 // empty string as the greatest value, so ClickHouse would skip every page when it filters by that column.
 func (w *Writer) widenPageBounds() {
-	aboveAllStrings := bytes.Repeat([]byte{0xFF}, parquet.DefaultColumnIndexSizeLimit)
 	indexes := w.file.File().ColumnIndexes()
 	for column, leaves := range ownLayout {
 		if hasBounds(column) {
