@@ -199,6 +199,14 @@ linters:
           allow:
             - github.com/sidenote-dev/sidenote/pkg/table/objstore$
           deny: *table-packages
+        table-audit:
+          list-mode: lax
+          files: ["**/pkg/table/audit/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/table/block$
+            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
+            - github.com/sidenote-dev/sidenote/pkg/table/seal$
+          deny: *table-packages
         table-db:
           list-mode: lax
           files: ["**/pkg/table/db/**", "!$test"]
@@ -229,9 +237,12 @@ linters:
           allow:
             - github.com/sidenote-dev/sidenote/pkg/table/access$
             - github.com/sidenote-dev/sidenote/pkg/table/api$
+            - github.com/sidenote-dev/sidenote/pkg/table/audit$
             - github.com/sidenote-dev/sidenote/pkg/table/db$
             - github.com/sidenote-dev/sidenote/pkg/table/ingest$
+            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
             - github.com/sidenote-dev/sidenote/pkg/table/otlp$
+            - github.com/sidenote-dev/sidenote/pkg/table/seal$
             - github.com/sidenote-dev/sidenote/pkg/table/web$
           deny: *table-packages
         table-commands:

@@ -72,9 +72,10 @@ type Bucket struct {
 }
 
 var (
-	_ objstore.Bucket   = (*Bucket)(nil)
-	_ objstore.Sweeper  = (*Bucket)(nil)
-	_ objstore.Diverter = (*Bucket)(nil)
+	_ objstore.Bucket      = (*Bucket)(nil)
+	_ objstore.Sweeper     = (*Bucket)(nil)
+	_ objstore.Diverter    = (*Bucket)(nil)
+	_ objstore.Invalidator = (*Bucket)(nil)
 )
 
 // Open connects to the catalog at a URL such as https://catalog.example.com/api?warehouse=company&namespace=sidenote.
@@ -278,6 +279,11 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 func (b *Bucket) AcquireOwnership(ctx context.Context, candidate string) (string, error) {
 	b.tables.invalidate()
 	return b.fallback.AcquireOwnership(ctx, candidate)
+}
+
+// Invalidate implements objstore.Invalidator.
+func (b *Bucket) Invalidate() {
+	b.tables.invalidate()
 }
 
 func (b *Bucket) fallbackHas(ctx context.Context, name string) (bool, error) {

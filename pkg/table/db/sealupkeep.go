@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 )
 
@@ -42,6 +43,21 @@ func (db *DB) LastSeal() seal.Link {
 		return seal.Link{}
 	}
 	return db.sealer.current().Last
+}
+
+// IsUnfinished reports whether this table has yet to write or remove the rows of a seal, or may have.
+func (db *DB) IsUnfinished(key *seal.PublicKey, sequence uint64) bool {
+	if db.isReadOnly() || key.String() != db.PublicKey().String() {
+		return false
+	}
+	chain := db.sealer.current()
+	return sequence > chain.Last.Sequence ||
+		slices.ContainsFunc(chain.Unfinished, func(u unfinishedSeal) bool { return u.Sequence == sequence })
+}
+
+// Bucket returns the bucket that has the table's files and seals. The caller must not change them.
+func (db *DB) Bucket() objstore.Bucket {
+	return db.options.Bucket
 }
 
 // sealDue completes the removals that a crash or an error has interrupted, and seals an idle hour.

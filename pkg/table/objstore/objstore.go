@@ -76,6 +76,12 @@ type Diverter interface {
 	Diverted() uint64
 }
 
+// Invalidator is a [Bucket] that caches its listing.
+type Invalidator interface {
+	// Invalidate makes the next List show what other processes have changed.
+	Invalidate()
+}
+
 // Object is one version of a stored file.
 type Object struct {
 	Name string

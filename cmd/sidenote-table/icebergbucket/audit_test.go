@@ -1,0 +1,52 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package icebergbucket_test
+
+import (
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/audit"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table/seal"
+)
+
+func TestVerifyWithOtherWriters(t *testing.T) {
+	w := newWarehouse(t)
+	firstDir, secondDir := t.TempDir(), t.TempDir()
+	first, second := w.startServer(firstDir, 2), w.startServer(secondDir, 2)
+	options := audit.Options{
+		Buckets: []objstore.Bucket{
+			w.newBucketWithFallback(objstore.NewDirectory(firstDir, fsync.None{})),
+			objstore.NewDirectory(secondDir, fsync.None{}),
+		},
+		Keys: []*seal.PublicKey{first.PublicKey(), second.PublicKey()},
+	}
+	wantResult := func(wantVerdict table.Verdict, wantCounts table.RowCounts) {
+		t.Helper()
+		got, err := audit.New(options).Verify(t.Context())
+		must(t, err)
+		if got.Verdict != wantVerdict || got.RowCounts != wantCounts {
+			t.Errorf("got %s: %s, %q, want %s: %s", got.Verdict, got.RowCounts, got.Discrepancies, wantVerdict, wantCounts)
+		}
+	}
+
+	first.add("risk", "ada", "bob")
+	first.flush()
+	w.compact()
+	second.add("risk", "dan", "eve")
+	second.flush()
+	wantResult(table.VerdictIntact, table.RowCounts{Intact: 4})
+
+	_, err := first.tryErase("eve")
+	must(t, err)
+	wantResult(table.VerdictIntact, table.RowCounts{Intact: 3, Erased: 1})
+
+	// Another engine's DELETE has no seal.
+	w.deleteRequest("bob")
+	wantResult(table.VerdictFailed, table.RowCounts{Intact: 2, Erased: 1, Missing: 1})
+}
