@@ -133,6 +133,25 @@ spec:
           A row has waited {{ $value | humanizeDuration }} for its flush. The web UI shows it, but readers of the
           files do not see it.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableflushoverdue
+    - alert: SidenoteTableVerificationFailed
+      # The gauge is 0 from a restart until the next verification, which must not resolve the alert.
+      expr: max by (namespace, server) (max_over_time(sidenote_table_verification_discrepancies[6h])) > 0
+      labels: {severity: critical}
+      annotations:
+        summary: The files of the table server {{ $labels.namespace }}/{{ $labels.server }} do not match their seals.
+        description: >-
+          A verification has found {{ $value }} discrepancies. Rows or seals were altered, dropped or added.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableverificationfailed
+    - alert: SidenoteTableVerificationNotRunning
+      # A verification that could not run is retried every 10 minutes.
+      expr: sum by (namespace, server) (increase(sidenote_table_verification_errors_total[30m])) > 0
+      for: 1h
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot verify its files.
+        description: >-
+          Tampering would go unnoticed. The Audit page of the web UI has the error.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableverificationnotrunning
     - alert: SidenoteTableHeadLarge
       # The limit is a fifth of the default volume.
       expr: max by (namespace, server) (sidenote_table_head_bytes) > 2 * 1024 ^ 3

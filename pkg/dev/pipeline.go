@@ -134,6 +134,7 @@ func (p *pipeline) run(ctx context.Context) error {
 		return err
 	}
 	p.workers.Go(func() { p.table.DB.Run(p.workersCtx) })
+	p.workers.Go(func() { p.table.Audit.Run(p.workersCtx) })
 	printBanner(p.options.infoWriter(), p.topology, uiURL)
 
 	var instructionPrinters sync.WaitGroup

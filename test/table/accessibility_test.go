@@ -42,7 +42,7 @@ func TestAccessibility(t *testing.T) {
 
 	paths := []string{
 		"/", "/?team=risk", "/?team=none", "/trigger?team=risk", "/complete", "/replays", "/exchange/none",
-		"/replay/" + replayName,
+		"/replay/" + replayName, "/audit",
 	}
 	rowPaths := evaluate[[]string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")]
 		.map(link => link.pathname)`)

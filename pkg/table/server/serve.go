@@ -65,6 +65,10 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 		s.DB.Run(ctx)
 		return nil
 	})
+	add(func() error {
+		s.Audit.Run(ctx)
+		return nil
+	})
 	// An event in flight is still stored after a shutdown begins, whereas a query is canceled.
 	add(func() error { return s.servePort(ctx, context.WithoutCancel(ctx), listeners.Events, s.EventHandler()) })
 	add(func() error { return s.servePort(ctx, ctx, listeners.UI, s.UIHandler(listeners.UIGuard)) })

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -23,9 +24,12 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
+	"github.com/sidenote-dev/sidenote/pkg/table/audit"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table/otlp"
+	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table/web"
 )
 
@@ -42,13 +46,19 @@ type Options struct {
 	OTLPEndpoint string
 	// OTLPContent adds inputs and outputs to the spans.
 	OTLPContent bool
-	Logger      *zap.Logger
+	// VerifyInterval is how often the files are compared with the seals. If it is 0, that happens only on request.
+	VerifyInterval time.Duration
+	// PreviousKeys have signed seals of this table before the current key.
+	PreviousKeys []*seal.PublicKey
+	Logger       *zap.Logger
 }
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
 type Server struct {
 	DB     *db.DB
 	Ingest *ingest.Handler
+	// Audit verifies the table. Like DB, it needs a call of Run, which Serve makes.
+	Audit *audit.Monitor
 	// Metrics has the sidenote_table_* metrics of all parts.
 	Metrics *prometheus.Registry
 
@@ -102,7 +112,30 @@ func Open(options Options) (*Server, error) {
 		Logger:        options.Logger,
 		Registerer:    s.Metrics,
 	})
+	s.Audit = audit.NewMonitor(audit.MonitorOptions{
+		Prepare:    s.auditOptions,
+		Interval:   options.VerifyInterval,
+		Logger:     options.Logger,
+		Registerer: s.Metrics,
+	})
 	return s, nil
+}
+
+// auditOptions adds what the volume knows to what the bucket says: the last seal, and which ones are unfinished.
+func (s *Server) auditOptions() audit.Options {
+	options := audit.Options{
+		Buckets:      []objstore.Bucket{s.DB.Bucket()},
+		Keys:         append([]*seal.PublicKey{s.DB.PublicKey()}, s.options.PreviousKeys...),
+		IsShared:     s.options.DB.Servers > 1,
+		IsUnfinished: s.DB.IsUnfinished,
+		Now:          s.options.DB.Now,
+	}
+	if last := s.DB.LastSeal(); last.Sequence > 0 {
+		options.ExpectedSeals = []seal.Hash{last.Hash}
+	} else {
+		options.AllowEmpty = true
+	}
+	return options
 }
 
 // Close flushes the head, and closes the table. No handler may be in use any more.
@@ -145,6 +178,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.DB,
 		Replays:       s.DB,
+		Verifier:      s.Audit,
 		AllowLoopback: guard.Token != "",
 		Now:           s.options.DB.Now,
 		Logger:        s.options.Logger,

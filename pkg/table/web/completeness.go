@@ -25,6 +25,8 @@ type completenessView struct {
 	Now      time.Time
 	Days     int
 	Verdicts []table.Completeness
+	// AuditWarning is the text of a link to the Audit page, or empty.
+	AuditWarning string
 }
 
 func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
@@ -33,7 +35,7 @@ func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return fmt.Errorf("check completeness: %w", err)
 	}
-	view := completenessView{Now: now, Days: completenessDays, Verdicts: verdicts}
+	view := completenessView{Now: now, Days: completenessDays, Verdicts: verdicts, AuditWarning: s.auditWarning()}
 	s.render(w, http.StatusOK, "completeness.html", view)
 	return nil
 }

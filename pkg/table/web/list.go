@@ -60,6 +60,8 @@ type listView struct {
 	NewExchanges int
 	// Completeness is the text of the link to the Completeness page, or empty.
 	Completeness string
+	// AuditWarning is the text of a link to the Audit page that replaces it, or empty.
+	AuditWarning string
 }
 
 // listRow is a conversation, or a single exchange.
@@ -96,6 +98,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	}
 	if isPoll := r.Header.Get("Hx-Request") != ""; s.isOperator() && !isPoll {
 		view.Completeness = s.completenessSummary(r.Context())
+		view.AuditWarning = s.auditWarning()
 	}
 	view.PollIntervalMS = max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
 

@@ -41,6 +41,8 @@ type Options struct {
 	// Store and Replays are required.
 	Store   table.Store
 	Replays table.ReplayStore
+	// Verifier adds the Audit page.
+	Verifier table.Verifier
 	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
 	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
@@ -62,6 +64,7 @@ type Server struct {
 	// These are set only in the operator's UI.
 	store         table.Store
 	replays       table.ReplayStore
+	verifier      table.Verifier
 	allowLoopback bool
 }
 
@@ -71,11 +74,15 @@ func New(options Options) *Server {
 	s.authorize = func(*http.Request) (table.Querier, error) { return options.Store, nil }
 	s.store = options.Store
 	s.replays = options.Replays
+	s.verifier = options.Verifier
 	s.allowLoopback = options.AllowLoopback
 
 	s.registerResendRoutes()
 	s.registerReplayRoutes()
 	s.registerCompletenessRoutes()
+	if s.verifier != nil {
+		s.registerAuditRoutes()
+	}
 	return s
 }
 
@@ -144,6 +151,7 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 func (s *Server) parseTemplates() *template.Template {
 	functions := template.FuncMap{
 		"isOperator": s.isOperator,
+		"hasAudit":   func() bool { return s.verifier != nil },
 		"clock":      func(t table.Timestamp) string { return formatClock(t, s.now()) },
 		"duration":   formatDuration,
 		"size":       formatSize,
