@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Sidenote-table is the table server and the commands find, replay and erase, with added support for object storage
-// and Apache Iceberg catalogs. It is a separate Go module to keep the cloud SDKs out of the main module.
+// Sidenote-table is the table server and the commands find, replay, erase and verify, with added support for object
+// storage and Apache Iceberg catalogs. It is a separate Go module to keep the cloud SDKs out of the main module.
 package main
 
 import (

@@ -39,9 +39,10 @@ const (
 type tableOptions struct {
 	server server.Options
 
-	bucketURL  string
-	catalogURL string
-	retention  string
+	bucketURL    string
+	catalogURL   string
+	retention    string
+	previousKeys []string
 
 	eventAddress string
 	routesPath   string
@@ -115,6 +116,11 @@ func (o *tableOptions) addStorageFlags(command *cobra.Command, backends Backends
 	flags.StringVar(&o.server.DB.SigningKeyFile, "signing-key", "",
 		"`file` with the Ed25519 key that signs the seals, as from 'openssl genpkey -algorithm ed25519'. "+
 			"By default a key is created in --dir. The public key is written to sidenote.pub there")
+	flags.StringArrayVar(&o.previousKeys, "previous-key", nil,
+		"public `key`, or a file that contains it, that has signed seals of this table before. "+
+			"Without it, the server's own verification reports them. Can be repeated")
+	flags.DurationVar(&o.server.VerifyInterval, "verify-interval", 24*time.Hour,
+		"how often the server reads all files to compare them with the seals. With 0, only when the web UI asks for it")
 }
 
 func (o *tableOptions) addEventFlags(command *cobra.Command) {
@@ -164,6 +170,9 @@ func (o *tableOptions) run(ctx context.Context, backends Backends, out io.Writer
 	if o.server.DB.RetentionDays, err = parseRetention(o.retention); err != nil {
 		return err
 	}
+	if o.server.PreviousKeys, err = parsePublicKeys("--previous-key", o.previousKeys); err != nil {
+		return err
+	}
 	if o.server.Logger, err = zap.NewProduction(); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
 	}
@@ -203,6 +212,8 @@ func (o *tableOptions) validate() error {
 	case storage.FlushInterval < minFlushInterval:
 		return fmt.Errorf("invalid --flush-interval %v: must be at least %v, such as 10m or 1h",
 			storage.FlushInterval, minFlushInterval)
+	case o.server.VerifyInterval < 0:
+		return fmt.Errorf("invalid --verify-interval %v: must be 0 or more, such as 24h", o.server.VerifyInterval)
 	case storage.Servers < 1:
 		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)
 	case storage.Shard < 0 || storage.Shard >= storage.Servers:

@@ -34,5 +34,6 @@ func NewCommands(backends Backends) []*cobra.Command {
 		newFindCommand(backends),
 		newReplayCommand(backends),
 		newEraseCommand(),
+		newVerifyCommand(backends),
 	}
 }

@@ -1,0 +1,235 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+	"golang.org/x/mod/sumdb/tlog"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/audit"
+	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table/seal"
+)
+
+const verifyProgressInterval = 5 * time.Second
+
+type verifyOptions struct {
+	from          []string
+	catalogURL    string
+	keys          []string
+	expectedSeals []string
+	wait          time.Duration
+	output        string
+}
+
+func newVerifyCommand(backends Backends) *cobra.Command {
+	var options verifyOptions
+	command := &cobra.Command{
+		Use:   "verify --from LOCATION --key KEY",
+		Short: "Check that the rows of an inference table are those that its server has sealed",
+		Long: `Compare every row in the table's files with the signed seals, and report the rows
+that were altered, dropped or added, and the seals that were. Erasures, retention
+and compaction are not discrepancies. The command changes nothing, and the table
+server may be running.
+
+Use your own copy of the public key. Whoever can change the files can also change
+a key that is stored beside them.
+
+The exit status is 0 if the table is intact, 1 if there is a discrepancy, and 2 if
+the command could not run.`,
+		Example: `  # Verify a table, and note the hash of its last seal:
+  sidenote verify --from my-table --key my-copy.pub
+
+  # Later, also check that nothing up to that seal was cut off:
+  sidenote verify --from my-table --key my-copy.pub --expect-seal HASH`,
+		Args: cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error {
+			return options.run(command, backends)
+		},
+	}
+
+	flags := command.Flags()
+	flags.StringArrayVar(&options.from, "from", nil,
+		"`location` of the files and the seals: a directory, or the URL of a bucket. "+
+			"Repeat it for each table server that shares a catalog")
+	if backends.OpenCatalog != nil {
+		flags.StringVar(&options.catalogURL, "catalog", "",
+			"`URL` of the Iceberg catalog that has the rows. The seals are still read from --from")
+	}
+	flags.StringArrayVar(&options.keys, "key", nil,
+		"public `key` of a table server, or a file that contains it. Repeat it for each key that has written the table")
+	flags.StringArrayVar(&options.expectedSeals, "expect-seal", nil,
+		"`hash` of a seal that an earlier run has printed, and that must still exist. Can be repeated")
+	flags.DurationVar(&options.wait, "wait", 2*time.Minute,
+		"how long to wait for a flush or an erasure that the last seal announces, before its rows are discrepancies")
+	flags.StringVarP(&options.output, "output", "o", "text", "output `format`: text or json")
+	return command
+}
+
+func (o *verifyOptions) run(command *cobra.Command, backends Backends) error {
+	ctx := command.Context()
+	options, err := o.parse()
+	if err != nil {
+		return err
+	}
+	if options.Buckets, err = o.openBuckets(ctx, backends); err != nil {
+		return err
+	}
+	options.OnProgress = printProgress(command.ErrOrStderr())
+
+	result, err := audit.New(options).Verify(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot verify the table: %w", err)
+	}
+	if o.output == "json" {
+		err = json.NewEncoder(command.OutOrStdout()).Encode(result)
+	} else {
+		_, err = io.WriteString(command.OutOrStdout(), formatVerification(result))
+	}
+	if err == nil && result.Verdict != table.VerdictIntact {
+		return exitstatus.Found(errors.New("the table does not match its seals"))
+	}
+	return err
+}
+
+func (o *verifyOptions) parse() (audit.Options, error) {
+	options := audit.Options{Wait: o.wait}
+	switch {
+	case len(o.from) == 0:
+		return options, errors.New("--from is required: give the table's directory or bucket")
+	case len(o.keys) == 0:
+		return options, errors.New("--key is required: give your own copy of the table server's sidenote.pub")
+	case o.output != "text" && o.output != "json":
+		return options, fmt.Errorf("invalid --output %q: must be text or json", o.output)
+	}
+
+	for _, text := range o.expectedSeals {
+		hash, err := tlog.ParseHash(text)
+		if err != nil {
+			return options, fmt.Errorf("invalid --expect-seal %q: must be a hash that verify has printed", text)
+		}
+		options.ExpectedSeals = append(options.ExpectedSeals, hash)
+	}
+	var err error
+	options.Keys, err = parsePublicKeys("--key", o.keys)
+	return options, err
+}
+
+// parsePublicKeys takes each value as a key, or else as the name of a file. Errors do not quote a value, which may be a
+// private key by mistake.
+func parsePublicKeys(flag string, values []string) ([]*seal.PublicKey, error) {
+	var keys []*seal.PublicKey
+	for i, value := range values {
+		key, err := seal.ParsePublicKey(value)
+		if err != nil {
+			content, readErr := os.ReadFile(value)
+			if readErr != nil {
+				return nil, fmt.Errorf("invalid %s number %d: it is not a public key, and cannot be read as a file: %w",
+					flag, i+1, errors.Unwrap(readErr))
+			}
+			if key, err = seal.ParsePublicKey(string(content)); err != nil {
+				return nil, fmt.Errorf("%s %s: %w", flag, value, err)
+			}
+		}
+		keys = append(keys, key)
+	}
+	return keys, nil
+}
+
+func (o *verifyOptions) openBuckets(ctx context.Context, backends Backends) ([]objstore.Bucket, error) {
+	var buckets []objstore.Bucket
+	for _, from := range o.from {
+		bucket, err := location(from).openFiles(ctx, backends)
+		if err != nil {
+			return nil, fmt.Errorf("invalid --from: %w", err)
+		}
+		buckets = append(buckets, bucket)
+	}
+	if o.catalogURL != "" {
+		var err error
+		if buckets[0], err = backends.OpenCatalog(ctx, o.catalogURL, buckets[0], zap.NewNop()); err != nil {
+			return nil, fmt.Errorf("open --catalog: %w", err)
+		}
+	}
+	return buckets, nil
+}
+
+// openFiles opens a bucket, or a directory that exists.
+func (l location) openFiles(ctx context.Context, backends Backends) (objstore.Bucket, error) {
+	switch {
+	case l.isServer():
+		return nil, errors.New("must be a directory or a bucket, because a server's own word would prove nothing")
+	case l.isBucket() && backends.OpenBucket == nil:
+		return nil, errors.New("this binary cannot read buckets: run the same command with sidenote-table")
+	case l.isBucket():
+		return backends.OpenBucket(ctx, string(l))
+	}
+	if _, err := os.ReadDir(string(l)); err != nil {
+		return nil, err
+	}
+	return objstore.NewDirectory(string(l), fsync.None{}), nil
+}
+
+func printProgress(out io.Writer) func(audit.Progress) {
+	printedAt := time.Now()
+	return func(progress audit.Progress) {
+		if time.Since(printedAt) < verifyProgressInterval {
+			return
+		}
+		printedAt = time.Now()
+		if progress.IsWaiting {
+			fmt.Fprintln(out, "The files are behind the last seal. Waiting for its flush or erasure to end")
+		} else {
+			fmt.Fprintf(out, "Checked %d of about %d rows\n", progress.Rows, progress.SealedRows)
+		}
+	}
+}
+
+func formatVerification(result *table.Verification) string {
+	var out strings.Builder
+	fmt.Fprintln(&out, result.RowCounts)
+
+	if len(result.Discrepancies) > 0 {
+		fmt.Fprintln(&out, "\nDiscrepancies:")
+	}
+	for _, discrepancy := range result.Discrepancies {
+		// A newline in the name of a file must not forge a line of the report.
+		fmt.Fprintf(&out, "  %s\n", strings.ReplaceAll(discrepancy.File+": "+discrepancy.Problem, "\n", `\n`))
+	}
+
+	if len(result.Erasures) > 0 {
+		fmt.Fprintln(&out, "\nErasures:")
+	}
+	for _, erasure := range result.Erasures {
+		fmt.Fprintf(&out, "  %s  %d erased, reason %q\n",
+			erasure.Time.Format(time.RFC3339), erasure.Rows, erasure.Reason)
+	}
+
+	for _, chain := range result.Chains {
+		fmt.Fprintf(&out, "\nKey %s has %d seals.\n", chain.Key, chain.Seals)
+		if chain.RetainedFrom != "" {
+			fmt.Fprintf(&out, "  The days before %s have expired.\n", chain.RetainedFrom)
+		}
+		if chain.Seals > 0 {
+			fmt.Fprintf(&out, "  The last one (%s) is from %s. Next time, add: --expect-seal %s\n",
+				chain.LastKind, chain.LastTime.Format(time.RFC3339), chain.LastSeal)
+		}
+	}
+	return out.String()
+}
