@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	helmchart "helm.sh/helm/v4/pkg/chart"
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
@@ -100,6 +101,13 @@ func nestedField(value any, path ...string) any {
 // chart's schema or templates reject the values.
 func renderChart(t *testing.T, name, namespace, valuesYAML string) (string, error) {
 	t.Helper()
+	return renderWith(t, engine.Render, name, namespace, valuesYAML)
+}
+
+type renderFunc func(helmchart.Charter, common.Values) (map[string]string, error)
+
+func renderWith(t *testing.T, render renderFunc, name, namespace, valuesYAML string) (string, error) {
+	t.Helper()
 	chart, err := loader.Load("../../charts/" + name)
 	if err != nil {
 		t.Fatalf("load chart %s: %v", name, err)
@@ -124,7 +132,7 @@ func renderChart(t *testing.T, name, namespace, valuesYAML string) (string, erro
 		return "", err
 	}
 
-	files, err := engine.Render(chart, values)
+	files, err := render(chart, values)
 	return strings.Join(slices.Collect(maps.Values(files)), "---\n"), err
 }
 

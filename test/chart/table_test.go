@@ -17,6 +17,9 @@ import (
 // maxShards is the maximum of the value "tables": events are sharded by the first hex digit of agentinstance.
 const maxShards = 16
 
+// withoutSecrets switches off what the manifests in config/ cannot have, because it has to be generated.
+const withoutSecrets = "{routes: {enabled: false}, signingKeys: {enabled: false}}"
+
 // renderTable renders the chart "sidenote-table" into the namespace team-a. The chart must accept the values.
 func renderTable(t *testing.T, valuesYAML string) objectSet {
 	t.Helper()
@@ -33,7 +36,7 @@ func TestTableChartMatchesRelease(t *testing.T) {
 	claimMetadata := nestedField(want["PersistentVolumeClaim /sidenote-table"], "metadata").(map[string]any)
 	claimMetadata["annotations"] = map[string]any{"helm.sh/resource-policy": "keep"}
 
-	if diff := cmp.Diff(want, renderTable(t, "routes: {enabled: false}")); diff != "" {
+	if diff := cmp.Diff(want, renderTable(t, withoutSecrets)); diff != "" {
 		t.Errorf("objects differ (-release, +chart): %s", diff)
 	}
 }
@@ -41,12 +44,12 @@ func TestTableChartMatchesRelease(t *testing.T) {
 // TestTableSharding verifies that every event is routed to exactly one table server, for every number of shards.
 func TestTableSharding(t *testing.T) {
 	const (
-		// sharedObjects counts the Secret of the routes.
-		sharedObjects = 1
+		// sharedObjects counts the Secrets of the routes and of the signing keys.
+		sharedObjects = 2
 		broker        = "other"
 		catalogURL    = "https://catalog.example.com/api?warehouse=company"
 	)
-	objectsPerShard := len(renderTable(t, "routes: {enabled: false}"))
+	objectsPerShard := len(renderTable(t, withoutSecrets))
 
 	for shards := 1; shards <= maxShards; shards++ {
 		t.Run(fmt.Sprintf("%d shards", shards), func(t *testing.T) {
