@@ -35,6 +35,7 @@ var (
 var (
 	binDir           string
 	agentBinary      string
+	cliBinary        string
 	queueProxyBinary string
 )
 
@@ -68,12 +69,14 @@ func buildBinaries() error {
 	}
 	binDir = dir
 	agentBinary = filepath.Join(binDir, "agent")
+	cliBinary = filepath.Join(binDir, "sidenote")
 	queueProxyBinary = filepath.Join(binDir, "queue-proxy")
 
-	cmd := exec.Command("go", "build", "-o", agentBinary, "github.com/sidenote-dev/sidenote/cmd/agent")
+	cmd := exec.Command("go", "build", "-o", binDir,
+		"github.com/sidenote-dev/sidenote/cmd/agent", "github.com/sidenote-dev/sidenote/cmd/sidenote")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // Match the release build.
 	if output, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build agent: %w\n%s", err, output)
+		return fmt.Errorf("build agent and sidenote: %w\n%s", err, output)
 	}
 	if err := queueproxy.Build(context.Background(), "../..", queueProxyBinary); err != nil {
 		return fmt.Errorf("build queue-proxy: %w", err)
