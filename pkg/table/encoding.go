@@ -43,10 +43,14 @@ func newTextSearch(text string) (*textSearch, error) {
 	return &textSearch{phrase: wanted, isASCII: isASCII, isLatin: err == nil}, nil
 }
 
-func (s *textSearch) occursIn(value string) bool {
-	if s.phrase.occursIn(value) {
-		return true
-	}
+// newPredicate returns a predicate for the values of one column. It is not safe for concurrent use.
+func (s *textSearch) newPredicate() func(Value) bool {
+	scanner := phraseScanner{phrase: s.phrase}
+	occursIn := func(value string) bool { return scanner.occursIn(value) || s.occursInDecoded(value) }
+	return func(v Value) bool { return occursIn(v.Text) || occursIn(v.Key) }
+}
+
+func (s *textSearch) occursInDecoded(value string) bool {
 	if wide := detectUTF16(value); wide != nil && s.phrase.occursIn(decode(wide, value)) {
 		return true
 	}
@@ -54,7 +58,7 @@ func (s *textSearch) occursIn(value string) bool {
 	return needsDecoding && s.phrase.occursIn(decode(singleByteEncoding, value))
 }
 
-// cannotRead reports whether a body could contain the phrase in a form that occursIn does not find.
+// cannotRead reports whether a body could contain the phrase in a form that a search does not find.
 func (s *textSearch) cannotRead(body string) bool {
 	if wide := detectUTF16(body); wide != nil {
 		text := decode(wide, body)

@@ -28,6 +28,8 @@ type Matcher struct {
 type condition struct {
 	columns   []*Column
 	predicate func(Value) bool
+	// newPredicate is set instead of predicate if each scan needs a predicate of its own.
+	newPredicate func() func(Value) bool
 }
 
 // Compile validates a filter. The error matches [ErrInvalid].
@@ -99,7 +101,11 @@ func (c condition) apply(ctx context.Context, set RowSet, rows Selection) (Selec
 		if len(rows) == 0 {
 			break
 		}
-		found, err := set.Match(ctx, column, rows, c.predicate)
+		predicate := c.predicate
+		if c.newPredicate != nil {
+			predicate = c.newPredicate()
+		}
+		found, err := set.Match(ctx, column, rows, predicate)
 		if err != nil {
 			return nil, err
 		}
@@ -228,8 +234,5 @@ func textCondition(wanted *textSearch) condition {
 		}
 	}
 
-	return condition{
-		columns:   columns,
-		predicate: func(v Value) bool { return wanted.occursIn(v.Text) || wanted.occursIn(v.Key) },
-	}
+	return condition{columns: columns, newPredicate: wanted.newPredicate}
 }
