@@ -71,13 +71,16 @@ var escapePrefix = regexp.MustCompile(`\\+u`)
 // deepEscapeExcerpts returns the text around each deepEscape, with a single level of escapes.
 func deepEscapeExcerpts(data []byte) []string {
 	var offsets []int
-	for start := 0; ; {
-		distance := bytes.Index(data[start:], []byte(deepEscape))
+	for end := 0; ; {
+		// bytes.Index would stop at each backslash, and quoted source code has several times more of those.
+		distance := bytes.IndexByte(data[end:], 'u')
 		if distance < 0 {
 			break
 		}
-		start += distance + len(deepEscape)
-		offsets = append(offsets, start)
+		end += distance + 1
+		if end >= len(deepEscape) && string(data[end-len(deepEscape):end]) == deepEscape {
+			offsets = append(offsets, end)
+		}
 	}
 
 	excerpts := excerptsAround(data, offsets)
