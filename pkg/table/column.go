@@ -28,7 +28,9 @@ type Column struct {
 	// Attribute is the CloudEvents attribute by which a Trigger can apply the same filter, or empty.
 	Attribute string
 
-	fieldIndex int
+	// fieldOffset is where the field is in an Exchange, and toPointer gives its address the field's type.
+	fieldOffset uintptr
+	toPointer   func(unsafe.Pointer) any
 }
 
 // Type is the data type of a column.
@@ -193,9 +195,13 @@ func (c *Column) Set(x *Exchange, value Value) {
 	}
 }
 
-// field returns a pointer to the column's field in x.
+// field returns a pointer to the column's field in x. It runs hundreds of times for each row, so it avoids reflection.
 func (c *Column) field(x *Exchange) any {
-	return reflect.ValueOf(x).Elem().Field(c.fieldIndex).Addr().Interface()
+	return c.toPointer(unsafe.Add(unsafe.Pointer(x), c.fieldOffset))
+}
+
+func toPointer[T any](address unsafe.Pointer) any {
+	return (*T)(address)
 }
 
 func boolValue(b bool) Value {
@@ -224,7 +230,7 @@ func parseColumns() []*Column {
 }
 
 func parseColumn(field reflect.StructField) (*Column, error) {
-	column := &Column{Attribute: field.Tag.Get("attribute"), fieldIndex: field.Index[0]}
+	column := &Column{Attribute: field.Tag.Get("attribute"), fieldOffset: field.Offset}
 	column.Name, _, _ = strings.Cut(field.Tag.Get("json"), ",")
 
 	id, class, _ := strings.Cut(field.Tag.Get("column"), ",")
@@ -237,17 +243,21 @@ func parseColumn(field reflect.StructField) (*Column, error) {
 
 	switch reflect.Zero(field.Type).Interface().(type) {
 	case Timestamp:
-		column.Type = TypeTimestamp
-	case int64, *int64:
-		column.Type = TypeInt
-	case bool, *bool:
-		column.Type = TypeBool
+		column.Type, column.toPointer = TypeTimestamp, toPointer[Timestamp]
+	case int64:
+		column.Type, column.toPointer = TypeInt, toPointer[int64]
+	case *int64:
+		column.Type, column.toPointer = TypeInt, toPointer[*int64]
+	case bool:
+		column.Type, column.toPointer = TypeBool, toPointer[bool]
+	case *bool:
+		column.Type, column.toPointer = TypeBool, toPointer[*bool]
 	case string:
-		column.Type = TypeString
+		column.Type, column.toPointer = TypeString, toPointer[string]
 	case []byte:
-		column.Type = TypeBytes
+		column.Type, column.toPointer = TypeBytes, toPointer[[]byte]
 	case map[string]string:
-		column.Type = TypeMap
+		column.Type, column.toPointer = TypeMap, toPointer[map[string]string]
 	default:
 		return nil, fmt.Errorf("type %s cannot be stored", field.Type)
 	}
