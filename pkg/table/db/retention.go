@@ -40,8 +40,8 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 	}
 	err = errors.Join(
 		r.flushExpired(ctx, isExpired),
-		r.deleteFiles(ctx, block.DayPrefix, isExpired),
-		r.deleteFiles(ctx, block.ReplayPrefix, isExpired),
+		r.deleteFiles(ctx, block.DayPrefix, isExpired, cutoff),
+		r.deleteFiles(ctx, block.ReplayPrefix, isExpired, cutoff),
 		r.head.ExpireQuarantine(cutoff),
 		r.head.ExpireAgents(cutoff),
 	)
@@ -71,7 +71,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) 
 	return errors.Join(err, r.flusher.flushClosed(ctx))
 }
 
-func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *table.Matcher) error {
+func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *table.Matcher, cutoff time.Time) error {
 	files, _, err := r.files.list(ctx, prefix)
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *t
 		}
 	}
 
-	seals := &removalSealer{sealer: r.sealer, files: r.files, kind: seal.KindRetention}
+	seals := &removalSealer{sealer: r.sealer, files: r.files, kind: seal.KindRetention, cutoff: seal.DayOf(cutoff)}
 	if err := r.seal(ctx, seals, expired, removals); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -201,5 +202,19 @@ func TestRetentionWorksWithoutRoomForItsSeal(t *testing.T) {
 	check(t, db.cleanUp(t.Context(), noon.AddDate(0, 0, 2)))
 	if rows, findings := flushedRows(t, dir), audit(t, dir); len(rows)+len(findings) > 0 {
 		t.Errorf("got %d rows and %q", len(rows), findings)
+	}
+}
+
+// Whoever can write to the bucket could otherwise have the server sign the removal of any row.
+func TestRetentionDoesNotSealRowsThatWereMovedToAnExpiredDay(t *testing.T) {
+	dir := t.TempDir()
+	db := openTable(t, Options{Dir: dir, Now: atNoon, RetentionDays: 30})
+	flushEach(t, db, 1)
+	check(t, os.Rename(filepath.Join(dir, "day=2026-12-21"), filepath.Join(dir, "day=2026-01-01")))
+
+	check(t, db.cleanUp(t.Context(), noon.Truncate(24*time.Hour)))
+	want := []string{"a row is {flushed:1 removed:0 stored:0}"}
+	if got := audit(t, dir); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -51,7 +51,7 @@ func (s *sealer) sealFlush(ctx context.Context, rows *head.RowSet, plans []block
 		}
 		draft := &seal.Draft{Header: seal.Header{Kind: seal.KindFlush, Segment: rows.ID}}
 		for _, plan := range plans {
-			if err := addRows(ctx, draft, plan.Name, rows, plan.Rows, sealed); err != nil {
+			if err := addRows(ctx, draft, plan.Name, rows, plan.Rows, sealed, ""); err != nil {
 				return err
 			}
 		}
@@ -62,13 +62,16 @@ func (s *sealer) sealFlush(ctx context.Context, rows *head.RowSet, plans []block
 	})
 }
 
-// addRows adds rows of one file to a draft, and takes those that are sealed already off that list instead.
+// addRows adds rows of one file to a draft, and takes those that are sealed already off that list instead. It skips
+// the rows from the day cutoff on, unless that is empty.
 func addRows(
 	ctx context.Context, draft *seal.Draft, name block.Name, set table.RowSet, rows table.Selection, sealed *listedRows,
+	cutoff seal.Day,
 ) error {
 	byDay := make(map[seal.Day][]seal.Entry)
 	err := seal.HashRows(ctx, set, rows, func(row seal.Row) {
 		switch {
+		case cutoff != "" && row.Day >= cutoff:
 		case !row.HasSalt:
 			draft.Unsalted++
 		case sealed.counts[row.Entry] > 0:
@@ -89,6 +92,9 @@ type removalSealer struct {
 	files  *fileStore
 	kind   seal.Kind
 	reason string
+	// cutoff is the first day that retention keeps, and empty for an erasure. Later rows are in an expired file only if
+	// someone has moved them there. A seal that listed them would hide their loss from a verification.
+	cutoff seal.Day
 
 	// written has the sequence numbers of the seals so far.
 	written []uint64
@@ -143,7 +149,7 @@ func (r *removalSealer) addFile(ctx context.Context, draft *seal.Draft, next rem
 	if rows == nil {
 		rows = opened.LiveRows()
 	}
-	return addRows(ctx, draft, next.file.name, opened, rows, sealed)
+	return addRows(ctx, draft, next.file.name, opened, rows, sealed, r.cutoff)
 }
 
 // finish records that the rows are gone. Without this call, DB.completeRemovals removes them.
