@@ -8,6 +8,7 @@ package ingest
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 )
 
@@ -23,25 +24,48 @@ const (
 
 var errBudgetExhausted = errors.New("too many concurrent events: the receive buffer is full")
 
-// memoryBudget bounds the memory for events. Both channels are semaphores: a send acquires, a receive releases.
+// memoryBudget bounds the memory for events. All channels are semaphores: a send acquires, a receive releases.
 type memoryBudget struct {
 	chunks chan struct{}
 	// overdraft lets one event exceed the budget. Without it, events that each hold a part of the budget would wait
 	// for each other.
 	overdraft chan struct{}
+
+	// mu guards shares, which limits each route or subject to half of the chunks. One that stalls then leaves room for
+	// the largest event of another.
+	mu     sync.Mutex
+	shares map[string]chan struct{}
 }
 
 func newMemoryBudget(sizeBytes int) *memoryBudget {
 	return &memoryBudget{
 		chunks:    make(chan struct{}, sizeBytes/chunkBytes),
 		overdraft: make(chan struct{}, 1),
+		shares:    make(map[string]chan struct{}),
 	}
 }
 
-// reservation is one event's share of a budget. It grows with the bytes that arrive, not with the announced length, so
+// newReservation returns an empty reservation for an event of a sender.
+func (b *memoryBudget) newReservation(sender grant) reservation {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	share, exists := b.shares[sender.holder]
+	if !exists {
+		size := cap(b.chunks) / 2
+		if sender.holder == unrestricted.holder {
+			size = cap(b.chunks) // It stands for all senders.
+		}
+		share = make(chan struct{}, size)
+		b.shares[sender.holder] = share
+	}
+	return reservation{budget: b, share: share}
+}
+
+// reservation is one event's part of a budget. It grows with the bytes that arrive, not with the announced length, so
 // a sender cannot hold memory without sending.
 type reservation struct {
 	budget       *memoryBudget
+	share        chan struct{}
 	chunks       int
 	hasOverdraft bool
 }
@@ -58,9 +82,21 @@ func (r *reservation) covers(sizeBytes int) bool {
 
 // grow waits for another chunk or for the overdraft. Its only error is errBudgetExhausted.
 func (r *reservation) grow(ctx context.Context) error {
+	if err := r.acquire(ctx, r.share); err != nil || r.hasOverdraft {
+		return err
+	}
+	if err := r.acquire(ctx, r.budget.chunks); err != nil || r.hasOverdraft {
+		<-r.share
+		return err
+	}
+	r.chunks++
+	return nil
+}
+
+// acquire takes a unit of a semaphore, or else the overdraft.
+func (r *reservation) acquire(ctx context.Context, semaphore chan<- struct{}) error {
 	select {
-	case r.budget.chunks <- struct{}{}:
-		r.chunks++
+	case semaphore <- struct{}{}:
 		return nil
 	default:
 	}
@@ -68,8 +104,7 @@ func (r *reservation) grow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, maxBudgetWait)
 	defer cancel()
 	select {
-	case r.budget.chunks <- struct{}{}:
-		r.chunks++
+	case semaphore <- struct{}{}:
 	case r.budget.overdraft <- struct{}{}:
 		r.hasOverdraft = true
 	case <-ctx.Done():
@@ -81,6 +116,7 @@ func (r *reservation) grow(ctx context.Context) error {
 func (r *reservation) release() {
 	for range r.chunks {
 		<-r.budget.chunks
+		<-r.share
 	}
 	if r.hasOverdraft {
 		<-r.budget.overdraft

@@ -100,7 +100,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	memory := reservation{budget: h.budget}
+	memory := h.budget.newReservation(sender)
 	defer memory.release()
 	event, err := receiveEvent(w, r, &memory)
 	if err != nil {

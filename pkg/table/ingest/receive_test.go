@@ -48,6 +48,8 @@ func (pipeNetwork) Addr() net.Addr { return &net.UnixAddr{} }
 type sender struct {
 	*fixture
 	client *http.Client
+	// path is optional.
+	path string
 }
 
 func newSender(t *testing.T, changes ...func(*Options)) sender {
@@ -66,7 +68,8 @@ func newSender(t *testing.T, changes ...func(*Options)) sender {
 
 // send posts a report. contentLength is -1 if it is unknown.
 func (s sender) send(contentLength int64, body ...io.Reader) (status int, header http.Header) {
-	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, "http://table", io.MultiReader(body...))
+	url := "http://table" + s.path
+	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, url, io.MultiReader(body...))
 	if err != nil {
 		s.t.Error(err)
 		return 0, nil
@@ -156,6 +159,41 @@ func TestStalledSendersTimeOut(t *testing.T) {
 		stalled.Wait()
 		s.requireStatus(http.StatusOK, -1, letters(2*testBudgetBytes))
 		s.requireCounts(map[string]int{"accepted": 2, "rejected": 2})
+	})
+}
+
+func TestStalledRouteDoesNotBlockAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stalledPath, otherPath = "/aaaaaaaaaaaaaaaaaaaaaa", "/bbbbbbbbbbbbbbbbbbbbbb"
+		routes, err := ParseRoutes("stalled " + stalledPath + " *\nother " + otherPath + " *")
+		if err != nil {
+			t.Fatal(err)
+		}
+		stalling := newSender(t, func(o *Options) { o.Routes = routes })
+		other := stalling
+		stalling.path, other.path = stalledPath, otherPath
+
+		end := make(chan struct{})
+		defer close(end)
+		var stalled sync.WaitGroup
+		stalled.Go(func() {
+			stalling.requireStatus(http.StatusRequestTimeout, -1, letters(2*testBudgetBytes), stallUntil(end))
+		})
+		synctest.Wait()
+
+		start := time.Now()
+		other.requireStatus(http.StatusOK, -1, letters(testBudgetBytes/2))
+		if waited := time.Since(start); waited > 0 {
+			t.Errorf("the other route waited for %s", waited)
+		}
+		stalled.Wait()
+
+		synctest.Wait()
+		for holder, share := range other.budget.shares {
+			if len(share) > 0 {
+				t.Errorf("%s did not release %d chunks", holder, len(share))
+			}
+		}
 	})
 }
 
