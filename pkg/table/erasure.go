@@ -56,6 +56,9 @@ type Erasure struct {
 	OpaqueBodies int `json:"opaque_bodies,omitempty"`
 	// CoversLateEvents is true if matching events from before the erasure are dropped for [TombstoneLifetime].
 	CoversLateEvents bool `json:"covers_late_events,omitempty"`
+	// KnowsAttributes is true if the filter has metadata attributes, and this or earlier erasures have deleted exchanges
+	// by each. Their names are then not misspelled, even if no exchange has them any more.
+	KnowsAttributes bool `json:"knows_attributes,omitempty"`
 }
 
 // ServerInfo identifies a table server among those that share a catalog.

@@ -113,18 +113,22 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	if !o.isConfirmed && !confirm(command.InOrStdin(), out, "Erase them, including from previous file versions?") {
 		return errors.Join(errors.New("nothing was erased"), fieldErr)
 	}
-	return errors.Join(o.eraseAll(ctx, out, servers, request), fieldErr)
+	var report erasureReport
+	err = o.eraseAll(ctx, out, servers, request, &report)
+	if report.knowsAttributes {
+		return err
+	}
+	return errors.Join(err, fieldErr)
 }
 
 // eraseAll takes one server at a time, so that they do not rewrite the same files. One that fails stops no other.
 func (o *eraseOptions) eraseAll(
-	ctx context.Context, out io.Writer, servers []*openedTable, request table.EraseRequest,
+	ctx context.Context, out io.Writer, servers []*openedTable, request table.EraseRequest, report *erasureReport,
 ) error {
 	if err := eraseSharedReplays(ctx, servers, request); err != nil {
 		return err
 	}
 
-	var report erasureReport
 	var errs []error
 	for _, server := range servers {
 		erasure, err := server.Erase(ctx, request)
@@ -160,12 +164,14 @@ type erasureReport struct {
 	// opaque has a line for each server with opaque bodies. A sum would count those in a shared catalog several times.
 	opaque          []string
 	keepsLateEvents bool
+	knowsAttributes bool
 }
 
 func (r *erasureReport) add(server string, erasure table.Erasure) {
 	r.exchanges += erasure.Exchanges
 	r.files += erasure.Files
 	r.keepsLateEvents = r.keepsLateEvents || !erasure.CoversLateEvents
+	r.knowsAttributes = r.knowsAttributes || erasure.KnowsAttributes
 	for _, place := range erasure.Remains {
 		r.remains = append(r.remains, server+": "+place)
 	}

@@ -136,6 +136,19 @@ func TestEraseReportsRemainsUntilTheyAreGone(t *testing.T) {
 	}
 }
 
+func TestEraseCanBeRepeatedAfterTheLastRowWithAnAttribute(t *testing.T) {
+	source := newTestTable(t)
+	source.addChat(1, "What arrived?", "A parcel.")
+
+	erase := "erase --yes --from " + source.url
+	checkResult(t, runCommand(t, erase+" --where team=risk"), 0, "Erased 1 ")
+	checkResult(t, runCommand(t, erase+" --where team=risk"), 0, "Erased 0 ")
+	// A misspelled name does not become known by being repeated.
+	for range 2 {
+		checkResult(t, runCommand(t, erase+" --where team=risk --where taem=risk"), 2, "unknown column or attribute")
+	}
+}
+
 func TestEraseByTextReadsOtherEncodings(t *testing.T) {
 	source := newTestTable(t)
 	add := func(prefix string) {

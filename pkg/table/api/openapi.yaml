@@ -520,6 +520,9 @@ components:
         covers_late_events:
           type: boolean
           description: Matching events from before the erasure are dropped if they arrive within 14 days.
+        knows_attributes:
+          type: boolean
+          description: This or earlier erasures have deleted exchanges by each metadata attribute of the filter.
         opaque_bodies:
           type: integer
           description: The kept bodies that could be searched for the filter's text only as bytes, such as images.

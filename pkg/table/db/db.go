@@ -255,6 +255,10 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		e.result.Remains = append(e.result.Remains, remains...)
 		return err
 	})
+	if e.result.Exchanges > 0 {
+		db.rememberAttributes(matcher.Filter())
+	}
+	e.result.KnowsAttributes = db.knowsAttributes(matcher.Filter())
 	if others := db.options.Servers - 1; others > 0 && !request.AllServers {
 		e.result.Remains = append(e.result.Remains,
 			fmt.Sprintf("the unflushed exchanges of the other table servers (%d): run erase against each", others))

@@ -43,6 +43,8 @@ type state struct {
 	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
 	Models            []table.Model `json:"models,omitempty"`
 	Chain             chainState    `json:"chain,omitzero"`
+	// ErasedAttributes has the sorted names of the metadata attributes by which exchanges were erased, and no values.
+	ErasedAttributes []string `json:"erased_attributes,omitempty"`
 }
 
 // stateFile keeps the state in memory and on disk. It is safe for concurrent use.
