@@ -19,8 +19,12 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/rest"
+	"knative.dev/pkg/client/injection/ducks/duck/v1/addressable"
 	fakekubeclient "knative.dev/pkg/client/injection/kube/client/fake"
+	fakedynamicclient "knative.dev/pkg/injection/clients/dynamicclient/fake"
 	"knative.dev/pkg/system"
+	servingscheme "knative.dev/serving/pkg/client/clientset/versioned/scheme"
 	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
@@ -42,6 +46,9 @@ type replica struct {
 
 func newReplica(t *testing.T, objects ...kubeObject) *replica {
 	r := &replica{controllerHarness: newControllerHarness(t)}
+	// Let Knative Services be sinks.
+	r.ctx, _ = fakedynamicclient.With(r.ctx, servingscheme.Scheme)
+	r.ctx = addressable.WithDuck(r.ctx)
 	r.putRoot(rootKey)
 	// Create the objects with their resourceVersions, which apply would take for updates.
 	for _, object := range objects {
@@ -191,6 +198,27 @@ func TestOlderSettingsNeverReplaceNewerOnes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The API server can never confirm a reference that is not a valid request, so it must not be an input.
+func TestInvalidSinkReferenceDoesNotFreezeAgents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const invalidRef = "{apiVersion: serving.knative.dev/v1, kind: Service, namespace: a/b, name: archive}"
+		payloads := newLoggerBinding("payloads", withSinkURL,
+			"spec: {logger: {payload: None, delivery: {deadLetterSink: {ref: "+invalidRef+"}}}}")
+		r := newReplica(t, newNamespace(testNamespace), newKnativeService("iris"), payloads)
+		r.server.Confirmer.List = func(ctx context.Context, query settingsserver.Query) ([]metav1.Object, error) {
+			if len(rest.IsValidPathSegmentName(query.Namespace)) > 0 {
+				return nil, errors.New("invalid namespace")
+			}
+			return r.list(ctx, query)
+		}
+
+		var agent pollingAgent
+		if !agent.poll(r) || !strings.Contains(agent.settings, "payload: None") {
+			t.Errorf("got settings %q, want payload: None", agent.settings)
+		}
+	})
 }
 
 func TestSigningKeysRotateUnderTheRoot(t *testing.T) {

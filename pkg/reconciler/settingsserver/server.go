@@ -349,12 +349,16 @@ func (s *Server) buildSettings(
 // whenever a new observer registers, which would needlessly invalidate all ETags for each new Knative Service.
 type singleObserverTracker struct {
 	tracker.Interface
-	// onTrack is called for each sink, just before the resolver reads it.
+	// onTrack is called for each valid sink, just before the resolver reads it.
 	onTrack func(sink tracker.Reference)
 }
 
 // TrackReference implements tracker.Interface.
 func (t singleObserverTracker) TrackReference(sink tracker.Reference, _ any) error {
+	if err := t.Interface.TrackReference(sink, new(servingv1.Service)); err != nil {
+		// The reference is invalid. The resolver does not read it, and the API server could never confirm it.
+		return err
+	}
 	t.onTrack(sink)
-	return t.Interface.TrackReference(sink, new(servingv1.Service))
+	return nil
 }
