@@ -42,8 +42,8 @@ spec:
             inferenceService: {{ .ObjectMeta.Name }}
             namespace: {{ .ObjectMeta.Namespace }}
           # Dynamic settings. The optional "sidenote" ConfigMap in the model's namespace overrides
-          # the settings above without a restart. An empty value changes nothing, and "{}" restores
-          # the defaults.
+          # the settings above without a restart. "{}" restores the defaults. With an empty or invalid
+          # value, running pods keep their last settings, and new pods omit bodies.
           - --settings-url=file:///etc/sidenote/settings
         volumeMounts:
           - {name: sidenote, mountPath: /etc/sidenote}

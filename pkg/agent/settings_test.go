@@ -322,6 +322,30 @@ func TestDynamicSettingsFromConfigMapVolume(t *testing.T) {
 	waitForSettings("the defaults apply again", predictPath, "")
 }
 
+// A new pod has no last settings to keep, and the ones that it cannot read may have turned off payloads.
+func TestStartWithInvalidFileOmitsPayloads(t *testing.T) {
+	for name, settingsYAML := range map[string]string{"empty": "", "invalid": "payload: None\nmode: both"} {
+		t.Run(name, func(t *testing.T) {
+			mountDir := t.TempDir()
+			updateConfigMapVolume(t, mountDir, settingsYAML)
+			h := newHarness(t, agenttest.WithArgs("--settings-url=file://"+mountDir+"/settings"))
+			agenttest.Eventually(t, "the file is counted", func() bool { return h.Status().SettingsErrors == 1 })
+
+			h.Post("/", `{"instances":[]}`)
+			for _, e := range h.Sink.WaitForEvents(2) {
+				checkPayloadOmitted(t, e)
+			}
+
+			updateConfigMapVolume(t, mountDir, "{}")
+			agenttest.Eventually(t, "the defaults apply", func() bool {
+				previousCount := len(h.Sink.Events())
+				h.Post("/", `{"instances":[]}`)
+				return waitForNextExchange(h.Sink, previousCount)[0].Attribute("omitted") == ""
+			})
+		})
+	}
+}
+
 // When a Revision scales from zero, its arguments may be long outdated.
 func TestFirstRequestWaitsForDynamicSettings(t *testing.T) {
 	server := newFakeSettingsServer(t)

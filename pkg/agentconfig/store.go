@@ -72,6 +72,9 @@ func (s *SettingsStore) URL() string { return s.config.SettingsURL }
 // Current returns the effective settings, with defaults applied as in Config.SettingsFor.
 func (s *SettingsStore) Current() Settings { return s.current }
 
+// OmitPayloads turns off payloads until the next valid dynamic settings.
+func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
+
 // Update applies polled dynamic settings and reports whether they differ from those of the previous call. Empty or
 // invalid settings leave the current ones in effect, and "{}" selects the defaults. Repeating the previous input is a
 // no-op, so each error is returned once.

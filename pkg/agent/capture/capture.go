@@ -290,6 +290,7 @@ func (c *Capture) pollSettings(ctx context.Context) {
 		return
 	}
 
+	isFirstPoll := !c.hasPolled
 	settingsYAML, modified, err := c.poller.poll(ctx)
 	if errors.Is(err, errRejected) {
 		c.recordRejection(err)
@@ -304,6 +305,11 @@ func (c *Capture) pollSettings(ctx context.Context) {
 	}
 
 	changed, err := c.settingsStore.Update(settingsYAML)
+	if err != nil && isFirstPoll {
+		// There are no last settings to keep, and the invalid ones may have been meant to turn off payloads.
+		c.settingsStore.OmitPayloads()
+		c.applySettings()
+	}
 	if err != nil {
 		c.recordSettingsError(err)
 	}
