@@ -374,13 +374,18 @@ func TestLostRootIsReportedWithoutRevision(t *testing.T) {
 	c.assertCondition(isvcName, apis.ConditionReady, "True")
 
 	setRoot(settingsroot.Root{PublicKey: "new-root"})
-	c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/RootChanged", "create a new Revision")
+	c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/RootChanged", "injected without a root key")
 	c.assertRevisionCount(1, predictorName)
 
 	// The user's next change updates the agent.
 	c.updateISVC(withModelV2)
 	c.assertCondition(isvcName, v1beta1.AgentCurrent, "True")
 	c.assertEqual("--settings-root", c.agentConfig().SettingsRoot, "new-root")
+
+	setRoot(settingsroot.Root{PublicKey: "newer-root"})
+	c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/RootChanged", "create a new Revision")
+	c.assertCondition(isvcName, v1beta1.AgentCurrent, "False/RootChanged", "restore the previous Secret")
+	c.assertRevisionCount(2, predictorName)
 }
 
 func TestAgentResourcesRespectLimitRange(t *testing.T) {

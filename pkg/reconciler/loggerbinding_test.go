@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package reconciler_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 )
@@ -347,6 +349,18 @@ func TestRolloutProceedsInBatches(t *testing.T) {
 	c.createReadyService("g")
 	c.assertConvergeUpdatesNothing()
 	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "Unknown", revisionFailureMessage)
+}
+
+// An agent without a root key never accepts settings, so each service would need a second Revision.
+func TestRolloutWaitsForRootKey(t *testing.T) {
+	c := newClusterWithServices(t, "a")
+	c.ctx = settingsroot.ToContext(c.ctx, settingsroot.Root{Err: errors.New("the Secret is missing")})
+	c.put(newLoggerBinding(bindingName, rolloutNow))
+	c.assertConvergeUpdatesNothing()
+	c.assertCondition(bindingName, v1alpha1.SubjectsBound, "True", "the Secret is missing")
+
+	c.ctx = settingsroot.ToContext(c.ctx, settingsroot.Root{PublicKey: "root"})
+	c.assertConvergeUpdates("a")
 }
 
 // With a fixed batch size, a rollout to 10,000 Knative Services would take weeks.

@@ -132,6 +132,10 @@ func ReportProblems(name string, template *Template, desired *Agent, problems v1
 	case desired.RootErr != nil:
 		problems.Add(v1beta1.AgentCurrent, "RootLost",
 			fmt.Sprintf("the agents of %s keep their last settings, because %v", name, desired.RootErr))
+	case current.SettingsRoot == "" && desired.SettingsRoot != "":
+		problems.Add(v1beta1.AgentCurrent, "RootChanged",
+			fmt.Sprintf("the agents of %s accept no settings, because they were injected without a root key: "+
+				"create a new Revision", name))
 	case current.SettingsRoot != desired.SettingsRoot:
 		problems.Add(v1beta1.AgentCurrent, "RootChanged",
 			fmt.Sprintf("the agents of %s keep their last settings, because they do not trust the key "+

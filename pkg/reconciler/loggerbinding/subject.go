@@ -140,6 +140,9 @@ func (s *subject) evaluateInjection(ctx context.Context, userTemplate *sidecar.T
 	switch {
 	case !sidecar.RoutesToLatest(service):
 		return waiting("spec.traffic routes no traffic to the latest Revision: " + onNextChange)
+	case s.desiredAgent.RootErr != nil && s.desiredAgent.SettingsRoot == "":
+		// The agent would never accept settings, and only another Revision could repair it.
+		return waiting(fmt.Sprintf("no Revision is created without a root key: %v", s.desiredAgent.RootErr))
 	case isNew:
 		message := action + " immediately, because the Knative Service is not serving yet"
 		return evaluation{state: v1alpha1.SubjectRollingOut, message: message, canInject: true}
