@@ -75,6 +75,16 @@ spec:
           The Secret {{ $labels.namespace }}/settings-root was lost or replaced. Agents keep their last settings.
           Restore the Secret, or create a new Revision of each service whose condition AgentCurrent is false.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsfrozen
+    - alert: SidenoteSettingsWithheld
+      expr: sum by (namespace, component) (increase(sidenote_settings_withheld_total[2m])) > 0
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: Sidenote's {{ $labels.component }} is withholding settings from agents.
+        description: >-
+          The API server does not confirm what a replica has cached. Running agents keep their last settings,
+          and new pods use the settings from when their Revision was created.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingswithheld
   - name: sidenote-table
     rules:
     - alert: SidenoteTableDown
