@@ -63,7 +63,9 @@ func TestOneClientCannotBlockOthers(t *testing.T) {
 			defer func() {
 				close(lister.release)
 				cancel()
-				<-result
+				if err := <-result; err != nil {
+					t.Errorf("serve: %v", err)
+				}
 			}()
 
 			address := listener.Addr().String()
