@@ -76,8 +76,9 @@ spec:
           Restore the Secret, or create a new Revision of each service whose condition AgentCurrent is false.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotesettingsfrozen
     - alert: SidenoteSettingsWithheld
-      expr: sum by (namespace, component) (increase(sidenote_settings_withheld_total[2m])) > 0
-      for: 10m
+      # The range has two samples even if a scrape is missed. With it, the alert needs 10 minutes of withholding.
+      expr: sum by (namespace, component) (increase(sidenote_settings_withheld_total[5m])) > 0
+      for: 15m
       labels: {severity: warning}
       annotations:
         summary: Sidenote's {{ $labels.component }} is withholding settings from agents.
@@ -153,8 +154,11 @@ spec:
           A verification has found {{ $value }} discrepancies. Rows or seals were altered, dropped or added.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableverificationfailed
     - alert: SidenoteTableVerificationNotRunning
-      # A verification that could not run is retried every 10 minutes.
-      expr: sum by (namespace, server) (increase(sidenote_table_verification_errors_total[30m])) > 0
+      # A verification is retried after 10 minutes, but that of a large table can run much longer before it fails.
+      expr: |
+        sum by (namespace, server) (increase(sidenote_table_verification_errors_total[2h])) > 0
+          unless
+        max by (namespace, server) (delta(sidenote_table_verification_timestamp_seconds[2h])) > 0
       for: 1h
       labels: {severity: warning}
       annotations:
