@@ -43,10 +43,10 @@ func newVerifyCommand(backends Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "verify --from LOCATION --key KEY",
 		Short: "Check that the rows of an inference table are those that its server has sealed",
-		Long: `Compare every row in the table's files with the signed seals, and report the rows
-that were altered, dropped or added, and the seals that were. Erasures, retention
-and compaction are not discrepancies. The command changes nothing, and the table
-server may be running.
+		Long: `Compare every row in the table's files with the signed seals, and report rows
+and seals that were altered, dropped or added. Erasures, retention and compaction
+are not discrepancies. The command changes nothing, and the table server may be
+running.
 
 Use your own copy of the public key. Whoever can change the files can also change
 a key that is stored beside them.
