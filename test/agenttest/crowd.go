@@ -17,7 +17,7 @@ import (
 // until the test ends. It skips the test on a system that does not have that address, such as macOS.
 func HoldConnections(t testing.TB, source, address string, count int, prefix string) []net.Conn {
 	t.Helper()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}, Control: shareLocalPort}
 	conns := make([]net.Conn, count)
 	for i := range conns {
 		conn, err := dialer.Dial("tcp", address)
@@ -32,4 +32,14 @@ func HoldConnections(t testing.TB, source, address string, count int, prefix str
 		conns[i] = conn
 	}
 	return conns
+}
+
+// shareLocalPort sets SO_REUSEADDR. The kernel can pick a port that another test has reserved on 127.0.0.1, and without
+// this option that test's server could not listen on all addresses.
+func shareLocalPort(_, _ string, conn syscall.RawConn) error {
+	var optionErr error
+	err := conn.Control(func(fd uintptr) {
+		optionErr = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+	})
+	return errors.Join(err, optionErr)
 }

@@ -73,6 +73,9 @@ func RunQueueProxy(t testing.TB, binary string, pod queueproxy.Pod) *Agent {
 	Eventually(t, "queue-proxy's metrics port is open", func() bool {
 		return acceptsConnections(metricsAddress) || agent.Exited()
 	})
+	if agent.Exited() {
+		t.Fatalf("queue-proxy exited during startup: %s", agent.Logs)
+	}
 	return agent
 }
 
