@@ -52,8 +52,8 @@ func TestAccessibility(t *testing.T) {
 			paths = append(paths, path+"?_format=raw", path+"/resend")
 		}
 	}
-	// Eight fixed pages, one conversation, and three pages for each of three exchanges.
-	const wantPages = 8 + 1 + 3*3
+	// Nine fixed pages, one conversation, and three pages for each of three exchanges.
+	const wantPages = 9 + 1 + 3*3
 	if len(paths) != wantPages {
 		t.Fatalf("got %d pages, want %d: %v", len(paths), wantPages, paths)
 	}
