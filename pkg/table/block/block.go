@@ -197,18 +197,27 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 			footer:          &metadata.Columns[i],
 		})
 	}
+	paths := file.Schema().Columns()
 	for _, column := range table.Columns {
+		for _, leaf := range b.layout[column] {
+			group.chunks[leaf].nullability = newNullability(file.Schema(), column, paths[leaf])
+		}
 		if leaves := b.layout[column]; leaves != nil && group.chunks[leaves[0]].hasRunLengthBooleans() {
 			return formatError(fmt.Sprintf(
 				"column %s has the unsupported encoding RLE: rewrite the file with data pages of version 1",
 				column.Name))
 		}
 	}
+	// A query does not read a chunk that is all NULL, or whose bounds exclude it.
+	timeChunk := group.chunks[b.layout[table.TimeColumn][0]]
+	if timeChunk.NullCount() > 0 {
+		return nullError(table.TimeColumn)
+	}
 	b.rowGroups = append(b.rowGroups, group)
 	b.meta.NumRows += group.numRows
 
 	times := table.TimeRange{Min: 0, Max: table.MaxTimestamp}
-	if earliest, latest, isKnown := group.chunks[b.layout[table.TimeColumn][0]].Bounds(); isKnown {
+	if earliest, latest, isKnown := timeChunk.Bounds(); isKnown {
 		times = table.TimeRange{Min: clampTime(earliest.Int64()), Max: clampTime(latest.Int64())}
 	}
 	b.meta.TimeRange.Min = min(b.meta.TimeRange.Min, times.Min)

@@ -29,6 +29,8 @@ type chunk struct {
 	*parquet.FileColumnChunk
 	metadata *format.ColumnMetaData
 	footer   *format.ColumnChunk
+	// nullability is set only in the chunks of table.Columns.
+	nullability nullability
 	// hasNullCount tells a count of 0 from none. Only an Inspector sets it.
 	hasNullCount bool
 }
@@ -60,8 +62,8 @@ func (c chunk) isFullyIndexed() bool {
 // cursor moves forward through a chunk, and decodes only the pages with a row that it is asked for. It checks each page
 // when it decodes it, so that access to the values cannot panic.
 //
-// A page has one level for each row, or for each entry of a map. The definition level is 1 if there is a value, and the
-// repetition level is 0 where a row begins. The schema check rules out deeper nesting.
+// A page has one level for each row, or for each entry of a map. The cursor reduces the definition level to 1 if there
+// is a value, or else 0. The repetition level is 0 where a row begins. The schema check rules out deeper nesting.
 type cursor struct {
 	src   *source
 	group rowGroup
@@ -83,6 +85,10 @@ type cursor struct {
 	firstRow, endRow int
 	// definitions is nil if the page has no NULL, and repetitions is nil outside a map.
 	definitions, repetitions []byte
+	// reduced is the memory of definitions if the file has other levels than 0 and 1.
+	reduced []byte
+	// hasNullMap is set once a page had a map that is NULL, which reads as an empty one.
+	hasNullMap bool
 	// vector has the page's values. If isIndexed, it is the dictionary, and the page has indexes into it.
 	vector    vector
 	isIndexed bool
@@ -259,6 +265,9 @@ func (c *cursor) loadLevels() error {
 	c.endRow += numRows
 	c.row = c.firstRow - 1
 
+	if err := c.reduceDefinitions(); err != nil {
+		return err
+	}
 	numSet := bytes.Count(c.definitions, []byte{1})
 	areLevelsValid := numSet+bytes.Count(c.definitions, []byte{0}) == len(c.definitions)
 	if !areLevelsValid || c.endRow > c.group.firstRow+c.group.numRows {
@@ -267,6 +276,30 @@ func (c *cursor) loadLevels() error {
 	if numSet == len(c.definitions) {
 		c.definitions = nil
 	}
+	return nil
+}
+
+// reduceDefinitions translates the levels of a file in which other fields are optional than in Sidenote's.
+func (c *cursor) reduceDefinitions() error {
+	n := c.chunk.nullability
+	if n.setLevel == 1 && n.unsetLevel == 0 {
+		return nil
+	}
+	c.reduced = c.reduced[:0]
+	for _, definition := range c.definitions {
+		switch level := int(definition); {
+		case level > n.setLevel:
+			return errCorrupt
+		case level == n.setLevel:
+			c.reduced = append(c.reduced, 1)
+		case level > n.unsetLevel:
+			return nullError(n.column)
+		default:
+			c.hasNullMap = c.hasNullMap || level < n.unsetLevel
+			c.reduced = append(c.reduced, 0)
+		}
+	}
+	c.definitions = c.reduced
 	return nil
 }
 

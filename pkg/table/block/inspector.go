@@ -123,6 +123,9 @@ func (i *Inspector) scanGroup(src *source, group rowGroup, visit func(*table.Exc
 			if forged := c.check.finish(c); forged != "" {
 				i.report("column %s does not match its %s", reader.column.Name, forged)
 			}
+			if c.hasNullMap {
+				i.report("column %s has NULL in place of an empty map", reader.column.Name)
+			}
 		}
 	}
 	return nil
@@ -232,6 +235,10 @@ func (i *Inspector) inspectSchema(src *source) error {
 	for _, field := range i.block.file.Root().Columns() {
 		column, isKnown := table.LookupColumn(strings.ToLower(field.Name()))
 		switch {
+		case isDayColumn(field) && !isSeen[field.Name()]:
+			if err := i.inspectDay(src, field); err != nil {
+				return err
+			}
 		case !isKnown:
 			if err := i.inspectUnknown(src, field); err != nil {
 				return err
@@ -271,6 +278,63 @@ func hasPlainMeaning(column *table.Column, field *parquet.Column) bool {
 	default:
 		return false
 	}
+}
+
+// isDayColumn reports whether a field is what DuckDB and Polars make of the name of a day= directory.
+func isDayColumn(field *parquet.Column) bool {
+	if field.Name()+"=" != DayPrefix || !field.Leaf() || field.Repeated() || field.ID() != 0 {
+		return false
+	}
+	logicalType := field.Type().LogicalType()
+	if logicalType == nil || field.Type().Kind() != parquet.Int32 {
+		return false
+	}
+	_, isDate := logicalType.Value.(*format.DateType)
+	return isDate
+}
+
+// inspectDay accepts a column that only repeats the day in the file's name. No seal covers it, but the times imply it.
+func (i *Inspector) inspectDay(src *source, field *parquet.Column) error {
+	midnight, hasDay := i.name.Day()
+	if !hasDay {
+		return i.inspectUnknown(src, field)
+	}
+	date := int32(table.NewTimestamp(midnight) / day)
+	for _, group := range i.block.rowGroups {
+		isConstant, err := group.chunks[field.Index()].hasOnlyDate(src, group.numRows, date)
+		if err != nil {
+			return err
+		}
+		if !isConstant {
+			i.report("column day does not match the file's directory")
+		}
+	}
+	return nil
+}
+
+// hasOnlyDate reports whether every row, and the chunk's statistics, have a date, which is in days since 1970.
+func (c chunk) hasOnlyDate(src *source, numRows int, date int32) (bool, error) {
+	least, greatest, hasBounds := c.Bounds()
+	if c.NullCount() != 0 || hasBounds && (least.Int32() != date || greatest.Int32() != date) {
+		return false, nil
+	}
+	pages := c.PagesFrom(src)
+	defer pages.Close()
+	for unread := max(c.NumValues(), int64(numRows)); unread > 0; {
+		page, err := pages.ReadPage()
+		if err != nil {
+			return false, err
+		}
+		// These bounds are computed from the values.
+		least, greatest, hasBounds = page.Bounds()
+		isConstant := hasBounds && page.NumNulls() == 0 && least.Int32() == date && greatest.Int32() == date
+		unread -= page.NumValues()
+		parquet.Release(page)
+		if !isConstant {
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 // inspectUnknown accepts a column that Sidenote does not know only if it is all NULL, because no seal covers it.

@@ -99,18 +99,29 @@ type layout map[*table.Column][]int
 var ownLayout, _ = newLayout(schema)
 
 // newLayout checks a file's schema. A file can lack any column but the time, because it may be older than the column.
+// It does not matter which fields are optional, because most engines make all of them so. A cursor refuses the NULLs
+// that a row cannot hold.
 func newLayout(fileSchema *parquet.Schema) (layout, error) {
 	fields := fileSchema.Fields()
 	leaves := make(layout, len(table.Columns))
 	for _, column := range table.Columns {
-		if !slices.ContainsFunc(fields, func(field parquet.Field) bool { return field.Name() == column.Name }) {
+		index := slices.IndexFunc(fields, func(field parquet.Field) bool { return field.Name() == column.Name })
+		if index < 0 {
 			continue
 		}
 		for _, path := range leafPaths(column) {
 			wanted, _ := schema.Lookup(path...)
+			if column.Type == table.TypeMap {
+				entries := fields[index].Fields()
+				if len(entries) != 1 || !entries[0].Repeated() {
+					return nil, wrongTypeError(column)
+				}
+				// Writers choose the name of the repeated group.
+				path[1] = entries[0].Name()
+			}
 			actual, exists := fileSchema.Lookup(path...)
 			if !exists || !isCompatible(actual, wanted) {
-				return nil, formatError("not an inference table file: column " + column.Name + " has the wrong type")
+				return nil, wrongTypeError(column)
 			}
 			leaves[column] = append(leaves[column], actual.ColumnIndex)
 		}
@@ -121,10 +132,45 @@ func newLayout(fileSchema *parquet.Schema) (layout, error) {
 	return leaves, nil
 }
 
+func wrongTypeError(column *table.Column) error {
+	return formatError("not an inference table file: column " + column.Name + " has the wrong type")
+}
+
+func nullError(column *table.Column) error {
+	if column.Type == table.TypeMap {
+		return formatError("not an inference table file: column " + column.Name + " has a NULL key or value")
+	}
+	return formatError("not an inference table file: column " + column.Name + " has a NULL")
+}
+
+// nullability says what the definition levels of a Parquet column mean.
+type nullability struct {
+	column *table.Column
+	// setLevel is the level of a value.
+	setLevel int
+	// unsetLevel is the level of a NULL or an empty map, or -1 if every row must have a value. A lower level is a NULL
+	// map, and one between the two is a NULL that a row cannot hold.
+	unsetLevel int
+}
+
+// newNullability describes a leaf of a file whose schema has passed newLayout.
+func newNullability(fileSchema *parquet.Schema, column *table.Column, path []string) nullability {
+	leaf, _ := fileSchema.Lookup(path...)
+	n := nullability{column: column, setLevel: leaf.MaxDefinitionLevel}
+	switch {
+	case column.Type == table.TypeTimestamp:
+		n.unsetLevel = -1
+	case column.Type == table.TypeMap && leaf.Node.Optional():
+		n.unsetLevel = n.setLevel - 2
+	default:
+		n.unsetLevel = n.setLevel - 1
+	}
+	return n
+}
+
 func isCompatible(actual, wanted parquet.LeafColumn) bool {
 	return actual.Node.Type().Kind() == wanted.Node.Type().Kind() &&
 		actual.MaxRepetitionLevel == wanted.MaxRepetitionLevel &&
-		actual.MaxDefinitionLevel == wanted.MaxDefinitionLevel &&
 		!hasOtherTimeUnit(actual.Node.Type())
 }
 
