@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -134,6 +136,23 @@ func TestQueriesDuringAppendsAndFlushes(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A server accepts events while Run is starting, so some can come first.
+func TestRunDoesNotFlushNewRowsAtItsStart(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		db := openTable(t, Options{Dir: dir, Now: atNoon})
+		check(t, numberedExchange(1).appendTo(t.Context(), db))
+
+		stop := runInBackground(t, db)
+		defer stop()
+		synctest.Wait()
+		checkRows(t, flushedRows(t, dir))
+
+		time.Sleep(DefaultFlushInterval)
+		checkRows(t, flushedRows(t, dir), "x000001: question / answer")
+	})
 }
 
 func TestFlushBetweenSnapshotAndListing(t *testing.T) {

@@ -58,6 +58,8 @@ type DB struct {
 
 	// resumedSegment was the newest segment at Open.
 	resumedSegment uuid.UUID
+	// hasResumedRows is true if the head had unflushed rows when it was opened.
+	hasResumedRows bool
 	// writeLock is held while the bucket is changed.
 	writeLock *semaphore.Weighted
 	// segmentClosed tells Run that a segment is waiting for its flush.
@@ -130,6 +132,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	if db.resumedSegment, err = lastSegment(db.head); err != nil {
 		return err
 	}
+	db.hasResumedRows = db.head.Stats().UnflushedRows > 0
 	if key, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
 		return err
 	}

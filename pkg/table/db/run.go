@@ -84,7 +84,8 @@ func (db *DB) runFlushes(ctx context.Context) {
 	ticker := time.NewTicker(db.options.FlushInterval - margin)
 	defer ticker.Stop()
 
-	isCutDue := true
+	// Without such rows, a cut would only make a tiny block of those that have arrived since Open.
+	isCutDue := db.hasResumedRows
 	retryDelay := minRetryDelay
 	for {
 		var cutErr error
