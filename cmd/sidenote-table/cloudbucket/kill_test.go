@@ -92,7 +92,7 @@ func TestKilledTableStoresEachExchangeOnce(t *testing.T) {
 		for i := range senders {
 			running.Go(func() {
 				defer kill()
-				senders[i].sendUntil(url, senders[i].acknowledged+eventsPerRound)
+				_ = senders[i].sendUntil(url, senders[i].acknowledged+eventsPerRound) // It fails after the kill.
 			})
 		}
 		running.Wait()
