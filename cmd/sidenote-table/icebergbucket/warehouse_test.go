@@ -108,8 +108,8 @@ func (w *warehouse) CommitTable(
 ) (metadata icebergtable.Metadata, location string, err error) {
 	commit := func() (err error) {
 		metadata, location, err = w.Catalog.CommitTable(context.WithoutCancel(ctx), id, requirements, updates)
-		if err != nil && strings.Contains(err.Error(), "requirement failed") {
-			// A REST catalog responds with 409.
+		if err != nil && strings.Contains(strings.ToLower(err.Error()), "requirement failed") {
+			// A REST catalog responds with 409. iceberg-go capitalizes only some of these messages.
 			return errors.Join(icebergtable.ErrCommitFailed, err)
 		}
 		return err
