@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,6 +31,7 @@ type Server struct {
 	Address string
 
 	server *http.Server
+	socket syscall.RawConn
 	wg     sync.WaitGroup
 }
 
@@ -59,6 +61,10 @@ func ServeTLS(t testing.TB, handler http.Handler, cert *tls.Certificate) *Server
 func startServer(t testing.TB, address string, handler http.Handler, cert *tls.Certificate) *Server {
 	t.Helper()
 	listener := listen(t, address)
+	socket, err := listener.(*net.TCPListener).SyscallConn()
+	if err != nil {
+		t.Fatal("failed to get the listener's socket:", err)
+	}
 	scheme := "http"
 	if cert != nil {
 		scheme = "https"
@@ -72,6 +78,7 @@ func startServer(t testing.TB, address string, handler http.Handler, cert *tls.C
 	s := &Server{
 		URL:     scheme + "://" + listener.Addr().String(),
 		Address: listener.Addr().String(),
+		socket:  socket,
 		server: &http.Server{
 			Handler:                      handler,
 			Protocols:                    &protocols,
@@ -100,6 +107,8 @@ func (s *Server) Port() string {
 
 // Close closes the listener and all connections, and waits for the accept loop to return.
 func (s *Server) Close() {
+	// A child process has a copy of the socket from its fork to its exec. Closing ours would leave that one listening.
+	_ = s.socket.Control(func(fd uintptr) { _ = syscall.Shutdown(int(fd), syscall.SHUT_RD) })
 	s.server.Close()
 	s.wg.Wait()
 }

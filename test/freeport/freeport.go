@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
+	"syscall"
 )
 
 // Reserve returns a loopback host:port that refuses connections until a server listens on it.
@@ -17,6 +19,13 @@ import (
 // A port that was merely closed could be given to any other test. Reserve leaves it in TIME_WAIT instead, so Linux
 // does not assign it for a minute. A server can still request it with SO_REUSEADDR, which Go's listeners set.
 func Reserve() (string, error) {
+	// A child process has a copy of the listener from its fork to its exec, which would keep the port in use after the
+	// return. On some other systems, package net takes this lock itself.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
+
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", fmt.Errorf("listen on a free port: %w", err)
