@@ -43,7 +43,7 @@ func ModelURL(models []table.Model, x *table.Exchange) string {
 // IsSameModel reports whether target leads to the model that served an exchange. An IP address or a loopback name is
 // looked up in models. Any other host is taken for the name of a Kubernetes Service. No name is resolved.
 func IsSameModel(models []table.Model, x *table.Exchange, target *url.URL) bool {
-	host := hostOf(target)
+	host := normalizedHost(target)
 	if !egress.IsLoopback(host) && net.ParseIP(host) == nil {
 		return isServiceHost(host, x.Service, x.Namespace) || isServiceHost(host, x.Source, x.Namespace)
 	}
@@ -78,16 +78,16 @@ func isServiceHost(host, name, namespace string) bool {
 }
 
 func isSameEndpoint(a, b *url.URL) bool {
-	areLoopback := egress.IsLoopback(hostOf(a)) && egress.IsLoopback(hostOf(b))
-	isSameHost := areLoopback || hostOf(a) == hostOf(b)
-	return isSameHost && portOf(a) == portOf(b)
+	areLoopback := egress.IsLoopback(normalizedHost(a)) && egress.IsLoopback(normalizedHost(b))
+	isSameHost := areLoopback || normalizedHost(a) == normalizedHost(b)
+	return isSameHost && effectivePort(a) == effectivePort(b)
 }
 
-func hostOf(u *url.URL) string {
+func normalizedHost(u *url.URL) string {
 	return strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
 }
 
-func portOf(u *url.URL) string {
+func effectivePort(u *url.URL) string {
 	switch {
 	case u.Port() != "":
 		return u.Port()

@@ -68,7 +68,7 @@ func newConnectionPool(server *url.URL) *connectionPool {
 			MaxResponseHeaderBytes: maxHeaderBytes,
 		},
 		scheme:  server.Scheme,
-		address: net.JoinHostPort(server.Hostname(), portOf(server)),
+		address: net.JoinHostPort(server.Hostname(), effectivePort(server)),
 	}
 }
 

@@ -242,7 +242,7 @@ func (a *attacker) restoreRow() {
 	a.erased = slices.Delete(a.erased, i, i+1)
 	a.isTouched[x.Salt] = true
 
-	a.tamperedFile = fmt.Sprintf("day=%s/copy-%s.parquet", seal.DayOf(x.Time.Time()), x.Salt)
+	a.tamperedFile = fmt.Sprintf("day=%s/copy-%s.parquet", seal.NewDay(x.Time.Time()), x.Salt)
 	a.write(a.tamperedFile, table.Rows{x})
 	a.want.Added++
 	a.numRestored++

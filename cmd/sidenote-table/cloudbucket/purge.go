@@ -35,14 +35,14 @@ func (b *Bucket) PurgeMatching(ctx context.Context, prefix string, match func(na
 	}
 	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
 	defer cancel()
-	matchKey := func(key *string) bool { return match(b.nameOf(key)) }
+	matchKey := func(key *string) bool { return match(b.trimKeyPrefix(key)) }
 	if err := purge.run(ctx, b.prefix+prefix, matchKey); err != nil {
 		return err
 	}
 	return purge.abortUploads(ctx, b.prefix+prefix, matchKey, b.now())
 }
 
-func (b *Bucket) nameOf(key *string) string {
+func (b *Bucket) trimKeyPrefix(key *string) string {
 	return strings.TrimPrefix(aws.ToString(key), b.prefix)
 }
 

@@ -29,7 +29,7 @@ func (b *Bucket) Sweep(ctx context.Context, search objstore.Search) []error {
 	defer cancel()
 
 	var errs []error
-	mayMatch := func(key *string) bool { return search.MayMatch(b.nameOf(key)) }
+	mayMatch := func(key *string) bool { return search.MayMatch(b.trimKeyPrefix(key)) }
 	for _, prefix := range []string{b.prefix + block.DayPrefix, b.prefix + block.ReplayPrefix} {
 		input := &s3.ListObjectVersionsInput{Bucket: &b.name, Prefix: &prefix}
 		for pages := s3.NewListObjectVersionsPaginator(client, input); pages.HasMorePages(); {
@@ -42,7 +42,7 @@ func (b *Bucket) Sweep(ctx context.Context, search objstore.Search) []error {
 					continue
 				}
 				if err := b.sweepVersion(ctx, client, version, search); err != nil {
-					errs = append(errs, fmt.Errorf("%s: %w", b.nameOf(version.Key), err))
+					errs = append(errs, fmt.Errorf("%s: %w", b.trimKeyPrefix(version.Key), err))
 				}
 			}
 		}

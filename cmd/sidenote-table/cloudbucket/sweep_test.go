@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
 )
 
-// wantRemains erases a text. want is a part of the only remain, or empty for none.
+// wantRemains erases a text, and checks that Remains has one entry that contains want, or none if want is empty.
 func wantRemains(t *testing.T, database *db.DB, text, want string) {
 	t.Helper()
 	erasure, err := database.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: text}})

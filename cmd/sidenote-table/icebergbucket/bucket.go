@@ -165,18 +165,18 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	}
 
 	team := b.tables.cached(name.CatalogTable())
-	if team.versionOf(name) != object.Version {
+	if team.currentVersion(name) != object.Version {
 		var err error
 		if team, err = b.tables.loadIfExists(ctx, name.CatalogTable()); err != nil {
 			return nil, err
 		}
 	}
-	if team == nil || team.versionOf(name) != object.Version {
+	if team == nil || team.currentVersion(name) != object.Version {
 		return nil, replacedError(name)
 	}
 
-	location := team.locationOf(name)
-	content, err := team.storage.OpenCurrent(ctx, keyOf(location))
+	location := team.currentLocation(name)
+	content, err := team.storage.OpenCurrent(ctx, objectKey(location))
 	if errors.Is(err, table.ErrNotFound) {
 		reason := fmt.Sprintf("Iceberg table %s lists this file, but it is missing: restore it", team.name)
 		return nil, b.unlessReplaced(ctx, name, object.Version, &table.UnreadableError{File: location, Reason: reason})
@@ -256,7 +256,7 @@ func (b *Bucket) Delete(ctx context.Context, object objstore.Object) error {
 		if err := b.fallback.Delete(ctx, object); err != nil {
 			return err
 		}
-		if b.tables.cached(name.CatalogTable()).locationOf(name) != "" {
+		if b.tables.cached(name.CatalogTable()).currentLocation(name) != "" {
 			return conflictError(name)
 		}
 		return nil

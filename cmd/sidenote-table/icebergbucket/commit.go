@@ -37,7 +37,7 @@ type change struct {
 
 // put uploads a data file, and commits a change to it.
 func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(io.Writer) error) error {
-	if team.versionOf(c.name) != c.from {
+	if team.currentVersion(c.name) != c.from {
 		return conflictError(c.name)
 	}
 	// PurgeVersions relies on this deadline to tell an abandoned upload from one that is about to be committed.
@@ -51,13 +51,13 @@ func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(
 		return err
 	}
 
-	if err := team.storage.Put(ctx, keyOf(c.to), write); err != nil {
+	if err := team.storage.Put(ctx, objectKey(c.to), write); err != nil {
 		return err
 	}
 
 	err = b.commit(ctx, team, c)
 	if err != nil && !errors.Is(err, errOutcomeUnknown) {
-		if err := team.storage.DeleteCurrent(ctx, keyOf(c.to)); err != nil {
+		if err := team.storage.DeleteCurrent(ctx, objectKey(c.to)); err != nil {
 			b.logger.Warn("failed to delete an uncommitted data file", zap.String("location", c.to), zap.Error(err))
 		}
 	}
@@ -67,8 +67,8 @@ func (b *Bucket) put(ctx context.Context, team *teamTable, c change, write func(
 // commit applies a change, and tries again while other processes commit first. Afterwards List shows the result.
 func (b *Bucket) commit(ctx context.Context, team *teamTable, c change) error {
 	isCommitted := false
-	for attempt := 1; !isCommitted && team.locationOf(c.name) != c.to; attempt++ {
-		if team.versionOf(c.name) != c.from {
+	for attempt := 1; !isCommitted && team.currentLocation(c.name) != c.to; attempt++ {
+		if team.currentVersion(c.name) != c.from {
 			return conflictError(c.name)
 		}
 		if attempt > maxCommitAttempts {
@@ -112,7 +112,7 @@ func (b *Bucket) outcomeUnknown(c change, cause error) error {
 func (b *Bucket) prepareCommit(ctx context.Context, team *teamTable, c change) (*icebergtable.Transaction, error) {
 	var removed, added []string
 	if c.from != "" {
-		removed = append(removed, team.locationOf(c.name))
+		removed = append(removed, team.currentLocation(c.name))
 	}
 	if c.to != "" {
 		added = append(added, c.to)

@@ -38,9 +38,9 @@ func (r maskedReader) IsDeleted(row int) bool {
 	return r.deleted.Contains(uint64(row))
 }
 
-// versionOf returns the empty string if the table does not have the object, or is nil.
-func (t *teamTable) versionOf(name block.Name) string {
-	if location := t.locationOf(name); location != "" {
+// currentVersion returns the empty string if the table does not have the object, or is nil.
+func (t *teamTable) currentVersion(name block.Name) string {
+	if location := t.currentLocation(name); location != "" {
 		return t.versionAt(location)
 	}
 	return ""
@@ -109,7 +109,7 @@ func (t *teamTable) readPositions(
 	if deletes.FileFormat() != iceberg.ParquetFile {
 		return fmt.Errorf("the format %s is not supported: compact the table", deletes.FileFormat())
 	}
-	content, err := t.storage.OpenCurrent(ctx, keyOf(deletes.FilePath()))
+	content, err := t.storage.OpenCurrent(ctx, objectKey(deletes.FilePath()))
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func (b *Bucket) unlessReplaced(ctx context.Context, name block.Name, version st
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err == nil && team.versionOf(name) != version:
+	case err == nil && team.currentVersion(name) != version:
 		return replacedError(name)
 	default:
 		return fault
@@ -120,7 +120,7 @@ func (b *Bucket) hasWorkingTable(ctx context.Context) bool {
 		if err != nil || team.CurrentSnapshot() == nil {
 			return false
 		}
-		manifestList, err := team.storage.OpenCurrent(ctx, keyOf(team.CurrentSnapshot().ManifestList))
+		manifestList, err := team.storage.OpenCurrent(ctx, objectKey(team.CurrentSnapshot().ManifestList))
 		return err == nil && manifestList.Close() == nil
 	})
 }
@@ -135,7 +135,7 @@ func withoutCopies(objects []objstore.Object, tables []*teamTable) []objstore.Ob
 
 // deleteCopy deletes what withoutCopies hides, which must not outlive a change of the block.
 func (b *Bucket) deleteCopy(ctx context.Context, team *teamTable, name block.Name) error {
-	if team.locationOf(name) == "" {
+	if team.currentLocation(name) == "" {
 		return nil
 	}
 	objects, err := b.fallback.List(ctx, name.String())

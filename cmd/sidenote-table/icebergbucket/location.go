@@ -54,8 +54,8 @@ func (t *teamTable) uploadLocation(name block.Name, now time.Time) (string, erro
 	return prefix + strconv.FormatInt(now.UnixNano(), 10) + objstore.Extension, err
 }
 
-// keyOf strips the scheme and the bucket from a location.
-func keyOf(location string) string {
+// objectKey strips the scheme and the bucket from a location.
+func objectKey(location string) string {
 	_, path, _ := strings.Cut(location, "://")
 	_, key, _ := strings.Cut(path, "/")
 	return key

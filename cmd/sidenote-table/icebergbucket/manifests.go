@@ -159,7 +159,7 @@ func stageDanglingDeletes(
 func (t *teamTable) mayApply(ctx context.Context, deletes iceberg.DataFile) bool {
 	if location := deletes.ReferencedDataFile(); location != nil {
 		name, _ := parseLocation(t.name, *location)
-		return t.locationOf(name) == *location
+		return t.currentLocation(name) == *location
 	}
 	hasPath := func(other iceberg.DataFile) bool { return other.FilePath() == deletes.FilePath() }
 	candidates := map[string]bool{}

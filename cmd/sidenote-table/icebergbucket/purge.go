@@ -59,7 +59,7 @@ func (b *Bucket) purgeTable(ctx context.Context, name block.Name) error {
 		return err
 	}
 	// Expiry has deleted manifests and statistics, in which other engines may have put values.
-	return remaining.storage.PurgeMatching(ctx, keyOf(team.Location()+"/metadata/"), func(string) bool { return true })
+	return remaining.storage.PurgeMatching(ctx, objectKey(team.Location()+"/metadata/"), func(string) bool { return true })
 }
 
 // dropHistory removes from the current snapshot what describes rows that are gone, and then expires all other snapshots
@@ -96,7 +96,7 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 	if err != nil {
 		return err
 	}
-	bucketURL := strings.TrimSuffix(prefix, keyOf(prefix))
+	bucketURL := strings.TrimSuffix(prefix, objectKey(prefix))
 	if name.Kind() == block.KindCompacted {
 		// The name does not reveal where the other engine has put the original.
 		prefix = commonPrefix(prefix, team.Location()+"/")
@@ -106,13 +106,13 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 		return candidate == name
 	}
 
-	files, err := team.storage.List(ctx, keyOf(prefix))
+	files, err := team.storage.List(ctx, objectKey(prefix))
 	if err != nil {
 		return err
 	}
 	var recentErr error
 	for _, file := range files {
-		if !hasName(file.Name) || file.Name == keyOf(team.locationOf(name)) {
+		if !hasName(file.Name) || file.Name == objectKey(team.currentLocation(name)) {
 			continue
 		}
 		if _, uploaded := parseLocation(team.name, bucketURL+file.Name); b.now().Sub(uploaded) < cloudbucket.WriteTimeout {
@@ -123,9 +123,9 @@ func (b *Bucket) purgeDataFiles(ctx context.Context, team *teamTable, name block
 			return err
 		}
 	}
-	err = team.storage.PurgeMatching(ctx, keyOf(prefix), func(key string) bool {
+	err = team.storage.PurgeMatching(ctx, objectKey(prefix), func(key string) bool {
 		// The rows of a compacted file can come from any earlier data file of the table.
-		isDataFile := strings.HasPrefix(key, keyOf(team.Location()+"/")) && strings.HasSuffix(key, objstore.Extension)
+		isDataFile := strings.HasPrefix(key, objectKey(team.Location()+"/")) && strings.HasSuffix(key, objstore.Extension)
 		return hasName(key) || name.Kind() == block.KindCompacted && isDataFile
 	})
 	if recentErr != nil {

@@ -85,7 +85,7 @@ func (s *tableSweep) run(ctx context.Context) error {
 	}
 	for _, key := range suspects {
 		if err := s.purgeFile(ctx, key); err != nil {
-			s.remains = append(s.remains, fmt.Errorf("%s may contain it: %w", s.locationOf(key), err))
+			s.remains = append(s.remains, fmt.Errorf("%s may contain it: %w", s.objectLocation(key), err))
 		}
 	}
 	for _, manifest := range s.history.revealing {
@@ -109,8 +109,8 @@ func (t *teamTable) keyPrefixes() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	root := keyOf(strings.TrimSuffix(t.Location(), "/") + "/")
-	if data := path.Dir(keyOf(provider.NewDataLocation("file"))) + "/"; !strings.HasPrefix(data, root) {
+	root := objectKey(strings.TrimSuffix(t.Location(), "/") + "/")
+	if data := path.Dir(objectKey(provider.NewDataLocation("file"))) + "/"; !strings.HasPrefix(data, root) {
 		return []string{root, data}, nil
 	}
 	return []string{root}, nil
@@ -125,7 +125,7 @@ func (s *tableSweep) reload(ctx context.Context) (err error) {
 	}
 	s.referenced = map[string]bool{}
 	for _, file := range s.history.files {
-		s.referenced[keyOf(file.FilePath())] = true
+		s.referenced[objectKey(file.FilePath())] = true
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (s *tableSweep) findSuspects(ctx context.Context, prefixes []string) ([]str
 	// Manifests and statistics describe the files of their snapshot, and expire with it.
 	known := slices.AppendSeq(slices.Collect(maps.Values(s.team.locations)), maps.Keys(s.history.manifests))
 	for _, location := range append(known, s.team.statisticsFiles()...) {
-		delete(candidates, keyOf(location))
+		delete(candidates, objectKey(location))
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(candidates)), func(key string) bool {
 		return !s.mayMatch(key) || !s.isSuspect(ctx, key)
@@ -174,13 +174,13 @@ func (t *teamTable) statisticsFiles() []string {
 	return locations
 }
 
-func (s *tableSweep) locationOf(key string) string {
+func (s *tableSweep) objectLocation(key string) string {
 	root := s.team.Location() + "/"
-	return strings.TrimSuffix(root, keyOf(root)) + key
+	return strings.TrimSuffix(root, objectKey(root)) + key
 }
 
 func (s *tableSweep) mayMatch(key string) bool {
-	name, _ := parseLocation(s.team.name, s.locationOf(key))
+	name, _ := parseLocation(s.team.name, s.objectLocation(key))
 	return s.search.MayMatch(name.String())
 }
 
@@ -228,7 +228,7 @@ func (s *tableSweep) purgeFile(ctx context.Context, key string) error {
 	}
 	_ = content.Close() // Nothing was written.
 
-	switch _, uploaded := parseLocation(s.team.name, s.locationOf(key)); {
+	switch _, uploaded := parseLocation(s.team.name, s.objectLocation(key)); {
 	case uploaded.IsZero():
 		return errors.New("it is an orphan file of another engine: delete it")
 	case s.bucket.now().Sub(uploaded) < cloudbucket.WriteTimeout:

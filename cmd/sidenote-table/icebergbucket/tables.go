@@ -54,8 +54,8 @@ type teamTable struct {
 	connectedAt time.Time
 }
 
-// locationOf returns the empty string if the table does not have the object, or is nil.
-func (t *teamTable) locationOf(name block.Name) string {
+// currentLocation returns the empty string if the table does not have the object, or is nil.
+func (t *teamTable) currentLocation(name block.Name) string {
 	if t == nil {
 		return ""
 	}

@@ -148,7 +148,7 @@ func (a *Auditor) loadSeal(ctx context.Context, t *tally, scope scope, c *chain,
 		t.addUnsalted(s)
 	}
 	for i, group := range s.Groups {
-		if !scope.hasTime(midnightOf(group.Day)) {
+		if !scope.hasTime(dayStart(group.Day)) {
 			continue
 		}
 		entries, err := c.Entries(ctx, s, i)

@@ -37,7 +37,7 @@ func planPasses(rowsByDay map[seal.Day]int, maxRows int) []scope {
 	}
 
 	for _, day := range slices.Sorted(maps.Keys(rowsByDay)) {
-		if midnight := midnightOf(day); numRows > 0 && numRows+rowsByDay[day] > maxRows && midnight > start {
+		if midnight := dayStart(day); numRows > 0 && numRows+rowsByDay[day] > maxRows && midnight > start {
 			endAt(midnight - 1)
 			start = midnight
 			numRows = 0
@@ -48,7 +48,7 @@ func planPasses(rowsByDay map[seal.Day]int, maxRows int) []scope {
 	return scopes
 }
 
-func midnightOf(day seal.Day) table.Timestamp {
+func dayStart(day seal.Day) table.Timestamp {
 	midnight, _ := time.Parse(time.DateOnly, string(day)) // The day is signed, and any time would do.
 	return table.NewTimestamp(midnight)
 }

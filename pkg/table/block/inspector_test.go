@@ -197,7 +197,7 @@ func TestInspectorChecksTheName(t *testing.T) {
 		"no team":         {table.Exchange{Time: noon, Namespace: "a"}, false},
 	}
 	first := &table.Exchange{Time: noon, Namespace: "a", Metadata: risk}
-	file := NewName(PartitionOf(first, "team"), table.TimeRange{Min: noon, Max: noon}, uuid.Nil)
+	file := NewName(NewPartition(first, "team"), table.TimeRange{Min: noon, Max: noon}, uuid.Nil)
 	for name, tc := range tests {
 		_, forgery := inspect(t, file.String(), appendRows(t, table.Rows{first, &tc.row}, maxRowGroupBytes))
 		if (forgery == "") != tc.wantMatch {

@@ -27,7 +27,7 @@ var (
 )
 
 func nameOf(x *table.Exchange, teamBy string) Name {
-	return NewName(PartitionOf(x, teamBy), table.TimeRange{Min: x.Time, Max: x.Time}, segment)
+	return NewName(NewPartition(x, teamBy), table.TimeRange{Min: x.Time, Max: x.Time}, segment)
 }
 
 func teamRow(namespace, team string) *table.Exchange {

@@ -27,8 +27,8 @@ type Partition struct {
 	Team   string
 }
 
-// PartitionOf returns the partition of an exchange.
-func PartitionOf(x *table.Exchange, teamBy string) Partition {
+// NewPartition returns the partition of an exchange.
+func NewPartition(x *table.Exchange, teamBy string) Partition {
 	partition := Partition{Day: truncate(x.Time, day), Namespace: x.Namespace, TeamBy: teamBy}
 	if teamBy != "" {
 		partition.Team = x.Team(teamBy)

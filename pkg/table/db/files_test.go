@@ -38,7 +38,7 @@ func copyBlock(t testing.TB, dir string, count int) {
 	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon), CorrelationID: "copy"}})(&content))
 	for hours := range count {
 		x := &table.Exchange{Time: table.NewTimestamp(noon.Add(-time.Duration(hours) * time.Hour))}
-		name := block.NewName(block.PartitionOf(x, ""), table.TimeRange{Min: x.Time, Max: x.Time}, uuid.New())
+		name := block.NewName(block.NewPartition(x, ""), table.TimeRange{Min: x.Time, Max: x.Time}, uuid.New())
 		path := filepath.Join(dir, name.String())
 		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		check(t, os.WriteFile(path, content.Bytes(), 0o600))

@@ -103,7 +103,7 @@ func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *t
 		}
 	}
 
-	seals := &removalSealer{sealer: r.sealer, files: r.files, kind: seal.KindRetention, cutoff: seal.DayOf(cutoff)}
+	seals := &removalSealer{sealer: r.sealer, files: r.files, kind: seal.KindRetention, cutoff: seal.NewDay(cutoff)}
 	if err := r.seal(ctx, seals, expired, removals); err != nil {
 		return err
 	}

@@ -250,9 +250,9 @@ func (s *sealer) countLosses(now time.Time) []seal.Counts {
 	}
 	totals := make(map[seal.Day]table.Completeness)
 	for _, verdict := range verdicts {
-		total := totals[seal.DayOf(verdict.Day)]
+		total := totals[seal.NewDay(verdict.Day)]
 		total.Merge(verdict)
-		totals[seal.DayOf(verdict.Day)] = total
+		totals[seal.NewDay(verdict.Day)] = total
 	}
 
 	var counts []seal.Counts

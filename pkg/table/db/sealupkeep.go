@@ -210,8 +210,8 @@ func (s *sealer) expire(ctx context.Context, cutoff time.Time) error {
 	}
 	previous := s.current().Checkpoint
 	// A longer retention does not bring days back.
-	checkpoint := seal.Checkpoint{Cutoff: max(previous.Cutoff, seal.DayOf(cutoff))}
-	if checkpoint.Expired, err = s.lastExpired(ctx, files, previous.Expired, seal.DayOf(cutoff)); err != nil {
+	checkpoint := seal.Checkpoint{Cutoff: max(previous.Cutoff, seal.NewDay(cutoff))}
+	if checkpoint.Expired, err = s.lastExpired(ctx, files, previous.Expired, seal.NewDay(cutoff)); err != nil {
 		return err
 	}
 	if checkpoint != previous {
@@ -250,7 +250,7 @@ func (s *sealer) lastExpired(
 		if err != nil {
 			return seal.Link{}, err
 		}
-		if seal.DayOf(found.Time) >= cutoff || slices.ContainsFunc(found.Groups, isRetained) {
+		if seal.NewDay(found.Time) >= cutoff || slices.ContainsFunc(found.Groups, isRetained) {
 			break
 		}
 		last = found.Link()

@@ -116,7 +116,7 @@ func (s sectionSizes) recordBytes() int64 {
 	return s.start(numSections)
 }
 
-func sectionOf(column *table.Column) int {
+func columnSection(column *table.Column) int {
 	switch column.Class {
 	case table.ClassText:
 		return textSection
@@ -131,7 +131,7 @@ func indexColumns() (byID map[uint64]*table.Column, bySection [numSections][]*ta
 	byID = make(map[uint64]*table.Column)
 	for _, column := range table.Columns {
 		byID[uint64(column.ID)] = column
-		bySection[sectionOf(column)] = append(bySection[sectionOf(column)], column)
+		bySection[columnSection(column)] = append(bySection[columnSection(column)], column)
 	}
 	return byID, bySection
 }

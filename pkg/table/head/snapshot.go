@@ -152,7 +152,7 @@ func (r *RowSet) Read(
 	lastSection := shortSection
 	for _, column := range table.Columns {
 		if projection.Includes(column) {
-			lastSection = max(lastSection, sectionOf(column))
+			lastSection = max(lastSection, columnSection(column))
 		}
 	}
 
@@ -187,7 +187,7 @@ type longColumnReader struct {
 }
 
 func (r *longColumnReader) values(at location, visit func(table.Value)) error {
-	section := sectionOf(r.column)
+	section := columnSection(r.column)
 	size := int(at.sizes[section])
 	r.buf = slices.Grow(r.buf[:0], size)[:size]
 	if err := at.segment().read(r.buf, at.offset+at.sizes.start(section)); err != nil {

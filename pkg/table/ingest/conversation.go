@@ -112,21 +112,21 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 		return table.Digest{}, false
 	}
 
-	switch link := c.linkOf(x); link.kind {
+	switch link := c.decodeLink(x); link.kind {
 	case linkComplete:
 		return c.scoped(x, link.digest), true
 	case linkPrevious:
 		predecessor := c.scoped(x, link.digest)
-		return c.conversationOf(predecessor, predecessor), true
+		return c.lookupConversation(predecessor, predecessor), true
 	case linkQuestion, linkPrefill:
-		return c.openingID(x, link, c.answerOf(x, link)), true
+		return c.openingID(x, link, c.decodeAnswer(x, link)), true
 	case linkInput:
-		answer := c.answerOf(x, link)
+		answer := c.decodeAnswer(x, link)
 		return c.openingID(x, link, answer), answer.isResponsesAPI
 	default:
 		// A chat without messages may fetch a response that was generated earlier.
 		fetched := c.scoped(x, responseDigest(x.ResponseID))
-		return c.conversationOf(fetched, c.ownID(x)), hasChatPath(x)
+		return c.lookupConversation(fetched, c.ownID(x)), hasChatPath(x)
 	}
 }
 
@@ -139,7 +139,7 @@ func hasChatPath(x *table.Exchange) bool {
 	return payload.ForPath(x.Path).Operation() == payload.OperationChat
 }
 
-func (c *conversations) linkOf(x *table.Exchange) link {
+func (c *conversations) decodeLink(x *table.Exchange) link {
 	if x.Request == "" {
 		return link{}
 	}
@@ -149,7 +149,7 @@ func (c *conversations) linkOf(x *table.Exchange) link {
 	return newLink(x.Decoder().DecodeRequest(x.RequestBody()))
 }
 
-func (c *conversations) answerOf(x *table.Exchange, link link) answer {
+func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
 	if x.Response == "" || x.HasFailed() {
 		return answer{}
 	}
@@ -167,8 +167,8 @@ func (c *conversations) bodyKey(x *table.Exchange, body string) uint64 {
 	return maphash.Comparable(c.seed, [4]string{x.Namespace, x.Team(c.teamBy), x.Path, body})
 }
 
-// conversationOf returns the conversation of a scoped response ID, or fallback if that is unknown.
-func (c *conversations) conversationOf(response, fallback table.Digest) table.Digest {
+// lookupConversation returns the conversation of a scoped response ID, or fallback if that is unknown.
+func (c *conversations) lookupConversation(response, fallback table.Digest) table.Digest {
 	if id, isKnown := c.byResponse.Get(response); isKnown {
 		return id
 	}

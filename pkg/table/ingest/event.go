@@ -83,7 +83,7 @@ func plausibleTimes(sent, now, latest time.Time) (sentAt, receivedAt time.Time) 
 
 func setEventID(event *table.Event, cloudEvent *cloudevents.Event, attributes attributes) {
 	agent := validName(attributes.text("agentinstance"))
-	sequence := attributes.count("agentsequence")
+	sequence := attributes.integer("agentsequence")
 	if agent == "" || sequence == nil || *sequence == 0 {
 		// A client of KServe's logger can give many exchanges the same ID.
 		event.ID = table.NewDigest(cloudEvent.Source(), cloudEvent.ID(), cloudEvent.Type(), cloudEvent.Time().String())
@@ -110,7 +110,7 @@ func setCommonColumns(x *table.Exchange, cloudEvent *cloudevents.Event, attribut
 	// KServe's logger gives both events the same ID instead.
 	x.CorrelationID = cmp.Or(attributes.text("correlationid"), cloudEvent.ID())
 	x.TraceID, x.SpanID = parseTraceParent(attributes.text("traceparent"))
-	x.SampledRate = attributes.count("sampledrate")
+	x.SampledRate = attributes.integer("sampledrate")
 }
 
 func setRequestColumns(event *table.Event, cloudEvent *cloudevents.Event, attributes attributes) {
@@ -124,7 +124,7 @@ func setRequestColumns(event *table.Event, cloudEvent *cloudevents.Event, attrib
 	x.Model = x.RequestModel
 
 	x.RequestType = cloudEvent.DataContentType()
-	x.RequestJSONBytes = attributes.count("inferenceheaderlen")
+	x.RequestJSONBytes = attributes.integer("inferenceheaderlen")
 	x.RequestOmitted = attributes.text("omitted")
 	x.SetRequestBody(cloudEvent.Data())
 	if x.RequestOmitted == "" {
@@ -135,29 +135,29 @@ func setRequestColumns(event *table.Event, cloudEvent *cloudevents.Event, attrib
 func setResponseColumns(event *table.Event, cloudEvent *cloudevents.Event, attributes attributes) {
 	x := &event.Exchange
 	x.Time = table.NewTimestamp(event.Time)
-	if duration := attributes.count("durationms"); duration != nil && *duration <= maxDuration.Milliseconds() {
+	if duration := attributes.integer("durationms"); duration != nil && *duration <= maxDuration.Milliseconds() {
 		x.DurationMS = duration
 		x.Time = table.NewTimestamp(event.Time.Add(-time.Duration(*duration) * time.Millisecond))
 	}
 	x.ResponseSequence = int64(event.Sequence)
-	x.FirstChunkMS = attributes.count("genaifirstchunkms")
+	x.FirstChunkMS = attributes.integer("genaifirstchunkms")
 	x.Failed = new(event.Kind == table.KindFailure)
-	if status := attributes.count("statuscode"); status != nil {
+	if status := attributes.integer("statuscode"); status != nil {
 		x.Status = *status
 	}
-	x.GRPCStatus = attributes.count("grpcstatus")
+	x.GRPCStatus = attributes.integer("grpcstatus")
 
 	x.Model = attributes.text("genairesponsemodel")
 	x.FinishReason = attributes.text("genaifinishreasons")
 	x.ErrorType = attributes.text("genaierrortype")
-	x.InputTokens = attributes.count("genaiinputtokens")
-	x.CachedTokens = attributes.count("genaicachedtokens")
-	x.CacheWriteTokens = attributes.count("genaicachewritetokens")
-	x.OutputTokens = attributes.count("genaioutputtokens")
-	x.ReasoningTokens = attributes.count("genaireasoningtokens")
+	x.InputTokens = attributes.integer("genaiinputtokens")
+	x.CachedTokens = attributes.integer("genaicachedtokens")
+	x.CacheWriteTokens = attributes.integer("genaicachewritetokens")
+	x.OutputTokens = attributes.integer("genaioutputtokens")
+	x.ReasoningTokens = attributes.integer("genaireasoningtokens")
 
 	x.ResponseType = cloudEvent.DataContentType()
-	x.ResponseJSONBytes = attributes.count("inferenceheaderlen")
+	x.ResponseJSONBytes = attributes.integer("inferenceheaderlen")
 	x.ResponseOmitted = attributes.text("omitted")
 	x.SetResponseBody(cloudEvent.Data())
 	if x.ResponseOmitted == "" {
@@ -216,17 +216,17 @@ func (a attributes) text(name string) string {
 	return text
 }
 
-// count returns an attribute as an integer, or nil if it is absent, negative or something else.
-func (a attributes) count(name string) *int64 {
+// integer returns an attribute as an integer, or nil if it is absent, negative or something else.
+func (a attributes) integer(name string) *int64 {
 	text := a.text(name)
 	if text == "" {
 		return nil
 	}
-	count, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || count < 0 {
+	number, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || number < 0 {
 		return nil
 	}
-	return new(count)
+	return new(number)
 }
 
 // metadata returns the user-defined attributes, those of a tool call, and the list of omitted attributes. Any attribute

@@ -149,7 +149,7 @@ func HashRows(ctx context.Context, set table.RowSet, rows table.Selection, visit
 		}
 		for i, x := range exchanges {
 			entry, hasSalt := hasher.Entry(x)
-			visit(Row{Number: rows[i], Day: DayOf(x.Time.Time()), Entry: entry, HasSalt: hasSalt})
+			visit(Row{Number: rows[i], Day: NewDay(x.Time.Time()), Entry: entry, HasSalt: hasSalt})
 		}
 		rows = rows[length:]
 		sizes = sizes[length:]

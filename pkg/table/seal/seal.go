@@ -64,8 +64,8 @@ func (k Kind) IsRemoval() bool {
 // Day is a date in UTC, such as 2026-12-21. Days sort as strings.
 type Day string
 
-// DayOf returns the day of a time.
-func DayOf(t time.Time) Day {
+// NewDay returns the day of a time.
+func NewDay(t time.Time) Day {
 	return Day(t.UTC().Format(time.DateOnly))
 }
 
