@@ -8,25 +8,22 @@ package main
 import (
 	"errors"
 	"fmt"
+	"log"
 	"os"
 	"strings"
 	"syscall"
 )
 
-// Free disk space required for the Go build cache, the module cache and .cluster.
 const (
-	gibibyte            = 1 << 30
-	minFreeBytesToBuild = 25 * gibibyte
-	minFreeBytesToRun   = 3 * gibibyte
+	gibibyte = 1 << 30
+	// minFreeBytes is the disk space that a running cluster needs for its images, logs and volumes.
+	minFreeBytes = 3 * gibibyte
+	// coldBuildBytes is the disk space that a build needs if Go's build cache and module cache are empty.
+	coldBuildBytes = 25 * gibibyte
 )
 
 // runPreflightChecks returns an error if the cluster cannot run on this host.
 func runPreflightChecks(l layout) error {
-	requiredBytes := uint64(minFreeBytesToRun)
-	if _, err := os.Stat(l.binary("kube-apiserver")); err != nil {
-		requiredBytes = minFreeBytesToBuild
-	}
-
 	var stat syscall.Statfs_t
 	if err := syscall.Statfs(l.rootDir, &stat); err != nil {
 		return fmt.Errorf("statfs %s: %w", l.rootDir, err)
@@ -45,9 +42,17 @@ func runPreflightChecks(l layout) error {
 			len(l.checkoutDir), maxCheckoutPathLength))
 	case strings.ContainsAny(l.checkoutDir, " \t\n\"\\"):
 		return preflightError("the checkout path contains whitespace, quotes or backslashes: clone to another path")
-	case freeBytes < requiredBytes:
+	case freeBytes < minFreeBytes:
 		return preflightError(fmt.Sprintf(
-			"not enough disk space: %d GiB required, %d GiB free", requiredBytes/gibibyte, freeBytes/gibibyte))
+			"not enough disk space: %d GiB required, %d GiB free", minFreeBytes/gibibyte, freeBytes/gibibyte))
+	}
+
+	// This is only a warning, because Go's caches take most of the space, and another checkout may have filled them.
+	_, err := os.Stat(l.binary("kube-apiserver"))
+	needsBuild := err != nil
+	if needsBuild && freeBytes < coldBuildBytes {
+		log.Printf("warning: %d GiB of disk space is free, and the build needs up to %d GiB if Go's caches are empty",
+			freeBytes/gibibyte, coldBuildBytes/gibibyte)
 	}
 	return nil
 }
