@@ -58,6 +58,9 @@ type Server struct {
 	now       func() time.Time
 	logger    *zap.Logger
 
+	// downloadTemplates are the same templates, for files that leave the server.
+	downloadTemplates *template.Template
+
 	// authorize returns the part of the table that the sender of a request may read.
 	authorize func(*http.Request) (table.Querier, error)
 
@@ -93,6 +96,7 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 	}
 	s := &Server{mux: http.NewServeMux(), now: now, logger: cmp.Or(logger, zap.NewNop())}
 	s.templates = s.parseTemplates()
+	s.downloadTemplates = s.parseDownloadTemplates()
 
 	s.registerListRoutes()
 	s.registerValueRoutes()
@@ -158,6 +162,10 @@ func (s *Server) parseTemplates() *template.Template {
 		"tokens":     formatExchangeTokens,
 		"count":      formatCount,
 		"status":     newStatusBadge,
+
+		"isDownload":  func() bool { return false },
+		"inlineStyle": loadInlineStyle,
+		"now":         func() table.Timestamp { return table.NewTimestamp(s.now()) },
 	}
 	return template.Must(template.New("").Funcs(functions).ParseFS(assets, "templates/*.html"))
 }
