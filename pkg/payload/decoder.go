@@ -99,7 +99,7 @@ func (d Decoder) ForResponse(body Body) Decoder {
 }
 
 // Brief returns a decoder that saves time on long histories and large tensors. Its payloads may lack Tools, Tensors,
-// and the Messages between the first few turns and the last user message. The rest is the same, including Input.
+// and the Messages between the first few turns and the user's last words. The rest is the same, including Input.
 func (d Decoder) Brief() Decoder {
 	d.isBrief = true
 	return d

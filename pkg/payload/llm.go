@@ -100,12 +100,13 @@ func collectMessage(c *collector, message gjson.Result, p *Payload) {
 	c.flushMessage(messageRole(message), p)
 }
 
-// collectBriefHistory collects the first turns of a history, and its last user message.
+// collectBriefHistory collects the first turns of a history, and the user messages that Input needs.
 func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 	const briefTurns = 4
 
 	var later Payload
-	var lastUserMessage Message
+	// lastWords has words of the user. lastInserted is a later message that has none.
+	var lastWords, lastInserted Message
 	turns, wasAssistant := 0, false
 	for _, message := range elements(messages) {
 		role := messageRole(message)
@@ -119,12 +120,17 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 		case role == RoleUser && !hasOnlyToolResults(message):
 			later.Messages = later.Messages[:0]
 			collectMessage(c, message, &later)
-			if n := len(later.Messages); n > 0 && later.Messages[n-1].Role == RoleUser {
-				lastUserMessage = later.Messages[n-1]
+			switch last := len(later.Messages) - 1; {
+			case last < 0 || later.Messages[last].Role != RoleUser:
+			case later.Messages[last].OwnWords() == "":
+				lastInserted = later.Messages[last]
+			default:
+				lastWords, lastInserted = later.Messages[last], Message{}
 			}
 		}
 	}
-	p.addMessage(RoleUser, lastUserMessage.Parts...)
+	p.addMessage(RoleUser, lastWords.Parts...)
+	p.addMessage(RoleUser, lastInserted.Parts...)
 }
 
 // hasOnlyToolResults recognises the user messages in which Anthropic's API carries the results of tools.

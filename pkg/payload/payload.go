@@ -202,14 +202,22 @@ type Payload struct {
 	Truncated bool
 }
 
-// Input returns the last user message of a request, or Text if there are no messages.
+// Input returns the last words that the user wrote in a request: see [Message.OwnWords]. Without any, it returns the
+// last user message, or Text if there is none.
 func (p Payload) Input() string {
+	var lastMessage string
 	for _, message := range slices.Backward(p.Messages) {
-		if message.Role == RoleUser {
-			return message.Text()
+		if message.Role != RoleUser {
+			continue
+		}
+		if words := message.OwnWords(); words != "" {
+			return words
+		}
+		if lastMessage == "" {
+			lastMessage = message.Text()
 		}
 	}
-	return p.Text
+	return cmp.Or(lastMessage, p.Text)
 }
 
 // Output returns the texts, the tool calls and the error message of a response, one per line, or Text if there are

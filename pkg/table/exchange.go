@@ -85,8 +85,9 @@ type Exchange struct {
 	// 200. It is _OTHER for an error without a type. NULL if the response contains no error.
 	ErrorType string `json:"error_type,omitempty" column:"27,label" attribute:"genaierrortype"`
 
-	// Input is the readable form of the request. For an LLM it is the last user message. For other models it is the
-	// first 64 KiB of the body, with binary tensors decoded. NULL if the body is not stored or has nothing readable.
+	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
+	// a known client inserted. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if
+	// the body is not stored or has nothing readable.
 	Input string `json:"input,omitempty" column:"28,text"`
 	// Output is the readable form of the response. For an LLM it is the complete generated message, with a stream
 	// reassembled. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if the body is
