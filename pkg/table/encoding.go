@@ -7,6 +7,7 @@ package table
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -104,16 +105,17 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet) (int, error
 	if m.search == nil {
 		return 0, nil
 	}
-	// The text is the last condition.
-	others := Matcher{conditions: m.conditions[:len(m.conditions)-1]}
-	rows, err := others.Select(ctx, set, AllRows(set))
+	rows, err := m.selectWithoutWords(ctx, set, AllRows(set))
 	if err != nil || len(rows) == 0 {
 		return 0, err
 	}
 
+	isOpaque := func(v Value) bool {
+		return slices.ContainsFunc(m.search.terms, func(term *textSearch) bool { return term.cannotRead(v.Text) })
+	}
 	count := 0
 	for _, column := range bodyColumns {
-		opaque, err := set.Match(ctx, column, rows, func(v Value) bool { return m.search.cannotRead(v.Text) })
+		opaque, err := set.Match(ctx, column, rows, isOpaque)
 		if err != nil {
 			return 0, err
 		}

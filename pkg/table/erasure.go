@@ -31,6 +31,10 @@ type EraseRequest struct {
 
 // Validate checks what [Compile] does not. The error matches [ErrInvalid].
 func (r EraseRequest) Validate() error {
+	if r.Filter.Search != "" {
+		return Invalidf("refusing to erase by words in any order: give one phrase as %s instead of %s",
+			TextParameter, SearchParameter)
+	}
 	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
 	if len(r.Filter.Where) == 0 && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
 		return Invalidf("refusing to erase every exchange: give a text, a field or a period")

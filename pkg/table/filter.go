@@ -22,6 +22,9 @@ type Filter struct {
 	// escapes, and line breaks, punctuation or digits between its words are ignored. A body can be in UTF-8, UTF-16 or
 	// Latin-1.
 	Text string
+	// Search has up to MaxSearchTerms words and "quoted phrases". Each must occur as Text does, in any order and in any
+	// column. An erasure does not accept it.
+	Search string
 	// Since and Until bound the time of the exchange. Since is inclusive and Until exclusive. Zero means unbounded.
 	Since, Until time.Time
 	// Scope limits the result to some teams. Nil means all teams.
@@ -38,14 +41,15 @@ type Scope struct {
 
 // The URL parameters of a filter that are not fields.
 const (
-	TextParameter  = "text"
-	SinceParameter = "since"
-	UntilParameter = "until"
+	TextParameter   = "text"
+	SearchParameter = "search"
+	SinceParameter  = "since"
+	UntilParameter  = "until"
 )
 
 // IsFieldParameter reports whether a URL parameter of a filter is the name of a [Field].
 func IsFieldParameter(name string) bool {
-	return name != TextParameter && name != SinceParameter && name != UntilParameter
+	return name != TextParameter && name != SearchParameter && name != SinceParameter && name != UntilParameter
 }
 
 // ParseFilter is the inverse of [Filter.Values]. A time can also be a duration before now, such as 24h or 7d, or a
@@ -62,6 +66,8 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 		switch name {
 		case TextParameter:
 			filter.Text = value
+		case SearchParameter:
+			filter.Search = value
 		case SinceParameter:
 			filter.Since, err = parseTime(name, value, now)
 		case UntilParameter:
@@ -92,6 +98,9 @@ func (f Filter) Values() url.Values {
 	if f.Text != "" {
 		values.Set(TextParameter, f.Text)
 	}
+	if f.Search != "" {
+		values.Set(SearchParameter, f.Search)
+	}
 	if !f.Since.IsZero() {
 		values.Set(SinceParameter, f.Since.UTC().Format(time.RFC3339Nano))
 	}
@@ -99,6 +108,11 @@ func (f Filter) Values() url.Values {
 		values.Set(UntilParameter, f.Until.UTC().Format(time.RFC3339Nano))
 	}
 	return values
+}
+
+// HasWords reports whether the filter has a Text or a Search, and so reads the bodies.
+func (f Filter) HasWords() bool {
+	return f.Text != "" || f.Search != ""
 }
 
 func parseTime(parameter, text string, now time.Time) (time.Time, error) {

@@ -20,8 +20,8 @@ type Matcher struct {
 	filter Filter
 	// conditions must all hold. The cheapest come first.
 	conditions []condition
-	// search is nil for a filter without a text.
-	search *textSearch
+	// search is nil for a filter without words. Its terms are the last conditions.
+	search *Search
 }
 
 // condition holds for a row if any of its columns has a value that satisfies the predicate.
@@ -48,12 +48,15 @@ func Compile(filter Filter) (*Matcher, error) {
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
 	}
-	if filter.Text != "" {
-		var err error
-		if m.search, err = newTextSearch(filter.Text); err != nil {
-			return nil, err
+
+	var err error
+	if m.search, err = NewSearch(filter); err != nil {
+		return nil, err
+	}
+	if m.search != nil {
+		for _, term := range m.search.terms {
+			m.conditions = append(m.conditions, condition{columns: searchedColumns, newPredicate: term.newPredicate})
 		}
-		m.conditions = append(m.conditions, textCondition(m.search))
 	}
 	return m, nil
 }
@@ -61,6 +64,12 @@ func Compile(filter Filter) (*Matcher, error) {
 // Filter returns the filter that m was compiled from.
 func (m *Matcher) Filter() Filter {
 	return m.filter
+}
+
+// selectWithoutWords is Select for the other conditions of a filter that has words.
+func (m *Matcher) selectWithoutWords(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+	others := Matcher{conditions: m.conditions[:len(m.conditions)-len(m.search.terms)]}
+	return others.Select(ctx, set, rows)
 }
 
 // TimeRange returns the times that can match.
@@ -219,9 +228,9 @@ func parseStatusRange(wanted string) (low, high int64, err error) {
 	return low, high, nil
 }
 
-// textCondition searches every string column. Bodies come last: they have most of the bytes, and what a person would
+// searchedColumns are all string columns. Bodies come last: they have most of the bytes, and what a person would
 // search for is often in a shorter column too.
-func textCondition(wanted *textSearch) condition {
+var searchedColumns = func() []*Column {
 	var columns []*Column
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
 		for _, column := range Columns {
@@ -233,6 +242,5 @@ func textCondition(wanted *textSearch) condition {
 			}
 		}
 	}
-
-	return condition{columns: columns, newPredicate: wanted.newPredicate}
-}
+	return columns
+}()

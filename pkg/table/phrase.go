@@ -141,21 +141,27 @@ func newPhraseAutomaton(words []string) *phraseAutomaton {
 }
 
 func (a *phraseAutomaton) occursIn(text string) bool {
+	_, isFound := a.findEnd(text)
+	return isFound
+}
+
+// findEnd returns the position after the first occurrence.
+func (a *phraseAutomaton) findEnd(text string) (int, bool) {
 	if a.longestWord != nil && !a.longestWord.occursIn(text) {
-		return false
+		return 0, false
 	}
 	var search *phraseSearch
 	for position := 0; ; {
 		end, isFound := a.prefilter.find(text, position)
 		if !isFound {
-			return false
+			return 0, false
 		}
 		if search == nil {
 			search = &phraseSearch{automaton: a, text: text, states: make([]uint64, searchSlots*len(a.gapStates))}
 		}
 		position, isFound = search.run(max(position, end-maxPatternBytes), end)
 		if isFound {
-			return true
+			return position, true
 		}
 	}
 }

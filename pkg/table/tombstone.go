@@ -36,7 +36,7 @@ type Tombstone struct {
 // NeedsTombstone reports whether a filter selects a user or a session, and has no condition that a hash cannot stand
 // for, such as a text.
 func (m *Matcher) NeedsTombstone() bool {
-	return m.identityName() != "" && m.filter.Text == "" && m.filter.Scope == nil
+	return m.identityName() != "" && !m.filter.HasWords() && m.filter.Scope == nil
 }
 
 // identityName returns the first name in the filter that is one of identityFields, or the empty string.

@@ -87,7 +87,7 @@ func (p *plan) matcherFor(partition *Partition) *table.Matcher {
 
 // parallelism returns how many partitions can be matched at once.
 func (p *plan) parallelism() int {
-	if p.matcher.Filter().Text != "" {
+	if p.matcher.Filter().HasWords() {
 		return maxParallelReads
 	}
 	return maxParallelScans
