@@ -154,6 +154,9 @@ if [[ ! -d ${install_dir}/vllm/speech ]]; then
   install_vllm "${install_dir}/vllm" || discard vllm
 fi
 
+# Agent frameworks.
+install_venv agents 'pydantic-ai-slim[openai]==2.82.0' langgraph==1.3.6 langchain-openai==1.8.11 openai==3.76.1
+
 # Trace backends.
 # Phoenix fails to start with opentelemetry-sdk 1.46.2. Its own image has 1.45.0.
 install_venv phoenix arize-phoenix==20.26.1 opentelemetry-sdk==1.45.0
