@@ -20,7 +20,10 @@ import (
 // [ErrInvalid], and suggests a name, if the filter uses a metadata attribute that no exchange in its scope has.
 func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	names := slices.Sorted(maps.Keys(filter.Where))
-	names = slices.DeleteFunc(names, func(name string) bool { return !ParseField(name).IsMetadata() })
+	for _, comparison := range filter.Comparisons {
+		names = append(names, comparison.Field)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !Comparison{Field: name}.field().IsMetadata() })
 	if len(names) == 0 {
 		return nil
 	}
@@ -37,10 +40,12 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 	return nil
 }
 
+// maxNameBytes bounds the names that are compared. Senders and callers choose them, and it takes quadratic time.
+const maxNameBytes = 100
+
 // suggestField returns the field whose name is most like a wrong one, or lists the fields if none is similar.
 func suggestField(wrong string, attributes []string) string {
-	// Senders and callers choose the names, and the distance takes quadratic time.
-	const maxNameBytes, maxListedAttributes = 100, 100
+	const maxListedAttributes = 100
 
 	var names []string
 	for _, attribute := range attributes {
@@ -49,8 +54,11 @@ func suggestField(wrong string, attributes []string) string {
 		}
 	}
 	listed := slices.Concat(names[:min(len(names), maxListedAttributes)], ColumnFields())
-	names = append(names, ColumnFields()...)
+	return suggestName(wrong, append(names, ColumnFields()...), listed)
+}
 
+// suggestName returns the name that is most like a wrong one, or the listed names if none is similar.
+func suggestName(wrong string, names, listed []string) string {
 	wrong = strings.ToLower(wrong[:min(len(wrong), maxNameBytes)])
 	distance := func(name string) int {
 		if strings.HasPrefix(name, wrong) { // Such as user for user_id.
@@ -61,7 +69,7 @@ func suggestField(wrong string, attributes []string) string {
 	closest := slices.MinFunc(names, func(a, b string) int {
 		return cmp.Or(cmp.Compare(distance(a), distance(b)), cmp.Compare(a, b))
 	})
-	if 2*distance(closest) > len(wrong) {
+	if wrong == "" || 2*distance(closest) > len(wrong) {
 		return "one of " + strings.Join(listed, ", ")
 	}
 	return closest

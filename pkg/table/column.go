@@ -104,6 +104,11 @@ func (c *Column) IsShort() bool {
 	return c.Class == ClassScalar || c.Class == ClassLabel
 }
 
+// isNumeric reports whether the column's values are in [Value.Int].
+func (c *Column) isNumeric() bool {
+	return c.Type == TypeTimestamp || c.Type == TypeInt || c.Type == TypeBool
+}
+
 // Value is a value of a column that is not NULL. For a map column it is one entry.
 type Value struct {
 	// Int holds a timestamp, an integer, or a boolean as 0 or 1.

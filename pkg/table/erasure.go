@@ -16,7 +16,7 @@ const MaxReasonBytes = 1024
 
 // EraseRequest is the argument of [Store.Erase].
 type EraseRequest struct {
-	// Filter selects the exchanges. It must have a condition.
+	// Filter selects the exchanges. It must have a condition, and none with [NotEqual].
 	Filter Filter
 	// Reason is optional: one line of up to MaxReasonBytes of UTF-8, such as a ticket number. It is stored as written
 	// and cannot be erased, so it must not contain personal data.
@@ -36,8 +36,15 @@ func (r EraseRequest) Validate() error {
 			TextParameter, SearchParameter)
 	}
 	hasPeriod := !r.Filter.Since.IsZero() || !r.Filter.Until.IsZero()
-	if len(r.Filter.Where) == 0 && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
+	hasField := len(r.Filter.Where) > 0 || len(r.Filter.Comparisons) > 0
+	if !hasField && strings.TrimSpace(r.Filter.Text) == "" && !hasPeriod {
 		return Invalidf("refusing to erase every exchange: give a text, a field or a period")
+	}
+	// An event that waits for the other one has NULL where its exchange will have a value: status!=200 matches each
+	// request in flight. A misspelled value would match everything.
+	if negations := r.Filter.negations(); len(negations) > 0 {
+		return Invalidf("refusing to erase by %.100q, which also matches exchanges that have no %.100s yet: "+
+			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
 	isOneLine := utf8.ValidString(r.Reason) && !strings.ContainsFunc(r.Reason, unicode.IsControl)
 	if !isOneLine || len(r.Reason) > MaxReasonBytes {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package table
 
 import (
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -18,6 +19,8 @@ import (
 type Filter struct {
 	// Where maps the name of a [Field] to the value that it must have. A status can also be a class, such as 5xx.
 	Where map[string]string
+	// Comparisons are the conditions with an operator other than [Equal]. A field can have several.
+	Comparisons []Comparison
 	// Text is a phrase of up to MaxPhraseLength characters that occurs in any string or body of the exchange. Case, JSON
 	// escapes, and line breaks, punctuation or digits between its words are ignored. A body can be in UTF-8, UTF-16 or
 	// Latin-1.
@@ -53,10 +56,18 @@ func IsFieldParameter(name string) bool {
 }
 
 // ParseFilter is the inverse of [Filter.Values]. A time can also be a duration before now, such as 24h or 7d, or a
-// date in the time zone of now. Parameters with a blank value are ignored. The error matches [ErrInvalid].
+// date in the time zone of now. Parameters with a blank value are ignored, unless they are comparisons. Conditions on
+// the time become Since and Until, except with [NotEqual]. The error matches [ErrInvalid].
 func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 	var filter Filter
-	for name := range values {
+	var comparisons []Comparison
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if IsComparisonParameter(name) {
+			for _, value := range values[name] {
+				comparisons = append(comparisons, ParameterComparison(name, value))
+			}
+			continue
+		}
 		value := strings.TrimSpace(values.Get(name))
 		if value == "" {
 			continue
@@ -72,6 +83,8 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 			filter.Since, err = parseTime(name, value, now)
 		case UntilParameter:
 			filter.Until, err = parseTime(name, value, now)
+		case TimeColumn.Name:
+			comparisons = append(comparisons, Comparison{Field: name, Operator: Equal, Value: value})
 		default:
 			if filter.Where == nil {
 				filter.Where = make(map[string]string)
@@ -79,6 +92,11 @@ func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 			filter.Where[name] = value
 		}
 		if err != nil {
+			return Filter{}, err
+		}
+	}
+	for _, comparison := range comparisons {
+		if err := filter.addComparison(comparison, now); err != nil {
 			return Filter{}, err
 		}
 	}
@@ -94,6 +112,9 @@ func (f Filter) Values() url.Values {
 	values := make(url.Values)
 	for name, value := range f.Where {
 		values.Set(name, value)
+	}
+	for _, comparison := range f.Comparisons {
+		values.Add(comparison.Parameter())
 	}
 	if f.Text != "" {
 		values.Set(TextParameter, f.Text)
@@ -127,7 +148,9 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 		return now.Add(-age), nil
 	}
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04", time.DateOnly} {
-		if parsed, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+		// As the end of a period, the zero time would mean that there is none.
+		parsed, err := time.ParseInLocation(layout, text, now.Location())
+		if err == nil && (parsed.After(time.Time{}) || parameter == SinceParameter) {
 			return parsed, nil
 		}
 	}
@@ -184,7 +207,7 @@ func ColumnFields() []string {
 
 // MetadataField returns the name of the field for a metadata attribute.
 func MetadataField(attribute string) string {
-	isTaken := !ParseField(attribute).IsMetadata() || !IsFieldParameter(attribute)
+	isTaken := !ParseField(attribute).IsMetadata() || !IsFieldParameter(attribute) || attribute == TimeColumn.Name
 	// The web UI and the API begin their own URL parameters with an underscore.
 	hasReservedPrefix := strings.HasPrefix(attribute, metadataPrefix) || strings.HasPrefix(attribute, "_")
 	if isTaken || hasReservedPrefix {

@@ -30,6 +30,8 @@ type condition struct {
 	predicate func(Value) bool
 	// newPredicate is set instead of predicate if each scan needs a predicate of its own.
 	newPredicate func() func(Value) bool
+	// isNegated makes the condition hold for all other rows instead.
+	isNegated bool
 }
 
 // Compile validates a filter. The error matches [ErrInvalid].
@@ -39,11 +41,21 @@ func Compile(filter Filter) (*Matcher, error) {
 		m.conditions = append(m.conditions, scopeCondition(filter.Scope))
 	}
 	for _, name := range slices.Sorted(maps.Keys(filter.Where)) {
-		equality, err := fieldCondition(name, filter.Where[name])
+		equality, err := Comparison{Field: name, Operator: Equal, Value: filter.Where[name]}.compile()
 		if err != nil {
 			return nil, err
 		}
 		m.conditions = append(m.conditions, equality)
+	}
+	for _, comparison := range filter.Comparisons {
+		if comparison.Operator == Equal {
+			return nil, Invalidf("invalid comparison %.100q: an equality belongs in Where", comparison)
+		}
+		compiled, err := comparison.compile()
+		if err != nil {
+			return nil, err
+		}
+		m.conditions = append(m.conditions, compiled)
 	}
 	if !filter.Since.IsZero() || !filter.Until.IsZero() {
 		m.conditions = append(m.conditions, timeCondition(m.TimeRange()))
@@ -105,6 +117,7 @@ func (m *Matcher) Matches(x *Exchange) bool {
 
 // apply reads each column only in the rows that the columns before it did not match.
 func (c condition) apply(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+	all := rows
 	var matched Selection
 	for i, column := range c.columns {
 		if len(rows) == 0 {
@@ -124,6 +137,9 @@ func (c condition) apply(ctx context.Context, set RowSet, rows Selection) (Selec
 		}
 	}
 	slices.Sort(matched)
+	if c.isNegated {
+		return all.Without(matched), nil
+	}
 	return matched, nil
 }
 
@@ -178,23 +194,6 @@ func scopeCondition(scope *Scope) condition {
 	}
 }
 
-func fieldCondition(name, wanted string) (condition, error) {
-	field := ParseField(name)
-	if wanted == "" {
-		return condition{}, Invalidf("missing value for %s", name)
-	}
-
-	predicate := func(v Value) bool { return v.Key == field.MetadataKey && v.Text == wanted }
-	if column := field.Columns[0]; column.Type == TypeInt || column.Type == TypeBool {
-		low, high, err := parseIntRange(column, wanted)
-		if err != nil {
-			return condition{}, err
-		}
-		predicate = func(v Value) bool { return low <= v.Int && v.Int <= high }
-	}
-	return condition{columns: field.Columns, predicate: predicate}, nil
-}
-
 // parseIntRange returns the inclusive range of stored integers that a filter's value stands for.
 func parseIntRange(column *Column, wanted string) (low, high int64, err error) {
 	if column.Type == TypeBool {
@@ -203,6 +202,9 @@ func parseIntRange(column *Column, wanted string) (low, high int64, err error) {
 		}
 		value := boolValue(wanted == "true")
 		return value.Int, value.Int, nil
+	}
+	if column.Type == TypeTimestamp {
+		return parseTimeRange(wanted)
 	}
 	if column.Name == "status" {
 		return parseStatusRange(wanted)

@@ -47,8 +47,12 @@ type Store interface {
 // Query is the argument of [Querier.Select].
 type Query struct {
 	Filter Filter
-	// OldestFirst returns exchanges in ascending order of their [Key]. The default is descending.
+	// Sort orders the exchanges by a value. Such a query looks at every match before it returns the first.
+	Sort Sort
+	// OldestFirst returns exchanges that Sort does not order in ascending order of their [Key]. The default is descending.
 	OldestFirst bool
+	// After omits the exchanges up to and including a position in this order. It is nil for the first page.
+	After *Position
 	// SkipPending omits the events that still wait for the other event of their exchange.
 	SkipPending bool
 	Projection  Projection

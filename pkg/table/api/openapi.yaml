@@ -9,8 +9,8 @@ info:
   description: |
     Queries and erases the exchanges in an inference table. The API is served on the port of the web UI.
 
-    A parameter must appear at most once, and must have a value. A file that cannot be read never fails a query: it is
-    named under `unreadable`, and the result is then incomplete.
+    A parameter other than a comparison must appear at most once, and must have a value. A file that cannot be read
+    never fails a query: it is named under `unreadable`, and the result is then incomplete.
 servers:
   - url: http://localhost:9080/api/v1
 security:
@@ -24,6 +24,8 @@ paths:
       parameters:
         - $ref: '#/components/parameters/Filter'
         - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Sort'
+        - $ref: '#/components/parameters/After'
         - $ref: '#/components/parameters/OldestFirst'
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
@@ -33,7 +35,7 @@ paths:
     delete:
       operationId: eraseExchanges
       summary: Permanently delete the matching exchanges.
-      description: The filter must have a condition. After an error, the same request finishes the work.
+      description: The filter must have a condition, and none with `!=`. After an error, the same request finishes the work.
       parameters:
         - $ref: '#/components/parameters/Filter'
         - name: _all_servers
@@ -288,6 +290,8 @@ paths:
         - $ref: '#/components/parameters/ReplayName'
         - $ref: '#/components/parameters/Filter'
         - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Sort'
+        - $ref: '#/components/parameters/After'
         - $ref: '#/components/parameters/OldestFirst'
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
@@ -361,6 +365,10 @@ components:
         Conditions that must all hold, each as a parameter of its own, such as `?team=risk&status=5xx&since=24h`. Any
         name other than the three below is a column, `id` for any of the ID columns, or a metadata attribute. Write
         `metadata.NAME` for an attribute that has the name of a column.
+
+        A condition can also compare, as in `?duration_ms>2000&duration_ms<=5000&status!=5xx&time<2026-12-21`. `!=`
+        selects all that `=` does not, including NULL, and is an error for an attribute that no exchange has. `<`, `<=`,
+        `>` and `>=` need a scalar column, and never match NULL.
       schema:
         type: object
         properties:
@@ -373,9 +381,25 @@ components:
       in: query
       description: The maximum number of exchanges, or 0 for all.
       schema: {type: integer, minimum: 0, default: 0}
+    Sort:
+      name: _sort
+      in: query
+      description: >-
+        A scalar column, or `total_tokens` for the sum of input and output tokens. The order is ascending, or descending
+        after a minus sign, as in `-duration_ms`. NULL comes last in both.
+      schema: {type: string}
+    After:
+      name: _after
+      in: query
+      description: >-
+        Continues after the last exchange of the previous page, given as `VALUE:MICROSECONDS-CORRELATION_ID`. `VALUE` is
+        what it was sorted by: an integer, 0 or 1 for a boolean, a percent-encoded string, or nothing for NULL and
+        without `_sort`. `MICROSECONDS` is its time since the Unix epoch.
+      schema: {type: string}
     OldestFirst:
       name: _oldest_first
       in: query
+      description: Reverses the order of the exchanges that `_sort` does not order.
       schema: {type: boolean, default: false}
     Projection:
       name: _projection

@@ -32,6 +32,8 @@ func parseParameters(rawQuery string, allowedOptions []string) (parameters, erro
 	for name, list := range values {
 		isOption := strings.HasPrefix(name, "_")
 		switch {
+		case !isOption && table.IsComparisonParameter(name):
+			// It can be repeated, and ParseFilter ignores none.
 		case name == "" || len(list) != 1 || strings.TrimSpace(list[0]) == "":
 			return parameters{}, table.Invalidf("invalid parameter %q: must appear once, with a value", name)
 		case isOption && !slices.Contains(allowedOptions, name):
@@ -58,12 +60,19 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 	if filter.Scope != nil {
 		return nil, table.Invalidf("a filter with a scope cannot be sent to a table server")
 	}
-	where := filter.Where
-	filter.Where = nil
+	conditions := slices.Clone(filter.Comparisons)
+	for name, value := range filter.Where {
+		conditions = append(conditions, table.Comparison{Field: name, Operator: table.Equal, Value: value})
+	}
+	filter.Where, filter.Comparisons = nil, nil
 	values := filter.Values()
-	for name, value := range where {
-		if field := table.ParseField(name); field.IsMetadata() {
-			name = table.MetadataField(field.MetadataKey)
+	for _, condition := range conditions {
+		if field := table.ParseField(condition.Field); field.IsMetadata() && condition.Field != table.TimeColumn.Name {
+			condition.Field = table.MetadataField(field.MetadataKey)
+		}
+		name, value := condition.Parameter()
+		if table.ParameterComparison(name, value) != condition {
+			return nil, table.Invalidf("invalid condition %.100q: it has more than one operator, or none", condition)
 		}
 		values.Add(name, value)
 	}
@@ -71,7 +80,9 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 }
 
 // queryOptions are the options of a table.Query.
-var queryOptions = []string{limitParameter, oldestFirstParameter, projectionParameter, skipPendingParameter}
+var queryOptions = []string{
+	afterParameter, limitParameter, oldestFirstParameter, projectionParameter, skipPendingParameter, sortParameter,
+}
 
 func encodeQueryOptions(query table.Query) url.Values {
 	values := make(url.Values)
@@ -80,6 +91,12 @@ func encodeQueryOptions(query table.Query) url.Values {
 	values.Set(skipPendingParameter, strconv.FormatBool(query.SkipPending))
 	if query.Projection != table.AllColumns {
 		values.Set(projectionParameter, string(query.Projection))
+	}
+	if query.Sort != (table.Sort{}) {
+		values.Set(sortParameter, query.Sort.String())
+	}
+	if query.After != nil {
+		values.Set(afterParameter, query.Sort.FormatPosition(*query.After))
 	}
 	return values
 }
@@ -100,6 +117,16 @@ func (p parameters) query() (table.Query, error) {
 	}
 	if query.SkipPending, err = p.flag(skipPendingParameter); err != nil {
 		return table.Query{}, err
+	}
+	if query.Sort, err = table.ParseSort(p.options.Get(sortParameter)); err != nil {
+		return table.Query{}, err
+	}
+	if p.options.Has(afterParameter) {
+		after, err := query.Sort.ParsePosition(p.options.Get(afterParameter))
+		if err != nil {
+			return table.Query{}, err
+		}
+		query.After = &after
 	}
 	return query, nil
 }

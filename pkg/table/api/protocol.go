@@ -21,6 +21,7 @@ const Prefix = "/api/v1"
 
 // URL parameters other than the filter. They begin with an underscore, which no field does.
 const (
+	afterParameter       = "_after"
 	allServersParameter  = "_all_servers"
 	asOfParameter        = "_as_of"
 	beforeParameter      = "_before"
@@ -31,6 +32,7 @@ const (
 	projectionParameter  = "_projection"
 	reasonParameter      = "_reason"
 	skipPendingParameter = "_skip_pending"
+	sortParameter        = "_sort"
 	targetParameter      = "_target"
 	tokensByParameter    = "_tokens_by"
 )

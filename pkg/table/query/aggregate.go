@@ -95,7 +95,7 @@ func (a aggregation[T]) computePartition(ctx context.Context, partition *Partiti
 // filterKey returns a string that differs for any two filters that can select different rows.
 func filterKey(matcher *table.Matcher) string {
 	filter := matcher.Filter()
-	key := fmt.Sprintf("%q %q %q %d", filter.Where, filter.Text, filter.Search, matcher.TimeRange())
+	key := fmt.Sprintf("%q %q %q %q %d", filter.Where, filter.Comparisons, filter.Text, filter.Search, matcher.TimeRange())
 	if filter.Scope != nil {
 		key += fmt.Sprintf(" %q", *filter.Scope)
 	}

@@ -12,7 +12,8 @@ SPDX-License-Identifier: Apache-2.0
 // Ordered queries use late materialization. A merger (merge.go) opens partitions only when the order reaches their time
 // range, keeps 16 bytes for each matching row of those that are open, and merges these references. Select (select.go)
 // reads the rows for a batch of references at a time. Conversations (conversations.go) walks the references until it
-// has seen enough conversation IDs for a page, and then sums up their turns in all partitions.
+// has seen enough conversation IDs for a page, and then sums up their turns in all partitions. A Select with a
+// sort gets its references from a ranker (rank.go) instead, which keeps the first rows of a pass over all partitions.
 //
 // Aggregations (aggregate.go, series.go) compute a partial result for each partition and merge them. The partial
 // results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.

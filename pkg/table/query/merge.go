@@ -57,7 +57,7 @@ type cursor struct {
 type reference struct {
 	timedRow
 	cursor *cursor
-	// correlationID is set only if another reference has the same time.
+	// correlationID is set only if another reference has the same time, or by a ranker.
 	correlationID string
 }
 

@@ -53,6 +53,9 @@ func (e *Engine) newPlan(ctx context.Context, filter table.Filter, unreadable *u
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	if err := table.CheckNegations(ctx, e, filter); err != nil {
+		return nil, err
+	}
 
 	snapshot, err := e.source.Snapshot(ctx, matcher)
 	if err != nil {

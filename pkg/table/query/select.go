@@ -34,8 +34,16 @@ func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 			yield(nil, table.Invalidf("invalid limit %d: must be positive, or 0 for no limit", query.Limit))
 			return
 		}
+		if err := query.Sort.Validate(); err != nil {
+			yield(nil, err)
+			return
+		}
 
-		s := &selector{engine: e, query: query, yield: yield}
+		s := &selector{engine: e, query: query, yield: yield, last: query.After}
+		if query.Sort.By == table.TimeColumn.Name {
+			s.query.Sort = table.Sort{}
+			s.query.OldestFirst = !query.Sort.IsDescending
+		}
 		for attempt := 1; ; attempt++ {
 			returnedBefore := s.returned
 			err := s.run(ctx)
@@ -62,16 +70,16 @@ type selector struct {
 
 	unreadable unreadableFiles
 	returned   int
-	// lastKey is the key of the last returned exchange, or nil.
-	lastKey *table.Key
-	// isKeySplit is true if the next row has lastKey too, so that resuming after that key would lose it.
+	// last is the position of the last returned exchange, or else the query's cursor, or nil.
+	last *table.Position
+	// isKeySplit is true if the next row has the last key too, so that resuming after that key would lose it.
 	isKeySplit bool
 }
 
 // errPurged ends a run whose snapshot may have erased rows.
 var errPurged = fmt.Errorf("exchanges were erased during the query: %w", table.ErrConflict)
 
-// run yields the exchanges after lastKey from one snapshot. It returns nil if there are no more or the caller stopped.
+// run yields the exchanges after the last from one snapshot. It returns nil if there are no more or the caller stopped.
 func (s *selector) run(ctx context.Context) error {
 	purged := s.engine.purges.next()
 	p, err := s.engine.newPlan(ctx, s.query.Filter, &s.unreadable)
@@ -83,11 +91,7 @@ func (s *selector) run(ctx context.Context) error {
 		p.partitions = slices.DeleteFunc(p.partitions, func(partition Partition) bool { return partition.IsPending })
 	}
 
-	order := newestFirst
-	if s.query.OldestFirst {
-		order = oldestFirst
-	}
-	reader := &batchReader{merger: newMerger(p, order, s.lastKey), projection: s.query.Projection}
+	reader := s.newReader(p)
 	defer reader.close()
 	// A caller can stall for a day, and open files would keep the erased bytes on the disk.
 	defer context.AfterFunc(purged, reader.close)()
@@ -114,6 +118,24 @@ func (s *selector) run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (s *selector) newReader(p *plan) *batchReader {
+	order := newestFirst
+	if s.query.OldestFirst {
+		order = oldestFirst
+	}
+	reader := &batchReader{projection: s.query.Projection}
+	switch {
+	case s.query.Sort != table.Sort{}:
+		reader.merger = &merger{plan: p}
+		reader.ranker = newRanker(p, s.query.Sort, order, s.last, max(s.query.Limit-s.returned, 0))
+	case s.last != nil:
+		reader.merger = newMerger(p, order, new(s.last.Key))
+	default:
+		reader.merger = newMerger(p, order, nil)
+	}
+	return reader
 }
 
 // endAfter keeps later snapshots from extending the query. A replay would otherwise go on to its own requests.
@@ -143,13 +165,13 @@ func (s *selector) yieldBatch(purged context.Context, b batch) (hasStopped bool,
 		if x == nil {
 			continue
 		}
-		key := x.Key()
+		position := s.query.Sort.Position(x)
 		if purged.Err() != nil {
-			s.isKeySplit = s.lastKey != nil && *s.lastKey == key
+			s.isKeySplit = s.last != nil && s.last.Key == position.Key
 			return true, errPurged
 		}
 		s.returned++
-		s.lastKey = &key
+		s.last = &position
 		if !s.yield(x, nil) {
 			return true, nil
 		}
@@ -174,6 +196,8 @@ type batchReader struct {
 	mu sync.Mutex
 	// merger is nil once the reader is closed.
 	merger *merger
+	// ranker is nil for a query in the order of the keys.
+	ranker *ranker
 }
 
 // next returns up to count rows, and none only at the end. The error is errPurged if the reader is closed.
@@ -185,7 +209,7 @@ func (r *batchReader) next(ctx context.Context, count int) (batch, error) {
 		return batch{}, errPurged
 	}
 
-	refs, err := m.peek(ctx, count)
+	refs, err := r.peek(ctx, count)
 	if err != nil || len(refs) == 0 {
 		return batch{}, err
 	}
@@ -198,6 +222,13 @@ func (r *batchReader) next(ctx context.Context, count int) (batch, error) {
 	isKeySplit := count < len(m.queue) && m.queue[count].hasSameKey(m.queue[count-1])
 	m.consume(count)
 	return batch{exchanges: exchanges, isFull: count < len(refs), isKeySplit: isKeySplit}, nil
+}
+
+func (r *batchReader) peek(ctx context.Context, count int) ([]reference, error) {
+	if r.ranker != nil {
+		return r.ranker.peek(ctx, r.merger, count)
+	}
+	return r.merger.peek(ctx, count)
 }
 
 func (r *batchReader) close() {

@@ -1,0 +1,247 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Operator says how a [Comparison] compares.
+type Operator string
+
+// Values of Operator.
+const (
+	Equal          Operator = "="
+	NotEqual       Operator = "!="
+	Less           Operator = "<"
+	LessOrEqual    Operator = "<="
+	Greater        Operator = ">"
+	GreaterOrEqual Operator = ">="
+)
+
+// operators has each operator before those that it begins with.
+var operators = []Operator{NotEqual, LessOrEqual, GreaterOrEqual, Equal, Less, Greater}
+
+// Comparison is a condition on a [Field] or on the time, such as duration_ms>2000. It is written the same way in URLs,
+// in the search box of the web UI, and in --where.
+//
+// NotEqual selects exactly the exchanges that Equal does not, so it includes those in which the field is NULL. No other
+// operator matches NULL. Strings are ordered by their bytes, and false is less than true. A status class and a date are
+// ranges: status>4xx begins at 500. Metadata attributes and the field id have no order.
+type Comparison struct {
+	Field    string
+	Operator Operator
+	Value    string
+}
+
+// ParseComparison splits a text at its first operator, and trims the spaces around that. It checks neither the field
+// nor the value. The error matches [ErrInvalid].
+func ParseComparison(text string) (Comparison, error) {
+	c := splitComparison(text)
+	c.Value = strings.TrimSpace(c.Value)
+	if c.Field == "" || c.Value == "" {
+		return Comparison{}, Invalidf(
+			"invalid condition %.100q: must be NAME=VALUE, or the same with !=, <, <=, > or >=", text)
+	}
+	return c, nil
+}
+
+// splitComparison returns the zero value if the text has no operator.
+func splitComparison(text string) Comparison {
+	for i := range text {
+		for _, operator := range operators {
+			if value, isFound := strings.CutPrefix(text[i:], string(operator)); isFound {
+				return Comparison{Field: strings.TrimSpace(text[:i]), Operator: operator, Value: value}
+			}
+		}
+	}
+	return Comparison{}
+}
+
+// String is the inverse of [ParseComparison].
+func (c Comparison) String() string {
+	return c.Field + string(c.Operator) + c.Value
+}
+
+// Parameter returns the URL parameter that a query string with this comparison is parsed into, which is split at the
+// equals sign of the operator. So status!=200 has the name "status!", and duration_ms>2000 is a name without a value.
+func (c Comparison) Parameter() (name, value string) {
+	if prefix, hasEqualsSign := strings.CutSuffix(string(c.Operator), "="); hasEqualsSign {
+		return c.Field + prefix, c.Value
+	}
+	return c.String(), ""
+}
+
+// IsComparisonParameter reports whether the name of a URL parameter has an operator other than [Equal]. Such a
+// parameter can appear several times, and can lack a value.
+func IsComparisonParameter(name string) bool {
+	return strings.ContainsAny(name, "<>") || strings.Contains(name+"=", string(NotEqual))
+}
+
+// ParameterComparison is the inverse of [Comparison.Parameter].
+func ParameterComparison(name, value string) Comparison {
+	if value == "" && splitComparison(name).Operator != "" {
+		return splitComparison(name)
+	}
+	return splitComparison(name + "=" + value)
+}
+
+// holds reports whether an operator other than NotEqual accepts the result of comparing a stored value with its operand.
+func (o Operator) holds(order int) bool {
+	switch o {
+	case Less:
+		return order < 0
+	case LessOrEqual:
+		return order <= 0
+	case Greater:
+		return order > 0
+	case GreaterOrEqual:
+		return order >= 0
+	default:
+		return order == 0
+	}
+}
+
+// field is [ParseField], but also knows the time.
+func (c Comparison) field() Field {
+	if c.Field == TimeColumn.Name {
+		return Field{Columns: []*Column{TimeColumn}}
+	}
+	return ParseField(c.Field)
+}
+
+func (c Comparison) validate() error {
+	hasOrder := c.Operator != Equal && c.Operator != NotEqual
+	switch {
+	case c.Field == "":
+		return Invalidf("missing field in %.100q: write a condition such as duration_ms>2000", c)
+	case !slices.Contains(operators, c.Operator):
+		return Invalidf("invalid operator %q for %s: must be =, !=, <, <=, > or >=", c.Operator, c.Field)
+	case c.Value == "":
+		return Invalidf("missing value for %s", c.Field)
+	case !hasOrder:
+		return nil
+	case strings.ContainsAny(c.Value[:1], "<=>"):
+		return Invalidf("invalid operator in %.100q: must be =, !=, <, <=, > or >=", c)
+	case c.Field == anyIDField:
+		return Invalidf("cannot compare id with %s, because it stands for several columns: name one of them", c.Operator)
+	case c.field().IsMetadata():
+		return Invalidf("cannot compare %.100q with %s, which needs a scalar column: use %s",
+			c.Field, c.Operator, suggestName(c.Field, scalarColumnNames(), scalarColumnNames()))
+	default:
+		return nil
+	}
+}
+
+func (c Comparison) compile() (condition, error) {
+	if err := c.validate(); err != nil {
+		return condition{}, err
+	}
+
+	field := c.field()
+	predicate := func(v Value) bool {
+		return v.Key == field.MetadataKey && c.Operator.holds(strings.Compare(v.Text, c.Value))
+	}
+	if column := field.Columns[0]; column.isNumeric() {
+		low, high, err := parseIntRange(column, c.Value)
+		if err != nil {
+			return condition{}, err
+		}
+		predicate = func(v Value) bool {
+			nearest := min(max(v.Int, low), high)
+			return c.Operator.holds(cmp.Compare(v.Int, nearest))
+		}
+	}
+	return condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == NotEqual}, nil
+}
+
+// addComparison adds a comparison that a user wrote. One of the time narrows Since and Until if it can, because files
+// are skipped, charts drawn and tombstones made by those.
+func (f *Filter) addComparison(c Comparison, now time.Time) error {
+	if err := c.validate(); err != nil {
+		return err
+	}
+	if c.Field != TimeColumn.Name {
+		f.Comparisons = append(f.Comparisons, c)
+		return nil
+	}
+
+	start, end, err := parsePeriod(c.Value, now)
+	if err != nil {
+		return err
+	}
+	switch c.Operator {
+	case Equal:
+		f.narrow(start, end)
+	case NotEqual:
+		c.Value = start.UTC().Format(time.RFC3339Nano) + "/" + end.UTC().Format(time.RFC3339Nano)
+		f.Comparisons = append(f.Comparisons, c)
+	case Less:
+		f.narrow(time.Time{}, start)
+	case LessOrEqual:
+		f.narrow(time.Time{}, end)
+	case Greater:
+		f.narrow(end, time.Time{})
+	case GreaterOrEqual:
+		f.narrow(start, time.Time{})
+	}
+	return nil
+}
+
+// narrow intersects the filter's period with another. Zero means unbounded.
+func (f *Filter) narrow(since, until time.Time) {
+	if since.After(f.Since) {
+		f.Since = since
+	}
+	if !until.IsZero() && (f.Until.IsZero() || until.Before(f.Until)) {
+		f.Until = until
+	}
+}
+
+// parsePeriod returns the period that a value of the time stands for, without its end: START/END, a whole day for a
+// date, and otherwise one microsecond.
+func parsePeriod(text string, now time.Time) (start, end time.Time, err error) {
+	startText, endText, hasEnd := strings.Cut(text, "/")
+	if start, err = parseTime(TimeColumn.Name, startText, now); err != nil {
+		return time.Time{}, time.Time{}, err
+	}
+	if hasEnd {
+		end, err = parseTime(TimeColumn.Name, endText, now)
+		return start, end, err
+	}
+	if _, err := time.Parse(time.DateOnly, text); err == nil {
+		return start, start.AddDate(0, 0, 1), nil
+	}
+	return start, start.Add(time.Microsecond), nil
+}
+
+// parseTimeRange accepts only RFC 3339, because [Compile] has neither a clock nor a time zone.
+func parseTimeRange(text string) (low, high int64, err error) {
+	for part := range strings.SplitSeq(text, "/") {
+		if _, err := time.Parse(time.RFC3339, part); err != nil {
+			return 0, 0, Invalidf("invalid value %.100q for time: must be a time such as 2026-12-21T14:00:00Z", text)
+		}
+	}
+	start, end, err := parsePeriod(text, time.Time{})
+	if err == nil && !start.Before(end) {
+		err = Invalidf("invalid value %.100q for time: the start must be before the end", text)
+	}
+	return start.UnixMicro(), end.UnixMicro() - 1, err
+}
+
+// CheckNegations is [CheckFields] for the conditions with [NotEqual] alone. A query must pass it before it runs,
+// because a misspelled name in such a condition would select every exchange.
+func CheckNegations(ctx context.Context, querier Querier, filter Filter) error {
+	return CheckFields(ctx, querier, Filter{Comparisons: filter.negations(), Scope: filter.Scope})
+}
+
+func (f Filter) negations() []Comparison {
+	return slices.DeleteFunc(slices.Clone(f.Comparisons), func(c Comparison) bool { return c.Operator != NotEqual })
+}
