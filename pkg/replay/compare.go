@@ -7,6 +7,7 @@ package replay
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,18 +16,21 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// The tolerances of [DefaultComparer].
 const (
-	// movedLabelShare is how much a label has changed if only its rank is different.
-	movedLabelShare = 0.5
-	// reorderedTextShare is how much a text has changed at least, as when its words only moved.
-	reorderedTextShare = 0.1
+	DefaultTolerance         = 0.0001
+	DefaultAbsoluteTolerance = 0.0001
 )
+
+// movedLabelShare is how much a label has changed if only its rank is different.
+const movedLabelShare = 0.5
 
 // Comparer compares two responses by their meaning. Two values are compared as the first of these kinds that both are,
 // and are equivalent under its condition:
 //
 //	embeddings     the angle between them is small
-//	numbers        integers are equal, because they may be IDs; others are within the tolerance
+//	numbers        whole numbers are equal, because they may be labels or IDs; others are within a tolerance
+//	probabilities  they are equivalent as numbers, and the same one is the greatest
 //	tool calls     the names and arguments are the same, in any order
 //	ranked labels  the ranks are the same, and the scores are within the tolerance
 //	named outputs  those with the same name are equivalent, in any order
@@ -34,20 +38,31 @@ const (
 //	objects        the fields are equivalent, in any order
 //	texts          the words are the same
 //
-// A value that was redacted in the recorded response is not compared.
+// Numbers that an LLM wrote have no tolerance. A value that was redacted in the recorded response is not compared.
 type Comparer struct {
 	// Tolerance is the relative difference up to which floating-point numbers are equal, from 0 to 1.
 	Tolerance float64
+	// AbsoluteTolerance is the difference up to which they are equal too. Near 0, relative differences mean little.
+	AbsoluteTolerance float64
 	// IgnoredFields are the dotted paths of JSON fields that are not compared, such as request.id.
 	IgnoredFields []string
+}
+
+// DefaultComparer returns the Comparer that "sidenote replay" uses without flags.
+func DefaultComparer() Comparer {
+	return Comparer{Tolerance: DefaultTolerance, AbsoluteTolerance: DefaultAbsoluteTolerance}
 }
 
 // Difference describes how two responses differ.
 type Difference struct {
 	// Share is how much of the response changed, from 0 for equivalent responses to 1.
 	Share float64
+	// Severity is that of the most severe change.
+	Severity Severity
+	// Before and Now show the first such change, each in one line. They are empty for equivalent responses.
+	Before, Now string
 	// MaxRelativeError is the largest relative difference between two floating-point numbers, from 0 to 1. It includes
-	// those within the tolerance.
+	// those within the relative tolerance, but not those within the absolute one.
 	MaxRelativeError float64
 	// Fields are the sorted, dotted paths of the JSON fields that changed.
 	Fields []string
@@ -62,23 +77,27 @@ func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 	}
 	state := comparison{Comparer: c}
 	state.compareValues("", responseValue(recorded), responseValue(replayed))
-	return Difference{
+	difference := Difference{
+		Severity:         state.worst.severity,
 		Share:            state.changed / float64(max(state.compared, 1)),
 		MaxRelativeError: state.maxRelativeError,
 		Fields:           slices.Sorted(maps.Keys(state.changedFields)),
 		IsRedacted:       state.hasRedactedValue && state.compared == 0,
 	}
+	if difference.Share > 0 {
+		difference.Before, difference.Now = state.worst.excerpts(recorded.Output, replayed.Output)
+	}
+	return difference
 }
 
-// responseValue returns the part of a response that is compared, as a tree of JSON values and toolCalls.
+// responseValue returns the part of a response that is compared, as a generation or a tree of JSON values.
 func responseValue(x *table.Exchange) any {
 	decoder := x.Decoder()
 	body := x.ResponseBody()
 	// KServe's logger does not report the path, so only the body can tell a chat.
 	hasMessages := x.Path == "" && len(decoder.DecodeResponse(body).Messages) > 0
 	if hasMessages || generatesText(decoder) {
-		text, calls := splitToolCalls(x.Output)
-		return []any{text, calls}
+		return newGeneration(x.Output)
 	}
 	return decoder.ResponseValue(body)
 }
@@ -88,73 +107,97 @@ func generatesText(decoder payload.Decoder) bool {
 	return operation == payload.OperationChat || operation == payload.OperationTextCompletion
 }
 
-// toolCall is a call of a tool with its parsed arguments.
-type toolCall struct {
-	name      string
-	arguments any
-}
-
-// splitToolCalls separates the lines of the form name(JSON) from the rest of an LLM's output.
-func splitToolCalls(output string) (text string, calls []toolCall) {
-	var textLines []string
-	for line := range strings.Lines(output) {
-		line = strings.TrimSpace(line)
-		if call, isCall := parseToolCall(line); isCall {
-			calls = append(calls, call)
-		} else {
-			textLines = append(textLines, line)
-		}
-	}
-	return strings.Join(textLines, "\n"), calls
-}
-
-func parseToolCall(line string) (toolCall, bool) {
-	line, isClosed := strings.CutSuffix(line, ")")
-	name, rawArguments, isOpened := strings.Cut(line, "(")
-	if !isOpened || !isClosed {
-		return toolCall{}, false
-	}
-	arguments, isJSON := payload.JSONValue(rawArguments)
-	return toolCall{name: name, arguments: arguments}, isJSON
-}
-
 // comparison walks two trees, and sums up how much their leaves changed.
 type comparison struct {
 	Comparer
-	// path has the field names from the root to the current value.
-	path []string
+	// path has the field names and list indexes from the root to the current value.
+	path []pathElement
 
 	compared         int
 	changed          float64
 	changedFields    map[string]bool
 	maxRelativeError float64
 	hasRedactedValue bool
+	// worst is the first of the most severe changes.
+	worst change
 }
 
-// record counts one leaf, which changed by a share from 0 to 1.
-func (c *comparison) record(share float64) {
+// pathElement is the name of a field, or else the index in a list.
+type pathElement struct {
+	isField bool
+	field   string
+	index   int
+}
+
+// descend calls compare with one more element in the path.
+func (c *comparison) descend(element pathElement, compare func()) {
+	c.path = append(c.path, element)
+	compare()
+	c.path = c.path[:len(c.path)-1]
+}
+
+// fieldPath returns the path without indexes, such as outputs.data.
+func (c *comparison) fieldPath() string {
+	var fields []string
+	for _, element := range c.path {
+		if element.isField {
+			fields = append(fields, element.field)
+		}
+	}
+	return strings.Join(fields, ".")
+}
+
+// location returns the path with indexes, such as outputs[1].data[17].
+func (c *comparison) location() string {
+	var location strings.Builder
+	for _, element := range c.path {
+		if element.isField {
+			location.WriteString("." + element.field)
+		} else {
+			fmt.Fprintf(&location, "[%d]", element.index)
+		}
+	}
+	return strings.TrimPrefix(location.String(), ".")
+}
+
+// recordSame counts one leaf that has not changed.
+func (c *comparison) recordSame() {
+	c.compared++
+}
+
+// recordChange counts one leaf, which changed from a to b by a share above 0 and up to 1.
+func (c *comparison) recordChange(share float64, severity Severity, a, b any) {
 	c.compared++
 	c.changed += share
-	if share > 0 && len(c.path) > 0 {
+	c.noteSeverity(severity, a, b)
+	if field := c.fieldPath(); field != "" {
 		if c.changedFields == nil {
 			c.changedFields = make(map[string]bool)
 		}
-		c.changedFields[strings.Join(c.path, ".")] = true
+		c.changedFields[field] = true
 	}
 }
 
-func (c *comparison) recordEqual(isEqual bool) {
-	if isEqual {
-		c.record(0)
-	} else {
-		c.record(1)
+// noteSeverity keeps a change from a to b if it is more severe than all before.
+func (c *comparison) noteSeverity(severity Severity, a, b any) {
+	if severity > c.worst.severity {
+		c.worst = change{severity: severity, location: c.location(), before: a, now: b}
 	}
 }
 
-// recordUnpaired counts the elements that only the longer of two lists has.
-func (c *comparison) recordUnpaired(lengthA, lengthB int) {
-	for range max(lengthA, lengthB) - min(lengthA, lengthB) {
-		c.record(1)
+// compareElements calls compare for the elements at each index of both lists, and counts the others as changed.
+func compareElements[T any](c *comparison, a, b []T, compare func(a, b T)) {
+	for i := range max(len(a), len(b)) {
+		c.descend(pathElement{index: i}, func() {
+			switch {
+			case i >= len(a):
+				c.recordChange(1, SeverityLabel, absent{}, b[i])
+			case i >= len(b):
+				c.recordChange(1, SeverityLabel, a[i], absent{})
+			default:
+				compare(a[i], b[i])
+			}
+		})
 	}
 }
 
@@ -169,15 +212,20 @@ func (c *comparison) compareValues(field string, a, b any) {
 		return
 	}
 	isCompared := compareAs(a, b, asNumbers, c.compareNumbers) ||
-		compareAs(a, b, asType[[]toolCall], c.compareToolCalls) ||
+		compareAs(a, b, asType[generation], c.compareGenerations) ||
 		compareAs(a, b, asRankedLabels, c.compareRankedLabels) ||
 		field == "outputs" && compareAs(a, b, asNamedOutputs, c.compareNamedOutputs) ||
 		compareAs(a, b, asType[[]any], func(a, b []any) { c.compareLists(field, a, b) }) ||
 		compareAs(a, b, asType[map[string]any], c.compareObjects) ||
-		compareAs(a, b, asType[string], c.compareTexts) ||
-		compareAs(a, b, asType[bool], func(a, b bool) { c.recordEqual(a == b) })
-	if !isCompared {
-		c.recordEqual(a == nil && b == nil)
+		compareAs(a, b, asType[string], c.compareTexts)
+	if isCompared {
+		return
+	}
+	// The values have different types, or are booleans or nil.
+	if a == b {
+		c.recordSame()
+	} else {
+		c.recordChange(1, SeverityLabel, a, b)
 	}
 }
 
@@ -202,17 +250,19 @@ func asType[T any](value any) (T, bool) {
 
 func (c *comparison) compareObjects(a, b map[string]any) {
 	for _, field := range sortedUnion(a, b) {
-		c.path = append(c.path, field)
-		valueA, isInA := a[field]
-		valueB, isInB := b[field]
-		switch {
-		case slices.Contains(c.IgnoredFields, strings.Join(c.path, ".")):
-		case isInA && isInB:
-			c.compareValues(field, valueA, valueB)
-		default:
-			c.record(1)
-		}
-		c.path = c.path[:len(c.path)-1]
+		c.descend(pathElement{isField: true, field: field}, func() {
+			valueA, isInA := a[field]
+			valueB, isInB := b[field]
+			switch {
+			case len(c.IgnoredFields) > 0 && slices.Contains(c.IgnoredFields, c.fieldPath()):
+			case !isInA:
+				c.recordChange(1, SeverityLabel, absent{}, valueB)
+			case !isInB:
+				c.recordChange(1, SeverityLabel, valueA, absent{})
+			default:
+				c.compareValues(field, valueA, valueB)
+			}
+		})
 	}
 }
 
@@ -224,32 +274,7 @@ func sortedUnion[V any](a, b map[string]V) []string {
 }
 
 func (c *comparison) compareLists(field string, a, b []any) {
-	for i := range min(len(a), len(b)) {
-		c.compareValues(field, a[i], b[i])
-	}
-	c.recordUnpaired(len(a), len(b))
-}
-
-// compareToolCalls pairs each recorded call with an equal new one. Arguments have no tolerance.
-func (c *comparison) compareToolCalls(a, b []toolCall) {
-	unmatched := slices.Clone(b)
-	for _, call := range a {
-		index := slices.IndexFunc(unmatched, call.isEquivalent)
-		c.recordEqual(index >= 0)
-		if index >= 0 {
-			unmatched = slices.Delete(unmatched, index, index+1)
-		}
-	}
-	for range len(b) - len(a) {
-		c.record(1)
-	}
-}
-
-func (t toolCall) isEquivalent(other toolCall) bool {
-	var exact comparison
-	exact.compareValues("", t.name, other.name)
-	exact.compareValues("", t.arguments, other.arguments)
-	return exact.changed == 0
+	compareElements(c, a, b, func(a, b any) { c.compareValues(field, a, b) })
 }
 
 // keyedElement is an element of a list in which each element has a unique name.
@@ -258,8 +283,19 @@ type keyedElement struct {
 	value any
 }
 
-// keyedList maps the names of a list's elements to the elements.
-type keyedList map[string]keyedElement
+// keyedList is a list whose elements can be found by their names.
+type keyedList struct {
+	names   []string
+	values  []any
+	indexes map[string]int
+}
+
+func (l keyedList) valueAt(index int) any {
+	if index >= len(l.values) {
+		return absent{}
+	}
+	return l.values[index]
+}
 
 // asRankedLabels accepts a list of distinct strings, or of objects with a distinct label or class.
 func asRankedLabels(value any) (keyedList, bool) {
@@ -282,15 +318,16 @@ func asNamedOutputs(value any) (keyedList, bool) {
 func asKeyedList(value any, nameOf func(element any) (string, bool)) (keyedList, bool) {
 	elements, _ := value.([]any)
 	if len(elements) == 0 {
-		return nil, false
+		return keyedList{}, false
 	}
-	list := make(keyedList)
+	list := keyedList{values: elements, indexes: make(map[string]int)}
 	for index, element := range elements {
 		name, hasName := nameOf(element)
-		if _, isDuplicate := list[name]; isDuplicate || !hasName {
-			return nil, false
+		if _, isDuplicate := list.indexes[name]; isDuplicate || !hasName {
+			return keyedList{}, false
 		}
-		list[name] = keyedElement{index: index, value: element}
+		list.names = append(list.names, name)
+		list.indexes[name] = index
 	}
 	return list, true
 }
@@ -301,15 +338,15 @@ func stringField(object any, field string) (string, bool) {
 }
 
 func (c *comparison) compareRankedLabels(a, b keyedList) {
-	c.compareByName(a, b, func(a, b keyedElement) {
-		_, isBareLabel := a.value.(string)
-		if a.index != b.index {
-			c.record(movedLabelShare)
+	c.compareByName(a, b, func(elementA, elementB keyedElement) {
+		_, isBareLabel := elementA.value.(string)
+		if elementA.index != elementB.index {
+			c.recordDisplaced(movedLabelShare, a, b, elementA.index)
 		} else if isBareLabel {
-			c.record(0)
+			c.recordSame()
 		}
 		if !isBareLabel {
-			c.compareValues("", a.value, b.value)
+			c.compareValues("", elementA.value, elementB.value)
 		}
 	})
 }
@@ -320,37 +357,23 @@ func (c *comparison) compareNamedOutputs(a, b keyedList) {
 
 // compareByName calls compare for the elements that both lists have, and counts the others as changed.
 func (c *comparison) compareByName(a, b keyedList, compare func(a, b keyedElement)) {
-	for _, name := range sortedUnion(a, b) {
-		elementA, isInA := a[name]
-		elementB, isInB := b[name]
-		if isInA && isInB {
-			compare(elementA, elementB)
-		} else {
-			c.record(1)
+	for index, name := range a.names {
+		c.descend(pathElement{index: index}, func() {
+			if indexB, isInB := b.indexes[name]; isInB {
+				compare(keyedElement{index: index, value: a.values[index]}, keyedElement{index: indexB, value: b.values[indexB]})
+			} else {
+				c.recordDisplaced(1, a, b, index)
+			}
+		})
+	}
+	for index, name := range b.names {
+		if _, isInA := a.indexes[name]; !isInA {
+			c.descend(pathElement{index: index}, func() { c.recordDisplaced(1, a, b, index) })
 		}
 	}
 }
 
-// compareTexts records the Dice distance between the words of two texts.
-func (c *comparison) compareTexts(a, b string) {
-	wordsA := strings.Fields(a)
-	wordsB := strings.Fields(b)
-	if slices.Equal(wordsA, wordsB) {
-		c.record(0)
-		return
-	}
-
-	unmatched := make(map[string]int)
-	for _, word := range wordsA {
-		unmatched[word]++
-	}
-	common := 0
-	for _, word := range wordsB {
-		if unmatched[word] > 0 {
-			unmatched[word]--
-			common++
-		}
-	}
-	distance := 1 - 2*float64(common)/float64(len(wordsA)+len(wordsB))
-	c.record(max(distance, reorderedTextShare))
+// recordDisplaced counts an index at which two lists have elements with different names.
+func (c *comparison) recordDisplaced(share float64, a, b keyedList, index int) {
+	c.recordChange(share, SeverityLabel, a.valueAt(index), b.valueAt(index))
 }

@@ -6,10 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -17,8 +19,10 @@ import (
 )
 
 const (
-	// absoluteTolerance is the difference up to which floats are always equal. Near 0, relative errors mean nothing.
-	absoluteTolerance = 1e-6
+	// maxWholeFloat is where a float32 can no longer have a fraction, so that a whole number says nothing.
+	maxWholeFloat = 1 << 23
+	// probabilitySumTolerance is how far rounded probabilities may be from a sum of 1.
+	probabilitySumTolerance = 0.01
 	// maxCosineDistance is the distance up to which two embeddings are equivalent. Other hardware causes a hundredth of
 	// it, and 8-bit quantization a third. 4-bit quantization exceeds it.
 	maxCosineDistance = 1e-3
@@ -29,6 +33,15 @@ type number struct {
 	value float64
 	// integer is the literal if it is an integer, which value may have rounded. It is empty otherwise.
 	integer string
+}
+
+func (n number) String() string {
+	return cmp.Or(n.integer, strconv.FormatFloat(n.value, 'g', -1, 64))
+}
+
+// isWhole reports whether the number may be a label or an ID, which many models return as floats.
+func (n number) isWhole() bool {
+	return n.value == math.Trunc(n.value) && math.Abs(n.value) < maxWholeFloat
 }
 
 // asNumbers accepts a number, or a list that has only numbers and is not empty.
@@ -69,23 +82,78 @@ func asNumber(value any) (number, bool) {
 }
 
 func (c *comparison) compareNumbers(a, b []number) {
-	for i := range min(len(a), len(b)) {
-		if a[i].integer != "" && b[i].integer != "" {
-			c.recordEqual(a[i].integer == b[i].integer)
-			continue
-		}
-		relative := relativeError(a[i].value, b[i].value)
-		c.maxRelativeError = max(c.maxRelativeError, relative)
-		c.recordEqual(relative <= c.Tolerance)
+	if len(a) == 1 && len(b) == 1 {
+		c.compareNumber(a[0], b[0])
+		return
 	}
-	c.recordUnpaired(len(a), len(b))
+	changedBefore := c.changed
+	compareElements(c, a, b, c.compareNumber)
+
+	// The greatest probability is the predicted label, however close the next one is.
+	if len(a) != len(b) || !areProbabilities(a) || !areProbabilities(b) {
+		return
+	}
+	if topA, topB := indexOfGreatest(a), indexOfGreatest(b); topA != topB {
+		before, now := describeGreatest(a, topA), describeGreatest(b, topB)
+		if c.changed == changedBefore {
+			c.recordChange(1, SeverityLabel, before, now)
+		} else {
+			c.noteSeverity(SeverityLabel, before, now)
+		}
+	}
+}
+
+func (c *comparison) compareNumber(a, b number) {
+	var isEqual bool
+	switch {
+	case a.integer != "" && b.integer != "":
+		isEqual = a.integer == b.integer
+	case a.isWhole() && b.isWhole():
+		isEqual = a.value == b.value
+	case math.Abs(a.value-b.value) <= c.AbsoluteTolerance:
+		isEqual = true
+	default:
+		relative := relativeError(a.value, b.value)
+		c.maxRelativeError = max(c.maxRelativeError, relative)
+		isEqual = relative <= c.Tolerance
+	}
+	if isEqual {
+		c.recordSame()
+	} else {
+		c.recordChange(1, SeverityNumber, a, b)
+	}
+}
+
+func areProbabilities(numbers []number) bool {
+	var sum float64
+	for _, n := range numbers {
+		if n.value < 0 {
+			return false
+		}
+		sum += n.value
+	}
+	return math.Abs(sum-1) <= probabilitySumTolerance
+}
+
+func indexOfGreatest(numbers []number) int {
+	greatest := 0
+	for i, n := range numbers {
+		if n.value > numbers[greatest].value {
+			greatest = i
+		}
+	}
+	return greatest
+}
+
+func describeGreatest(probabilities []number, index int) string {
+	return fmt.Sprintf("class %d with %s", index, probabilities[index])
 }
 
 // relativeError is from 0 to 1. NaN equals itself.
 func relativeError(a, b float64) float64 {
 	difference := math.Abs(a - b)
 	areNaN := math.IsNaN(a) && math.IsNaN(b)
-	if a == b || areNaN || difference <= absoluteTolerance {
+	if a == b || areNaN {
 		return 0
 	}
 	relative := difference / max(math.Abs(a), math.Abs(b))
@@ -124,8 +192,12 @@ func decodeEmbedding(encoded string) ([]float64, bool) {
 
 // compareEmbeddings records the cosine distance of two vectors.
 func (c *comparison) compareEmbeddings(a, b []float64) {
-	if len(a) != len(b) || slices.Equal(a, b) {
-		c.recordEqual(len(a) == len(b))
+	if len(a) != len(b) {
+		c.recordChange(1, SeverityLabel, fmt.Sprintf("%d dimensions", len(a)), fmt.Sprintf("%d dimensions", len(b)))
+		return
+	}
+	if slices.Equal(a, b) {
+		c.recordSame()
 		return
 	}
 
@@ -139,10 +211,10 @@ func (c *comparison) compareEmbeddings(a, b []float64) {
 	switch {
 	case math.IsNaN(distance):
 		// One of the vectors is zero, or is not finite.
-		c.record(1)
+		c.recordChange(1, SeverityNumber, a, b)
 	case distance <= maxCosineDistance:
-		c.record(0)
+		c.recordSame()
 	default:
-		c.record(min(distance, 1))
+		c.recordChange(min(distance, 1), SeverityNumber, a, b)
 	}
 }

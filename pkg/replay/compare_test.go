@@ -36,7 +36,7 @@ func assertDifferences(t *testing.T, template table.Exchange, cases []compareCas
 		x.DecodeResponseBody()
 		return &x
 	}
-	comparer := Comparer{Tolerance: 0.01, IgnoredFields: []string{"request.id"}}
+	comparer := Comparer{Tolerance: 0.01, AbsoluteTolerance: 1e-6, IgnoredFields: []string{"request.id"}}
 	for _, c := range cases {
 		got := comparer.Compare(withResponse(c.recorded), withResponse(c.replayed))
 		if !(math.Abs(got.Share-c.wantShare) < 1e-9) || strings.Join(got.Fields, " ") != c.wantFields {

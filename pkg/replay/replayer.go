@@ -134,11 +134,8 @@ func (r *Replayer) discountNoise(ctx context.Context, result *Result) {
 	noise := r.options.Comparer.Compare(result.Recorded, resampled)
 	fromResampled := r.options.Comparer.Compare(resampled, result.Replayed)
 
-	result.IsBaselineOutlier = min(fromResampled.Share, noise.Share) > result.Difference.Share
-	if fromResampled.Share < result.Difference.Share {
-		result.Difference = fromResampled
-	}
-	if result.Difference.Share <= noise.Share {
+	result.IsBaselineOutlier = fromResampled.exceeds(result.Difference) && noise.exceeds(result.Difference)
+	if !result.Difference.exceeds(noise) || !fromResampled.exceeds(noise) {
 		result.Difference = Difference{IsRedacted: result.Difference.IsRedacted}
 	}
 }

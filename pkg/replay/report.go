@@ -34,8 +34,7 @@ type Report struct {
 	Tokens    TokenChange   `json:"tokens"`
 	// WebURL is where the web UI shows the results. It is empty if they were not uploaded.
 	WebURL string `json:"page,omitempty"`
-	// TopFindings has at most 10 results that failed or changed, ordered like [Outcomes] and then by the size of the
-	// change.
+	// TopFindings has at most 10 results that failed or changed, in the order of [CompareRanks].
 	TopFindings []Finding `json:"worst,omitempty"`
 	// Interrupted is the error that ended the replay early. It is empty for a complete replay.
 	Interrupted string `json:"interrupted,omitempty"`
@@ -71,12 +70,18 @@ type Tokens struct {
 type Finding struct {
 	CorrelationID string `json:"id"`
 	Outcome       string `json:"outcome"`
-	// ChangedShare is Difference.Share.
-	ChangedShare float64 `json:"changed,omitempty"`
+	// Severity and ChangedShare are those of the [Difference].
+	Severity     Severity `json:"kind,omitempty"`
+	ChangedShare float64  `json:"changed,omitempty"`
 	// Input, Before and Now are excerpts of the request, the recorded response, and the new response or the failure.
 	Input  string `json:"input"`
 	Before string `json:"before"`
 	Now    string `json:"now"`
+}
+
+// Rank returns the rank of the finding's result.
+func (f Finding) Rank() Rank {
+	return Rank{Outcome: f.Outcome, Severity: f.Severity, Share: f.ChangedShare}
 }
 
 // Compared returns the number of responses that could be compared with a recorded one.
@@ -171,11 +176,12 @@ func (t *reportText) findings(findings []Finding) {
 	for _, finding := range findings {
 		label := finding.Outcome
 		if label == OutcomeChanged {
-			label = formatPercent(finding.ChangedShare)
+			label = finding.Severity.String()
 		}
-		fmt.Fprintf(t, "\n%-7s %s\n", label, finding.Input)
-		fmt.Fprintf(t, "        before  %s\n", finding.Before)
-		fmt.Fprintf(t, "        now     %s\n", finding.Now)
+		fmt.Fprintln(t)
+		t.line(label, "%s", finding.Input)
+		t.line("", "before  %s", finding.Before)
+		t.line("", "now     %s", finding.Now)
 	}
 }
 

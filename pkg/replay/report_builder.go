@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -129,11 +128,12 @@ func (b *ReportBuilder) addFinding(result Result) {
 	finding := Finding{
 		CorrelationID: result.Recorded.CorrelationID,
 		Outcome:       result.Replayed.Outcome,
+		Severity:      result.Difference.Severity,
 		ChangedShare:  result.Difference.Share,
 	}
 	// Equal findings stay in the order of their requests.
 	index := len(b.findings)
-	for index > 0 && compareFindings(finding, b.findings[index-1]) < 0 {
+	for index > 0 && CompareRanks(finding.Rank(), b.findings[index-1].Rank()) < 0 {
 		index--
 	}
 	if index >= maxFindings {
@@ -141,20 +141,14 @@ func (b *ReportBuilder) addFinding(result Result) {
 	}
 
 	finding.Input = table.Excerpt(result.Recorded.Input)
-	finding.Before = table.Excerpt(result.Recorded.Output)
-	finding.Now = table.Excerpt(result.Replayed.Output)
+	finding.Before = result.Difference.Before
+	finding.Now = result.Difference.Now
 	if result.Failure != nil {
+		finding.Before = table.Excerpt(result.Recorded.Output)
 		finding.Now = result.Failure.Error()
 	}
 	b.findings = slices.Insert(b.findings, index, finding)
 	b.findings = b.findings[:min(len(b.findings), maxFindings)]
-}
-
-func compareFindings(a, b Finding) int {
-	return cmp.Or(
-		cmp.Compare(slices.Index(Outcomes, a.Outcome), slices.Index(Outcomes, b.Outcome)),
-		cmp.Compare(b.ChangedShare, a.ChangedShare),
-	)
 }
 
 // Report returns the report of the results so far. It quotes requests and responses.

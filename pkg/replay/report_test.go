@@ -47,13 +47,13 @@ changed    predictions (1). Use --ignore to exclude IDs and timestamps
 
 Top differences:
 
-failed  {"instances":[43]}
-        before  {"predictions":[86]}
-        now     503 not ready
+failed     {"instances":[43]}
+           before  {"predictions":[86]}
+           now     503 not ready
 
-100%    {"instances":[42]}
-        before  {"predictions":[84]}
-        now     {"predictions": [85]}
+number     {"instances":[42]}
+           before  {"predictions":[84]}
+           now     {"predictions": [85]}
 `
 	if got := report.Text(); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
@@ -78,7 +78,10 @@ func TestReportFormats(t *testing.T) {
 		Replayed: &table.Exchange{
 			Outcome: OutcomeWorse, Output: "new", DurationMS: new(int64(20)), OutputTokens: new(int64(7)),
 		},
-		Difference:        Difference{Share: 0.5, MaxRelativeError: 0.025, Fields: []string{"score"}},
+		Difference: Difference{
+			Share: 0.5, Severity: SeverityNumber, Before: "old", Now: "new", MaxRelativeError: 0.025,
+			Fields: []string{"score"},
+		},
 		EvaluationError:   errors.New("problem"),
 		IsBaselineOutlier: true,
 	})
@@ -100,7 +103,7 @@ func TestReportFormats(t *testing.T) {
 		wantSummary = counts + `"failures":{"500":2},"skipped":{"gRPC":1},` + figures + `"interrupted":"stopped"}`
 		wantReport  = counts + `"failures":{"500 first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +
 			`"where":{"score":1},` + figures + `"page":"http://table",` +
-			`"worst":[{"id":"id","outcome":"worse","changed":0.5,"input":"in","before":"old","now":"new"}],` +
+			`"worst":[{"id":"id","outcome":"worse","kind":"number","changed":0.5,"input":"in","before":"old","now":"new"}],` +
 			`"interrupted":"stopped"}`
 		wantText = `requests   3, 0 new failures (2 also failed before)
 failures   2 × 500 first
@@ -116,9 +119,9 @@ web UI     http://table
 
 Top differences:
 
-worse   in
-        before  old
-        now     new
+worse      in
+           before  old
+           now     new
 `
 	)
 	for want, report := range map[string]*Report{wantReport: report, wantSummary: builder.Summary()} {

@@ -46,10 +46,11 @@ type replayFlags struct {
 	concurrency int
 	timeout     time.Duration
 
-	tolerance     string
-	ignoredFields []string
-	maxChanged    string
-	maxFailed     string
+	tolerance         string
+	absoluteTolerance float64
+	ignoredFields     []string
+	maxChanged        string
+	maxFailed         string
 
 	saveDir string
 	output  string
@@ -107,6 +108,8 @@ func (f *replayFlags) addTo(command *cobra.Command) {
 
 	flags.StringVar(&f.tolerance, "tolerance", "0.01%",
 		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction")
+	flags.Float64Var(&f.absoluteTolerance, "absolute-tolerance", replay.DefaultAbsoluteTolerance,
+		"`difference` up to which floating-point results count as equal too. Whole numbers have no tolerance")
 	flags.StringSliceVar(&f.ignoredFields, "ignore", nil,
 		"comma-separated JSON `fields` of the responses to exclude from the comparison, such as request.id,request.time")
 	flags.StringVar(&f.maxChanged, "max-changed", "100%",
@@ -129,7 +132,7 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 		allowsSameModel: f.allowsSameModel,
 		options: replay.Options{
 			Target:      replay.Endpoint{Model: f.targetModel},
-			Comparer:    replay.Comparer{IgnoredFields: f.ignoredFields},
+			Comparer:    replay.Comparer{AbsoluteTolerance: f.absoluteTolerance, IgnoredFields: f.ignoredFields},
 			Timeout:     f.timeout,
 			Concurrency: f.concurrency,
 		},
@@ -169,6 +172,8 @@ func (f *replayFlags) validate() error {
 		return fmt.Errorf("invalid --concurrency %d: must be at least 1", f.concurrency)
 	case f.timeout <= 0:
 		return fmt.Errorf("invalid --timeout %v: must be a positive duration, such as 30s", f.timeout)
+	case f.absoluteTolerance < 0 || math.IsNaN(f.absoluteTolerance) || math.IsInf(f.absoluteTolerance, 0):
+		return fmt.Errorf("invalid --absolute-tolerance %v: must be a number such as 0.001, or 0", f.absoluteTolerance)
 	case f.limit < 0:
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", f.limit)
 	case f.output != "" && f.output != "json":

@@ -1,0 +1,103 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// generation is the output of an LLM.
+type generation struct {
+	text  string
+	calls []toolCall
+}
+
+// toolCall is a call of a tool with its parsed arguments.
+type toolCall struct {
+	name      string
+	arguments any
+	// line is the call as it is in the output.
+	line string
+}
+
+// newGeneration separates the lines of the form name(JSON) from the rest of an LLM's output.
+func newGeneration(output string) generation {
+	var textLines []string
+	var calls []toolCall
+	for line := range strings.Lines(output) {
+		line = strings.TrimSpace(line)
+		if call, isCall := parseToolCall(line); isCall {
+			calls = append(calls, call)
+		} else {
+			textLines = append(textLines, line)
+		}
+	}
+	return generation{text: strings.Join(textLines, "\n"), calls: calls}
+}
+
+func parseToolCall(line string) (toolCall, bool) {
+	unclosed, isClosed := strings.CutSuffix(line, ")")
+	name, rawArguments, isOpened := strings.Cut(unclosed, "(")
+	if !isOpened || !isClosed {
+		return toolCall{}, false
+	}
+	arguments, isJSON := payload.JSONValue(rawArguments)
+	return toolCall{name: name, arguments: arguments, line: line}, isJSON
+}
+
+func (c *comparison) compareGenerations(a, b generation) {
+	// An LLM writes amounts and IDs, which no rounding error changes. Nothing is compared after a generation.
+	c.Tolerance = 0
+	c.AbsoluteTolerance = 0
+
+	if !compareAs(a.text, b.text, asStructuredOutput, c.compareObjects) {
+		c.compareValues("", a.text, b.text)
+	}
+	c.compareToolCalls(a.calls, b.calls)
+}
+
+// asStructuredOutput accepts a text that is a JSON object.
+func asStructuredOutput(text any) (map[string]any, bool) {
+	data, _ := text.(string)
+	value, _ := payload.JSONValue(data)
+	return asType[map[string]any](value)
+}
+
+// compareToolCalls pairs each recorded call with an equal new one, and then the remaining calls in their order.
+func (c *comparison) compareToolCalls(a, b []toolCall) {
+	var removed []toolCall
+	added := slices.Clone(b)
+	for _, call := range a {
+		if index := slices.IndexFunc(added, call.isEquivalent); index >= 0 {
+			c.recordSame()
+			added = slices.Delete(added, index, index+1)
+		} else {
+			removed = append(removed, call)
+		}
+	}
+	for i := range max(len(removed), len(added)) {
+		c.recordChange(1, SeverityToolCall, callAt(removed, i), callAt(added, i))
+	}
+}
+
+func callAt(calls []toolCall, index int) any {
+	if index >= len(calls) {
+		return absent{}
+	}
+	return calls[index]
+}
+
+func (t toolCall) isEquivalent(other toolCall) bool {
+	if t.name != other.name {
+		return false
+	}
+	var exact comparison
+	exact.compareValues("", t.arguments, other.arguments)
+	return exact.changed == 0
+}

@@ -1,0 +1,121 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+const (
+	// reorderedTextShare is how much a text has changed at least, as when its words only moved.
+	reorderedTextShare = 0.1
+
+	// A text within both limits is taken for a label, such as "not spam", or for an ID.
+	maxLabelWords = 2
+	maxLabelBytes = 40
+)
+
+// numberInText matches a number with its separators. A hyphen is a sign only at the beginning of a word.
+var numberInText = regexp.MustCompile(`(?:\B-)?\d+(?:[.,]\d+)*`)
+
+// groupedNumber matches a number with commas between its thousands.
+var groupedNumber = regexp.MustCompile(`^-?\d{1,3}(?:,\d{3})+(?:\.\d+)?$`)
+
+// compareTexts records the Dice distance between the words of two texts.
+func (c *comparison) compareTexts(a, b string) {
+	wordsA := strings.Fields(a)
+	wordsB := strings.Fields(b)
+	if slices.Equal(wordsA, wordsB) {
+		c.recordSame()
+		return
+	}
+
+	unmatched := make(map[string]int)
+	for _, word := range wordsA {
+		unmatched[word]++
+	}
+	common := 0
+	for _, word := range wordsB {
+		if unmatched[word] > 0 {
+			unmatched[word]--
+			common++
+		}
+	}
+	distance := 1 - 2*float64(common)/float64(len(wordsA)+len(wordsB))
+	c.recordChange(max(distance, reorderedTextShare), textSeverity(a, b), a, b)
+}
+
+// textSeverity classifies the change between two texts whose words differ.
+func textSeverity(a, b string) Severity {
+	if _, _, isReplaced := findReplacedNumber(a, b); isReplaced {
+		return SeverityNumber
+	}
+	isOneEmpty := strings.TrimSpace(a) == "" || strings.TrimSpace(b) == ""
+	if isOneEmpty || isLabel(a) && isLabel(b) && !strings.EqualFold(trimLabel(a), trimLabel(b)) {
+		return SeverityLabel
+	}
+	return SeverityWording
+}
+
+func isLabel(text string) bool {
+	return len(text) <= maxLabelBytes && len(strings.Fields(text)) <= maxLabelWords
+}
+
+func trimLabel(label string) string {
+	return strings.TrimFunc(label, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`.!*"'`, r) })
+}
+
+// findReplacedNumber returns the offset in each text of the first number that the other has less often. Both must have
+// one: a number that is only added or dropped, as in a numbered list, is a matter of wording.
+func findReplacedNumber(a, b string) (offsetA, offsetB int, isReplaced bool) {
+	numbersA := findNumbers(a)
+	numbersB := findNumbers(b)
+	offsetA, isInA := firstUnmatched(numbersA, numbersB)
+	offsetB, isInB := firstUnmatched(numbersB, numbersA)
+	return offsetA, offsetB, isInA && isInB
+}
+
+// textNumber is a number within a text.
+type textNumber struct {
+	offset int
+	// digits is the same for 1,000.50 and 1000.5.
+	digits string
+}
+
+func findNumbers(text string) []textNumber {
+	// This bounds the memory for a text that has nothing but numbers.
+	const maxNumbers = 100_000
+
+	var numbers []textNumber
+	for _, match := range numberInText.FindAllStringIndex(text, maxNumbers) {
+		digits := text[match[0]:match[1]]
+		if groupedNumber.MatchString(digits) {
+			digits = strings.ReplaceAll(digits, ",", "")
+		}
+		if strings.Count(digits, ".") == 1 {
+			digits = strings.TrimSuffix(strings.TrimRight(digits, "0"), ".")
+		}
+		numbers = append(numbers, textNumber{offset: match[0], digits: digits})
+	}
+	return numbers
+}
+
+func firstUnmatched(numbers, others []textNumber) (offset int, exists bool) {
+	available := make(map[string]int)
+	for _, other := range others {
+		available[other.digits]++
+	}
+	for _, number := range numbers {
+		if available[number.digits] == 0 {
+			return number.offset, true
+		}
+		available[number.digits]--
+	}
+	return 0, false
+}

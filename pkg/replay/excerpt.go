@@ -1,0 +1,116 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// excerptLeadBytes is how much an excerpt has at most before the difference.
+	excerptLeadBytes = 60
+	// maxWholeOutputBytes is the size up to which an output is easier to read than the place of its change.
+	maxWholeOutputBytes = 100
+)
+
+// ExcerptDifference returns one line of each text, as [table.Excerpt] does, but from shortly before the first
+// difference. If one number replaces another, that is the difference. White space is none. An ellipsis marks each cut.
+//
+// For two responses, prefer the excerpts of [Comparer.Compare], which skip differences that do not count.
+func ExcerptDifference(before, now string) (beforeExcerpt, nowExcerpt string) {
+	before = strings.Join(strings.Fields(before), " ")
+	now = strings.Join(strings.Fields(now), " ")
+	beforeOffset, nowOffset, isReplaced := findReplacedNumber(before, now)
+	if !isReplaced {
+		beforeOffset = commonPrefixLength(before, now)
+		nowOffset = beforeOffset
+	}
+	if before == now {
+		return table.Excerpt(before), table.Excerpt(now)
+	}
+	return excerptAt(before, beforeOffset), excerptAt(now, nowOffset)
+}
+
+func commonPrefixLength(a, b string) int {
+	length := 0
+	for length < min(len(a), len(b)) && a[length] == b[length] {
+		length++
+	}
+	return length
+}
+
+// excerptAt returns an excerpt that begins shortly before an offset, with a whole word if possible.
+func excerptAt(text string, offset int) string {
+	start := offset - excerptLeadBytes
+	if start <= 0 {
+		return table.Excerpt(text)
+	}
+	if space := strings.IndexByte(text[start-1:offset], ' '); space >= 0 {
+		start += space
+	}
+	for start < offset && !utf8.RuneStart(text[start]) {
+		start++
+	}
+	return "…" + table.Excerpt(text[start:])
+}
+
+// change is a pair of values that differ.
+type change struct {
+	severity Severity
+	// location is the path of the values, such as outputs[1].data[17]. It is empty for a whole response or text.
+	location string
+	// before and now are nodes of the compared trees, or absent.
+	before, now any
+}
+
+// absent stands for the value that one of two responses lacks.
+type absent struct{}
+
+// excerpts shows a change between two outputs.
+func (c change) excerpts(beforeOutput, nowOutput string) (before, now string) {
+	if max(len(beforeOutput), len(nowOutput)) <= maxWholeOutputBytes {
+		before, now = table.Excerpt(beforeOutput), table.Excerpt(nowOutput)
+		if before != now {
+			return before, now
+		}
+	}
+	before, now = ExcerptDifference(formatValue(c.before), formatValue(c.now))
+	return c.locate(c.before, before), c.locate(c.now, now)
+}
+
+// locate says where the excerpt of a value is from.
+func (c change) locate(value any, excerpt string) string {
+	if call, isCall := value.(toolCall); isCall && strings.HasPrefix(excerpt, "…") {
+		return table.Excerpt(call.name) + "(" + excerpt
+	}
+	if c.location == "" {
+		return excerpt
+	}
+	return table.Excerpt(c.location) + ": " + excerpt
+}
+
+func formatValue(value any) string {
+	switch value := value.(type) {
+	case absent:
+		return "(none)"
+	case string:
+		return value
+	case toolCall:
+		return value.line
+	case number:
+		return value.String()
+	}
+	if encoded, err := json.Marshal(value); err == nil {
+		return string(encoded)
+	}
+	// JSON has no NaN.
+	return fmt.Sprint(value)
+}

@@ -1,0 +1,78 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Severity is the kind of a change. A greater one needs more attention. Its JSON is its name.
+type Severity int
+
+// The severities in ascending order.
+const (
+	SeverityNone Severity = iota
+	// SeverityWording is a text with other words, in which no number replaces another.
+	SeverityWording
+	// SeverityNumber is another number, in a field or within a text.
+	SeverityNumber
+	// SeverityLabel is another label, rank, boolean or type, or a value that only one response has.
+	SeverityLabel
+	// SeverityToolCall is another tool, another argument, or a call that only one response has.
+	SeverityToolCall
+)
+
+var severityNames = []string{"none", "wording", "number", "label", "tool call"}
+
+// String returns a phrase for a report, such as "tool call".
+func (s Severity) String() string {
+	if s < 0 || int(s) >= len(severityNames) {
+		return fmt.Sprintf("Severity(%d)", int(s))
+	}
+	return severityNames[s]
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (s Severity) MarshalText() ([]byte, error) {
+	return []byte(s.String()), nil
+}
+
+// UnmarshalText implements encoding.TextUnmarshaler. An unknown name, as from a later version, is SeverityNone.
+func (s *Severity) UnmarshalText(name []byte) error {
+	*s = Severity(max(slices.Index(severityNames, string(name)), 0))
+	return nil
+}
+
+// Rank has what decides the place of a result in a list. It has no content of the request or the responses.
+type Rank struct {
+	// Outcome is one of [Outcomes].
+	Outcome string
+	// Severity and Share are those of the [Difference].
+	Severity Severity
+	Share    float64
+}
+
+// Rank returns the rank of a result with this difference and an outcome.
+func (d Difference) Rank(outcome string) Rank {
+	return Rank{Outcome: outcome, Severity: d.Severity, Share: d.Share}
+}
+
+// CompareRanks orders results for [slices.SortStableFunc], the worst first: like [Outcomes], then by severity, and then
+// by how much of the response changed.
+func CompareRanks(a, b Rank) int {
+	return cmp.Or(
+		cmp.Compare(slices.Index(Outcomes, a.Outcome), slices.Index(Outcomes, b.Outcome)),
+		cmp.Compare(b.Severity, a.Severity),
+		cmp.Compare(b.Share, a.Share),
+	)
+}
+
+// exceeds reports whether d is a greater change than other.
+func (d Difference) exceeds(other Difference) bool {
+	return CompareRanks(d.Rank(OutcomeChanged), other.Rank(OutcomeChanged)) < 0
+}
