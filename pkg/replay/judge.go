@@ -89,7 +89,7 @@ func NewJudge(ctx context.Context, options JudgeOptions) (*Judge, error) {
 // rate returns OutcomeBetter, OutcomeWorse or OutcomeTie. LLMs tend to prefer the first response, so a preference
 // counts only if it holds in both orders.
 func (j *Judge) rate(ctx context.Context, recorded, replayed *table.Exchange) (string, error) {
-	history := formatHistory(recorded.Decoder().DecodeRequest(recorded.RequestBody()).Messages)
+	history := formatHistory(recorded.Decoder().DecodeRequest(recorded.RequestBody()).Messages, recorded.Input)
 
 	forward, err := j.ask(ctx, history, recorded.Input, recorded.Output, replayed.Output)
 	if err != nil {
@@ -158,11 +158,11 @@ func (j *Judge) call(ctx context.Context, method, path string, body []byte) ([]b
 }
 
 // formatHistory returns all messages except the last one of the user, which is the exchange's input.
-func formatHistory(messages []payload.Message) string {
+func formatHistory(messages []payload.Message, input string) string {
 	var formatted []string
 	hasSeenInput := false
 	for _, message := range slices.Backward(messages) {
-		if message.Role == payload.RoleUser && !hasSeenInput {
+		if message.Role == payload.RoleUser && !hasSeenInput && message.Text() == input {
 			hasSeenInput = true
 			continue
 		}
