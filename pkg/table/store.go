@@ -136,6 +136,10 @@ type Step struct {
 	End      time.Time `json:"end"`
 	Requests int       `json:"requests"`
 	Failures int       `json:"failures"`
+	// MissingTokens counts the requests that an LLM answered with a 2xx status and without token counts.
+	MissingTokens int `json:"missing_tokens,omitempty"`
+	// Sampled counts the requests that stand for several, by their sampled_rate. No figure is weighted by that rate.
+	Sampled int `json:"sampled,omitempty"`
 	// Tokens sums input and output tokens by the value of a field. The empty key has the exchanges without a value, and
 	// those beyond 100 distinct values.
 	Tokens map[string]int64 `json:"tokens,omitempty"`

@@ -504,6 +504,12 @@ components:
         end: {type: string, format: date-time}
         requests: {type: integer}
         failures: {type: integer}
+        missing_tokens:
+          type: integer
+          description: The requests that an LLM answered with a 2xx status and without token counts.
+        sampled:
+          type: integer
+          description: The requests whose sampled_rate is above 1. No figure is weighted by that rate.
         tokens:
           type: object
           description: Input and output tokens by value. The empty key has all others.

@@ -38,6 +38,8 @@ func randomFiles(random *rand.Rand) []table.Rows {
 			x.Failed, x.DurationMS = new(x.Status != 200), new(random.Int64N(5000))
 			x.InputTokens, x.OutputTokens = pick(random, nil, new(random.Int64N(1000))), pick(random, nil, new(int64(7)))
 		}
+		x.RequestModel, x.Model, x.FinishReason = pick(random, "", "m"), pick(random, "", "m"), pick(random, "", "stop")
+		x.SampledRate = pick(random, nil, new(int64(1)), new(int64(10)))
 		file := (seconds*len(sets)/6000 + pick(random, 0, 0, 0, 0, 1, 2)) % len(sets)
 		sets[file] = append(sets[file], x)
 	}
@@ -179,8 +181,14 @@ func checkSeries(t *testing.T, engine *query.Engine, filter table.Filter, rows t
 				if x.HasFailed() {
 					want.Failures++
 				}
+				isLLM := x.RequestModel != "" || x.Model != "" && x.FinishReason != ""
 				if tokens := orZero(x.InputTokens) + orZero(x.OutputTokens); tokens > 0 {
 					want.Tokens[x.Metadata[tokensBy]] += tokens
+				} else if isLLM && x.Status == 200 {
+					want.MissingTokens++
+				}
+				if orZero(x.SampledRate) > 1 {
+					want.Sampled++
 				}
 			}
 			if fmt.Sprint(step) != fmt.Sprint(want) {

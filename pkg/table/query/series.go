@@ -32,6 +32,11 @@ var (
 	durationColumn     = table.MustColumn("duration_ms")
 	inputTokensColumn  = table.MustColumn("input_tokens")
 	outputTokensColumn = table.MustColumn("output_tokens")
+	statusColumn       = table.MustColumn("status")
+	modelColumn        = table.MustColumn("model")
+	requestModelColumn = table.MustColumn("request_model")
+	finishReasonColumn = table.MustColumn("finish_reason")
+	sampledRateColumn  = table.MustColumn("sampled_rate")
 )
 
 // stepLengths are the lengths below a day. Longer steps are whole days.
@@ -75,12 +80,14 @@ func (e *Engine) Series(ctx context.Context, filter table.Filter, tokensBy strin
 		step := total.lookup(start)
 		durations.merge(step.durations)
 		series.Steps = append(series.Steps, table.Step{
-			Start:    start.Time(),
-			End:      min(start+length, table.MaxTimestamp).Time(),
-			Requests: step.requests,
-			Failures: step.failures,
-			Tokens:   step.tokens,
-			Latency:  step.durations.latency(),
+			Start:         start.Time(),
+			End:           min(start+length, table.MaxTimestamp).Time(),
+			Requests:      step.requests,
+			Failures:      step.failures,
+			MissingTokens: step.missingTokens,
+			Sampled:       step.sampled,
+			Tokens:        step.tokens,
+			Latency:       step.durations.latency(),
 		})
 	}
 	series.Latency = durations.latency()
@@ -117,6 +124,7 @@ func computeSteps(
 	// A row that has no time, or one of too many, can only be in a foreign file. It counts in a step that is dropped.
 	stepByRow := slices.Repeat([]*stepTotals{newStepTotals()}, len(rows))
 	tokens := make([]int64, len(rows))
+	signs := make([]llmSigns, len(rows))
 	addRowTokens := func(i int, value table.Value) { tokens[i] = addTokens(tokens[i], value.Int) }
 
 	scans := []struct {
@@ -134,10 +142,25 @@ func computeSteps(
 		{durationColumn, func(i int, value table.Value) { stepByRow[i].durations.observe(value.Int) }},
 		{inputTokensColumn, addRowTokens},
 		{outputTokensColumn, addRowTokens},
+		{statusColumn, func(i int, value table.Value) { signs[i].isAnswered = value.Int/100 == 2 }},
+		{modelColumn, func(i int, _ table.Value) { signs[i].hasModel = true }},
+		{requestModelColumn, func(i int, _ table.Value) { signs[i].hasRequestModel = true }},
+		{finishReasonColumn, func(i int, _ table.Value) { signs[i].hasFinishReason = true }},
+		{sampledRateColumn, func(i int, value table.Value) {
+			if value.Int > 1 {
+				stepByRow[i].sampled++
+			}
+		}},
 	}
 	for _, scan := range scans {
 		if err := scanIndexed(ctx, set, scan.column, rows, scan.visit); err != nil {
 			return nil, err
+		}
+	}
+
+	for i, count := range tokens {
+		if count == 0 && signs[i].expectsTokens() {
+			stepByRow[i].missingTokens++
 		}
 	}
 
@@ -162,6 +185,16 @@ func computeSteps(
 	return steps, nil
 }
 
+// llmSigns is what the columns of a row say about whether an LLM has answered it.
+type llmSigns struct {
+	isAnswered, hasModel, hasRequestModel, hasFinishReason bool
+}
+
+// expectsTokens is false for a predictive model, which has only a model, and for MCP, which has only a finish reason.
+func (s llmSigns) expectsTokens() bool {
+	return s.isAnswered && (s.hasRequestModel || s.hasModel && s.hasFinishReason)
+}
+
 type stepsByStart map[table.Timestamp]*stepTotals
 
 // lookup returns a step, which it adds if necessary.
@@ -179,6 +212,8 @@ func (s stepsByStart) merge(other stepsByStart) {
 		to := s.lookup(start)
 		to.requests += from.requests
 		to.failures += from.failures
+		to.missingTokens += from.missingTokens
+		to.sampled += from.sampled
 		to.durations.merge(from.durations)
 		// The order decides which values keep a group of their own, and a chart should not change on reload.
 		for _, group := range slices.Sorted(maps.Keys(from.tokens)) {
@@ -201,7 +236,7 @@ func (s stepsByStart) sizeBytes() int {
 }
 
 type stepTotals struct {
-	requests, failures int
+	requests, failures, missingTokens, sampled int
 	// tokens is nil if there are none.
 	tokens    map[string]int64
 	durations histogram
