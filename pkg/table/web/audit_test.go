@@ -24,7 +24,7 @@ func (v *fakeVerifier) Request() { v.status.IsRunning = true }
 
 func TestAudit(t *testing.T) {
 	const (
-		complete = "Known agents: complete from yesterday up to Dec 21 12:10:30 UTC"
+		complete = "Known agents: complete up to 21 Dec 12:10:30 UTC"
 		mismatch = "Verification failed: the files do not match their seals"
 	)
 	intact := &table.Verification{
@@ -75,7 +75,7 @@ func TestAudit(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			store := newStore()
-			store.verdicts = []table.Completeness{{ProvenUntil: now, Limit: table.LimitRunning}}
+			store.verdicts = []table.Completeness{{Day: now, ProvenUntil: now, Limit: table.LimitRunning}}
 			options := web.Options{Store: store, Replays: store, Verifier: &fakeVerifier{tc.status}, Now: fixedClock}
 			c := client{t: t, handler: web.New(options)}
 

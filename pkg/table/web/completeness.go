@@ -42,37 +42,54 @@ func (s *Server) handleCompleteness(w http.ResponseWriter, r *request) error {
 
 // completenessSummary returns the text of the link from the list to the Completeness page, or "" for no link.
 func (s *Server) completenessSummary(ctx context.Context) string {
-	verdicts, err := s.store.Completeness(ctx, s.now().UTC().AddDate(0, 0, -1))
+	now := s.now().UTC()
+	verdicts, err := s.store.Completeness(ctx, now.AddDate(0, 0, -completenessDays))
 	if err != nil {
 		s.logError(fmt.Errorf("check completeness: %w", err))
 		return "Completeness is unknown"
 	}
-	return summarizeCompleteness(verdicts)
+	return summarizeCompleteness(verdicts, now)
 }
 
 // summarizeCompleteness returns the most serious finding in the verdicts of today and yesterday, or else the time up to
 // which all of them are proven. It returns "" if there is no finding and no proof.
-func summarizeCompleteness(verdicts []table.Completeness) string {
-	const timeFormat = "Jan 2 15:04:05 UTC"
+func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string {
+	const timeFormat = "2 Jan 15:04:05 UTC"
+	yesterday := now.Truncate(24*time.Hour).AddDate(0, 0, -1)
 
+	// The period is named only if it leaves something out. A young table would claim a time before it existed.
+	var period string
 	var total table.Completeness
+	hasVerdict := false
 	for _, verdict := range verdicts {
+		if verdict.Day.Before(yesterday) {
+			period = " since yesterday"
+			continue
+		}
 		total.Merge(verdict)
+		hasVerdict = true
 	}
 
 	provenUntil := total.ProvenUntil.UTC().Format(timeFormat)
 	switch {
 	case total.Conflicts > 0:
-		return fmt.Sprintf("%d events since yesterday may be forged", total.Conflicts)
+		return formatEvents(total.Conflicts) + period + " may be forged"
 	case total.Missing > 0:
-		return fmt.Sprintf("%d events are missing since yesterday", total.Missing)
+		return formatEvents(total.Missing) + " missing" + period
 	case total.MissingAtStart > 0:
-		return fmt.Sprintf("%d events were lost, or are older than the table", total.MissingAtStart)
+		return formatEvents(total.MissingAtStart) + " lost, or older than the table"
 	case total.NeedsAttention():
 		return "Events may be missing after " + provenUntil
-	case total.Unnumbered || len(verdicts) == 0:
+	case total.Unnumbered || !hasVerdict:
 		return ""
 	default:
-		return "Known agents: complete from yesterday up to " + provenUntil
+		return "Known agents: complete" + period + " up to " + provenUntil
 	}
+}
+
+func formatEvents(count uint64) string {
+	if count == 1 {
+		return "1 event"
+	}
+	return fmt.Sprintf("%d events", count)
 }

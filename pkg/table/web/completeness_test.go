@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -25,28 +26,34 @@ func TestCompleteness(t *testing.T) {
 		wantHighlighted []int
 	}{
 		"nothing has arrived": {},
-		"no loss so far": {
+		"young table": {
 			verdicts: []table.Completeness{running, stopped},
-			wantLink: "Known agents: complete from yesterday up to Dec 21 12:09:00 UTC",
+			wantLink: "Known agents: complete up to 21 Dec 12:09:00 UTC",
 		},
+		"earlier loss": {
+			verdicts:        []table.Completeness{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
+			wantLink:        "Known agents: complete since yesterday up to 21 Dec 12:09:00 UTC",
+			wantHighlighted: []int{1},
+		},
+		"nothing recent": {verdicts: []table.Completeness{{Day: day.AddDate(0, 0, -2)}}},
 		"silent agent": {
 			verdicts:        []table.Completeness{running, silent},
-			wantLink:        "Events may be missing after Dec 21 12:05:00 UTC",
+			wantLink:        "Events may be missing after 21 Dec 12:05:00 UTC",
 			wantHighlighted: []int{1},
 		},
 		"missing at the start": {
 			verdicts:        []table.Completeness{{MissingAtStart: 40}, silent},
-			wantLink:        "40 events were lost, or are older than the table",
+			wantLink:        "40 events lost, or older than the table",
 			wantHighlighted: []int{0, 1},
 		},
 		"gaps": {
 			verdicts:        []table.Completeness{{Missing: 4, MissingAtStart: 40}, {Missing: 2}},
-			wantLink:        "6 events are missing since yesterday",
+			wantLink:        "6 events missing",
 			wantHighlighted: []int{0, 1},
 		},
 		"conflicts": {
-			verdicts:        []table.Completeness{{Conflicts: 2, Missing: 4}},
-			wantLink:        "2 events since yesterday may be forged",
+			verdicts:        []table.Completeness{{Conflicts: 1, Missing: 4}},
+			wantLink:        "1 event may be forged",
 			wantHighlighted: []int{0},
 		},
 		"events without sequence numbers": {verdicts: []table.Completeness{running, {Unnumbered: true}}},
@@ -56,7 +63,7 @@ func TestCompleteness(t *testing.T) {
 			store := newStore()
 			var wantRows, wantHighlighted []string
 			for _, verdict := range tc.verdicts {
-				verdict.Day, verdict.Service = day, "my-model"
+				verdict.Day, verdict.Service = cmp.Or(verdict.Day, day), "my-model"
 				store.verdicts = append(store.verdicts, verdict)
 				wantRows = append(wantRows, verdict.String())
 			}
