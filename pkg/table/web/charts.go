@@ -10,11 +10,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -25,26 +27,29 @@ func (s *Server) registerChartRoutes() {
 const (
 	// tokensByParameter names the field by which tokens are grouped.
 	tokensByParameter = "_tokens_by"
-	defaultTokensBy   = "service"
-	// maxTokenCharts includes the chart that sums up the smallest groups.
-	maxTokenCharts = 4
+	defaultTokensBy   = "model"
+	// maxTokenGroups includes the group that sums up the smallest ones.
+	maxTokenGroups = 4
 	// minBarHeight keeps a small value visible.
-	minBarHeight = 0.04
+	minBarHeight = 0.025
+	// maxZooms takes the default period from a day to half an hour, and from there to a few minutes.
+	maxZooms = 2
 )
 
 // chartsView is the part of the list page that shows the matching exchanges over time. In its SVG, each step is one
-// unit wide, and the highest bar is one unit high.
+// unit wide, and the top of the axis is one unit high.
 type chartsView struct {
 	Start, End time.Time
-	// HasDefaultPeriod is true if the filter has no time range.
-	HasDefaultPeriod bool
+	// HasDefaultPeriod is true if the filter has no time range. IsZoomed is true if the charts omit its empty beginning.
+	HasDefaultPeriod, IsZoomed bool
 	// Width is the number of all steps. Steps has only those with requests.
-	Width int
-	Steps []chartStep
+	Width      int
+	Steps      []chartStep
+	StepLength string
 
-	Charts      []chart
-	TokensBy    string
-	TokenCharts []chart
+	Charts []chart
+	// Sampled counts the requests that stand for several.
+	Sampled int
 
 	Unreadable unreadableView
 	Error      string
@@ -52,8 +57,18 @@ type chartsView struct {
 
 type chart struct {
 	Name, Total string
-	IsError     bool
-	Width       int
+	// Note says what Total leaves out.
+	Note string
+	// Top and Middle label the vertical axis.
+	Top, Middle string
+	// Layers are drawn in order, the later ones in front.
+	Layers []chartLayer
+}
+
+// chartLayer is the bars of one color.
+type chartLayer struct {
+	// Label is the entry in the legend, if any. Class is a CSS class.
+	Label, Class string
 	// Path is the SVG path of the bars.
 	Path string
 }
@@ -76,13 +91,18 @@ func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
 	series, err := r.querier.Series(ctx, filter, tokensBy)
 
 	// Zoom in on a young table, which would otherwise have a single bar.
-	first := slices.IndexFunc(series.Steps, func(step table.Step) bool { return step.Requests > 0 })
-	if err == nil && r.filter.Since.IsZero() && first > len(series.Steps)/2 {
+	zooms := 0
+	for ; err == nil && r.filter.Since.IsZero() && zooms < maxZooms; zooms++ {
+		first := slices.IndexFunc(series.Steps, func(step table.Step) bool { return step.Requests > 0 })
+		if first <= len(series.Steps)/2 {
+			break
+		}
 		filter.Since = series.Steps[first].Start
 		series, err = r.querier.Series(ctx, filter, tokensBy)
 	}
 
 	view := newChartsView(r.filter, series, tokensBy)
+	view.IsZoomed = zooms > 0
 	if err != nil {
 		view.Error = s.fragmentError(err)
 	}
@@ -90,13 +110,14 @@ func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// chooseTokensBy returns the attribute team if it exists, or else the first attribute that is not also a column.
+// chooseTokensBy returns the attribute team if it exists, or else the first of the user's own attributes that is not
+// also a column.
 func chooseTokensBy(attributes []string) string {
 	if slices.Contains(attributes, "team") {
 		return "team"
 	}
 	for _, attribute := range attributes {
-		if attributeField(attribute) == attribute {
+		if attributeField(attribute) == attribute && !metadata.IsReserved(attribute) {
 			return attribute
 		}
 	}
@@ -107,10 +128,10 @@ func newChartsView(filter urlFilter, series table.Series, tokensBy string) chart
 	view := chartsView{
 		HasDefaultPeriod: filter.Since.IsZero() && filter.Until.IsZero(),
 		Width:            len(series.Steps),
-		TokensBy:         tokensBy,
 		Unreadable:       newUnreadableView(series.Unreadable),
 	}
 	for i, step := range series.Steps {
+		view.Sampled += step.Sampled
 		if step.Requests > 0 {
 			view.Steps = append(view.Steps, newChartStep(filter, i, step))
 		}
@@ -121,9 +142,30 @@ func newChartsView(filter urlFilter, series table.Series, tokensBy string) chart
 
 	view.Start = series.Steps[0].Start
 	view.End = series.Steps[len(series.Steps)-1].End
-	view.Charts = newRequestCharts(series)
-	view.TokenCharts = newTokenCharts(series.Steps)
+	view.StepLength = formatStepLength(series.Steps[0].End.Sub(view.Start))
+	view.Charts = []chart{newRequestChart(series.Steps)}
+	if series.Latency != nil {
+		view.Charts = append(view.Charts, newLatencyChart(series))
+	}
+	if tokens := newTokenChart(series.Steps, tokensBy); len(tokens.Layers) > 0 || tokens.Note != "" {
+		view.Charts = append(view.Charts, tokens)
+	}
 	return view
+}
+
+func formatStepLength(length time.Duration) string {
+	const day = 24 * time.Hour
+
+	switch {
+	case length >= day:
+		return formatCount(int(length/day), "day")
+	case length >= time.Hour:
+		return formatCount(int(length/time.Hour), "hour")
+	case length >= time.Minute:
+		return formatCount(int(length/time.Minute), "minute")
+	default:
+		return formatCount(int(length/time.Second), "second")
+	}
 }
 
 func newChartStep(filter urlFilter, index int, step table.Step) chartStep {
@@ -151,34 +193,69 @@ func formatLatency(latency *table.Latency) (p50, p99 string) {
 	return formatDuration(&latency.P50MS), formatDuration(&latency.P99MS)
 }
 
-func newRequestCharts(series table.Series) []chart {
-	var requests, failures, p50s, p99s []float64
-	for _, step := range series.Steps {
-		latency := cmp.Or(step.Latency, &table.Latency{})
+func newRequestChart(steps []table.Step) chart {
+	var requests, failures []float64
+	for _, step := range steps {
 		requests = append(requests, float64(step.Requests))
 		failures = append(failures, float64(step.Failures))
+	}
+
+	top := axisTop(slices.Max(requests))
+	view := chart{
+		Name:   "Requests",
+		Total:  formatCompact(sum(requests)),
+		Top:    formatTick(top),
+		Middle: formatTick(top / 2),
+		Layers: []chartLayer{{Class: "series-1", Path: drawBars(requests, top)}},
+	}
+	if failed := sum(failures); failed > 0 {
+		label := fmt.Sprintf("%s failed (%s)", formatCompact(failed), formatPercent(failed/sum(requests)))
+		view.Layers = append(view.Layers, chartLayer{Label: label, Class: "series-error", Path: drawBars(failures, top)})
+	}
+	return view
+}
+
+// formatPercent never rounds a share to none or to all.
+func formatPercent(share float64) string {
+	switch {
+	case share > 0 && share < 0.001:
+		return "<0.1%"
+	case share > 0.999 && share < 1:
+		return ">99.9%"
+	default:
+		return fmt.Sprintf("%.1f%%", 100*share)
+	}
+}
+
+// newLatencyChart needs a series that has a Latency.
+func newLatencyChart(series table.Series) chart {
+	var p50s, p99s []float64
+	for _, step := range series.Steps {
+		latency := cmp.Or(step.Latency, &table.Latency{})
 		p50s = append(p50s, float64(latency.P50MS))
 		p99s = append(p99s, float64(latency.P99MS))
 	}
 
-	failureChart := newChart("Failures", formatCompact(sum(failures)), failures, slices.Max(failures))
-	failureChart.IsError = true
-	if sum(failures) > 0 {
-		failureChart.Total += fmt.Sprintf(", %.1f%%", 100*sum(failures)/sum(requests))
-	}
+	top := axisTop(slices.Max(p99s))
 	p50, p99 := formatLatency(series.Latency)
-	return []chart{
-		newChart("Requests", formatCompact(sum(requests)), requests, slices.Max(requests)),
-		failureChart,
-		newChart("Latency, p50", p50, p50s, slices.Max(p50s)),
-		newChart("Latency, p99", p99, p99s, slices.Max(p99s)),
+	return chart{
+		Name:   "Median latency",
+		Total:  p50,
+		Top:    formatDurationTick(top),
+		Middle: formatDurationTick(top / 2),
+		Layers: []chartLayer{
+			{Label: "p99 " + p99, Class: "series-faint", Path: drawBars(p99s, top)},
+			{Class: "series-1", Path: drawBars(p50s, top)},
+		},
 	}
 }
 
-// newTokenCharts returns charts on one scale: for the groups with the most tokens, and for all others together.
-func newTokenCharts(steps []table.Step) []chart {
+// newTokenChart stacks the groups with the most tokens, and all others together.
+func newTokenChart(steps []table.Step, tokensBy string) chart {
 	totals := make(map[string]float64)
+	missing := 0
 	for _, step := range steps {
+		missing += step.MissingTokens
 		for group, count := range step.Tokens {
 			totals[group] += float64(count)
 		}
@@ -187,39 +264,88 @@ func newTokenCharts(steps []table.Step) []chart {
 		return cmp.Or(cmp.Compare(totals[b], totals[a]), cmp.Compare(a, b))
 	})
 
-	rows := make([][]float64, min(len(groups), maxTokenCharts))
-	for i := range rows {
-		rows[i] = make([]float64, len(steps))
+	view := chart{Name: "Tokens by " + tokensBy, Total: "Unknown"}
+	if missing > 0 {
+		view.Note = formatCount(missing, "LLM request") + " had no token counts"
 	}
-	var scale float64
-	for rank, group := range groups {
-		row := rows[min(rank, maxTokenCharts-1)]
-		for i, step := range steps {
-			row[i] += float64(step.Tokens[group])
-			scale = max(scale, row[i])
-		}
+	if len(groups) == 0 {
+		return view
 	}
 
-	var charts []chart
-	for i, row := range rows {
-		name := cmp.Or(groups[i], "none")
-		if remaining := len(groups) - i; i == maxTokenCharts-1 && remaining > 1 {
-			name = fmt.Sprintf("%d others", remaining)
+	// Each stack includes the groups before it, and is drawn behind them.
+	stacks := make([][]float64, min(len(groups), maxTokenGroups))
+	heights := make([]float64, len(steps))
+	for rank, group := range groups {
+		for i, step := range steps {
+			heights[i] += float64(step.Tokens[group])
 		}
-		charts = append(charts, newChart(name, formatCompact(sum(row)), row, scale))
+		if rank < len(stacks)-1 {
+			stacks[rank] = slices.Clone(heights)
+		}
 	}
-	return charts
+	stacks[len(stacks)-1] = heights
+
+	top := axisTop(slices.Max(heights))
+	view.Total, view.Top, view.Middle = formatCompact(sum(heights)), formatTick(top), formatTick(top/2)
+	for rank, stack := range slices.Backward(stacks) {
+		name, total := cmp.Or(groups[rank], "none"), totals[groups[rank]]
+		if remaining := len(groups) - rank; rank == len(stacks)-1 && remaining > 1 {
+			name, total = fmt.Sprintf("%d others", remaining), sum(stack)-sum(stacks[rank-1])
+		}
+		view.Layers = append(view.Layers, chartLayer{
+			Label: name + " " + formatCompact(total),
+			Class: fmt.Sprint("series-", rank+1),
+			Path:  drawBars(stack, top),
+		})
+	}
+	return view
 }
 
-// newChart draws one bar for each positive value. A bar of the value scale is one unit high.
-func newChart(name, total string, values []float64, scale float64) chart {
+// Legend returns the layers that have a label, the one in front first.
+func (c chart) Legend() []chartLayer {
+	legend := slices.DeleteFunc(slices.Clone(c.Layers), func(layer chartLayer) bool { return layer.Label == "" })
+	slices.Reverse(legend)
+	return legend
+}
+
+// axisTop returns the smallest round number that is at least highest, and whose half is a round integer.
+func axisTop(highest float64) float64 {
+	magnitude := math.Pow(10, math.Floor(math.Log10(max(highest, 1))))
+	for _, factor := range []float64{1, 2, 4, 6, 8} {
+		if top := factor * magnitude; top >= max(highest, 2) {
+			return top
+		}
+	}
+	return 10 * magnitude
+}
+
+func formatTick(value float64) string {
+	switch {
+	case value < 1e3:
+		return fmt.Sprintf("%g", value)
+	case value < 1e6:
+		return fmt.Sprintf("%gk", value/1e3)
+	default:
+		return fmt.Sprintf("%gM", value/1e6)
+	}
+}
+
+func formatDurationTick(milliseconds float64) string {
+	if milliseconds < 1e3 {
+		return fmt.Sprintf("%g ms", milliseconds)
+	}
+	return fmt.Sprintf("%g s", milliseconds/1e3)
+}
+
+// drawBars returns an SVG path with one bar for each positive value. A bar of the value top is one unit high.
+func drawBars(values []float64, top float64) string {
 	var path strings.Builder
 	for i, value := range values {
 		if value > 0 {
-			fmt.Fprintf(&path, "M%d.1 1v-%.3fh.8V1z", i, max(value/scale, minBarHeight))
+			fmt.Fprintf(&path, "M%d.1 1v-%.3fh.8V1z", i, max(value/top, minBarHeight))
 		}
 	}
-	return chart{Name: name, Total: total, Width: len(values), Path: path.String()}
+	return path.String()
 }
 
 func sum(values []float64) float64 {

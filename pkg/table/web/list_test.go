@@ -187,17 +187,31 @@ func TestCharts(t *testing.T) {
 	c := newClient(t, store)
 
 	charts := c.get("/charts?_tokens_by=team")
-	assertEqual(t, "names", charts.findAll(`<span>([^<]*)</span>`),
-		[]string{"Requests", "Failures", "Latency, p50", "Latency, p99", "a", "b", "c", "3 others"})
-	assertEqual(t, "totals", charts.findAll(`class="total">([^<]*)`),
-		[]string{"10", "1, 10.0%", "2.0 s", "2.0 s", "33", "22", "22", "33"})
+	assertEqual(t, "names", charts.findAll(`<h2>([^<]*) <`), []string{"Requests", "Median latency", "Tokens by team"})
+	assertEqual(t, "totals", charts.findAll(`class="total">([^<]*)`), []string{"10", "2.0 s", "110"})
+	assertEqual(t, "legends", charts.findAll(`<li [^>]*>([^<]*)`),
+		[]string{"1 failed (10.0%)", "p99 2.0 s", "a 33", "b 22", "c 22", "3 others 33"})
+	assertEqual(t, "tops of the axes", charts.findAll(`class="ticks"><span>([^<]*)`), []string{"10", "2 s", "200"})
 	// The table is an hour old, so the charts begin there and not 24 hours ago.
-	charts.assertContains(`<p class="axis"><time class="minute" datetime="2026-12-21T11:00:00.000Z">`)
+	charts.assertContains(`Since <time class="minute" datetime="2026-12-21T11:00:00.000Z">`, "in steps of 5 minutes")
+	charts.assertLacks("Last 24 hours", "no token counts", "Sampling")
 
 	zoomed := c.get(charts.find(`<td><a href="([^"]*)"`))
 	assertEqual(t, "rows of the first bar", len(zoomed.rowInputs()), 10)
-	c.get("/charts?service=other").assertContains("No exchanges in the last 24 hours")
-	c.get("/charts?since=1h&until=2h").assertContains("No exchanges")
+	c.get("/charts?service=other").assertContains("No requests in the last 24 hours")
+	c.get("/charts?since=1h&until=2h").assertContains("No requests")
+}
+
+func TestChartsSayWhatTheyLeaveOut(t *testing.T) {
+	counted, uncounted, prediction := newTurn(1, "", "a", "b"), newChat(2, "a", "b"), newChat(3, "a", "b")
+	counted.RequestModel, uncounted.RequestModel, prediction.Model = "llama", "llama", "iris"
+	prediction.SampledRate = new(int64(10))
+
+	charts := newClient(t, newStore(counted, uncounted, prediction)).get("/charts")
+	charts.assertContains("1 LLM request had no token counts", "Sampling is on for 1 request,")
+
+	charts = newClient(t, newStore(uncounted)).get("/charts")
+	assertEqual(t, "totals without counts", charts.findAll(`class="total">([^<]*)`), []string{"1", "Unknown"})
 }
 
 func TestUnreadableFilesAreNamed(t *testing.T) {

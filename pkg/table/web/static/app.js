@@ -28,12 +28,14 @@ function setUpLocalTimes() {
   const dayFormat = new Intl.DateTimeFormat(undefined, dayOptions);
   const minuteFormat = new Intl.DateTimeFormat(undefined, minuteOptions);
   const clockFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
+  const tickFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
   const exactFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" });
 
   function format(date, className) {
     if (className === "exact") return exactFormat.format(date);
     if (className === "minute") return minuteFormat.format(date);
     const isToday = date.toDateString() === new Date().toDateString();
+    if (className === "tick") return isToday ? tickFormat.format(date) : minuteFormat.format(date);
     return isToday ? clockFormat.format(date) : `${dayFormat.format(date)} ${clockFormat.format(date)}`;
   }
 
@@ -44,7 +46,7 @@ function setUpLocalTimes() {
       time.textContent = format(date, time.className);
     }
     for (const tooltip of document.querySelectorAll(".steps title")) {
-      tooltip.textContent = tooltip.textContent.replace(/\d{4}-\S+Z/g, (utc) => minuteFormat.format(new Date(utc)));
+      tooltip.textContent = tooltip.textContent.replace(/\d{4}-\S+Z/g, (utc) => exactFormat.format(new Date(utc)));
     }
   }
 
