@@ -43,8 +43,12 @@ func formatDuration(milliseconds *int64) string {
 		return ""
 	case *milliseconds < 1000:
 		return fmt.Sprintf("%d ms", *milliseconds)
-	default:
+	case *milliseconds < 120_000:
 		return fmt.Sprintf("%.1f s", float64(*milliseconds)/1000)
+	case *milliseconds < 7_200_000:
+		return fmt.Sprintf("%.1f min", float64(*milliseconds)/60_000)
+	default:
+		return fmt.Sprintf("%.1f h", float64(*milliseconds)/3_600_000)
 	}
 }
 
@@ -82,10 +86,14 @@ func formatCount(count int, noun string) string {
 }
 
 func formatExchangeTokens(x *table.Exchange) string {
-	if x.InputTokens == nil || x.OutputTokens == nil {
-		return ""
+	var counts []string
+	if x.InputTokens != nil {
+		counts = append(counts, fmt.Sprintf("%d in", *x.InputTokens))
 	}
-	return formatTokens(*x.InputTokens, *x.OutputTokens)
+	if x.OutputTokens != nil {
+		counts = append(counts, fmt.Sprintf("%d out", *x.OutputTokens))
+	}
+	return strings.Join(counts, ", ")
 }
 
 func formatConversationTokens(conversation table.Conversation) string {

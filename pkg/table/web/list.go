@@ -44,7 +44,7 @@ const (
 type listView struct {
 	Form filterForm
 	Rows []listRow
-	// EmptyMessage explains why there are no rows.
+	// EmptyMessage explains why there are no rows, unless the table has none.
 	EmptyMessage string
 	Unreadable   unreadableView
 
@@ -70,8 +70,12 @@ type listRow struct {
 	Latest *table.Exchange
 	// Summary counts the requests of a conversation. It is empty for a single exchange.
 	Summary string
-	Tokens  string
-	Tags    []link
+	// Warning says how the latest answer ended, if that was early.
+	Warning string
+	// Duration of a conversation is from its first request to its last response.
+	Duration string
+	Tokens   string
+	Tags     []link
 }
 
 func (s *Server) handleList(w http.ResponseWriter, r *request) error {
@@ -82,6 +86,10 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	}
 	page, err := queryList(r, query)
 	if err != nil {
+		return err
+	}
+
+	if err := fillInputs(r, page.Conversations); err != nil {
 		return err
 	}
 
@@ -140,6 +148,38 @@ func queryList(r *request, query table.ConversationQuery) (table.ConversationPag
 	return page, err
 }
 
+// fillInputs finds the question of each conversation whose latest request has none. A client that leaves the history
+// on the server sends only the results of tools. The list reports unreadable files itself.
+func fillInputs(r *request, conversations []table.Conversation) error {
+	const maxTurns = 50
+
+	for _, conversation := range conversations {
+		latest := conversation.Latest
+		if conversation.Turns == 1 || latest.Input != "" || latest.RequestModel == "" {
+			continue
+		}
+		filter := table.Filter{
+			Where: map[string]string{table.ConversationIDColumn.Name: latest.ConversationID},
+			Since: conversation.Start.Time(),
+			Until: latest.Time.Time(),
+		}
+		query := table.Query{Filter: filter, Projection: table.WithoutBodies, Limit: maxTurns}
+		for x, err := range r.querier.Select(r.Context(), query) {
+			if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if x.Input != "" {
+				latest.Input = withExcerpts(x).Input
+				break
+			}
+		}
+	}
+	return nil
+}
+
 // withExcerpts shortens the texts of an exchange for a row of a list, and releases the memory of the whole texts.
 func withExcerpts(x *table.Exchange) *table.Exchange {
 	x.Input = strings.Clone(table.Excerpt(x.Input))
@@ -160,13 +200,13 @@ func countAfter(r *request, key table.Key) (int, error) {
 
 func explainEmptyList(r *request) (string, error) {
 	if r.filter.isEmpty() {
-		return "No exchanges yet. Send a request to a model through its agent, and it will appear here.", nil
+		return "", nil
 	}
 	err := table.CheckFields(r.Context(), r.querier, r.filter.Filter)
 	if errors.Is(err, table.ErrInvalid) {
 		return err.Error(), nil
 	}
-	return "No exchanges match this filter.", err
+	return "Try fewer words, a longer time range, or fewer conditions.", err
 }
 
 func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
@@ -203,16 +243,22 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	latest := conversation.Latest
 	row := listRow{
-		URL:    filter.url(exchangePath(latest.Key())),
-		Latest: latest,
-		Tokens: formatExchangeTokens(latest),
-		Tags:   newRowTags(filter, latest),
+		URL:      filter.url(exchangePath(latest.Key())),
+		Latest:   latest,
+		Warning:  finishWarning(latest.FinishReason),
+		Duration: formatDuration(latest.DurationMS),
+		Tokens:   formatExchangeTokens(latest),
+		Tags:     newRowTags(filter, latest),
 	}
 	if conversation.Turns == 1 {
 		return row
 	}
 
 	row.URL = filter.url(conversationPath(latest.ConversationID))
+	if latest.DurationMS != nil {
+		elapsed := latest.Time.Time().Sub(conversation.Start.Time())
+		row.Duration = formatDuration(new(elapsed.Milliseconds() + *latest.DurationMS))
+	}
 	row.Tokens = formatCompactTokens(conversation)
 	row.Summary = formatCount(conversation.Turns, "request")
 	if !filter.isEmpty() {
@@ -224,10 +270,26 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	return row
 }
 
-// newRowTags returns links that narrow the filter to the service and the metadata of an exchange.
+// finishWarning returns a word for an answer that has a successful status, although the model did not finish it.
+func finishWarning(finishReasons string) string {
+	for reason := range strings.SplitSeq(strings.ToLower(finishReasons), ",") {
+		switch reason {
+		case "length", "limit", "max_tokens", "max_output_tokens":
+			return "cut off"
+		case "content_filter", "refusal", "safety":
+			return "refused"
+		}
+	}
+	return ""
+}
+
+// newRowTags returns links that narrow the filter to the model, the service and the metadata of an exchange.
 func newRowTags(filter urlFilter, x *table.Exchange) []link {
 	var tags []link
-	if x.Service != "" {
+	if x.Model != "" {
+		tags = append(tags, filter.link(x.Model, "model", x.Model))
+	}
+	if x.Service != "" && x.Service != x.Model {
 		tags = append(tags, filter.link(x.Service, "service", x.Service))
 	}
 	attributes := slices.Sorted(maps.Keys(x.Metadata))

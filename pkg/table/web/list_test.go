@@ -46,6 +46,23 @@ func TestConversationIsOneRow(t *testing.T) {
 	assertEqual(t, "filtered summaries", filtered.findAll(summaryPattern), []string{"199 matching requests"})
 }
 
+func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
+	const result = `{"previous_response_id":"1","input":[{"type":"function_call_output","output":"42"}]}`
+	question := newTurn(1, "c", "<system-reminder>No tasks.</system-reminder>Why?", "ok")
+	answer := newExchange(11, "/v1/responses", result, chatResponse("Because"))
+	answer.ConversationID, answer.RequestModel, answer.Model = "c", "llama", "llama-3"
+	answer.FinishReason, answer.DurationMS = "length", new(int64(500))
+	embedding := newChat(12, "fish", "")
+	embedding.InputTokens = new(int64(3))
+	pending := newExchange(13, chatPath, chatRequest("Hello?"), "")
+	pending.Failed = nil
+
+	list := newClient(t, newStore(question, answer, embedding, pending)).get("/")
+	assertEqual(t, "rows", list.rowInputs(), []string{"Hello?", "fish", "Why?"})
+	list.assertContains(`href="/?model=llama-3">llama-3<`, ">cut off</span> Because<", ">10.5 s<", ">3 in<",
+		"<i>No response event has arrived</i>")
+}
+
 func TestPagingShowsEachConversationOnce(t *testing.T) {
 	// The turns of the long conversation lie between the rows of all pages.
 	store := newStore()
@@ -134,8 +151,8 @@ func TestEmptyListSaysWhy(t *testing.T) {
 	x.Metadata = map[string]string{"team": "risk"}
 	c := newClient(t, newStore(x))
 
-	newClient(t, newStore()).get("/").assertContains("No exchanges yet")
-	c.get("/?team=sales").assertContains("No exchanges match this filter")
+	newClient(t, newStore()).get("/").assertContains("No requests yet")
+	c.get("/?team=sales").assertContains("No requests match", "Show all requests")
 	c.get("/?teem=risk").assertContains("unknown column or attribute", "use team")
 }
 
