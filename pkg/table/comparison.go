@@ -8,6 +8,7 @@ package table
 import (
 	"cmp"
 	"context"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -77,6 +78,16 @@ func (c Comparison) Parameter() (name, value string) {
 		return c.Field + prefix, c.Value
 	}
 	return c.String(), ""
+}
+
+// AddTo adds the comparison to the URL parameters of a filter. The error matches [ErrInvalid] if they have an equality
+// for the same field already.
+func (c Comparison) AddTo(values url.Values) error {
+	if c.Operator == Equal && values.Has(c.Field) {
+		return Invalidf("invalid condition %.100q: each name may appear only once with =", c)
+	}
+	values.Add(c.Parameter())
+	return nil
 }
 
 // IsComparisonParameter reports whether the name of a URL parameter has an operator other than [Equal]. Such a

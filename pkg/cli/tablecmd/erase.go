@@ -24,7 +24,7 @@ Kafka topics, the agents' spools, dead letter sinks, other subscribers, OTLP
 backends, the files of replay --save, and backups.`
 
 const lateEventsNote = `Note: matching events that are still on their way will be stored. Only an erasure
-by user_id or session_id, without a text, also applies to those.`
+by user_id or session_id, without a text or a comparison, also applies to those.`
 
 type eraseOptions struct {
 	filter       filterFlags
@@ -44,8 +44,9 @@ example to fulfill a user's deletion request. The filters are the same as for
 find, and at least one is required. The command prints the number of matches and
 asks for confirmation. It needs a running sidenote dev or sidenote table.
 
-An erasure by user_id or session_id, without TEXT, also drops the matching events
-from before it that arrive within 14 days.
+An erasure by user_id or session_id, without TEXT or a comparison, also drops the
+matching events from before it that arrive within 14 days. A filter with != is
+refused, because it also matches the requests that are still being answered.
 
 Exit status 0 means that the exchanges are gone from the head, the files, the
 catalog and the bucket's object versions. With status 1, the command lists what

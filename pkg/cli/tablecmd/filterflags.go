@@ -29,7 +29,8 @@ func (f *filterFlags) addTo(command *cobra.Command) {
 	f.flags = flags
 	flags.StringArrayVar(&f.where, "where", nil,
 		"filter as `NAME=VALUE`, where NAME is a column such as service, status, failed or user_id, "+
-			"or a metadata attribute such as team. Can be repeated, and all filters must match")
+			"or a metadata attribute such as team. Also with !=, <, <=, > or >=, in quotes: 'duration_ms>2000'. "+
+			"Only != matches an exchange without a value. Can be repeated, and all filters must match")
 	flags.StringVar(&f.since, "since", "",
 		"start `time`, inclusive: a duration before now (24h, 7d), a local date or time (2026-12-21, 2026-12-21T14:00), "+
 			"or an RFC 3339 timestamp. By default there is no lower bound")
@@ -46,12 +47,14 @@ func (f *filterFlags) addTo(command *cobra.Command) {
 func (f *filterFlags) parse(args []string) (table.Filter, error) {
 	parameters := make(url.Values)
 	for _, condition := range f.where {
-		name, value, _ := strings.Cut(condition, "=")
-		if name == "" || strings.TrimSpace(value) == "" || parameters.Has(name) {
-			return table.Filter{}, fmt.Errorf(
-				"invalid --where %s: must be NAME=VALUE, and each name may appear only once", condition)
+		comparison, err := table.ParseComparison(condition)
+		if err != nil {
+			return table.Filter{}, fmt.Errorf("invalid --where %s: must be NAME=VALUE, or a comparison in quotes, "+
+				"such as 'duration_ms>2000' or 'status!=200'", condition)
 		}
-		parameters.Set(name, value)
+		if err := comparison.AddTo(parameters); err != nil {
+			return table.Filter{}, fmt.Errorf("--where: %w", err)
+		}
 	}
 
 	// An empty variable in a script must not widen an erasure.

@@ -28,6 +28,7 @@ type findOptions struct {
 	filter filterFlags
 	from   location
 	limit  int
+	sort   string
 	output string
 }
 
@@ -48,6 +49,9 @@ not been flushed yet.`,
   # List a team's failures in the last 24 hours:
   sidenote find --where team=risk --where failed=true --since 24h
 
+  # List the ten slowest requests that did not succeed:
+  sidenote find --where 'status!=200' --sort -duration_ms --limit 10
+
   # Search a directory that sidenote dev --save has written:
   sidenote find --from my-table invoice
 
@@ -60,6 +64,9 @@ not been flushed yet.`,
 	options.filter.addTo(command)
 	options.from.addTo(command)
 	command.Flags().IntVar(&options.limit, "limit", 50, "maximum `number` of exchanges to print, or 0 for all")
+	command.Flags().StringVar(&options.sort, "sort", "",
+		"`column` to sort by, or total_tokens. A minus sign puts the largest first: -duration_ms is the slowest first, "+
+			"and -total_tokens the most tokens first. Exchanges without a value come last")
 	command.Flags().StringVarP(&options.output, "output", "o", "",
 		"output `format`. With json, each exchange is printed as one line with all its columns")
 	return command
@@ -76,6 +83,10 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 	if err != nil {
 		return err
 	}
+	sort, err := table.ParseSort(o.sort)
+	if err != nil {
+		return fmt.Errorf("invalid --sort: %w", err)
+	}
 
 	ctx := command.Context()
 	source, err := o.from.open(ctx, backends, command.ErrOrStderr())
@@ -84,7 +95,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 	}
 	defer source.close()
 
-	query := table.Query{Filter: filter, Limit: o.limit, Projection: table.WithoutBodies}
+	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies}
 	printExchange := newTextPrinter(command.OutOrStdout(), filter.Text)
 	if o.output == "json" {
 		query.Projection = table.AllColumns
@@ -122,8 +133,8 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 // summarizeFind says how many of the matching exchanges were printed. It fails if a misspelled field matched nothing.
 func summarizeFind(ctx context.Context, source *openedTable, query table.Query, printed int) (string, error) {
 	switch text := query.Filter.Text; {
-	case printed == 0 && strings.Contains(text, "="):
-		return "No exchange contains this text. To filter by a column or attribute, use --where " + text, nil
+	case printed == 0 && strings.ContainsAny(text, "=<>"):
+		return "No exchange contains this text. To filter by a column or attribute, use --where " + quoteCondition(text), nil
 	case printed == 0:
 		return "No exchange matches in " + source.name, table.CheckFields(ctx, source, query.Filter)
 	case printed != query.Limit:
@@ -137,6 +148,14 @@ func summarizeFind(ctx context.Context, source *openedTable, query table.Query, 
 		return fmt.Sprintf("First %d exchanges in %s (total unknown)", printed, source.name), nil
 	}
 	return fmt.Sprintf("%d of %d exchanges in %s", printed, total.Exchanges, source.name), nil
+}
+
+// quoteCondition keeps a shell from taking an operator for a redirection or for its history.
+func quoteCondition(text string) string {
+	if strings.ContainsAny(text, "<>!") {
+		return "'" + text + "'"
+	}
+	return text
 }
 
 func newJSONPrinter(out io.Writer) func(*table.Exchange) error {

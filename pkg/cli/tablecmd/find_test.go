@@ -34,6 +34,13 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 		{args: "--where user_id=9", wantStderr: "No exchange matches"},
 		{args: "user_id=3", wantStderr: "use --where user_id=3"},
 		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
+		{args: "--where user_id>0 --where user_id<=3 --where user_id!=2", wantLines: 6, wantStderr: "2 of 2"},
+		{args: "--where time<2020-01-01", wantStderr: "No exchange matches"},
+		{args: "user_id>3", wantStderr: "use --where 'user_id>3'"},
+		{args: "--where teem!=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
+		{args: "--where duration>5", wantStderr: "use duration_ms", wantStatus: 2},
+		{args: "--where duration_ms", wantStderr: "a comparison in quotes", wantStatus: 2},
+		{args: "--sort -duration", wantStderr: `--sort: cannot sort by "duration": use duration_ms`, wantStatus: 2},
 		{args: "--limit -1", wantStderr: "invalid --limit -1", wantStatus: 2},
 		{args: "-o yaml", wantStderr: "invalid --output", wantStatus: 2},
 	}
@@ -45,6 +52,16 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 				t.Errorf("find --from %s %s: want %+v, got %s", from, test.args, test, got)
 			}
 		}
+	}
+}
+
+func TestFindSorts(t *testing.T) {
+	source := newTestTable(t)
+	for _, n := range []int{2, 3, 1} {
+		source.addChat(n, fmt.Sprint("question-", n), "")
+	}
+	for args, want := range map[string]string{"--sort user_id": "question-1", "--sort -user_id": "question-3"} {
+		checkResult(t, runCommand(t, "find --limit 1 --from "+source.url+" "+args), 0, want)
 	}
 }
 

@@ -39,12 +39,21 @@ var (
 	}
 	sampleFilter = table.Filter{
 		Where: map[string]string{"status": "5xx", "team": " a&b=c ", "metadata.text": "x", "metadata._limit": "y"},
+		Comparisons: []table.Comparison{
+			{Field: "duration_ms", Operator: table.Greater, Value: "2000"},
+			{Field: "model", Operator: table.Less, Value: "a=&b="},
+			{Field: "status", Operator: table.NotEqual, Value: "200"},
+			{Field: "status", Operator: table.NotEqual, Value: "4xx"},
+			{Field: "team", Operator: table.NotEqual, Value: " a>b "},
+		},
 		Text:  "two words",
 		Since: noon,
 		Until: noon.Add(time.Microsecond),
 	}
 	sampleQuery = table.Query{
 		Filter: sampleFilter, OldestFirst: true, SkipPending: true, Projection: table.WithoutBodies, Limit: 7,
+		Sort:  table.Sort{By: "model", IsDescending: true},
+		After: &table.Position{HasValue: true, Text: "llama3:8b %", Key: sampleExchange.Key()},
 	}
 	corruptFile  = &table.UnreadableError{File: "day=2026-12-21/a.parquet", Reason: "corrupt"}
 	corruptFiles = []*table.UnreadableError{corruptFile}
