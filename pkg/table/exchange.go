@@ -17,7 +17,7 @@ type Exchange struct {
 	Time Timestamp `json:"time" column:"1,scalar"`
 	// DurationMS is the time from the start of the request to the end of the response, in milliseconds. NULL without a
 	// response event, and for KServe's logger.
-	DurationMS *int64 `json:"duration_ms,omitempty" column:"2,scalar"`
+	DurationMS *int64 `json:"duration_ms,omitempty" column:"2,scalar" attribute:"durationms"`
 	// FirstChunkMS is the time from the start of the request to the first byte of a streamed LLM response, in
 	// milliseconds. NULL for all other responses.
 	FirstChunkMS *int64 `json:"first_chunk_ms,omitempty" column:"3,scalar"`

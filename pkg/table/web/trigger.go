@@ -8,10 +8,7 @@ package web
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/http"
-	"slices"
-	"strings"
 
 	"sigs.k8s.io/yaml"
 
@@ -24,15 +21,12 @@ func (s *Server) registerTriggerRoutes() {
 
 type triggerView struct {
 	ListURL, YAML string
-	// Dropped names the conditions of the filter that a Trigger cannot express.
-	Dropped string
-}
-
-// triggerFilter is an expression of Knative's new Trigger filters.
-type triggerFilter struct {
-	Exact  map[string]string `json:"exact,omitempty"`
-	Prefix map[string]string `json:"prefix,omitempty"`
-	Any    []triggerFilter   `json:"any,omitempty"`
+	// Refusal says why no Trigger can deliver the matching events. YAML is then empty.
+	Refusal string
+	// HasPeriod is true if the filter has a period, which does not apply to future events.
+	HasPeriod bool
+	// Derived is a field of the filter whose value the table also takes from bodies, or empty.
+	Derived string
 }
 
 // triggerManifest spares this package the dependency on Knative Eventing's types.
@@ -52,9 +46,19 @@ type triggerManifest struct {
 	} `json:"spec"`
 }
 
-// handleTrigger shows the filter as a Trigger that delivers the same events to a subscriber.
+// handleTrigger shows the filter as a Trigger that delivers the same events to a subscriber, or says why there is
+// none.
 func (s *Server) handleTrigger(w http.ResponseWriter, r *request) error {
-	filters, dropped := convertFilter(r.filter.Filter)
+	if err := table.CheckNegations(r.Context(), r.querier, r.filter.Filter); err != nil {
+		return err
+	}
+	view := triggerView{ListURL: r.filter.url("/"), HasPeriod: !r.filter.Since.IsZero() || !r.filter.Until.IsZero()}
+	filters, err := convertFilter(r.filter.Filter)
+	if err != nil {
+		view.Refusal = err.Error()
+		s.render(w, http.StatusOK, "trigger.html", view)
+		return nil
+	}
 
 	manifest := triggerManifest{APIVersion: "eventing.knative.dev/v1", Kind: "Trigger"}
 	manifest.Metadata.Name = "my-trigger"
@@ -67,52 +71,8 @@ func (s *Server) handleTrigger(w http.ResponseWriter, r *request) error {
 		return fmt.Errorf("encode Trigger: %w", err)
 	}
 
-	view := triggerView{ListURL: r.filter.url("/"), YAML: string(text), Dropped: strings.Join(dropped, ", ")}
+	view.YAML = string(text)
+	view.Derived = findField(listConditions(r.filter.Filter), derivedFields)
 	s.render(w, http.StatusOK, "trigger.html", view)
 	return nil
-}
-
-// convertFilter returns a filter as Trigger filters, and the names of the conditions that have no event attribute.
-func convertFilter(filter table.Filter) (filters []triggerFilter, dropped []string) {
-	exact := make(map[string]string)
-	parameters := filter.Values()
-	for _, name := range slices.Sorted(maps.Keys(parameters)) {
-		attribute, value := eventAttribute(name), parameters.Get(name)
-		switch {
-		case attribute == "":
-			dropped = append(dropped, name)
-		case name == "service":
-			// A plain Knative Service has no InferenceService, and is named by the source of its events.
-			filters = append(filters, triggerFilter{Any: []triggerFilter{
-				{Exact: map[string]string{attribute: value}},
-				{Exact: map[string]string{"source": value}},
-			}})
-		case name == "failed" && value == "true":
-			exact[attribute] = "io.kubeflow.serving.inference.failure"
-		case name == "failed":
-			exact[attribute] = "io.kubeflow.serving.inference.response"
-		case name == "status" && strings.HasSuffix(value, "xx"):
-			class := strings.TrimSuffix(value, "xx")
-			filters = append(filters, triggerFilter{Prefix: map[string]string{attribute: class}})
-		default:
-			exact[attribute] = value
-		}
-	}
-	if len(exact) > 0 {
-		filters = append(filters, triggerFilter{Exact: exact})
-	}
-	return filters, dropped
-}
-
-// eventAttribute returns the event attribute that a parameter of a filter compares, or "" if there is none.
-func eventAttribute(parameter string) string {
-	field := table.ParseField(parameter)
-	switch {
-	case !table.IsFieldParameter(parameter) || len(field.Columns) > 1:
-		return ""
-	case field.IsMetadata():
-		return field.MetadataKey
-	default:
-		return field.Columns[0].Attribute
-	}
 }

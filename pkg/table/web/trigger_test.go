@@ -7,6 +7,8 @@ package web_test
 
 import (
 	"encoding/json"
+	"net/http"
+	"strings"
 	"testing"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
@@ -23,25 +25,65 @@ func TestTriggerSelectsTheSameEventsAsTheFilter(t *testing.T) {
 		{"source": "plain", "team": "risk", "statuscode": "404", "type": "failure"},
 		{"inferenceservicename": "chat", "genairesponsemodel": "llama", "statuscode": "200", "type": "response"},
 	}
+	for i, duration := range []string{"90", "2000", "2001", "10000"} {
+		events[i]["durationms"] = duration
+	}
+	events = append(events,
+		map[string]string{"inferenceservicename": "fraud", "source": "plain", "team": "risk", "type": "request"},
+		map[string]string{"inferenceservicename": "chat", "type": "failure"},
+		map[string]string{"inferenceservicename": "chat", "type": "report"})
 	tests := map[string]struct {
 		wantEvents  []int
-		wantDropped string
+		wantRefusal string
 	}{
-		"":                       {wantEvents: []int{0, 1, 2, 3, 4}},
-		"service=fraud":          {wantEvents: []int{0, 1, 2}},
-		"service=plain":          {wantEvents: []int{3}},
-		"team=risk&status=5xx":   {wantEvents: []int{1}},
-		"status=404":             {wantEvents: []int{3}},
-		"failed=true&team=risk":  {wantEvents: []int{1, 3}},
-		"failed=false":           {wantEvents: []int{0, 4}},
-		"model=llama":            {wantEvents: []int{4}},
-		"metadata.team=search":   {wantEvents: []int{2}},
-		"team=risk&text=hi&id=1": {wantEvents: []int{0, 1, 3}, wantDropped: "id, text"},
-		"since=1h&trace_id=1":    {wantEvents: []int{0, 1, 2, 3, 4}, wantDropped: "since, trace_id"},
+		"":                      {wantEvents: []int{0, 1, 2, 3, 4, 5, 6, 7}},
+		"service=fraud":         {wantEvents: []int{0, 1, 2, 5}},
+		"service=plain":         {wantEvents: []int{3}},
+		"team=risk&status=5xx":  {wantEvents: []int{1}},
+		"status=404":            {wantEvents: []int{3}},
+		"failed=true&team=risk": {wantEvents: []int{1, 3}},
+		"failed=false":          {wantEvents: []int{0, 4}},
+		"model=llama":           {wantEvents: []int{4}},
+		"metadata.team=search":  {wantEvents: []int{2}},
+		"since=1h&team=search":  {wantEvents: []int{2}},
+
+		"status!=200":                        {wantEvents: []int{1, 2, 3, 6}},
+		"status!=5xx&status!=200":            {wantEvents: []int{3, 6}},
+		"status>=404&status<503":             {wantEvents: []int{2, 3}},
+		"status>4xx":                         {wantEvents: []int{1, 2}},
+		"duration_ms>2000":                   {wantEvents: []int{2, 3}},
+		"duration_ms>=2000&duration_ms<9000": {wantEvents: []int{1, 2}},
+		"duration_ms<=2000":                  {wantEvents: []int{0, 1}},
+		"duration_ms!=90":                    {wantEvents: []int{1, 2, 3, 4, 6}},
+		"failed!=true":                       {wantEvents: []int{0, 4}},
+		"team!=risk":                         {wantEvents: []int{2, 4, 6}},
+		"service!=plain":                     {wantEvents: []int{0, 1, 2, 4, 5, 6}},
+
+		"team=risk&text=hi&id=1": {wantRefusal: "match id=1, the search."},
+		"search=hi":              {wantRefusal: "match the search."},
+		"since=1h&trace_id=1":    {wantRefusal: "match trace_id=1."},
+		"user_id!=42":            {wantRefusal: "match user_id!=42."},
+		"service>a":              {wantRefusal: "match service>a."},
+		"input_tokens>5":         {wantRefusal: "match input_tokens>5."},
+		"status<100":             {wantRefusal: "match status<100."},
+		"duration_ms<5000000000": {wantRefusal: "match duration_ms<5000000000."},
+		"time!=2026-12-21":       {wantRefusal: "match time!="},
+		"method=GET&status!=200": {wantRefusal: "only the request event has method"},
 	}
-	c := newClient(t, newStore())
+	row := newChat(1, "hi", "ok")
+	row.Metadata = map[string]string{"team": "risk"}
+	c := newClient(t, newStore(row))
+	c.do(http.MethodGet, "/trigger?taem!=risk", nil).assertStatus(http.StatusBadRequest)
 	for query, tc := range tests {
 		p := c.get("/trigger?" + query)
+		if tc.wantRefusal != "" {
+			if got := p.find(`id="refusal">([^<]*)`); !strings.Contains(got, tc.wantRefusal) {
+				t.Errorf("%s: got the refusal %q, want %q", query, got, tc.wantRefusal)
+			}
+			p.assertLacks("kind: Trigger")
+			continue
+		}
+		p.assertContains("kind: Trigger")
 		var trigger struct {
 			Spec struct{ Filters []json.RawMessage }
 		}
@@ -56,7 +98,6 @@ func TestTriggerSelectsTheSameEventsAsTheFilter(t *testing.T) {
 			}
 		}
 		assertEqual(t, query+": delivered events", delivered, tc.wantEvents)
-		assertEqual(t, query+": dropped conditions", p.find(`cannot express: ([^.]*)`), tc.wantDropped)
 	}
 }
 
