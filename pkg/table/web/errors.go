@@ -40,6 +40,8 @@ func statusCode(err error) int {
 
 type errorView struct {
 	Title, Message string
+	// Search is a filter to correct, and Sort its order.
+	Search, Sort string
 }
 
 // renderError can show any message, because a team's Querier has already removed the details.
@@ -47,6 +49,16 @@ func (s *Server) renderError(w http.ResponseWriter, err error) {
 	s.logError(err)
 	status := statusCode(err)
 	s.render(w, status, "error.html", errorView{Title: http.StatusText(status), Message: err.Error()})
+}
+
+// renderFilterError puts the whole filter into a search box, so that the user can correct it.
+func (s *Server) renderFilterError(w http.ResponseWriter, r *http.Request, filter urlFilter, err error) {
+	view := errorView{Title: "Invalid filter", Message: err.Error(), Sort: filter.sort.String()}
+	view.Search = filter.searchBox(func(string) bool { return false })
+	if typed := r.URL.Query().Get(table.SearchParameter); view.Search == "" && len(typed) <= maxFilterBytes {
+		view.Search = typed
+	}
+	s.render(w, http.StatusBadRequest, "error.html", view)
 }
 
 // fragmentError returns the message that a part of the list page shows in place of its content.

@@ -28,35 +28,101 @@ const (
 // relative time such as 24h stays relative.
 type urlFilter struct {
 	table.Filter
+	// parameters include sortParameter.
 	parameters url.Values
+	sort       table.Sort
 }
 
-// parseURLFilter ignores the UI's own parameters, whose names begin with an underscore.
+// parseURLFilter ignores the UI's own parameters, whose names begin with an underscore, except for the sort. The
+// conditions in the search box become parameters of their own, and override those of the menus.
 func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
-	parameters := make(url.Values)
-	for name := range query {
-		if value := query.Get(name); !strings.HasPrefix(name, "_") && strings.TrimSpace(value) != "" {
-			parameters.Set(name, value)
-		}
+	parameters, err := filterParameters(query)
+	if err != nil {
+		return urlFilter{}, err
 	}
 	if len(parameters.Encode()) > maxFilterBytes {
 		return urlFilter{}, table.Invalidf("the filter is too long: it must have at most %d bytes", maxFilterBytes)
 	}
 
-	filter, err := table.ParseFilter(parameters, now)
-	return urlFilter{Filter: filter, parameters: parameters}, err
+	filter := urlFilter{parameters: parameters}
+	if filter.Filter, err = table.ParseFilter(parameters, now); err != nil {
+		return filter, err
+	}
+	if filter.sort, err = parseListSort(query.Get(sortParameter)); err != nil {
+		return filter, err
+	}
+	if filter.isSorted() {
+		parameters.Set(sortParameter, filter.sort.String())
+	}
+	return filter, nil
+}
+
+func filterParameters(query url.Values) (url.Values, error) {
+	parameters := make(url.Values)
+	conditions, search := table.SplitSearch(query.Get(table.SearchParameter))
+	for _, condition := range conditions {
+		if err := condition.AddTo(parameters); err != nil {
+			return nil, err
+		}
+	}
+	if search != "" {
+		parameters.Set(table.SearchParameter, search)
+	}
+
+	for name, values := range query {
+		switch {
+		case strings.HasPrefix(name, "_") || name == table.SearchParameter:
+		case table.IsComparisonParameter(name):
+			parameters[name] = append(parameters[name], values...)
+		case !parameters.Has(name) && strings.TrimSpace(values[0]) != "":
+			parameters.Set(name, values[0])
+		}
+	}
+	return parameters, nil
 }
 
 // isEmpty reports whether the filter selects everything.
 func (f urlFilter) isEmpty() bool {
-	return len(f.parameters) == 0
+	return len(f.parameters) == 0 || len(f.parameters) == 1 && f.isSorted()
+}
+
+func (f urlFilter) isSorted() bool {
+	return f.sort != table.Sort{}
+}
+
+// searchBox returns the search, after the conditions whose parameters have no menu.
+func (f urlFilter) searchBox(hasMenu func(parameter string) bool) string {
+	var conditions []table.Comparison
+	for _, name := range slices.Sorted(maps.Keys(f.parameters)) {
+		if name == table.SearchParameter || name == sortParameter || hasMenu(name) {
+			continue
+		}
+		for _, value := range f.parameters[name] {
+			conditions = append(conditions, table.ParameterComparison(name, value))
+		}
+	}
+	return table.JoinSearch(conditions, f.parameters.Get(table.SearchParameter))
+}
+
+// hasMenu reports whether the form shows a parameter outside the search box.
+func hasMenu(parameter string) bool {
+	isInBox := parameter == table.TextParameter || parameter == table.TimeColumn.Name
+	return !isInBox && !table.IsComparisonParameter(parameter)
+}
+
+// isTimeCondition reports whether a parameter is a condition such as time>24h.
+func isTimeCondition(parameter string) bool {
+	return table.ParameterComparison(parameter, "").Field == table.TimeColumn.Name
 }
 
 // url returns a path with the filter's parameters. Pairs of a name and a value override them, and an empty value
-// removes one.
+// removes one. A new end of the period also removes the conditions on the time.
 func (f urlFilter) url(path string, pairs ...string) string {
 	parameters := maps.Clone(f.parameters)
 	for pair := range slices.Chunk(pairs, 2) {
+		if pair[0] == table.UntilParameter {
+			maps.DeleteFunc(parameters, func(name string, _ []string) bool { return isTimeCondition(name) })
+		}
 		parameters.Set(pair[0], pair[1])
 		if pair[1] == "" {
 			parameters.Del(pair[0])
@@ -106,6 +172,7 @@ type filterForm struct {
 	Text   string
 	Fields []fieldMenu
 	Time   timeMenu
+	Sort   sortMenu
 	// TriggerURL is empty if the filter is.
 	TriggerURL string
 }
@@ -136,7 +203,7 @@ var timePresets = []struct{ label, since string }{
 
 // newFilterForm has menus for the common fields, for those of the filter, and for the given metadata attributes.
 func newFilterForm(filter urlFilter, attributes []string) filterForm {
-	form := filterForm{Text: filter.Text, Time: newTimeMenu(filter)}
+	form := filterForm{Text: filter.searchBox(hasMenu), Time: newTimeMenu(filter), Sort: newSortMenu(filter)}
 	if !filter.isEmpty() {
 		form.TriggerURL = filter.url("/trigger")
 	}

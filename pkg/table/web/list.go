@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -68,7 +69,7 @@ type listView struct {
 type listRow struct {
 	URL    string
 	Latest *table.Exchange
-	// Summary counts the requests of a conversation. It is empty for a single exchange.
+	// Summary counts the requests of a conversation. For a single exchange it is the value that it is sorted by.
 	Summary string
 	// Warning says how the latest answer ended, if that was early.
 	Warning string
@@ -80,11 +81,17 @@ type listRow struct {
 
 func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	start := s.now()
-	query, err := parseListQuery(r)
-	if err != nil {
-		return err
+	var (
+		query         table.ConversationQuery
+		page          table.ConversationPage
+		sortedNextURL string
+		err           error
+	)
+	if r.filter.isSorted() {
+		page, sortedNextURL, err = querySortedList(r)
+	} else if query, err = parseListQuery(r); err == nil {
+		page, err = queryList(r, query)
 	}
-	page, err := queryList(r, query)
 	if err != nil {
 		return err
 	}
@@ -94,6 +101,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 	}
 
 	view := newListView(r.filter, query, page, r.URL.Query().Has(pausedParameter))
+	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
 	if len(page.Conversations) == 0 {
 		if view.EmptyMessage, err = explainEmptyList(r); err != nil {
 			return err
@@ -204,7 +212,7 @@ func explainEmptyList(r *request) (string, error) {
 	}
 	err := table.CheckFields(r.Context(), r.querier, r.filter.Filter)
 	if errors.Is(err, table.ErrInvalid) {
-		return err.Error(), nil
+		return err.Error() + ". To search for a text with =, put it in quotes.", nil
 	}
 	return "Try fewer words, a longer time range, or fewer conditions.", err
 }
@@ -212,9 +220,9 @@ func explainEmptyList(r *request) (string, error) {
 func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
 	view := listView{
 		URL:        filter.url("/"),
-		ToggleURL:  filter.url("/", table.UntilParameter, ""),
+		ToggleURL:  filter.url("/", table.UntilParameter, "", sortParameter, ""),
 		IsPaused:   isPaused,
-		IsLive:     !isPaused && filter.Until.IsZero() && query.Before == nil,
+		IsLive:     !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
 		Unreadable: newUnreadableView(page.Unreadable),
 	}
 	if view.IsLive {
@@ -251,6 +259,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 		Tags:     newRowTags(filter, latest),
 	}
 	if conversation.Turns == 1 {
+		row.Summary = describeSortValue(filter.sort, latest)
 		return row
 	}
 

@@ -39,33 +39,15 @@ func formatKey(key *table.Key) string {
 func selectAfter(
 	ctx context.Context, querier table.Querier, query table.Query, cursor *table.Key,
 ) iter.Seq2[*table.Exchange, error] {
-	if cursor == nil {
-		return querier.Select(ctx, query)
+	if cursor != nil {
+		query.After = &table.Position{Key: *cursor}
 	}
-
-	// A filter can bound only the time, so the exchanges of the cursor's microsecond are compared here.
-	filter, bounds := &query.Filter, cursor.Filter()
-	direction := -1
-	if query.OldestFirst {
-		direction = 1
-		if filter.Since.Before(bounds.Since) {
-			filter.Since = bounds.Since
-		}
-	} else if filter.Until.IsZero() || filter.Until.After(bounds.Until) {
-		filter.Until = bounds.Until
-	}
-
-	return func(yield func(*table.Exchange, error) bool) {
-		for x, err := range querier.Select(ctx, query) {
-			if err == nil && x.Key().Compare(*cursor) != direction {
-				continue
-			}
-			if !yield(x, err) {
-				return
-			}
-		}
-	}
+	return querier.Select(ctx, query)
 }
+
+// maxPageOverflow bounds the exchanges that a full page still takes because they share its last key, after which the
+// next page starts. Only forged events have more of them.
+const maxPageOverflow = 50
 
 // pageEnd is the result of readPage.
 type pageEnd struct {
@@ -76,10 +58,6 @@ type pageEnd struct {
 
 // readPage passes exchanges to add until it reports that the page is full.
 func readPage(exchanges iter.Seq2[*table.Exchange, error], add func(*table.Exchange) (isFull bool)) (pageEnd, error) {
-	// The next page starts after the last key, so a full page still takes the exchanges that share it. Only forged
-	// events have more of them than this.
-	const maxOverflow = 50
-
 	var (
 		end      pageEnd
 		lastKey  table.Key
@@ -95,7 +73,7 @@ func readPage(exchanges iter.Seq2[*table.Exchange, error], add func(*table.Excha
 			return pageEnd{}, err
 		}
 		if isFull {
-			if x.Key() != lastKey || overflow == maxOverflow {
+			if x.Key() != lastKey || overflow == maxPageOverflow {
 				end.next = &lastKey
 				break
 			}

@@ -20,6 +20,7 @@ package web
 import (
 	"cmp"
 	"embed"
+	"errors"
 	"html/template"
 	"net/http"
 	"time"
@@ -146,7 +147,10 @@ func (s *Server) handle(pattern string, handler func(http.ResponseWriter, *reque
 		if err == nil {
 			err = handler(w, &request{Request: r, querier: querier, filter: filter})
 		}
-		if err != nil {
+		switch {
+		case errors.Is(err, table.ErrInvalid) && r.URL.Path == "/":
+			s.renderFilterError(w, r, filter, err)
+		case err != nil:
 			s.renderError(w, err)
 		}
 	})

@@ -1,0 +1,78 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// conditionPattern matches a name, an operator with the spaces around it, and a value that may be in quotes.
+var conditionPattern = regexp.MustCompile(
+	`^([a-z][a-z0-9_.]*)(\s*(?:!=|<=|>=|=|<|>)\s*)(?:("(?:[^"\\]|\\.)*")|["“„]([^"”“]*)["”“]|([^\s\pZ]*))`)
+
+// SplitSearch separates what a user typed into a search box into conditions, such as status!=200 or outcome="failed
+// before", and the rest, which is a [Filter.Search]. Nothing inside a quoted phrase is a condition.
+func SplitSearch(text string) (conditions []Comparison, search string) {
+	var terms []string
+	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
+		if condition, rest, isFound := cutCondition(text); isFound {
+			conditions = append(conditions, condition)
+			text = rest
+			continue
+		}
+		end := termPattern.FindStringIndex(text)[1]
+		terms = append(terms, strings.TrimSpace(text[:end]))
+		text = text[end:]
+	}
+	return conditions, strings.Join(terms, " ")
+}
+
+// JoinSearch is the inverse of [SplitSearch].
+func JoinSearch(conditions []Comparison, search string) string {
+	var parts []string
+	for _, condition := range conditions {
+		needsQuotes := func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) || strings.ContainsRune(`"“„<=>`, r) }
+		if condition.Value == "" || strings.ContainsFunc(condition.Value, needsQuotes) {
+			condition.Value = strconv.Quote(condition.Value)
+		}
+		parts = append(parts, condition.String())
+	}
+	// The search comes last, because it can have a quote without an end.
+	return strings.TrimSpace(strings.Join(append(parts, search), " "))
+}
+
+// cutCondition is cautious with names that are not columns, because code and base64 look like conditions too.
+func cutCondition(text string) (condition Comparison, rest string, isFound bool) {
+	match := conditionPattern.FindStringSubmatch(text)
+	if match == nil {
+		return Comparison{}, "", false
+	}
+	name, operator, quoted, bare := match[1], match[2], match[3], match[5]
+	condition = Comparison{Field: name, Operator: Operator(strings.TrimSpace(operator)), Value: match[4] + bare}
+	if quoted != "" {
+		var err error
+		if condition.Value, err = strconv.Unquote(quoted); err != nil {
+			condition.Value = quoted[1 : len(quoted)-1]
+		}
+	}
+
+	isBlank := strings.TrimSpace(condition.Value) == ""
+	switch {
+	case name == SearchParameter || isBlank && condition.Operator == Equal:
+	case !condition.field().IsMetadata():
+		isFound = true
+	case isBlank || operator != string(condition.Operator) || strings.IndexAny(bare, "<=>") == 0:
+	case condition.Operator == Equal || condition.Operator == NotEqual:
+		isFound = true
+	default:
+		// Only a column has an order, so this one is misspelled, and Compile says so.
+		isFound = strings.IndexAny(bare, "0123456789") == 0
+	}
+	return condition, text[len(match[0]):], isFound
+}

@@ -1,0 +1,112 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"testing"
+)
+
+const searchBoxPattern = `type="search"[^>]*value="([^"]*)"`
+
+// newTimedStore has the requests 1 to 4, which took as many seconds, and 5, which has no response.
+func newTimedStore() *memoryStore {
+	store := newStore()
+	for i, status := range []int64{200, 200, 404, 503, 0} {
+		x := newChat(i+1, fmt.Sprint(i+1), []string{"invoice", "x=5 a<b"}[i%2])
+		x.Status = status
+		if status != 0 {
+			x.DurationMS = new(int64(1000 * (i + 1)))
+			x.Metadata = map[string]string{"team": []string{"risk", "two words"}[i/2]}
+		}
+		store.rows = append(store.rows, x)
+	}
+	return store
+}
+
+func TestConditionsWorkInTheURLAndInTheSearchBox(t *testing.T) {
+	tests := []struct {
+		query, typed string
+		want         []string
+	}{
+		{"duration_ms>2000", "duration_ms>2000", []string{"4", "3"}},
+		{"duration_ms%3E%3D2000&duration_ms<4000", "duration_ms >= 2000 duration_ms<4000", []string{"3", "2"}},
+		{"status!=200", "status!=200", []string{"5", "4", "3"}},
+		{"status!=200&status!=5xx", "status!=200 status!=5xx", []string{"5", "3"}},
+		{"status!=200&search=invoice", "invoice status!=200", []string{"5", "3"}},
+		{"team!=two+words", `team!="two words"`, []string{"5", "2", "1"}},
+		{"time>2026-12-21T11:10:33Z", "time>59m57s", []string{"5", "4"}},
+		{"search=%22x%3D5%22+a<b&duration_ms<=2000", `"x=5" a<b duration_ms<=2000`, []string{"2"}},
+	}
+	c := newClient(t, newTimedStore())
+	for _, test := range tests {
+		for _, target := range []string{"/?" + test.query, "/?search=" + url.QueryEscape(test.typed)} {
+			p := c.get(target)
+			assertEqual(t, target, p.rowInputs(), test.want)
+			submitted := c.get("/?search=" + url.QueryEscape(p.find(searchBoxPattern)))
+			assertEqual(t, target+", submitted again", submitted.rowInputs(), test.want)
+			polled := c.get(p.find(`id="exchanges"[^>]*hx-get="([^"]*)"`))
+			assertEqual(t, target+", polled", polled.rowInputs(), test.want)
+		}
+	}
+	assertEqual(t, "the box overrides a menu", c.get("/?search=status%3D404&status=200").rowInputs(), []string{"3"})
+}
+
+func TestInvalidFilterCanBeCorrected(t *testing.T) {
+	c := newClient(t, newTimedStore())
+	for typed, wantMessage := range map[string]string{
+		"staus!=200 invoice":    "use status",
+		"duraton_ms>2000":       "use duration_ms",
+		"duration_ms>2s":        "for duration_ms: must be an integer",
+		"status=200 status=404": "only once",
+	} {
+		p := c.do(http.MethodGet, "/?search="+url.QueryEscape(typed), nil)
+		p.assertStatus(http.StatusBadRequest)
+		p.assertContains(wantMessage)
+		assertEqual(t, "search box", p.find(searchBoxPattern), typed)
+	}
+	for _, query := range []string{"_sort=speed", "_sort=-duration_ms&_before=x:1-a", "status!=", "status>"} {
+		c.do(http.MethodGet, "/?"+query, nil).assertStatus(http.StatusBadRequest)
+	}
+}
+
+func TestSortedListPagesThroughSingleExchanges(t *testing.T) {
+	store := newStore()
+	for n := 1; n <= 120; n++ {
+		x := newTurn(n, "c", fmt.Sprint(n), "ok")
+		if n > 10 {
+			x.DurationMS = new(int64(100 - n/61))
+		}
+		store.rows = append(store.rows, x)
+	}
+	store.rows[6].OutputTokens = new(int64(500))
+	c := newClient(t, store)
+	list := c.get("/?status!=500")
+
+	first := c.get(list.find(`href="([^"]*)">slowest first`))
+	// A new exchange that belongs on the page that has been read moves no row.
+	slowest := newTurn(500, "c", "new", "ok")
+	slowest.DurationMS = new(int64(999))
+	store.rows = append(store.rows, slowest)
+	second := c.get(first.nextURL())
+	third := c.get(second.nextURL())
+
+	assertEqual(t, "first page", first.rowInputs(), countDown(60, 11))
+	assertEqual(t, "second page", second.rowInputs(), countDown(120, 71))
+	assertEqual(t, "third page", third.rowInputs(), slices.Concat(countDown(70, 61), countDown(10, 1)))
+	assertEqual(t, "fourth page", third.nextURL(), "")
+	assertEqual(t, "search box", third.find(searchBoxPattern), "status!=500")
+	assertEqual(t, "selected order", third.findAll(`<option value="([^"]*)" selected`), []string{"-duration_ms"})
+	first.assertLacks("data-poll-interval")
+
+	byTokens := c.get(list.find(`href="([^"]*)">most tokens first`))
+	assertEqual(t, "most tokens", byTokens.find(`class="row-input"[^>]*>([^<]*)`), "7")
+	c.get("/?_sort=-output_tokens").assertContains("output_tokens 500")
+	assertEqual(t, "newest first", c.get("/?_sort=-time").rowInputs(), []string{"new"})
+}
