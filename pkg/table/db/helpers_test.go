@@ -80,6 +80,9 @@ type exchangeSpec struct {
 	user, agent       string
 	conversation      string
 	request, response string
+	// status and durationMS are in the response.
+	status     int64
+	durationMS *int64
 	// isUserInBody leaves the user out of all events that lack the body of the request.
 	isUserInBody bool
 }
@@ -133,6 +136,7 @@ func (s exchangeSpec) event(kind table.EventKind, receivedAt time.Time) *table.E
 		event.Sequence = uint64(2 * s.number)
 		event.Exchange.Response = s.response
 		event.Exchange.Failed = new(false)
+		event.Exchange.Status, event.Exchange.DurationMS = s.status, s.durationMS
 	}
 	return event
 }

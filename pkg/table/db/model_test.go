@@ -9,6 +9,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -70,6 +71,9 @@ func (m model) append(event *table.Event) model {
 		if other.isPending && other.CorrelationID == event.Exchange.CorrelationID {
 			other.Request += event.Exchange.Request
 			other.Response += event.Exchange.Response
+			if event.Kind != table.KindRequest {
+				other.Status, other.DurationMS = event.Exchange.Status, event.Exchange.DurationMS
+			}
 			next.exchanges[i] = modelExchange{Exchange: other.Exchange}
 			return next
 		}
@@ -86,15 +90,36 @@ func (m model) expire() model {
 	return m
 }
 
-func (m model) erase(user string) model {
-	m.erasedUsers = append(slices.Clone(m.erasedUsers), user)
+func (m model) erase(isErased func(modelExchange) bool) model {
 	for _, x := range m.exchanges {
-		if x.UserID == user && x.isPending {
+		if isErased(x) && x.isPending {
 			m.orphaned = append(slices.Clone(m.orphaned), x.CorrelationID)
 		}
 	}
-	m.exchanges = slices.DeleteFunc(slices.Clone(m.exchanges), func(x modelExchange) bool { return x.UserID == user })
+	m.exchanges = slices.DeleteFunc(slices.Clone(m.exchanges), isErased)
 	return m
+}
+
+// duration returns -1 for NULL.
+func (x modelExchange) duration() int64 {
+	if x.DurationMS == nil {
+		return -1
+	}
+	return *x.DurationMS
+}
+
+// slowestFirst returns the IDs of the exchanges that match.
+func (m model) slowestFirst(matches func(modelExchange) bool) []string {
+	exchanges := slices.Clone(m.exchanges)
+	slices.SortFunc(exchanges, func(a, b modelExchange) int { return b.Key().Compare(a.Key()) })
+	slices.SortStableFunc(exchanges, func(a, b modelExchange) int { return int(b.duration() - a.duration()) })
+	var lines []string
+	for _, x := range exchanges {
+		if matches(x) {
+			lines = append(lines, x.CorrelationID)
+		}
+	}
+	return lines
 }
 
 func (m model) describe(withPending bool) []string {
@@ -168,9 +193,38 @@ func (s *simulation) step() {
 	rows, err := collect(s.db.Select(s.t.Context(), table.Query{SkipPending: true}))
 	check(s.t, err)
 	s.checkEqual("rows", s.model.describe(false), rows)
+	s.checkComparison()
 	if op.verify != nil {
 		op.verify()
 		s.checkSeals()
+	}
+}
+
+// checkComparison checks one random comparison, with its result sorted.
+func (s *simulation) checkComparison() {
+	conditions := map[string]func(modelExchange) bool{
+		"status!=200":       func(x modelExchange) bool { return x.Status != 200 },
+		"status<5xx":        func(x modelExchange) bool { return x.Status == 200 || x.Status == 404 },
+		"duration_ms>=1000": func(x modelExchange) bool { return x.duration() >= 1000 },
+		"user_id!=ada":      func(x modelExchange) bool { return x.UserID != "ada" },
+	}
+	text := s.choose(slices.Sorted(maps.Keys(conditions))...)
+	comparison, err := table.ParseComparison(text)
+	check(s.t, err)
+	rows, err := collect(s.db.Select(s.t.Context(), table.Query{
+		Filter: table.Filter{Comparisons: []table.Comparison{comparison}},
+		Sort:   table.Sort{By: "duration_ms", IsDescending: true},
+		Limit:  10,
+	}))
+	check(s.t, err)
+
+	var got []string
+	for _, x := range rows {
+		got = append(got, x.CorrelationID)
+	}
+	want := s.model.slowestFirst(conditions[text])
+	if diff := cmp.Diff(want[:min(len(want), 10)], got); diff != "" {
+		s.t.Fatalf("%s, slowest first (-want +got):\n%s", text, diff)
 	}
 }
 
@@ -207,6 +261,8 @@ func (s *simulation) appendOperation() operation {
 		spec.user = s.choose("ada", "bob", "eve")
 		spec.request = "question-of-" + spec.user
 		spec.response = "answer-for-" + spec.user
+		spec.status = []int64{0, 200, 404, 503}[s.random.IntN(4)]
+		spec.durationMS = new(1000 * s.random.Int64N(4))
 		s.specs = append(s.specs, spec)
 	}
 	spec := s.specs[max(len(s.specs)-1-int(2*s.random.ExpFloat64()), s.firstSpec)]
@@ -220,12 +276,20 @@ func (s *simulation) appendOperation() operation {
 
 func (s *simulation) eraseOperation() operation {
 	user := s.choose("ada", "bob", "eve")
-	want := s.model.erase(user)
+	name, filter := "erase "+user, table.Filter{Where: map[string]string{"user_id": user}}
+	// An erasure with a comparison has no tombstone, so late events are stored.
+	isPartial := s.random.IntN(3) == 0
+	want := s.model.erase(func(x modelExchange) bool { return x.UserID == user && (!isPartial || x.duration() > 1000) })
+	if isPartial {
+		name += " if slow"
+		filter.Comparisons = []table.Comparison{{Field: "duration_ms", Operator: table.Greater, Value: "1000"}}
+	} else {
+		want.erasedUsers = append(slices.Clone(want.erasedUsers), user)
+	}
 	wantCount := len(s.model.exchanges) - len(want.exchanges)
 	var counts []int
 
 	call := func() error {
-		filter := table.Filter{Where: map[string]string{"user_id": user}}
 		erasure, err := s.db.Erase(s.t.Context(), table.EraseRequest{Filter: filter})
 		counts = append(counts, erasure.Exchanges)
 		if err == nil && len(erasure.Remains) > 0 {
@@ -242,14 +306,14 @@ func (s *simulation) eraseOperation() operation {
 		}
 		// A shorter text, such as "-ada", can occur in a UUID.
 		paths := append(findOnDisk(s.t, s.dir, "question-of-"+user), findOnDisk(s.t, s.dir, "answer-for-"+user)...)
-		if len(paths) > 0 {
+		if len(paths) > 0 && !isPartial {
 			s.t.Fatalf("erased data remains in %s", paths)
 		}
 		if names := s.versions.list(); len(names) > 0 {
 			s.t.Fatalf("old versions remain of %s", names)
 		}
 	}
-	return operation{name: "erase " + user, call: call, want: want, verify: verify}
+	return operation{name: name, call: call, want: want, verify: verify}
 }
 
 func (s *simulation) injectFault() {

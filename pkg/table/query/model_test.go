@@ -62,6 +62,12 @@ func TestEngineAgreesWithNaiveQueries(t *testing.T) {
 		},
 		{table.Filter{Text: "ZÜRICH"}, func(x X) bool { return strings.Contains(x.Request, "rich") }},
 		{table.Filter{Where: map[string]string{"text": "ZÜRICH"}}, func(X) bool { return false }},
+		{comparing("status!=200"), func(x X) bool { return x.Status != 200 }},
+		{comparing("status!=5xx", "team!=risk"), func(x X) bool { return x.Status != 503 && x.Metadata["team"] != "risk" }},
+		{
+			comparing("duration_ms>2000", "duration_ms<=4000"),
+			func(x X) bool { return orZero(x.DurationMS) > 2000 && orZero(x.DurationMS) <= 4000 },
+		},
 		{table.Filter{Since: middle}, func(x X) bool { return !x.Time.Time().Before(middle) }},
 		{table.Filter{Until: middle}, func(x X) bool { return x.Time.Time().Before(middle) }},
 		{
@@ -81,6 +87,7 @@ func TestEngineAgreesWithNaiveQueries(t *testing.T) {
 				slices.SortFunc(rows, func(a, b X) int { return b.Key().Compare(a.Key()) })
 
 				checkSelect(t, engine, test.filter, rows)
+				checkSort(t, engine, table.Query{Filter: test.filter, Limit: pick(random, 0, 30, 70)}, rows, random)
 				checkConversations(t, engine, table.ConversationQuery{Filter: test.filter, Limit: pick(random, 7, 50)}, rows)
 				for range 2 {
 					checkCounts(t, engine, test.filter, rows)
@@ -102,6 +109,69 @@ func checkSelect(t *testing.T, engine *query.Engine, filter table.Filter, rows t
 	slices.Reverse(ids)
 	got = must(selectIDs(t.Context(), engine, table.Query{Filter: filter, OldestFirst: true, Limit: 70}, nil))
 	expectEqual(t, "oldest first", got, strings.Join(ids[:min(70, len(ids))], " "))
+}
+
+func comparing(conditions ...string) table.Filter {
+	var filter table.Filter
+	for _, condition := range conditions {
+		filter.Comparisons = append(filter.Comparisons, must(table.ParseComparison(condition)))
+	}
+	return filter
+}
+
+// sortTexts give each value of a row as a text that has its order, or "" for NULL.
+var sortTexts = map[string]func(*table.Exchange) string{
+	"time":            func(x *table.Exchange) string { return x.Key().Time.Time().Format(time.DateTime) + x.CorrelationID },
+	"conversation_id": func(x *table.Exchange) string { return x.ConversationID },
+	"duration_ms":     func(x *table.Exchange) string { return formatSum(x.DurationMS) },
+	"total_tokens":    func(x *table.Exchange) string { return formatSum(x.InputTokens, x.OutputTokens) },
+	"failed": func(x *table.Exchange) string {
+		if x.Failed == nil {
+			return ""
+		}
+		return fmt.Sprint(*x.Failed)
+	},
+}
+
+func formatSum(counts ...*int64) (text string) {
+	var sum int64
+	for _, count := range counts {
+		if count != nil {
+			sum += *count
+			text = fmt.Sprintf("%09d", sum)
+		}
+	}
+	return text
+}
+
+// checkSort reads all pages of a random order. The rows are the newest first.
+func checkSort(t *testing.T, engine *query.Engine, q table.Query, rows table.Rows, random *rand.Rand) {
+	q.Sort = table.Sort{By: pick(random, slices.Sorted(maps.Keys(sortTexts))...), IsDescending: pick(random, true, false)}
+	q.OldestFirst = pick(random, true, false)
+	rows = slices.Clone(rows)
+	if q.OldestFirst {
+		slices.Reverse(rows)
+	}
+	text := sortTexts[q.Sort.By]
+	slices.SortStableFunc(rows, func(a, b *table.Exchange) int {
+		if q.Sort.IsDescending || text(a) == "" || text(b) == "" {
+			a, b = b, a
+		}
+		return strings.Compare(text(a), text(b))
+	})
+
+	var got, want []string
+	for _, x := range rows {
+		want = append(want, x.CorrelationID)
+	}
+	for previous := -1; previous < len(got) && len(got) <= len(want); {
+		previous = len(got)
+		for x, err := range engine.Select(t.Context(), q) {
+			got = append(got, must(x, err).CorrelationID)
+			q.After = new(must(q.Sort.ParsePosition(q.Sort.FormatPosition(q.Sort.Position(x)))))
+		}
+	}
+	expectEqual(t, "sorted by "+q.Sort.String(), got, want)
 }
 
 func orZero(count *int64) int64 {
