@@ -37,28 +37,33 @@ func newClient(endpoint Endpoint, timeout time.Duration) *client {
 	return &client{endpoint: endpoint, timeout: timeout, pool: newConnectionPool(endpoint.URL)}
 }
 
-// send returns the exchange with the new response, and the failure if that response is not usable. It retries while the
-// server asks for that and the timeout allows it. The exchange describes the last attempt.
-func (c *client) send(ctx context.Context, recorded *table.Exchange) (*table.Exchange, *Failure) {
+// send sends result.Recorded, and sets the new exchange, and the failure if the response is not usable. It retries
+// while the server asks for that and the timeout allows it. The exchange describes the last attempt.
+func (c *client) send(ctx context.Context, result *Result) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 
+	recorded := result.Recorded
 	replayed := copyRequest(recorded)
+	result.Replayed = replayed
 	replayed.Source = c.endpoint.URL.Host
 	for backoff := firstBackoff; ; backoff *= 2 {
 		start := time.Now()
 		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, recorded), maxResponseBytes)
 		end := time.Now()
+		result.Sent = start
 		replayed.DurationMS = new(end.Sub(start).Milliseconds())
 		if err != nil {
 			replayed.Failed = new(true)
-			return replayed, connectionFailure(err)
+			result.Failure = connectionFailure(err)
+			return
 		}
 
 		delay, shouldRetry := retryDelay(response.status, response.header, backoff, end)
 		if !shouldRetry || end.Add(delay).After(deadline) || sleep(ctx, delay) != nil {
-			return replayed, setResponse(replayed, response, start)
+			result.Failure = setResponse(replayed, response, start)
+			return
 		}
 	}
 }

@@ -48,6 +48,9 @@ type Options struct {
 	Rate float64
 	// KeepTiming sends each request of a run at its recorded offset from the first one. It overrides Rate.
 	KeepTiming bool
+	// KeepConcurrency lets the requests of a run overlap only as they did when they were recorded, which makes their
+	// latency comparable. Unlike KeepTiming, it skips the pauses. Concurrency still limits it.
+	KeepConcurrency bool
 }
 
 // Replayer sends recorded requests to a model and evaluates the responses. It is safe for concurrent use.
@@ -85,7 +88,7 @@ func (r *Replayer) Close() {
 // caller must have checked [SkipReason].
 func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 	result := Result{Recorded: recorded}
-	result.Replayed, result.Failure = r.target.send(ctx, recorded)
+	r.target.send(ctx, &result)
 
 	switch {
 	case result.Failure != nil && recorded.HasFailed():
@@ -126,11 +129,13 @@ func (r *Replayer) evaluate(ctx context.Context, result *Result) {
 // If the target is the same model, each of the three responses is equally likely to be the outlier. So the baseline is
 // the outlier as often as the target is by chance, which lets the report subtract the false positives.
 func (r *Replayer) discountNoise(ctx context.Context, result *Result) {
-	resampled, failure := r.baseline.send(ctx, result.Recorded)
-	if failure != nil {
-		result.EvaluationError = fmt.Errorf("call the baseline: %w", failure)
+	baseline := Result{Recorded: result.Recorded}
+	r.baseline.send(ctx, &baseline)
+	if baseline.Failure != nil {
+		result.EvaluationError = fmt.Errorf("call the baseline: %w", baseline.Failure)
 		return
 	}
+	resampled := baseline.Replayed
 	noise := r.options.Comparer.Compare(result.Recorded, resampled)
 	fromResampled := r.options.Comparer.Compare(resampled, result.Replayed)
 

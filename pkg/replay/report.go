@@ -29,7 +29,7 @@ type Report struct {
 	ChangedFields map[string]int `json:"where,omitempty"`
 	// RelativeErrors describes Difference.MaxRelativeError over the responses where it is not 0.
 	RelativeErrors *Quantiles `json:"numbers,omitempty"`
-	// LatencyMS covers the requests that succeeded now and have a recorded duration.
+	// LatencyMS covers the requests that succeeded both times and have a recorded duration.
 	LatencyMS LatencyChange `json:"latencyMs"`
 	Tokens    TokenChange   `json:"tokens"`
 	// WebURL is where the web UI shows the results. It is empty if they were not uploaded.
@@ -38,12 +38,6 @@ type Report struct {
 	TopFindings []Finding `json:"worst,omitempty"`
 	// Interrupted is the error that ended the replay early. It is empty for a complete replay.
 	Interrupted string `json:"interrupted,omitempty"`
-}
-
-// LatencyChange holds the recorded and the new durations. Either both are nil, or neither is.
-type LatencyChange struct {
-	Before *Quantiles `json:"before,omitempty"`
-	Now    *Quantiles `json:"now,omitempty"`
 }
 
 // TokenChange holds the recorded and the new token usage.
@@ -139,7 +133,12 @@ func (r *Report) Text() string {
 			formatPercent(numbers.P50), formatPercent(numbers.Max), numbers.Count)
 	}
 	if before, now := r.LatencyMS.Before, r.LatencyMS.Now; before != nil && now != nil {
-		text.line("latency", "p50 %.0f ms (%.0f before), p99 %.0f ms (%.0f before)",
+		label := "latency"
+		if caveat := r.LatencyMS.Caveat(); caveat != "" {
+			text.line(label, "%s", caveat)
+			label = ""
+		}
+		text.line(label, "p50 %.0f ms (%.0f before), p99 %.0f ms (%.0f before)",
 			now.P50, before.P50, now.P99, before.P99)
 	}
 	if before, now := r.Tokens.Before, r.Tokens.Now; before != now {

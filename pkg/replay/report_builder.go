@@ -21,7 +21,7 @@ const (
 	overflowKey    = "other"
 )
 
-// ReportBuilder accumulates a [Report]. It keeps no exchanges, and at most three numbers per result. The zero value is
+// ReportBuilder accumulates a [Report]. It keeps no exchanges, and at most five numbers per result. The zero value is
 // ready to use, and is safe for concurrent use.
 type ReportBuilder struct {
 	mu sync.Mutex
@@ -38,8 +38,7 @@ type ReportBuilder struct {
 	netChanges map[noiseScope]int
 
 	relativeErrors []float64
-	recordedMS     []float64
-	replayedMS     []float64
+	latency        latencyBuilder
 	tokens         TokenChange
 	findings       []Finding
 	interrupted    string
@@ -77,10 +76,8 @@ func (b *ReportBuilder) Add(result Result) {
 	b.tokens.Now.add(result.Replayed)
 	if result.Failure != nil {
 		b.addFailure(result.Failure)
-	} else if result.Recorded.DurationMS != nil {
-		b.recordedMS = append(b.recordedMS, float64(*result.Recorded.DurationMS))
-		b.replayedMS = append(b.replayedMS, float64(*result.Replayed.DurationMS))
 	}
+	b.latency.add(result)
 	if result.EvaluationError != nil {
 		b.problems.add(result.EvaluationError.Error())
 	}
@@ -181,7 +178,7 @@ func (b *ReportBuilder) summary() *Report {
 		Failures:       maps.Clone(b.failureKinds),
 		Skipped:        maps.Clone(b.skipped),
 		RelativeErrors: newQuantiles(b.relativeErrors),
-		LatencyMS:      LatencyChange{Before: newQuantiles(b.recordedMS), Now: newQuantiles(b.replayedMS)},
+		LatencyMS:      b.latency.change(),
 		Tokens:         b.tokens,
 		Interrupted:    b.interrupted,
 	}

@@ -98,7 +98,8 @@ func TestReportFormats(t *testing.T) {
 	const (
 		counts  = `{"requests":3,"outcomes":{"failed before":2,"worse":1},"byChance":1,`
 		figures = `"numbers":{"values":1,"p50":0.025,"p99":0.025,"max":0.025},` +
-			`"latencyMs":{"before":{"values":1,"p50":10,"p99":10,"max":10},"now":{"values":1,"p50":20,"p99":20,"max":20}},` +
+			`"latencyMs":{"before":{"values":1,"p50":10,"p99":10,"max":10},"now":{"values":1,"p50":20,"p99":20,"max":20},` +
+			`"concurrencyBefore":1,"concurrencyNow":1},` +
 			`"tokens":{"before":{"input":5,"output":0},"now":{"input":0,"output":7}},`
 		wantSummary = counts + `"failures":{"500":2},"skipped":{"gRPC":1},` + figures + `"interrupted":"stopped"}`
 		wantReport  = counts + `"failures":{"500 first":2},"skipped":{"gRPC":1},"problems":{"problem":1},` +

@@ -7,6 +7,7 @@ package replay
 
 import (
 	"strings"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -38,6 +39,8 @@ type Result struct {
 	// Replayed has the key, the identity and the request of Recorded, with the new response and the outcome. Its source
 	// is the target's host. Its status is 0 if there was no complete response.
 	Replayed *table.Exchange
+	// Sent is when the last attempt began. Replayed has its duration.
+	Sent time.Time
 	// Failure is why there is no usable response. It is nil after a success.
 	Failure *Failure
 	// Difference is zero if the responses are equivalent or were not compared.

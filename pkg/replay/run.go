@@ -8,6 +8,7 @@ package replay
 import (
 	"context"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,8 +26,19 @@ const (
 // job is one request of a run. Its result is valid once done is closed.
 type job struct {
 	recorded *table.Exchange
-	result   Result
-	done     chan struct{}
+	// started is when a worker took the job. Only the dispatcher uses it.
+	started time.Time
+	result  Result
+	done    chan struct{}
+}
+
+func (j *job) isDone() bool {
+	select {
+	case <-j.done:
+		return true
+	default:
+		return false
+	}
 }
 
 // weight estimates the memory of the job. The new response is about as large as the recorded one.
@@ -42,6 +54,10 @@ type run struct {
 	work    chan *job
 	ordered chan *job
 	memory  *semaphore.Weighted
+
+	keepsConcurrency bool
+	// running has the jobs that may be unfinished, if keepsConcurrency is set.
+	running []*job
 }
 
 // Run replays exchanges concurrently, and yields the results in the same order. If exchanges yields an error or ctx is
@@ -59,6 +75,8 @@ func (r *Replayer) Run(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 			work:    make(chan *job),
 			ordered: make(chan *job, maxWaitingResults),
 			memory:  semaphore.NewWeighted(maxWaitingBytes),
+
+			keepsConcurrency: r.options.KeepConcurrency,
 		}
 		for range r.options.Concurrency {
 			goroutines.Go(func() {
@@ -105,6 +123,9 @@ func (r *run) dispatch(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 		if err := sleep(ctx, pacer.delay(time.Now(), recorded.Time)); err != nil {
 			return err
 		}
+		if err := r.awaitTurn(ctx, recorded); err != nil {
+			return err
+		}
 		next := &job{recorded: recorded, done: make(chan struct{})}
 		if err := r.memory.Acquire(ctx, next.weight()); err != nil {
 			return err
@@ -116,8 +137,32 @@ func (r *run) dispatch(ctx context.Context, exchanges iter.Seq2[*table.Exchange,
 				return ctx.Err()
 			}
 		}
+		if r.keepsConcurrency {
+			next.started = time.Now()
+			r.running = append(r.running, next)
+		}
 	}
 	return ctx.Err()
+}
+
+// awaitTurn waits for the running jobs that had ended when an exchange was recorded. Of each other job, it waits for as
+// much as had passed by then. A request without a recorded duration overlaps with none.
+func (r *run) awaitTurn(ctx context.Context, recorded *table.Exchange) error {
+	for _, earlier := range r.running {
+		offset := recorded.Time.Time().Sub(earlier.recorded.Time.Time())
+		var overlapBegins <-chan time.Time
+		if duration := earlier.recorded.DurationMS; duration != nil && offset.Milliseconds() < *duration {
+			overlapBegins = time.After(offset - time.Since(earlier.started))
+		}
+		select {
+		case <-earlier.done:
+		case <-overlapBegins:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	r.running = slices.DeleteFunc(r.running, (*job).isDone)
+	return nil
 }
 
 // pacer schedules the requests of a run, relative to the first one.

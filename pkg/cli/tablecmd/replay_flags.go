@@ -27,6 +27,13 @@ import (
 // judgeKeyVariable holds the judge's API key. OpenAI's own clients read it too.
 const judgeKeyVariable = "OPENAI_API_KEY"
 
+const (
+	// recordedValue makes --rate or --concurrency follow the recording.
+	recordedValue = "recorded"
+	// maxRecordedConcurrency bounds the requests in flight unless --concurrency is a number.
+	maxRecordedConcurrency = 64
+)
+
 // replayFlags are the flags of replay as they were given.
 type replayFlags struct {
 	filter          filterFlags
@@ -43,7 +50,7 @@ type replayFlags struct {
 	judgeModel      string
 
 	rate        string
-	concurrency int
+	concurrency string
 	timeout     time.Duration
 
 	tolerance         string
@@ -102,7 +109,9 @@ func (f *replayFlags) addTo(command *cobra.Command) {
 
 	flags.StringVar(&f.rate, "rate", "",
 		"`rate` in requests per second, or \"recorded\" for the original timing. By default only --concurrency limits it")
-	flags.IntVar(&f.concurrency, "concurrency", 8, "maximum `number` of requests in flight")
+	flags.StringVar(&f.concurrency, "concurrency", recordedValue, fmt.Sprintf(
+		"maximum `number` of requests in flight. With \"recorded\" it is %d, and without --rate, requests overlap only "+
+			"as they did when they were recorded, so that the latency is comparable", maxRecordedConcurrency))
 	flags.DurationVar(&f.timeout, "timeout", replay.DefaultTimeout,
 		"timeout for each request, such as 30s, including retries after a 429 response or a 503 with Retry-After")
 
@@ -131,10 +140,9 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 		limit:           f.limit,
 		allowsSameModel: f.allowsSameModel,
 		options: replay.Options{
-			Target:      replay.Endpoint{Model: f.targetModel},
-			Comparer:    replay.Comparer{AbsoluteTolerance: f.absoluteTolerance, IgnoredFields: f.ignoredFields},
-			Timeout:     f.timeout,
-			Concurrency: f.concurrency,
+			Target:   replay.Endpoint{Model: f.targetModel},
+			Comparer: replay.Comparer{AbsoluteTolerance: f.absoluteTolerance, IgnoredFields: f.ignoredFields},
+			Timeout:  f.timeout,
 		},
 		judge:      replay.JudgeOptions{Model: f.judgeModel, APIKey: os.Getenv(judgeKeyVariable)},
 		limits:     replayLimits{requiresComparison: command.Flags().Changed("max-changed")},
@@ -152,6 +160,10 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 	if config.options.Rate, config.options.KeepTiming, err = parseRate(f.rate); err != nil {
 		return nil, err
 	}
+	if config.options.Concurrency, err = parseConcurrency(f.concurrency); err != nil {
+		return nil, err
+	}
+	config.options.KeepConcurrency = f.concurrency == recordedValue && f.rate == ""
 	if config.options.Comparer.Tolerance, err = parseShare("--tolerance", f.tolerance); err != nil {
 		return nil, err
 	}
@@ -168,8 +180,6 @@ func (f *replayFlags) validate() error {
 	switch {
 	case f.targetURL == "":
 		return errors.New("--to is required: set it to the base URL of the new model, such as http://new-model")
-	case f.concurrency < 1:
-		return fmt.Errorf("invalid --concurrency %d: must be at least 1", f.concurrency)
 	case f.timeout <= 0:
 		return fmt.Errorf("invalid --timeout %v: must be a positive duration, such as 30s", f.timeout)
 	case f.absoluteTolerance < 0 || math.IsNaN(f.absoluteTolerance) || math.IsInf(f.absoluteTolerance, 0):
@@ -229,8 +239,8 @@ func parseHeaders(flag string, lines []string) (http.Header, error) {
 }
 
 func parseRate(value string) (perSecond float64, isRecorded bool, err error) {
-	if value == "" || value == "recorded" {
-		return 0, value == "recorded", nil
+	if value == "" || value == recordedValue {
+		return 0, value == recordedValue, nil
 	}
 	perSecond, err = strconv.ParseFloat(value, 64)
 	if err != nil || math.IsNaN(perSecond) || perSecond <= 0 {
@@ -238,6 +248,17 @@ func parseRate(value string) (perSecond float64, isRecorded bool, err error) {
 			"invalid --rate %q: must be a positive number of requests per second, or recorded", value)
 	}
 	return perSecond, false, nil
+}
+
+func parseConcurrency(value string) (int, error) {
+	if value == recordedValue {
+		return maxRecordedConcurrency, nil
+	}
+	concurrency, err := strconv.Atoi(value)
+	if err != nil || concurrency < 1 {
+		return 0, fmt.Errorf("invalid --concurrency %q: must be a number that is at least 1, or recorded", value)
+	}
+	return concurrency, nil
 }
 
 // parseShare reads a share such as 1% or 0.01.

@@ -297,7 +297,8 @@ func TestReplayOfNothingFails(t *testing.T) {
 func TestReplayRejectsInvalidFlags(t *testing.T) {
 	for _, flag := range []string{
 		"--to=", "--to=new-model", "--to=http://user:secret@new-model", "--baseline=old-model", "--judge=judge",
-		"--concurrency=0", "--concurrency=-1", "--timeout=0s", "--limit=-1", "--output=yaml",
+		"--concurrency=0", "--concurrency=-1", "--concurrency=all", "--absolute-tolerance=-1", "--absolute-tolerance=NaN",
+		"--timeout=0s", "--limit=-1", "--output=yaml",
 		"--rate=0", "--rate=fast", "--rate=NaN", "--tolerance=2", "--max-changed=NaN", "--max-failed=-1%",
 		"--header=secret", "--header=:secret", "--baseline-header=secret",
 	} {
