@@ -11,7 +11,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -19,71 +18,75 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-const (
-	// maxResponseBytes bounds a response body. A larger one is a failure.
-	maxResponseBytes = 64 << 20
-	// firstBackoff is the minimum wait before the first retry. It doubles with each retry.
-	firstBackoff = time.Second
-)
+// maxResponseBytes bounds a response body. A larger one is a failure.
+const maxResponseBytes = 64 << 20
 
 // client sends recorded requests to one endpoint.
 type client struct {
-	endpoint Endpoint
-	timeout  time.Duration
-	pool     *connectionPool
+	endpoint  Endpoint
+	timeout   time.Duration
+	retries   retryPolicy
+	onRefusal func(Refusal)
+	pool      *connectionPool
 }
 
-func newClient(endpoint Endpoint, timeout time.Duration) *client {
-	return &client{endpoint: endpoint, timeout: timeout, pool: newConnectionPool(endpoint.URL)}
+func newClient(endpoint Endpoint, options Options) *client {
+	return &client{
+		endpoint:  endpoint,
+		timeout:   options.Timeout,
+		retries:   retryPolicy{maxWait: options.MaxRetryWait},
+		onRefusal: options.OnRefusal,
+		pool:      newConnectionPool(endpoint.URL),
+	}
 }
 
 // send sends result.Recorded, and sets the new exchange, and the failure if the response is not usable. It retries
-// while the server asks for that and the timeout allows it. The exchange describes the last attempt.
+// while the server asks for that and the retry policy allows it. The exchange describes the last attempt.
 func (c *client) send(ctx context.Context, result *Result) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 
-	recorded := result.Recorded
-	replayed := copyRequest(recorded)
-	result.Replayed = replayed
+	replayed := copyRequest(result.Recorded)
 	replayed.Source = c.endpoint.URL.Host
+	result.Replayed = replayed
+	var waited time.Duration
 	for backoff := firstBackoff; ; backoff *= 2 {
-		start := time.Now()
-		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, recorded), maxResponseBytes)
+		result.Sent = time.Now()
+		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, result.Recorded), maxResponseBytes)
 		end := time.Now()
-		result.Sent = start
-		replayed.DurationMS = new(end.Sub(start).Milliseconds())
+		replayed.DurationMS = new(end.Sub(result.Sent).Milliseconds())
 		if err != nil {
 			replayed.Failed = new(true)
 			result.Failure = connectionFailure(err)
 			return
 		}
 
-		delay, shouldRetry := retryDelay(response.status, response.header, backoff, end)
-		if !shouldRetry || end.Add(delay).After(deadline) || sleep(ctx, delay) != nil {
-			result.Failure = setResponse(replayed, response, start)
+		delay, isRefused := retryDelay(response.status, response.header, backoff, end)
+		if !isRefused {
+			c.retries.noteAccepted()
+		}
+		if !isRefused || !c.awaitRetry(ctx, response.status, delay, waited, deadline.Sub(end)) {
+			result.Failure = setResponse(replayed, response, result.Sent)
 			return
 		}
+		waited += delay
+		result.Retries++
 	}
 }
 
-// retryDelay reports whether a response asks for a retry: any 429, and a 503 with Retry-After. The delay is at least
-// backoff.
-func retryDelay(status int, header http.Header, backoff time.Duration, now time.Time) (time.Duration, bool) {
-	retryAfter := header.Get("Retry-After")
-	isThrottled := status == http.StatusTooManyRequests
-	isTemporary := status == http.StatusServiceUnavailable && retryAfter != ""
-	if !isThrottled && !isTemporary {
-		return 0, false
+// awaitRetry announces a refusal, and reports whether it has waited for the delay.
+func (c *client) awaitRetry(ctx context.Context, status int, delay, waited, timeLeft time.Duration) bool {
+	refusal := Refusal{
+		Host:         c.endpoint.URL.Host,
+		Status:       status,
+		Delay:        delay,
+		GiveUpReason: c.retries.giveUpReason(delay, waited, timeLeft),
 	}
-	if seconds, err := strconv.ParseUint(retryAfter, 10, 31); err == nil {
-		return max(time.Duration(seconds)*time.Second, backoff), true
+	if c.onRefusal != nil {
+		c.onRefusal(refusal)
 	}
-	if date, err := http.ParseTime(retryAfter); err == nil {
-		return max(date.Sub(now), backoff), true
-	}
-	return backoff, true
+	return refusal.GiveUpReason == "" && sleep(ctx, delay) == nil
 }
 
 // connectionFailure reduces an error to its cause. The addresses and ports around it would make every failure unique.

@@ -41,6 +41,11 @@ type Options struct {
 	Comparer Comparer
 	// Timeout bounds each request, including the retries that the server asks for.
 	Timeout time.Duration
+	// MaxRetryWait bounds the sum of the waits before the retries of one request. A negative value disables retries.
+	MaxRetryWait time.Duration
+	// OnRefusal is called for each response that asks for a retry, before the wait. It may be nil, and must be safe for
+	// concurrent use.
+	OnRefusal func(Refusal)
 
 	// Concurrency is the maximum number of requests in flight during a run. The default is 1.
 	Concurrency int
@@ -64,11 +69,12 @@ type Replayer struct {
 // New returns a Replayer, which the caller must close. It does not connect yet.
 func New(options Options) *Replayer {
 	options.Timeout = cmp.Or(options.Timeout, DefaultTimeout)
+	options.MaxRetryWait = cmp.Or(options.MaxRetryWait, DefaultMaxRetryWait)
 	options.Concurrency = max(options.Concurrency, 1)
 
-	r := &Replayer{options: options, target: newClient(options.Target, options.Timeout)}
+	r := &Replayer{options: options, target: newClient(options.Target, options)}
 	if options.Baseline.URL != nil {
-		r.baseline = newClient(options.Baseline, options.Timeout)
+		r.baseline = newClient(options.Baseline, options)
 	}
 	return r
 }

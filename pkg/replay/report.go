@@ -23,6 +23,8 @@ type Report struct {
 	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
 	Failures map[string]int `json:"failures,omitempty"`
 	Skipped  map[string]int `json:"skipped,omitempty"`
+	// Retries counts the attempts that the target refused with status 429 or 503, and that were repeated.
+	Retries int `json:"retries,omitempty"`
 	// Problems counts the failures of the baseline and the judge by reason.
 	Problems map[string]int `json:"problems,omitempty"`
 	// ChangedFields counts the responses in which each JSON field changed.
@@ -105,9 +107,12 @@ func (r *Report) FailedShare() float64 {
 // Text formats the report for a terminal.
 func (r *Report) Text() string {
 	var text reportText
-	text.line("requests", "%d, %d new failures (%d also failed before)",
-		r.Requests, r.Outcomes[OutcomeFailed], r.Outcomes[OutcomeFailedBefore])
+	text.line("requests", "%d, %s (%d also failed before)",
+		r.Requests, formatCount(r.Outcomes[OutcomeFailed], "new failure"), r.Outcomes[OutcomeFailedBefore])
 	text.reasons("failures", r.Failures)
+	if r.Retries > 0 {
+		text.line("retries", "%d after status 429 or 503", r.Retries)
+	}
 	text.reasons("skipped", r.Skipped)
 
 	noise := ""
@@ -117,7 +122,7 @@ func (r *Report) Text() string {
 	text.line("outputs", "%d unchanged, %d changed (%s%s)",
 		r.Outcomes[OutcomeSame], r.Changed(), formatPercent(r.ChangedShare()), noise)
 	if count := r.Outcomes[OutcomeNew]; count > 0 {
-		text.line("", "%d have no recorded output to compare with", count)
+		text.line("", "%d without a recorded output to compare with", count)
 	}
 	text.reasons("problems", r.Problems)
 	if r.judged() > 0 {
@@ -129,8 +134,8 @@ func (r *Report) Text() string {
 		text.line("changed", "%s. Use --ignore to exclude IDs and timestamps", formatFields(r.ChangedFields))
 	}
 	if numbers := r.RelativeErrors; numbers != nil {
-		text.line("numbers", "median difference %s, maximum %s, in %d outputs",
-			formatPercent(numbers.P50), formatPercent(numbers.Max), numbers.Count)
+		text.line("numbers", "median difference %s, maximum %s, in %s",
+			formatPercent(numbers.P50), formatPercent(numbers.Max), formatCount(numbers.Count, "output"))
 	}
 	if before, now := r.LatencyMS.Before, r.LatencyMS.Now; before != nil && now != nil {
 		label := "latency"
@@ -182,6 +187,14 @@ func (t *reportText) findings(findings []Finding) {
 		t.line("", "before  %s", finding.Before)
 		t.line("", "now     %s", finding.Now)
 	}
+}
+
+// formatCount takes a noun with a regular plural.
+func formatCount(count int, noun string) string {
+	if count == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", count, noun)
 }
 
 func formatFields(counts map[string]int) string {

@@ -27,6 +27,7 @@ type ReportBuilder struct {
 	mu sync.Mutex
 
 	requests      int
+	retries       int
 	outcomes      counter
 	skipped       counter
 	problems      counter
@@ -71,6 +72,7 @@ func (b *ReportBuilder) Add(result Result) {
 	defer b.mu.Unlock()
 
 	b.requests++
+	b.retries += result.Retries
 	b.outcomes.add(result.Replayed.Outcome)
 	b.tokens.Before.add(result.Recorded)
 	b.tokens.Now.add(result.Replayed)
@@ -174,6 +176,7 @@ func (b *ReportBuilder) Summary() *Report {
 func (b *ReportBuilder) summary() *Report {
 	report := &Report{
 		Requests:       b.requests,
+		Retries:        b.retries,
 		Outcomes:       maps.Clone(b.outcomes),
 		Failures:       maps.Clone(b.failureKinds),
 		Skipped:        maps.Clone(b.skipped),

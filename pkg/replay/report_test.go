@@ -39,10 +39,10 @@ func TestReportNamesWhatChanged(t *testing.T) {
 	})
 
 	report, _ := runAll(t, newReplayer(t, Options{Target: target, Concurrency: 8}), exchanges...)
-	const want = `requests   100, 1 new failures (0 also failed before)
+	const want = `requests   100, 1 new failure (0 also failed before)
 failures   1 × 503 not ready
 outputs    97 unchanged, 1 changed (1%)
-           1 have no recorded output to compare with
+           1 without a recorded output to compare with
 changed    predictions (1). Use --ignore to exclude IDs and timestamps
 
 Top differences:
@@ -113,7 +113,7 @@ outputs    0 unchanged, 1 changed (0%, excluding 1 attributed to baseline noise)
 problems   1 × problem
 judge      better 0, worse 1, tie 0
 changed    score (1). Use --ignore to exclude IDs and timestamps
-numbers    median difference 2.5%, maximum 2.5%, in 1 outputs
+numbers    median difference 2.5%, maximum 2.5%, in 1 output
 latency    p50 20 ms (10 before), p99 20 ms (10 before)
 tokens     0 in (5 before), 7 out (0 before)
 web UI     http://table

@@ -41,6 +41,8 @@ type Result struct {
 	Replayed *table.Exchange
 	// Sent is when the last attempt began. Replayed has its duration.
 	Sent time.Time
+	// Retries is the number of earlier attempts, which the target refused.
+	Retries int
 	// Failure is why there is no usable response. It is nil after a success.
 	Failure *Failure
 	// Difference is zero if the responses are equivalent or were not compared.

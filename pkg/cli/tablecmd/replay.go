@@ -12,11 +12,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/time/rate"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/replay"
@@ -66,7 +69,7 @@ func runReplay(command *cobra.Command, config *replayConfig, backends Backends) 
 	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
 
 	ctx := command.Context()
-	replayer, err := newReplayer(ctx, config)
+	replayer, err := newReplayer(ctx, config, command.ErrOrStderr())
 	if err != nil {
 		return err
 	}
@@ -90,8 +93,9 @@ func runReplay(command *cobra.Command, config *replayConfig, backends Backends) 
 	}
 }
 
-func newReplayer(ctx context.Context, config *replayConfig) (*replay.Replayer, error) {
+func newReplayer(ctx context.Context, config *replayConfig, stderr io.Writer) (*replay.Replayer, error) {
 	options := config.options
+	options.OnRefusal = newRefusalPrinter(stderr)
 	if config.judge.URL != nil {
 		ctx, cancel := context.WithTimeout(ctx, options.Timeout)
 		defer cancel()
@@ -102,6 +106,20 @@ func newReplayer(ctx context.Context, config *replayConfig) (*replay.Replayer, e
 		}
 	}
 	return replay.New(options), nil
+}
+
+// newRefusalPrinter prints the first refusals, and then one every few seconds. The report counts them all.
+func newRefusalPrinter(stderr io.Writer) func(replay.Refusal) {
+	sometimes := &rate.Sometimes{First: 20, Interval: 5 * time.Second}
+	return func(refusal replay.Refusal) {
+		sometimes.Do(func() {
+			if isTerminal(os.Stderr) {
+				// This erases the progress bar. stderr would escape the control characters.
+				fmt.Fprint(os.Stderr, "\r\x1b[K")
+			}
+			fmt.Fprintln(stderr, refusal)
+		})
+	}
 }
 
 func printReport(out io.Writer, report *replay.Report, asJSON bool) error {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package tablecmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -52,6 +53,7 @@ type replayFlags struct {
 	rate        string
 	concurrency string
 	timeout     time.Duration
+	maxWait     time.Duration
 
 	tolerance         string
 	absoluteTolerance float64
@@ -114,6 +116,8 @@ func (f *replayFlags) addTo(command *cobra.Command) {
 			"as they did when they were recorded, so that the latency is comparable", maxRecordedConcurrency))
 	flags.DurationVar(&f.timeout, "timeout", replay.DefaultTimeout,
 		"timeout for each request, such as 30s, including retries after a 429 response or a 503 with Retry-After")
+	flags.DurationVar(&f.maxWait, "max-wait", replay.DefaultMaxRetryWait,
+		"how long each request may wait in total for such retries before it counts as failed. 0 disables retries")
 
 	flags.StringVar(&f.tolerance, "tolerance", "0.01%",
 		"relative difference up to which floating-point results count as equal, as a `percentage` or a fraction")
@@ -140,9 +144,10 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 		limit:           f.limit,
 		allowsSameModel: f.allowsSameModel,
 		options: replay.Options{
-			Target:   replay.Endpoint{Model: f.targetModel},
-			Comparer: replay.Comparer{AbsoluteTolerance: f.absoluteTolerance, IgnoredFields: f.ignoredFields},
-			Timeout:  f.timeout,
+			Target:       replay.Endpoint{Model: f.targetModel},
+			Comparer:     replay.Comparer{AbsoluteTolerance: f.absoluteTolerance, IgnoredFields: f.ignoredFields},
+			Timeout:      f.timeout,
+			MaxRetryWait: cmp.Or(f.maxWait, -1),
 		},
 		judge:      replay.JudgeOptions{Model: f.judgeModel, APIKey: os.Getenv(judgeKeyVariable)},
 		limits:     replayLimits{requiresComparison: command.Flags().Changed("max-changed")},
@@ -184,6 +189,8 @@ func (f *replayFlags) validate() error {
 		return fmt.Errorf("invalid --timeout %v: must be a positive duration, such as 30s", f.timeout)
 	case f.absoluteTolerance < 0 || math.IsNaN(f.absoluteTolerance) || math.IsInf(f.absoluteTolerance, 0):
 		return fmt.Errorf("invalid --absolute-tolerance %v: must be a number such as 0.001, or 0", f.absoluteTolerance)
+	case f.maxWait < 0:
+		return fmt.Errorf("invalid --max-wait %v: must be a duration such as 30s, or 0", f.maxWait)
 	case f.limit < 0:
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", f.limit)
 	case f.output != "" && f.output != "json":

@@ -58,6 +58,9 @@ func (r *replayRun) execute(ctx context.Context) (*replay.Report, error) {
 	}
 
 	replayErr := r.replayAll(ctx, models)
+	if ctx.Err() != nil && errors.Is(replayErr, context.Canceled) {
+		replayErr = fmt.Errorf("the replay was interrupted: %w", replayErr)
+	}
 	if replayErr != nil {
 		r.report.Interrupt(replayErr)
 	}

@@ -278,6 +278,24 @@ func TestReplaySkipsTheRecordedModel(t *testing.T) {
 	}
 }
 
+func TestReplayExplainsARefusal(t *testing.T) {
+	source := newReplayTable(t)
+	model := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "3600")
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	for flags, want := range map[string]string{
+		"":              "503 Service Unavailable. Not retrying: waiting for 1h0m0s would exceed the limit of 1m0s",
+		"--max-wait 2h": "would exceed the timeout",
+		"--max-wait 0":  "retries are disabled",
+	} {
+		_, got := replayJSON(t, "--from %s --to %s --limit 1 %s", source.url, model, flags)
+		if got.status() != 1 || !strings.Contains(got.stderr, want) {
+			t.Errorf("%q: want status 1 and %q, got %s", flags, want, got)
+		}
+	}
+}
+
 func TestReplayOfNothingFails(t *testing.T) {
 	source := newReplayTable(t)
 	for filter, want := range map[string]string{
@@ -300,7 +318,7 @@ func TestReplayRejectsInvalidFlags(t *testing.T) {
 		"--concurrency=0", "--concurrency=-1", "--concurrency=all", "--absolute-tolerance=-1", "--absolute-tolerance=NaN",
 		"--timeout=0s", "--limit=-1", "--output=yaml",
 		"--rate=0", "--rate=fast", "--rate=NaN", "--tolerance=2", "--max-changed=NaN", "--max-failed=-1%",
-		"--header=secret", "--header=:secret", "--baseline-header=secret",
+		"--max-wait=-1s", "--header=secret", "--header=:secret", "--baseline-header=secret",
 	} {
 		name, _, _ := strings.Cut(flag, "=")
 		got := runCommand(t, "replay --from http://127.0.0.1:1 --to http://new-model "+flag)
