@@ -37,6 +37,8 @@ type fragment struct {
 	position
 	id, name string
 	text     []byte
+	// isEmptyResult keeps a result without text, which still shows that its call has returned.
+	isEmptyResult bool
 }
 
 // isAnswer reports whether a fragment of a response is the answer itself, rather than how the model arrived at it.
@@ -132,8 +134,13 @@ func (c *collector) readObject(at position, object gjson.Result, depth int) {
 	case hasAnySuffix(objectType, "_use", "_call"), objectType == "input_json_delta":
 		at.isCall, at.field = true, ""
 	}
+	fragmentsBefore := len(c.fragments)
 	for name, value := range fields(object) {
 		c.readField(at, objectType, name, value, depth-1)
+	}
+	isClientResult := objectType == "tool_result" || objectType == "function_call_output"
+	if isClientResult && len(c.fragments) == fragmentsBefore {
+		c.fragmentAt(at).isEmptyResult = true
 	}
 	c.resultID = outerResultID
 }
@@ -256,7 +263,7 @@ func (c *collector) sortedFragments() []fragment {
 	var previousReasoning []byte
 	kept := c.fragments[:0]
 	for _, f := range c.fragments {
-		if len(f.text) == 0 && f.name == "" {
+		if len(f.text) == 0 && f.name == "" && !f.isEmptyResult {
 			continue
 		}
 		if !f.isAnswer() && !f.isResult && f.choice != errorChoice {
@@ -283,7 +290,7 @@ func (f *fragment) toPart(role string) Part {
 	part := Part{Kind: PartText, Text: readable(string(f.text))}
 	switch {
 	case f.isResult, role == RoleTool:
-		part.Kind, part.ToolCallID = PartToolResult, validUTF8(f.id)
+		part.Kind, part.ToolCallID, part.ToolName = PartToolResult, validUTF8(f.id), validUTF8(f.name)
 	case f.isAside, role == RoleAssistant && !f.isAnswer():
 		part.Kind = PartReasoning
 	}

@@ -125,15 +125,20 @@ func (gemini) decodeRequest(_ Decoder, body Body, p *Payload) {
 // collectGeminiTurns joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.
 func collectGeminiTurns(c *collector, contents gjson.Result, p *Payload) {
 	for _, content := range elements(contents) {
-		if content.Get("role").Str == "model" {
-			collectGeminiParts(c, 0, content)
-			continue
-		}
-		c.flushMessage(RoleAssistant, p)
-		collectGeminiParts(c, 0, content)
-		c.flushMessage(RoleUser, p)
+		collectGeminiTurn(c, content, p)
 	}
 	c.flushMessage(RoleAssistant, p)
+}
+
+// collectGeminiTurn leaves a turn of the model in the collector.
+func collectGeminiTurn(c *collector, content gjson.Result, p *Payload) {
+	if content.Get("role").Str == "model" {
+		collectGeminiParts(c, 0, content)
+		return
+	}
+	c.flushMessage(RoleAssistant, p)
+	collectGeminiParts(c, 0, content)
+	c.flushMessage(RoleUser, p)
 }
 
 // collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.
@@ -159,6 +164,7 @@ func collectGeminiParts(c *collector, choice int, content gjson.Result) {
 			case "functionresponse":
 				at.isAside, at.isResult = true, true
 				c.resultID = label(value.Get("id"))
+				c.fragmentAt(at).name = label(value.Get("name"))
 				c.addText(at, compact(value.Get("response").Raw))
 				c.resultID = ""
 			case "executablecode", "codeexecutionresult":

@@ -96,8 +96,32 @@ func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 
 func collectMessage(c *collector, message gjson.Result, p *Payload) {
 	c.resultID = label(message.Get("tool_call_id"))
-	c.read(position{}, message)
-	c.flushMessage(messageRole(message), p)
+	role := messageRole(message)
+	if role == RoleTool && message.Get("role").Exists() {
+		collectToolMessage(c, message)
+	} else {
+		c.read(position{}, message)
+	}
+	c.flushMessage(role, p)
+}
+
+// collectToolMessage reads a message that is the result of one call. The name of the tool is no part of the result.
+func collectToolMessage(c *collector, message gjson.Result) {
+	at := position{isAside: true, isResult: true}
+	var toolName string
+	for name, value := range fields(message) {
+		if name == "name" || name == "tool_name" {
+			toolName = label(value)
+		} else {
+			c.readField(at, "", name, value, maxDepth-1)
+		}
+	}
+	if len(c.fragments) == 0 {
+		c.fragmentAt(at).isEmptyResult = true
+	}
+	for i := range c.fragments {
+		c.fragments[i].name = cmp.Or(c.fragments[i].name, toolName)
+	}
 }
 
 // collectBriefHistory collects the first turns of a history, and the user messages that Input needs.

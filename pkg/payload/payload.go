@@ -287,7 +287,8 @@ type Part struct {
 	Kind PartKind
 	// Text is the content. For a tool call it is the arguments, without spaces if they are JSON.
 	Text string
-	// ToolName is set for a tool call, and ToolCallID for a call or a result if the API has one.
+	// ToolName is set for a tool call, and for a result that names its tool. ToolCallID is set for both if the API has
+	// one.
 	ToolName, ToolCallID string
 }
 
