@@ -1,0 +1,180 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// maxCachedRequests covers an agent whose requests alternate with those of a few sub-agents.
+const maxCachedRequests = 4
+
+// HistoryCache decodes the requests of a conversation. Each of them repeats the earlier messages, and the cache only
+// compares those bytes instead of decoding them again. The zero value is ready. It is not safe for concurrent use.
+type HistoryCache struct {
+	// requests has the most recent one first.
+	requests []*cachedRequest
+}
+
+// cachedRequest is a chat request, split around the elements of its array of messages.
+type cachedRequest struct {
+	decoder Decoder
+	// head ends with the opening bracket of the array, and tail begins with the closing one.
+	head, elements, tail string
+	// envelope is the request without the elements, and messages is what they add to it.
+	envelope Payload
+	messages []Message
+	// checkpoints are the places where decoding can resume, in ascending order.
+	checkpoints []checkpoint
+}
+
+// checkpoint says that the first bytes of the elements decode to the first messages.
+type checkpoint struct {
+	bytes, messages int
+}
+
+// DecodeRequest returns what [Decoder.DecodeRequest] does. The cache retains up to four bodies, which must not be
+// modified afterwards. Neither must the results, because they share memory.
+func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
+	if d.operation != OperationChat || d.isBrief {
+		return d.DecodeRequest(body)
+	}
+	text := view(body.Data)
+	request := &cachedRequest{decoder: d, head: h.findHead(d, text)}
+	if request.head == "" {
+		return d.DecodeRequest(body)
+	}
+	rest := text[len(request.head):]
+
+	base, shared := h.findBase(d, rest)
+	if shared > 0 {
+		request.checkpoints = slices.Clone(base.checkpoints[:shared])
+		request.messages = slices.Clone(base.messages[:base.checkpoints[shared-1].messages])
+	}
+	if !request.decodeElements(rest) || !request.decodeEnvelope(base) {
+		return d.DecodeRequest(body)
+	}
+
+	if base != nil && 2*shared >= len(base.checkpoints) {
+		h.requests = slices.DeleteFunc(h.requests, func(cached *cachedRequest) bool { return cached == base })
+	}
+	h.requests = slices.Insert(h.requests[:min(len(h.requests), maxCachedRequests-1)], 0, request)
+
+	p := request.envelope
+	p.Messages = slices.Concat(p.Messages, request.messages)
+	return p
+}
+
+// findHead returns a request up to the opening bracket of its messages, or "" if it has no such array.
+func (h *HistoryCache) findHead(d Decoder, text string) string {
+	for _, cached := range h.requests {
+		if cached.decoder == d && strings.HasPrefix(text, cached.head) {
+			return text[:len(cached.head)]
+		}
+	}
+	if !strings.HasPrefix(text, "{") {
+		return ""
+	}
+	names := []string{"messages", "input"}
+	if d.Protocol() == ProtocolGemini {
+		names = []string{"contents"}
+	}
+	for name, value := range fields(gjson.Parse(text)) {
+		if value.IsArray() && slices.Contains(names, name) {
+			return text[:value.Index+1]
+		}
+	}
+	return ""
+}
+
+// findBase returns the request that has the most elements in common with a text, and how many checkpoints they share.
+func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest, shared int) {
+	for _, cached := range h.requests {
+		if cached.decoder != d {
+			continue
+		}
+		length := commonPrefixBytes(cached.elements, elements)
+		count := sort.Search(len(cached.checkpoints), func(i int) bool { return cached.checkpoints[i].bytes > length })
+		if count > shared {
+			base, shared = cached, count
+		}
+	}
+	return base, shared
+}
+
+func commonPrefixBytes(a, b string) int {
+	const blockBytes = 1 << 10
+
+	length, limit := 0, min(len(a), len(b))
+	for length+blockBytes <= limit && a[length:length+blockBytes] == b[length:length+blockBytes] {
+		length += blockBytes
+	}
+	for length < limit && a[length] == b[length] {
+		length++
+	}
+	return length
+}
+
+// decodeElements continues at the last checkpoint. It returns false unless the array is whole, and has only objects.
+func (r *cachedRequest) decodeElements(text string) bool {
+	isGemini := r.decoder.Protocol() == ProtocolGemini
+	c := collector{isStream: isGemini}
+	p := Payload{Messages: r.messages}
+	offset := 0
+	if len(r.checkpoints) > 0 {
+		offset = r.checkpoints[len(r.checkpoints)-1].bytes
+	}
+
+	for {
+		rest := strings.TrimLeft(text[offset:], " \t\r\n,")
+		offset = len(text) - len(rest)
+		if !strings.HasPrefix(rest, "{") {
+			break
+		}
+		var scanner valueScanner
+		length, hasEnded := scanner.scan(rest)
+		if !hasEnded || rest[length-1] != '}' {
+			return false
+		}
+		offset += length
+
+		// The clone keeps a message from retaining the whole body.
+		element := gjson.Parse(strings.Clone(rest[:length]))
+		if isGemini {
+			collectGeminiTurn(&c, element, &p)
+		} else {
+			collectMessage(&c, element, &p)
+		}
+		if len(c.fragments) == 0 {
+			r.checkpoints = append(r.checkpoints, checkpoint{bytes: offset, messages: len(p.Messages)})
+		}
+		if len(p.Messages) >= maxMessages/2 || len(r.checkpoints) >= maxMessages {
+			return false
+		}
+	}
+	c.flushMessage(RoleAssistant, &p)
+
+	r.messages, r.elements, r.tail = p.Messages, text[:offset], text[offset:]
+	return strings.HasPrefix(r.tail, "]") && len(r.messages) > 0
+}
+
+// decodeEnvelope returns false if the request has further messages outside the array. The base may be nil.
+func (r *cachedRequest) decodeEnvelope(base *cachedRequest) bool {
+	if base != nil && base.head == r.head && base.tail == r.tail {
+		r.envelope = base.envelope
+		return true
+	}
+	body := Body{Data: []byte(r.head + r.tail)}
+	r.envelope = Payload{Metadata: r.decoder.RequestMetadata(body)}
+	r.decoder.protocol.decodeRequest(r.decoder, body, &r.envelope)
+	return !slices.ContainsFunc(r.envelope.Messages, func(message Message) bool {
+		return message.Role != RoleSystem && message.Role != "tools"
+	})
+}
