@@ -176,6 +176,7 @@ linters:
             - "**/pkg/table/ingest/**"
             - "**/pkg/table/otlp/**"
             - "**/pkg/table/query/**"
+            - "**/pkg/table/transcript/**"
             - "**/pkg/replay/**"
             - "!$test"
           deny: &table-packages
@@ -230,6 +231,7 @@ linters:
           allow:
             - github.com/sidenote-dev/sidenote/pkg/replay$
             - github.com/sidenote-dev/sidenote/pkg/table/access$
+            - github.com/sidenote-dev/sidenote/pkg/table/transcript$
           deny: *table-packages
         table-server:
           list-mode: lax
@@ -253,7 +255,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/table/query, desc: the commands query a table.Querier}
         table-without-io:
           list-mode: lax
-          files: ["**/pkg/table/*.go", "**/pkg/table/query/**", "!$test"]
+          files: ["**/pkg/table/*.go", "**/pkg/table/query/**", "**/pkg/table/transcript/**", "!$test"]
           deny:
             - {pkg: database/, desc: the root package and query do no I/O}
             - {pkg: io/fs, desc: the root package and query do no I/O}

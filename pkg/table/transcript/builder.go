@@ -1,0 +1,270 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package transcript turns the exchanges of a conversation into turns that can be read from top to bottom.
+//
+// A chat client resends the whole history in each request, and the result of a tool call arrives only with a later
+// request. A [Builder] removes the repetition, and puts each result with its call. It leaves out only what an earlier
+// turn has. It does no I/O.
+package transcript
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxThreads bounds the histories that can alternate in one conversation, as those of an agent and its sub-agents do.
+	maxThreads = 8
+	// A turn waits for its results until this many turns or bytes have queued up. A result that is later still becomes a
+	// part of the input of its own turn.
+	maxQueuedTurns = 100
+	maxQueuedBytes = 16 << 20
+)
+
+// Builder takes the exchanges of one conversation, oldest first. It retains the last requests of up to eight histories,
+// and the turns that wait for results. The zero value is ready. It is not safe for concurrent use.
+type Builder struct {
+	// Skipped is the number of exchanges before the first one that is added. It only shifts the numbers of the turns.
+	Skipped int
+
+	cache payload.HistoryCache
+	added int
+	// threads has the most recent one first.
+	threads     []*thread
+	queue       []queuedTurn
+	queuedBytes int
+}
+
+type queuedTurn struct {
+	*Turn
+	bytes int
+}
+
+// Add takes the next exchange, which must have all columns and must not be modified afterwards. It returns the turns
+// that have become final, in order.
+func (b *Builder) Add(x *table.Exchange) []*Turn {
+	b.added++
+	turn := &Turn{Number: b.Skipped + b.added, Exchange: withoutContent(x)}
+	decoder := x.Decoder()
+	turn.setOutput(x, decoder)
+
+	body := x.RequestBody()
+	resultBytes := 0
+	switch {
+	case len(body.Data) == 0 && (x.RequestOmitted != "" || x.RequestBytes == nil):
+		turn.Relation = Unknown
+		if isChat(decoder) {
+			b.addUnknown(turn)
+		}
+	case isChat(decoder):
+		resultBytes = b.addChat(turn, b.cache.DecodeRequest(decoder, body))
+	default:
+		turn.setStandaloneInput(decoder.DecodeRequest(body))
+	}
+
+	queued := queuedTurn{Turn: turn, bytes: turn.sizeBytes() + resultBytes}
+	b.queue = append(b.queue, queued)
+	b.queuedBytes += queued.bytes
+	return b.release()
+}
+
+// Flush ends the conversation, and returns the remaining turns.
+func (b *Builder) Flush() []*Turn {
+	b.threads = nil
+	return b.release()
+}
+
+func (b *Builder) release() []*Turn {
+	var released []*Turn
+	for len(b.queue) > 0 {
+		first := b.queue[0]
+		isFull := len(b.queue) > maxQueuedTurns || b.queuedBytes > maxQueuedBytes
+		isWaiting := slices.ContainsFunc(b.threads, func(t *thread) bool { return t.awaitsResults(first.Turn) })
+		if isWaiting && !isFull {
+			break
+		}
+		for _, t := range b.threads {
+			t.forgetCalls(first.Turn)
+		}
+		b.queue = slices.Delete(b.queue, 0, 1)
+		b.queuedBytes -= first.bytes
+		released = append(released, first.Turn)
+	}
+	return released
+}
+
+// isChat includes the requests to the Responses API that KServe's logger sends without a path.
+func isChat(decoder payload.Decoder) bool {
+	operation := decoder.Operation()
+	isAmbiguous := operation == payload.OperationNone && decoder.Family() == payload.FamilyLLM
+	return operation == payload.OperationChat || isAmbiguous
+}
+
+func withoutContent(x *table.Exchange) *table.Exchange {
+	short := *x
+	short.Input, short.Output, short.Reasoning, short.SearchText = "", "", "", ""
+	short.Request, short.Response = "", ""
+	short.RequestBinary, short.ResponseBinary = nil, nil
+	return &short
+}
+
+// addUnknown assumes that a request without a body continues the latest history. A later request may then still bring
+// the results of both turns.
+func (b *Builder) addUnknown(turn *Turn) {
+	if len(b.threads) == 0 {
+		b.threads = []*thread{{}}
+	}
+	b.threads[0].addAnswer(turn)
+}
+
+// addChat returns the size of the results that it has added to earlier turns.
+func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int) {
+	next := newThread(request)
+	parent, diff := b.findParent(next)
+	turn.IsTruncated = turn.IsTruncated || request.Truncated
+	turn.Relation, turn.Dropped = diff.relation, diff.dropped
+	turn.Parent = parent.lastTurn
+	turn.setSettings(parent, next)
+
+	input := inputBuilder{turn: turn, parent: parent, diff: diff}
+	input.build(next.items)
+	if len(request.Messages) == 0 && request.Text != "" && !next.isStateful {
+		turn.Input = textMessages(payload.RoleUser, request.Text)
+	}
+	next.addAnswer(turn)
+
+	// After an edit, the old history may still go on. So may a response that the server has stored.
+	isReplaced := diff.relation == Repeats || diff.relation == Continues && !next.isStateful
+	if isReplaced {
+		b.threads = slices.DeleteFunc(b.threads, func(t *thread) bool { return t == parent })
+	}
+	b.threads = slices.Insert(b.threads[:min(len(b.threads), maxThreads-1)], 0, next)
+	return input.resultBytes
+}
+
+// findParent returns the thread that has the most in common with a request, or an empty one.
+func (b *Builder) findParent(next *thread) (*thread, difference) {
+	if next.isStateful {
+		return b.findStoredParent(next)
+	}
+	parent, best := &thread{}, difference{relation: Starts}
+	for _, candidate := range b.threads {
+		if diff := compare(candidate, next.items); diff.score > best.score {
+			parent, best = candidate, diff
+		}
+	}
+	return parent, best
+}
+
+// findStoredParent is findParent for a request that has only what the server does not have yet.
+func (b *Builder) findStoredParent(next *thread) (*thread, difference) {
+	for _, candidate := range b.threads {
+		isSameState := candidate.isStateful && candidate.previousResponseID == next.previousResponseID
+		// Without a previous response, the server appends even a repeated message to its conversation.
+		mayRepeat := next.previousResponseID != "" || candidate.hasFailed
+		switch {
+		case isSameState && mayRepeat && slices.EqualFunc(candidate.items, next.items, item.equal):
+			return candidate, difference{relation: Repeats, prefix: len(next.items)}
+		case next.previousResponseID == "", next.previousResponseID == candidate.responseID:
+			return candidate, difference{relation: Continues}
+		}
+	}
+	return &thread{}, difference{relation: Resumes}
+}
+
+// setSettings records the instructions and tools if they have changed.
+func (t *Turn) setSettings(parent, next *thread) {
+	if next.isStateful && len(next.instructions) == 0 {
+		next.instructions = parent.instructions
+	}
+	t.HasNewInstructions = !slices.EqualFunc(parent.instructions, next.instructions, func(a, b payload.Message) bool {
+		return a.Role == b.Role && slices.Equal(a.Parts, b.Parts)
+	})
+	if t.HasNewInstructions {
+		t.Instructions = convertMessages(next.instructions)
+	}
+
+	t.HasNewTools = !slices.Equal(parent.tools, next.tools)
+	if t.HasNewTools {
+		for _, tool := range next.tools {
+			t.Tools = append(t.Tools, Tool{Name: tool.Name, Description: tool.Description, Definition: tool.Definition})
+		}
+	}
+}
+
+func (t *Turn) setOutput(x *table.Exchange, decoder payload.Decoder) {
+	body := x.ResponseBody()
+	if len(body.Data) == 0 {
+		return
+	}
+	response := decoder.DecodeResponse(body)
+	t.IsTruncated = response.Truncated
+	t.Error = response.ErrorMessage
+	t.Output = convertMessages(response.Messages)
+	switch {
+	case len(t.Output) > 0 || t.Error != "":
+	case x.HasFailed():
+		t.Error = cmp.Or(payload.ErrorMessage(body.Data), response.Text)
+	default:
+		t.Output = textMessages(payload.RoleAssistant, response.Text)
+	}
+
+	// The results of tools that run on the server are in the response itself.
+	for i := range t.Output {
+		var calls pendingCalls
+		message := &t.Output[i]
+		message.Parts = slices.DeleteFunc(message.Parts, func(part *Part) bool {
+			if part.Kind == ToolCall {
+				calls.add(t, part)
+			}
+			return part.Kind == ToolResult && calls.resolve(part, t)
+		})
+	}
+}
+
+// setStandaloneInput shows the call of an MCP tool like any other: with the response as its result.
+func (t *Turn) setStandaloneInput(request payload.Payload) {
+	t.Relation = Standalone
+	t.IsTruncated = t.IsTruncated || request.Truncated
+	t.Input = convertMessages(request.Messages)
+	if len(t.Input) == 0 {
+		t.Input = textMessages(payload.RoleUser, request.Text)
+		return
+	}
+
+	call := t.Input[0].Parts[0]
+	if request.Protocol == payload.ProtocolMCP && call.Kind == ToolCall && len(t.Output) == 1 {
+		var lines []string
+		for _, part := range t.Output[0].Parts {
+			lines = append(lines, part.Text)
+		}
+		call.Result = &Result{Text: strings.Join(lines, "\n"), Turn: t.Number}
+		t.Output = nil
+	}
+}
+
+func convertMessages(messages []payload.Message) []Message {
+	var converted []Message
+	for _, message := range messages {
+		parts := make([]*Part, len(message.Parts))
+		for i, part := range message.Parts {
+			parts[i] = newPart(part)
+		}
+		converted = append(converted, Message{Role: message.Role, Parts: parts})
+	}
+	return converted
+}
+
+func textMessages(role, text string) []Message {
+	if text == "" {
+		return nil
+	}
+	return []Message{{Role: role, Parts: []*Part{{Kind: Text, Text: text}}}}
+}

@@ -1,0 +1,254 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package transcript
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// maxAnswerParts bounds what a thread remembers of responses while its requests have no bodies.
+const maxAnswerParts = 2000
+
+// thread is one history: its last known request, and what the model has answered since.
+type thread struct {
+	instructions []payload.Message
+	tools        []payload.Tool
+	items        []item
+	// isStateful is true if the server has the earlier messages.
+	isStateful         bool
+	previousResponseID string
+
+	lastTurn   int
+	responseID string
+	hasFailed  bool
+	// answer is what the next request is expected to repeat after the items.
+	answer []answerPart
+	calls  pendingCalls
+}
+
+// item is a text, a call or a result in a history. Histories are compared by item, because clients regroup the parts of
+// messages, and drop old reasoning.
+type item struct {
+	itemKey
+	// reasoning precedes the item.
+	reasoning []payload.Part
+	// message is the index of the item's message in its request.
+	message int
+}
+
+type itemKey struct {
+	role string
+	part payload.Part
+}
+
+func (i item) equal(other item) bool {
+	return i.itemKey == other.itemKey
+}
+
+// answerPart is a part of a response in a normal form, which survives the way through a client.
+type answerPart struct {
+	text string
+	// call is nil for a text.
+	call *Part
+}
+
+func newThread(request payload.Payload) *thread {
+	t := &thread{tools: request.Tools, previousResponseID: request.PreviousResponseID}
+	t.isStateful = t.previousResponseID != "" || slices.ContainsFunc(request.Parameters, namesConversation)
+	t.items = make([]item, 0, 2*len(request.Messages))
+
+	var reasoning []payload.Part
+	for i, message := range request.Messages {
+		switch {
+		case message.Role == "tools":
+			continue
+		case len(t.items) == 0 && isInstruction(message.Role):
+			t.instructions = append(t.instructions, message)
+			continue
+		}
+		for _, part := range message.Parts {
+			if part.Kind == payload.PartReasoning {
+				reasoning = append(reasoning, part)
+				continue
+			}
+			t.items = append(t.items, item{itemKey: itemKey{message.Role, part}, reasoning: reasoning, message: i})
+			reasoning = nil
+		}
+	}
+	for _, part := range reasoning {
+		t.items = append(t.items, item{itemKey: itemKey{payload.RoleAssistant, part}, message: len(request.Messages)})
+	}
+	return t
+}
+
+func namesConversation(parameter payload.Parameter) bool {
+	return parameter.Name == "conversation" && parameter.Value != "null"
+}
+
+func isInstruction(role string) bool {
+	switch role {
+	case payload.RoleSystem, "developer", "documents", "prediction", "suffix":
+		return true
+	}
+	return false
+}
+
+// addAnswer makes a turn the end of the thread.
+func (t *thread) addAnswer(turn *Turn) {
+	t.lastTurn, t.responseID, t.hasFailed = turn.Number, turn.Exchange.ResponseID, turn.Exchange.HasFailed()
+	for _, message := range turn.Output {
+		for _, part := range message.Parts {
+			switch {
+			case part.Kind == Reasoning:
+			case part.Kind != ToolCall:
+				t.answer = append(t.answer, answerPart{text: withoutSpace(part.Text)})
+			case part.Result == nil:
+				t.answer = append(t.answer, answerPart{text: normalizeCall(part.ToolName, part.Text), call: part})
+				t.calls.add(turn, part)
+			default:
+				t.answer = append(t.answer,
+					answerPart{text: normalizeCall(part.ToolName, part.Text), call: part},
+					answerPart{text: withoutSpace(part.Result.Text)})
+			}
+		}
+	}
+
+	size := 0
+	for i, part := range slices.Backward(t.answer) {
+		size += len(part.text)
+		if size > maxQueuedBytes || len(t.answer)-i > maxAnswerParts {
+			t.answer = slices.Delete(t.answer, 0, i+1)
+			break
+		}
+	}
+}
+
+func (t *thread) awaitsResults(turn *Turn) bool {
+	return slices.ContainsFunc(t.calls, func(call pendingCall) bool {
+		return call.turn == turn && call.part.Result == nil
+	})
+}
+
+// forgetCalls keeps a turn from changing after it was returned.
+func (t *thread) forgetCalls(turn *Turn) {
+	t.calls = slices.DeleteFunc(t.calls, func(call pendingCall) bool { return call.turn == turn })
+}
+
+func withoutSpace(text string) string {
+	return strings.Join(strings.Fields(text), "")
+}
+
+// normalizeCall undoes the choices of a JSON encoder: the order of keys, escapes, and the notation of numbers.
+func normalizeCall(name, arguments string) string {
+	var value any
+	if json.Unmarshal([]byte(arguments), &value) == nil {
+		if normal, err := json.Marshal(value); err == nil {
+			arguments = string(normal)
+		}
+	}
+	return name + "(" + arguments + ")"
+}
+
+// difference is how the items of a request differ from a thread.
+type difference struct {
+	relation Relation
+	// score is higher the more the two have in common, and 0 if that is nothing.
+	score   int
+	dropped int
+	// The first prefix items are old, and so are those in repeated. That maps an index to the call of the answer that
+	// the item repeats, or else to nil.
+	prefix   int
+	repeated map[int]*Part
+	// lastInput is the index of the first item after the last one of the assistant.
+	lastInput int
+}
+
+func compare(old *thread, items []item) difference {
+	d := difference{relation: Continues, repeated: make(map[int]*Part), lastInput: len(items)}
+	for d.prefix < min(len(old.items), len(items)) && old.items[d.prefix].equal(items[d.prefix]) {
+		d.prefix++
+	}
+	for d.lastInput > 0 && items[d.lastInput-1].role != payload.RoleAssistant {
+		d.lastInput--
+	}
+
+	switch {
+	case d.prefix < len(old.items):
+		d.relation = Edited
+		d.findKept(old.items, items)
+	case d.prefix == len(items):
+		d.relation = Repeats
+	}
+	d.findAnswer(old.answer, items)
+
+	d.score = 2 * (d.prefix + len(d.repeated))
+	if d.relation == Edited {
+		// What the model is asked to answer is shown even if it is old.
+		d.prefix = min(d.prefix, d.lastInput)
+	} else if d.score > 0 {
+		d.score++
+	}
+	return d
+}
+
+// findKept finds the old items that are still there after the first change, in the same order.
+func (d *difference) findKept(old, items []item) {
+	positions := make(map[itemKey][]int)
+	for i := d.prefix; i < len(old); i++ {
+		positions[old[i].itemKey] = append(positions[old[i].itemKey], i)
+	}
+	next := d.prefix
+	for i := d.prefix; i < d.lastInput; i++ {
+		candidates := positions[items[i].itemKey]
+		if index, _ := slices.BinarySearch(candidates, next); index < len(candidates) {
+			next = candidates[index] + 1
+			d.repeated[i] = nil
+		}
+	}
+	d.dropped = len(old) - d.prefix - len(d.repeated)
+}
+
+// findAnswer finds the items that repeat the last response. A client may split a text, or cut off its beginning, which
+// is where some models have their reasoning.
+func (d *difference) findAnswer(answer []answerPart, items []item) {
+	// Each miss costs a search of the whole answer.
+	const maxMisses = 100
+
+	var text strings.Builder
+	calls := make(map[string][]*Part)
+	for _, part := range answer {
+		if part.call != nil {
+			calls[part.text] = append(calls[part.text], part.call)
+		} else {
+			text.WriteString(part.text)
+		}
+	}
+	unmatched := text.String()
+
+	for i, misses := d.prefix, 0; i < d.lastInput && misses < maxMisses; i++ {
+		part := items[i].part
+		if _, isKept := d.repeated[i]; isKept || items[i].role != payload.RoleAssistant {
+			continue
+		}
+		if part.Kind != payload.PartToolCall {
+			if _, rest, isFound := strings.Cut(unmatched, withoutSpace(part.Text)); isFound {
+				unmatched = rest
+				d.repeated[i] = nil
+			} else {
+				misses++
+			}
+			continue
+		}
+		key := normalizeCall(part.ToolName, part.Text)
+		if candidates := calls[key]; len(candidates) > 0 {
+			d.repeated[i], calls[key] = candidates[0], candidates[1:]
+		}
+	}
+}

@@ -1,0 +1,159 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package transcript
+
+import (
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Turn is what one exchange adds to its conversation.
+type Turn struct {
+	// Number counts the exchanges.
+	Number int `json:"number"`
+	// Exchange has no texts and no bodies.
+	Exchange *table.Exchange `json:"exchange"`
+	// Relation says how the request relates to the turn with the number Parent, which is 0 if there is none.
+	Relation Relation `json:"relation"`
+	Parent   int      `json:"parent,omitempty"`
+	// Dropped is the number of the parent's texts, calls and results that an Edited history no longer has.
+	Dropped int `json:"dropped,omitempty"`
+
+	// Instructions are the system prompt and the documents before the first message. They are set only if
+	// HasNewInstructions, which means that they differ from those of the parent. The same holds for Tools.
+	Instructions       []Message `json:"instructions,omitempty"`
+	HasNewInstructions bool      `json:"new_instructions,omitempty"`
+	Tools              []Tool    `json:"tools,omitempty"`
+	HasNewTools        bool      `json:"new_tools,omitempty"`
+
+	// Input has the messages of the request that no earlier turn has. The result of a call is with that call instead.
+	Input []Message `json:"input,omitempty"`
+	// Output has one message for each choice of the response.
+	Output []Message `json:"output,omitempty"`
+	// Error is the message of an error in the response.
+	Error string `json:"error,omitempty"`
+	// ToolsMS is the time from the end of the response to the request with its results, in milliseconds. It is nil if
+	// there are no results, or if the end is unknown.
+	ToolsMS *int64 `json:"tools_ms,omitempty"`
+	// IsTruncated is true if a body exceeds the limits of package payload.
+	IsTruncated bool `json:"truncated,omitempty"`
+}
+
+// End returns when the response ended, or when the request began if that is unknown.
+func (t *Turn) End() time.Time {
+	end := t.Exchange.Time.Time()
+	if duration := t.Exchange.DurationMS; duration != nil {
+		end = end.Add(time.Duration(*duration) * time.Millisecond)
+	}
+	return end
+}
+
+// Relation is how a request relates to an earlier turn.
+type Relation string
+
+// The values of Relation.
+const (
+	// Starts is a chat that has nothing in common with a recent turn: the first one, that of a sub-agent, or one whose
+	// whole history was replaced by a summary.
+	Starts Relation = "starts"
+	// Continues is a request that adds to the history of its parent.
+	Continues Relation = "continues"
+	// Repeats is a request with the same messages as its parent: a retry, or a request for another answer.
+	Repeats Relation = "repeats"
+	// Edited is a request that lacks a part of its parent's history: a branch, or a history that was compacted.
+	Edited Relation = "edited"
+	// Resumes is a request that continues a history on the server, of which no recent turn is the end.
+	Resumes Relation = "resumes"
+	// Standalone is a request of an API without a history, such as MCP or embeddings.
+	Standalone Relation = "standalone"
+	// Unknown is a request whose body is not stored.
+	Unknown Relation = "unknown"
+)
+
+// Message has at least one part. Its role is one of those in package payload, or any other that a request names.
+type Message struct {
+	Role  string  `json:"role"`
+	Parts []*Part `json:"parts"`
+}
+
+// Kind is the kind of a Part.
+type Kind string
+
+// The values of Kind.
+const (
+	Text      Kind = "text"
+	Reasoning Kind = "reasoning"
+	ToolCall  Kind = "tool_call"
+	// ToolResult is a result whose call is in no recent turn, or already has another result.
+	ToolResult Kind = "tool_result"
+)
+
+var kinds = map[payload.PartKind]Kind{
+	payload.PartText:       Text,
+	payload.PartReasoning:  Reasoning,
+	payload.PartToolCall:   ToolCall,
+	payload.PartToolResult: ToolResult,
+}
+
+// Part is a part of a message.
+type Part struct {
+	Kind Kind `json:"kind"`
+	// Text is the content, or the arguments of a call.
+	Text string `json:"text"`
+	// ToolName and ToolCallID are empty if the API does not have them.
+	ToolName   string `json:"tool_name,omitempty"`
+	ToolCallID string `json:"tool_call_id,omitempty"`
+	// Result is nil unless this is a call whose result was recorded.
+	Result *Result `json:"result,omitempty"`
+}
+
+func newPart(part payload.Part) *Part {
+	return &Part{Kind: kinds[part.Kind], Text: part.Text, ToolName: part.ToolName, ToolCallID: part.ToolCallID}
+}
+
+// Result is what a tool returned. Its text is empty if that was nothing, or only an image.
+type Result struct {
+	Text string `json:"text"`
+	// Turn is the number of the turn whose exchange has the result.
+	Turn int `json:"turn"`
+}
+
+// Tool is a [payload.Tool].
+type Tool struct {
+	Name        string `json:"name"`
+	Description string `json:"description,omitempty"`
+	// Definition is the tool as JSON, in the form of its API.
+	Definition string `json:"definition"`
+}
+
+// Parts returns the parts of the instructions, the input and the output, in this order.
+func (t *Turn) Parts() []*Part {
+	var parts []*Part
+	for _, messages := range [][]Message{t.Instructions, t.Input, t.Output} {
+		for _, message := range messages {
+			parts = append(parts, message.Parts...)
+		}
+	}
+	return parts
+}
+
+func (t *Turn) sizeBytes() int {
+	const bytesPerPart = 100
+
+	size := int(t.Exchange.SizeBytes()) + len(t.Error)
+	for _, part := range t.Parts() {
+		size += bytesPerPart + len(part.Text)
+		if part.Result != nil {
+			size += len(part.Result.Text)
+		}
+	}
+	for _, tool := range t.Tools {
+		size += len(tool.Description) + len(tool.Definition)
+	}
+	return size
+}
