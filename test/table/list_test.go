@@ -121,7 +121,9 @@ func TestLongConversationIsOneRowOnOnePage(t *testing.T) {
 	b.navigate(server.url)
 	b.navigateToLink(rowLinkSelector)
 	b.waitVisible(`//p[b="200 requests" and span="Tokens: 2000 in, 400 out"]`)
-	if got := textsOf(".turns .input"); !slices.Equal(got, wantTurns) {
+	// Turns outside the window are not laid out, so they have no innerText.
+	got := evaluate[[]string](b, `[...document.querySelectorAll(".turns .input")].map(node => node.textContent.trim())`)
+	if !slices.Equal(got, wantTurns) {
 		t.Errorf("got turns %q, want %q", got, wantTurns)
 	}
 }

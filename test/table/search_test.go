@@ -146,6 +146,7 @@ func assertDisplayedWordsSearchable(
 
 	// These labels only appear if there is a payload.
 	uiWords := append(displayedWords(emptyRow), "Input", "Output", "Reasoning", "earlier", "Parameters", "Conversation")
+	uiWords = append(uiWords, "Tool", "results", "Turn", "Previous", "Next", "Trace")
 	// This label replaces "Send again".
 	uiWords = append(uiWords, wordPattern.FindAllString("Cannot be replayed: depends on server state", -1)...)
 

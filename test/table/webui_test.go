@@ -39,10 +39,11 @@ func TestUntrustedContentIsEscaped(t *testing.T) {
 	queue := []string{server.url + "/", server.url + "/charts?_tokens_by=team", server.url + "/values/team"}
 	visited := make(map[string]bool)
 	for len(queue) > 0 && len(visited) < maxPages {
-		url := queue[0]
+		url, _, _ := strings.Cut(queue[0], "#")
 		queue = queue[1:]
 		isBodyDownload := strings.HasSuffix(url, "/request") || strings.HasSuffix(url, "/response")
-		if visited[url] || !strings.HasPrefix(url, server.url) || isBodyDownload {
+		isDownload := isBodyDownload || strings.Contains(url, "/download.")
+		if visited[url] || !strings.HasPrefix(url, server.url) || isDownload {
 			continue
 		}
 		visited[url] = true

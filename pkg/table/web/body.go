@@ -8,6 +8,7 @@ package web
 import (
 	"encoding/base64"
 	"fmt"
+	"html/template"
 	"io"
 	"iter"
 	"net/http"
@@ -124,7 +125,9 @@ type bodyView struct {
 	body
 	Text        string
 	IsTruncated bool
-	Images      []link
+	// Marked is Text with the words of a search marked, or empty.
+	Marked template.HTML
+	Images []link
 	// OmittedImages is the number of further images.
 	OmittedImages int
 }
@@ -152,6 +155,12 @@ func newBodyView(b body, isFormatted bool) bodyView {
 		})
 	}
 	return view
+}
+
+func (v *bodyView) mark(marker *marker) {
+	if marker.matches(v.Text) {
+		v.Marked = marker.markText(v.Text)
+	}
 }
 
 // embeddedImage has either data, if the whole body is an image, or a base64 string from JSON.

@@ -6,16 +6,22 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/transcript"
 )
 
 func (s *Server) registerConversationRoutes() {
 	s.handle("GET /conversation/{id}", s.handleConversation)
+	s.handle("GET /conversation/{id}/download.html", s.handleConversationHTML)
+	s.handle("GET /conversation/{id}/download.json", s.handleConversationJSON)
 }
 
 func conversationPath(id string) string {
@@ -23,134 +29,269 @@ func conversationPath(id string) string {
 }
 
 const (
-	// A page ends after maxTurnsPerPage, or earlier if the next turn might exceed maxTextBytes.
-	maxTurnsPerPage = 250
-	// maxTurnTextBytes bounds the input and the output of a turn. The page of its exchange shows more.
-	maxTurnTextBytes = 64 << 10
-
-	// afterParameter is the key of the last turn of the previous page.
-	afterParameter = "_after"
+	turnsPerPage = 250
+	// contextTurns are read before the first turn of a later page, to know what is new in it.
+	contextTurns = 50
+	// turnPageParameter numbers the pages of a conversation from 1.
+	turnPageParameter = "_page"
 )
 
-type conversationView struct {
-	// Totals and Tokens cover all pages.
-	Totals table.Conversation
-	Tokens string
-	// History has the messages that precede the first turn, such as the system prompt. Only the first page has it.
-	History []message
-	Turns   []turnView
-
-	ListURL, ExchangesURL string
-	// FirstURL is empty on the first page, and NextURL on the last.
-	FirstURL, NextURL string
-	Unreadable        unreadableView
+// turnPage returns the page that has a turn.
+func turnPage(number int) int {
+	return (number-1)/turnsPerPage + 1
 }
 
-type turnView struct {
-	// Exchange has no texts and no bodies.
-	Exchange *table.Exchange
-	URL      string
-	// Input is empty if it repeats that of the previous turn, as it does after each tool call of an agent.
-	Input, Output message
-	IsTruncated   bool
+// conversationReader reads the exchanges that a conversation had when it was opened, whatever the list's filter is.
+type conversationReader struct {
+	querier table.Querier
+	id      string
+	totals  table.Conversation
+	// unreadable grows with each query.
+	unreadable []*table.UnreadableError
 }
 
-// handleConversation shows all turns, whatever the filter is. Each request repeats the whole history, so it reads the
-// bodies of only the first turn.
-func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
-	id := r.PathValue("id")
-	after, err := r.keyParameter(afterParameter)
-	if err != nil {
-		return err
-	}
-
+func openConversation(ctx context.Context, querier table.Querier, id string) (*conversationReader, error) {
 	filter := table.Filter{Where: map[string]string{table.ConversationIDColumn.Name: id}}
-	summary, err := r.querier.Conversations(r.Context(), table.ConversationQuery{Filter: filter, Limit: 1})
+	summary, err := querier.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 1})
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case len(summary.Conversations) == 0 && len(summary.Unreadable) > 0:
-		return summary.Unreadable[0]
+		return nil, summary.Unreadable[0]
 	case len(summary.Conversations) == 0:
-		return fmt.Errorf("conversation %w", table.ErrNotFound)
+		return nil, fmt.Errorf("conversation %w", table.ErrNotFound)
 	}
 	totals := summary.Conversations[0]
+	return &conversationReader{querier: querier, id: id, totals: totals, unreadable: summary.Unreadable}, nil
+}
 
-	// These bounds skip most files, and keep the turns consistent with the totals.
-	filter.Since = totals.Start.Time()
-	filter.Until = (totals.Latest.Time + 1).Time()
-	query := table.Query{Filter: filter, OldestFirst: true, Projection: table.WithoutBodies}
-	turns := &turnCollector{filter: r.filter}
-	end, err := readPage(selectAfter(r.Context(), r.querier, query, after), turns.add)
+// pageURL names the page if there are several, because a search would otherwise choose it.
+func (c *conversationReader) pageURL(filter urlFilter, page int) string {
+	if c.totals.Turns <= turnsPerPage {
+		return filter.url(conversationPath(c.id))
+	}
+	return filter.url(conversationPath(c.id), turnPageParameter, strconv.Itoa(page))
+}
+
+// query selects the exchanges in order. Its bounds skip most files, and keep the turns consistent with the totals.
+func (c *conversationReader) query(projection table.Projection) table.Query {
+	filter := table.Filter{
+		Where: map[string]string{table.ConversationIDColumn.Name: c.id},
+		Since: c.totals.Start.Time(),
+		Until: (c.totals.Latest.Time + 1).Time(),
+	}
+	return table.Query{Filter: filter, OldestFirst: true, Projection: projection}
+}
+
+// each passes the result of a query to visit until that returns false. It notes the files that cannot be read.
+func (c *conversationReader) each(ctx context.Context, query table.Query, visit func(*table.Exchange) bool) error {
+	for x, err := range c.querier.Select(ctx, query) {
+		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			c.unreadable = append(c.unreadable, file)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if !visit(x) {
+			break
+		}
+	}
+	return nil
+}
+
+// position is a time in a conversation, with the number of exchanges before it. The zero value is the beginning.
+type position struct {
+	time    time.Time
+	skipped int
+}
+
+// eachTurn passes the turns from a position on to visit, until that returns false.
+func (c *conversationReader) eachTurn(ctx context.Context, from position, visit func(*transcript.Turn) bool) error {
+	query := c.query(table.AllColumns)
+	if from.skipped > 0 {
+		query.Filter.Since = from.time
+	}
+	builder := transcript.Builder{Skipped: from.skipped}
+	wantsMore := true
+	visitAll := func(turns []*transcript.Turn) bool {
+		for _, turn := range turns {
+			wantsMore = wantsMore && visit(turn)
+		}
+		return wantsMore
+	}
+	if err := c.each(ctx, query, func(x *table.Exchange) bool { return visitAll(builder.Add(x)) }); err != nil {
+		return err
+	}
+	visitAll(builder.Flush())
+	return nil
+}
+
+// outline is what the short columns say about a whole conversation.
+type outline struct {
+	// ElapsedMS is the time from the first request to the end of the last response, and ModelMS the sum of the
+	// durations. Both are nil if no exchange has a duration.
+	ElapsedMS, ModelMS *int64
+	Models             []string
+	// WithoutTokens counts the exchanges that are missing in the sums of tokens.
+	WithoutTokens int
+
+	// context is where to begin reading for the wanted turn.
+	context position
+}
+
+func (c *conversationReader) readOutline(ctx context.Context, firstTurn int) (outline, error) {
+	const maxModels = 4
+
+	var o outline
+	var count int
+	var elapsedMS, modelMS int64
+	err := c.each(ctx, c.query(table.ShortColumns), func(x *table.Exchange) bool {
+		if count < firstTurn-contextTurns && x.Time.Time().After(o.context.time) {
+			o.context = position{time: x.Time.Time(), skipped: count}
+		}
+		count++
+
+		if x.DurationMS != nil {
+			modelMS += *x.DurationMS
+			elapsedMS = max(elapsedMS, x.Time.Time().Sub(c.totals.Start.Time()).Milliseconds()+*x.DurationMS)
+			o.ElapsedMS, o.ModelMS = &elapsedMS, &modelMS
+		}
+		if x.InputTokens == nil && x.OutputTokens == nil {
+			o.WithoutTokens++
+		}
+		if x.Model != "" && len(o.Models) < maxModels && !slices.Contains(o.Models, x.Model) {
+			o.Models = append(o.Models, x.Model)
+		}
+		return true
+	})
+	return o, err
+}
+
+// findMatch returns the number of the first turn that has the words of a filter, or 1.
+func (c *conversationReader) findMatch(ctx context.Context, words table.Filter) (int, error) {
+	query := c.query(table.ShortColumns)
+	query.Filter.Text, query.Filter.Search, query.Limit = words.Text, words.Search, 1
+	earlier := c.query(table.ShortColumns).Filter
+	earlier.Until = earlier.Since
+	err := c.each(ctx, query, func(x *table.Exchange) bool {
+		earlier.Until = x.Time.Time()
+		return false
+	})
+	if err != nil || !earlier.Until.After(earlier.Since) {
+		return 1, err
+	}
+	count, err := c.querier.Count(ctx, earlier)
+	return count.Exchanges + 1, err
+}
+
+type conversationView struct {
+	// Totals, Outline and Tokens cover all pages.
+	Totals  table.Conversation
+	Outline outline
+	Tokens  string
+
+	Turns []*turnView
+	// Range names the turns of this page, unless it has all. ToolCalls and ToolsMS cover only those.
+	Range     string
+	ToolCalls int
+	ToolsMS   *int64
+	Timeline  []timelineSpan
+	// Related has the requests of the same traces that began before the first turn.
+	Related     []relatedView
+	RelatedNote string
+	// MissesMatch is true if the page was opened from a search, and shows none of its words.
+	MissesMatch bool
+	Unreadable  unreadableView
+
+	ListURL, ExchangesURL, HTMLURL, JSONURL string
+	// PreviousURL is empty on the first page, and NextURL on the last.
+	PreviousURL, NextURL string
+}
+
+func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
+	c, err := openConversation(r.Context(), r.querier, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	unreadable := append(summary.Unreadable, end.unreadable...)
+	marker := newMarker(r.filter.Filter)
+	page, err := c.choosePage(r, marker != nil)
+	if err != nil {
+		return err
+	}
 
-	view := conversationView{
-		Totals:       totals,
-		Tokens:       formatConversationTokens(totals),
-		Turns:        turns.views,
-		ListURL:      r.filter.url("/"),
-		ExchangesURL: "/?" + url.Values{table.ConversationIDColumn.Name: {id}}.Encode(),
+	formatter := newTurnFormatter(r.filter, pageLimits, marker)
+	view, err := c.readView(r.Context(), formatter, (page-1)*turnsPerPage+1)
+	if err != nil {
+		return err
 	}
-	if end.next != nil {
-		view.NextURL = r.filter.url(conversationPath(id), afterParameter, formatKey(end.next))
+	view.MissesMatch = marker != nil && marker.marks == 0
+	view.ListURL = r.filter.url("/")
+	view.ExchangesURL = "/?" + url.Values{table.ConversationIDColumn.Name: {c.id}}.Encode()
+	view.HTMLURL = conversationPath(c.id) + "/download.html"
+	view.JSONURL = conversationPath(c.id) + "/download.json"
+	if page > 1 {
+		view.PreviousURL = c.pageURL(r.filter, page-1)
 	}
-	if after != nil {
-		view.FirstURL = r.filter.url(conversationPath(id))
-	} else if len(view.Turns) > 0 {
-		view.History, err = readHistory(r, view.Turns[0].Exchange.Key())
-		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			unreadable = append(unreadable, file)
-		} else if err != nil {
-			return err
-		}
+	if page < turnPage(c.totals.Turns) {
+		view.NextURL = c.pageURL(r.filter, page+1)
 	}
-	view.Unreadable = newUnreadableView(unreadable)
-
 	s.render(w, http.StatusOK, "conversation.html", view)
 	return nil
 }
 
-// readHistory decodes the earlier messages from the request of an exchange.
-func readHistory(r *request, key table.Key) ([]message, error) {
-	x, err := table.Get(r.Context(), r.querier, key)
-	if errors.Is(err, table.ErrNotFound) {
-		// A pending exchange changes its key when its request event arrives.
-		return nil, nil
+// choosePage returns the page that the URL names, or else the one with the first match of a search.
+func (c *conversationReader) choosePage(r *request, isSearch bool) (int, error) {
+	lastPage := turnPage(c.totals.Turns)
+	if text := r.URL.Query().Get(turnPageParameter); text != "" {
+		page, err := strconv.Atoi(text)
+		if err != nil || page < 1 || page > lastPage {
+			return 0, table.Invalidf("invalid %s %q: must be from 1 to %d", turnPageParameter, text, lastPage)
+		}
+		return page, nil
 	}
+	if !isSearch || lastPage == 1 {
+		return 1, nil
+	}
+	number, err := c.findMatch(r.Context(), r.filter.Filter)
+	return min(turnPage(number), lastPage), err
+}
+
+// readView reads as many turns as the formatter takes, from the one with the number first.
+func (c *conversationReader) readView(
+	ctx context.Context, formatter *turnFormatter, first int,
+) (conversationView, error) {
+	outline, err := c.readOutline(ctx, first)
 	if err != nil {
-		return nil, err
+		return conversationView{}, err
 	}
-	var formatter messageFormatter
-	return formatter.formatHistory(x.Decoder().DecodeRequest(x.RequestBody()), x.Input), nil
-}
+	view := conversationView{Totals: c.totals, Outline: outline, Tokens: formatConversationTokens(c.totals)}
 
-// turnCollector builds the turns of one page, and retains only the text that it shows.
-type turnCollector struct {
-	filter        urlFilter
-	formatter     messageFormatter
-	previousInput string
-	views         []turnView
-}
-
-func (c *turnCollector) add(x *table.Exchange) (isFull bool) {
-	input, output := x.Input, x.Output
-	if input == c.previousInput {
-		input = ""
-	}
-	c.previousInput = x.Input
-	x.Input, x.Output, x.Reasoning = "", "", ""
-
-	c.views = append(c.views, turnView{
-		Exchange:    x,
-		URL:         c.filter.url(exchangePath(x.Key())),
-		Input:       c.formatter.format(truncate(input, maxTurnTextBytes)),
-		Output:      c.formatter.format(truncate(output, maxTurnTextBytes)),
-		IsTruncated: max(len(input), len(output)) > maxTurnTextBytes,
+	var toolsMS int64
+	err = c.eachTurn(ctx, outline.context, func(turn *transcript.Turn) bool {
+		if turn.Number < first {
+			return true
+		}
+		formatted := formatter.format(turn)
+		view.Turns = append(view.Turns, formatted)
+		view.ToolCalls += formatted.toolCalls
+		if turn.ToolsMS != nil {
+			toolsMS += *turn.ToolsMS
+			view.ToolsMS = &toolsMS
+		}
+		return !formatter.isFull()
 	})
+	if err != nil {
+		return conversationView{}, err
+	}
 
-	const maxTurnBytes = 2 * (maxTurnTextBytes + len("…"))
-	return len(c.views) >= maxTurnsPerPage || c.formatter.textBytes+maxTurnBytes > maxTextBytes
+	if count := len(view.Turns); count > 0 && count < c.totals.Turns {
+		view.Range = fmt.Sprintf("Turns %d to %d of %d", first, first+count-1, c.totals.Turns)
+	}
+	view.Timeline = newTimeline(view.Turns)
+	if err := c.addRelated(ctx, &view, formatter.filter); err != nil {
+		return conversationView{}, err
+	}
+	view.Unreadable = newUnreadableView(c.unreadable)
+	return view, nil
 }

@@ -6,12 +6,18 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
+	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/transcript"
 )
 
 const (
@@ -28,55 +34,185 @@ func TestConversationShowsTurnsInOrder(t *testing.T) {
 	c := newClient(t, newStore(last, newTurn(3, "other", "Other", "Other"), first, failed))
 
 	// The filter is only kept for the way back.
-	conversation := c.get(c.get(pathOf(last) + "?text=thanks").find(`href="([^"]*)">Conversation<`))
+	conversation := c.get(c.get(pathOf(last) + "?text=other").find(`href="([^"#]*)#turn-3">Conversation<`))
 	assertEqual(t, "inputs", conversation.findAll(turnInputPattern), []string{"Fix it", "Thanks"})
 	assertEqual(t, "outputs", conversation.findAll(turnOutputPattern), []string{"Reading", "Broken", "Welcome"})
 	assertEqual(t, "links", conversation.findAll(`href="(/exchange/[^?"]*)`),
 		[]string{pathOf(first), pathOf(failed), pathOf(last)})
-	conversation.assertContains("3 requests", "1 failed", "30 in, 3 out", "1 earlier message<", "Be brief")
-	conversation.assertContains(`href="/?text=thanks">All requests`)
+	conversation.assertContains("3 requests", "1 failed", "30 in, 3 out", ">System prompt<", "Be brief")
+	conversation.assertContains(`href="/?text=other">All requests`)
+}
+
+// newRun returns the turns of an agent that calls a tool in each. They take 400 ms, and begin a second apart.
+func newRun(results ...string) table.Rows {
+	history := `{"role":"user","content":"Refund it"}`
+	var rows table.Rows
+	for n := range len(results) + 1 {
+		message := fmt.Sprintf(`{"role":"assistant","reasoning_content":"Thought %d","tool_calls":`+
+			`[{"id":"%[1]d","function":{"name":"look","arguments":"{\"n\":%[1]d}"}}]}`, n+1)
+		x := newExchange(n+1, chatPath, `{"messages":[`+history+`]}`, `{"choices":[{"message":`+message+`}]}`)
+		x.ConversationID, x.DurationMS = "c", new(int64(400))
+		rows = append(rows, x)
+		if n < len(results) {
+			history += fmt.Sprintf(`,%s,{"role":"tool","tool_call_id":"%d","content":%s}`,
+				message, n+1, quoteJSON(results[n]))
+		}
+	}
+	return rows
+}
+
+func TestRunShowsEachCallWithItsResult(t *testing.T) {
+	p := newClient(t, newStore(newRun("Price: 4990", "<b>Sent</b>")...)).get("/conversation/c")
+
+	assertEqual(t, "inputs", p.findAll(turnInputPattern), []string{"Refund it"})
+	assertEqual(t, "arguments and results", p.findAll(`class="code">([^<]*)`),
+		[]string{`{"n":1}`, "Price: 4990", `{"n":2}`, "<b>Sent</b>", `{"n":3}`})
+	assertEqual(t, "folded reasoning", p.findAll(`"turn-aside"><summary>Reasoning</summary><div class="plain">([^<]*)`),
+		[]string{"Thought 1", "Thought 2", "Thought 3"})
+	assertEqual(t, "timeline", p.findAll(`<rect class="(\w+" x="[^"]*" width="[^"]*)"`), []string{
+		`model" x="0%" width="16.667%`, `tools" x="16.667%" width="25%`, `model" x="41.667%" width="16.667%`,
+		`tools" x="58.333%" width="25%`, `model" x="83.333%" width="16.667%`,
+	})
+	p.assertContains("None was recorded", "3 tool calls", "<span>2.4 s</span>", "Model 1.2 s", "Tools 1.2 s")
+}
+
+func TestRunSaysWhatIsMissing(t *testing.T) {
+	rows := newRun("One", "Two")
+	rows[1].Request, rows[1].RequestOmitted = "", "size"
+	rows[2].Response, rows[2].Failed = "", nil
+	edited := newExchange(4, chatPath, strings.Replace(rows[2].Request, "One", "Cleared", 1), `{"error":"Busy"}`)
+	edited.ConversationID, edited.Failed = "c", new(true)
+	store := newStore(append(rows, edited)...)
+	store.unreadable = []*table.UnreadableError{{File: "f", Reason: "corrupt"}}
+	c := newClient(t, store)
+
+	for _, target := range []string{"/conversation/c", "/conversation/c/download.html"} {
+		c.get(target).assertContains("The request was omitted. Reason: size.", "No response event has arrived.",
+			"The history was edited or compacted", ">One<", ">Cleared<", ">Busy<", "Results are incomplete")
+	}
+	c.get("/conversation/c/download.json").assertContains(`"complete": false`, "cannot read f")
+}
+
+func TestSearchOpensAtTheMatch(t *testing.T) {
+	long := strings.Repeat("hay ", 50_000) + "needle"
+	rows := newRun(strings.Repeat("hay\n", 100), long, "needle")
+	c := newClient(t, newStore(rows...))
+
+	p := c.get("/conversation/c?search=needle")
+	assertEqual(t, "marks", p.findAll(`(<mark[^>]*>)needle`), []string{`<mark id="match">`, "<mark>"})
+	assertEqual(t, "open results", p.findAll(`<details open><summary><small>([^<]*)`), []string{"200.0 kB"})
+	c.get("/conversation/c?search=absent").assertContains("not in the messages on this page")
+
+	for _, format := range []string{"chat", "text", "json", "raw"} {
+		c.get(pathOf(rows[2]) + "?search=needle&_format=" + format).assertContains(`<mark id="match">needle</mark>`)
+	}
+	c.get(pathOf(rows[3]) + "?search=refund").assertContains("<details open>")
 }
 
 func TestLongConversationIsPaged(t *testing.T) {
-	tests := map[string]struct {
-		turns, outputBytes, wantPages int
-		wantTruncated                 bool
-	}{
-		"200 turns":  {turns: 200, outputBytes: 1000, wantPages: 1},
-		"600 turns":  {turns: 600, outputBytes: 10, wantPages: 3},
-		"long turns": {turns: 20, outputBytes: 100_000, wantPages: 2, wantTruncated: true},
+	const turns = 260
+	store := newStore()
+	for n := 1; n <= turns; n++ {
+		// This client sends only the previous turn again.
+		request := fmt.Sprintf(`{"messages":[{"role":"user","content":"%d"},{"role":"assistant","content":"Re%[1]d."},`+
+			`{"role":"user","content":"%d"}]}`, n-1, n)
+		x := newExchange(n, chatPath, request, chatResponse(fmt.Sprintf("Re%d.", n)))
+		x.ConversationID = "c"
+		store.rows = append(store.rows, x)
 	}
-	for name, tc := range tests {
-		t.Run(name, func(t *testing.T) {
-			store := newStore()
-			for n := 1; n <= tc.turns; n++ {
-				store.rows = append(store.rows, newTurn(n, "c", fmt.Sprint(n), strings.Repeat("x", tc.outputBytes)))
-			}
-			c := newClient(t, store)
+	c := newClient(t, store)
 
-			var inputs []string
-			pages := 0
-			for target := "/conversation/c"; target != "" && pages <= tc.wantPages; pages++ {
-				p := c.get(target)
-				p.assertContains(fmt.Sprintf("<b>%d requests</b>", tc.turns))
-				assertEqual(t, "says truncated", strings.Contains(p.body, "Truncated"), tc.wantTruncated)
-				if len(p.body) > 1<<20 {
-					t.Errorf("got a page of %d bytes, want at most 1 MiB", len(p.body))
-				}
-				inputs = append(inputs, p.findAll(turnInputPattern)...)
-				target = p.nextURL()
-			}
-			slices.Reverse(inputs)
-			assertEqual(t, "turns, reversed", inputs, countDown(tc.turns, 1))
-			assertEqual(t, "pages", pages, tc.wantPages)
+	first := c.get("/conversation/c")
+	first.assertContains("<b>260 requests</b>", "Turns 1 to 250 of 260")
+	second := c.get(first.nextURL())
+	second.assertContains("<b>260 requests</b>", "Turns 251 to 260 of 260", `id="turn-251"`)
+	assertEqual(t, "link after the last page", second.nextURL(), "")
+	inputs := slices.Concat(first.findAll(turnInputPattern), second.findAll(turnInputPattern))
+	slices.Reverse(inputs)
+	assertEqual(t, "turns, reversed", inputs, countDown(turns, 0))
 
-			var limitsWithBodies []int
-			for _, query := range store.queries {
-				if query.Projection == table.AllColumns {
-					limitsWithBodies = append(limitsWithBodies, query.Limit)
-				}
-			}
-			assertEqual(t, "limits of the queries that read bodies", limitsWithBodies, []int{1})
-		})
+	c.get(pathOf(store.rows[254])).assertContains(`href="/conversation/c?_page=2#turn-255"`)
+	c.get("/conversation/c?search=Re255").assertContains("Turns 251 to 260", `<mark id="match">`)
+	assertEqual(t, "turns in the download", len(c.get("/conversation/c/download.html").findAll(`<li id="(turn)`)), turns)
+	for _, page := range []string{"abc", "0", "3"} {
+		c.do(http.MethodGet, "/conversation/c?_page="+page, nil).assertStatus(http.StatusBadRequest)
 	}
+}
+
+func TestLongTurnsAreTruncatedOnlyOnThePage(t *testing.T) {
+	const turns, maxPageBytes = 20, 1<<20 + 20*(8<<10)
+	output := strings.Repeat("x", 100_000)
+	store := newStore()
+	for n := 1; n <= turns; n++ {
+		store.rows = append(store.rows, newTurn(n, "c", fmt.Sprint(n), output))
+	}
+	c := newClient(t, store)
+
+	p := c.get("/conversation/c")
+	assertEqual(t, "truncated turns", strings.Count(p.body, "Truncated"), turns)
+	if len(p.body) > maxPageBytes {
+		t.Errorf("got a page of %d bytes, want at most %d", len(p.body), maxPageBytes)
+	}
+	for _, target := range []string{"/conversation/c/download.html", "/conversation/c/download.json"} {
+		assertEqual(t, "whole outputs in "+target, strings.Count(c.get(target).body, output), turns)
+	}
+}
+
+func TestRequestLinksToItsNeighboursAndItsTrace(t *testing.T) {
+	rows := newRun("One", "Two")
+	subAgent := newTurn(2, "sub", "Policy?", "30 days")
+	subAgent.Time += 500_000
+	unrelated := newTurn(2, "other", "Unrelated", "No")
+	unrelated.CorrelationID = "unrelated"
+	for _, x := range append(rows[:3:3], subAgent) {
+		x.TraceID = "t"
+	}
+	c := newClient(t, newStore(append(rows, subAgent, unrelated)...))
+
+	p := c.get(pathOf(rows[1]))
+	p.assertContains("Turn 2 of 3", `href="/conversation/c#turn-2"`, `href="/?trace_id=t"`)
+	assertEqual(t, "neighbours", p.findAll(`rel="(?:prev|next)" href="([^"]*)`), []string{pathOf(rows[0]), pathOf(rows[2])})
+	assertEqual(t, "requests of the trace", p.findAll(`"related-text">(\w+)`),
+		[]string{"Refund", "Refund", "Policy", "Refund"})
+	c.get(pathOf(rows[0])).assertLacks(`rel="prev"`)
+	c.get(pathOf(rows[2])).assertLacks(`rel="next"`)
+
+	run := c.get("/conversation/c")
+	assertEqual(t, "order", run.findAll(`(id="turn-\d|Policy\?|Unrelated)`),
+		[]string{`id="turn-1`, `id="turn-2`, "Policy?", `id="turn-3`})
+}
+
+func TestConversationDownloads(t *testing.T) {
+	rows := newRun("</style><script>alert(1)</script>")
+	subAgent := newTurn(3, "sub", "Policy?", "30 days")
+	rows[0].TraceID, subAgent.TraceID, rows[0].Salt = "t", "t", "pepper"
+	c := newClient(t, newStore(append(rows, subAgent)...))
+	links := c.get("/conversation/c?text=x").findAll(`href="([^"]*)" download>`)
+	if len(links) != 2 {
+		t.Fatalf("got download links %q, want 2", links)
+	}
+
+	file := c.get(links[0])
+	assertEqual(t, "disposition", file.header.Get("Content-Disposition"), "attachment; filename=conversation-c.html")
+	file.assertContains("&lt;script&gt;alert(1)", "Policy?", "21 Dec 2026")
+	file.assertLacks("<script", "<link", "url(", "@import")
+	assertEqual(t, "references that leave the file", file.findAll(`(?:href|src|action)="([^#][^"]*)`), nil)
+	checksum := sha256.Sum256([]byte(regexp.MustCompile(`(?s)<style>(.*?)</style>`).FindStringSubmatch(file.body)[1]))
+	assertEqual(t, "policy", file.find(`Content-Security-Policy" content="([^"]*)`), "default-src 'none'; style-src "+
+		"'sha256-"+base64.StdEncoding.EncodeToString(checksum[:])+"'; base-uri 'none'; form-action 'none'")
+
+	var document struct {
+		ConversationID string `json:"conversation_id"`
+		Turns          []transcript.Turn
+		Complete       bool
+	}
+	file = c.get(links[1])
+	file.assertLacks("pepper")
+	if err := json.Unmarshal([]byte(file.body), &document); err != nil || len(document.Turns) != 2 {
+		t.Fatalf("got %d turns and error %v, want 2 turns", len(document.Turns), err)
+	}
+	assertEqual(t, "ID", document.ConversationID, "c")
+	assertEqual(t, "complete", document.Complete, true)
+	assertEqual(t, "result", document.Turns[0].Output[0].Parts[1].Result,
+		&transcript.Result{Text: "</style><script>alert(1)</script>", Turn: 2})
 }

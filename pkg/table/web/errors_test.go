@@ -26,7 +26,6 @@ func TestErrorsHaveAStatusAndAMessage(t *testing.T) {
 		{target: "/?status=abc", wantStatus: 400, wantText: "invalid status"},
 		{target: "/?text=" + strings.Repeat("x", 100_000), wantStatus: 400, wantText: "at most 4000 bytes"},
 		{target: "/?_before=abc", wantStatus: 400, wantText: "_before"},
-		{target: "/conversation/c?_after=abc", wantStatus: 400, wantText: "_after"},
 		{target: "/exchange/abc", wantStatus: 404, wantText: "exchange not found"},
 		{target: "/exchange/1-abc", wantStatus: 404, wantText: "exchange not found"},
 		{target: "/conversation/c", wantStatus: 404, wantText: "conversation not found"},

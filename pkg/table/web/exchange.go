@@ -43,8 +43,7 @@ type exchangeView struct {
 	Exchange *table.Exchange
 	Formats  []link
 	ListURL  string
-	// ConversationURL is empty for an exchange without a conversation.
-	ConversationURL string
+	Context  contextView
 	// ResendURL is empty for teams, and if there is a SkipReason.
 	ResendURL, SkipReason string
 
@@ -62,7 +61,8 @@ type exchangeView struct {
 // chatView is an exchange with a language model, as messages.
 type chatView struct {
 	Input, Output, Reasoning message
-	History                  []message
+	// Results are those of the tools that the previous response called.
+	History, Results messages
 	// OutputTitle is the heading of the output, and Warning says what is wrong with it despite its status.
 	OutputTitle, Warning string
 	IsTruncated          bool
@@ -79,6 +79,7 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	}
 
 	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
+	view.Context = s.readContext(r, x)
 	if s.isOperator() {
 		view.SkipReason = replay.SkipReason(x)
 		if view.SkipReason == "" {
@@ -117,9 +118,6 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		formatURL := filter.url(exchangePath(x.Key()), formatParameter, format.name)
 		view.Formats = append(view.Formats, link{Label: format.label, URL: formatURL, IsCurrent: format == current})
 	}
-	if x.ConversationID != "" {
-		view.ConversationURL = filter.url(conversationPath(x.ConversationID))
-	}
 	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
 		entry := metadataEntry{Field: attributeField(attribute), Value: x.Metadata[attribute]}
 		view.Metadata = append(view.Metadata, entry)
@@ -129,10 +127,13 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.Tools = request.Tools
 	}
 
+	marker := newMarker(filter.Filter)
 	if current == chatFormat || current == textFormat {
-		view.Chat = newChatView(x, request, &messageFormatter{isPlain: current == textFormat})
+		view.Chat = newChatView(x, request, &messageFormatter{isPlain: current == textFormat, marker: marker})
 	} else {
 		view.ErrorMessage = errorMessage(x)
+		view.Request.mark(marker)
+		view.Response.mark(marker)
 	}
 	return view
 }
@@ -142,7 +143,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	view.Output = formatter.format(x.Output)
 	view.Input = formatter.format(x.Input)
 	view.Reasoning = formatter.format(x.Reasoning)
-	view.History = formatter.formatHistory(request, x.Input)
+	view.History, view.Results = formatter.formatHistory(request, x.Input)
 	view.IsTruncated = formatter.isTruncated
 
 	switch {

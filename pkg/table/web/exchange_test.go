@@ -30,7 +30,7 @@ func TestChatShowsAllMessages(t *testing.T) {
 
 	p := getExchange(t, newExchange(1, chatPath, request, response), "")
 	p.assertContains(">Input<", ">Output<", "Be brief", "Where?", "Nothing found", "It is elsewhere", "There")
-	p.assertContains("<li>look</li>", "<dt>top_k</dt><dd>7</dd>", "4 earlier messages")
+	p.assertContains("<li>look</li>", "<dt>top_k</dt><dd>7</dd>", "3 earlier messages", ">Tool results<")
 	p.assertLacks(">Conversation<")
 }
 

@@ -7,6 +7,8 @@ package web
 
 import (
 	"html/template"
+	"slices"
+	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
@@ -16,6 +18,38 @@ type message struct {
 	Role, Text string
 	// HTML is Text rendered as Markdown. If it is empty, the page shows plain text.
 	HTML template.HTML
+	// Marked is the plain text with the words of a search marked. If it is empty, the page shows Text.
+	Marked template.HTML
+}
+
+// newMessage renders a text as Markdown if the budget is not nil and covers it, and marks the words of a search.
+func newMessage(text string, markdown *markdownBudget, marker *marker) message {
+	formatted := message{Text: text}
+	if markdown != nil && text != "" {
+		formatted.HTML = marker.markHTML(markdown.render(text))
+	}
+	// Markup can split a word or a phrase, which only the plain text then shows.
+	if !hasMark(formatted.HTML) && marker.matches(text) {
+		formatted.HTML, formatted.Marked = "", marker.markText(text)
+	}
+	return formatted
+}
+
+// HasMatch reports whether a word of the search is marked in the message.
+func (m message) HasMatch() bool {
+	return hasMark(m.HTML) || hasMark(m.Marked)
+}
+
+func hasMark(rendered template.HTML) bool {
+	return strings.Contains(string(rendered), "<mark")
+}
+
+// messages can be folded as a whole.
+type messages []message
+
+// HasMatch reports whether a word of the search is marked in one of the messages.
+func (m messages) HasMatch() bool {
+	return slices.ContainsFunc(m, message.HasMatch)
 }
 
 // messageFormatter prepares the messages of one page. The first ones use up its budgets, so begin with the most
@@ -23,6 +57,7 @@ type message struct {
 type messageFormatter struct {
 	// isPlain turns Markdown off.
 	isPlain bool
+	marker  *marker
 
 	markdown    markdownBudget
 	textBytes   int
@@ -34,29 +69,36 @@ func (f *messageFormatter) format(text string) message {
 	f.isTruncated = f.isTruncated || len(text) > remaining
 	f.textBytes += min(len(text), remaining)
 
-	formatted := message{Text: truncate(text, remaining)}
-	if !f.isPlain && text != "" && remaining > 0 {
-		formatted.HTML = f.markdown.render(formatted.Text)
+	if f.isPlain || remaining == 0 {
+		return newMessage(truncate(text, remaining), nil, f.marker)
 	}
-	return formatted
+	return newMessage(truncate(text, remaining), &f.markdown, f.marker)
 }
 
-// formatHistory returns the messages of a request that a page does not show elsewhere: all except the tool definitions,
-// and except the input if it comes last.
-func (f *messageFormatter) formatHistory(request payload.Payload, input string) []message {
-	messages := request.Messages
-	if last := len(messages) - 1; last >= 0 && messages[last].Text() == input {
-		messages = messages[:last]
+// formatHistory returns the messages of a request that a page does not show elsewhere, in two groups: the results of
+// tools with which it ends, and all others except the tool definitions, and except the input if it comes last.
+func (f *messageFormatter) formatHistory(request payload.Payload, input string) (history, results messages) {
+	earlier := request.Messages
+	if last := len(earlier) - 1; last >= 0 && earlier[last].Text() == input {
+		earlier = earlier[:last]
 	}
+	end := len(earlier)
+	for end > 0 && earlier[end-1].Role == payload.RoleTool {
+		end--
+	}
+	results = f.formatMessages(earlier[end:])
+	return f.formatMessages(earlier[:end]), results
+}
 
-	var history []message
-	for _, original := range messages {
+func (f *messageFormatter) formatMessages(originals []payload.Message) messages {
+	var all messages
+	for _, original := range originals {
 		if original.Role == "tools" {
 			continue
 		}
 		formatted := f.format(original.Text())
 		formatted.Role = original.Role
-		history = append(history, formatted)
+		all = append(all, formatted)
 	}
-	return history
+	return all
 }

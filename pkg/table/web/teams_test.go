@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,7 +47,7 @@ func newTeamStore(teamBy string) *memoryStore {
 	for team, word := range map[string]string{"risk": "blue", "sales": "secret", "legal": "green"} {
 		for range 2 {
 			x := newTurn(len(store.rows), "shared", word, word)
-			x.UserID, x.SessionID = "u", "s"
+			x.UserID, x.SessionID, x.TraceID = "u", "s", "t"
 			x.Metadata = map[string]string{"word": word, word + "only": "true"}
 			if teamBy == "" {
 				x.Namespace = team
@@ -65,6 +66,7 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 		linkPattern = `(?:href|hx-get|src)="(/[^"]*)"`
 		maxPages    = 200
 	)
+	isBlue := func(x *table.Exchange) bool { return x.Input == "blue" }
 	for teamBy, teamField := range map[string]string{"": "namespace", "team": "team"} {
 		t.Run(teamField, func(t *testing.T) {
 			store := newTeamStore(teamBy)
@@ -77,7 +79,10 @@ func TestTeamsSeeOnlyTheirOwnExchanges(t *testing.T) {
 			assertEqual(t, "requests in the charts", user.get("/charts").find(`class="total">([^<]*)`), "4")
 			assertEqual(t, "rows for another team's word", user.get("/?text=secret").rowInputs(), nil)
 
+			user.get(pathOf(store.rows[slices.IndexFunc(store.rows, isBlue)])).assertContains(" of 4<")
+
 			queue := []string{"/", "/?" + teamField + "=sales", "/?secre=1", "/values/word", "/charts?_tokens_by=word"}
+			queue = append(queue, "/conversation/shared/download.html", "/conversation/shared/download.json")
 			for _, x := range store.rows {
 				queue = append(queue, pathOf(x), pathOf(x)+"/request", pathOf(x)+"/response")
 			}

@@ -1,0 +1,230 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	traceField = "trace_id"
+	// traceMargin is how long before and after a request the others of its trace are looked for.
+	traceMargin = time.Hour
+	// contextTimeout keeps a large table from delaying the page of a request for the sake of its links.
+	contextTimeout = 3 * time.Second
+)
+
+// traceURL returns the list of all requests of a trace, or "" if there is no trace.
+func traceURL(traceID string) string {
+	if traceID == "" {
+		return ""
+	}
+	return "/?" + url.Values{traceField: {traceID}}.Encode()
+}
+
+// relatedView is a request that shares a trace with what a page shows.
+type relatedView struct {
+	// Exchange has no bodies, and only excerpts of its texts.
+	Exchange   *table.Exchange
+	Label, URL string
+	IsCurrent  bool
+}
+
+func newRelatedView(x *table.Exchange, filter urlFilter) relatedView {
+	label := cmp.Or(x.Model, x.Service, x.Path)
+	if method := x.Metadata["mcpmethod"]; method != "" {
+		label = "MCP " + method
+	}
+	x = withExcerpts(x)
+	return relatedView{Exchange: x, Label: table.Excerpt(label), URL: filter.url(exchangePath(x.Key()))}
+}
+
+func traceQuery(traceID string, first, last table.Timestamp) table.Query {
+	filter := table.Filter{
+		Where: map[string]string{traceField: traceID},
+		Since: first.Time().Add(-traceMargin),
+		Until: last.Time().Add(traceMargin),
+	}
+	return table.Query{Filter: filter, OldestFirst: true, Projection: table.WithoutBodies}
+}
+
+// addRelated puts the requests that share a trace with a turn, such as those of sub-agents and to MCP servers, after
+// the turn during which they began.
+func (c *conversationReader) addRelated(ctx context.Context, view *conversationView, filter urlFilter) error {
+	const maxTraces, maxRelated = 25, 500
+
+	var traceIDs []string
+	for _, turn := range view.Turns {
+		if id := turn.Exchange.TraceID; id != "" && len(traceIDs) <= maxTraces && !slices.Contains(traceIDs, id) {
+			traceIDs = append(traceIDs, id)
+		}
+	}
+	if len(traceIDs) == 0 {
+		return nil
+	}
+	isPartial := len(traceIDs) > maxTraces
+	first, last := view.Turns[0], view.Turns[len(view.Turns)-1]
+
+	var related []relatedView
+	for _, id := range traceIDs[:min(len(traceIDs), maxTraces)] {
+		query := traceQuery(id, first.Exchange.Time, last.Exchange.Time)
+		if first.Number > 1 {
+			query.Filter.Since = first.Exchange.Time.Time()
+		}
+		if last.Number < c.totals.Turns {
+			query.Filter.Until = last.Exchange.Time.Time().Add(turnDuration(last) + time.Microsecond)
+		}
+		err := c.each(ctx, query, func(x *table.Exchange) bool {
+			if x.ConversationID == c.id {
+				return true
+			}
+			if len(related) == maxRelated {
+				isPartial = true
+				return false
+			}
+			related = append(related, newRelatedView(x, filter))
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if isPartial {
+		view.RelatedNote = "Not all requests of the same traces are shown between these turns."
+	}
+
+	slices.SortStableFunc(related, func(a, b relatedView) int { return a.Exchange.Key().Compare(b.Exchange.Key()) })
+	for _, other := range related {
+		later := sort.Search(len(view.Turns), func(i int) bool { return view.Turns[i].Exchange.Time > other.Exchange.Time })
+		if later == 0 {
+			view.Related = append(view.Related, other)
+		} else {
+			view.Turns[later-1].Related = append(view.Turns[later-1].Related, other)
+		}
+	}
+	return nil
+}
+
+// turnDuration includes the time of the tools.
+func turnDuration(turn *turnView) time.Duration {
+	var milliseconds int64
+	for _, part := range []*int64{turn.Exchange.DurationMS, turn.ToolsMS} {
+		if part != nil {
+			milliseconds += *part
+		}
+	}
+	return time.Duration(milliseconds) * time.Millisecond
+}
+
+// contextView places an exchange in its conversation and its trace.
+type contextView struct {
+	// ConversationURL is empty for an exchange without a conversation.
+	ConversationURL string
+	// Turn is "Turn 3 of 7", or empty if the exchange is the only one.
+	Turn                 string
+	PreviousURL, NextURL string
+
+	TraceURL string
+	// Trace has the nearest requests of the trace, including this one, or none if there are no others.
+	Trace          []relatedView
+	IsTracePartial bool
+
+	// Error says why some of this is missing.
+	Error      string
+	Unreadable unreadableView
+}
+
+// readContext never fails, because the exchange is worth showing without its context.
+func (s *Server) readContext(r *request, x *table.Exchange) contextView {
+	ctx, cancel := context.WithTimeout(r.Context(), contextTimeout)
+	defer cancel()
+
+	view := contextView{TraceURL: traceURL(x.TraceID)}
+	c := &conversationReader{querier: r.querier}
+	var err error
+	if x.ConversationID != "" {
+		view.ConversationURL = r.filter.url(conversationPath(x.ConversationID))
+		var opened *conversationReader
+		if opened, err = openConversation(ctx, r.querier, x.ConversationID); err == nil {
+			c = opened
+			err = view.readNeighbours(ctx, c, x, r.filter)
+		}
+	}
+	if err == nil && x.TraceID != "" {
+		err = view.readTrace(ctx, c, x, r.filter)
+	}
+
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		view.Error = "Looking up the related requests took too long."
+	case err != nil:
+		s.logError(err)
+		view.Error = "The related requests cannot be read: " + err.Error()
+	}
+	view.Unreadable = newUnreadableView(c.unreadable)
+	return view
+}
+
+func (v *contextView) readNeighbours(
+	ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter,
+) error {
+	if c.totals.Turns == 1 {
+		return nil
+	}
+	number := 1
+	var previous *table.Exchange
+	err := c.each(ctx, c.query(table.ShortColumns), func(other *table.Exchange) bool {
+		order := other.Key().Compare(x.Key())
+		if order < 0 {
+			previous = other
+			number++
+		} else if order > 0 {
+			v.NextURL = filter.url(exchangePath(other.Key()))
+		}
+		return order <= 0
+	})
+	if err != nil {
+		return err
+	}
+	if previous != nil {
+		v.PreviousURL = filter.url(exchangePath(previous.Key()))
+	}
+	v.Turn = fmt.Sprintf("Turn %d of %d", number, c.totals.Turns)
+	v.ConversationURL = fmt.Sprintf("%s#turn-%d", c.pageURL(filter, turnPage(number)), number)
+	return nil
+}
+
+func (v *contextView) readTrace(ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter) error {
+	const maxBefore, maxRequests = 10, 21
+
+	err := c.each(ctx, traceQuery(x.TraceID, x.Time, x.Time), func(other *table.Exchange) bool {
+		order := other.Key().Compare(x.Key())
+		if len(v.Trace) == maxRequests {
+			v.IsTracePartial = true
+			return false
+		}
+		if order < 0 && len(v.Trace) == maxBefore {
+			v.Trace, v.IsTracePartial = slices.Delete(v.Trace, 0, 1), true
+		}
+		related := newRelatedView(other, filter)
+		related.IsCurrent = order == 0
+		v.Trace = append(v.Trace, related)
+		return true
+	})
+	if len(v.Trace) == 1 {
+		v.Trace = nil
+	}
+	return err
+}

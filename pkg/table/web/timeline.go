@@ -1,0 +1,68 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"fmt"
+	"math"
+)
+
+// timelineSpan is a period in which a model or the tools were working.
+type timelineSpan struct {
+	Turn int
+	// Class is a CSS class: model, failed or tools.
+	Class, Title string
+	// X and Width are percentages.
+	X, Width float64
+}
+
+// newTimeline returns nil if there is nothing to compare. It shortens the periods in which nothing ran, because a user
+// may take hours to reply.
+func newTimeline(turns []*turnView) []timelineSpan {
+	const maxIdleShare, minWidth = 0.2, 0.1
+
+	// At first, X and Width are in milliseconds.
+	var spans []timelineSpan
+	var busyMS float64
+	for _, turn := range turns {
+		x := turn.Exchange
+		if x.DurationMS == nil {
+			continue
+		}
+		start := float64(x.Time.Time().Sub(turns[0].Exchange.Time.Time()).Microseconds()) / 1000
+		model := timelineSpan{Turn: turn.Number, Class: "model", X: start, Width: float64(*x.DurationMS)}
+		model.Title = fmt.Sprintf("Turn %d: model %s", turn.Number, formatDuration(x.DurationMS))
+		if x.HasFailed() {
+			model.Class = "failed"
+		}
+		spans = append(spans, model)
+		busyMS += model.Width
+
+		if turn.ToolsMS != nil {
+			tools := timelineSpan{Turn: turn.Number, Class: "tools", X: start + model.Width, Width: float64(*turn.ToolsMS)}
+			tools.Title = fmt.Sprintf("Turn %d: tools %s", turn.Number, formatDuration(turn.ToolsMS))
+			spans = append(spans, tools)
+			busyMS += tools.Width
+		}
+	}
+	if len(turns) < 2 || busyMS <= 0 {
+		return nil
+	}
+
+	maxIdleMS := maxIdleShare * busyMS / float64(max(len(turns), 10))
+	var endMS, cutMS float64
+	for i := range spans {
+		span := &spans[i]
+		cutMS += max(span.X-endMS-maxIdleMS, 0)
+		endMS = max(endMS, span.X+span.Width)
+		span.X -= cutMS
+	}
+	toPercent := func(ms float64) float64 { return math.Round(1e5*ms/(endMS-cutMS)) / 1e3 }
+	for i := range spans {
+		spans[i].X, spans[i].Width = toPercent(spans[i].X), max(toPercent(spans[i].Width), minWidth)
+	}
+	return spans
+}

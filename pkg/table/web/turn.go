@@ -1,0 +1,360 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/transcript"
+)
+
+// turnLimits bound a view of a conversation. After totalBytes of text, each further turn gets only minTurnBytes.
+type turnLimits struct {
+	turns, totalBytes, turnBytes, textBytes int
+}
+
+var (
+	pageLimits     = turnLimits{turns: turnsPerPage, totalBytes: maxTextBytes, turnBytes: 256 << 10, textBytes: 64 << 10}
+	downloadLimits = turnLimits{turns: 2500, totalBytes: 16 << 20, turnBytes: 4 << 20, textBytes: 4 << 20}
+)
+
+const (
+	minTurnBytes = 8 << 10
+	// partBytes is what the markup of a part counts.
+	partBytes = 200
+)
+
+type turnView struct {
+	Number int
+	// Exchange has no texts and no bodies.
+	Exchange      *table.Exchange
+	URL, TraceURL string
+	// Notes say how the request differs from the one that a reader would expect.
+	Notes []string
+	// Instructions and Tools are set if they are new.
+	Instructions *foldedText
+	Tools        []transcript.Tool
+	ToolsTitle   string
+
+	// Earlier is the beginning of a long input, which is folded.
+	Earlier, Input, Output []partView
+	IsEarlierOpen          bool
+	Error                  message
+	// Missing says why there is no output.
+	Missing     string
+	ToolsMS     *int64
+	IsTruncated bool
+	// Related has the other requests of the same traces that began before the next turn.
+	Related []relatedView
+
+	toolCalls int
+}
+
+// partView has one of Text, Folded and Call.
+type partView struct {
+	// Role labels a text, unless it is what the user asks or the model answers.
+	Role   string
+	IsUser bool
+	Text   message
+	Folded *foldedText
+	Call   *callView
+}
+
+// callView has no Arguments for a result whose call is not known, and no Result for a call without one.
+type callView struct {
+	Name, ID          string
+	MarkedName        template.HTML
+	Arguments, Result *foldedText
+}
+
+// foldedText is a plain text that can be folded. It is open if it has a word of the search.
+type foldedText struct {
+	Title string
+	HTML  template.HTML
+	// Preview and Size stand for a long text while it is folded. They are empty for a short one.
+	Preview, Size string
+	IsOpen        bool
+}
+
+// turnFormatter prepares the turns of one view, and retains only the text that it shows.
+type turnFormatter struct {
+	filter   urlFilter
+	limits   turnLimits
+	marker   *marker
+	markdown markdownBudget
+
+	turns, bytes int
+	// textBytes bounds each text of the current turn.
+	textBytes   int
+	isTruncated bool
+}
+
+func newTurnFormatter(filter urlFilter, limits turnLimits, marker *marker) *turnFormatter {
+	return &turnFormatter{filter: filter, limits: limits, marker: marker}
+}
+
+func (f *turnFormatter) isFull() bool {
+	return f.turns >= f.limits.turns
+}
+
+func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
+	const maxUnfoldedParts = 6
+
+	f.turns++
+	x := turn.Exchange
+	view := &turnView{
+		Number:   turn.Number,
+		Exchange: x,
+		URL:      f.filter.url(exchangePath(x.Key())),
+		TraceURL: traceURL(x.TraceID),
+		Notes:    describeRequest(turn),
+		ToolsMS:  turn.ToolsMS,
+	}
+	budget := min(max(f.limits.totalBytes-f.bytes, minTurnBytes), f.limits.turnBytes)
+	maxParts := budget / partBytes
+	f.isTruncated = turn.IsTruncated
+	f.textBytes = shareBytes(turn, budget, f.limits.textBytes)
+
+	view.Input = f.formatParts(turn.Input, maxParts, false)
+	if folded := len(view.Input) - maxUnfoldedParts; folded > 1 {
+		view.Earlier, view.Input = view.Input[:folded], view.Input[folded:]
+		view.IsEarlierOpen = slices.ContainsFunc(view.Earlier, partView.hasMatch)
+	}
+	view.Output = f.formatParts(turn.Output, maxParts, true)
+	view.Error = newMessage(f.clip(turn.Error), nil, f.marker)
+	if len(view.Output) == 0 && turn.Error == "" {
+		view.Missing = describeMissingOutput(turn)
+	}
+	// These come last, so that a search opens at a message if it can.
+	f.formatSettings(turn, view, maxParts)
+	view.IsTruncated = f.isTruncated
+
+	for _, part := range turn.Parts() {
+		if part.Kind == transcript.ToolCall {
+			view.toolCalls++
+		}
+	}
+	return view
+}
+
+// shareBytes returns the largest size, up to limit, to which the texts of a turn must be cut to fit into a budget.
+func shareBytes(turn *transcript.Turn, budget, limit int) int {
+	lengths := []int{len(turn.Error)}
+	for _, part := range turn.Parts() {
+		lengths = append(lengths, len(part.Text))
+		if part.Result != nil {
+			lengths = append(lengths, len(part.Result.Text))
+		}
+	}
+	for _, tool := range turn.Tools {
+		lengths = append(lengths, len(tool.Description))
+	}
+	slices.Sort(lengths)
+	for i, length := range lengths {
+		if share := budget / (len(lengths) - i); length > share {
+			return min(max(share, partBytes), limit)
+		}
+		budget -= min(length, limit)
+	}
+	return limit
+}
+
+// clip cuts a text to its share: around the first word of the search, or else at the end.
+func (f *turnFormatter) clip(text string) string {
+	f.bytes += min(len(text), f.textBytes)
+	if len(text) <= f.textBytes {
+		return text
+	}
+	f.isTruncated = true
+	if f.marker != nil {
+		if matches := f.marker.search.Find(text); len(matches) > 0 && matches[0].End > f.textBytes {
+			rest := text[max(matches[0].Start-f.textBytes/4, 0):]
+			return "…" + strings.ToValidUTF8(truncate(rest, f.textBytes), "")
+		}
+	}
+	return truncate(text, f.textBytes)
+}
+
+func (f *turnFormatter) formatMarkdown(text string) message {
+	return newMessage(f.clip(text), &f.markdown, f.marker)
+}
+
+func (f *turnFormatter) fold(title, text string) *foldedText {
+	const maxShortBytes, maxShortLines, previewBytes = 700, 12, 160
+
+	folded := &foldedText{Title: title}
+	if len(text) > maxShortBytes || strings.Count(text, "\n") >= maxShortLines {
+		folded.Preview = strings.Join(strings.Fields(truncate(text, previewBytes)), " ")
+		folded.Size = formatSize(new(int64(len(text))))
+	}
+	text = f.clip(text)
+	folded.HTML, folded.IsOpen = f.marker.markText(text), f.marker.matches(text)
+	return folded
+}
+
+// foldJSON indents JSON, unless it fits on a line.
+func (f *turnFormatter) foldJSON(title, text string) *foldedText {
+	const maxLineBytes, maxIndentedBytes = 200, 8 << 10
+
+	if len(text) > maxLineBytes && len(text) <= min(f.textBytes/4, maxIndentedBytes) {
+		if indented := indentJSON(text); len(indented) <= f.textBytes {
+			folded := f.fold(title, indented)
+			if folded.Size != "" {
+				folded.Size = formatSize(new(int64(len(text))))
+			}
+			return folded
+		}
+	}
+	return f.fold(title, text)
+}
+
+// formatParts formats the last maxParts parts of some messages.
+func (f *turnFormatter) formatParts(messages []transcript.Message, maxParts int, isOutput bool) []partView {
+	omitted := -maxParts
+	for _, message := range messages {
+		omitted += len(message.Parts)
+	}
+	f.isTruncated = f.isTruncated || omitted > 0
+
+	var views []partView
+	for i, message := range messages {
+		role := message.Role
+		switch {
+		case isOutput && len(messages) > 1:
+			role = fmt.Sprintf("choice %d", i+1)
+		case isOutput:
+			role = ""
+		}
+		for _, part := range message.Parts {
+			if omitted--; omitted < 0 {
+				f.bytes += partBytes
+				views = append(views, f.formatPart(role, part)...)
+			}
+		}
+	}
+	return views
+}
+
+func (f *turnFormatter) formatPart(role string, part *transcript.Part) []partView {
+	switch {
+	case part.Kind == transcript.Reasoning:
+		return []partView{{Folded: f.fold("Reasoning", part.Text)}}
+	case part.Kind != transcript.Text:
+		return []partView{{Call: f.formatCall(part)}}
+	case role != payload.RoleUser:
+		return []partView{{Role: truncate(role, partBytes), Text: f.formatMarkdown(part.Text)}}
+	}
+
+	var views []partView
+	own, inserted := payload.SplitInserted(part.Text)
+	if own != "" {
+		views = append(views, partView{IsUser: true, Text: f.formatMarkdown(own)})
+	}
+	if inserted != "" {
+		views = slices.Insert(views, 0, partView{Folded: f.fold("Added by the client", inserted)})
+	}
+	return views
+}
+
+func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
+	call := &callView{Name: truncate(cmp.Or(part.ToolName, "tool"), partBytes), ID: truncate(part.ToolCallID, partBytes)}
+	call.MarkedName = f.marker.markText(call.Name)
+	if part.Kind == transcript.ToolResult {
+		call.Result = f.foldJSON("Result", part.Text)
+		return call
+	}
+	call.Arguments = f.foldJSON("Arguments", part.Text)
+	if part.Result != nil {
+		call.Result = f.foldJSON("Result", part.Result.Text)
+	}
+	return call
+}
+
+func (p partView) hasMatch() bool {
+	isOpen := func(text *foldedText) bool { return text != nil && text.IsOpen }
+	if call := p.Call; call != nil {
+		return hasMark(call.MarkedName) || isOpen(call.Arguments) || isOpen(call.Result)
+	}
+	return p.Text.HasMatch() || isOpen(p.Folded)
+}
+
+func (f *turnFormatter) formatSettings(turn *transcript.Turn, view *turnView, maxTools int) {
+	isChange := turn.Parent != 0
+	if len(turn.Instructions) > 0 {
+		var lines []string
+		for _, message := range turn.Instructions {
+			for _, part := range message.Parts {
+				lines = append(lines, part.Text)
+			}
+		}
+		title := "System prompt"
+		if isChange {
+			title = "Changed system prompt"
+		}
+		view.Instructions = f.fold(title, strings.Join(lines, "\n\n"))
+	}
+
+	view.ToolsTitle = formatCount(len(turn.Tools), "available tool")
+	if isChange {
+		view.ToolsTitle = "Changed to " + view.ToolsTitle
+	}
+	f.isTruncated = f.isTruncated || len(turn.Tools) > maxTools
+	for _, tool := range turn.Tools[:min(len(turn.Tools), maxTools)] {
+		f.bytes += partBytes
+		// Without the copy, the description would retain the request.
+		description := strings.Clone(f.clip(tool.Description))
+		view.Tools = append(view.Tools, transcript.Tool{Name: truncate(tool.Name, partBytes), Description: description})
+	}
+}
+
+func describeRequest(turn *transcript.Turn) []string {
+	var notes []string
+	addNote := func(format string, arguments ...any) { notes = append(notes, fmt.Sprintf(format, arguments...)) }
+	switch relation := turn.Relation; {
+	case relation == transcript.Starts && turn.Number > 1:
+		addNote("Begins a new history, without the messages above.")
+	case relation == transcript.Continues && turn.Parent != turn.Number-1:
+		addNote("Continues turn %d.", turn.Parent)
+	case relation == transcript.Repeats:
+		addNote("Sends the messages of turn %d again.", turn.Parent)
+	case relation == transcript.Edited:
+		addNote("The history was edited or compacted: it lacks %s of turn %d.",
+			formatCount(turn.Dropped, "message part"), turn.Parent)
+	case relation == transcript.Resumes:
+		addNote("Continues a history that the server has stored, and that is not shown here.")
+	case relation == transcript.Unknown && turn.Exchange.RequestOmitted != "":
+		addNote("The request was omitted. Reason: %s.", turn.Exchange.RequestOmitted)
+	case relation == transcript.Unknown:
+		addNote("No request event has arrived.")
+	}
+	if turn.HasNewInstructions && len(turn.Instructions) == 0 {
+		addNote("The system prompt was removed.")
+	}
+	if turn.HasNewTools && len(turn.Tools) == 0 {
+		addNote("No tools are available any more.")
+	}
+	return notes
+}
+
+func describeMissingOutput(turn *transcript.Turn) string {
+	hasResult := slices.ContainsFunc(turn.Parts(), func(part *transcript.Part) bool { return part.Result != nil })
+	switch x := turn.Exchange; {
+	case turn.Relation == transcript.Standalone && hasResult:
+		return ""
+	case x.ResponseOmitted != "":
+		return "The response was omitted. Reason: " + x.ResponseOmitted + "."
+	case x.Failed == nil || x.HasFailed():
+		return newStatusBadge(x).Title + "."
+	default:
+		return "No text"
+	}
+}
