@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -168,9 +169,7 @@ func newJSONPrinter(out io.Writer) func(*table.Exchange) error {
 func newTextPrinter(out io.Writer, searchText string) func(*table.Exchange) error {
 	pattern := regexp.MustCompile("(?i)" + regexp.QuoteMeta(strings.ToValidUTF8(searchText, "")))
 	return func(x *table.Exchange) error {
-		heading := fmt.Sprintf("%s  %s  %s  %s", x.Time.Time().Local().Format(time.DateTime), formatOutcome(x),
-			terminal.Preview(x.Service), terminal.Preview(x.Path))
-		text := strings.TrimSpace(heading) + "\n"
+		text := formatHeading(x) + "\n"
 		if input := excerptAround(pattern, x.Input); input != "" {
 			text += "  input     " + terminal.Preview(input) + "\n"
 		}
@@ -182,11 +181,23 @@ func newTextPrinter(out io.Writer, searchText string) func(*table.Exchange) erro
 	}
 }
 
+func formatHeading(x *table.Exchange) string {
+	fields := []string{x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
+	for _, name := range slices.Compact([]string{x.Service, x.Model, x.Path}) {
+		if name != "" {
+			fields = append(fields, terminal.Preview(name))
+		}
+	}
+	return strings.Join(fields, "  ")
+}
+
 func formatOutcome(x *table.Exchange) string {
 	var outcome string
 	switch {
 	case x.Failed == nil:
 		outcome = "pending"
+	case *x.Failed && x.Status/100 == 2:
+		outcome = strconv.FormatInt(x.Status, 10) + " broken"
 	case x.Status != 0:
 		outcome = strconv.FormatInt(x.Status, 10)
 	case *x.Failed: // KServe's logger reports no status.

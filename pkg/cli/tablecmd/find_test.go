@@ -55,6 +55,12 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 	}
 }
 
+func TestFindShowsTheModelAndTheUsersOwnWords(t *testing.T) {
+	source := newTestTable(t)
+	source.addChat(1, "<system-reminder>No tasks.</system-reminder>Why?", "Because.")
+	checkResult(t, runCommand(t, "find --from "+source.url), 0, "  llama  /v1/chat/completions\n  input     Why?\n")
+}
+
 func TestFindSorts(t *testing.T) {
 	source := newTestTable(t)
 	for _, n := range []int{2, 3, 1} {

@@ -82,6 +82,7 @@ func (tt *testTable) addChat(n int, input, output string) {
 		event.SetExtension("correlationid", fmt.Sprint("exchange-", n))
 		event.SetExtension("userid", fmt.Sprint(n))
 		event.SetExtension("team", "risk")
+		event.SetExtension("genairequestmodel", "llama")
 		if err := event.SetData("application/json", body); err != nil {
 			tt.t.Fatal(err)
 		}
