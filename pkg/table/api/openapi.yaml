@@ -490,6 +490,9 @@ components:
         latest:
           $ref: '#/components/schemas/Exchange'
           description: The last exchange, without bodies and with shortened texts.
+        first_input:
+          type: string
+          description: The shortened input of the first exchange, if that is earlier than the last.
         start: {type: string, format: date-time}
         turns: {type: integer}
         failures: {type: integer}

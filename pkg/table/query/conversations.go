@@ -17,6 +17,8 @@ import (
 // maxCandidates bounds the conversations that are summed up in one pass over the partitions.
 const maxCandidates = 4096
 
+var inputColumn = table.MustColumn("input")
+
 // Conversations implements [table.Querier].
 func (e *Engine) Conversations(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
 	if query.Limit < 1 || query.Limit > table.MaxConversationsPerPage {
@@ -189,7 +191,7 @@ func shortenTexts(x *table.Exchange) {
 func (l *conversationLister) summarize(
 	ctx context.Context, candidates []*table.Exchange,
 ) ([]table.Conversation, error) {
-	lookup := &turnLookup{query: l.query, plan: l.plan, indexByID: make(map[string]int)}
+	lookup := &turnLookup{query: l.query, plan: l.plan, candidates: candidates, indexByID: make(map[string]int)}
 	totals := make([]turnTotals, len(candidates))
 	for i, x := range candidates {
 		if x.ConversationID == "" {
@@ -252,8 +254,9 @@ func (t *turnTotals) addValue(column *table.Column, value table.Value) {
 }
 
 func (t *turnTotals) add(other turnTotals) {
-	if t.Turns == 0 || other.Start < t.Start {
-		t.Start = other.Start
+	// Partitions finish in any order, so the text decides a tie.
+	if t.Turns == 0 || other.Start < t.Start || other.Start == t.Start && other.FirstInput < t.FirstInput {
+		t.Start, t.FirstInput = other.Start, other.FirstInput
 	}
 	t.Turns += other.Turns
 	t.Failures += other.Failures
@@ -269,10 +272,11 @@ func addTokens(sum, count int64) int64 {
 
 // turnLookup finds the matching turns of some candidates.
 type turnLookup struct {
-	query     table.ConversationQuery
-	plan      *plan
-	ids       []string
-	indexByID map[string]int
+	query      table.ConversationQuery
+	plan       *plan
+	candidates []*table.Exchange
+	ids        []string
+	indexByID  map[string]int
 }
 
 // sumPartition returns totals by the index of the candidate.
@@ -318,6 +322,10 @@ func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (ma
 		}
 	}
 
+	if err := l.readFirstInputs(ctx, set, rows, totals, totalsByRow); err != nil {
+		return nil, err
+	}
+
 	if l.query.Before == nil {
 		return totals, nil
 	}
@@ -327,6 +335,33 @@ func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (ma
 		totalsByRow[i].isOnEarlierPage = true
 	}
 	return totals, err
+}
+
+// readFirstInputs sets FirstInput in the totals of a partition. It reads one text for each conversation, and none for
+// a conversation of one turn.
+func (l *turnLookup) readFirstInputs(
+	ctx context.Context, set table.RowSet, rows table.Selection, totals map[int]*turnTotals, totalsByRow []*turnTotals,
+) error {
+	isWanted := make(map[*turnTotals]bool)
+	for index, total := range totals {
+		isWanted[total] = total.Start < l.candidates[index].Time
+	}
+
+	var firstRows table.Selection
+	var firstTotals []*turnTotals
+	err := scanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
+		if total := totalsByRow[i]; isWanted[total] && table.Timestamp(value.Int) == total.Start {
+			isWanted[total] = false
+			firstRows = append(firstRows, rows[i])
+			firstTotals = append(firstTotals, total)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return scanIndexed(ctx, set, inputColumn, firstRows, func(i int, value table.Value) {
+		firstTotals[i].FirstInput = strings.Clone(table.Excerpt(value.Text))
+	})
 }
 
 // matchTurns applies the filter last, because it can include a search of the bodies.

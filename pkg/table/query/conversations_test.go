@@ -99,7 +99,8 @@ func TestLongConversationIsOneLine(t *testing.T) {
 	latest := *sets[19][9]
 	latest.Input, latest.Request = strings.Repeat("word ", 60)+"…", ""
 	expectEqual(t, "pages", listPages(t, engine, table.ConversationQuery{Limit: 1}, nil), [][]table.Conversation{{{
-		Latest: &latest, Start: table.NewTimestamp(noon), Turns: 200, Failures: 4, InputTokens: 20000, OutputTokens: 19900,
+		Latest: &latest, FirstInput: latest.Input, Start: table.NewTimestamp(noon),
+		Turns: 200, Failures: 4, InputTokens: 20000, OutputTokens: 19900,
 	}}})
 }
 

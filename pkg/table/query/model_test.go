@@ -39,6 +39,7 @@ func randomFiles(random *rand.Rand) []table.Rows {
 			x.InputTokens, x.OutputTokens = pick(random, nil, new(random.Int64N(1000))), pick(random, nil, new(int64(7)))
 		}
 		x.RequestModel, x.Model, x.FinishReason = pick(random, "", "m"), pick(random, "", "m"), pick(random, "", "stop")
+		x.Input = fmt.Sprint(x.ConversationID, " at ", seconds)
 		x.SampledRate = pick(random, nil, new(int64(1)), new(int64(10)))
 		file := (seconds*len(sets)/6000 + pick(random, 0, 0, 0, 0, 1, 2)) % len(sets)
 		sets[file] = append(sets[file], x)
@@ -187,6 +188,9 @@ func checkConversations(t *testing.T, engine *query.Engine, q table.Conversation
 			want = append(want, table.Conversation{Latest: x})
 		}
 		want[i].Start = x.Time
+		if x.Time < want[i].Latest.Time {
+			want[i].FirstInput = x.Input
+		}
 		want[i].Turns++
 		want[i].InputTokens += orZero(x.InputTokens)
 		want[i].OutputTokens += orZero(x.OutputTokens)

@@ -46,6 +46,8 @@ type chartsView struct {
 	Width      int
 	Steps      []chartStep
 	StepLength string
+	// ShowsSeconds is true if the steps are shorter than a minute.
+	ShowsSeconds bool
 
 	Charts []chart
 	// Sampled counts the requests that stand for several.
@@ -142,7 +144,8 @@ func newChartsView(filter urlFilter, series table.Series, tokensBy string) chart
 
 	view.Start = series.Steps[0].Start
 	view.End = series.Steps[len(series.Steps)-1].End
-	view.StepLength = formatStepLength(series.Steps[0].End.Sub(view.Start))
+	stepLength := series.Steps[0].End.Sub(view.Start)
+	view.StepLength, view.ShowsSeconds = formatStepLength(stepLength), stepLength < time.Minute
 	view.Charts = []chart{newRequestChart(series.Steps)}
 	if series.Latency != nil {
 		view.Charts = append(view.Charts, newLatencyChart(series))

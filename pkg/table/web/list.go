@@ -69,6 +69,8 @@ type listView struct {
 type listRow struct {
 	URL    string
 	Latest *table.Exchange
+	// Opening is the first question of a conversation, unless it is also the latest.
+	Opening string
 	// Summary counts the requests of a conversation. For a single exchange it is the value that it is sorted by.
 	Summary string
 	// Warning says how the latest answer ended, if that was early.
@@ -93,10 +95,6 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		page, err = queryList(r, query)
 	}
 	if err != nil {
-		return err
-	}
-
-	if err := fillInputs(r, page.Conversations); err != nil {
 		return err
 	}
 
@@ -156,38 +154,6 @@ func queryList(r *request, query table.ConversationQuery) (table.ConversationPag
 	return page, err
 }
 
-// fillInputs finds the question of each conversation whose latest request has none. A client that leaves the history
-// on the server sends only the results of tools. The list reports unreadable files itself.
-func fillInputs(r *request, conversations []table.Conversation) error {
-	const maxTurns = 50
-
-	for _, conversation := range conversations {
-		latest := conversation.Latest
-		if conversation.Turns == 1 || latest.Input != "" || latest.RequestModel == "" {
-			continue
-		}
-		filter := table.Filter{
-			Where: map[string]string{table.ConversationIDColumn.Name: latest.ConversationID},
-			Since: conversation.Start.Time(),
-			Until: latest.Time.Time(),
-		}
-		query := table.Query{Filter: filter, Projection: table.WithoutBodies, Limit: maxTurns}
-		for x, err := range r.querier.Select(r.Context(), query) {
-			if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-				continue
-			}
-			if err != nil {
-				return err
-			}
-			if x.Input != "" {
-				latest.Input = withExcerpts(x).Input
-				break
-			}
-		}
-	}
-	return nil
-}
-
 // withExcerpts shortens the texts of an exchange for a row of a list, and releases the memory of the whole texts.
 func withExcerpts(x *table.Exchange) *table.Exchange {
 	x.Input = strings.Clone(table.Excerpt(x.Input))
@@ -235,9 +201,12 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 		view.AsOf = page.Conversations[0].Latest.Key().String()
 	}
 
+	hasSeveralServices := slices.ContainsFunc(page.Conversations, func(conversation table.Conversation) bool {
+		return conversation.Latest.Service != page.Conversations[0].Latest.Service
+	})
 	attributeSet := make(map[string]bool)
 	for _, conversation := range page.Conversations {
-		view.Rows = append(view.Rows, newListRow(filter, conversation))
+		view.Rows = append(view.Rows, newListRow(filter, conversation, hasSeveralServices))
 		for attribute := range conversation.Latest.Metadata {
 			attributeSet[attribute] = true
 		}
@@ -248,7 +217,7 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	return view
 }
 
-func newListRow(filter urlFilter, conversation table.Conversation) listRow {
+func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralServices bool) listRow {
 	latest := conversation.Latest
 	row := listRow{
 		URL:      filter.url(exchangePath(latest.Key())),
@@ -256,7 +225,7 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 		Warning:  finishWarning(latest.FinishReason),
 		Duration: formatDuration(latest.DurationMS),
 		Tokens:   formatExchangeTokens(latest),
-		Tags:     newRowTags(filter, latest),
+		Tags:     newRowTags(filter, latest, hasSeveralServices),
 	}
 	if conversation.Turns == 1 {
 		row.Summary = describeSortValue(filter.sort, latest)
@@ -264,6 +233,11 @@ func newListRow(filter urlFilter, conversation table.Conversation) listRow {
 	}
 
 	row.URL = filter.url(conversationPath(latest.ConversationID))
+	// A client that leaves the history on the server sends the results of tools without the question.
+	latest.Input = cmp.Or(latest.Input, conversation.FirstInput)
+	if conversation.FirstInput != latest.Input {
+		row.Opening = conversation.FirstInput
+	}
 	if latest.DurationMS != nil {
 		elapsed := latest.Time.Time().Sub(conversation.Start.Time())
 		row.Duration = formatDuration(new(elapsed.Milliseconds() + *latest.DurationMS))
@@ -292,13 +266,14 @@ func finishWarning(finishReasons string) string {
 	return ""
 }
 
-// newRowTags returns links that narrow the filter to the model, the service and the metadata of an exchange.
-func newRowTags(filter urlFilter, x *table.Exchange) []link {
+// newRowTags returns links that narrow the filter to the model, the service and the metadata of an exchange. A service
+// that is the same in each row stands only for a model without a name.
+func newRowTags(filter urlFilter, x *table.Exchange, hasSeveralServices bool) []link {
 	var tags []link
 	if x.Model != "" {
 		tags = append(tags, filter.link(x.Model, "model", x.Model))
 	}
-	if x.Service != "" && x.Service != x.Model {
+	if x.Service != "" && x.Service != x.Model && (hasSeveralServices || x.Model == "") {
 		tags = append(tags, filter.link(x.Service, "service", x.Service))
 	}
 	attributes := slices.Sorted(maps.Keys(x.Metadata))

@@ -37,6 +37,7 @@ func TestConversationIsOneRow(t *testing.T) {
 
 	list := c.get("/")
 	assertEqual(t, "rows", list.rowInputs(), []string{"single", "turn 200"})
+	assertEqual(t, "first questions", list.findAll(`class="row-opening">([^<]*)`), []string{"turn 1"})
 	assertEqual(t, "links", list.rowURLs(), []string{pathOf(single), "/conversation/long"})
 	assertEqual(t, "summaries", list.findAll(summaryPattern), []string{"200 requests, 1 failed"})
 	assertEqual(t, "tokens", list.findAll(`>(\d+ in, \d+ out)<`), []string{"10 in, 1 out", "2000 in, 200 out"})
@@ -61,6 +62,7 @@ func TestRowSaysWhatWasAskedAndHowItEnded(t *testing.T) {
 	assertEqual(t, "rows", list.rowInputs(), []string{"Hello?", "fish", "Why?"})
 	list.assertContains(`href="/?model=llama-3">llama-3<`, ">cut off</span> Because<", ">10.5 s<", ">3 in<",
 		"<i>No response event has arrived</i>")
+	list.assertLacks("row-opening")
 }
 
 func TestPagingShowsEachConversationOnce(t *testing.T) {

@@ -43,7 +43,7 @@ function setUpLocalTimes() {
     for (const time of document.querySelectorAll("time")) {
       const date = new Date(time.dateTime);
       time.title = exactFormat.format(date);
-      time.textContent = format(date, time.className);
+      time.textContent = format(date, time.closest(".seconds") ? "" : time.className);
     }
     for (const tooltip of document.querySelectorAll(".steps title")) {
       tooltip.textContent = tooltip.textContent.replace(/\d{4}-\S+Z/g, (utc) => exactFormat.format(new Date(utc)));
