@@ -1,0 +1,51 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+
+package table
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+)
+
+func TestComparingAndSorting(t *testing.T) {
+	server := newTestServer(t)
+	for i, duration := range []string{"3000", "100", "9000", "2500"} {
+		status := strconv.Itoa(200 + i/3)
+		server.addEvents(
+			newEvent("request", i+1, time.Now(), `{"prompt":"`+duration+`"}`, "subject", completionsPath),
+			newEvent("response", i+1, time.Now(), `{}`, "statuscode", status, "durationms", duration),
+		)
+	}
+	b := newBrowser(t)
+	assertRows := func(want string) {
+		t.Helper()
+		got := evaluate[string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")].map(a => a.innerText).join(" ")`)
+		if got != want {
+			t.Errorf("got the rows %q, want %q", got, want)
+		}
+	}
+	const sortMenu = `//details[@id="sort"]`
+
+	// The condition survives the redirect that removes the token.
+	b.navigate(server.loginURL() + "&duration_ms>2000")
+	b.run(chromedp.Click(sortMenu + `/summary`))
+	clickAndWaitForLoad(b, sortMenu+`//a[text()="slowest first"]`)
+	assertRows("9000 3000 2500")
+
+	// Typing keeps the order, and choosing an order keeps the conditions.
+	evaluate[bool](b, `const box = document.querySelector("[type=search]"); box.value += " status!=201"; box.focus(); true`)
+	b.loadPage(chromedp.KeyEvent(kb.Enter))
+	assertRows("9000 3000")
+	b.run(chromedp.Click(sortMenu + `/summary`))
+	evaluate[string](b, `document.querySelector("#sort select").value = "duration_ms"`)
+	clickAndWaitForLoad(b, sortMenu+`//button`)
+	assertRows("3000 9000")
+}
