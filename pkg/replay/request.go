@@ -23,8 +23,19 @@ import (
 // jsonLengthHeader is the header of the Open Inference Protocol's binary tensor extension.
 const jsonLengthHeader = "Inference-Header-Content-Length"
 
-// newRequest rebuilds a recorded request for an endpoint.
-func newRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
+// Request is a recorded request as a [Replayer] sends it.
+type Request struct {
+	Method string
+	// URL is not in its usual form. Its RequestURI is the request target, byte for byte.
+	URL *url.URL
+	// Header has all headers except Host and Content-Length. One with an empty value is not sent.
+	Header http.Header
+	// Body may share its memory with the exchange, and must not be modified.
+	Body []byte
+}
+
+// NewRequest rebuilds a recorded request for an endpoint.
+func NewRequest(endpoint Endpoint, recorded *table.Exchange) Request {
 	path := recorded.Path
 	body := recorded.RequestBody().Data
 	if endpoint.Model != "" {
@@ -47,7 +58,13 @@ func newRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange
 	for name, values := range endpoint.Header {
 		header[http.CanonicalHeaderKey(name)] = values
 	}
-	return newRawRequest(ctx, cmp.Or(recorded.Method, defaultMethod), requestURL(endpoint.URL, path), header, body)
+	method := cmp.Or(recorded.Method, defaultMethod)
+	return Request{Method: method, URL: requestURL(endpoint.URL, path), Header: header, Body: body}
+}
+
+func newRequest(ctx context.Context, endpoint Endpoint, recorded *table.Exchange) *http.Request {
+	request := NewRequest(endpoint, recorded)
+	return newRawRequest(ctx, request.Method, request.URL, request.Header, request.Body)
 }
 
 // newRawRequest is like [http.NewRequestWithContext], but does not parse the URL again.
