@@ -62,6 +62,9 @@ func (c *client) send(ctx context.Context, result *Result) {
 			return
 		}
 
+		if response.status/100 != 2 {
+			response.body = c.endpoint.hideCredentials(response.body)
+		}
 		delay, isRefused := retryDelay(response.status, response.header, backoff, end)
 		if !isRefused {
 			c.retries.noteAccepted()
