@@ -105,6 +105,7 @@ func (r *Replayer) Send(ctx context.Context, recorded *table.Exchange) Result {
 		result.Replayed.Outcome = OutcomeNew
 	default:
 		r.evaluate(ctx, &result)
+		storeRank(result.Replayed, result.Difference)
 	}
 	return result
 }

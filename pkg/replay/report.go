@@ -15,6 +15,8 @@ import (
 
 // Report summarizes a replay. Its JSON is the output of "sidenote replay -o json".
 type Report struct {
+	// Setup is nil if the report was built without one.
+	Setup *Setup `json:"setup,omitempty"`
 	// Requests is the number of results, and Outcomes counts them by outcome.
 	Requests int            `json:"requests"`
 	Outcomes map[string]int `json:"outcomes"`
@@ -150,10 +152,10 @@ func (r *Report) Text() string {
 		text.line("tokens", "%.0f in (%.0f before), %.0f out (%.0f before)",
 			now.Input, before.Input, now.Output, before.Output)
 	}
-	if r.WebURL != "" {
-		text.line("web UI", "%s", r.WebURL)
-	}
 	text.findings(r.TopFindings)
+	if r.WebURL != "" {
+		fmt.Fprintf(&text, "\nSee all results, and download them: %s\n", r.WebURL)
+	}
 	return text.String()
 }
 

@@ -24,6 +24,9 @@ const (
 // ReportBuilder accumulates a [Report]. It keeps no exchanges, and at most five numbers per result. The zero value is
 // ready to use, and is safe for concurrent use.
 type ReportBuilder struct {
+	// Setup is copied to the report. Set it before the first call.
+	Setup *Setup
+
 	mu sync.Mutex
 
 	requests      int
@@ -175,6 +178,7 @@ func (b *ReportBuilder) Summary() *Report {
 
 func (b *ReportBuilder) summary() *Report {
 	report := &Report{
+		Setup:          b.Setup,
 		Requests:       b.requests,
 		Retries:        b.retries,
 		Outcomes:       maps.Clone(b.outcomes),

@@ -116,13 +116,14 @@ changed    score (1). Use --ignore to exclude IDs and timestamps
 numbers    median difference 2.5%, maximum 2.5%, in 1 output
 latency    p50 20 ms (10 before), p99 20 ms (10 before)
 tokens     0 in (5 before), 7 out (0 before)
-web UI     http://table
 
 Top differences:
 
 worse      in
            before  old
            now     new
+
+See all results, and download them: http://table
 `
 	)
 	for want, report := range map[string]*Report{wantReport: report, wantSummary: builder.Summary()} {

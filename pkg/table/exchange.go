@@ -167,6 +167,11 @@ type Exchange struct {
 	// Outcome is the result of comparing a replayed response with the recorded one: same, changed, better, worse, tie,
 	// failed, "failed before" or new. NULL except in the files that sidenote replay writes.
 	Outcome string `json:"outcome,omitempty" column:"54,label"`
+	// ChangeKind is the most severe change in a replayed response: wording, number, label or "tool call". NULL except
+	// for a changed response in the files that sidenote replay writes.
+	ChangeKind string `json:"change_kind,omitempty" column:"59,label"`
+	// ChangePPM is how much of a replayed response changed, in parts per million. NULL where change_kind is.
+	ChangePPM int64 `json:"change_ppm,omitempty" column:"60,scalar"`
 
 	// Salt is 128 random bits in hexadecimal, which keep the row's hash in a seal from revealing anything once the row
 	// is erased. A text search ignores it. NULL while an event waits for the other one, and in the results of a replay.

@@ -42,6 +42,7 @@ type replayRun struct {
 
 // execute always returns a report. After an error it has the requests that were replayed, whose results are kept.
 func (r *replayRun) execute(ctx context.Context) (*replay.Report, error) {
+	r.report.Setup = replay.NewSetup(r.config.options, time.Now())
 	models, err := r.source.Models(ctx)
 	if err != nil {
 		return r.report.Report(), err

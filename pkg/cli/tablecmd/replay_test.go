@@ -362,7 +362,7 @@ func TestReplaySavesResults(t *testing.T) {
 		"--where service=other --to http://127.0.0.1:1",
 	} {
 		got := runCommand(t, fmt.Sprintf("replay --from %s --save %s %s", source.dir, saveDir, flags))
-		if (got.err != nil) != strings.Contains(flags, "--where") || strings.Contains(got.stdout, "web UI") {
+		if (got.err != nil) != strings.Contains(flags, "--where") || strings.Contains(got.stdout, "See all results") {
 			t.Fatalf("%s: %s", flags, got)
 		}
 	}
