@@ -88,7 +88,7 @@ func waitWhileProgressing(ctx context.Context, pending func() uint64) {
 	})
 }
 
-// registerModels tells the table where the models take requests. The web UI offers to resend a request to the agent,
+// registerModels tells the table where the models take requests. The web UI offers to send a request there again,
 // and "sidenote replay" can tell when it would send requests back to the model that answered them.
 func (p *pipeline) registerModels() error {
 	for _, m := range p.topology.models {

@@ -6,118 +6,229 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
-	"github.com/rivo/uniseg"
-	"github.com/sergi/go-diff/diffmatchpatch"
-
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxComparedCalls bounds the tool calls of a response that a page shows, and maxComparedArguments those of a call.
+	maxComparedCalls     = 100
+	maxComparedArguments = 50
+	// maxInputSteps bounds the latest tool calls and results of a request that a page shows, and maxStepBytes each.
+	maxInputSteps = 20
+	maxStepBytes  = 4000
+	maxNameBytes  = 200
 )
 
 // comparisonView shows a recorded exchange beside a replayed one, whose request the user may have edited.
 type comparisonView struct {
-	Input              []diffSpan
+	Input []diffSpan
+	// Steps are what followed the user's last message. An agent's answer depends on them as much as on the question.
+	Steps []inputStep
+	// Edits compares the request bodies. It is nil if they are equal.
+	Edits              []diffSpan
 	Recorded, Replayed comparedOutput
+	IsTruncated        bool
+}
+
+type inputStep struct {
+	Label, Text string
 }
 
 type comparedOutput struct {
-	// ID is that of the heading in the HTML.
-	ID, Title string
-	Exchange  *table.Exchange
-	Output    []diffSpan
-	// Response explains an output that is missing. It is nil if there is one.
-	Response *bodyView
+	Title string
+	// Exchange is nil if the table no longer has the recorded one.
+	Exchange *table.Exchange
+	Text     []diffSpan
+	Calls    []comparedCall
 }
 
-// diffSpan is a part of two texts. Only one of its fields is set.
-type diffSpan struct {
-	Equal, Deleted, Inserted string
+// comparedCall is one side of a pair of tool calls.
+type comparedCall struct {
+	Name      []diffSpan
+	Arguments []comparedArgument
 }
 
-func newComparisonView(recorded, replayed *table.Exchange) comparisonView {
+type comparedArgument struct {
+	// Name is empty for arguments that are not a JSON object.
+	Name  string
+	Value []diffSpan
+}
+
+// newComparisonView accepts nil for the recorded exchange.
+func newComparisonView(recorded, replayed *table.Exchange, d *differ) comparisonView {
 	view := comparisonView{
-		Input:    diffTexts(recorded.Input, replayed.Input),
-		Recorded: newComparedOutput("recorded", "Recorded", recorded),
-		Replayed: newComparedOutput("replayed", "Replayed", replayed),
+		Recorded: comparedOutput{Title: "Recorded", Exchange: withoutTexts(recorded)},
+		Replayed: comparedOutput{Title: "Replayed", Exchange: withoutTexts(replayed)},
 	}
-	for _, span := range diffTexts(recorded.Output, replayed.Output) {
-		if span.Inserted == "" {
-			view.Recorded.Output = append(view.Recorded.Output, span)
+	// Without the recorded exchange, nothing is marked.
+	before := cmp.Or(recorded, replayed)
+
+	textBefore, callsBefore := splitOutput(before)
+	textAfter, callsAfter := splitOutput(replayed)
+	d.isTruncated = max(len(callsBefore), len(callsAfter)) > maxComparedCalls
+	callsBefore = callsBefore[:min(len(callsBefore), maxComparedCalls)]
+	callsAfter = callsAfter[:min(len(callsAfter), maxComparedCalls)]
+	for _, pair := range pairCalls(callsBefore, callsAfter) {
+		callBefore, callAfter := compareCalls(pair, d)
+		if pair.before != nil {
+			view.Recorded.Calls = append(view.Recorded.Calls, callBefore)
 		}
-		if span.Deleted == "" {
-			view.Replayed.Output = append(view.Replayed.Output, span)
+		if pair.after != nil {
+			view.Replayed.Calls = append(view.Replayed.Calls, callAfter)
 		}
 	}
+	view.Recorded.Text, view.Replayed.Text = splitSpans(d.compare(textBefore, textAfter))
+
+	view.Input = d.compare(before.Input, replayed.Input)
+	view.Steps = newInputSteps(replayed, d)
+	if before.Request != replayed.Request {
+		view.Edits = d.compare(before.Request, replayed.Request)
+	}
+	view.IsTruncated = d.isTruncated
 	return view
 }
 
-func newComparedOutput(id, title string, x *table.Exchange) comparedOutput {
-	output := comparedOutput{ID: id, Title: title, Exchange: x}
-	if x.Response == "" && x.Output == "" {
-		// Not newBodyView: the URLs of a replayed exchange's images would lead to the recorded ones.
-		output.Response = &bodyView{body: responseBody(x)}
+// withoutTexts returns the columns that the heading of an output shows, so that a view does not keep the bodies.
+func withoutTexts(x *table.Exchange) *table.Exchange {
+	if x == nil {
+		return nil
 	}
-	return output
+	return &table.Exchange{
+		Status: x.Status, Failed: x.Failed, Model: strings.Clone(x.Model), ResponseOmitted: x.ResponseOmitted,
+		DurationMS: x.DurationMS, InputTokens: x.InputTokens, OutputTokens: x.OutputTokens,
+	}
 }
 
-// diffTexts compares two texts word by word, as far as a page can show them.
-func diffTexts(before, after string) []diffSpan {
-	// The library compares runes, so each word becomes one. This many bytes have fewer words than there are runes below
-	// the surrogates.
-	const maxComparedBytes = 0xD800
+// toolCall has the arguments of a call by their names, each in a form that is equal for equal JSON.
+type toolCall struct {
+	name      string
+	arguments map[string]string
+}
 
-	before = truncate(indentJSON(before), maxTextBytes)
-	after = truncate(indentJSON(after), maxTextBytes)
-	if before == after {
-		return []diffSpan{{Equal: after}}
-	}
-	if len(before)+len(after) > maxComparedBytes {
-		return []diffSpan{{Deleted: before}, {Inserted: after}}
-	}
-
-	// After one second, the library settles for a less exact result.
-	differ := diffmatchpatch.New()
-	words := wordTable{codes: make(map[string]rune)}
-	diffs := differ.DiffMainRunes(words.encode(before), words.encode(after), false)
-
-	var spans []diffSpan
-	for _, diff := range differ.DiffCleanupSemantic(diffs) {
-		switch text := words.decode(diff.Text); diff.Type {
-		case diffmatchpatch.DiffEqual:
-			spans = append(spans, diffSpan{Equal: text})
-		case diffmatchpatch.DiffDelete:
-			spans = append(spans, diffSpan{Deleted: text})
-		case diffmatchpatch.DiffInsert:
-			spans = append(spans, diffSpan{Inserted: text})
+// splitOutput separates the tool calls of a response from the rest of its output.
+func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
+	response := x.Decoder().DecodeResponse(x.ResponseBody())
+	var lines []string
+	for _, message := range response.Messages {
+		for _, part := range message.Parts {
+			switch part.Kind {
+			case payload.PartText:
+				lines = append(lines, part.Text)
+			case payload.PartToolCall:
+				calls = append(calls, newToolCall(part))
+			default:
+			}
 		}
 	}
-	return spans
+	if len(calls) == 0 {
+		return x.Output, nil
+	}
+	return strings.TrimSpace(strings.Join(append(lines, response.ErrorMessage), "\n")), calls
 }
 
-// wordTable assigns a rune to each distinct word. By Unicode's rules, spaces and punctuation are words too.
-type wordTable struct {
-	codes map[string]rune
-	words []string
+func newToolCall(part payload.Part) *toolCall {
+	call := &toolCall{name: part.ToolName, arguments: map[string]string{"": part.Text}}
+	value, _ := payload.JSONValue(part.Text)
+	fields, isObject := value.(map[string]any)
+	if !isObject || len(fields) > maxComparedArguments {
+		return call
+	}
+	clear(call.arguments)
+	for name, field := range fields {
+		call.arguments[name] = formatArgument(field)
+	}
+	return call
 }
 
-func (t *wordTable) encode(text string) []rune {
-	var encoded []rune
-	for state := -1; text != ""; {
-		var word string
-		word, text, state = uniseg.FirstWordInString(text, state)
-		if _, isKnown := t.codes[word]; !isKnown {
-			t.codes[word] = rune(len(t.words))
-			t.words = append(t.words, word)
+// formatArgument quotes a string, so that "1" differs from 1. It keeps the line breaks of code and prose.
+func formatArgument(value any) string {
+	if text, isString := value.(string); isString {
+		return `"` + text + `"`
+	}
+	var encoded strings.Builder
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(value); err != nil {
+		return fmt.Sprint(value) // JSON has no NaN.
+	}
+	return strings.TrimSpace(encoded.String())
+}
+
+// callPair has nil for a call that only one response has.
+type callPair struct {
+	before, after *toolCall
+}
+
+// pairCalls pairs equal calls in any order, and then the remaining calls of the same tool.
+func pairCalls(before, after []*toolCall) []callPair {
+	pairs := make([]callPair, len(before))
+	unpaired := slices.Clone(after)
+	for _, mustBeEqual := range []bool{true, false} {
+		for i, call := range before {
+			index := slices.IndexFunc(unpaired, func(other *toolCall) bool {
+				return call.name == other.name && (!mustBeEqual || maps.Equal(call.arguments, other.arguments))
+			})
+			pairs[i].before = call
+			if pairs[i].after == nil && index >= 0 {
+				pairs[i].after = unpaired[index]
+				unpaired = slices.Delete(unpaired, index, index+1)
+			}
 		}
-		encoded = append(encoded, t.codes[word])
 	}
-	return encoded
+	for _, call := range unpaired {
+		pairs = append(pairs, callPair{after: call})
+	}
+	return pairs
 }
 
-func (t *wordTable) decode(encoded string) string {
-	var text strings.Builder
-	for _, code := range encoded {
-		text.WriteString(t.words[code])
+func compareCalls(pair callPair, d *differ) (before, after comparedCall) {
+	a, b := cmp.Or(pair.before, &toolCall{}), cmp.Or(pair.after, &toolCall{})
+	before.Name, after.Name = splitSpans(d.compare(truncate(a.name, maxNameBytes), truncate(b.name, maxNameBytes)))
+
+	names := slices.AppendSeq(slices.Collect(maps.Keys(a.arguments)), maps.Keys(b.arguments))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		valueBefore, valueAfter := splitSpans(d.compare(a.arguments[name], b.arguments[name]))
+		label := d.take(name, maxNameBytes)
+		if valueBefore != nil {
+			before.Arguments = append(before.Arguments, comparedArgument{Name: label, Value: valueBefore})
+		}
+		if valueAfter != nil {
+			after.Arguments = append(after.Arguments, comparedArgument{Name: label, Value: valueAfter})
+		}
 	}
-	return text.String()
+	return before, after
+}
+
+var stepLabels = map[payload.PartKind]string{payload.PartToolCall: "Tool call", payload.PartToolResult: "Result"}
+
+// newInputSteps returns the tool calls and results after the user's last message, the oldest first.
+func newInputSteps(x *table.Exchange, d *differ) []inputStep {
+	var steps []inputStep
+	for _, message := range slices.Backward(x.Decoder().DecodeRequest(x.RequestBody()).Messages) {
+		for _, part := range slices.Backward(message.Parts) {
+			label := stepLabels[part.Kind]
+			if label == "" {
+				continue
+			}
+			if len(steps) == maxInputSteps {
+				d.isTruncated = true
+				break
+			}
+			steps = append(steps, inputStep{Label: label, Text: d.take(part.String(), maxStepBytes)})
+		}
+		if message.Role == payload.RoleUser && message.OwnWords() != "" {
+			break
+		}
+	}
+	slices.Reverse(steps)
+	return steps
 }

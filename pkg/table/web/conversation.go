@@ -204,7 +204,7 @@ type conversationView struct {
 	MissesMatch bool
 	Unreadable  unreadableView
 
-	ListURL, ExchangesURL, HTMLURL, JSONURL string
+	ListURL, ExchangesURL, CompareURL, HTMLURL, JSONURL string
 	// PreviousURL is empty on the first page, and NextURL on the last.
 	PreviousURL, NextURL string
 }
@@ -228,6 +228,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 	view.MissesMatch = marker != nil && marker.marks == 0
 	view.ListURL = r.filter.url("/")
 	view.ExchangesURL = "/?" + url.Values{table.ConversationIDColumn.Name: {c.id}}.Encode()
+	view.CompareURL = compareConversationURL(c.id)
 	view.HTMLURL = conversationPath(c.id) + "/download.html"
 	view.JSONURL = conversationPath(c.id) + "/download.json"
 	if page > 1 {

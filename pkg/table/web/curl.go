@@ -7,55 +7,126 @@ package web
 
 import (
 	"encoding/base64"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/egress"
-	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/replay"
 )
 
-// maxArgumentBytes stays below the 128 KiB that Linux allows for one argument.
-const maxArgumentBytes = 100_000
+const (
+	// maxArgumentBytes stays below the 128 KiB that Linux allows for one argument.
+	maxArgumentBytes = 100_000
+	// maxBytesWithoutExpect is the size of a body above which some versions of curl add the header Expect.
+	maxBytesWithoutExpect = 1024
+)
 
-// curlEscaper encodes what curl would take for a glob pattern, or for the end of the URL.
-var curlEscaper = strings.NewReplacer(" ", "%20", "[", "%5B", "]", "%5D", "{", "%7B", "}", "%7D")
+// plainTarget matches the request targets that curl neither expands nor encodes.
+var plainTarget = regexp.MustCompile(`^/[\w.~!$&'()*+,;=:@/?%-]*$`)
 
-// curlCommand returns a shell command that repeats a request. Nothing in the request can become another command. A body
-// above maxTextBytes is read from the file "body".
-func curlCommand(x *table.Exchange, baseURL string) string {
-	target := baseURL
-	if base, err := egress.ParseBaseURL(baseURL); err == nil {
-		target = egress.JoinPath(base, curlEscaper.Replace(x.Path))
-	}
-	command := "curl " + shellQuote(target)
-	if x.RequestType != "" {
-		command += " -H " + shellQuote("Content-Type: "+x.RequestType)
-	}
+// curlCommand returns a shell command that sends the same bytes as a replay. Nothing in the request can become another
+// command. A body above maxTextBytes is read from the file "body".
+func curlCommand(request replay.Request) string {
+	command := strings.Join(slices.Concat([]string{"curl"}, curlTarget(request), curlHeaders(request)), " ")
 
-	size := len(x.Request) + len(x.RequestBinary)
-	isPrintable := len(x.RequestBinary) == 0 && !strings.ContainsFunc(x.Request, isTerminalControl)
-	switch {
-	case size == 0:
+	switch body := request.Body; {
+	case len(body) == 0:
 		return command
-	case size > maxTextBytes:
+	case len(body) > maxTextBytes:
 		return command + " --data-binary @body"
-	case size <= maxArgumentBytes && isPrintable:
-		return command + " --data-raw " + shellQuote(x.Request)
+	case len(body) <= maxArgumentBytes && utf8.Valid(body) && !strings.ContainsFunc(string(body), isTerminalControl):
+		return command + " --data-raw " + shellQuote(string(body))
 	default:
-		encoded := base64.StdEncoding.EncodeToString(x.RequestBody().Data)
-		return "base64 -d <<'.' | " + command + " --data-binary @-\n" + encoded + "\n.\n"
+		return "base64 -d <<'.' | " + command + " --data-binary @-\n" + base64Lines(body) + ".\n"
 	}
 }
 
-// shellQuote drops control characters, because a terminal acts on them even within quotes.
+// curlTarget returns the arguments that make up the request line.
+func curlTarget(request replay.Request) []string {
+	origin := request.URL.Scheme + "://" + request.URL.Host
+	target := request.URL.RequestURI()
+
+	arguments := []string{shellQuote(origin + target)}
+	if !plainTarget.MatchString(target) || strings.Contains(target, "/.") || strings.HasSuffix(target, "?") {
+		arguments = []string{shellQuote(origin), "--request-target", shellQuote(target)}
+	}
+	if request.URL.Scheme == "https" {
+		arguments = append(arguments, "--http1.1")
+	}
+
+	defaultMethod := http.MethodGet
+	if len(request.Body) > 0 {
+		defaultMethod = http.MethodPost
+	}
+	switch {
+	case request.Method == http.MethodHead && len(request.Body) == 0:
+		arguments = append(arguments, "--head")
+	case request.Method != defaultMethod:
+		arguments = append(arguments, "-X", shellQuote(withoutLineBreaks(request.Method)))
+	}
+	return arguments
+}
+
+// curlHeaders returns the arguments for the headers. One without a value removes a header that curl would add.
+func curlHeaders(request replay.Request) []string {
+	header := http.Header{"Accept": {""}}
+	if len(request.Body) > maxBytesWithoutExpect {
+		header.Set("Expect", "")
+	}
+	expectsBody := slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch}, request.Method)
+	if expectsBody && len(request.Body) == 0 {
+		header.Set("Content-Length", "0")
+	}
+	maps.Copy(header, request.Header)
+
+	var arguments []string
+	for _, name := range slices.Sorted(maps.Keys(header)) {
+		line := strings.TrimSpace(name + ": " + header.Get(name))
+		arguments = append(arguments, "-H", shellQuote(withoutLineBreaks(line)))
+	}
+	return arguments
+}
+
+// withoutLineBreaks keeps a forged value from adding headers. A replay would refuse to send it.
+func withoutLineBreaks(text string) string {
+	return strings.NewReplacer("\r", "", "\n", "").Replace(text)
+}
+
+// base64Lines wraps its result, because a terminal limits the length of a line.
+func base64Lines(data []byte) string {
+	const bytesPerLine = 57
+
+	var lines []byte
+	for chunk := range slices.Chunk(data, bytesPerLine) {
+		lines = append(base64.StdEncoding.AppendEncode(lines, chunk), '\n')
+	}
+	return string(lines)
+}
+
+// shellQuote returns one word for a POSIX shell. It spells out control characters, because a terminal acts on them even
+// within quotes.
 func shellQuote(text string) string {
-	text = strings.Map(func(r rune) rune {
-		if isTerminalControl(r) {
-			return -1
+	var quoted strings.Builder
+	for _, r := range text {
+		switch {
+		case r == '\'':
+			quoted.WriteString(`'\''`)
+		case isTerminalControl(r):
+			quoted.WriteString(`'"$(printf '`)
+			for _, b := range []byte(string(r)) {
+				fmt.Fprintf(&quoted, `\%03o`, b)
+			}
+			quoted.WriteString(`')"'`)
+		default:
+			quoted.WriteRune(r)
 		}
-		return r
-	}, text)
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	}
+	return "'" + quoted.String() + "'"
 }
 
 func isTerminalControl(r rune) bool {

@@ -56,7 +56,7 @@ type savedReplay struct {
 }
 
 func newStore(rows ...*table.Exchange) *memoryStore {
-	store := &memoryStore{rows: rows}
+	store := &memoryStore{rows: rows, replays: make(map[string]savedReplay)}
 	store.Engine = query.NewEngine(query.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
 		partitions := []query.Partition{query.NewPartition("rows", store.rows)}
 		return query.Snapshot{Partitions: partitions, Unreadable: store.unreadable}, store.err
@@ -82,13 +82,25 @@ func (s *memoryStore) ServerInfo(context.Context) (table.ServerInfo, error) {
 }
 
 func (s *memoryStore) SaveReplay(
-	context.Context, string, iter.Seq2[*table.Exchange, error], func() []byte,
+	_ context.Context, _ string, results iter.Seq2[*table.Exchange, error], report func() []byte,
 ) (string, error) {
-	panic("the web UI must not save replays")
+	var saved savedReplay
+	for x, err := range results {
+		if err != nil {
+			return "", err
+		}
+		saved.results = append(saved.results, x)
+	}
+	saved.report = report()
+	name := fmt.Sprintf("saved-%03d", len(s.replays))
+	s.replays[name] = saved
+	return name, nil
 }
 
 func (s *memoryStore) ListReplays(context.Context) ([]string, error) {
-	return slices.Sorted(maps.Keys(s.replays)), s.err
+	names := slices.Sorted(maps.Keys(s.replays))
+	slices.Reverse(names)
+	return names, s.err
 }
 
 func (s *memoryStore) ReplayReport(_ context.Context, name string) ([]byte, error) {
@@ -187,6 +199,16 @@ func (c client) get(target string) page {
 	p.assertStatus(http.StatusOK)
 	if strings.Contains(p.body, "<!doctype html>") {
 		p.assertContains("</html>")
+	}
+	return p
+}
+
+// submit posts a form, and follows a redirect.
+func (c client) submit(target string, form url.Values) page {
+	c.t.Helper()
+	p := c.do(http.MethodPost, target, form)
+	if p.status == http.StatusSeeOther {
+		return c.get(p.header.Get("Location"))
 	}
 	return p
 }

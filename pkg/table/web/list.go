@@ -49,7 +49,7 @@ type listView struct {
 	EmptyMessage string
 	Unreadable   unreadableView
 
-	URL, ChartsURL string
+	URL, ChartsURL, CompareURL string
 	// OlderURL is empty on the last page.
 	OlderURL string
 	// ToggleURL pauses a live list, and otherwise leads to the live list.
@@ -114,6 +114,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		view.Completeness = s.completenessSummary(r.Context())
 		view.AuditWarning = s.auditWarning()
 	}
+	view.CompareURL = r.filter.url(comparePath)
 	view.PollIntervalMS = max(minPollInterval, pollIntervalFactor*s.now().Sub(start)).Milliseconds()
 
 	s.render(w, http.StatusOK, "list.html", view)

@@ -6,11 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -20,21 +22,39 @@ func (s *Server) registerReplayRoutes() {
 	s.handle("GET /replays", s.handleReplays)
 	s.handle("GET /replay/{name}", s.handleReplay)
 	s.handle("GET /replay/{name}/{key}", s.handleReplayResult)
+	s.handle("GET /replay/{name}/download.html", s.handleReplayHTML)
+	s.handle("GET /replay/{name}/download.json", s.handleReplayJSON)
 }
 
-// outcomeField is the column, and the URL parameter, that selects the results which a replay's page lists.
-const outcomeField = "outcome"
+const (
+	// outcomeField is the column, and the URL parameter, that selects the results which a replay's page lists.
+	outcomeField = "outcome"
+	// afterResultParameter is the key of the last result on the previous page.
+	afterResultParameter = "_after"
+
+	// Each row of these pages takes several queries.
+	replaysPerPage = 25
+	resultsPerPage = 25
+
+	resultDiffTime  = time.Second
+	excerptDiffTime = 50 * time.Millisecond
+)
 
 func replayPath(name string) string {
 	return "/replay/" + url.PathEscape(name)
 }
 
-func replayOutcomeURL(name, outcome string) string {
-	return replayPath(name) + "?" + url.Values{outcomeField: {outcome}}.Encode()
+func replayResultPath(name string, key table.Key) string {
+	return replayPath(name) + "/" + url.PathEscape(key.String())
 }
 
 type replaysView struct {
-	Replays []link
+	Replays []*savedReplay
+	// Errors are about the replays that cannot be read.
+	Errors   []string
+	OlderURL string
+	// Command replays the requests of the last day.
+	Command string
 }
 
 func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
@@ -42,24 +62,45 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return fmt.Errorf("list replays: %w", err)
 	}
-	var view replaysView
-	for _, name := range names {
-		view.Replays = append(view.Replays, link{Label: name, URL: replayPath(name)})
+	if before := r.URL.Query().Get(beforeParameter); before != "" {
+		names = slices.DeleteFunc(names, func(name string) bool { return name >= before })
 	}
+
+	view := replaysView{Command: replayCommand(r) + " --since 24h --to http://new-model"}
+	if len(names) > replaysPerPage {
+		names = names[:replaysPerPage]
+		view.OlderURL = "/replays?" + url.Values{beforeParameter: {names[replaysPerPage-1]}}.Encode()
+	}
+	for _, name := range names {
+		saved, err := s.openReplay(r, name)
+		if err != nil {
+			view.Errors = append(view.Errors, fmt.Sprintf("Cannot read the replay %s: %v", name, err))
+			continue
+		}
+		view.Replays = append(view.Replays, saved)
+	}
+	// Names have only the minute.
+	slices.SortStableFunc(view.Replays, func(a, b *savedReplay) int { return cmp.Compare(b.Started(), a.Started()) })
+
 	s.render(w, http.StatusOK, "replays.html", view)
 	return nil
 }
 
-type replayView struct {
-	Name     string
-	Report   *replay.Report
-	Metrics  []replayMetric
-	Outcomes []link
+// reportView is the head of a replay's page and of its download.
+type reportView struct {
+	*savedReplay
+	Metrics []replayMetric
+	// Erased is the number of results that the report counts, and that are no longer there.
+	Erased int
+}
 
-	// Rows are the first results that have the current outcome.
-	Rows       []replayRow
-	HasMore    bool
-	Unreadable unreadableView
+type replayView struct {
+	reportView
+	Outcomes []link
+	// Rows has the worst result first.
+	Rows              []replayRow
+	FirstURL, NextURL string
+	Unreadable        unreadableView
 }
 
 // replayMetric compares one number of the recorded and the replayed exchanges.
@@ -75,60 +116,87 @@ type metricBar struct {
 }
 
 type replayRow struct {
-	Result *table.Exchange
-	URL    string
+	resultSummary
+	URL        string
+	DurationMS *int64
 }
 
-// handleReplay shows the report, and the results of one outcome: by default the one that most needs attention.
+// handleReplay shows the report, and a page of the results.
 func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
-	name := r.PathValue("name")
-	data, err := s.replays.ReplayReport(r.Context(), name)
+	saved, err := s.openReplay(r, r.PathValue("name"))
 	if err != nil {
 		return err
 	}
-	report := new(replay.Report)
-	if err := json.Unmarshal(data, report); err != nil {
-		return fmt.Errorf("decode the report of replay %s: %w", name, err)
+	cursor, err := resultCursor(r, saved)
+	if err != nil {
+		return err
+	}
+	outcome := r.filter.Where[outcomeField]
+	window, err := saved.window(r.Context(), outcome, cursor, resultsPerPage)
+	if err != nil {
+		return err
 	}
 
-	view := replayView{Name: name, Report: report, Metrics: newReplayMetrics(report)}
-	current := r.filter.Where[outcomeField]
-	for _, outcome := range replay.Outcomes {
-		if report.Outcomes[outcome] == 0 {
-			continue
+	view := replayView{
+		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(saved.Report)},
+		Outcomes:   newOutcomeLinks(saved, r.filter),
+		Unreadable: newUnreadableView(window.unreadable),
+	}
+	if cursor != nil {
+		view.FirstURL = r.filter.url(saved.URL())
+	} else if outcome == "" && len(window.unreadable) == 0 {
+		view.Erased = max(saved.Report.Requests-window.after, 0)
+	}
+	if window.after > len(window.next) {
+		view.NextURL = r.filter.url(saved.URL(), afterResultParameter, window.next[len(window.next)-1].key.String())
+	}
+	for pair, err := range saved.results(r.Context(), window.next, false) {
+		if err != nil {
+			return err
 		}
-		if current == "" {
-			current = outcome
-		}
-		view.Outcomes = append(view.Outcomes, link{
-			Label:     fmt.Sprintf("%s %d", outcome, report.Outcomes[outcome]),
-			URL:       replayOutcomeURL(name, outcome),
-			IsCurrent: outcome == current,
+		view.Rows = append(view.Rows, replayRow{
+			resultSummary: saved.summarize(pair),
+			URL:           r.filter.url(replayResultPath(saved.Name, pair.replayed.Key())),
+			DurationMS:    pair.replayed.DurationMS,
 		})
 	}
-
-	query := table.Query{OldestFirst: true, Projection: table.WithoutBodies}
-	if current != "" {
-		query.Filter.Where = map[string]string{outcomeField: current}
-	}
-	end, err := readPage(s.replays.SelectReplay(r.Context(), name, query), func(x *table.Exchange) bool {
-		resultURL := replayPath(name) + "/" + url.PathEscape(x.Key().String())
-		view.Rows = append(view.Rows, replayRow{Result: withExcerpts(x), URL: resultURL})
-		return len(view.Rows) >= rowsPerPage
-	})
-	if err != nil {
-		return err
-	}
-	view.HasMore = end.next != nil
-	view.Unreadable = newUnreadableView(end.unreadable)
-
 	s.render(w, http.StatusOK, "replay.html", view)
 	return nil
 }
 
+// resultCursor returns nil on the first page.
+func resultCursor(r *request, saved *savedReplay) (*rankedResult, error) {
+	key, err := r.keyParameter(afterResultParameter)
+	if err != nil || key == nil {
+		return nil, err
+	}
+	pair, err := saved.result(r.Context(), *key, table.ShortColumns)
+	if err != nil {
+		return nil, err
+	}
+	return new(newRankedResult(pair.replayed)), nil
+}
+
+func newOutcomeLinks(saved *savedReplay, filter urlFilter) []link {
+	newLink := func(label, outcome string, count int) link {
+		return link{
+			Label:     fmt.Sprintf("%s %d", label, count),
+			URL:       filter.url(saved.URL(), outcomeField, outcome),
+			IsCurrent: outcome == filter.Where[outcomeField],
+		}
+	}
+	links := []link{newLink("all", "", saved.Report.Requests)}
+	for _, outcome := range replay.Outcomes {
+		if count := saved.Report.Outcomes[outcome]; count > 0 {
+			links = append(links, newLink(outcome, outcome, count))
+		}
+	}
+	return links
+}
+
 func newReplayMetrics(report *replay.Report) []replayMetric {
 	var metrics []replayMetric
-	if latency := report.LatencyMS; latency.Before != nil && latency.Now != nil {
+	if latency := report.LatencyMS; latency.Before != nil && latency.Now != nil && !latency.IsIncomparable {
 		metrics = append(metrics,
 			newReplayMetric("Latency, p50", "ms", latency.Before.P50, latency.Now.P50),
 			newReplayMetric("Latency, p99", "ms", latency.Before.P99, latency.Now.P99))
@@ -153,29 +221,54 @@ func newReplayMetric(name, unit string, recorded, replayed float64) replayMetric
 }
 
 type replayResultView struct {
-	ReplayName, ReplayURL string
-	Comparison            comparisonView
+	Replay    *savedReplay
+	ReplayURL string
+	// Position counts from 1 among the Total results, the worst first.
+	Position, Total      int
+	PreviousURL, NextURL string
+	// These are empty if the table no longer has the recorded exchange.
+	ExchangeURL, ResendURL string
+
+	Summary    resultSummary
+	Comparison comparisonView
 }
 
 // handleReplayResult shows one result beside the recorded exchange.
 func (s *Server) handleReplayResult(w http.ResponseWriter, r *request) error {
-	recorded, err := r.exchange()
+	key, err := table.ParseKey(r.PathValue("key"))
+	if err != nil {
+		return errNoResult
+	}
+	saved, err := s.openReplay(r, r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	pair, err := saved.result(r.Context(), key, table.AllColumns)
+	if err != nil {
+		return err
+	}
+	window, err := saved.window(r.Context(), r.filter.Where[outcomeField], new(newRankedResult(pair.replayed)), 1)
 	if err != nil {
 		return err
 	}
 
-	name := r.PathValue("name")
-	query := table.Query{Filter: recorded.Key().Filter(), Limit: 1}
-	for replayed, err := range s.replays.SelectReplay(r.Context(), name, query) {
-		if err != nil {
-			return err
-		}
-		s.render(w, http.StatusOK, "replay_result.html", replayResultView{
-			ReplayName: name,
-			ReplayURL:  replayOutcomeURL(name, replayed.Outcome),
-			Comparison: newComparisonView(recorded, replayed),
-		})
-		return nil
+	view := replayResultView{
+		Replay:     saved,
+		ReplayURL:  r.filter.url(saved.URL()),
+		Position:   window.before + 1,
+		Total:      window.before + 1 + window.after,
+		Summary:    saved.summarize(pair),
+		Comparison: newComparisonView(pair.recorded, pair.replayed, newDiffer(3*maxTextBytes, resultDiffTime)),
 	}
-	return fmt.Errorf("replay result %w", table.ErrNotFound)
+	if window.previous != nil {
+		view.PreviousURL = r.filter.url(replayResultPath(saved.Name, window.previous.key))
+	}
+	if len(window.next) > 0 {
+		view.NextURL = r.filter.url(replayResultPath(saved.Name, window.next[0].key))
+	}
+	if pair.recorded != nil {
+		view.ExchangeURL, view.ResendURL = exchangePath(key), resendPath(key)
+	}
+	s.render(w, http.StatusOK, "replay_result.html", view)
+	return nil
 }

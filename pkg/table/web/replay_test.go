@@ -8,11 +8,16 @@ package web_test
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
+	"net/url"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/web"
 )
 
 // newReplayStore has the replay "my replay", in which the first output changed and 60 are the same.
@@ -53,19 +58,172 @@ func TestReplayPages(t *testing.T) {
 	c := newClient(t, newReplayStore(t))
 
 	report := c.get(c.get("/replays").find(`href="(/replay/[^"]*)"`))
-	report.assertContains("61 requests. 1 of 61 comparable outputs changed.", "3 skipped: gRPC", "interrupted")
-	report.assertLacks("These are the first")
+	report.assertContains("1 of 61 changed", "61 requests sent", "3 skipped: gRPC", "interrupted")
 	assertEqual(t, "metrics", report.findAll(`</svg>\s*<span>([^<]*)`),
 		[]string{"10 ms", "20 ms", "40 ms", "30 ms", "5", "7", "6", "8"})
 	assertEqual(t, "outcomes", report.findAll(`\?outcome=[^>]*>([^<]*)`), []string{"changed 1", "same 60"})
-	assertEqual(t, "rows", report.rowInputs(), []string{"0"})
+	assertEqual(t, "rows", report.rowInputs()[:3], []string{"0", "1", "2"})
 
 	result := c.get(report.find(`class="row-input"[^>]*href="([^"]*)"`))
-	result.assertContains("It is <del>blue</del>", "It is <ins>grey</ins>", "Outcome: changed", "?outcome=changed")
+	result.assertContains("It is <del>blue</del>", "It is <ins>grey</ins>", "The output changed.", "1 of 61, the worst first")
 
 	same := c.get(report.find(`href="([^"]*)">same 60`))
-	assertEqual(t, "unchanged rows", len(same.rowInputs()), 50)
-	same.assertContains("These are the first 50 results")
+	var inputs []string
+	for p := same; ; p = c.get(p.nextURL()) {
+		inputs = append(inputs, p.rowInputs()...)
+		if p.nextURL() == "" {
+			break
+		}
+	}
+	assertEqual(t, "unchanged rows", len(inputs), 60)
+	assertEqual(t, "distinct rows", len(slices.Compact(slices.Sorted(slices.Values(inputs)))), 60)
+}
+
+const (
+	apiKey  = "sk-my-own-key"
+	pathKey = "0123456789abcdef0123"
+)
+
+// compareShops replays five chats of the model shop-a from the form, and returns the page of the replay.
+func compareShops(t *testing.T) (*memoryStore, page) {
+	preamble := strings.Repeat("Thank you for waiting. ", 30)
+	chats := []struct{ input, before, now string }{
+		{"same", "Hello", "Hello"},
+		{"reworded", "Good day to you", "<script>Greetings</script>"},
+		{"amount", preamble + "You get 499.0 euros.", preamble + "You get 49.9 euros."},
+		{"refused", "Fine", ""},
+		{"slightly reworded", "That is fine by me", "That is good by me"},
+	}
+	store := newStore(newExchange(10, "/api/copy", `{"source":"a","destination":"b"}`, `{}`))
+	answers := make(map[string]string)
+	for n, chat := range chats {
+		request := strings.Replace(chatRequest(chat.input), "{", `{"model":"shop-a",`, 1)
+		x := newExchange(n, chatPath, request, chatResponse(chat.before))
+		x.RequestModel = "shop-a"
+		store.rows = append(store.rows, x)
+		answers[strings.Replace(request, "shop-a", "shop-b", 1)] = chat.now
+	}
+	modelURL := startModel(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if answer := answers[string(body)]; answer != "" {
+			_, _ = io.WriteString(w, chatResponse(answer))
+			return
+		}
+		http.Error(w, r.Header.Get("Authorization")+" is not valid for "+r.URL.Path, http.StatusUnauthorized)
+	})
+
+	c := newClient(t, store)
+	formURL := c.get("/").find(`href="([^"]*)">Compare with another model`)
+	c.get(formURL).assertContains("Sends 6 recorded requests", "Instead of shop-a")
+	progress := c.submit(formURL, url.Values{"url": {modelURL + "/" + pathKey}, "model": {"shop-b"}, "api_key": {apiKey}})
+	progress.assertContains("</html>")
+	return store, c.get(progress.find(`content="0; url=([^"]*)"`))
+}
+
+func TestResultsAreRankedAndLinked(t *testing.T) {
+	const title = "shop-a → shop-b: 3 of 4 changed, 1 failed"
+	store, report := compareShops(t)
+	c := newClient(t, store)
+
+	c.get("/replays").assertContains(title)
+	report.assertContains(title, "1 skipped: management call", "<del>499.0</del>", "<ins>49.9</ins>")
+	assertEqual(t, "rows", report.rowInputs(), []string{"refused", "amount", "reworded", "slightly reworded", "same"})
+
+	urls := slices.Concat([]string{""}, report.rowURLs(), []string{""})
+	for i := 1; i < len(urls)-1; i++ {
+		p := c.get(urls[i])
+		p.assertContains(fmt.Sprint(i, " of 5"))
+		assertEqual(t, "previous", p.find(`rel="prev" href="([^"]*)"`), urls[i-1])
+		assertEqual(t, "next", p.nextURL(), urls[i+1])
+	}
+}
+
+func TestReplayDownloads(t *testing.T) {
+	store, report := compareShops(t)
+	store.rows = slices.DeleteFunc(store.rows, func(x *table.Exchange) bool { return x.Input == "slightly reworded" })
+	c := newClient(t, store)
+
+	file := c.get(report.find(`href="([^"]*)"[^>]*>Download HTML`))
+	assertEqual(t, "name", file.header.Get("Content-Disposition"), "attachment; filename=replay-shop-a-to-shop-b.html")
+	assertEqual(t, "results", file.findAll(`</b> ([^<]*)</summary>`), report.rowInputs())
+	file.assertContains("<del>499.0</del>", "<ins>49.9</ins>", "is not valid for", "has expired", "default-src")
+	file.assertLacks("<script", "href=", "src=", "<form", apiKey, pathKey)
+
+	file = c.get(report.find(`href="([^"]*)"[^>]*>Download JSON`))
+	file.assertLacks(apiKey, pathKey)
+	type response struct{ Output string }
+	type result struct {
+		Outcome            string
+		Recorded, Replayed *response
+	}
+	var decoded struct {
+		Report  replay.Report
+		Results []result
+	}
+	if err := json.Unmarshal([]byte(file.body), &decoded); err != nil || len(decoded.Results) != 5 {
+		t.Fatalf("got error %v, want 5 results:\n%s", err, file.body)
+	}
+	assertEqual(t, "requests", decoded.Report.Requests, 5)
+	assertEqual(t, "changed", decoded.Results[1],
+		result{"changed", &response{"Good day to you"}, &response{"<script>Greetings</script>"}})
+	assertEqual(t, "expired", decoded.Results[4], result{"changed", nil, &response{"That is good by me"}})
+}
+
+// An erasure removes the rows of a replay, and keeps its report.
+func TestReportQuotesNoExchange(t *testing.T) {
+	store, report := compareShops(t)
+	assertEqual(t, "replays", len(store.replays), 1)
+	for name, saved := range store.replays {
+		store.replays[name] = savedReplay{report: saved.report}
+	}
+	store.rows = nil
+
+	c := newClient(t, store)
+	c.get(report.url).assertContains("5 results erased since")
+	for _, path := range []string{"/replays", report.url, report.url + "/download.html", report.url + "/download.json"} {
+		c.get(path).assertLacks("shop-a", "reworded", "euros", "Greetings", "not valid", "id/0", "my-model")
+	}
+}
+
+func TestCompareSendsOnlyTheLatestRequests(t *testing.T) {
+	store := newStore()
+	for n := range 102 {
+		store.rows = append(store.rows, newChat(n, fmt.Sprint(n), "ok"))
+	}
+	modelURL := startModel(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, chatResponse("ok")) })
+	c := newClient(t, store)
+
+	c.get("/compare").assertContains("the latest 100 recorded requests")
+	report := c.get(c.submit("/compare", url.Values{"url": {modelURL}}).find(`url=([^"]*)"`))
+	report.assertContains("my-model → " + strings.TrimPrefix(modelURL, "http://") + ": 0 of 100 changed")
+	assertEqual(t, "oldest", report.rowInputs()[0], "2")
+}
+
+func TestCompareSavesNothingWithoutAResult(t *testing.T) {
+	modelURL := startModel(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	store := newStore(newChat(1, "Why?", "So"))
+	form := url.Values{"url": {modelURL}}
+
+	newClient(t, store).submit("/compare", form).assertContains("no response from 127.0.0.1")
+	newClient(t, store).submit("/compare?service=other", form).assertContains("none of the requests can be replayed")
+	inPod := client{t: t, handler: web.New(web.Options{Store: store, Replays: store})}
+	inPod.submit("/compare", form).assertStatus(http.StatusBadRequest)
+	assertEqual(t, "replays", len(store.replays), 0)
+}
+
+func TestReplayCommandHasTheFilter(t *testing.T) {
+	tests := map[string]string{
+		"http://localhost:9080/compare":                   "",
+		"http://localhost:9999/compare?since=24h":         " --from http://localhost:9999 --since 24h",
+		"http://localhost:9080/compare?conversation_id=c": " --where conversation_id=c",
+		"http://localhost:9080/compare?until=2026-12-21":  " --until 2026-12-20T15:00:00Z",
+		"http://localhost:9080/compare?duration_ms>2000&status!=200&team=it's+$x": " --where 'duration_ms>2000'" +
+			` --where 'status!=200' --where 'team=it'\''s $x'`,
+	}
+	for target, want := range tests {
+		command := newClient(t, newStore()).get(target).find(`<pre id="command"[^>]*>(.*?) <span`)
+		assertEqual(t, target, command, "sidenote replay"+want)
+	}
 }
 
 func TestExchangeThatWasNotReplayed(t *testing.T) {

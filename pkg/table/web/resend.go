@@ -6,12 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/egress"
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -27,10 +24,15 @@ func resendPath(key table.Key) string {
 
 type resendFormView struct {
 	ExchangeURL, DownloadURL string
-	ModelURL, Request, Curl  string
-	// There is no form if any of these is set.
-	SkipReason          string
-	IsTooLong, IsBinary bool
+	// ConversationURL leads to the form for all requests of the conversation. It is empty if there is none.
+	ConversationURL string
+	// There is no form with a SkipReason.
+	SkipReason string
+	Target     targetForm
+	// Request is the text to edit. It is empty if the body can only be sent as it is.
+	Request   string
+	Curl      string
+	IsTooLong bool
 }
 
 // handleResendForm has a page of its own, because that of the exchange would otherwise contain the request twice.
@@ -39,102 +41,95 @@ func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	models, err := s.replays.Models(r.Context())
+	target, err := s.newTargetForm(r, x)
 	if err != nil {
-		return fmt.Errorf("list models: %w", err)
+		return err
 	}
-	modelURL := replay.ModelURL(models, x)
 
-	s.render(w, http.StatusOK, "resend_form.html", resendFormView{
+	view := resendFormView{
 		ExchangeURL: exchangePath(x.Key()),
 		DownloadURL: requestBody(x).URL,
-		ModelURL:    modelURL,
-		Request:     indentJSON(x.Request),
-		Curl:        curlCommand(x, modelURL),
 		SkipReason:  replay.SkipReason(x),
-		IsTooLong:   len(x.Request)+len(x.RequestBinary) > maxTextBytes,
-		IsBinary:    len(x.RequestBinary) > 0,
-	})
+		Target:      target,
+		Request:     editableRequest(x),
+		Curl:        curlCommand(replay.NewRequest(replay.Endpoint{URL: target.base}, x)),
+		IsTooLong:   len(x.RequestBody().Data) > maxTextBytes,
+	}
+	if x.ConversationID != "" {
+		view.ConversationURL = compareConversationURL(x.ConversationID)
+	}
+	s.render(w, http.StatusOK, "resend_form.html", view)
 	return nil
 }
 
-type resendResultView struct {
-	ExchangeURL, TargetURL string
-	Verdict                string
-	Comparison             comparisonView
+// editableRequest returns "" if a text area would change the body: it has one kind of line break, and no NUL.
+func editableRequest(x *table.Exchange) string {
+	text := indentJSON(x.Request)
+	crlfs := strings.Count(text, "\r\n")
+	hasMixedBreaks := strings.Count(text, "\r") != crlfs || crlfs > 0 && strings.Count(text, "\n") != crlfs
+	if len(text) > maxTextBytes || hasMixedBreaks || strings.Contains(text, "\x00") {
+		return ""
+	}
+	return text
 }
 
-// handleResend sends a request as the user has edited it, and compares the response with the recorded one.
-func (s *Server) handleResend(w http.ResponseWriter, r *request) error {
-	recorded, err := r.exchange()
-	if err != nil {
-		return err
+// withEdits returns an exchange whose request is the content of the text area. If the user has not changed that, it has
+// the recorded bytes, and not those that were formatted for reading.
+func withEdits(recorded *table.Exchange, submitted string) *table.Exchange {
+	shown := editableRequest(recorded)
+	// Browsers submit every line break as CRLF.
+	if !strings.Contains(shown, "\r\n") {
+		submitted = strings.ReplaceAll(submitted, "\r\n", "\n")
 	}
-	if reason := replay.SkipReason(recorded); reason != "" {
-		return table.Invalidf("cannot replay the request: %s", reason)
-	}
-	if err := r.ParseForm(); err != nil {
-		return table.Invalidf("cannot read the form, use the curl command instead: %w", err)
-	}
-	target, err := s.parseTarget(r.PostFormValue("url"))
-	if err != nil {
-		return err
+	if shown == "" || submitted == shown {
+		return recorded
 	}
 
 	edited := *recorded
-	// Browsers submit every line break as CRLF.
-	edited.Request = strings.ReplaceAll(r.PostFormValue("request"), "\r\n", "\n")
+	edited.Request = submitted
+	edited.RequestBytes = new(int64(len(submitted)))
+	if edited.RequestJSONBytes != nil {
+		edited.RequestJSONBytes = edited.RequestBytes
+	}
 	edited.DecodeBodies()
+	return &edited
+}
 
-	header := authorizationHeader(r.PostFormValue("api_key"))
-	replayer := replay.New(replay.Options{Target: replay.Endpoint{URL: target, Header: header}})
-	defer replayer.Close()
-	result := replayer.Send(r.Context(), &edited)
-	if result.Replayed.Status == 0 {
-		return fmt.Errorf("%w from %s: %w", errNoResponse, target.Host, result.Failure)
+// handleResend sends a request as the user has edited it. It saves the result as a replay, which has a URL and a
+// download.
+func (s *Server) handleResend(w http.ResponseWriter, r *request) error {
+	target, err := s.parseTarget(r)
+	if err != nil {
+		return err
 	}
 
-	s.render(w, http.StatusOK, "resend_result.html", resendResultView{
-		ExchangeURL: exchangePath(recorded.Key()),
-		TargetURL:   target.Redacted(),
-		Verdict:     describeResult(result),
-		Comparison:  newComparisonView(recorded, result.Replayed),
-	})
+	// The exchange is read while the replay is being saved, so that the table notices an erasure in between.
+	var key table.Key
+	exchanges := func(yield func(*table.Exchange, error) bool) {
+		x, err := submittedExchange(r)
+		if err == nil {
+			key = x.Key()
+		}
+		yield(x, err)
+	}
+	name, err := s.runReplay(r.Context(), &replayJob{target: target, exchanges: exchanges})
+	if err != nil {
+		return err
+	}
+	http.Redirect(w, r.Request, replayResultPath(name, key), http.StatusSeeOther)
 	return nil
 }
 
-func (s *Server) parseTarget(text string) (*url.URL, error) {
-	target, err := egress.ParseBaseURL(text)
+func submittedExchange(r *request) (*table.Exchange, error) {
+	x, err := r.exchange()
 	if err != nil {
-		return nil, table.Invalidf("invalid model URL: %w", err)
+		return nil, err
 	}
-	if !s.allowLoopback && egress.IsLoopback(target.Hostname()) {
-		return nil, table.Invalidf("localhost is the table server's own pod: use the URL of the model's Service")
+	if reason := replay.SkipReason(x); reason != "" {
+		return nil, table.Invalidf("cannot replay the request: %s", reason)
 	}
-	return target, nil
-}
-
-// authorizationHeader sends a key as a bearer token, unless it begins with a scheme of its own.
-func authorizationHeader(apiKey string) http.Header {
-	switch apiKey = strings.TrimSpace(apiKey); {
-	case apiKey == "":
-		return nil
-	case strings.Contains(apiKey, " "):
-		return http.Header{"Authorization": {apiKey}}
-	default:
-		return http.Header{"Authorization": {"Bearer " + apiKey}}
+	if r.PostForm.Has("request") {
+		return withEdits(x, r.PostFormValue("request")), nil
 	}
-}
-
-func describeResult(result replay.Result) string {
-	switch outcome := result.Replayed.Outcome; {
-	case outcome == replay.OutcomeNew || outcome == replay.OutcomeFailed || outcome == replay.OutcomeFailedBefore:
-		return "The outputs cannot be compared, because one is missing."
-	case result.Difference.IsRedacted:
-		return "The outputs cannot be compared, because the recorded one is redacted."
-	case result.Difference.Share > 0:
-		return fmt.Sprintf("%.0f%% of the output changed.", max(100*result.Difference.Share, 1))
-	default:
-		return "The output is the same."
-	}
+	return x, nil
 }

@@ -6,14 +6,19 @@ SPDX-License-Identifier: Apache-2.0
 package web_test
 
 import (
+	"cmp"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
+	"unicode"
 
+	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/web"
 )
@@ -43,7 +48,7 @@ func startRecorder(t *testing.T, response string) (string, <-chan receivedReques
 }
 
 func resend(t *testing.T, x *table.Exchange, form url.Values) page {
-	return newClient(t, newStore(x)).do(http.MethodPost, pathOf(x)+"/resend", form)
+	return newClient(t, newStore(x)).submit(pathOf(x)+"/resend", form)
 }
 
 func TestResendSendsTheEditedRequest(t *testing.T) {
@@ -80,7 +85,7 @@ func TestResendMarksDifferences(t *testing.T) {
 				"It is <del>blue</del>, today.",
 				"It is <ins>grey</ins>, today.",
 			},
-			wantVerdict: "of the output changed",
+			wantVerdict: "The wording changed",
 		},
 		"prediction": {
 			recorded: newExchange(1, "/v1/models/m:predict", `{"instances":[1]}`, `{"predictions":[0.25,0.5]}`),
@@ -91,7 +96,7 @@ func TestResendMarksDifferences(t *testing.T) {
 				"{\n  \"predictions\": [0.25, <del>0.5</del>]\n}",
 				"{\n  \"predictions\": [0.25, <ins>0.75</ins>]\n}",
 			},
-			wantVerdict: "of the output changed",
+			wantVerdict: "A number changed",
 		},
 		"same": {
 			recorded:    newChat(1, "Why?", "So"),
@@ -152,49 +157,161 @@ func TestResendReportsAMissingResponse(t *testing.T) {
 	p.assertContains("no response from 127.0.0.1")
 }
 
-func TestCurlCommandRepeatsTheRequestInAShell(t *testing.T) {
-	modelURL, requests := startRecorder(t, "{}")
-	bodies := map[string]string{
-		"JSON":               `{"instances":[1]}`,
-		"quotes":             `it's '; touch owned; ' "$(touch owned)" \` + "`touch owned`",
-		"file name":          "@/etc/passwd",
-		"here document":      "a\n.\nEND\nb\n",
-		"control characters": "a\x03\x1b[A\rb\x00c",
-		"binary":             "\xff\xfe\x00",
-		"large":              strings.Repeat("0123456789'", 30_000),
+// wireRequest is all that a server can tell about a request.
+type wireRequest struct {
+	Method, Target, Host string
+	Header               http.Header
+	Body                 string
+}
+
+// browserText returns what a browser submits for a text area with this content.
+func browserText(content string) string {
+	return strings.NewReplacer("\r\n", "\r\n", "\r", "\r\n", "\n", "\r\n", "\x00", "\uFFFD").Replace(content)
+}
+
+func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
+	const multipart = "--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\none\ntwo\r\n--b--\r\n"
+	const tensorHeader = `{"inputs":[{"name":"x","shape":[4],"datatype":"UINT8","parameters":{"binary_data_size":4}}]}`
+	tests := map[string]struct {
+		method, path, query, contentType, body string
+		jsonBytes                              *int64
+	}{
+		"compact JSON":       {body: `{"instances":[1,2],"a":{"b":"\u00e9<"}}`},
+		"JSON with CRLF":     {body: "{\r\n\"a\": 1\r\n}\r\n"},
+		"CRLF":               {contentType: "text/csv", body: "a,b\r\n1,2\r\n"},
+		"LF":                 {contentType: "text/csv", body: "\na,b\n1,2\n"},
+		"CR":                 {contentType: "text/csv", body: "a\rb"},
+		"multipart":          {contentType: "multipart/form-data; boundary=b", body: multipart},
+		"binary tensors":     {body: tensorHeader + "\x00\xff\r\n", jsonBytes: new(int64(len(tensorHeader)))},
+		"tensors like text":  {body: tensorHeader + "abcd", jsonBytes: new(int64(len(tensorHeader)))},
+		"NUL":                {contentType: "text/plain", body: "a\x00b"},
+		"control characters": {contentType: "text/plain", body: "a\x03\x1b[A\u0085b"},
+		"quotes":             {contentType: `text/plain; a="it's"`, body: `it's '; false; ' "$(false)" \` + "`false`"},
+		"file name":          {body: "@body"},
+		"here document":      {body: "a\n.\nEND\nb\n"},
+		"query":              {query: "alt=sse&a=%20b+c&d='$HOME'", body: "{}"},
+		"pattern in a query": {query: "a[1-3]={b,c}", body: "{}"},
+		"unusual path":       {path: "/v1/../a%2Fb//it's[1-3]é\u0085", body: "{}"},
+		"PUT":                {method: http.MethodPut, body: "{}"},
+		"GET":                {method: http.MethodGet},
+		"GET with a body":    {method: http.MethodGet, body: "{}"},
+		"HEAD":               {method: http.MethodHead},
+		"POST without body":  {},
+		"above one argument": {body: strings.Repeat("0123456789'", 15_000)},
+		"above one page":     {body: strings.Repeat("0123456789\r\n", 100_000)},
 	}
-	for name, body := range bodies {
+
+	requests := make(chan wireRequest, 1)
+	modelURL := startModel(t, func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		requests <- wireRequest{r.Method, r.RequestURI, r.Host, r.Header, string(body)}
+	})
+	received := func(t *testing.T) wireRequest {
+		t.Helper()
+		if len(requests) != 1 {
+			t.Fatal("the server has received no request")
+		}
+		return <-requests
+	}
+	// The recorded paths have /v1 too.
+	base, err := url.Parse(modelURL + "/v1")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			x := newExchange(1, "/v1/a%20b/it's[1-3]", body, "")
-			x.RequestType = "text/plain; charset=utf-8"
+			x := newExchange(1, cmp.Or(tc.path, "/v1/predict"), tc.body, "")
+			x.Method, x.Query, x.RequestType = cmp.Or(tc.method, http.MethodPost), tc.query, tc.contentType
+			x.RequestJSONBytes = tc.jsonBytes
+			x.SetRequestBody([]byte(tc.body))
 			store := newStore(x)
-			store.models = []table.Model{{Namespace: x.Namespace, Source: x.Source, AgentURL: modelURL}}
-			command := newClient(t, store).get(pathOf(x) + "/resend").find(curlPattern)
+			store.models = []table.Model{{Namespace: x.Namespace, Source: x.Source, AgentURL: base.String()}}
+			c := newClient(t, store)
+
+			replayer := replay.New(replay.Options{Target: replay.Endpoint{URL: base}})
+			defer replayer.Close()
+			replayer.Send(t.Context(), x)
+			want := received(t)
+			assertEqual(t, "body of the replay", want.Body, tc.body)
+			assertEqual(t, "target of the replay", want.Target, strings.TrimSuffix(x.Path+"?"+x.Query, "?"))
+			assertEqual(t, "tensor header", want.Header["Inference-Header-Content-Length"] != nil, tc.jsonBytes != nil)
+
+			p := c.get(pathOf(x) + "/resend")
+			form := url.Values{"url": {p.find(`name="url"[^>]*value="([^"]*)"`)}}
+			for _, content := range p.findAll(`<textarea[^>]*>\n(.*?)</textarea>`) {
+				form.Set("request", browserText(content))
+			}
+			c.do(http.MethodPost, pathOf(x)+"/resend", form).assertStatus(http.StatusSeeOther)
+			assertEqual(t, "request of the form", received(t), want)
 
 			shell := exec.CommandContext(t.Context(), "sh")
 			shell.Dir = t.TempDir()
-			shell.Stdin = strings.NewReader(command)
-			if output, err := shell.CombinedOutput(); err != nil || len(requests) != 1 {
-				t.Fatalf("got %d requests and error %v: %s\n%.300s", len(requests), err, output, command)
+			shell.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + shell.Dir}
+			if download := p.find(`href="([^"]*)">download the request`); download != "" {
+				if err := os.WriteFile(filepath.Join(shell.Dir, "body"), []byte(c.get(download).body), 0o600); err != nil {
+					t.Fatal(err)
+				}
 			}
-			want := receivedRequest{Path: "/v1/a b/it's[1-3]", ContentType: x.RequestType, Body: body}
-			assertEqual(t, "request", <-requests, want)
+			command := p.find(curlPattern)
+			if strings.ContainsFunc(command, func(r rune) bool { return unicode.IsControl(r) && r != '\n' }) {
+				t.Errorf("the command has a control character: %.300q", command)
+			}
+			shell.Stdin = strings.NewReader(command)
+			if output, err := shell.CombinedOutput(); err != nil {
+				t.Fatalf("%.300s\n%v: %s", command, err, output)
+			}
+			assertEqual(t, "request of curl", received(t), want)
 		})
 	}
+}
+
+func TestEditKeepsTheLineBreaks(t *testing.T) {
+	modelURL, requests := startRecorder(t, "{}")
+	for recorded, want := range map[string]string{"a\r\nb": "a\r\nc", "a\nb": "a\nc"} {
+		resend(t, newExchange(1, "/predict", recorded, "{}"), url.Values{"url": {modelURL}, "request": {"a\r\nc"}}).
+			assertContains("The request was edited")
+		assertEqual(t, "body", (<-requests).Body, want)
+	}
+}
+
+func TestToolCallsAreComparedByTheirArguments(t *testing.T) {
+	response := func(calls ...string) string {
+		for i, call := range calls {
+			name, arguments, _ := strings.Cut(call, " ")
+			calls[i] = `{"function":{"name":"` + name + `","arguments":` + quoteJSON(arguments) + `}}`
+		}
+		return `{"choices":[{"message":{"tool_calls":[` + strings.Join(calls, ",") + `]}}]}`
+	}
+	const request = `{"model":"a","messages":[{"role":"user","content":"Refund it"},` +
+		`{"role":"assistant","tool_calls":[{"id":"1","function":{"name":"price","arguments":"{}"}}]},` +
+		`{"role":"tool","tool_call_id":"1","content":"4990 cents"}]}`
+	x := newExchange(1, chatPath, request,
+		response(`refund {"order":"7","amount":499.0}`, `log {"n":1}`, `log {"n":2}`, `email {"to":"x"}`))
+	modelURL, requests := startRecorder(t,
+		response(`log {"n":2}`, `log {"n":1}`, `refund {"amount":49.9,"order":"7"}`, `call {broken`))
+
+	p := resend(t, x, url.Values{"url": {modelURL}, "model": {"b"}})
+	assertEqual(t, "body", (<-requests).Body, strings.Replace(request, `"a"`, `"b"`, 1))
+	p.assertContains("→ b: 1 of 1 changed", "A tool call changed.", "<dt>Result</dt><dd>4990 cents</dd>")
+	assertEqual(t, "deleted", p.findAll(`<del>(.*?)</del>`), []string{"499.0", "email", `"x"`})
+	assertEqual(t, "inserted", p.findAll(`<ins>(.*?)</ins>`), []string{"49.9", "call", "{broken"})
 }
 
 func TestModelURL(t *testing.T) {
 	models := []table.Model{
 		{Namespace: "dev", Source: "running", AgentURL: "http://localhost:8080"},
+		{Namespace: "dev", Source: "known", AgentURL: "http://localhost:8081", ServerURLs: []string{"http://localhost:8000"}},
 		{Namespace: "dev", Source: "stopped", ServerURLs: []string{"http://localhost:11434"}},
 	}
 	tests := []struct{ source, namespace, path, want string }{
 		{"running", "dev", "/v1", "http://localhost:8080/v1"},
 		{"running", "team-a", "/v1", "http://running.team-a.svc/v1"},
+		{"known", "dev", "/v1", "http://localhost:8000/v1"},
 		{"stopped", "dev", "/v1", "http://stopped.dev.svc/v1"},
-		{"http://localhost:9081/", "team-a", "", "http://my-model.team-a.svc"},
+		{"http://localhost:9081/", "team-a", "", "http://my-model.team-a.svc/"},
 		// A sender cannot name a host outside the cluster.
-		{"other", "example", "@other.example/", "http://other.example.svc"},
+		{"other", "example", "@other.example/", "http://other.example.svc/"},
 		{"other.example:80?", "team-a", "/v1", "http://my-model/v1"},
 		{"my-model", "other.example#", "/v1", "http://my-model/v1"},
 	}
@@ -204,6 +321,6 @@ func TestModelURL(t *testing.T) {
 		store := newStore(x)
 		store.models = models
 		command := newClient(t, store).get(pathOf(x) + "/resend").find(curlPattern)
-		assertEqual(t, "command", command, "curl '"+tc.want+"' -H 'Content-Type: application/json'")
+		assertEqual(t, "command", command, "curl '"+tc.want+"' -X 'POST' -H 'Accept:' -H 'Content-Length: 0' -H 'User-Agent:'")
 	}
 }

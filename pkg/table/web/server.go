@@ -23,6 +23,7 @@ import (
 	"errors"
 	"html/template"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -70,6 +71,8 @@ type Server struct {
 	replays       table.ReplayStore
 	verifier      table.Verifier
 	allowLoopback bool
+	// isComparing is true while a replay that was started from a filter runs.
+	isComparing atomic.Bool
 }
 
 // New returns the operator's UI, which shows all exchanges, replays and completeness, and can send requests again.
@@ -82,6 +85,7 @@ func New(options Options) *Server {
 	s.allowLoopback = options.AllowLoopback
 
 	s.registerResendRoutes()
+	s.registerCompareRoutes()
 	s.registerReplayRoutes()
 	s.registerCompletenessRoutes()
 	if s.verifier != nil {

@@ -72,7 +72,7 @@ func TestExchangePagesAreProportionalToTheBodies(t *testing.T) {
 				assertProportional(t, 2*len(body), func() page { return c.get(target) })
 			}
 			assertProportional(t, 2*len(body), func() page {
-				return c.do(http.MethodPost, path+"/resend", url.Values{"url": {echoURL}, "request": {body}})
+				return c.submit(path+"/resend", url.Values{"url": {echoURL}, "request": {body}})
 			})
 		})
 	}

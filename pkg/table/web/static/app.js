@@ -153,6 +153,17 @@ function setUpShortcuts(searchBox) {
   });
 }
 
+// The command below a form sends to the same model as the form. The API key never becomes part of it.
+function setUpCommand(form, targetArguments) {
+  const quote = (text) => (/^\w[\w./:=@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+  form.addEventListener("input", ({ target }) => {
+    if (target.name === "api_key") return;
+    const model = form.elements.model?.value.trim();
+    const url = form.elements.url.value.trim();
+    targetArguments.textContent = `--to ${quote(url)}` + (model ? ` --as-model ${quote(model)}` : "");
+  });
+}
+
 function main() {
   setUpCopyButtons();
   setUpLocalTimes();
@@ -163,6 +174,9 @@ function main() {
     setUpFilter(filterForm);
     setUpShortcuts(filterForm.querySelector("[type=search]"));
   }
+  const targetForm = document.querySelector("form.resend");
+  const targetArguments = document.getElementById("target-arguments");
+  if (targetForm && targetArguments) setUpCommand(targetForm, targetArguments);
   const liveIndicator = document.querySelector(".live");
   if (liveIndicator) setUpPolling(liveIndicator);
 }

@@ -1,0 +1,243 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+)
+
+func (s *Server) registerCompareRoutes() {
+	s.handle("GET "+comparePath, s.handleCompareForm)
+	s.handle("POST "+comparePath, s.handleCompare)
+}
+
+const (
+	// comparePath replays the exchanges that the filter in its URL selects.
+	comparePath = "/compare"
+	// maxComparedRequests bounds a replay that a browser waits for.
+	maxComparedRequests = 100
+)
+
+func compareConversationURL(id string) string {
+	return comparePath + "?" + url.Values{table.ConversationIDColumn.Name: {id}}.Encode()
+}
+
+type compareFormView struct {
+	Back link
+	// Requests is how many exchanges the form selects, and HasMore whether the filter selects older ones too.
+	Requests int
+	HasMore  bool
+	// Target is nil if none of them can be replayed, for the SkipReason if there are any.
+	Target     *targetForm
+	SkipReason string
+	// Command is followed by the Arguments that name the target.
+	Command, Arguments string
+}
+
+func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
+	latest, err := selectLatest(r)
+	if err != nil {
+		return err
+	}
+	view := compareFormView{
+		Back:      link{Label: "All requests", URL: r.filter.url("/")},
+		Requests:  latest.count,
+		HasMore:   latest.hasMore,
+		Command:   replayCommand(r),
+		Arguments: "--to http://new-model",
+	}
+	if id := r.filter.Where[table.ConversationIDColumn.Name]; id != "" {
+		view.Back = link{Label: "Conversation", URL: conversationPath(id)}
+	}
+
+	query := table.Query{Filter: latest.filter, SkipPending: true, Limit: maxComparedRequests}
+	for x, err := range r.querier.Select(r.Context(), query) {
+		if err != nil {
+			return err
+		}
+		if view.SkipReason = replay.SkipReason(x); view.SkipReason != "" {
+			continue
+		}
+		target, err := s.newTargetForm(r, x)
+		if err != nil {
+			return err
+		}
+		view.Target = &target
+		if target.NamesModel {
+			view.Arguments = "--to " + shellWord(target.URL) + " --as-model " + placeholderModel
+		}
+		break
+	}
+	s.render(w, http.StatusOK, "compare_form.html", view)
+	return nil
+}
+
+// latestExchanges are the last maxComparedRequests exchanges of a filter.
+type latestExchanges struct {
+	// filter selects only them, unless several have the same time.
+	filter  table.Filter
+	count   int
+	hasMore bool
+}
+
+func selectLatest(r *request) (latestExchanges, error) {
+	latest := latestExchanges{filter: r.filter.Filter}
+	query := table.Query{Filter: r.filter.Filter, SkipPending: true, Projection: table.ShortColumns}
+	for x, err := range r.querier.Select(r.Context(), query) {
+		if err != nil {
+			return latestExchanges{}, err
+		}
+		if latest.count == maxComparedRequests {
+			latest.hasMore = true
+			break
+		}
+		if latest.count == 0 {
+			latest.filter.Until = (x.Time + 1).Time()
+		}
+		latest.filter.Since = x.Time.Time()
+		latest.count++
+	}
+	return latest, nil
+}
+
+// replayCommand returns the command that replays the exchanges of the request's filter, without its target. It has no
+// token, which the command finds by itself on the server's machine.
+func replayCommand(r *request) string {
+	words := []string{"sidenote", "replay"}
+	if r.Host != fmt.Sprint("localhost:", access.DefaultPort) && r.Host != fmt.Sprint("127.0.0.1:", access.DefaultPort) {
+		scheme := "http://"
+		if r.Header.Get("X-Forwarded-Proto") == "https" {
+			scheme = "https://"
+		}
+		words = append(words, "--from", shellWord(scheme+r.Host))
+	}
+
+	comparesTime := slices.ContainsFunc(slices.Collect(maps.Keys(r.filter.parameters)), func(name string) bool {
+		return strings.HasPrefix(name, table.TimeColumn.Name)
+	})
+	parameters := r.filter.Values()
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		for _, value := range parameters[name] {
+			switch {
+			case name == table.SinceParameter || name == table.UntilParameter:
+				// A duration stays relative. A date does not, because the terminal may be in another time zone.
+				if written := r.filter.parameters.Get(name); relativeTime.MatchString(written) && !comparesTime {
+					value = written
+				}
+				words = append(words, "--"+name, shellWord(value))
+			case table.IsComparisonParameter(name):
+				words = append(words, "--where", shellWord(table.ParameterComparison(name, value).String()))
+			default:
+				words = append(words, "--where", shellWord(name+"="+value))
+			}
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+var (
+	relativeTime = regexp.MustCompile(`^\d+[smhd]$`)
+	// plainWord matches what no shell treats specially. app.js has the same pattern.
+	plainWord = regexp.MustCompile(`^\w[\w./:=@-]*$`)
+)
+
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return shellQuote(text)
+}
+
+type compareProgressView struct {
+	Done, Total int
+}
+
+type compareEndView struct {
+	ReplayURL, Error string
+	FormURL          string
+}
+
+// handleCompare replays the latest exchanges of a filter, and writes its page as the results arrive. The replay ends
+// with the request, so closing the page cancels it.
+func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
+	target, err := s.parseTarget(r)
+	if err != nil {
+		return err
+	}
+	latest, err := selectLatest(r)
+	if err != nil {
+		return err
+	}
+	if !s.isComparing.CompareAndSwap(false, true) {
+		return fmt.Errorf("%w: another comparison is running", table.ErrConflict)
+	}
+	defer s.isComparing.Store(false)
+
+	write := func(templateName string, view any) {
+		if err := s.templates.ExecuteTemplate(w, templateName, view); err != nil {
+			s.logger.Warn("failed to render a web UI page", zap.String("template", templateName), zap.Error(err))
+		}
+		_ = http.NewResponseController(w).Flush() // Without it, the page only appears later.
+	}
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	progress := compareProgressView{Total: latest.count}
+	write("compare-start", progress)
+
+	job := &replayJob{target: target}
+	job.exchanges = replayableExchanges(r.Context(), r.querier, latest.filter, &job.report)
+	job.onResult = func() {
+		summary := job.report.Summary()
+		progress.Done = summary.Requests
+		for _, count := range summary.Skipped {
+			progress.Done += count
+		}
+		write("compare-progress", progress)
+	}
+
+	end := compareEndView{FormURL: r.filter.url(comparePath)}
+	if name, err := s.runReplay(r.Context(), job); err != nil {
+		s.logError(err)
+		end.Error = err.Error()
+	} else {
+		end.ReplayURL = replayPath(name)
+	}
+	write("compare-end", end)
+	return nil
+}
+
+// replayableExchanges yields the oldest first, and counts the others in the report.
+func replayableExchanges(
+	ctx context.Context, querier table.Querier, filter table.Filter, report *replay.ReportBuilder,
+) iter.Seq2[*table.Exchange, error] {
+	query := table.Query{Filter: filter, OldestFirst: true, SkipPending: true, Limit: maxComparedRequests}
+	return func(yield func(*table.Exchange, error) bool) {
+		for x, err := range querier.Select(ctx, query) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if reason := replay.SkipReason(x); reason != "" {
+				report.Skip(reason)
+			} else if !yield(x, nil) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,142 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/rivo/uniseg"
+	"github.com/sergi/go-diff/diffmatchpatch"
+)
+
+// diffSpan is a part of two texts. Only one of its fields is set.
+type diffSpan struct {
+	Equal, Deleted, Inserted string
+}
+
+// differ compares the texts of one result. The first ones use up its budgets, so begin with the most important.
+type differ struct {
+	remainingBytes int
+	// deadline is when it settles for less exact results.
+	deadline    time.Time
+	isTruncated bool
+}
+
+func newDiffer(maxBytes int, maxTime time.Duration) *differ {
+	return &differ{remainingBytes: maxBytes, deadline: time.Now().Add(maxTime)}
+}
+
+// take returns as much of a text as the page has room for, and at most maxBytes.
+func (d *differ) take(text string, maxBytes int) string {
+	maxBytes = min(maxBytes, d.remainingBytes)
+	d.isTruncated = d.isTruncated || len(text) > maxBytes
+	d.remainingBytes -= min(len(text), maxBytes)
+	return strings.Clone(truncate(text, maxBytes)) // The text may be part of a large body.
+}
+
+// compare compares two texts word by word. Each gets at most a third of the remaining bytes.
+func (d *differ) compare(before, after string) []diffSpan {
+	// The library compares runes, so each word becomes one. This many bytes have fewer words than there are runes below
+	// the surrogates.
+	const maxComparedBytes = 0xD800
+
+	maxBytes := d.remainingBytes / 3
+	before, after = d.take(indentJSON(before), maxBytes), d.take(indentJSON(after), maxBytes)
+	if before == after {
+		return []diffSpan{{Equal: after}}
+	}
+	timeout := time.Until(d.deadline)
+	if len(before)+len(after) <= maxComparedBytes && timeout > 0 {
+		return diffWords(before, after, timeout)
+	}
+
+	prefix, suffix := commonEnds(before, after)
+	before, after = before[len(prefix):len(before)-len(suffix)], after[len(prefix):len(after)-len(suffix)]
+	return []diffSpan{{Equal: prefix}, {Deleted: before}, {Inserted: after}, {Equal: suffix}}
+}
+
+// commonEnds returns the whole runes with which two texts both begin, and those with which their rests both end.
+func commonEnds(a, b string) (prefix, suffix string) {
+	shorter := min(len(a), len(b))
+	start := 0
+	for start < shorter && a[start] == b[start] {
+		start++
+	}
+	for start > 0 && start < len(a) && !utf8.RuneStart(a[start]) {
+		start--
+	}
+	length := 0
+	for start+length < shorter && a[len(a)-1-length] == b[len(b)-1-length] {
+		length++
+	}
+	for length > 0 && !utf8.RuneStart(a[len(a)-length]) {
+		length--
+	}
+	return a[:start], a[len(a)-length:]
+}
+
+func diffWords(before, after string, timeout time.Duration) []diffSpan {
+	library := diffmatchpatch.New()
+	library.DiffTimeout = timeout
+	words := wordTable{codes: make(map[string]rune)}
+	diffs := library.DiffMainRunes(words.encode(before), words.encode(after), false)
+
+	var spans []diffSpan
+	for _, diff := range library.DiffCleanupSemantic(diffs) {
+		switch text := words.decode(diff.Text); diff.Type {
+		case diffmatchpatch.DiffEqual:
+			spans = append(spans, diffSpan{Equal: text})
+		case diffmatchpatch.DiffDelete:
+			spans = append(spans, diffSpan{Deleted: text})
+		case diffmatchpatch.DiffInsert:
+			spans = append(spans, diffSpan{Inserted: text})
+		}
+	}
+	return spans
+}
+
+// splitSpans returns the two texts of a comparison. Either is nil if it is empty.
+func splitSpans(spans []diffSpan) (before, after []diffSpan) {
+	for _, span := range spans {
+		if span.Equal != "" || span.Deleted != "" {
+			before = append(before, span)
+		}
+		if span.Equal != "" || span.Inserted != "" {
+			after = append(after, span)
+		}
+	}
+	return before, after
+}
+
+// wordTable assigns a rune to each distinct word. By Unicode's rules, spaces and punctuation are words too.
+type wordTable struct {
+	codes map[string]rune
+	words []string
+}
+
+func (t *wordTable) encode(text string) []rune {
+	var encoded []rune
+	for state := -1; text != ""; {
+		var word string
+		word, text, state = uniseg.FirstWordInString(text, state)
+		if _, isKnown := t.codes[word]; !isKnown {
+			t.codes[word] = rune(len(t.words))
+			t.words = append(t.words, word)
+		}
+		encoded = append(encoded, t.codes[word])
+	}
+	return encoded
+}
+
+func (t *wordTable) decode(encoded string) string {
+	var text strings.Builder
+	for _, code := range encoded {
+		text.WriteString(t.words[code])
+	}
+	return text.String()
+}

@@ -1,0 +1,219 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// An HTML file is for reading, and must fit into an email. The JSON has all results.
+const (
+	maxDownloadResults     = 200
+	maxDownloadBytes       = 8 << 20
+	maxDownloadResultBytes = 300 << 10
+	downloadDiffTime       = 200 * time.Millisecond
+)
+
+func (s *savedReplay) fileName(extension string) string {
+	return "replay-" + truncate(s.From, 50) + "-to-" + truncate(s.To, 50) + extension
+}
+
+type replayDownloadView struct {
+	reportView
+	// Results has the worst first. Omitted is the number of further ones.
+	Results []downloadedResult
+	Omitted int
+}
+
+type downloadedResult struct {
+	Summary    resultSummary
+	Comparison comparisonView
+	IsOpen     bool
+}
+
+func (s *Server) handleReplayHTML(w http.ResponseWriter, r *request) error {
+	saved, err := s.openReplay(r, r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	window, err := saved.window(r.Context(), "", nil, maxDownloadResults)
+	if err != nil {
+		return err
+	}
+	if len(window.unreadable) > 0 {
+		return window.unreadable[0]
+	}
+
+	view := replayDownloadView{reportView: reportView{
+		savedReplay: saved,
+		Metrics:     newReplayMetrics(saved.Report),
+		Erased:      max(saved.Report.Requests-window.after, 0),
+	}}
+	size := 0
+	for pair, err := range saved.results(r.Context(), window.next, true) {
+		if err != nil {
+			return err
+		}
+		d := newDiffer(maxDownloadResultBytes, downloadDiffTime)
+		view.Results = append(view.Results, downloadedResult{
+			Summary:    saved.summarize(pair),
+			Comparison: newComparisonView(pair.recorded, pair.replayed, d),
+			IsOpen:     len(view.Results) == 0 || pair.replayed.Outcome != replay.OutcomeSame,
+		})
+		if size += maxDownloadResultBytes - d.remainingBytes; size > maxDownloadBytes {
+			break
+		}
+	}
+	view.Omitted = window.after - len(view.Results)
+	s.renderDownload(w, saved.fileName(".html"), "replay_download.html", view)
+	return nil
+}
+
+// resultJSON is an element of "results" in the JSON of a replay.
+type resultJSON struct {
+	Time          table.Timestamp `json:"time"`
+	CorrelationID string          `json:"correlation_id"`
+	Path          string          `json:"path,omitempty"`
+	Outcome       string          `json:"outcome"`
+	ChangeKind    string          `json:"change_kind,omitempty"`
+	ChangePPM     int64           `json:"change_ppm,omitempty"`
+	Input         string          `json:"input"`
+	// Recorded is nil if the table no longer has the exchange.
+	Recorded *responseJSON `json:"recorded"`
+	Replayed *responseJSON `json:"replayed"`
+}
+
+type responseJSON struct {
+	Model        string `json:"model,omitempty"`
+	Status       int64  `json:"status,omitempty"`
+	DurationMS   *int64 `json:"duration_ms,omitempty"`
+	InputTokens  *int64 `json:"input_tokens,omitempty"`
+	OutputTokens *int64 `json:"output_tokens,omitempty"`
+	Output       string `json:"output"`
+}
+
+func newResultJSON(pair resultPair) resultJSON {
+	newResponse := func(x *table.Exchange) *responseJSON {
+		if x == nil {
+			return nil
+		}
+		return &responseJSON{
+			Model: x.Model, Status: x.Status, DurationMS: x.DurationMS,
+			InputTokens: x.InputTokens, OutputTokens: x.OutputTokens, Output: x.Output,
+		}
+	}
+	x := pair.replayed
+	return resultJSON{
+		Time: x.Time, CorrelationID: x.CorrelationID, Path: x.Path,
+		Outcome: x.Outcome, ChangeKind: x.ChangeKind, ChangePPM: x.ChangePPM,
+		Input: x.Input, Recorded: newResponse(pair.recorded), Replayed: newResponse(x),
+	}
+}
+
+// handleReplayJSON streams all results, in the order of their requests.
+func (s *Server) handleReplayJSON(w http.ResponseWriter, r *request) error {
+	saved, err := s.openReplay(r, r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	setAttachment(w, "application/json", saved.fileName(".json"))
+	if err := writeReplayJSON(r.Context(), w, saved); err != nil {
+		s.logError(err)
+		// The browser must not keep a part of the file as if it were the whole.
+		panic(http.ErrAbortHandler)
+	}
+	return nil
+}
+
+func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error {
+	// A bufio.Writer keeps its first error for Flush.
+	output := bufio.NewWriter(w)
+	write := func(prefix string, value any) error {
+		encoded, err := json.Marshal(value)
+		if err != nil {
+			return fmt.Errorf("encode replay %s: %w", saved.Name, err)
+		}
+		_, _ = output.WriteString(prefix)
+		_, _ = output.Write(encoded)
+		return nil
+	}
+
+	report := *saved.Report
+	if report.Interrupted != "" {
+		report.Interrupted = "interrupted" // The error can name the table's server and files.
+	}
+	if err := write(`{"title":`, saved.Title()); err != nil {
+		return err
+	}
+	if err := write(",\n\"report\":", report); err != nil {
+		return err
+	}
+	_, _ = output.WriteString(",\n\"results\":[")
+	separator := "\n"
+	for pair, err := range saved.allResults(ctx) {
+		if err != nil {
+			return err
+		}
+		if err := write(separator, newResultJSON(pair)); err != nil {
+			return err
+		}
+		separator = ",\n"
+	}
+	_, _ = output.WriteString("\n]}\n")
+	return output.Flush()
+}
+
+// allResults yields the results without their bodies, the oldest first. It reads the recorded exchanges alongside, which
+// takes one query instead of one for each.
+func (s *savedReplay) allResults(ctx context.Context) iter.Seq2[resultPair, error] {
+	query := table.Query{OldestFirst: true, Projection: table.WithoutBodies}
+	return func(yield func(resultPair, error) bool) {
+		oldest, err := first(s.store.SelectReplay(ctx, s.Name, query))
+		if err != nil {
+			yield(resultPair{}, err)
+			return
+		}
+		since := query
+		if oldest != nil {
+			since.Filter.Since = oldest.Time.Time()
+		}
+		next, stop := iter.Pull2(s.recorded.Select(ctx, since))
+		defer stop()
+
+		var recorded *table.Exchange
+		hasMore := true
+		for replayed, err := range s.store.SelectReplay(ctx, s.Name, query) {
+			for err == nil && hasMore && (recorded == nil || recorded.Key().Compare(replayed.Key()) < 0) {
+				recorded, err, hasMore = next()
+				if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+					err = nil
+				}
+			}
+			if err != nil {
+				yield(resultPair{}, err)
+				return
+			}
+
+			pair := resultPair{replayed: replayed}
+			if recorded != nil && recorded.Key() == replayed.Key() {
+				pair.recorded = recorded
+			}
+			if !yield(pair, nil) {
+				return
+			}
+		}
+	}
+}
