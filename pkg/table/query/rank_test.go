@@ -74,6 +74,8 @@ func TestLongSortLosesNoRowBetweenPasses(t *testing.T) {
 func TestSortContinuesAfterAnErasure(t *testing.T) {
 	for _, isPurged := range []bool{false, true} {
 		s, engine := newStorage(t, timedFiles(2, 100)...)
+		// The erased rows are not the first of their file, so the old row numbers would select others.
+		slices.Reverse(s.files[1].rows)
 		returned := 0
 		got := must(selectIDs(t.Context(), engine, table.Query{Sort: slowestFirst, Limit: 150}, func() {
 			if returned++; returned == 10 {
