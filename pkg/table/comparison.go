@@ -104,7 +104,8 @@ func ParameterComparison(name, value string) Comparison {
 	return splitComparison(name + "=" + value)
 }
 
-// holds reports whether an operator other than NotEqual accepts the result of comparing a stored value with its operand.
+// holds reports whether the operator accepts the result of comparing a stored value with its operand. It takes NotEqual
+// for Equal, because that condition is negated as a whole.
 func (o Operator) holds(order int) bool {
 	switch o {
 	case Less:

@@ -154,7 +154,8 @@ func TestSplitSearch(t *testing.T) {
 		{`my status!=200 "two  words" duration_ms > 5`, `status!=200|duration_ms>5`, `my "two  words"`},
 		{`outcome="failed before" team!=“a b” path="a\"b"`, `outcome=failed before|team!=a b|path=a"b`, ``},
 		{`"status=200" "a status=200 b`, ``, `"status=200" "a status=200 b`},
-		{`<div> a<b x = 5 a->b abc== KEY=1 http://a/?b=c status=`, ``, `<div> a<b x = 5 a->b abc== KEY=1 http://a/?b=c status=`},
+		{`<div> a<b x = 5 a->b abc==`, ``, `<div> a<b x = 5 a->b abc==`},
+		{`KEY=1 http://a/?b=c status=`, ``, `KEY=1 http://a/?b=c status=`},
 		{`duraton_ms>5 since=1h search=a`, `duraton_ms>5|since=1h`, `search=a`},
 		{"team=\"\\u00a0a\" \xff\u00a0", "team=\u00a0a", "\xff"},
 	}

@@ -41,7 +41,8 @@ func TestComparingAndSorting(t *testing.T) {
 	assertRows("9000 3000 2500")
 
 	// Typing keeps the order, and choosing an order keeps the conditions.
-	evaluate[bool](b, `const box = document.querySelector("[type=search]"); box.value += " status!=201"; box.focus(); true`)
+	evaluate[bool](b, `const box = document.querySelector("[type=search]");
+		box.value += " status!=201"; box.focus(); true`)
 	b.loadPage(chromedp.KeyEvent(kb.Enter))
 	assertRows("9000 3000")
 	b.run(chromedp.Click(sortMenu + `/summary`))

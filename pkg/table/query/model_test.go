@@ -122,7 +122,7 @@ func comparing(conditions ...string) table.Filter {
 
 // sortTexts give each value of a row as a text that has its order, or "" for NULL.
 var sortTexts = map[string]func(*table.Exchange) string{
-	"time":            func(x *table.Exchange) string { return x.Key().Time.Time().Format(time.DateTime) + x.CorrelationID },
+	"time":            func(x *table.Exchange) string { return fmt.Sprint(x.Time, x.CorrelationID) },
 	"conversation_id": func(x *table.Exchange) string { return x.ConversationID },
 	"duration_ms":     func(x *table.Exchange) string { return formatSum(x.DurationMS) },
 	"total_tokens":    func(x *table.Exchange) string { return formatSum(x.InputTokens, x.OutputTokens) },
