@@ -105,7 +105,7 @@ func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet) (int, error
 	if m.search == nil {
 		return 0, nil
 	}
-	rows, err := m.selectWithoutWords(ctx, set, AllRows(set))
+	rows, err := m.SelectWithoutWords(ctx, set, AllRows(set))
 	if err != nil || len(rows) == 0 {
 		return 0, err
 	}

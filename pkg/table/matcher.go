@@ -65,11 +65,7 @@ func Compile(filter Filter) (*Matcher, error) {
 	if m.search, err = NewSearch(filter); err != nil {
 		return nil, err
 	}
-	if m.search != nil {
-		for _, term := range m.search.terms {
-			m.conditions = append(m.conditions, condition{columns: searchedColumns, newPredicate: term.newPredicate})
-		}
-	}
+	m.conditions = append(m.conditions, m.search.conditions()...)
 	return m, nil
 }
 
@@ -78,9 +74,9 @@ func (m *Matcher) Filter() Filter {
 	return m.filter
 }
 
-// selectWithoutWords is Select for the other conditions of a filter that has words.
-func (m *Matcher) selectWithoutWords(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
-	others := Matcher{conditions: m.conditions[:len(m.conditions)-len(m.search.terms)]}
+// SelectWithoutWords is Select for the conditions other than Text and Search.
+func (m *Matcher) SelectWithoutWords(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+	others := Matcher{conditions: m.conditions[:len(m.conditions)-len(m.search.conditions())]}
 	return others.Select(ctx, set, rows)
 }
 

@@ -39,6 +39,17 @@ func (s scopedQuerier) Select(ctx context.Context, query Query) iter.Seq2[*Excha
 	}
 }
 
+func (s scopedQuerier) Search(ctx context.Context, query SearchQuery) iter.Seq2[Hit, error] {
+	query.Filter = s.restrict(query.Filter)
+	return func(yield func(Hit, error) bool) {
+		for hit, err := range s.inner.Search(ctx, query) {
+			if !yield(hit, hideDetails(err)) {
+				return
+			}
+		}
+	}
+}
+
 func (s scopedQuerier) Count(ctx context.Context, filter Filter) (Count, error) {
 	count, err := s.inner.Count(ctx, s.restrict(filter))
 	count.Unreadable = hideFiles(count.Unreadable)

@@ -88,6 +88,22 @@ func (s *Search) OccursIn(text string) bool {
 	return s != nil && slices.ContainsFunc(s.terms, func(term *textSearch) bool { return term.phrase.occursIn(text) })
 }
 
+// Matches reports whether an exchange has all of the words and phrases.
+func (s *Search) Matches(x *Exchange) bool {
+	return (&Matcher{conditions: s.conditions()}).Matches(x)
+}
+
+func (s *Search) conditions() []condition {
+	if s == nil {
+		return nil
+	}
+	var conditions []condition
+	for _, term := range s.terms {
+		conditions = append(conditions, condition{columns: searchedColumns, newPredicate: term.newPredicate})
+	}
+	return conditions
+}
+
 // Find returns where the words and phrases occur in a text, up to 1000 times each. The ranges are in ascending order,
 // and do not overlap.
 func (s *Search) Find(text string) []Range {

@@ -19,6 +19,9 @@ type Querier interface {
 	// Select returns the matching exchanges, and reads them as the caller asks for more. The sequence continues after an
 	// [UnreadableError], and ends with any other error.
 	Select(ctx context.Context, query Query) iter.Seq2[*Exchange, error]
+	// Search is Select for a person who looks for words. It says where each exchange has them, and omits the turns of a
+	// conversation that only resend them: see [Hit]. All other methods count those turns too.
+	Search(ctx context.Context, query SearchQuery) iter.Seq2[Hit, error]
 	// Count returns the number of matching exchanges.
 	Count(ctx context.Context, filter Filter) (Count, error)
 	// Conversations groups the matching exchanges by conversation, and returns one page of the groups.
@@ -58,6 +61,45 @@ type Query struct {
 	Projection  Projection
 	// Limit is the maximum number of exchanges. Zero means no limit.
 	Limit int
+}
+
+// SearchQuery is the argument of [Querier.Search]. Its Limit counts hits.
+type SearchQuery struct {
+	Query
+	// IncludeResent makes every matching exchange a hit.
+	IncludeResent bool
+}
+
+// Hit is a result of [Querier.Search]. Of the turns of a conversation that match the whole filter, the first is a hit,
+// and so is each that has the words anew: see [Matcher.SelectResent]. For a filter without words, every match is a hit,
+// and has no snippets.
+type Hit struct {
+	Exchange *Exchange
+	Snippets []Snippet
+	// Resent counts the matching turns of the conversation between this hit and its next.
+	Resent int
+}
+
+// Exchanges returns the exchanges of hits, in the form of [Querier.Select].
+func Exchanges(hits iter.Seq2[Hit, error]) iter.Seq2[*Exchange, error] {
+	return func(yield func(*Exchange, error) bool) {
+		for hit, err := range hits {
+			if !yield(hit.Exchange, err) {
+				return
+			}
+		}
+	}
+}
+
+// Hits is the inverse of [Exchanges].
+func Hits(exchanges iter.Seq2[*Exchange, error]) iter.Seq2[Hit, error] {
+	return func(yield func(Hit, error) bool) {
+		for x, err := range exchanges {
+			if !yield(Hit{Exchange: x}, err) {
+				return
+			}
+		}
+	}
 }
 
 // Count is the result of [Querier.Count].

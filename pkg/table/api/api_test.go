@@ -46,9 +46,10 @@ var (
 			{Field: "status", Operator: table.NotEqual, Value: "4xx"},
 			{Field: "team", Operator: table.NotEqual, Value: " a>b "},
 		},
-		Text:  "two words",
-		Since: noon,
-		Until: noon.Add(time.Microsecond),
+		Text:   "two words",
+		Search: `one "or two"`,
+		Since:  noon,
+		Until:  noon.Add(time.Microsecond),
 	}
 	sampleQuery = table.Query{
 		Filter: sampleFilter, OldestFirst: true, SkipPending: true, Projection: table.WithoutBodies, Limit: 7,
@@ -81,6 +82,17 @@ func (f *fakeStore) Select(_ context.Context, query table.Query) iter.Seq2[*tabl
 		if yield(nil, corruptFile) && yield(sampleExchange, nil) && f.streamErr != nil {
 			yield(nil, f.streamErr)
 		}
+	}
+}
+
+func (f *fakeStore) Search(_ context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
+	snippet := table.Snippet{Place: "tool result", Text: "In Zürich", Marks: []table.Range{{Start: 3, End: 10}}}
+	return func(yield func(table.Hit, error) bool) {
+		if err := f.record(query); err != nil {
+			yield(table.Hit{}, err)
+			return
+		}
+		yield(table.Hit{Exchange: sampleExchange, Snippets: []table.Snippet{snippet}, Resent: 99}, nil)
 	}
 }
 
@@ -190,6 +202,16 @@ func sampleReport() []byte {
 var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Select": func(ctx context.Context, s fullStore) (any, error) { return collect(s.Select(ctx, sampleQuery)) },
 	"Count":  func(ctx context.Context, s fullStore) (any, error) { return s.Count(ctx, sampleFilter) },
+	"Search": func(ctx context.Context, s fullStore) (any, error) {
+		var hits []table.Hit
+		for hit, err := range s.Search(ctx, table.SearchQuery{Query: sampleQuery, IncludeResent: true}) {
+			if err != nil {
+				return nil, err
+			}
+			hits = append(hits, hit)
+		}
+		return hits, nil
+	},
 	"Conversations": func(ctx context.Context, s fullStore) (any, error) {
 		return s.Conversations(ctx, table.ConversationQuery{
 			Filter: sampleFilter, Before: new(sampleExchange.Key()), AsOf: &table.Key{Time: 7, CorrelationID: "c"}, Limit: 9,

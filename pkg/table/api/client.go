@@ -64,7 +64,14 @@ func NewClient(serverURL *url.URL) *Client {
 
 // Select implements [table.Querier].
 func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
-	return c.getStream(ctx, "/exchanges", query)
+	return c.getExchanges(ctx, "/exchanges", query)
+}
+
+// Search implements [table.Querier].
+func (c *Client) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
+	options := encodeQueryOptions(query.Query)
+	options.Set(includeResentParameter, strconv.FormatBool(query.IncludeResent))
+	return c.getStream(ctx, request{path: "/search", filter: query.Filter, options: options})
 }
 
 // Count implements [table.Querier].
@@ -188,7 +195,7 @@ func (c *Client) ReplayReport(ctx context.Context, name string) ([]byte, error) 
 
 // SelectReplay implements [table.ReplayStore].
 func (c *Client) SelectReplay(ctx context.Context, name string, query table.Query) iter.Seq2[*table.Exchange, error] {
-	return c.getStream(ctx, "/replays/"+url.PathEscape(name)+"/exchanges", query)
+	return c.getExchanges(ctx, "/replays/"+url.PathEscape(name)+"/exchanges", query)
 }
 
 // Models implements [table.ReplayStore].
@@ -222,15 +229,19 @@ func callJSON[T any](ctx context.Context, c *Client, req request) (T, error) {
 	return response, nil
 }
 
-func (c *Client) getStream(ctx context.Context, path string, query table.Query) iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
-		body, err := c.call(ctx, request{path: path, filter: query.Filter, options: encodeQueryOptions(query)}, cborMediaType)
+func (c *Client) getExchanges(ctx context.Context, path string, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return table.Exchanges(c.getStream(ctx, request{path: path, filter: query.Filter, options: encodeQueryOptions(query)}))
+}
+
+func (c *Client) getStream(ctx context.Context, req request) iter.Seq2[table.Hit, error] {
+	return func(yield func(table.Hit, error) bool) {
+		body, err := c.call(ctx, req, cborMediaType)
 		if err != nil {
-			yield(nil, err)
+			yield(table.Hit{}, err)
 			return
 		}
 		defer body.Close()
-		newStreamReader(body).exchanges()(yield)
+		newStreamReader(body).hits()(yield)
 	}
 }
 

@@ -62,6 +62,30 @@ paths:
               schema: {$ref: '#/components/schemas/Erasure'}
         default: {$ref: '#/components/responses/Error'}
 
+  /search:
+    get:
+      operationId: searchExchanges
+      summary: Stream the matching exchanges with snippets, without the turns that only resend the words.
+      description: >-
+        Of the matching turns of a conversation, the first is returned, and each that has all words in its new messages,
+        its output, its reasoning or its short columns. `_limit` counts these. All other operations, including the
+        count and the erasure, also cover the turns that resend the words.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+        - name: _include_resent
+          in: query
+          description: Returns every matching exchange.
+          schema: {type: boolean}
+        - $ref: '#/components/parameters/Limit'
+        - $ref: '#/components/parameters/Sort'
+        - $ref: '#/components/parameters/After'
+        - $ref: '#/components/parameters/OldestFirst'
+        - $ref: '#/components/parameters/Projection'
+        - $ref: '#/components/parameters/SkipPending'
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
   /count:
     get:
       operationId: countExchanges
@@ -363,7 +387,7 @@ components:
       explode: true
       description: |
         Conditions that must all hold, each as a parameter of its own, such as `?team=risk&status=5xx&since=24h`. Any
-        name other than the three below is a column, `id` for any of the ID columns, or a metadata attribute. Write
+        name other than the four below is a column, `id` for any of the ID columns, or a metadata attribute. Write
         `metadata.NAME` for an attribute that has the name of a column.
 
         A condition can also compare, as in `?duration_ms>2000&duration_ms<=5000&status!=5xx&time<2026-12-21`. `!=`
@@ -373,6 +397,7 @@ components:
         type: object
         properties:
           text: {type: string, description: 'A phrase anywhere in the exchange, ignoring case.'}
+          search: {type: string, description: 'Words and "quoted phrases", in any order. An erasure refuses it.'}
           since: {type: string, description: 'Inclusive: an RFC 3339 time, a UTC date, or an age such as 24h or 7d.'}
           until: {type: string, description: 'Exclusive, in the same formats.'}
         additionalProperties: {type: string}
@@ -458,10 +483,32 @@ components:
       minProperties: 1
       properties:
         exchange: {$ref: '#/components/schemas/Exchange'}
+        snippets:
+          description: Where the exchange has the words of a search.
+          type: array
+          items: {$ref: '#/components/schemas/Snippet'}
+        resent: {type: integer, description: How many later turns a search has omitted because they resend the words.}
         unreadable: {$ref: '#/components/schemas/UnreadableFile'}
         error: {$ref: '#/components/schemas/Error'}
         end: {const: true}
         report: {type: string, description: The report of an uploaded replay as JSON.}
+    Snippet:
+      type: object
+      additionalProperties: false
+      required: [place, text]
+      properties:
+        place: {type: string, description: 'A column, or one of: tool call, tool result, system, tools, history.'}
+        text: {type: string, description: 'One line, with JSON escapes decoded.'}
+        marks:
+          description: The words in the text, as offsets in its UTF-8 bytes. The end is exclusive.
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [start, end]
+            properties:
+              start: {type: integer}
+              end: {type: integer}
     Error:
       type: object
       additionalProperties: false

@@ -131,6 +131,9 @@ func (p parameters) query() (table.Query, error) {
 	return query, nil
 }
 
+// searchOptions are the options of a table.SearchQuery.
+var searchOptions = append([]string{includeResentParameter}, queryOptions...)
+
 // eraseOptions are the options of a table.EraseRequest.
 var eraseOptions = []string{allServersParameter, onlyReplaysParameter, reasonParameter}
 

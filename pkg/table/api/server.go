@@ -70,6 +70,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/exchanges", queryOptions, s.selectExchanges},
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
+		{http.MethodGet, "/search", searchOptions, s.search},
 		{http.MethodGet, "/count", nil, s.count},
 		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
 		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
@@ -96,7 +97,19 @@ func (s *Server) selectExchanges(w http.ResponseWriter, r *http.Request, params 
 	if err != nil {
 		return err
 	}
-	return s.writeStream(w, r, s.store.Select(r.Context(), query))
+	return s.writeStream(w, r, table.Hits(s.store.Select(r.Context(), query)))
+}
+
+func (s *Server) search(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.query()
+	if err != nil {
+		return err
+	}
+	includeResent, err := params.flag(includeResentParameter)
+	if err != nil {
+		return err
+	}
+	return s.writeStream(w, r, s.store.Search(r.Context(), table.SearchQuery{Query: query, IncludeResent: includeResent}))
 }
 
 func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters) error {
@@ -227,7 +240,7 @@ func (s *Server) selectReplay(w http.ResponseWriter, r *http.Request, params par
 	if err != nil {
 		return err
 	}
-	return s.writeStream(w, r, s.replays.SelectReplay(r.Context(), r.PathValue("name"), query))
+	return s.writeStream(w, r, table.Hits(s.replays.SelectReplay(r.Context(), r.PathValue("name"), query)))
 }
 
 func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) error {
@@ -253,7 +266,7 @@ func serveOpenAPIDocument(w http.ResponseWriter, _ *http.Request, _ parameters) 
 
 // writeStream returns an error that precedes the first record. A later one becomes the last record, because the status
 // has been sent by then.
-func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, exchanges iter.Seq2[*table.Exchange, error]) error {
+func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.Seq2[table.Hit, error]) error {
 	mediaType := jsonLinesMediaType
 	if r.Header.Get("Accept") == cborMediaType {
 		mediaType = cborMediaType
@@ -268,8 +281,8 @@ func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, exchanges i
 	}
 
 	hasStarted := false
-	for x, err := range exchanges {
-		next := newRecord(x, err)
+	for hit, err := range hits {
+		next := newRecord(hit, err)
 		if next.Error != nil && !hasStarted {
 			return err
 		}

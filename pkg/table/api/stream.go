@@ -20,10 +20,13 @@ import (
 // maxRecordBytes bounds one record of a stream. A row has two bodies of up to 32 MiB, and the texts derived from them.
 const maxRecordBytes = 256 << 20
 
-// record is one element of a stream of exchanges. Exactly one of its fields is set, except that the last record of a
-// replay has both End and Report. A stream ends with End or with Error, so a reader can tell when it was cut off.
+// record is one element of a stream of exchanges. Exactly one of its fields is set, except that Snippets and Resent
+// accompany an Exchange, and that the last record of a replay has both End and Report. A stream ends with End or with
+// Error, so a reader can tell when it was cut off.
 type record struct {
 	Exchange   *table.Exchange        `json:"exchange,omitempty"`
+	Snippets   []table.Snippet        `json:"snippets,omitempty"`
+	Resent     int                    `json:"resent,omitempty"`
 	Unreadable *table.UnreadableError `json:"unreadable,omitempty"`
 	Error      *wireError             `json:"error,omitempty"`
 	End        bool                   `json:"end,omitempty"`
@@ -31,9 +34,9 @@ type record struct {
 }
 
 // newRecord converts one element of a query's result.
-func newRecord(x *table.Exchange, err error) record {
+func newRecord(hit table.Hit, err error) record {
 	if err == nil {
-		return record{Exchange: x}
+		return record{Exchange: hit.Exchange, Snippets: hit.Snippets, Resent: hit.Resent}
 	}
 	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 		return record{Unreadable: unreadable}
@@ -74,23 +77,28 @@ func newStreamReader(r io.Reader) *streamReader {
 
 // exchanges returns the stream in the form of [table.Querier.Select].
 func (s *streamReader) exchanges() iter.Seq2[*table.Exchange, error] {
-	return func(yield func(*table.Exchange, error) bool) {
+	return table.Exchanges(s.hits())
+}
+
+// hits returns the stream in the form of [table.Querier.Search].
+func (s *streamReader) hits() iter.Seq2[table.Hit, error] {
+	return func(yield func(table.Hit, error) bool) {
 		for more := true; more; {
 			next, err := s.readRecord()
 			switch {
 			case err != nil:
-				yield(nil, err)
+				yield(table.Hit{}, err)
 				return
 			case next.Error != nil:
-				yield(nil, next.Error)
+				yield(table.Hit{}, next.Error)
 				return
 			case next.End:
 				s.report = next.Report
 				return
 			case next.Unreadable != nil:
-				more = yield(nil, next.Unreadable)
+				more = yield(table.Hit{}, next.Unreadable)
 			case next.Exchange != nil:
-				more = yield(next.Exchange, nil)
+				more = yield(table.Hit{Exchange: next.Exchange, Snippets: next.Snippets, Resent: next.Resent}, nil)
 			}
 		}
 	}

@@ -281,12 +281,8 @@ type turnLookup struct {
 
 // sumPartition returns totals by the index of the candidate.
 func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (map[int]*turnTotals, error) {
-	if partition.MayContainConversations != nil {
-		// A check that fails because the partition was replaced says nothing, but Open finds its current rows.
-		mayContain, err := partition.MayContainConversations(ctx, l.ids)
-		if !mayContain && !isReplaced(err) {
-			return nil, err
-		}
+	if mayContain, err := partition.mayContain(ctx, l.ids); !mayContain {
+		return nil, err
 	}
 	set, release, err := partition.open(ctx)
 	if err != nil {

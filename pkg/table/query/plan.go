@@ -181,6 +181,19 @@ func (p *Partition) open(ctx context.Context) (set table.RowSet, release func(),
 	return set, release, err
 }
 
+// mayContain is MayContainConversations for any partition.
+func (p *Partition) mayContain(ctx context.Context, ids []string) (bool, error) {
+	if p.MayContainConversations == nil {
+		return true, nil
+	}
+	mayContain, err := p.MayContainConversations(ctx, ids)
+	// A check that fails because the partition was replaced says nothing, but Open finds its current rows.
+	if mayContain || isReplaced(err) {
+		return true, nil
+	}
+	return false, err
+}
+
 // selectByKey returns the rows for which keep accepts the result of comparing their key with bound.
 func selectByKey(
 	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,

@@ -1,0 +1,39 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"regexp"
+	"strings"
+)
+
+// modelField matches the field that identifies a message or an item as the model's, in the chat APIs.
+var modelField = regexp.MustCompile(
+	`^(?:"role"\s*:\s*"(?:assistant|model)"|"type"\s*:\s*"(?:function_call|custom_tool_call)")`)
+
+// NewMessages returns the part of a chat request that has the messages after the model's last one, such as the user's
+// reply or the results of tools. It is raw JSON, but not a whole value. hasHistory is false if no message is the
+// model's.
+//
+// It reads the request from its end, so it is quick however long the history is. It does not validate the JSON, and
+// takes an object in a tool's arguments or result for a message if it looks like one.
+func NewMessages(request string) (raw string, hasHistory bool) {
+	for position := len(request); ; {
+		position = strings.LastIndexByte(request[:position], '"')
+		if position < 0 {
+			return "", false
+		}
+		rest := request[position:]
+		if !hasAnyPrefix(rest, `"role"`, `"type"`) || !modelField.MatchString(rest) {
+			continue
+		}
+
+		message, list := valueScanner{depth: 1}, valueScanner{depth: 1}
+		start, _ := message.scan(rest)
+		length, _ := list.scan(rest[start:])
+		return rest[start : start+length], true
+	}
+}

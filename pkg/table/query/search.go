@@ -1,0 +1,249 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// maxSearchBatchRows bounds the matches whose conversations are looked up together.
+const maxSearchBatchRows = 1024
+
+// Search implements [table.Querier]. It selects the short columns of the matches, drops those that only resend the
+// words (resent.go), and then reads the rest. So it works in any order that Select has.
+func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
+	return func(yield func(table.Hit, error) bool) {
+		search, err := table.NewSearch(query.Filter)
+		switch {
+		case err != nil:
+			yield(table.Hit{}, err)
+		case search == nil || query.Limit < 0: // Select reports the invalid limit.
+			table.Hits(e.Select(ctx, query.Query))(yield)
+		default:
+			s := &searcher{engine: e, query: query, search: search, yield: yield}
+			if err := s.run(ctx); !s.isDone && s.yieldUnreadable() && err != nil {
+				yield(table.Hit{}, err)
+			}
+		}
+	}
+}
+
+// searcher is the progress of a call to Search. It has no file open while it yields, except those of its Select.
+type searcher struct {
+	engine *Engine
+	query  table.SearchQuery
+	search *table.Search
+	yield  func(table.Hit, error) bool
+
+	unreadable unreadableFiles
+	turns      turnIndex
+	returned   int
+	// isDone is true once the caller has stopped, or the limit is reached.
+	isDone bool
+}
+
+func (s *searcher) run(ctx context.Context) error {
+	selection := s.query.Query
+	selection.Limit, selection.Projection = 0, table.ShortColumns
+	batchRows := minBatchRows
+	if s.query.Limit > 0 {
+		batchRows = min(batchRows, s.query.Limit)
+	}
+
+	var matches []*table.Exchange
+	isFirstBatch := true
+	for x, err := range s.engine.Select(ctx, selection) {
+		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			s.unreadable.add(file)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if matches = append(matches, x); len(matches) < batchRows {
+			continue
+		}
+		if err := s.yieldHits(ctx, matches, false); err != nil || s.isDone {
+			return err
+		}
+		matches, isFirstBatch = nil, false
+		batchRows = min(2*batchRows, maxSearchBatchRows)
+	}
+	return s.yieldHits(ctx, matches, isFirstBatch && s.query.After == nil)
+}
+
+func (s *searcher) yieldUnreadable() bool {
+	for _, file := range s.unreadable.take() {
+		if !s.yield(table.Hit{}, file) {
+			s.isDone = true
+			return false
+		}
+	}
+	return true
+}
+
+// yieldHits yields the hits among some matches. isComplete says that the filter has no other matches.
+func (s *searcher) yieldHits(ctx context.Context, matches []*table.Exchange, isComplete bool) error {
+	if !s.query.IncludeResent {
+		err := s.withPlan(ctx, func(p *plan) error { return s.turns.load(ctx, p, matches, isComplete) })
+		if err != nil {
+			return err
+		}
+		matches = slices.DeleteFunc(matches, func(x *table.Exchange) bool { return s.turns.get(x).isResent })
+	}
+
+	for len(matches) > 0 && !s.isDone {
+		count := countBatchRows(matches)
+		if s.query.Limit > 0 {
+			count = min(count, s.query.Limit-s.returned)
+		}
+		purged := s.engine.purges.next()
+		var hits []table.Hit
+		err := s.withPlan(ctx, func(p *plan) (err error) {
+			hits, err = s.readHits(ctx, p, matches[:count])
+			return err
+		})
+		if err != nil || !s.yieldUnreadable() {
+			return err
+		}
+
+		// After an erasure, the remaining hits are read again.
+		for i := 0; i < len(hits) && !s.isDone && purged.Err() == nil; i++ {
+			matches = matches[1:]
+			if hits[i].Exchange != nil {
+				s.returned++
+				s.isDone = !s.yield(hits[i], nil) || s.returned == s.query.Limit
+			}
+		}
+	}
+	return nil
+}
+
+// withPlan calls read with a new snapshot.
+func (s *searcher) withPlan(ctx context.Context, read func(*plan) error) error {
+	return retryReplaced(func() error {
+		p, err := s.engine.newPlan(ctx, s.query.Filter, &s.unreadable)
+		if err != nil {
+			return err
+		}
+		defer p.close()
+		if s.query.SkipPending {
+			p.partitions = slices.DeleteFunc(p.partitions, func(partition Partition) bool { return partition.IsPending })
+		}
+		return read(p)
+	})
+}
+
+// countBatchRows returns how many of the first exchanges fit into a batch by the recorded sizes of their bodies.
+func countBatchRows(exchanges []*table.Exchange) int {
+	var total int64
+	for i, x := range exchanges {
+		for _, column := range bodySizeColumns {
+			size, _ := column.Get(x)
+			total += min(max(size.Int, 0), maxBatchBytes)
+		}
+		if total > maxBatchBytes {
+			return max(i, 1)
+		}
+	}
+	return len(exchanges)
+}
+
+// readHits returns a hit for each match. It has no exchange if that is gone or unreadable.
+func (s *searcher) readHits(ctx context.Context, p *plan, matches []*table.Exchange) ([]table.Hit, error) {
+	wanted := make(map[turnID][]int)
+	for i, x := range matches {
+		wanted[newTurnID(x)] = append(wanted[newTurnID(x)], i)
+	}
+	partitions := slices.DeleteFunc(slices.Clone(p.partitions), func(partition Partition) bool {
+		return !slices.ContainsFunc(matches, func(x *table.Exchange) bool {
+			return partition.Times.Contains(table.TimeRange{Min: x.Time, Max: x.Time})
+		})
+	})
+
+	read := func(ctx context.Context, partition *Partition) ([]table.Hit, error) {
+		set, release, err := partition.open(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+		rows, err := selectMatches(ctx, p.matcher, set, matches)
+		if err != nil || len(rows) == 0 {
+			return nil, err
+		}
+		return s.readRows(ctx, set, rows)
+	}
+	hits := make([]table.Hit, len(matches))
+	err := mapPartitions(ctx, p, partitions, read, func(found []table.Hit) {
+		for _, hit := range found {
+			if id := newTurnID(hit.Exchange); len(wanted[id]) > 0 {
+				hits[wanted[id][0]] = hit
+				wanted[id] = wanted[id][1:]
+			}
+		}
+	})
+	return hits, err
+}
+
+// readRows returns the hits for rows that were matches, without those that have turned out not to have the words. It
+// reads the bodies only if the query or a snippet needs them.
+func (s *searcher) readRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Hit, error) {
+	var hits []table.Hit
+	for _, projection := range []table.Projection{table.WithoutBodies, table.AllColumns} {
+		hasBodies := projection == table.AllColumns
+		if len(rows) == 0 || !hasBodies && s.query.Projection == table.AllColumns {
+			continue
+		}
+		exchanges, err := set.Read(ctx, rows, projection)
+		if err != nil {
+			return nil, err
+		}
+
+		var remaining table.Selection
+		for i, x := range exchanges {
+			turn := s.turns.get(x)
+			snippets, isComplete := s.search.Snippets(x)
+			// A later turn can have the input of an earlier one, while its new match is in a tool's result.
+			if !hasBodies && (!isComplete || turn.followsMatch) {
+				remaining = append(remaining, rows[i])
+				continue
+			}
+			if !isComplete && !s.search.Matches(x) {
+				continue
+			}
+			projected, err := table.Rows{x}.Read(ctx, table.Selection{0}, s.query.Projection)
+			if err != nil {
+				return nil, err
+			}
+			hits = append(hits, table.Hit{Exchange: projected[0], Snippets: snippets, Resent: turn.resent})
+		}
+		rows = remaining
+	}
+	return hits, nil
+}
+
+// selectMatches finds the rows of known matches by their keys, without searching them again.
+func selectMatches(
+	ctx context.Context, matcher *table.Matcher, set table.RowSet, matches []*table.Exchange,
+) (table.Selection, error) {
+	times, ids := make(map[int64]bool), make(map[string]bool)
+	for _, x := range matches {
+		times[int64(x.Time)], ids[x.CorrelationID] = true, true
+	}
+	rows, err := set.Match(ctx, table.TimeColumn, table.AllRows(set), func(v table.Value) bool { return times[v.Int] })
+	if err == nil && len(rows) > 0 && !ids[""] {
+		rows, err = set.Match(ctx, table.CorrelationIDColumn, rows, func(v table.Value) bool { return ids[v.Text] })
+	}
+	if err != nil {
+		return nil, err
+	}
+	// A sender chooses the key, so another team's row can have the same one.
+	return matcher.SelectWithoutWords(ctx, set, rows)
+}
