@@ -236,7 +236,7 @@ func (p page) find(pattern string) string {
 }
 
 func (p page) rowInputs() []string {
-	return p.findAll(`class="row-input"[^>]*>([^<]*)`)
+	return p.findAll(`class="row-input"[^>]*>(.*?)</a>`)
 }
 
 func (p page) rowURLs() []string {

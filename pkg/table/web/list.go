@@ -79,6 +79,7 @@ type listRow struct {
 	Duration string
 	Tokens   string
 	Tags     []link
+	Match    rowMatch
 }
 
 func (s *Server) handleList(w http.ResponseWriter, r *request) error {
@@ -89,16 +90,20 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 		sortedNextURL string
 		err           error
 	)
+	hits := make(listHits)
 	if r.filter.isSorted() {
-		page, sortedNextURL, err = querySortedList(r)
+		page, sortedNextURL, err = querySortedList(r, hits)
 	} else if query, err = parseListQuery(r); err == nil {
-		page, err = queryList(r, query)
+		page, err = queryList(r, query, hits)
 	}
 	if err != nil {
 		return err
 	}
 
 	view := newListView(r.filter, query, page, r.URL.Query().Has(pausedParameter))
+	for i, row := range view.Rows {
+		view.Rows[i].showHit(hits[row.Latest])
+	}
 	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
 	if len(page.Conversations) == 0 {
 		if view.EmptyMessage, err = explainEmptyList(r); err != nil {
@@ -128,12 +133,12 @@ func parseListQuery(r *request) (table.ConversationQuery, error) {
 	return query, errors.Join(beforeErr, asOfErr)
 }
 
-// listsExchanges reports whether a filter selects one conversation, whose exchanges then get a row each.
+// listsExchanges reports whether a filter has words or selects one conversation. Each exchange then gets a row.
 func listsExchanges(filter table.Filter) bool {
-	return filter.Where["session_id"] != "" || filter.Where[table.ConversationIDColumn.Name] != ""
+	return filter.HasWords() || filter.Where["session_id"] != "" || filter.Where[table.ConversationIDColumn.Name] != ""
 }
 
-func queryList(r *request, query table.ConversationQuery) (table.ConversationPage, error) {
+func queryList(r *request, query table.ConversationQuery, hits listHits) (table.ConversationPage, error) {
 	if !listsExchanges(query.Filter) {
 		return r.querier.Conversations(r.Context(), query)
 	}
@@ -144,9 +149,12 @@ func queryList(r *request, query table.ConversationQuery) (table.ConversationPag
 		cursor = &table.Key{Time: query.AsOf.Time, CorrelationID: query.AsOf.CorrelationID + "\x00"}
 	}
 	selection := table.Query{Filter: query.Filter, Projection: table.WithoutBodies}
+	if cursor != nil {
+		selection.After = &table.Position{Key: *cursor}
+	}
 
 	var page table.ConversationPage
-	end, err := readPage(selectAfter(r.Context(), r.querier, selection, cursor), func(x *table.Exchange) bool {
+	end, err := readPage(hits.search(r, selection), func(x *table.Exchange) bool {
 		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
 		return len(page.Conversations) >= query.Limit
 	})
@@ -165,6 +173,9 @@ func withExcerpts(x *table.Exchange) *table.Exchange {
 
 // countAfter counts the matching exchanges that are later than a key. The list reports unreadable files itself.
 func countAfter(r *request, key table.Key) (int, error) {
+	if r.filter.HasWords() {
+		return countHitsAfter(r, key)
+	}
 	filter := r.filter.Filter
 	if since := (key.Time + 1).Time(); since.After(filter.Since) {
 		filter.Since = since

@@ -139,7 +139,7 @@ func TestLinksKeepTheFilterAsWritten(t *testing.T) {
 	c := newClient(t, newStore(x))
 
 	list := c.get("/?" + filter + "&status=+")
-	assertEqual(t, "rows", list.rowURLs(), []string{pathOf(x) + "?" + filter})
+	assertEqual(t, "rows", list.rowURLs(), []string{pathOf(x) + "?" + filter + "#match"})
 	back := c.get(pathOf(x) + "?" + filter).find(`href="([^"]*)">All requests`)
 	assertEqual(t, "link to the list", back, "/?"+filter)
 

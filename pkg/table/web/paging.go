@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"context"
 	"fmt"
 	"iter"
 
@@ -32,17 +31,6 @@ func formatKey(key *table.Key) string {
 		return ""
 	}
 	return key.String()
-}
-
-// selectAfter is like Querier.Select, but continues after a cursor in the order of the query. A nil cursor is the
-// beginning.
-func selectAfter(
-	ctx context.Context, querier table.Querier, query table.Query, cursor *table.Key,
-) iter.Seq2[*table.Exchange, error] {
-	if cursor != nil {
-		query.After = &table.Position{Key: *cursor}
-	}
-	return querier.Select(ctx, query)
 }
 
 // maxPageOverflow bounds the exchanges that a full page still takes because they share its last key, after which the

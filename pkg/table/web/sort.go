@@ -56,7 +56,7 @@ func parseListSort(text string) (table.Sort, error) {
 }
 
 // querySortedList returns a page of a sorted list, and the URL of the next one, if there is one.
-func querySortedList(r *request) (page table.ConversationPage, nextURL string, err error) {
+func querySortedList(r *request, hits listHits) (page table.ConversationPage, nextURL string, err error) {
 	sort := r.filter.sort
 	query := table.Query{
 		Filter:     r.filter.Filter,
@@ -73,7 +73,7 @@ func querySortedList(r *request) (page table.ConversationPage, nextURL string, e
 	}
 
 	var last table.Position
-	end, err := readPage(r.querier.Select(r.Context(), query), func(x *table.Exchange) bool {
+	end, err := readPage(hits.search(r, query), func(x *table.Exchange) bool {
 		last = sort.Position(x)
 		page.Conversations = append(page.Conversations, table.Conversation{Latest: withExcerpts(x), Turns: 1})
 		return len(page.Conversations) >= rowsPerPage

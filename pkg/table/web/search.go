@@ -1,0 +1,80 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"html/template"
+	"iter"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// listHits has what a search says about each exchange of a list.
+type listHits map[*table.Exchange]table.Hit
+
+// search is Select for a list that has a row for each exchange. It omits those that only resend the filter's words.
+func (h listHits) search(r *request, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		for hit, err := range r.querier.Search(r.Context(), table.SearchQuery{Query: query}) {
+			h[hit.Exchange] = hit
+			if !yield(hit.Exchange, err) {
+				return
+			}
+		}
+	}
+}
+
+// countHitsAfter is countAfter for a filter with words.
+func countHitsAfter(r *request, key table.Key) (int, error) {
+	query := table.Query{
+		Filter:      r.filter.Filter,
+		OldestFirst: true,
+		After:       &table.Position{Key: key},
+		Projection:  table.ShortColumns,
+	}
+	count := 0
+	for _, err := range r.querier.Search(r.Context(), table.SearchQuery{Query: query}) {
+		if err == nil {
+			count++
+		} else if _, isUnreadable := table.AsUnreadable(err); !isUnreadable {
+			return 0, err
+		}
+	}
+	return count, nil
+}
+
+// rowMatch says why a row of the list matches.
+type rowMatch struct {
+	// Input and Output replace those of the row, if they are set.
+	Input, Output template.HTML
+	Snippets      []snippetView
+	// Resent counts the later turns that have no row.
+	Resent int
+}
+
+type snippetView struct {
+	Place string
+	HTML  template.HTML
+}
+
+// showHit adds snippets to a row, and makes its link lead to the first match.
+func (row *listRow) showHit(hit table.Hit) {
+	row.Match.Resent = hit.Resent
+	if len(hit.Snippets) > 0 {
+		row.URL += "#" + matchAnchor
+	}
+	for _, snippet := range hit.Snippets {
+		marked := markRanges(snippet.Text, snippet.Marks, false)
+		switch {
+		case snippet.Place == "input" && row.Match.Input == "":
+			row.Match.Input = marked
+		case snippet.Place == "output" && row.Match.Output == "":
+			row.Match.Output = marked
+		default:
+			row.Match.Snippets = append(row.Match.Snippets, snippetView{Place: snippet.Place, HTML: marked})
+		}
+	}
+}
