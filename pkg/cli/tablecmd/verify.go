@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table/seal"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const verifyProgressInterval = 5 * time.Second
@@ -217,12 +218,15 @@ func formatVerification(result *table.Verification) string {
 		fmt.Fprintln(&out, "\nErasures:")
 	}
 	for _, erasure := range result.Erasures {
-		fmt.Fprintf(&out, "  %s  %d erased, reason %q\n",
-			erasure.Time.Format(time.RFC3339), erasure.Rows, erasure.Reason)
+		reason := "no reason given"
+		if erasure.Reason != "" {
+			reason = fmt.Sprintf("reason %q", erasure.Reason)
+		}
+		fmt.Fprintf(&out, "  %s  %d erased, %s\n", erasure.Time.Format(time.RFC3339), erasure.Rows, reason)
 	}
 
 	for _, chain := range result.Chains {
-		fmt.Fprintf(&out, "\nKey %s has %d seals.\n", chain.Key, chain.Seals)
+		fmt.Fprintf(&out, "\nKey %s has %s.\n", chain.Key, terminal.Count(chain.Seals, "seal"))
 		if chain.RetainedFrom != "" {
 			fmt.Fprintf(&out, "  The days before %s have expired.\n", chain.RetainedFrom)
 		}
