@@ -500,12 +500,12 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 	uiHost := waitForMatch(t, output, `--from http://(\S+)`)
 	agenttest.Eventually(t, "find returns the exchange", func() bool {
 		got := runTableCommand("find", "--from", "http://"+uiHost, "blue")
-		return strings.Contains(got, "1 of 1 exchanges in "+uiHost)
+		return strings.Contains(got, "1 of 1 exchange in "+uiHost)
 	})
 	stop()
 
 	got := runTableCommand("find", "--from", dir, "blue")
-	if want := "1 of 1 exchanges in " + dir; !strings.Contains(got, want) {
+	if want := "1 of 1 exchange in " + dir; !strings.Contains(got, want) {
 		t.Errorf("find: got %q, want it to contain %q", got, want)
 	}
 

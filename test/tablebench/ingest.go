@@ -214,7 +214,8 @@ func postEvent(ctx context.Context, url, typePrefix string, x *table.Exchange, k
 	return err
 }
 
-var findSummary = regexp.MustCompile(`(?m)^(\d+) of \d+ exchanges`)
+// findSummary captures the number of matches, including the turns that find omits because they resend the text.
+var findSummary = regexp.MustCompile(`(?m)^\d+ of (\d+) exchanges`)
 
 // find runs "sidenote find" on a directory, checks the number of hits, and returns its CPU time.
 func find(ctx context.Context, b build, dir, text string, wantHits int) (time.Duration, error) {

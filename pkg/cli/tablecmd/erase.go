@@ -17,6 +17,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const outsideCopiesNote = `Note: copies outside the table are not erased. They can be in the Broker and its
@@ -41,8 +42,12 @@ func newEraseCommand() *cobra.Command {
 		Short: "Permanently delete exchanges from an inference table",
 		Long: `Permanently delete the exchanges that match the filters and contain TEXT, for
 example to fulfill a user's deletion request. The filters are the same as for
-find, and at least one is required. The command prints the number of matches and
-asks for confirmation. It needs a running sidenote dev or sidenote table.
+find, and at least one is required. It needs a running sidenote dev or sidenote
+table.
+
+Unlike find, it takes all arguments as one phrase, and it also deletes the later
+turns that resend the phrase in their history. It shows where the phrase occurs
+and the number of all matches, and then asks for confirmation.
 
 An erasure by user_id or session_id, without TEXT or a comparison, also drops the
 matching events from before it that arrive within 14 days. A filter with != is
@@ -78,7 +83,7 @@ remains or what it could not check, such as a version under Object Lock. Status
 }
 
 func (o *eraseOptions) run(command *cobra.Command, args []string) error {
-	filter, err := o.filter.parse(args)
+	filter, err := o.filter.parsePhrase(args)
 	if err != nil {
 		return err
 	}
@@ -106,20 +111,58 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	}
 
 	out := command.OutOrStdout()
+	// The output of a script often ends up in a log, where nobody would erase the snippets.
+	if !o.isConfirmed && count > 0 && filter.HasWords() {
+		if err := printPreview(ctx, out, servers, filter); err != nil {
+			return fmt.Errorf("nothing was erased: %w", err)
+		}
+	}
 	subject := fmt.Sprintf("The table at %s has", servers[0].name)
 	if len(servers) > 1 {
 		subject = fmt.Sprintf("The %d table servers have", len(servers))
 	}
-	fmt.Fprintf(out, "%s %d matching exchanges. ", subject, count)
-	if !o.isConfirmed && !confirm(command.InOrStdin(), out, "Erase them, including from previous file versions?") {
+	fmt.Fprintf(out, "%s %s.\n", subject, terminal.Count(count, "matching exchange"))
+	question := "Erase them, including from previous file versions?"
+	if count == 1 {
+		question = strings.Replace(question, "them", "it", 1)
+	}
+	if !o.isConfirmed && !confirm(command.InOrStdin(), out, question) {
 		return errors.Join(errors.New("nothing was erased"), fieldErr)
 	}
-	var report erasureReport
+	report := erasureReport{hasUnknownField: fieldErr != nil}
 	err = o.eraseAll(ctx, out, servers, request, &report)
 	if report.knowsAttributes {
 		return err
 	}
 	return errors.Join(err, fieldErr)
+}
+
+// printPreview shows where the latest matches have the phrase.
+func printPreview(ctx context.Context, out io.Writer, servers []*openedTable, filter table.Filter) error {
+	const maxHits = 5
+
+	query := table.SearchQuery{Query: table.Query{Filter: filter, Projection: table.WithoutBodies, Limit: maxHits + 1}}
+	// Every server that shares a catalog finds the rows in it.
+	isShown := make(map[table.Key]bool)
+	for _, server := range servers {
+		for hit, err := range server.Search(ctx, query) {
+			if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+				continue // The erasure names the file.
+			}
+			switch {
+			case err != nil:
+				return fmt.Errorf("%s: %w", server.name, err)
+			case isShown[hit.Exchange.Key()]:
+			case len(isShown) == maxHits:
+				fmt.Fprintln(out, "... and more")
+				return nil
+			default:
+				isShown[hit.Exchange.Key()] = true
+				fmt.Fprint(out, formatHit(hit))
+			}
+		}
+	}
+	return nil
 }
 
 // eraseAll takes one server at a time, so that they do not rewrite the same files. One that fails stops no other.
@@ -166,6 +209,8 @@ type erasureReport struct {
 	opaque          []string
 	keepsLateEvents bool
 	knowsAttributes bool
+	// hasUnknownField is true if no exchange had an attribute of the filter.
+	hasUnknownField bool
 }
 
 func (r *erasureReport) add(server string, erasure table.Erasure) {
@@ -182,18 +227,25 @@ func (r *erasureReport) add(server string, erasure table.Erasure) {
 		}
 	}
 	if erasure.OpaqueBodies > 0 {
-		r.opaque = append(r.opaque, fmt.Sprintf("%s: %d bodies", server, erasure.OpaqueBodies))
+		r.opaque = append(r.opaque, server+": "+terminal.Count(erasure.OpaqueBodies, "body"))
 	}
 }
 
 func (r *erasureReport) print(out io.Writer) {
-	fmt.Fprintf(out, "Erased %d exchanges from %d files.\n", r.exchanges, r.files)
+	// A misspelled name must not look like a finished erasure.
+	isMisspelled := r.hasUnknownField && !r.knowsAttributes && r.exchanges == 0
+	if !isMisspelled {
+		fmt.Fprintf(out, "Erased %s from %s.\n", countExchanges(r.exchanges), terminal.Count(r.files, "file"))
+	}
 	if len(r.remains) > 0 {
 		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))
 	}
 	if len(r.opaque) > 0 {
 		fmt.Fprintf(out, "Could not be read as text, and were searched only as bytes:\n  %s\n",
 			strings.Join(r.opaque, "\n  "))
+	}
+	if isMisspelled {
+		return
 	}
 	if r.keepsLateEvents {
 		fmt.Fprintln(out, lateEventsNote)

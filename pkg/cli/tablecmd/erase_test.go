@@ -58,7 +58,7 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		wantErased  bool
 	}{
 		{name: "confirmed", args: []string{"--where=team=risk"}, stdin: "y\n", wantErased: true,
-			wantOutput: "has 1 matching exchanges. Erase them, including from previous file versions? [y/N] Erased 1 "},
+			wantOutput: "1 matching exchange.\nErase it, including from previous file versions? [y/N] Erased 1 exchange from 1 file."},
 		{name: "default answer", args: []string{"--where=team=risk"}, stdin: "\n", wantOutput: "nothing was erased"},
 		{name: "no terminal", args: []string{"--where=team=risk"}, wantOutput: "nothing was erased"},
 		{name: "no filter", args: []string{"--yes"}, wantOutput: "a filter is required"},
@@ -266,5 +266,35 @@ func TestEraseReachesReplayResultsOfOtherServers(t *testing.T) {
 	checkResult(t, runCommand(t, "erase --yes secret --from "+first.url+" --from "+second.url), 0, "Erased 1 ")
 	if _, results := second.storedReplay(report.WebURL); len(results) != 1 || results[0].CorrelationID != "exchange-2" {
 		t.Errorf("got %d results, want only that of the exchange that was kept", len(results))
+	}
+}
+
+func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
+	source := newTestTable(t)
+	source.addToolLoop()
+	source.addChat(1, "Is Müller a friend of Erika?", "No.")
+
+	got := runCommandWithInput(t, "y\n", "erase", "--from", source.url, "erika", "müller")
+	preview, result, _ := strings.Cut(got.stdout, "[y/N]")
+	hasPreview := strings.Count(preview, "«Erika Müller»") == 1 && strings.Contains(preview, "has 3 matching exchanges")
+	if !hasPreview || !strings.Contains(result, "Erased 3 exchanges") {
+		t.Errorf("want one snippet and the full count before the question, and 3 erased exchanges, got %s", got)
+	}
+	checkResult(t, runCommand(t, "find müller --include-resent --from "+source.url), 0, "friend", "1 of 1 exchange in")
+
+	// A log must not keep what was erased.
+	if got := runCommand(t, "erase --yes friend --from "+source.url); got.err != nil || strings.Contains(got.stdout, "Erika") {
+		t.Errorf("want no snippet with --yes, got %s", got)
+	}
+}
+
+func TestEraseReportsNoErasureForAMisspelledAttribute(t *testing.T) {
+	source := newTestTable(t)
+	source.addChat(1, "What arrived?", "A parcel.")
+
+	got := runCommand(t, "erase --yes --where taem=risk --from "+source.url)
+	checkResult(t, got, 2, "use team")
+	if strings.Contains(got.stdout, "Erased") || strings.Contains(got.stdout, "Note:") {
+		t.Errorf("want only the error, got %s", got)
 	}
 }

@@ -8,6 +8,7 @@ package tablecmd
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// filterFlags select exchanges. All commands share them, so what find shows is what erase deletes and replay sends.
+// filterFlags select exchanges. All commands share them.
 type filterFlags struct {
 	where        []string
 	since, until string
@@ -43,8 +44,24 @@ func (f *filterFlags) addTo(command *cobra.Command) {
 	})
 }
 
-// parse returns the filter of the flags and the command's arguments, which are searched as one phrase.
-func (f *filterFlags) parse(args []string) (table.Filter, error) {
+// parseSearch returns the filter of the flags and the command's arguments, which are words and phrases.
+func (f *filterFlags) parseSearch(args []string) (table.Filter, error) {
+	terms := slices.Clone(args)
+	for i, arg := range args {
+		// The shell has removed the quotes of a phrase.
+		if len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, `"“„`) {
+			terms[i] = `"` + arg + `"`
+		}
+	}
+	return f.parse(table.SearchParameter, terms)
+}
+
+// parsePhrase is parseSearch for arguments that are one phrase together.
+func (f *filterFlags) parsePhrase(args []string) (table.Filter, error) {
+	return f.parse(table.TextParameter, args)
+}
+
+func (f *filterFlags) parse(textParameter string, args []string) (table.Filter, error) {
 	parameters := make(url.Values)
 	for _, condition := range f.where {
 		comparison, err := table.ParseComparison(condition)
@@ -68,7 +85,7 @@ func (f *filterFlags) parse(args []string) (table.Filter, error) {
 		}
 	}
 
-	others := map[string]string{table.TextParameter: text, table.SinceParameter: f.since, table.UntilParameter: f.until}
+	others := map[string]string{textParameter: text, table.SinceParameter: f.since, table.UntilParameter: f.until}
 	for name, value := range others {
 		if value == "" {
 			continue

@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,27 +24,39 @@ import (
 // countTimeout bounds the wait for the total in the summary line. Counting the matches of a text reads every body.
 const countTimeout = 5 * time.Second
 
+const includeResentUsage = "also select the turns of a conversation that have the words only in their resent history"
+
 type findOptions struct {
 	filter filterFlags
 	from   location
 	limit  int
 	sort   string
 	output string
+
+	includesResent bool
 }
 
 func newFindCommand(backends Backends) *cobra.Command {
 	var options findOptions
 	command := &cobra.Command{
-		Use:   "find [TEXT]",
+		Use:   "find [WORD...]",
 		Short: "Search the exchanges in an inference table",
-		Long: `Print the exchanges that match the filters and contain TEXT, newest first. The
-text search is case-insensitive, and several arguments are searched as one phrase.
+		Long: `Print the exchanges that match the filters and contain all words, newest first,
+with the words marked. Case and the order of the words do not matter. Quotes make
+a phrase.
+
+A chat resends its history with each turn. A word is shown at the turn that
+introduced it, with the number of later turns that resent it. --limit counts the
+printed exchanges, and the total in the last line counts all.
 
 By default, the command queries a running sidenote dev or sidenote table. With
 --from, it can also read a table's directory, including the exchanges that have
 not been flushed yet.`,
 		Example: `  # Find requests and responses that mention an invoice:
   sidenote find invoice
+
+  # Find a phrase and a word in one exchange:
+  sidenote find "out of stock" refund
 
   # List a team's failures in the last 24 hours:
   sidenote find --where team=risk --where failed=true --since 24h
@@ -68,8 +79,10 @@ not been flushed yet.`,
 	command.Flags().StringVar(&options.sort, "sort", "",
 		"`column` to sort by, or total_tokens. A minus sign puts the largest first: -duration_ms is the slowest first, "+
 			"and -total_tokens the most tokens first. Exchanges without a value come last")
+	command.Flags().BoolVar(&options.includesResent, "include-resent", false, includeResentUsage)
 	command.Flags().StringVarP(&options.output, "output", "o", "",
-		"output `format`. With json, each exchange is printed as one line with all its columns")
+		"output `format`. With json, each exchange is printed as one line with all its columns, "+
+			"and for a search with the fields snippets and resent")
 	return command
 }
 
@@ -80,7 +93,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 	if o.limit < 0 {
 		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", o.limit)
 	}
-	filter, err := o.filter.parse(args)
+	filter, err := o.filter.parseSearch(args)
 	if err != nil {
 		return err
 	}
@@ -97,15 +110,15 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 	defer source.close()
 
 	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies}
-	printExchange := newTextPrinter(command.OutOrStdout(), filter.Text)
+	printHit := newTextPrinter(command.OutOrStdout())
 	if o.output == "json" {
 		query.Projection = table.AllColumns
-		printExchange = newJSONPrinter(command.OutOrStdout())
+		printHit = newJSONPrinter(command.OutOrStdout())
 	}
 
-	printed := 0
+	printed, resent := 0, 0
 	var unreadableFiles []*table.UnreadableError
-	for x, err := range source.Select(ctx, query) {
+	for hit, err := range source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: o.includesResent}) {
 		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			unreadableFiles = append(unreadableFiles, unreadable)
 			continue
@@ -113,16 +126,17 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 		if err != nil {
 			return err
 		}
-		if err := printExchange(x); err != nil {
+		if err := printHit(hit); err != nil {
 			return fmt.Errorf("print exchange: %w", err)
 		}
 		printed++
+		resent += hit.Resent
 	}
 	if len(unreadableFiles) > 0 {
 		return unreadableFilesError(unreadableFiles)
 	}
 
-	summary, err := summarizeFind(ctx, source, query, printed)
+	summary, err := summarizeFind(ctx, source, query, printed, resent)
 	if err != nil {
 		return err
 	}
@@ -131,24 +145,35 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 	return nil
 }
 
-// summarizeFind says how many of the matching exchanges were printed. It fails if a misspelled field matched nothing.
-func summarizeFind(ctx context.Context, source *openedTable, query table.Query, printed int) (string, error) {
-	switch text := query.Filter.Text; {
+// summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those. It fails
+// if a misspelled field matched nothing.
+func summarizeFind(ctx context.Context, source *openedTable, query table.Query, printed, resent int) (string, error) {
+	switch text := query.Filter.Search; {
 	case printed == 0 && strings.ContainsAny(text, "=<>"):
 		return "No exchange contains this text. To filter by a column or attribute, use --where " + quoteCondition(text), nil
 	case printed == 0:
 		return "No exchange matches in " + source.name, table.CheckFields(ctx, source, query.Filter)
-	case printed != query.Limit:
-		return fmt.Sprintf("%d of %d exchanges in %s", printed, printed, source.name), nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, countTimeout)
-	defer cancel()
-	total, err := source.Count(ctx, query.Filter)
-	if err != nil || len(total.Unreadable) > 0 {
-		return fmt.Sprintf("First %d exchanges in %s (total unknown)", printed, source.name), nil
+	var note string
+	if resent > 0 {
+		note = fmt.Sprintf(". To also see the %s with the same words in the history, add --include-resent",
+			terminal.Count(resent, "later turn"))
 	}
-	return fmt.Sprintf("%d of %d exchanges in %s", printed, total.Exchanges, source.name), nil
+	total := table.Count{Exchanges: printed + resent}
+	if printed == query.Limit {
+		ctx, cancel := context.WithTimeout(ctx, countTimeout)
+		defer cancel()
+		var err error
+		if total, err = source.Count(ctx, query.Filter); err != nil || len(total.Unreadable) > 0 {
+			return fmt.Sprintf("First %s in %s (total unknown)%s", countExchanges(printed), source.name, note), nil
+		}
+	}
+	return fmt.Sprintf("%d of %s in %s%s", printed, countExchanges(total.Exchanges), source.name, note), nil
+}
+
+func countExchanges(count int) string {
+	return terminal.Count(count, "exchange")
 }
 
 // quoteCondition keeps a shell from taking an operator for a redirection or for its history.
@@ -159,26 +184,71 @@ func quoteCondition(text string) string {
 	return text
 }
 
-func newJSONPrinter(out io.Writer) func(*table.Exchange) error {
+func newJSONPrinter(out io.Writer) func(table.Hit) error {
+	type line struct {
+		*table.Exchange
+		Snippets []table.Snippet `json:"snippets,omitempty"`
+		Resent   int             `json:"resent,omitempty"`
+	}
 	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
-	return func(x *table.Exchange) error { return encoder.Encode(x) }
+	return func(hit table.Hit) error {
+		return encoder.Encode(line{Exchange: hit.Exchange, Snippets: hit.Snippets, Resent: hit.Resent})
+	}
 }
 
-// newTextPrinter prints a heading for each exchange, and excerpts of its input and output that show the searched text.
-func newTextPrinter(out io.Writer, searchText string) func(*table.Exchange) error {
-	pattern := regexp.MustCompile("(?i)" + regexp.QuoteMeta(strings.ToValidUTF8(searchText, "")))
-	return func(x *table.Exchange) error {
-		text := formatHeading(x) + "\n"
-		if input := excerptAround(pattern, x.Input); input != "" {
-			text += "  input     " + terminal.Preview(input) + "\n"
-		}
-		if output := excerptAround(pattern, x.Output); output != "" {
-			text += "  output    " + terminal.Preview(output) + "\n"
-		}
-		_, err := io.WriteString(out, text)
+func newTextPrinter(out io.Writer) func(table.Hit) error {
+	return func(hit table.Hit) error {
+		_, err := io.WriteString(out, formatHit(hit))
 		return err
 	}
+}
+
+// formatHit returns a heading, and a line each for the input, the snippets and the output.
+func formatHit(hit table.Hit) string {
+	x := hit.Exchange
+	heading := formatHeading(x)
+	if hit.Resent > 0 {
+		heading += "  (resent in " + terminal.Count(hit.Resent, "later turn") + ")"
+	}
+
+	var inputs, others, outputs []string
+	for _, snippet := range hit.Snippets {
+		line := formatField(snippet.Place, markSnippet(snippet))
+		switch snippet.Place {
+		case "input":
+			inputs = append(inputs, line)
+		case "output":
+			outputs = append(outputs, line)
+		default:
+			others = append(others, line)
+		}
+	}
+	if input := table.Excerpt(x.Input); input != "" && inputs == nil {
+		inputs = []string{formatField("input", terminal.Preview(input))}
+	}
+	if output := table.Excerpt(x.Output); output != "" && outputs == nil {
+		outputs = []string{formatField("output", terminal.Preview(output))}
+	}
+	return heading + "\n" + strings.Join(slices.Concat(inputs, others, outputs), "")
+}
+
+func formatField(name, text string) string {
+	return fmt.Sprintf("  %-11s  %s\n", name, text)
+}
+
+// markSnippet uses guillemets instead of colors, which a pipe or a log would lose.
+func markSnippet(snippet table.Snippet) string {
+	var marked strings.Builder
+	position := 0
+	for _, mark := range snippet.Marks {
+		// The marks come from a server.
+		if position <= mark.Start && mark.Start <= mark.End && mark.End <= len(snippet.Text) {
+			marked.WriteString(snippet.Text[position:mark.Start] + "«" + snippet.Text[mark.Start:mark.End] + "»")
+			position = mark.End
+		}
+	}
+	return marked.String() + snippet.Text[position:]
 }
 
 func formatHeading(x *table.Exchange) string {
@@ -209,13 +279,4 @@ func formatOutcome(x *table.Exchange) string {
 		outcome += fmt.Sprintf(" in %d ms", *x.DurationMS)
 	}
 	return outcome
-}
-
-// excerptAround returns one line of a text that begins shortly before the first match, if there is one.
-func excerptAround(pattern *regexp.Regexp, text string) string {
-	const contextBytes = 40
-	if match := pattern.FindStringIndex(text); match != nil && match[0] > contextBytes {
-		text = "…" + text[match[0]-contextBytes:]
-	}
-	return table.Excerpt(text)
 }

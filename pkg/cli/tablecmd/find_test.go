@@ -58,7 +58,7 @@ func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
 func TestFindShowsTheModelAndTheUsersOwnWords(t *testing.T) {
 	source := newTestTable(t)
 	source.addChat(1, "<system-reminder>No tasks.</system-reminder>Why?", "Because.")
-	checkResult(t, runCommand(t, "find --from "+source.url), 0, "  llama  /v1/chat/completions\n  input     Why?\n")
+	checkResult(t, runCommand(t, "find --from "+source.url), 0, "  llama  /v1/chat/completions\n  input        Why?\n")
 }
 
 func TestFindSorts(t *testing.T) {
@@ -77,7 +77,8 @@ func TestFindShowsTheSearchedWordsOfALongText(t *testing.T) {
 	source.addChat(1, padding+"INVOICE 17"+padding, padding+"The invoice 17"+padding)
 
 	got := runCommand(t, "find invoice 17 --from "+source.url)
-	if !strings.Contains(got.stdout, "INVOICE 17") || !strings.Contains(got.stdout, "invoice 17") || len(got.stdout) > 1000 {
+	if !strings.Contains(got.stdout, "«INVOICE» «17»") || !strings.Contains(got.stdout, "«invoice» «17»") ||
+		len(got.stdout) > 1000 {
 		t.Errorf("want two short excerpts with the phrase, got %s", got)
 	}
 }
@@ -155,5 +156,33 @@ func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
 		if got.status() != 1 || !namesFiles || !strings.Contains(got.stdout, wantStdout) {
 			t.Errorf("%s: want %q and an error that names the files, got %s", args, wantStdout, got)
 		}
+	}
+}
+
+// addToolLoop stores four turns of a conversation. The second has a tool's result with a name, which the others resend.
+func (tt *testTable) addToolLoop() {
+	tt.t.Helper()
+	history := `{"role":"user","content":"Who ordered it?"}`
+	for n, result := range []string{"nobody", `{"name":"Erika M\u00fcller"}`, "no", "no"} {
+		history += fmt.Sprintf(`,{"role":"assistant","content":"Wait."},{"role":"tool","content":%q}`, result)
+		tt.addRequest(fmt.Sprint("turn-", n), "application/json", `{"model":"llama","messages":[`+history+"]}")
+	}
+}
+
+func TestFindShowsAWordAtTheTurnThatIntroducedIt(t *testing.T) {
+	source := newTestTable(t)
+	source.addToolLoop()
+	const snippet = `  tool result  {"name":"«Erika» «Müller»"}`
+
+	for _, from := range []string{source.url, source.dir} {
+		find := func(args ...string) commandResult {
+			return runCommandWithInput(t, "", append([]string{"find", "--from", from}, args...)...)
+		}
+		checkResult(t, find("müller", "erika"), 0, snippet, "(resent in 2 later turns)", "1 of 3 exchanges")
+		checkResult(t, find("müller", "--limit=1"), 0, "(resent in 2 later turns)", "1 of 3 exchanges")
+		checkResult(t, find("erika müller"), 0, "«Erika Müller»")
+		checkResult(t, find("müller erika"), 0, "No exchange matches")
+		checkResult(t, find("müller", "--include-resent"), 0, "3 of 3 exchanges")
+		checkResult(t, find("müller", "-o", "json"), 0, `"correlation_id":"turn-1"`, `"place":"tool result"`, `"resent":2}`)
 	}
 }

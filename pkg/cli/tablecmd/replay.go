@@ -35,11 +35,11 @@ const (
 func newReplayCommand(backends Backends) *cobra.Command {
 	var flags replayFlags
 	command := &cobra.Command{
-		Use:   "replay [TEXT]",
+		Use:   "replay [WORD...]",
 		Short: "Replay recorded requests against another model and compare the responses",
-		Long: `Send the recorded requests that match the filters and contain TEXT to another
-model, oldest first. Then report how its outputs, failures, latency and token
-usage differ from the recorded ones.
+		Long: `Send the recorded requests that find shows for the same words and filters to
+another model, oldest first. Then report how its outputs, failures, latency and
+token usage differ from the recorded ones.
 
 The command exits with status 1 if --max-failed or --max-changed is exceeded. By
 default, that is when any request fails that succeeded before. It exits with

@@ -40,6 +40,7 @@ type replayFlags struct {
 	filter          filterFlags
 	from            location
 	limit           int
+	includesResent  bool
 	allowsSameModel bool
 
 	targetURL       string
@@ -70,6 +71,7 @@ type replayConfig struct {
 	filter          table.Filter
 	from            location
 	limit           int
+	includesResent  bool
 	allowsSameModel bool
 
 	options replay.Options
@@ -86,6 +88,7 @@ func (f *replayFlags) addTo(command *cobra.Command) {
 	f.from.addTo(command)
 
 	flags := command.Flags()
+	flags.BoolVar(&f.includesResent, "include-resent", false, includeResentUsage)
 	flags.IntVar(&f.limit, "limit", 0,
 		"maximum `number` of requests to replay, oldest first. By default all are replayed")
 	flags.BoolVar(&f.allowsSameModel, "to-same-model", false,
@@ -142,6 +145,7 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 	config := &replayConfig{
 		from:            f.from,
 		limit:           f.limit,
+		includesResent:  f.includesResent,
 		allowsSameModel: f.allowsSameModel,
 		options: replay.Options{
 			Target:       replay.Endpoint{Model: f.targetModel},
@@ -156,7 +160,7 @@ func (f *replayFlags) parse(command *cobra.Command, args []string) (*replayConfi
 	}
 
 	var err error
-	if config.filter, err = f.filter.parse(args); err != nil {
+	if config.filter, err = f.filter.parseSearch(args); err != nil {
 		return nil, err
 	}
 	if err := f.parseEndpoints(config); err != nil {

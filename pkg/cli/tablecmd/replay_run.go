@@ -110,7 +110,8 @@ func (r *replayRun) selectExchanges(ctx context.Context, models []table.Model) i
 	return func(yield func(*table.Exchange, error) bool) {
 		var unreadableFiles []*table.UnreadableError
 		selected := 0
-		for x, err := range r.source.Select(ctx, query) {
+		hits := r.source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: r.config.includesResent})
+		for x, err := range table.Exchanges(hits) {
 			if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 				unreadableFiles = append(unreadableFiles, unreadable)
 				continue
