@@ -134,6 +134,16 @@ func (s Sort) CompareValues(a, b Position) int {
 	return cmp.Or(cmp.Compare(a.Int, b.Int), strings.Compare(a.Text, b.Text))
 }
 
+// Describe returns the value by which an exchange is sorted, for people: "total_tokens 12", or "no total_tokens". The
+// sort must be valid, and not be the zero value.
+func (s Sort) Describe(x *Exchange) string {
+	position := s.Position(x)
+	if !position.HasValue {
+		return "no " + s.By
+	}
+	return s.By + " " + s.Columns()[0].Format(Value{Int: position.Int, Text: position.Text})
+}
+
 // FormatPosition returns a position as VALUE:KEY. VALUE is percent-encoded, and empty for NULL. A boolean is 0 or 1.
 func (s Sort) FormatPosition(position Position) string {
 	value := url.QueryEscape(position.Text)

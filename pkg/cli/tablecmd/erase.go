@@ -158,7 +158,7 @@ func printPreview(ctx context.Context, out io.Writer, servers []*openedTable, fi
 				return nil
 			default:
 				isShown[hit.Exchange.Key()] = true
-				fmt.Fprint(out, formatHit(hit))
+				fmt.Fprint(out, formatHit(hit, table.Sort{}))
 			}
 		}
 	}

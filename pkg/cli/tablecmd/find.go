@@ -110,7 +110,7 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends Backen
 	defer source.close()
 
 	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies}
-	printHit := newTextPrinter(command.OutOrStdout())
+	printHit := newTextPrinter(command.OutOrStdout(), sort)
 	if o.output == "json" {
 		query.Projection = table.AllColumns
 		printHit = newJSONPrinter(command.OutOrStdout())
@@ -197,17 +197,20 @@ func newJSONPrinter(out io.Writer) func(table.Hit) error {
 	}
 }
 
-func newTextPrinter(out io.Writer) func(table.Hit) error {
+func newTextPrinter(out io.Writer, sort table.Sort) func(table.Hit) error {
 	return func(hit table.Hit) error {
-		_, err := io.WriteString(out, formatHit(hit))
+		_, err := io.WriteString(out, formatHit(hit, sort))
 		return err
 	}
 }
 
 // formatHit returns a heading, and a line each for the input, the snippets and the output.
-func formatHit(hit table.Hit) string {
+func formatHit(hit table.Hit, sort table.Sort) string {
 	x := hit.Exchange
 	heading := formatHeading(x)
+	if isInHeading := slices.Contains([]string{"", "time", "duration_ms", "status"}, sort.By); !isInHeading {
+		heading += "  " + terminal.Preview(sort.Describe(x))
+	}
 	if hit.Resent > 0 {
 		heading += "  (resent in " + terminal.Count(hit.Resent, "later turn") + ")"
 	}

@@ -66,7 +66,7 @@ func TestFindSorts(t *testing.T) {
 	for _, n := range []int{2, 3, 1} {
 		source.addChat(n, fmt.Sprint("question-", n), "")
 	}
-	for args, want := range map[string]string{"--sort user_id": "question-1", "--sort -user_id": "question-3"} {
+	for args, want := range map[string]string{"--sort user_id": "user_id 1", "--sort -user_id": "user_id 3"} {
 		checkResult(t, runCommand(t, "find --limit 1 --from "+source.url+" "+args), 0, want)
 	}
 }

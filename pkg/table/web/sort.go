@@ -92,10 +92,5 @@ func describeSortValue(sort table.Sort, x *table.Exchange) string {
 			return ""
 		}
 	}
-	column := sort.Columns()[0]
-	value, isSet := column.Get(x)
-	if !isSet {
-		return "no " + column.Name
-	}
-	return column.Name + " " + column.Format(value)
+	return sort.Describe(x)
 }
