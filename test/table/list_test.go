@@ -152,6 +152,17 @@ func TestListDefersNewRowsWhileFocused(t *testing.T) {
 	b.waitVisible(`//a[text()="Two"]`)
 }
 
+// TestEmptyListFillsItself verifies that a user who opens the list before the first request need not reload it.
+func TestEmptyListFillsItself(t *testing.T) {
+	server := newTestServer(t)
+	b := newBrowser(t)
+	b.navigate(server.loginURL())
+	b.waitVisible(`//h2[text()="No requests yet"]`)
+
+	server.addEvents(newEvent("request", 1, time.Now(), `{"prompt":"One"}`, "subject", completionsPath))
+	b.waitVisible(`//*[@id="charts"]//span[@class="total" and text()="1"]`)
+}
+
 // TestLiveIndicatorClearsOnDisconnect verifies that the list keeps its rows after the table server shuts down, but no
 // longer claims to be live.
 func TestLiveIndicatorClearsOnDisconnect(t *testing.T) {

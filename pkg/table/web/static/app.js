@@ -116,6 +116,10 @@ function setUpPolling(indicator) {
     if (event.target === list()) lastSuccess = 0;
     updateIndicator();
   });
+  // The charts of an empty list wait for its first row.
+  document.addEventListener("htmx:after:swap", () => {
+    if (list().querySelector(".row-input")) document.getElementById("charts").dispatchEvent(new Event("wake"));
+  });
   // What the user has expanded stays open when the charts are refreshed.
   document.addEventListener("htmx:before:morph:attr", (event) => {
     if (event.detail.attrName === "open") event.preventDefault();
