@@ -68,7 +68,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 	}
 
 	query := table.Query{Filter: latest.filter, SkipPending: true, Limit: maxComparedRequests}
-	for x, err := range r.querier.Select(r.Context(), query) {
+	for x, err := range selectListed(r.Context(), r.querier, query) {
 		if err != nil {
 			return err
 		}
@@ -89,6 +89,11 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
+// selectListed leaves out the turns that only resend the words of a search, as the list and the command do.
+func selectListed(ctx context.Context, querier table.Querier, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return table.Exchanges(querier.Search(ctx, table.SearchQuery{Query: query}))
+}
+
 // latestExchanges are the last maxComparedRequests exchanges of a filter.
 type latestExchanges struct {
 	// filter selects only them, unless several have the same time.
@@ -100,7 +105,7 @@ type latestExchanges struct {
 func selectLatest(r *request) (latestExchanges, error) {
 	latest := latestExchanges{filter: r.filter.Filter}
 	query := table.Query{Filter: r.filter.Filter, SkipPending: true, Projection: table.ShortColumns}
-	for x, err := range r.querier.Select(r.Context(), query) {
+	for x, err := range selectListed(r.Context(), r.querier, query) {
 		if err != nil {
 			return latestExchanges{}, err
 		}
@@ -228,7 +233,7 @@ func replayableExchanges(
 ) iter.Seq2[*table.Exchange, error] {
 	query := table.Query{Filter: filter, OldestFirst: true, SkipPending: true, Limit: maxComparedRequests}
 	return func(yield func(*table.Exchange, error) bool) {
-		for x, err := range querier.Select(ctx, query) {
+		for x, err := range selectListed(ctx, querier, query) {
 			if err != nil {
 				yield(nil, err)
 				return

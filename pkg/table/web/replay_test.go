@@ -199,6 +199,19 @@ func TestCompareSendsOnlyTheLatestRequests(t *testing.T) {
 	assertEqual(t, "oldest", report.rowInputs()[0], "2")
 }
 
+func TestCompareSendsTheHitsOfASearch(t *testing.T) {
+	first := newTurn(1, "c", "kettle", "ok")
+	second := newExchange(2, chatPath, `{"messages":[{"role":"user","content":"kettle"},`+
+		`{"role":"assistant","content":"ok"},{"role":"user","content":"thanks"}]}`, chatResponse("ok"))
+	second.ConversationID = "c"
+	modelURL, requests := startRecorder(t, chatResponse("ok"))
+	c := newClient(t, newStore(first, second))
+
+	c.get("/compare?search=kettle").assertContains("Sends 1 recorded request ", "--where search=kettle")
+	c.submit("/compare?search=kettle", url.Values{"url": {modelURL}}).assertContains("Show the results")
+	assertEqual(t, "requests", len(requests), 1)
+}
+
 func TestCompareSavesNothingWithoutAResult(t *testing.T) {
 	modelURL := startModel(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	store := newStore(newChat(1, "Why?", "So"))
