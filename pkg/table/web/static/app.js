@@ -157,6 +157,20 @@ function setUpShortcuts(searchBox) {
   });
 }
 
+// A model can take minutes. The button says so, and cannot send twice.
+function setUpSending(form) {
+  const button = form.querySelector("button");
+  const setSending = (isSending) => {
+    button.classList.toggle("primary", !isSending);
+    button.disabled = isSending;
+    button.textContent = isSending ? "Sending…" : "Send";
+  };
+  form.addEventListener("submit", () => setSending(true));
+  // The user has stopped the page and edits the form, or has come back to it.
+  form.addEventListener("input", () => setSending(false));
+  addEventListener("pageshow", () => setSending(false));
+}
+
 // The command below a form sends to the same model as the form. The API key never becomes part of it.
 function setUpCommand(form, targetArguments) {
   const quote = (text) => (/^\w[\w./:=@-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
@@ -180,6 +194,7 @@ function main() {
   }
   const targetForm = document.querySelector("form.resend");
   const targetArguments = document.getElementById("target-arguments");
+  if (targetForm) setUpSending(targetForm);
   if (targetForm && targetArguments) setUpCommand(targetForm, targetArguments);
   const liveIndicator = document.querySelector(".live");
   if (liveIndicator) setUpPolling(liveIndicator);
