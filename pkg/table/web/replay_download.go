@@ -176,8 +176,8 @@ func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error
 	return output.Flush()
 }
 
-// allResults yields the results without their bodies, the oldest first. It reads the recorded exchanges alongside, which
-// takes one query instead of one for each.
+// allResults yields the results without their bodies, the oldest first. It reads the recorded exchanges alongside,
+// which takes one query instead of one for each.
 func (s *savedReplay) allResults(ctx context.Context) iter.Seq2[resultPair, error] {
 	query := table.Query{OldestFirst: true, Projection: table.WithoutBodies}
 	return func(yield func(resultPair, error) bool) {

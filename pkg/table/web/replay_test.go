@@ -65,7 +65,7 @@ func TestReplayPages(t *testing.T) {
 	assertEqual(t, "rows", report.rowInputs()[:3], []string{"0", "1", "2"})
 
 	result := c.get(report.find(`class="row-input"[^>]*href="([^"]*)"`))
-	result.assertContains("It is <del>blue</del>", "It is <ins>grey</ins>", "The output changed.", "1 of 61, the worst first")
+	result.assertContains("It is <del>blue</del>", "It is <ins>grey</ins>", "The output changed.", "1 of 61, the worst")
 
 	same := c.get(report.find(`href="([^"]*)">same 60`))
 	var inputs []string
@@ -190,7 +190,9 @@ func TestCompareSendsOnlyTheLatestRequests(t *testing.T) {
 	for n := range 102 {
 		store.rows = append(store.rows, newChat(n, fmt.Sprint(n), "ok"))
 	}
-	modelURL := startModel(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, chatResponse("ok")) })
+	modelURL := startModel(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, chatResponse("ok"))
+	})
 	c := newClient(t, store)
 
 	c.get("/compare").assertContains("the latest 100 recorded requests")

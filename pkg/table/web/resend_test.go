@@ -301,13 +301,13 @@ func TestToolCallsAreComparedByTheirArguments(t *testing.T) {
 func TestModelURL(t *testing.T) {
 	models := []table.Model{
 		{Namespace: "dev", Source: "running", AgentURL: "http://localhost:8080"},
-		{Namespace: "dev", Source: "known", AgentURL: "http://localhost:8081", ServerURLs: []string{"http://localhost:8000"}},
+		{Namespace: "dev", Source: "known", AgentURL: "http://localhost:8081", ServerURLs: []string{"http://[::1]:8000"}},
 		{Namespace: "dev", Source: "stopped", ServerURLs: []string{"http://localhost:11434"}},
 	}
 	tests := []struct{ source, namespace, path, want string }{
 		{"running", "dev", "/v1", "http://localhost:8080/v1"},
 		{"running", "team-a", "/v1", "http://running.team-a.svc/v1"},
-		{"known", "dev", "/v1", "http://localhost:8000/v1"},
+		{"known", "dev", "/v1", "http://[::1]:8000/v1"},
 		{"stopped", "dev", "/v1", "http://stopped.dev.svc/v1"},
 		{"http://localhost:9081/", "team-a", "", "http://my-model.team-a.svc/"},
 		// A sender cannot name a host outside the cluster.

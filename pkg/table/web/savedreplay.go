@@ -124,7 +124,9 @@ func (s *savedReplay) URL() string {
 }
 
 // window ranks the results that have an outcome, or all of them.
-func (s *savedReplay) window(ctx context.Context, outcome string, cursor *rankedResult, maxNext int) (rankWindow, error) {
+func (s *savedReplay) window(
+	ctx context.Context, outcome string, cursor *rankedResult, maxNext int,
+) (rankWindow, error) {
 	query := table.Query{OldestFirst: true, Projection: table.ShortColumns}
 	if outcome != "" {
 		query.Filter.Where = map[string]string{outcomeField: outcome}
@@ -151,7 +153,9 @@ func (s *savedReplay) result(ctx context.Context, key table.Key, projection tabl
 
 // results reads ranked results one at a time, and leaves out those that were erased meanwhile. Only a change needs its
 // bodies to be found.
-func (s *savedReplay) results(ctx context.Context, ranked []rankedResult, needsBodies bool) iter.Seq2[resultPair, error] {
+func (s *savedReplay) results(
+	ctx context.Context, ranked []rankedResult, needsBodies bool,
+) iter.Seq2[resultPair, error] {
 	return func(yield func(resultPair, error) bool) {
 		for _, result := range ranked {
 			projection := table.WithoutBodies
