@@ -75,7 +75,7 @@ func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 		}
 	}
 	p.sortParameters()
-	p.User = cmp.Or(label(user), label(safetyIdentifier), label(metadata.Get("user_id")))
+	p.User = claimedUser(user, safetyIdentifier, metadata)
 
 	var c collector
 	for i, value := range values {
@@ -92,6 +92,11 @@ func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 			}
 		}
 	}
+}
+
+// claimedUser returns the end user that the fields of these names identify.
+func claimedUser(user, safetyIdentifier, metadata gjson.Result) string {
+	return cmp.Or(label(user), label(safetyIdentifier), label(metadata.Get("user_id")))
 }
 
 func collectMessage(c *collector, message gjson.Result, p *Payload) {
@@ -196,6 +201,21 @@ func (p *Payload) addTools(tools gjson.Result) {
 			Definition:  validUTF8(compact(tool.Raw)),
 		})
 	}
+}
+
+// Type returns "function", or the type of a tool that is built into the API.
+func (t Tool) Type() string {
+	return cmp.Or(label(gjson.Get(t.Definition, "type")), "function")
+}
+
+// Schema returns the JSON schema of the arguments as a valid JSON object, or "".
+func (t Tool) Schema() string {
+	schema := firstField(gjson.Parse(t.Definition),
+		"function.parameters", "parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema")
+	if !schema.IsObject() || !isValidJSON(schema.Raw) {
+		return ""
+	}
+	return schema.Raw
 }
 
 func (p *Payload) addParameter(name string, value gjson.Result) {

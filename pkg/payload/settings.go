@@ -1,0 +1,201 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+)
+
+const maxStopSequences = 64
+
+// Settings are the parameters of a request that have the same meaning in every API. A field is zero if the request
+// lacks it, or has a value of another type.
+//
+// Except for Content and PromptName, the fields are numbers and words from fixed lists, so they cannot carry a text.
+type Settings struct {
+	// The floats are finite.
+	Temperature, TopP, FrequencyPenalty, PresencePenalty *float64
+	TopK, MaxTokens, Seed, Choices, Dimensions           *int64
+	// Stream reports whether the body or the path asks for a stream.
+	Stream bool
+	// OutputType is json or text.
+	OutputType string
+	// ReasoningLevel is a word such as low or high.
+	ReasoningLevel string
+	// EncodingFormat is that of embeddings, such as float or base64.
+	EncodingFormat string
+
+	// MCPVersion is the version of the Model Context Protocol, which is a date.
+	MCPVersion string
+	// PromptName is the prompt of MCP's prompts/get. It has at most 1 KiB.
+	PromptName string
+	// CallNumber is the ID of an MCP request, if that is an integer.
+	CallNumber *int64
+
+	Content SettingsContent
+}
+
+// SettingsContent has the settings that are free text, and so are as sensitive as a prompt. Each has at most 1 KiB.
+type SettingsContent struct {
+	// StopSequences has the first 64.
+	StopSequences []string
+	// User is the same as [Identity.User].
+	User string
+	// CallID is the ID of an MCP request, if that is a string. ResourceURI is the resource that it names.
+	CallID, ResourceURI string
+}
+
+// RequestSettings returns the settings of an LLM or MCP request. It does not copy or retain the body.
+func (d Decoder) RequestSettings(body Body) Settings {
+	var s Settings
+	switch {
+	case d.Family() == FamilyLLM:
+		s.Stream = strings.HasSuffix(d.path, ":streamGenerateContent")
+		s.readLLM(parseView(body.Data))
+	case d.Protocol() == ProtocolMCP:
+		s.readMCP(parseView(body.Data))
+	}
+	return s
+}
+
+func (s *Settings) readLLM(request gjson.Result) {
+	var user, safetyIdentifier, metadata gjson.Result
+	for name, value := range fields(request) {
+		switch name {
+		case "user":
+			user = value
+		case "safety_identifier":
+			safetyIdentifier = value
+		case "metadata":
+			metadata = value
+		// These are of Ollama, Gemini, the Responses API and Anthropic.
+		case "options", "generationConfig", "generation_config", "reasoning", "text", "output_config":
+			for innerName, innerValue := range fields(value) {
+				s.readField(innerName, innerValue)
+			}
+		default:
+			s.readField(name, value)
+		}
+	}
+	s.Content.User = claimedUser(user, safetyIdentifier, metadata)
+}
+
+func (s *Settings) readField(name string, value gjson.Result) {
+	switch name {
+	case "temperature":
+		s.Temperature = finiteFloat(value)
+	case "top_p", "topP":
+		s.TopP = finiteFloat(value)
+	case "frequency_penalty", "frequencyPenalty":
+		s.FrequencyPenalty = finiteFloat(value)
+	case "presence_penalty", "presencePenalty":
+		s.PresencePenalty = finiteFloat(value)
+	case "top_k", "topK":
+		s.TopK = wholeNumber(value)
+	case "max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens", "num_predict", "n_predict":
+		s.MaxTokens = cmp.Or(wholeNumber(value), s.MaxTokens)
+	case "seed":
+		s.Seed = wholeNumber(value)
+	case "n", "candidateCount", "candidate_count":
+		s.Choices = wholeNumber(value)
+	case "dimensions", "outputDimensionality":
+		s.Dimensions = wholeNumber(value)
+	case "stream":
+		s.Stream = s.Stream || value.Type == gjson.True
+	case "response_format", "format", "responseMimeType", "response_mime_type":
+		s.OutputType = cmp.Or(outputType(value), s.OutputType)
+	case "reasoning_effort", "effort", "think":
+		s.ReasoningLevel = cmp.Or(reasoningLevel(value), s.ReasoningLevel)
+	case "thinkingConfig", "thinking_config":
+		s.ReasoningLevel = reasoningLevel(firstField(value, "thinkingLevel", "thinking_level"))
+	case "encoding_format":
+		s.EncodingFormat = knownWord(value, "float", "base64", "bytes")
+	case "stop", "stop_sequences", "stopSequences":
+		s.Content.StopSequences = stopSequences(value)
+	}
+}
+
+func (s *Settings) readMCP(request gjson.Result) {
+	id := request.Get("id")
+	s.CallNumber, s.Content.CallID = wholeNumber(id), label(id)
+
+	params := request.Get("params")
+	version := label(firstField(params, `_meta.io\.modelcontextprotocol/protocolVersion`, "protocolVersion"))
+	if _, err := time.Parse(time.DateOnly, version); err == nil {
+		s.MCPVersion = version
+	}
+	switch method := request.Get("method").Str; {
+	case method == "prompts/get":
+		s.PromptName = label(params.Get("name"))
+	case strings.HasPrefix(method, "resources/"):
+		s.Content.ResourceURI = label(params.Get("uri"))
+	}
+}
+
+func finiteFloat(value gjson.Result) *float64 {
+	if value.Type != gjson.Number || math.IsNaN(value.Num) || math.IsInf(value.Num, 0) {
+		return nil
+	}
+	return new(value.Num)
+}
+
+// wholeNumber also accepts 40.0, which Gemini's SDK writes for topK.
+func wholeNumber(value gjson.Result) *int64 {
+	number, err := strconv.ParseInt(strings.TrimSuffix(value.Raw, ".0"), 10, 64)
+	if err != nil {
+		return nil
+	}
+	return &number
+}
+
+// knownWord returns the word that a value equals, ignoring case, or else "".
+func knownWord(value gjson.Result, words ...string) string {
+	if i := slices.IndexFunc(words, func(word string) bool { return strings.EqualFold(word, value.Str) }); i >= 0 {
+		return words[i]
+	}
+	return ""
+}
+
+func reasoningLevel(value gjson.Result) string {
+	return knownWord(value, "none", "minimal", "low", "medium", "high", "xhigh", "max")
+}
+
+// outputType reads the name of a format, a media type, or an object with a type, which may be a JSON schema.
+func outputType(format gjson.Result) string {
+	if format.IsObject() {
+		format = format.Get("type")
+	}
+	switch format.Str {
+	case "json", "json_object", "json_schema", "object", "array", "application/json":
+		return "json"
+	case "text", "text/plain":
+		return "text"
+	}
+	return ""
+}
+
+func stopSequences(value gjson.Result) []string {
+	var sequences []string
+	if sequence := label(value); sequence != "" {
+		return append(sequences, sequence)
+	}
+	for i, element := range elements(value) {
+		if i == maxStopSequences {
+			break
+		}
+		if sequence := label(element); sequence != "" {
+			sequences = append(sequences, sequence)
+		}
+	}
+	return sequences
+}
