@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/sidenote-dev/sidenote/pkg/egress"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -33,7 +34,8 @@ import (
 const (
 	EndpointHelp = "`URL` of an OTLP/HTTP endpoint to which each exchange is exported as a span. " +
 		"Set OTEL_EXPORTER_OTLP_HEADERS to authenticate"
-	IncludeContentHelp = "include inputs and outputs in the spans, where every user of the tracing backend can read them"
+	IncludeContentHelp = "include inputs, outputs and tools in the spans, where every user of the tracing backend " +
+		"can read them"
 )
 
 const (
@@ -41,7 +43,7 @@ const (
 	maxPendingBytes = 64 << 20
 	// minRowBytes is the weight of a row without any strings.
 	minRowBytes = 1 << 10
-	// maxBatchBytes is the weight at which a batch is sent. OpenTelemetry's Collector accepts requests of 20 MiB.
+	// maxBatchBytes is the size at which a batch is sent. OpenTelemetry's Collector accepts requests of 20 MiB.
 	maxBatchBytes = 4 << 20
 	// closeTimeout is how long Close waits for the backend.
 	closeTimeout = 5 * time.Second
@@ -52,7 +54,7 @@ type Options struct {
 	// Endpoint is the http or https URL of the backend, with or without /v1/traces. It must not have credentials. Those
 	// come from the environment variable OTEL_EXPORTER_OTLP_TRACES_HEADERS, or else OTEL_EXPORTER_OTLP_HEADERS.
 	Endpoint string
-	// IncludeContent adds inputs and outputs to the spans.
+	// IncludeContent adds inputs, outputs, tools and the parameters that are free text to the spans.
 	IncludeContent bool
 	// Logger and Registerer may be nil.
 	Logger     *zap.Logger
@@ -83,7 +85,7 @@ type Exporter struct {
 
 	// mu guards the fields below, and sending on the queue.
 	mu           sync.Mutex
-	queue        chan *table.Exchange
+	queue        chan *record
 	pendingBytes int
 	isClosed     bool
 	stats        Stats
@@ -109,7 +111,7 @@ func newExporter(options Options, transport http.RoundTripper) (*Exporter, error
 		logger:         options.Logger,
 		done:           make(chan struct{}),
 		// The queue has a slot for every row that fits maxPendingBytes, so sending on it never blocks.
-		queue: make(chan *table.Exchange, maxPendingBytes/minRowBytes),
+		queue: make(chan *record, maxPendingBytes/minRowBytes),
 	}
 	if e.logger == nil {
 		e.logger = zap.NewNop()
@@ -132,15 +134,15 @@ func newExporter(options Options, transport http.RoundTripper) (*Exporter, error
 }
 
 // Export queues the span of an exchange, or counts it as lost if the queue is full or closed. It never blocks. It does
-// not modify the exchange, but reads its Metadata and RequestBinary later, so those must not be modified in place.
+// not modify the exchange, but reads its Metadata and binary bodies later, so those must not be modified in place.
 //
 // An exchange of a trace that the client does not sample has no span, which would be an orphan in the backend.
 func (e *Exporter) Export(x *table.Exchange) {
 	if x.TraceID != "" && x.SpanID == "" {
 		return
 	}
-	row := trimRow(x, e.includeContent)
-	weight := rowWeight(row)
+	row := newRecord(x, e.includeContent)
+	weight := row.weight()
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -184,6 +186,8 @@ type batch struct {
 	spans []*tracepb.ResourceSpans
 	// weight is that of the rows from which the spans were made.
 	weight int
+	// encodedBytes can exceed weight, because a span repeats its input and output.
+	encodedBytes int
 }
 
 // run sends the queue until it is closed and empty. The rows that arrive during one request form the next batch.
@@ -196,9 +200,11 @@ func (e *Exporter) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			break
 		}
-		next.spans = append(next.spans, newSpan(row, e.includeContent))
-		next.weight += rowWeight(row)
-		if len(e.queue) > 0 && next.weight < maxBatchBytes {
+		span := newSpan(row)
+		next.spans = append(next.spans, span)
+		next.weight += row.weight()
+		next.encodedBytes += proto.Size(span)
+		if len(e.queue) > 0 && max(next.weight, next.encodedBytes) < maxBatchBytes {
 			continue
 		}
 

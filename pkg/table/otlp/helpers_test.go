@@ -97,6 +97,8 @@ func formatValue(value *commonpb.AnyValue) string {
 	switch typed := value.Value.(type) {
 	case *commonpb.AnyValue_IntValue:
 		return fmt.Sprint(typed.IntValue)
+	case *commonpb.AnyValue_BoolValue:
+		return fmt.Sprint(typed.BoolValue)
 	case *commonpb.AnyValue_DoubleValue:
 		return fmt.Sprint(typed.DoubleValue)
 	case *commonpb.AnyValue_ArrayValue:

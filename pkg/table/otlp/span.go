@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
-	"encoding/json"
 	"net/http"
 	"strconv"
 	"strings"
@@ -27,41 +26,73 @@ const (
 	scopeName    = "github.com/sidenote-dev/sidenote"
 	traceIDBytes = 16
 	spanIDBytes  = 8
+
+	// The agent describes an MCP request in these attributes, which the table keeps as metadata.
+	mcpMethodKey   = "mcpmethod"
+	toolNameKey    = "genaitool"
+	toolCallMethod = "tools/call"
 )
 
-// trimRow returns a copy of a row without the long columns that its span does not need, so that the queue does not keep
-// them in memory.
-func trimRow(x *table.Exchange, includeContent bool) *table.Exchange {
-	row := *x
-	row.Response, row.ResponseBinary = "", nil
-	row.Reasoning, row.SearchText = "", ""
-	if !includeContent {
-		row.Request, row.RequestBinary = "", nil
-		row.Input, row.Output = "", ""
-	}
-	return &row
+// record is what the queue keeps of a row.
+type record struct {
+	// Exchange is a copy without the long columns that the span does not need.
+	*table.Exchange
+	hasContent bool
+
+	// The other fields derive from the request, which only a record with content keeps.
+	decoder             payload.Decoder
+	settings            payload.Settings
+	mcpMethod, toolName string
 }
 
-// rowWeight estimates the memory of a row, and the size of its span. It is at least minRowBytes.
-func rowWeight(x *table.Exchange) int {
+// newRecord removes all text of the payloads unless includeContent is set, so that none can reach the span.
+func newRecord(x *table.Exchange, includeContent bool) *record {
+	row := *x
+	r := &record{
+		Exchange:   &row,
+		hasContent: includeContent,
+		decoder:    x.Decoder(),
+		mcpMethod:  x.Metadata[mcpMethodKey],
+		toolName:   x.Metadata[toolNameKey],
+	}
+	r.settings = r.decoder.RequestSettings(x.RequestBody())
+
+	row.Reasoning, row.SearchText = "", ""
+	if includeContent {
+		return r
+	}
+	row.Request, row.RequestBinary = "", nil
+	row.Response, row.ResponseBinary = "", nil
+	row.Input, row.Output = "", ""
+	// The row does not say whether its user is from an attribute, or from the body, where it is often an email address.
+	if row.UserID == r.settings.Content.User {
+		row.UserID = ""
+	}
+	r.settings.Content = payload.SettingsContent{}
+	return r
+}
+
+// weight estimates the memory of a record in bytes. It is at least minRowBytes.
+func (r *record) weight() int {
 	// SizeBytes assumes that these are short, but a client can choose them.
-	labelBytes := len(x.Path) + len(x.Model) + len(x.RequestModel) + len(x.UserID) + len(x.SessionID) +
-		len(x.CorrelationID) + len(x.FinishReason) + len(x.ErrorType)
-	return max(int(x.SizeBytes())+labelBytes, minRowBytes)
+	labelBytes := len(r.Path) + len(r.Model) + len(r.RequestModel) + len(r.UserID) + len(r.SessionID) +
+		len(r.CorrelationID) + len(r.FinishReason) + len(r.ErrorType) + len(r.settings.PromptName)
+	return max(int(r.SizeBytes())+labelBytes, minRowBytes)
 }
 
 // newSpan returns the server span of an exchange, as a child of the client's span. Without one it starts a trace.
-func newSpan(x *table.Exchange, includeContent bool) *tracepb.ResourceSpans {
+func newSpan(r *record) *tracepb.ResourceSpans {
+	x := r.Exchange
 	start := uint64(x.Time.Time().UnixNano())
 	span := &tracepb.Span{
-		Name:              spanName(x),
+		Name:              spanName(r),
 		Kind:              tracepb.Span_SPAN_KIND_SERVER,
 		TraceId:           parseID(x.TraceID, traceIDBytes),
 		ParentSpanId:      parseID(x.SpanID, spanIDBytes),
 		SpanId:            randomID(spanIDBytes),
 		StartTimeUnixNano: start,
 		EndTimeUnixNano:   start,
-		Attributes:        spanAttributes(x),
+		Attributes:        spanAttributes(r),
 	}
 	if span.TraceId == nil || span.ParentSpanId == nil {
 		span.TraceId = randomID(traceIDBytes)
@@ -73,8 +104,8 @@ func newSpan(x *table.Exchange, includeContent bool) *tracepb.ResourceSpans {
 	if x.HasFailed() {
 		span.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR}
 	}
-	if includeContent {
-		span.Attributes = append(span.Attributes, contentAttributes(x)...)
+	if r.hasContent {
+		span.Attributes = append(span.Attributes, contentAttributes(r)...)
 	}
 
 	var resource attributes
@@ -89,11 +120,17 @@ func newSpan(x *table.Exchange, includeContent bool) *tracepb.ResourceSpans {
 	}
 }
 
-func spanName(x *table.Exchange) string {
-	if operation := payload.ForPath(x.Path).Operation(); operation != payload.OperationNone {
-		return toValidUTF8(strings.TrimSpace(string(operation) + " " + x.RequestModel))
+func spanName(r *record) string {
+	var name string
+	switch operation := r.decoder.Operation(); {
+	case operation != payload.OperationNone:
+		name = string(operation) + " " + r.RequestModel
+	case r.mcpMethod != "":
+		name = r.mcpMethod + " " + cmp.Or(r.toolName, r.settings.PromptName)
+	default:
+		name = cmp.Or(r.Path, r.Service)
 	}
-	return toValidUTF8(cmp.Or(x.Path, x.Service))
+	return toValidUTF8(strings.TrimSpace(name))
 }
 
 func randomID(length int) []byte {
@@ -113,11 +150,16 @@ func parseID(text string, length int) []byte {
 
 // spanAttributes uses the names of the semantic conventions. Other attributes have their event attribute's name, after
 // "sidenote.".
-func spanAttributes(x *table.Exchange) attributes {
-	decoder := payload.ForPath(x.Path)
+func spanAttributes(r *record) attributes {
+	x, decoder := r.Exchange, r.decoder
 
 	var a attributes
-	a.addString("gen_ai.operation.name", string(decoder.Operation()))
+	if operation := decoder.Operation(); operation != payload.OperationNone {
+		a.addString("gen_ai.operation.name", string(operation))
+		a.addSettings(r)
+	} else if r.mcpMethod != "" {
+		a.addMCP(r)
+	}
 	a.addString("gen_ai.request.model", x.RequestModel)
 	hasSucceeded := x.Failed != nil && !*x.Failed
 	isPredictive := x.RequestModel == "" && decoder.Family() == payload.FamilyPredictive
@@ -126,6 +168,8 @@ func spanAttributes(x *table.Exchange) attributes {
 	}
 	a.addInt("gen_ai.usage.input_tokens", x.InputTokens)
 	a.addInt("gen_ai.usage.cache_read.input_tokens", x.CachedTokens)
+	a.addInt("gen_ai.usage.cache_write.input_tokens", x.CacheWriteTokens)
+	// Phoenix 20.26 knows only this earlier name.
 	a.addInt("gen_ai.usage.cache_creation.input_tokens", x.CacheWriteTokens)
 	a.addInt("gen_ai.usage.output_tokens", x.OutputTokens)
 	a.addInt("gen_ai.usage.reasoning.output_tokens", x.ReasoningTokens)
@@ -133,7 +177,7 @@ func spanAttributes(x *table.Exchange) attributes {
 		a.addStrings("gen_ai.response.finish_reasons", strings.Split(x.FinishReason, ","))
 	}
 	if x.FirstChunkMS != nil {
-		a.addFloat("gen_ai.response.time_to_first_chunk", float64(*x.FirstChunkMS)/1000)
+		a.addFloat("gen_ai.response.time_to_first_chunk", new(float64(*x.FirstChunkMS)/1000))
 	}
 
 	a.addString("user.id", x.UserID)
@@ -146,9 +190,49 @@ func spanAttributes(x *table.Exchange) attributes {
 
 	a.addString("sidenote.correlationid", x.CorrelationID)
 	for name, value := range x.Metadata {
-		a.addString("sidenote."+name, value)
+		if name != mcpMethodKey && name != toolNameKey {
+			a.addString("sidenote."+name, value)
+		}
 	}
 	return a
+}
+
+// addSettings adds the parameters of an LLM request that are not content.
+func (a *attributes) addSettings(r *record) {
+	s := &r.settings
+	a.addFloat("gen_ai.request.temperature", s.Temperature)
+	a.addFloat("gen_ai.request.top_p", s.TopP)
+	a.addInt("gen_ai.request.top_k", s.TopK)
+	a.addFloat("gen_ai.request.frequency_penalty", s.FrequencyPenalty)
+	a.addFloat("gen_ai.request.presence_penalty", s.PresencePenalty)
+	a.addInt("gen_ai.request.max_tokens", s.MaxTokens)
+	a.addInt("gen_ai.request.seed", s.Seed)
+	a.addInt("gen_ai.request.choice.count", s.Choices)
+	// Ollama streams unless it is told not to.
+	a.addFlag("gen_ai.request.stream", s.Stream || r.FirstChunkMS != nil)
+	a.addString("gen_ai.request.reasoning.level", s.ReasoningLevel)
+	a.addString("gen_ai.output.type", s.OutputType)
+	a.addInt("gen_ai.embeddings.dimension.count", s.Dimensions)
+	if s.EncodingFormat != "" {
+		a.addStrings("gen_ai.request.encoding_formats", []string{s.EncodingFormat})
+	}
+}
+
+// addMCP adds the attributes of an MCP request that are not content.
+func (a *attributes) addMCP(r *record) {
+	a.addString("mcp.method.name", r.mcpMethod)
+	a.addString("mcp.protocol.version", r.settings.MCPVersion)
+	if r.mcpMethod == toolCallMethod {
+		a.addString("gen_ai.operation.name", "execute_tool")
+	}
+	a.addString("gen_ai.tool.name", r.toolName)
+	a.addString("gen_ai.prompt.name", r.settings.PromptName)
+	if number := r.settings.CallNumber; number != nil {
+		a.addString("jsonrpc.request.id", strconv.FormatInt(*number, 10))
+	}
+	if _, err := strconv.Atoi(r.ErrorType); err == nil {
+		a.addString("rpc.status_code", r.ErrorType)
+	}
 }
 
 // errorType is empty unless the exchange failed.
@@ -165,49 +249,7 @@ func errorType(x *table.Exchange) string {
 	}
 }
 
-// contentAttributes returns the input and the output. The conventions have names only for those of LLMs. Other models
-// get OpenInference's names, which Langfuse and Phoenix read.
-func contentAttributes(x *table.Exchange) attributes {
-	decoder := x.Decoder()
-	messages := decoder.DecodeRequest(x.RequestBody()).Messages
-
-	var a attributes
-	if len(messages) == 0 || decoder.Family() == payload.FamilyAgent {
-		a.addString("input.value", x.Input)
-		a.addString("output.value", x.Output)
-		return a
-	}
-
-	inputs := make([]message, len(messages))
-	for i, input := range messages {
-		inputs[i] = newMessage(input.Role, input.Text())
-	}
-	a.addMessages("gen_ai.input.messages", inputs...)
-	if x.Output != "" {
-		output := newMessage(payload.RoleAssistant, x.Output)
-		output.FinishReason = cmp.Or(x.FinishReason, "error")
-		a.addMessages("gen_ai.output.messages", output)
-	}
-	return a
-}
-
-// message follows the JSON schemas of gen_ai.input.messages and gen_ai.output.messages.
-type message struct {
-	FinishReason string        `json:"finish_reason,omitempty"`
-	Parts        []messagePart `json:"parts"`
-	Role         string        `json:"role"`
-}
-
-type messagePart struct {
-	Content string `json:"content"`
-	Type    string `json:"type"`
-}
-
-func newMessage(role, text string) message {
-	return message{Role: role, Parts: []messagePart{{Type: "text", Content: text}}}
-}
-
-// attributes is a list of attributes. Its methods leave out empty strings and nil.
+// attributes is a list of attributes. Its methods leave out empty values, false and nil.
 type attributes []*commonpb.KeyValue
 
 func (a *attributes) add(name string, value *commonpb.AnyValue) {
@@ -221,6 +263,9 @@ func (a *attributes) addString(name, value string) {
 }
 
 func (a *attributes) addStrings(name string, values []string) {
+	if len(values) == 0 {
+		return
+	}
 	array := &commonpb.ArrayValue{}
 	for _, value := range values {
 		array.Values = append(array.Values, stringValue(value))
@@ -234,13 +279,16 @@ func (a *attributes) addInt(name string, value *int64) {
 	}
 }
 
-func (a *attributes) addFloat(name string, value float64) {
-	a.add(name, &commonpb.AnyValue{Value: &commonpb.AnyValue_DoubleValue{DoubleValue: value}})
+func (a *attributes) addFloat(name string, value *float64) {
+	if value != nil {
+		a.add(name, &commonpb.AnyValue{Value: &commonpb.AnyValue_DoubleValue{DoubleValue: *value}})
+	}
 }
 
-func (a *attributes) addMessages(name string, messages ...message) {
-	encoded, _ := json.Marshal(messages) // It has only strings.
-	a.addString(name, string(encoded))
+func (a *attributes) addFlag(name string, isSet bool) {
+	if isSet {
+		a.add(name, &commonpb.AnyValue{Value: &commonpb.AnyValue_BoolValue{BoolValue: true}})
+	}
 }
 
 func stringValue(text string) *commonpb.AnyValue {

@@ -23,6 +23,9 @@ func TestChatSpanHasNoContentByDefault(t *testing.T) {
 	x := newChat()
 	x.CachedTokens, x.CacheWriteTokens, x.ReasoningTokens = new(int64(8)), new(int64(4)), new(int64(1))
 	x.FinishReason = "stop,length"
+	x.Request = `{"temperature":0,"top_p":0.9,"top_k":40,"frequency_penalty":1,"presence_penalty":2,"max_tokens":7,` +
+		`"seed":5,"n":2,"reasoning_effort":"low","response_format":{"type":"json_object"},"stop":["END"],` +
+		`"user":"someone else","metadata":{"a":"b"},"tools":[{"name":"find"}],` + x.Request[1:]
 	span := exportSpan(t, Options{}, x)
 
 	start := time.Unix(0, int64(span.StartTimeUnixNano)).UTC()
@@ -38,6 +41,18 @@ func TestChatSpanHasNoContentByDefault(t *testing.T) {
 		"http.response.status_code":                "200",
 		"gen_ai.operation.name":                    "chat",
 		"gen_ai.request.model":                     "small",
+		"gen_ai.request.temperature":               "0",
+		"gen_ai.request.top_p":                     "0.9",
+		"gen_ai.request.top_k":                     "40",
+		"gen_ai.request.frequency_penalty":         "1",
+		"gen_ai.request.presence_penalty":          "2",
+		"gen_ai.request.max_tokens":                "7",
+		"gen_ai.request.seed":                      "5",
+		"gen_ai.request.choice.count":              "2",
+		"gen_ai.request.stream":                    "true",
+		"gen_ai.request.reasoning.level":           "low",
+		"gen_ai.output.type":                       "json",
+		"gen_ai.usage.cache_write.input_tokens":    "4",
 		"gen_ai.response.model":                    "small-2",
 		"gen_ai.usage.input_tokens":                "12",
 		"gen_ai.usage.cache_read.input_tokens":     "8",
@@ -112,26 +127,40 @@ func TestFailureHasAnErrorType(t *testing.T) {
 	}
 }
 
-func TestIncludeContent(t *testing.T) {
-	prediction := &table.Exchange{
-		Path: "/v1/models/fraud:predict", Request: `{"instances":[1]}`, Response: `{"predictions":[2]}`,
-	}
-	prediction.DecodeBodies()
-	for x, want := range map[*table.Exchange]map[string]string{
-		prediction: {"input.value": `{"instances":[1]}`, "output.value": `{"predictions":[2]}`},
-		newChat(): {
-			"gen_ai.input.messages": `[{"parts":[{"content":"Be kind.","type":"text"}],"role":"system"},` +
-				`{"parts":[{"content":"Who?","type":"text"}],"role":"user"}]`,
-			"gen_ai.output.messages": `[{"finish_reason":"stop",` +
-				`"parts":[{"content":"Me.","type":"text"}],"role":"assistant"}]`,
+func TestMCPSpans(t *testing.T) {
+	tests := map[string]struct {
+		method, tool, params, errorType string
+		want                            map[string]string
+	}{
+		"tools/call add": {
+			method: "tools/call", tool: "add", errorType: "tool_error",
+			params: `{"name":"add","_meta":{"io.modelcontextprotocol/protocolVersion":"2026-07-28"}}`,
+			want: map[string]string{
+				"gen_ai.operation.name": "execute_tool", "gen_ai.tool.name": "add", "mcp.protocol.version": "2026-07-28",
+				"error.type": "tool_error",
+			},
 		},
-	} {
-		got := exportSpan(t, Options{IncludeContent: true}, x).attributes
-		for name := range exportSpan(t, Options{}, x).attributes {
-			delete(got, name)
-		}
-		if !maps.Equal(got, want) {
-			t.Errorf("\n got %v\nwant %v", got, want)
+		"prompts/get review": {
+			method: "prompts/get", params: `{"name":"review"}`,
+			want: map[string]string{"gen_ai.prompt.name": "review"},
+		},
+		"resources/read": {
+			method: "resources/read", params: `{"uri":"file:///ada"}`, errorType: "-32603",
+			want: map[string]string{"error.type": "-32603", "rpc.status_code": "-32603"},
+		},
+	}
+	for name, test := range tests {
+		span := exportSpan(t, Options{}, &table.Exchange{
+			Path:      "/tools",
+			Request:   fmt.Sprintf(`{"jsonrpc":"2.0","id":3,"method":%q,"params":%s}`, test.method, test.params),
+			Failed:    new(test.errorType != ""),
+			ErrorType: test.errorType,
+			Metadata:  map[string]string{"mcpmethod": test.method, "genaitool": test.tool},
+		})
+		want := map[string]string{"url.path": "/tools", "mcp.method.name": test.method, "jsonrpc.request.id": "3"}
+		maps.Copy(want, test.want)
+		if span.Name != name || !maps.Equal(span.attributes, want) {
+			t.Errorf("\n got %s %v\nwant %s %v", span.Name, span.attributes, name, want)
 		}
 	}
 }

@@ -1,0 +1,318 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package otlp
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// These limits keep the content of a span under 1 MiB. Backends drop a larger span, or its whole trace.
+const (
+	// maxTextBytes limits an attribute that is plain text, and the texts of one message together.
+	maxTextBytes = 64 << 10
+	// minPartBytes is what a part keeps although earlier ones have used up maxTextBytes.
+	minPartBytes = 1 << 10
+	// maxListBytes limits an attribute that is a JSON array.
+	maxListBytes = 256 << 10
+)
+
+const (
+	inputValueName      = "input.value"
+	outputValueName     = "output.value"
+	inputMessagesName   = "gen_ai.input.messages"
+	outputMessagesName  = "gen_ai.output.messages"
+	toolDefinitionsName = "gen_ai.tool.definitions"
+	// truncatedName lists the attributes that were cut. No metadata has this name, because of the underscore.
+	truncatedName = "sidenote.truncated_attributes"
+
+	// toolsRole is that of the message in which package payload has the texts of the tool definitions.
+	toolsRole = "tools"
+)
+
+// content collects the attributes that have the text of a payload.
+type content struct {
+	attributes
+	truncated []string
+}
+
+// contentAttributes returns what is exported only with [Options.IncludeContent].
+func contentAttributes(r *record) attributes {
+	decoder := r.decoder
+	isLLM := decoder.Family() == payload.FamilyLLM
+	if !isLLM {
+		decoder = decoder.Brief()
+	}
+	request := decoder.DecodeRequest(r.RequestBody())
+	response := decoder.DecodeResponse(r.ResponseBody())
+
+	var c content
+	c.addValues(r.Exchange, request, response)
+	switch {
+	case isLLM:
+		c.addInputMessages(request)
+		c.addOutputMessages(r.Exchange, response)
+		c.addToolDefinitions(request.Tools)
+	case r.mcpMethod == toolCallMethod:
+		c.addToolCall(r.Exchange, request)
+	}
+	c.addStrings("gen_ai.request.stop_sequences", r.settings.Content.StopSequences)
+	c.addString("jsonrpc.request.id", r.settings.Content.CallID)
+	c.addString("mcp.resource.uri", r.settings.Content.ResourceURI)
+	c.addStrings(truncatedName, c.truncated)
+	return c.attributes
+}
+
+// addValues uses OpenInference's names. The lists and filters of Phoenix read these, and not the messages.
+func (c *content) addValues(x *table.Exchange, request, response payload.Payload) {
+	c.addText(inputValueName, x.Input)
+	c.addText(outputValueName, x.Output)
+	if request.Truncated && x.Input == request.Text {
+		c.markTruncated(inputValueName)
+	}
+	if response.Truncated && x.Output == response.Text {
+		c.markTruncated(outputValueName)
+	}
+	if x.Output != "" {
+		// Phoenix otherwise labels the output of an LLM as JSON.
+		c.addString("output.mime_type", "text/plain")
+	}
+}
+
+// addToolCall describes an MCP request, whose only part is the call.
+func (c *content) addToolCall(x *table.Exchange, request payload.Payload) {
+	if len(request.Messages) > 0 {
+		c.addText("gen_ai.tool.call.arguments", request.Messages[0].Parts[0].Text)
+	}
+	if !x.HasFailed() {
+		c.addText("gen_ai.tool.call.result", x.Output)
+	}
+}
+
+// addInputMessages keeps the first message of a long history, which has the instructions, and the latest ones.
+func (c *content) addInputMessages(request payload.Payload) {
+	const noteBytes = 128
+
+	var messages []payload.Message
+	for _, m := range request.Messages {
+		if m.Role != toolsRole {
+			messages = append(messages, separateResults(m)...)
+		}
+	}
+	if len(messages) == 0 {
+		return
+	}
+
+	first := jsonList{freeBytes: maxListBytes / 2}
+	if len(messages) > 1 && first.add(c.newMessage(inputMessagesName, messages[0])) {
+		messages = messages[1:]
+	}
+	latest := jsonList{freeBytes: maxListBytes/2 + first.freeBytes - noteBytes}
+	for _, m := range slices.Backward(messages) {
+		if !latest.add(c.newMessage(inputMessagesName, m)) {
+			break
+		}
+	}
+	slices.Reverse(latest.elements)
+
+	note := jsonList{freeBytes: noteBytes}
+	if omitted := len(messages) - len(latest.elements); omitted > 0 {
+		text := fmt.Sprintf("[messages omitted by Sidenote: %d]", omitted)
+		note.add(message{Role: payload.RoleSystem, Parts: []part{{Type: "text", Content: text}}})
+	}
+	if len(note.elements) > 0 || request.Truncated {
+		c.markTruncated(inputMessagesName)
+	}
+	c.addList(inputMessagesName, slices.Concat(first.elements, note.elements, latest.elements))
+}
+
+// separateResults gives each tool result a message of its own, because Phoenix shows nothing else of a message that has
+// one. The texts of one result are joined.
+func separateResults(m payload.Message) []payload.Message {
+	isResult := func(p payload.Part) bool { return p.Kind == payload.PartToolResult }
+	if m.Role == payload.RoleAssistant {
+		return []payload.Message{m}
+	}
+
+	var messages []payload.Message
+	for rest := m.Parts; len(rest) > 0; {
+		first := rest[0]
+		end := slices.IndexFunc(rest, func(p payload.Part) bool {
+			return isResult(p) != isResult(first) || isResult(p) && p.ToolCallID != first.ToolCallID
+		})
+		if end < 0 {
+			end = len(rest)
+		}
+		next := payload.Message{Role: m.Role, Parts: rest[:end]}
+		if isResult(first) {
+			first.Text = next.Text()
+			next = payload.Message{Role: payload.RoleTool, Parts: []payload.Part{first}}
+		}
+		messages = append(messages, next)
+		rest = rest[end:]
+	}
+	return messages
+}
+
+func (c *content) addOutputMessages(x *table.Exchange, response payload.Payload) {
+	choices := jsonList{freeBytes: maxListBytes}
+	for i, m := range response.Messages {
+		choice := c.newMessage(outputMessagesName, m)
+		switch {
+		case len(response.FinishReasons) == len(response.Messages):
+			choice.FinishReason = standardFinishReason(response.FinishReasons[i])
+		case x.HasFailed():
+			choice.FinishReason = "error"
+		default:
+			choice.FinishReason = "unknown" // Phoenix drops all messages if one has no reason.
+		}
+		if !choices.add(choice) {
+			c.markTruncated(outputMessagesName)
+			break
+		}
+	}
+	c.addList(outputMessagesName, choices.elements)
+}
+
+// standardFinishReason returns the word of the conventions for that of an API, if they have one.
+func standardFinishReason(reason string) string {
+	switch strings.ToLower(reason) {
+	case "stop", "end_turn", "stop_sequence", "completed", "eos", "word":
+		return "stop"
+	case "max_tokens", "max_output_tokens", "limit":
+		return "length"
+	case "tool_calls", "tool_use", "function_call":
+		return "tool_call"
+	}
+	return reason
+}
+
+// addToolDefinitions exports only the names if the definitions are too long, since those say most.
+func (c *content) addToolDefinitions(tools []payload.Tool) {
+	whole := jsonList{freeBytes: maxListBytes}
+	names := jsonList{freeBytes: maxListBytes}
+	isWhole := true
+	for _, tool := range tools {
+		definition := toolDefinition{Type: tool.Type(), Name: tool.Name}
+		names.add(definition)
+		definition.Description, definition.Parameters = tool.Description, json.RawMessage(tool.Schema())
+		isWhole = isWhole && whole.add(definition)
+	}
+	if isWhole {
+		c.addList(toolDefinitionsName, whole.elements)
+		return
+	}
+	c.markTruncated(toolDefinitionsName)
+	c.addList(toolDefinitionsName, names.elements)
+}
+
+// message follows the JSON schemas of gen_ai.input.messages and gen_ai.output.messages.
+type message struct {
+	Role         string `json:"role"`
+	Parts        []part `json:"parts"`
+	FinishReason string `json:"finish_reason,omitempty"`
+}
+
+type part struct {
+	Type    string `json:"type"`
+	Content string `json:"content,omitempty"`
+	ID      string `json:"id,omitempty"`
+	Name    string `json:"name,omitempty"`
+	// Arguments is JSON, or a string if the model wrote something else, or if it was cut.
+	Arguments any    `json:"arguments,omitempty"`
+	Response  string `json:"response,omitempty"`
+}
+
+// toolDefinition follows the JSON schema of gen_ai.tool.definitions.
+type toolDefinition struct {
+	Type        string          `json:"type"`
+	Name        string          `json:"name"`
+	Description string          `json:"description,omitempty"`
+	Parameters  json.RawMessage `json:"parameters,omitempty"`
+}
+
+// newMessage converts a message for the named attribute.
+func (c *content) newMessage(attribute string, m payload.Message) message {
+	converted := message{Role: m.Role}
+	freeBytes := maxTextBytes
+	for _, p := range m.Parts {
+		text := c.truncate(attribute, p.Text, max(freeBytes, minPartBytes))
+		freeBytes -= len(text)
+
+		var next part
+		switch {
+		case p.Kind == payload.PartText:
+			next = part{Type: "text", Content: text}
+		case p.Kind == payload.PartToolCall:
+			next = part{Type: "tool_call", ID: p.ToolCallID, Name: p.ToolName, Arguments: text}
+			if json.Valid([]byte(text)) {
+				next.Arguments = json.RawMessage(text)
+			}
+		case p.Kind == payload.PartToolResult && m.Role != payload.RoleAssistant:
+			next = part{Type: "tool_call_response", ID: p.ToolCallID, Response: text}
+		default:
+			// As in the column reasoning, this includes what the tools of the server returned.
+			next = part{Type: "reasoning", Content: text}
+		}
+		converted.Parts = append(converted.Parts, next)
+	}
+	return converted
+}
+
+func (c *content) addText(name, text string) {
+	c.addString(name, c.truncate(name, text, maxTextBytes))
+}
+
+func (c *content) addList(name string, elements []string) {
+	if len(elements) > 0 {
+		c.addString(name, "["+strings.Join(elements, ",")+"]")
+	}
+}
+
+// truncate returns at most limit bytes of a text of the named attribute, followed by a note if there was more.
+func (c *content) truncate(attribute, text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	for limit > 0 && !utf8.RuneStart(text[limit]) {
+		limit--
+	}
+	c.markTruncated(attribute)
+	return fmt.Sprintf("%s… [bytes omitted by Sidenote: %d]", text[:limit], len(text)-limit)
+}
+
+func (c *content) markTruncated(attribute string) {
+	if !slices.Contains(c.truncated, attribute) {
+		c.truncated = append(c.truncated, attribute)
+	}
+}
+
+// jsonList collects the elements of a JSON array of limited size.
+type jsonList struct {
+	elements  []string
+	freeBytes int
+}
+
+// add reports whether the value fits. One that is nested too deeply to be encoded does not.
+func (l *jsonList) add(value any) bool {
+	var encoded bytes.Buffer
+	encoder := json.NewEncoder(&encoded)
+	encoder.SetEscapeHTML(false)
+	// The encoder's line break accounts for the comma.
+	if err := encoder.Encode(value); err != nil || encoded.Len() > l.freeBytes {
+		return false
+	}
+	l.freeBytes -= encoded.Len()
+	l.elements = append(l.elements, strings.TrimSuffix(encoded.String(), "\n"))
+	return true
+}
