@@ -618,3 +618,54 @@ func TestOutputWithValuesOutsideASCII(t *testing.T) {
 		})
 	}
 }
+
+func TestJSONOutputHasALineForEveryBody(t *testing.T) {
+	const maxJSONDepth = 10000
+	tests := map[string]struct {
+		contentType, body string
+		wantBase64        bool
+	}{
+		"NaN":        {"application/json", `{"inputs":[NaN,-Infinity]}`, true},
+		"truncated":  {"application/json", `{"inputs":`, true},
+		"two values": {"application/json", `1,"team":"other"`, true},
+		"deep":       {"application/json", strings.Repeat("[", maxJSONDepth) + strings.Repeat("]", maxJSONDepth), true},
+		"JSON lines": {"application/x-ndjson", "{\"a\":NaN}\n{}\n", false},
+	}
+	model := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+	}))
+	t.Cleanup(model.Close)
+
+	output, stop := startDev(t, dev.Options{Targets: []string{model.URL}, JSON: true})
+	agentURL := waitForMatch(t, output, agentURLPattern)
+	for name, test := range tests {
+		response, err := http.Post(agentURL+"/"+strings.Fields(name)[0], test.contentType, strings.NewReader(test.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		response.Body.Close()
+	}
+	stop()
+
+	type event struct {
+		Type, Subject, Data string
+		DataBase64          []byte `json:"data_base64"`
+	}
+	requests := make(map[string]event)
+	for line := range strings.Lines(output.String()) {
+		var printed event
+		if json.Unmarshal([]byte(line), &printed) == nil && printed.Type == eventTypePrefix+"request" {
+			requests[printed.Subject] = printed
+		}
+	}
+	for name, test := range tests {
+		printed := requests["/"+strings.Fields(name)[0]]
+		got := printed.Data
+		if test.wantBase64 {
+			got = string(printed.DataBase64)
+		}
+		if got != test.body {
+			t.Errorf("%s: got the body %.40q, want %.40q", name, got, test.body)
+		}
+	}
+}

@@ -106,12 +106,21 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 
 // marshalReadable encodes an event as JSON for people and jq. Whichever content mode the event arrived in, text and
 // JSON are in the data field. Only binary data and malformed JSON are in data_base64.
+// Python's NaN and Infinity are malformed JSON, and so is JSON that is nested too deeply for the encoder.
 func marshalReadable(event *cloudevents.Event) ([]byte, error) {
-	isLabeledJSON := event.DataContentType() == "" || strings.Contains(event.DataMediaType(), "json")
+	mediaType, _, _ := strings.Cut(strings.ToLower(event.DataContentType()), ";")
+	mediaType = strings.TrimSpace(mediaType)
+	isLabeledJSON := mediaType == "" || strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
 	isReadable := utf8.Valid(event.Data()) && (!isLabeledJSON || json.Valid(event.Data()))
 
 	readable := *event
-	readable.DataBase64 = !isReadable
+	if isReadable {
+		readable.DataBase64 = false
+		if encoded, err := json.Marshal(readable); err == nil {
+			return encoded, nil
+		}
+	}
+	readable.DataBase64 = true
 	return json.Marshal(readable)
 }
 
