@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/cookiejar"
@@ -667,5 +668,48 @@ func TestJSONOutputHasALineForEveryBody(t *testing.T) {
 		if got != test.body {
 			t.Errorf("%s: got the body %.40q, want %.40q", name, got, test.body)
 		}
+	}
+}
+
+// A Broker requires an empty response or an event, but the agent looks only at the status.
+func TestDirectSinkIsJudgedByItsStatus(t *testing.T) {
+	tests := map[string]struct {
+		status  int
+		header  http.Header
+		wantErr bool
+	}{
+		"JSON": {status: http.StatusOK, header: http.Header{"Content-Type": {"application/json"}}},
+		"an event": {status: http.StatusOK, header: http.Header{
+			"Ce-Specversion": {"1.0"}, "Ce-Id": {"1"}, "Ce-Type": {"reply"}, "Ce-Source": {"sink"},
+		}},
+		"a redirect": {status: http.StatusFound, header: http.Header{"Location": {"/login"}}, wantErr: true},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			sink := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path != "/" || r.Header.Get("Ce-Type") == "reply" {
+					t.Errorf("got a request for %s of type %q", r.URL, r.Header.Get("Ce-Type"))
+					return
+				}
+				maps.Copy(w.Header(), test.header)
+				w.WriteHeader(test.status)
+				_, _ = io.WriteString(w, `{"stored":true}`)
+			}))
+			defer sink.Close()
+			manifestPath := writeManifest(t, fmt.Sprintf(`
+apiVersion: serving.kubeflow.org/v1beta1
+kind: InferenceService
+metadata: {name: m}
+spec: {predictor: {logger: {url: %q}, containers: [{image: x}]}}
+`, sink.URL))
+
+			var output agenttest.SyncBuffer
+			options := dev.Options{Files: []string{manifestPath}, Once: true, Stdout: &output, Stderr: &output}
+			err := dev.Run(t.Context(), options)
+			hasWarned := strings.Contains(output.String(), "Failed")
+			if (err != nil) != test.wantErr || hasWarned != test.wantErr {
+				t.Errorf("got error %v and the output:\n%s", err, output.String())
+			}
+		})
 	}
 }

@@ -68,6 +68,7 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 		if subscriber == nil {
 			continue
 		}
+		subscriber.actAsSink()
 		triggers = append(triggers, broker.Trigger{Name: name, BrokerPath: m.brokerPath, Deliver: subscriber.deliver})
 	}
 	return triggers
@@ -96,6 +97,8 @@ type httpSubscriber struct {
 	// stalled is set once the subscriber has exceeded stallTimeout. Its remaining events are dropped, which unblocks
 	// the Broker for the other subscribers.
 	stalled bool
+	// isSink is set if the agent sends to the URL directly on a cluster, without a Broker.
+	isSink bool
 }
 
 // newHTTPSubscriber returns nil if the destination is only reachable inside a cluster.
@@ -111,6 +114,12 @@ func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destina
 		stderr:       p.options.Stderr,
 		shuttingDown: p.shuttingDown,
 	}
+}
+
+// actAsSink judges responses as the agent does: it follows no redirect, and takes any 2xx without reading a reply.
+func (s *httpSubscriber) actAsSink() {
+	s.isSink = true
+	s.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 }
 
 // deliver posts an event and returns the subscriber's reply, if any. A failure is printed, and is not retried.
@@ -173,7 +182,7 @@ func (s *httpSubscriber) post(ctx context.Context, event *cloudevents.Event) (*c
 	}
 
 	hasReply := len(body) > 0 || response.Header.Get("Ce-Specversion") != ""
-	if !hasReply {
+	if !hasReply || s.isSink {
 		return nil, nil
 	}
 	reply, err := binding.ToEvent(ctx, cehttp.NewMessage(response.Header, io.NopCloser(bytes.NewReader(body))))
