@@ -16,6 +16,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,8 @@ const (
 	maxExampleElements = 1000
 	// maxSchemaDepth ends the expansion of recursive OpenAPI schemas.
 	maxSchemaDepth = 8
+	// maxModelProbes is the number of Ollama's models that are asked for their capabilities.
+	maxModelProbes = 20
 )
 
 // serverInfo describes the API of a model server, so that an example request can be printed.
@@ -80,7 +83,7 @@ func detectServer(ctx context.Context, targetURL string) serverInfo {
 		}
 	}
 
-	response, err := p.send(ctx, http.MethodGet, "/")
+	response, err := p.send(ctx, http.MethodGet, "/", "")
 	if err != nil {
 		return serverInfo{name: "gRPC", isGRPC: true}
 	}
@@ -94,8 +97,8 @@ type serverProber struct {
 	baseURL string
 }
 
-func (p *serverProber) send(ctx context.Context, method, path string) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, method, p.baseURL+path, nil)
+func (p *serverProber) send(ctx context.Context, method, path, body string) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, method, p.baseURL+path, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +107,12 @@ func (p *serverProber) send(ctx context.Context, method, path string) (*http.Res
 
 // fetchJSON sends a request without a body, and reports whether the response has status 200 and decodes into result.
 func (p *serverProber) fetchJSON(ctx context.Context, method, path string, result any) bool {
-	response, err := p.send(ctx, method, path)
+	return p.exchangeJSON(ctx, method, path, "", result)
+}
+
+// exchangeJSON is fetchJSON with a request body.
+func (p *serverProber) exchangeJSON(ctx context.Context, method, path, body string, result any) bool {
+	response, err := p.send(ctx, method, path, body)
 	if err != nil {
 		return false
 	}
@@ -122,20 +130,18 @@ func (p *serverProber) detectByModelList(ctx context.Context) (serverInfo, bool)
 	isOllama := p.fetchJSON(ctx, http.MethodGet, "/api/version", &ollama) && ollama.Version != ""
 
 	var list struct {
-		OpenAIModels []struct{ ID string } `json:"data"`
-		V1Models     []json.RawMessage     `json:"models"`
+		OpenAIModels []listedModel     `json:"data"`
+		V1Models     []json.RawMessage `json:"models"`
 	}
 	hasList := p.fetchJSON(ctx, http.MethodGet, "/v1/models", &list)
 
 	switch {
 	case hasList && len(list.OpenAIModels) > 0:
-		const bodyFormat = `{"model": %s, "messages": [{"role": "user", "content": "Say hello."}]}`
 		server := serverInfo{
-			name:        "OpenAI-compatible API",
-			examplePath: "/v1/chat/completions",
-			exampleBody: fmt.Sprintf(bodyFormat, mustMarshal(list.OpenAIModels[0].ID)),
-			clientEnv:   []baseURLVariable{{name: "OPENAI_BASE_URL", path: "/v1"}},
+			name:      "OpenAI-compatible API",
+			clientEnv: []baseURLVariable{{name: "OPENAI_BASE_URL", path: "/v1"}},
 		}
+		server.examplePath, server.exampleBody = p.openAIExample(ctx, list.OpenAIModels, isOllama)
 		if isOllama {
 			server.name = "Ollama"
 			server.clientEnv = append(server.clientEnv, baseURLVariable{name: "OLLAMA_HOST"})
@@ -154,6 +160,55 @@ func (p *serverProber) detectByModelList(ctx context.Context) (serverInfo, bool)
 	default:
 		return serverInfo{}, false
 	}
+}
+
+// listedModel is an entry of OpenAI's list of models.
+type listedModel struct{ ID string }
+
+// otherModelName matches the usual names of models that cannot chat.
+var otherModelName = regexp.MustCompile(`(?i)embed|rerank|whisper|\btts\b`)
+
+// openAIExample returns a request for the first model that can chat, or else for one that embeds. Only Ollama says what
+// a model can do. For other servers the name is the only hint.
+func (p *serverProber) openAIExample(ctx context.Context, models []listedModel, isOllama bool) (path, body string) {
+	const (
+		chatFormat      = `{"model": %s, "messages": [{"role": "user", "content": "Say hello."}]}`
+		embeddingFormat = `{"model": %s, "input": "Hello."}`
+	)
+	// One timeout covers all models.
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+
+	var embedder string
+	for i, model := range models {
+		canChat := !otherModelName.MatchString(model.ID)
+		canEmbed := strings.Contains(strings.ToLower(model.ID), "embed")
+		if isOllama && i < maxModelProbes {
+			if capabilities := p.ollamaCapabilities(ctx, model.ID); len(capabilities) > 0 {
+				canChat = slices.Contains(capabilities, "completion")
+				canEmbed = slices.Contains(capabilities, "embedding")
+			}
+		}
+		if canChat {
+			return "/v1/chat/completions", fmt.Sprintf(chatFormat, mustMarshal(model.ID))
+		}
+		if canEmbed && embedder == "" {
+			embedder = model.ID
+		}
+	}
+	if embedder == "" {
+		return "", ""
+	}
+	return "/v1/embeddings", fmt.Sprintf(embeddingFormat, mustMarshal(embedder))
+}
+
+// ollamaCapabilities returns nil if they are unknown. Asking does not load the model.
+func (p *serverProber) ollamaCapabilities(ctx context.Context, model string) []string {
+	var details struct{ Capabilities []string }
+	if !p.exchangeJSON(ctx, http.MethodPost, "/api/show", mustMarshal(map[string]string{"model": model}), &details) {
+		return nil
+	}
+	return details.Capabilities
 }
 
 func v1PredictPath(modelName string) string {
@@ -176,11 +231,14 @@ func (p *serverProber) detectV2(ctx context.Context) (serverInfo, bool) {
 	}
 	server := serverInfo{name: serverMetadata.Name + " (V2 protocol)"}
 
-	var models []struct{ Name string }
+	type indexEntry struct{ Name, State string }
+	var models []indexEntry
 	if !p.fetchJSON(ctx, http.MethodPost, "/v2/repository/index", &models) || len(models) == 0 {
 		return server, true
 	}
-	modelPath := "/v2/models/" + models[0].Name
+	// The index also lists the models that are not loaded.
+	ready := slices.IndexFunc(models, func(model indexEntry) bool { return model.State == "READY" })
+	modelPath := "/v2/models/" + models[max(ready, 0)].Name
 	var modelMetadata struct{ Inputs []tensorMetadata }
 	if !p.fetchJSON(ctx, http.MethodGet, modelPath, &modelMetadata) {
 		return server, true

@@ -285,7 +285,7 @@ func TestPrintsChatExchangeWhenModelStartsLate(t *testing.T) {
 // documentation.
 func TestExampleRequestForDetectedServer(t *testing.T) {
 	tests := map[string]struct {
-		// responses maps "METHOD PATH" to a JSON body.
+		// responses maps "METHOD PATH", followed by the body of the request, to a JSON body.
 		responses map[string]string
 		wantPath  string
 		wantBody  string
@@ -298,6 +298,21 @@ func TestExampleRequestForDetectedServer(t *testing.T) {
 			wantPath: "/v1/chat/completions",
 			wantBody: `{"model": "llama3.2:latest", "messages": [{"role": "user", "content": "Say hello."}]}`,
 		},
+		"Ollama lists an embedding model first": {
+			responses: map[string]string{
+				"GET /api/version":                     `{"version":"0.24.0"}`,
+				"GET /v1/models":                       `{"data":[{"id":"all-minilm"},{"id":"qwen3"}]}`,
+				`POST /api/show{"model":"all-minilm"}`: `{"capabilities":["embedding"]}`,
+				`POST /api/show{"model":"qwen3"}`:      `{"capabilities":["completion","tools"]}`,
+			},
+			wantPath: "/v1/chat/completions",
+			wantBody: `{"model": "qwen3", "messages": [{"role": "user", "content": "Say hello."}]}`,
+		},
+		"only models that cannot chat": {
+			responses: map[string]string{"GET /v1/models": `{"data":[{"id":"whisper-1"},{"id":"Qwen3-Embedding"}]}`},
+			wantPath:  "/v1/embeddings",
+			wantBody:  `{"model": "Qwen3-Embedding", "input": "Hello."}`,
+		},
 		"vLLM": {
 			responses: map[string]string{
 				"GET /v1/models": `{"object":"list","data":[{"id":"Qwen/Qwen3-0.6B","owned_by":"vllm"}]}`,
@@ -308,7 +323,7 @@ func TestExampleRequestForDetectedServer(t *testing.T) {
 		"Triton": {
 			responses: map[string]string{
 				"GET /v2":                   `{"name":"triton","version":"2.50.0"}`,
-				"POST /v2/repository/index": `[{"name":"simple","state":"READY"}]`,
+				"POST /v2/repository/index": `[{"name":"not-loaded"},{"name":"simple","state":"READY"}]`,
 				"GET /v2/models/simple": `{"name":"simple","inputs":[
 					{"name":"INPUT0","datatype":"INT32","shape":[-1,3]},
 					{"name":"TEXT","datatype":"BYTES","shape":[1]}]}`,
@@ -353,7 +368,8 @@ func TestExampleRequestForDetectedServer(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				response, found := test.responses[r.Method+" "+r.URL.Path]
+				body, _ := io.ReadAll(r.Body)
+				response, found := test.responses[r.Method+" "+r.URL.Path+string(body)]
 				if !found {
 					http.NotFound(w, r)
 					return
