@@ -27,7 +27,8 @@ func renderMetrics(out *bytes.Buffer) error {
 	out.WriteString("## Agent\n\n" +
 		"The agent serves these at `:9082/metrics`. " +
 		"[Inside queue-proxy](../install/queue-proxy.md#differences-from-the-sidecar), " +
-		"they are exported with Knative's request metrics, except for `sidenote_requests_limit`. " +
+		"they are exported with Knative's request metrics, except for `sidenote_requests_limit` " +
+		"and `sidenote_admin_connections_dropped_total`. " +
 		"The values of `reason` are listed under [lost events](events.md#lost-events), " +
 		"[filtered events](events.md#filtered-events) and the attribute [`omitted`](events.md#attributes).\n\n")
 	agentRows := markdownTable{{"Metric", "Type", "Label", "Description"}}
@@ -53,10 +54,12 @@ func renderMetrics(out *bytes.Buffer) error {
 
 	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.
 	out.WriteString("\n## Controllers and webhook\n\n" +
-		"These serve Knative's standard metrics at `:9090/metrics`. The alerts and the dashboard use:\n\n")
+		"These serve Knative's standard metrics at `:9090/metrics`. These are the ones to watch:\n\n")
 	markdownTable{
 		{"Metric", "Type", "Description"},
 		{code("sidenote_reconcile_errors_total"), "counter", "Number of reconciles that failed with an error."},
+		{code("sidenote_settings_connections_dropped_total"), "counter",
+			"Number of connections that the settings port closed because too many were open."},
 		{code("sidenote_settings_frozen_services"), "gauge",
 			"Number of Knative Services whose agents accept no settings, for lack of their root key."},
 		{code("sidenote_settings_withheld_total"), "counter",

@@ -33,6 +33,8 @@ type Options struct {
 	MaxTurns int
 	// Logger is required.
 	Logger *zap.Logger
+	// OnDrop is called for each connection that the limit closes, before it is closed. It may be nil.
+	OnDrop func()
 }
 
 // Listener keeps at most MaxConns connections open. At the limit, it closes one for each that arrives: see chooseVictim
@@ -95,6 +97,9 @@ func (l *Listener) Accept() (net.Conn, error) {
 		newcomer := &conn{Conn: accepted, listener: l, removed: make(chan struct{})}
 		victim := l.admit(newcomer, time.Now())
 		if victim != nil {
+			if l.options.OnDrop != nil {
+				l.options.OnDrop()
+			}
 			victim.Conn.Close()
 		}
 		if victim != newcomer {

@@ -94,7 +94,8 @@ func assertClosed(t *testing.T, want string, conns ...*fakeConn) {
 func TestEviction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
-		listener, dial := start(t, Options{MaxConns: 3, Logger: zap.New(core)})
+		dropped := 0
+		listener, dial := start(t, Options{MaxConns: 3, Logger: zap.New(core), OnDrop: func() { dropped++ }})
 		a, b, c := dial(2), dial(2), dial(2)
 		for _, busy := range []*fakeConn{a, b, c} {
 			ConnState(busy.served, http.StateActive)
@@ -121,6 +122,9 @@ func TestEviction(t *testing.T) {
 			if err := accepted.served.Close(); err != nil {
 				t.Errorf("Close: %v", err)
 			}
+		}
+		if dropped != 3 {
+			t.Errorf("got %d dropped connections, want 3", dropped)
 		}
 		if len(listener.conns) != 0 || len(listener.sources) != 0 {
 			t.Errorf("%d connections and %d sources remain", len(listener.conns), len(listener.sources))

@@ -8,6 +8,7 @@ package queueproxy
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -15,8 +16,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
-// requestLimitMetric is skipped in queue-proxy, because Knative limits concurrency there and Sidenote does not.
-const requestLimitMetric = "sidenote_requests_limit"
+// sidecarMetrics are skipped in queue-proxy, where Knative limits concurrency and there is no admin port.
+var sidecarMetrics = []string{"sidenote_requests_limit", "sidenote_admin_connections_dropped_total"}
 
 // registerMetrics registers the agent's metrics with an OpenTelemetry meter, so that queue-proxy exports them together
 // with Knative's request metrics.
@@ -28,7 +29,7 @@ func registerMetrics(meter metric.Meter, getStatus func() admin.Status) error {
 	var metrics []registeredMetric
 	var observables []metric.Observable
 	for _, m := range admin.Metrics {
-		if m.Name == requestLimitMetric {
+		if slices.Contains(sidecarMetrics, m.Name) {
 			continue
 		}
 		instrument, err := newInstrument(meter, m)

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -59,13 +60,21 @@ type Status struct {
 	RequestLimit int64 `json:"requestLimit"`
 	// SettingsErrors counts invalid arguments and invalid dynamic settings.
 	SettingsErrors uint64 `json:"settingsErrors"`
+	// DroppedConnections counts the connections that the admin port has closed at its limit. Serve sets it.
+	DroppedConnections uint64 `json:"droppedConnections"`
 }
 
 // Serve serves /healthz, /readyz, /metrics and /status on listener until ctx is done. getStatus must be safe for
 // concurrent use.
 func Serve(ctx context.Context, listener net.Listener, getStatus func() Status, logger *zap.Logger) {
+	var dropped atomic.Uint64
+	getFullStatus := func() Status {
+		status := getStatus()
+		status.DroppedConnections = dropped.Load()
+		return status
+	}
 	server := &http.Server{
-		Handler:        newHandler(getStatus),
+		Handler:        newHandler(getFullStatus),
 		ErrorLog:       zap.NewStdLog(logger.WithOptions(zap.IncreaseLevel(zap.ErrorLevel))),
 		ConnState:      connlimit.ConnState,
 		ReadTimeout:    readTimeout,
@@ -76,7 +85,11 @@ func Serve(ctx context.Context, listener net.Listener, getStatus func() Status, 
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 
-	err := server.Serve(connlimit.NewListener(listener, connlimit.Options{MaxConns: maxConnections, Logger: logger}))
+	err := server.Serve(connlimit.NewListener(listener, connlimit.Options{
+		MaxConns: maxConnections,
+		Logger:   logger,
+		OnDrop:   func() { dropped.Add(1) },
+	}))
 	if !errors.Is(err, http.ErrServerClosed) {
 		logger.Error("admin server failed", zap.Error(err))
 	}

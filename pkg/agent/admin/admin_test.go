@@ -158,4 +158,8 @@ func TestIdleConnectionsDoNotBlockServer(t *testing.T) {
 	if warnings.Load() == 0 {
 		t.Error("got no warning about evicted connections")
 	}
+	const none = "\nsidenote_admin_connections_dropped_total 0\n"
+	if strings.Contains(get(t, address, "/metrics", http.StatusOK), none) {
+		t.Error("got no dropped connections in the metrics")
+	}
 }

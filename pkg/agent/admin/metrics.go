@@ -137,6 +137,12 @@ var Metrics = []Metric{
 		Help: "Total number of invalid arguments, and of invalid or untrusted dynamic settings, that the agent ignored.",
 		Read: func(s Status) map[string]float64 { return singleSample(s.SettingsErrors) },
 	},
+	{
+		Name: "sidenote_admin_connections_dropped_total",
+		Type: TypeCounter,
+		Help: "Total number of connections that the admin port closed because too many were open.",
+		Read: func(s Status) map[string]float64 { return singleSample(s.DroppedConnections) },
+	},
 }
 
 func singleSample[N int64 | uint64 | float64](value N) map[string]float64 {

@@ -63,6 +63,7 @@ func (s *Server) serve(ctx context.Context, listener net.Listener) error {
 		MaxConns: maxConnections,
 		MaxTurns: maxPollsPerSource,
 		Logger:   logger,
+		OnDrop:   func() { s.dropped.Add(1) },
 	})
 	context.AfterFunc(ctx, func() { limited.Close() })
 	return server.Serve(limited)

@@ -77,6 +77,9 @@ func TestOneClientCannotBlockOthers(t *testing.T) {
 			if !strings.HasPrefix(string(response), "HTTP/1.1 404") {
 				t.Errorf("got response %q and error %v, want status 404", response, err)
 			}
+			if server.dropped.Load() == 0 {
+				t.Error("got no dropped connections")
+			}
 		})
 	}
 }

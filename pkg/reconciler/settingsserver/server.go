@@ -101,6 +101,8 @@ type Server struct {
 	signers signerCache
 	// withheld counts the polls for which the inputs could not be confirmed.
 	withheld atomic.Int64
+	// dropped counts the connections that were closed at the limit.
+	dropped atomic.Int64
 }
 
 // New returns a Server backed by the injected informers. extraSources watch any further objects that settingsFunc

@@ -55,7 +55,7 @@ func (c *signerCache) get(root settingsroot.Root, now time.Time) (*agentconfig.S
 	return c.signer, nil
 }
 
-// registerMetrics exports sidenote_settings_frozen_services and sidenote_settings_withheld_total.
+// registerMetrics exports the sidenote_settings_* metrics of a controller.
 func (s *Server) registerMetrics() error {
 	meter := otel.Meter("sidenote")
 	_, frozenErr := meter.Int64ObservableGauge("sidenote.settings.frozen_services",
@@ -71,7 +71,13 @@ func (s *Server) registerMetrics() error {
 			observer.Observe(s.withheld.Load())
 			return nil
 		}))
-	return errors.Join(frozenErr, withheldErr)
+	_, droppedErr := meter.Int64ObservableCounter("sidenote.settings.connections_dropped",
+		metric.WithDescription("Number of connections that the settings port closed because too many were open."),
+		metric.WithInt64Callback(func(_ context.Context, observer metric.Int64Observer) error {
+			observer.Observe(s.dropped.Load())
+			return nil
+		}))
+	return errors.Join(frozenErr, withheldErr, droppedErr)
 }
 
 // FrozenServices counts the Knative Services whose agents accept no settings from this server, because the root key in

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/oklog/run"
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/connlimit"
@@ -32,6 +33,25 @@ const (
 	// idleTimeout is longer than that of Go's clients, so that no connection is closed while they send on it.
 	idleTimeout = 2 * time.Minute
 )
+
+// The values of the label port.
+const (
+	portEvents = "events"
+	portUI     = "ui"
+	portTeamUI = "team-ui"
+)
+
+func newDroppedConns(registry *prometheus.Registry) *prometheus.CounterVec {
+	counter := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "sidenote_table_connections_dropped_total",
+		Help: "Total number of connections that were closed because too many were open, by port: events, ui or team-ui.",
+	}, []string{"port"})
+	for _, port := range []string{portEvents, portUI, portTeamUI} {
+		counter.WithLabelValues(port)
+	}
+	registry.MustRegister(counter)
+	return counter
+}
 
 // Listeners are the ports of a table server.
 type Listeners struct {
@@ -70,16 +90,20 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 		return nil
 	})
 	// An event in flight is still stored after a shutdown begins, whereas a query is canceled.
-	add(func() error { return s.servePort(ctx, context.WithoutCancel(ctx), listeners.Events, s.EventHandler()) })
-	add(func() error { return s.servePort(ctx, ctx, listeners.UI, s.UIHandler(listeners.UIGuard)) })
+	add(func() error {
+		return s.servePort(ctx, context.WithoutCancel(ctx), portEvents, listeners.Events, s.EventHandler())
+	})
+	add(func() error { return s.servePort(ctx, ctx, portUI, listeners.UI, s.UIHandler(listeners.UIGuard)) })
 	if listeners.TeamUI != nil {
-		add(func() error { return s.servePort(ctx, ctx, listeners.TeamUI, s.teamUIHandler(listeners)) })
+		add(func() error { return s.servePort(ctx, ctx, portTeamUI, listeners.TeamUI, s.teamUIHandler(listeners)) })
 	}
 	return group.Run()
 }
 
 // servePort serves until ctx is done, and then drains the connections. Requests derive their context from requestCtx.
-func (s *Server) servePort(ctx, requestCtx context.Context, listener net.Listener, handler http.Handler) error {
+func (s *Server) servePort(
+	ctx, requestCtx context.Context, port string, listener net.Listener, handler http.Handler,
+) error {
 	server := &http.Server{
 		Handler:           handler,
 		BaseContext:       func(net.Listener) context.Context { return requestCtx },
@@ -93,7 +117,11 @@ func (s *Server) servePort(ctx, requestCtx context.Context, listener net.Listene
 	defer server.Close()
 
 	s.options.Logger.Info("listening", zap.Stringer("address", listener.Addr()))
-	limited := connlimit.NewListener(listener, connlimit.Options{MaxConns: maxConnections, Logger: s.options.Logger})
+	limited := connlimit.NewListener(listener, connlimit.Options{
+		MaxConns: maxConnections,
+		Logger:   s.options.Logger,
+		OnDrop:   s.droppedConns.WithLabelValues(port).Inc,
+	})
 	failure := make(chan error, 1)
 	go func() { failure <- server.Serve(limited) }()
 	select {

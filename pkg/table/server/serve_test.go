@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package server_test
 
 import (
+	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -19,4 +21,10 @@ func TestSlowSenderDoesNotBlockOthers(t *testing.T) {
 	agenttest.HoldConnections(t, "127.0.0.2", strings.TrimPrefix(s.eventURL, "http://"), 1100, unfinished)
 
 	s.send("request", "1", firstRequest)
+
+	_, metrics := s.do(http.MethodGet, s.eventURL+"/metrics", nil, "")
+	hasDropped := regexp.MustCompile(`\nsidenote_table_connections_dropped_total{port="(\S+)"} [1-9]`)
+	if got := hasDropped.FindAllStringSubmatch(metrics, -1); len(got) != 1 || got[0][1] != "events" {
+		t.Errorf("got dropped connections %q, want them for the port events", got)
+	}
 }

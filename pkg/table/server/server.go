@@ -65,6 +65,8 @@ type Server struct {
 	options Options
 	// exporter is nil without an OTLP endpoint.
 	exporter *otlp.Exporter
+	// droppedConns has the label port.
+	droppedConns *prometheus.CounterVec
 }
 
 // Open opens or creates a table. It does not contact the bucket.
@@ -73,6 +75,7 @@ func Open(options Options) (*Server, error) {
 		options.Logger = zap.NewNop()
 	}
 	s := &Server{Metrics: prometheus.NewRegistry(), options: options}
+	s.droppedConns = newDroppedConns(s.Metrics)
 
 	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{Redact: options.Redact, TeamBy: options.DB.TeamBy})
 	if err != nil {
