@@ -166,6 +166,18 @@ spec:
         description: >-
           Tampering would go unnoticed. The Audit page of the web UI has the error.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableverificationnotrunning
+    - alert: SidenoteTableSealOverdue
+      # An idle table writes a seal every hour too. The gauge of a new table is 0 for up to an hour,
+      # which "for" outlasts.
+      expr: time() - max by (namespace, server) (sidenote_table_last_seal_timestamp_seconds) > 2 * 3600
+      for: 2h
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} has stopped writing seals.
+        description: >-
+          It should write one every hour, even without traffic. An auditor cannot tell this from the removal of its
+          latest seals.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablesealoverdue
     - alert: SidenoteTableHeadLarge
       # The limit is a fifth of the default volume.
       expr: max by (namespace, server) (sidenote_table_head_bytes) > 2 * 1024 ^ 3
