@@ -8,7 +8,11 @@ SPDX-License-Identifier: Apache-2.0
 package neighbours
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -64,9 +68,13 @@ func TestOTLPExport(t *testing.T) {
 			chatSpan + `attributes.llm\.token_count\.completion`:              "12",
 			chatSpan + `attributes.llm\.input_messages\.0\.message\.content`:  "The capital of France is",
 			chatSpan + `attributes.llm\.output_messages\.0\.message\.content`: capitalOutput,
+			chatSpan + `attributes.llm\.invocation_parameters`:                `"max_tokens": 12`,
 			chatSpan + `attributes.sidenote\.team`:                            "risk",
 			failureSpan + `attributes.error\.type`:                            "invalid_request_error",
 		})
+
+		exportToolCalls(t, sidenoteBinary, port)
+		assertPhoenixLists(t, port)
 	})
 
 	t.Run("Jaeger", func(t *testing.T) {
@@ -93,6 +101,80 @@ func TestOTLPExport(t *testing.T) {
 			}
 		}
 	})
+}
+
+// exportToolCalls adds the spans of a chat that calls a tool, and of an MCP call. A script plays the server, because
+// the small model calls no tools.
+func exportToolCalls(t *testing.T, sidenoteBinary, port string) {
+	t.Helper()
+	responses := map[string]string{
+		chatPath: `{"model":"shop","choices":[{"finish_reason":"tool_calls","message":{"tool_calls":[` +
+			`{"id":"2","type":"function","function":{"name":"refund","arguments":"{\"amount\":49.9}"}}]}}]}`,
+		"/mcp": `{"jsonrpc":"2.0","id":1,"result":{"content":[{"type":"text","text":"Refunded."}]}}`,
+	}
+	server := agenttest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, responses[r.URL.Path])
+	}))
+	dev := startDev(t, sidenoteBinary, server.URL, "--otlp=http://127.0.0.1:"+port, "--otlp-content")
+	sendRequest(t, dev.agentURL, "tools", modelRequest{path: chatPath, body: `{"model":"shop",
+		"tools":[{"type":"function","function":{"name":"refund","parameters":{"required":["amount"]}}}],
+		"messages":[{"role":"user","content":"Refund my order."},
+		{"role":"assistant","tool_calls":[{"id":"1","type":"function","function":{"name":"order","arguments":"{}"}}]},
+		{"role":"tool","tool_call_id":"1","content":"Paid 49.9"}]}`})
+	sendRequest(t, dev.agentURL, "mcp", modelRequest{
+		path: "/mcp",
+		body: `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"refund","arguments":{"amount":49.9}}}`,
+	})
+
+	queryURL := "http://127.0.0.1:" + port + "/v1/projects/default/spans"
+	agenttest.Eventually(t, "all spans in Phoenix", func() bool { return countResults(t, queryURL) == 4 })
+	const (
+		chat = `data.#(name="chat shop").attributes.`
+		call = chat + `llm\.output_messages\.0\.message\.tool_calls\.0\.tool_call\.function\.`
+		mcp  = `data.#(name="tools/call refund").`
+	)
+	assertJSONContains(t, getWithRetry(t, queryURL), map[string]string{
+		chat + `llm\.tools\.0\.tool\.json_schema`:         `"required": ["amount"]`,
+		chat + `llm\.input_messages\.2\.message\.content`: "Paid 49.9",
+		call + "name":                        "refund",
+		call + "arguments":                   "49.9",
+		mcp + "span_kind":                    "TOOL",
+		mcp + `attributes.tool\.name`:        "refund",
+		mcp + `attributes.mcp\.method\.name`: "tools/call",
+	})
+}
+
+// assertPhoenixLists filters the spans with the GraphQL API of Phoenix's UI, and checks the columns of its list.
+func assertPhoenixLists(t *testing.T, port string) {
+	t.Helper()
+	const query = `query($filter: String) { projects { edges { node { spans(first: 10, filterCondition: $filter) {
+		edges { node { input { value } output { value mimeType } } } } } } } }`
+	for filter, want := range map[string][2]string{
+		"'France is' in input.value": {"The capital of France is", capitalOutput},
+		"'refund(' in output.value":  {"Refund my order.", `refund({"amount":49.9})`},
+		"span_kind == 'TOOL'":        {`refund({"amount":49.9})`, "Refunded."},
+	} {
+		body, err := json.Marshal(map[string]any{"query": query, "variables": map[string]string{"filter": filter}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		response, err := http.Post("http://127.0.0.1:"+port+"/graphql", "application/json", bytes.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		result := agenttest.ReadAll(t, response)
+		response.Body.Close()
+
+		list := gjson.Get(result, "data.projects.edges.0.node.spans.edges.#.node").Array()
+		if len(list) != 1 {
+			t.Errorf("%s: got %d spans, want 1: %s", filter, len(list), result)
+			continue
+		}
+		assertJSONContains(t, list[0].Raw, map[string]string{
+			"input.value": want[0], "output.value": want[1], "output.mimeType": "text",
+		})
+	}
 }
 
 // countResults returns the length of the "data" array in a response from Phoenix or Jaeger.
