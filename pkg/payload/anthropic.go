@@ -22,8 +22,7 @@ var anthropicTraits = traits{
 	credentials: []string{
 		"mcp_servers.*.authorization_token", "requests.*.params.mcp_servers.*.authorization_token",
 	},
-	inputRepeats:   []string{"content.*.citations.*.cited_text", "delta.citation.cited_text"},
-	volatileFields: []string{"id", "model", "usage"},
+	inputRepeats: []string{"content.*.citations.*.cited_text", "delta.citation.cited_text"},
 }
 
 func (anthropic) traits() *traits { return &anthropicTraits }

@@ -201,7 +201,8 @@ type traits struct {
 	credentials []string
 	// inputRepeats and outputRepeats are the patterns of the response fields that repeat the input or the output.
 	inputRepeats, outputRepeats []string
-	// volatileFields are the top-level response fields that differ between two equal answers.
+	// volatileFields are the patterns of the response fields that differ between two equal answers. FamilyLLM has
+	// llmVolatileFields instead.
 	volatileFields []string
 }
 

@@ -51,6 +51,7 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 		payload.Detect(payload.Request{Body: body}).ReplayBlocker(body)
 		decoder.ReplayBlocker(body)
 		decoder.ResponseValue(body)
+		decoder.Generated(body)
 		payload.WithModel(s.request.Path, data, "m")
 		checkSpans(t, decoder, data)
 

@@ -24,8 +24,7 @@ var geminiTraits = traits{
 		"tools.*.retrieval.externalApi.authConfig.apiKeyConfig.apiKeyString",
 		"tools.*.retrieval.externalApi.apiAuth.apiKeyConfig.apiKeyString",
 	},
-	outputRepeats:  []string{"candidates.*.logprobsResult", "candidates.*.groundingMetadata.groundingSupports"},
-	volatileFields: []string{"responseId", "modelVersion", "createTime", "usageMetadata"},
+	outputRepeats: []string{"candidates.*.logprobsResult", "candidates.*.groundingMetadata.groundingSupports"},
 }
 
 func (gemini) traits() *traits { return &geminiTraits }

@@ -13,11 +13,10 @@ type llamaCpp struct {
 }
 
 var llamaCppTraits = traits{
-	name:           ProtocolLlamaCpp,
-	family:         FamilyLLM,
-	inputRepeats:   []string{"prompt"},
-	outputRepeats:  []string{"tokens", "completion_probabilities"},
-	volatileFields: []string{"model", "id_slot", "timings", "tokens_cached", "generation_settings"},
+	name:          ProtocolLlamaCpp,
+	family:        FamilyLLM,
+	inputRepeats:  []string{"prompt"},
+	outputRepeats: []string{"tokens", "completion_probabilities"},
 }
 
 func (llamaCpp) traits() *traits { return &llamaCppTraits }

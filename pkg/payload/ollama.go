@@ -21,10 +21,6 @@ var ollamaTraits = traits{
 	family:        FamilyLLM,
 	inputRepeats:  []string{"context"},
 	outputRepeats: []string{"context", "logprobs"},
-	volatileFields: []string{
-		"model", "created_at", "total_duration", "load_duration", "prompt_eval_duration", "eval_duration",
-		"prompt_eval_count", "prompt_eval_cached_count", "eval_count",
-	},
 }
 
 func (ollama) traits() *traits { return &ollamaTraits }

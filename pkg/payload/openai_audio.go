@@ -17,10 +17,9 @@ type openAIAudio struct {
 }
 
 var openAIAudioTraits = traits{
-	name:           ProtocolOpenAIAudio,
-	family:         FamilyLLM,
-	outputRepeats:  []string{"segments", "words", "logprobs"},
-	volatileFields: []string{"usage"},
+	name:          ProtocolOpenAIAudio,
+	family:        FamilyLLM,
+	outputRepeats: []string{"segments", "words", "logprobs"},
 }
 
 func (openAIAudio) traits() *traits { return &openAIAudioTraits }

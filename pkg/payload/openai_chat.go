@@ -33,8 +33,7 @@ var openAIChatTraits = traits{
 		"prompt_token_ids", "prompt_logprobs", "choices.*.prompt_token_ids", "choices.*.prompt_logprobs",
 		"choices.*.logprobs.tokens", "choices.*.logprobs.top_logprobs", "__verbose",
 	},
-	outputRepeats:  []string{"choices.*.logprobs", "choices.*.token_ids", "choices.*.message.audio.data", "__verbose"},
-	volatileFields: []string{"id", "model", "created", "system_fingerprint", "usage", "timings"},
+	outputRepeats: []string{"choices.*.logprobs", "choices.*.token_ids", "choices.*.message.audio.data", "__verbose"},
 }
 
 func (openAIChat) traits() *traits { return &openAIChatTraits }

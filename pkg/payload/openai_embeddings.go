@@ -17,9 +17,8 @@ type openAIEmbeddings struct {
 }
 
 var openAIEmbeddingsTraits = traits{
-	name:           ProtocolOpenAIEmbeddings,
-	family:         FamilyLLM,
-	volatileFields: []string{"id", "model", "created", "usage", "meta"},
+	name:   ProtocolOpenAIEmbeddings,
+	family: FamilyLLM,
 }
 
 func (openAIEmbeddings) traits() *traits { return &openAIEmbeddingsTraits }

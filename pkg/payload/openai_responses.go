@@ -31,7 +31,6 @@ var openAIResponsesTraits = traits{
 		"output.*.content.*.logprobs", "response.output.*.content.*.logprobs", "item.content.*.logprobs",
 		"part.logprobs", "logprobs", "output_messages", "response.output_messages",
 	},
-	volatileFields: []string{"id", "model", "created_at", "completed_at", "usage"},
 }
 
 func (openAIResponses) traits() *traits { return &openAIResponsesTraits }

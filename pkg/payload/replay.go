@@ -63,6 +63,9 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 		return ReplayManagement
 	case strings.Contains(d.path, "/responses/resp_"):
 		return ReplayServerState
+	case hasAnySuffix(d.path, "/queue/join", "/queue/data"):
+		// Gradio answers the first with only an ID, and sends the output in the second.
+		return ReplayServerState
 	}
 	return d.protocol.replayBlocker(d, parseView(request.Data))
 }
@@ -112,22 +115,6 @@ func WithModel(path string, body []byte, model string) (string, []byte) {
 		return path, body
 	}
 	return path, Replace(body, []Span{spanOfValue(field)}, string(appendQuoted(nil, model)))
-}
-
-// ResponseValue returns a response as a tree for comparison, without the fields that differ between equal answers,
-// such as IDs and durations. JSON becomes map[string]any, []any, json.Number, string, bool and nil. A json.Number may
-// be NaN or Infinity. Binary tensors become the data of their outputs, with float64 for floating-point types. CSV
-// becomes a list of rows. Anything else is one string.
-//
-// Unlike a Payload, the tree is not truncated, and can take 50 times the size of the body.
-func (d Decoder) ResponseValue(body Body) any {
-	value := decodeValue(d, body)
-	if fields, isObject := value.(map[string]any); isObject {
-		for _, name := range d.protocol.traits().volatileFields {
-			delete(fields, name)
-		}
-	}
-	return value
 }
 
 // JSONValue parses JSON, such as the arguments of a tool call, into the tree that ResponseValue describes.

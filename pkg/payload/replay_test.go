@@ -55,6 +55,7 @@ func TestRoutes(t *testing.T) {
 		{"POST /model/m/invoke", payload.RouteInference, payload.ReplaySafe},
 		{"POST /team/a/predict", payload.RouteInference, payload.ReplaySafe},
 		{"POST /v2/models/model/generate", payload.RouteInference, payload.ReplaySafe},
+		{"POST /gradio_api/queue/join", payload.RouteInference, payload.ReplayServerState},
 		{"POST /%6dcp", payload.RouteInference, payload.ReplayAgentCall},
 	} {
 		method, path, _ := strings.Cut(test.request, " ")

@@ -76,7 +76,7 @@ func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 		return Difference{}
 	}
 	state := comparison{Comparer: c}
-	state.compareValues("", responseValue(recorded), responseValue(replayed))
+	state.compareResponses(recorded, replayed)
 	difference := Difference{
 		Severity:         state.worst.severity,
 		Share:            state.changed / float64(max(state.compared, 1)),
@@ -90,16 +90,15 @@ func (c Comparer) Compare(recorded, replayed *table.Exchange) Difference {
 	return difference
 }
 
-// responseValue returns the part of a response that is compared, as a generation or a tree of JSON values.
-func responseValue(x *table.Exchange) any {
-	decoder := x.Decoder()
-	body := x.ResponseBody()
-	// KServe's logger does not report the path, so only the body can tell a chat.
-	hasMessages := x.Path == "" && len(decoder.DecodeResponse(body).Messages) > 0
-	if hasMessages || generatesText(decoder) {
-		return newGeneration(x.Output)
+// compareResponses compares what an LLM has generated, or else the bodies without the server's bookkeeping.
+func (c *comparison) compareResponses(a, b *table.Exchange) {
+	partsA := a.Decoder().Generated(a.ResponseBody())
+	partsB := b.Decoder().Generated(b.ResponseBody())
+	if len(partsA) > 0 || len(partsB) > 0 {
+		c.compareGenerations(newGeneration(partsA), newGeneration(partsB))
+		return
 	}
-	return decoder.ResponseValue(body)
+	c.compareValues("", a.Decoder().ResponseValue(a.ResponseBody()), b.Decoder().ResponseValue(b.ResponseBody()))
 }
 
 func generatesText(decoder payload.Decoder) bool {
@@ -212,7 +211,6 @@ func (c *comparison) compareValues(field string, a, b any) {
 		return
 	}
 	isCompared := compareAs(a, b, asNumbers, c.compareNumbers) ||
-		compareAs(a, b, asType[generation], c.compareGenerations) ||
 		compareAs(a, b, asRankedLabels, c.compareRankedLabels) ||
 		field == "outputs" && compareAs(a, b, asNamedOutputs, c.compareNamedOutputs) ||
 		compareAs(a, b, asType[[]any], func(a, b []any) { c.compareLists(field, a, b) }) ||

@@ -26,29 +26,21 @@ type toolCall struct {
 	line string
 }
 
-// newGeneration separates the lines of the form name(JSON) from the rest of an LLM's output.
-func newGeneration(output string) generation {
-	var textLines []string
+func newGeneration(parts []payload.Part) generation {
+	var texts []string
 	var calls []toolCall
-	for line := range strings.Lines(output) {
-		line = strings.TrimSpace(line)
-		if call, isCall := parseToolCall(line); isCall {
-			calls = append(calls, call)
-		} else {
-			textLines = append(textLines, line)
+	for _, part := range parts {
+		if part.Kind != payload.PartToolCall {
+			texts = append(texts, part.Text)
+			continue
 		}
+		arguments, isJSON := payload.JSONValue(part.Text)
+		if !isJSON {
+			arguments = part.Text
+		}
+		calls = append(calls, toolCall{name: part.ToolName, arguments: arguments, line: part.String()})
 	}
-	return generation{text: strings.Join(textLines, "\n"), calls: calls}
-}
-
-func parseToolCall(line string) (toolCall, bool) {
-	unclosed, isClosed := strings.CutSuffix(line, ")")
-	name, rawArguments, isOpened := strings.Cut(unclosed, "(")
-	if !isOpened || !isClosed {
-		return toolCall{}, false
-	}
-	arguments, isJSON := payload.JSONValue(rawArguments)
-	return toolCall{name: name, arguments: arguments, line: line}, isJSON
+	return generation{text: strings.TrimSpace(strings.Join(texts, "\n")), calls: calls}
 }
 
 func (c *comparison) compareGenerations(a, b generation) {

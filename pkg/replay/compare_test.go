@@ -199,3 +199,52 @@ func TestCompareChats(t *testing.T) {
 	// KServe's logger records no path.
 	assertDifferences(t, table.Exchange{Request: chatRequest}, cases)
 }
+
+func TestCompareIgnoresBookkeeping(t *testing.T) {
+	// Each body has a place for bookkeeping (#), and one for a part of the result ($).
+	for _, c := range []struct{ name, path, body string }{
+		{"Ollama's embeddings", "/api/embed", `{"model":"m#","embeddings":[[1,-$]],"total_duration":#,"load_duration":#}`},
+		{
+			"Ollama without text", "/api/generate",
+			`{"created_at":"#","response":"","thinking":"$","done":true,"context":[#],"eval_duration":#}`,
+		},
+		{
+			"llama.cpp without text", "/completion",
+			`{"content":"","stop":true,"id_slot":#,"timings":{"prompt_ms":#},"completion_probabilities":[{"id":$}]}`,
+		},
+		{
+			"stream that ends while it reasons", chatPath,
+			`data: {"id":"#","created":#,"system_fingerprint":"#","choices":[{"delta":{"reasoning_content":"$"}}]}` +
+				"\n\n" + `data: {"choices":[{"delta":{},"finish_reason":"length"}],"timings":{"cache_n":#}}` + "\n\n",
+		},
+		{
+			"reasoning item", "/v1/responses",
+			`{"id":"#","object":"response","output":[{"id":"rs_#","type":"reasoning","encrypted_content":"#",` +
+				`"summary":[{"type":"summary_text","text":"$"}]}]}`,
+		},
+		{
+			"chat at another path", "/invocations",
+			`{"id":"#","choices":[{"finish_reason":"tool_calls","message":{"tool_calls":[` +
+				`{"id":"call_#","function":{"name":"pay","arguments":"{\"sum\":$}"}}]}}]}`,
+		},
+		{"vLLM's classifier", "/classify", `{"id":"#","created":#,"model":"m","data":[$],"usage":{"prompt_tokens":#}}`},
+		{"choices that are no chat", "/quiz", `{"choices":[{"text":"a"}],"correct":$}`},
+		{"events", "/predict", ": ping #\n\nid: #\ndata: {\"token\":\"a\"}\n\ndata: $\n\n"},
+		{
+			"Triton's stream", "/v2/models/m/generate_stream",
+			strings.Repeat(`data: {"model_name":"m#","model_version":"#","text_output":"$"}`+"\n\n", 2),
+		},
+		{"JSON lines", "/predict", `{"request":{"id":"#"},"output":"a"}` + "\n" + `{"output":"$"}` + "\n"},
+	} {
+		fill := func(bookkeeping, result string) string {
+			return strings.NewReplacer("#", bookkeeping, "$", result).Replace(c.body)
+		}
+		comparer := Comparer{IgnoredFields: []string{"request.id"}}
+		if got := compareBodies(comparer, c.path, fill("1", "1"), fill("2", "1")); got.Share != 0 {
+			t.Errorf("%s: got %+v for other bookkeeping, want no difference", c.name, got)
+		}
+		if got := compareBodies(comparer, c.path, fill("1", "1"), fill("2", "2")); got.Share == 0 {
+			t.Errorf("%s: got no difference for another result", c.name)
+		}
+	}
+}

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -102,7 +103,7 @@ func formatValue(value any) string {
 	case absent:
 		return "(none)"
 	case string:
-		return value
+		return cmp.Or(value, "(empty)")
 	case toolCall:
 		return value.line
 	case number:

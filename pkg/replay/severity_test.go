@@ -33,6 +33,8 @@ func TestSeverityOfGeneratedText(t *testing.T) {
 		{"We will refund 1,049.90 euros.", "You get 1049.9 euros back.", SeverityWording},
 		{"Open it, then close it.", "1. Open it. 2. Close it.", SeverityWording},
 		{"spam", "not spam", SeverityLabel},
+		{"It is on its way.", "", SeverityLabel},
+		{"Write this in Python:\nprint(\"a\")", "Write this in Python:\nprint(\"b\")", SeverityWording},
 		{"Positive.", "positive", SeverityWording},
 		{`{"reason":"It has a link in it.","spam":true}`, `{"reason":"It has a link in it.","spam":false}`, SeverityLabel},
 		{`{"reason":"It has a link in it.","spam":true}`, `{"spam":true,"reason":"There is a link."}`, SeverityWording},

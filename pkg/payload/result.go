@@ -1,0 +1,164 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+)
+
+// llmVolatileFields are the patterns of the fields that differ between two equal answers of an LLM server. Servers mix
+// the fields of their APIs, so all apply to each.
+var llmVolatileFields = []string{
+	// OpenAI and Anthropic
+	"id", "model", "created", "created_at", "completed_at", "system_fingerprint", "service_tier", "usage", "obfuscation",
+	"choices.*.usage", "output.*.id", "output.*.encrypted_content", "content.*.signature",
+	// Gemini
+	"responseId", "modelVersion", "createTime", "usageMetadata", "candidates.*.content.parts.*.thoughtSignature",
+	// Ollama
+	"context", "total_duration", "load_duration", "prompt_eval_duration", "eval_duration", "prompt_eval_count",
+	"prompt_eval_cached_count", "eval_count",
+	// llama.cpp
+	"timings", "id_slot", "tokens_cached", "tokens_evaluated", "generation_settings", "__verbose",
+	// Cohere, Groq, OpenRouter and Mistral
+	"meta", "x_groq", "provider", "p",
+}
+
+// Generated returns the texts and the tool calls that an LLM has generated, without the IDs of the calls. It is empty
+// for any other response, and if the LLM generated neither.
+func (d Decoder) Generated(body Body) []Part {
+	isUnknownAPI := d.Family() != FamilyLLM
+	if isUnknownAPI {
+		var exists bool
+		if d.protocol, exists = llmProtocolOf(body); !exists {
+			return nil
+		}
+	}
+
+	response := d.DecodeResponse(body)
+	// KServe's logger does not report the path, so only the body can tell a chat.
+	isGeneration := d.operation == OperationChat || d.operation == OperationTextCompletion || d.path == "" ||
+		response.IsStream
+	if isUnknownAPI && d.path != "" {
+		// Any API may have a field such as "choices".
+		isGeneration = len(response.FinishReasons) > 0
+	}
+	if !isGeneration {
+		return nil
+	}
+
+	var parts []Part
+	for _, message := range response.Messages {
+		for _, part := range message.Parts {
+			if part.Kind == PartText || part.Kind == PartToolCall {
+				part.ToolCallID = ""
+				parts = append(parts, part)
+			}
+		}
+	}
+	return parts
+}
+
+// llmProtocolOf returns the LLM API whose shape the first frame of a response has.
+func llmProtocolOf(body Body) (protocol, bool) {
+	for frame := range jsonFrames(view(body.Data)) {
+		for _, candidate := range protocols {
+			if candidate.traits().family == FamilyLLM && candidate.matchResponse(frame) {
+				return candidate, true
+			}
+		}
+		break
+	}
+	return nil, false
+}
+
+// ResponseValue returns a response as a tree for comparison, without the fields that differ between equal answers,
+// such as IDs and durations. JSON becomes map[string]any, []any, json.Number, string, bool and nil. A json.Number may
+// be NaN or Infinity. Binary tensors become the data of their outputs, with float64 for floating-point types. CSV
+// becomes a list of rows. The stream of an LLM is merged, and another stream of JSON objects becomes a list of frames.
+// Anything else is one string.
+//
+// Unlike a Payload, the tree is not truncated, and can take 50 times the size of the body.
+func (d Decoder) ResponseValue(body Body) any {
+	if d.Family() == FamilyLLM {
+		if merged, err := d.Merge(body); err == nil {
+			body.Data = merged
+		}
+	}
+
+	value := decodeValue(d, body)
+	if text, isText := value.(string); isText {
+		if frames, isStream := frameValues(text); isStream {
+			for _, frame := range frames {
+				d.deleteVolatileFields(frame)
+			}
+			return frames
+		}
+	}
+	d.deleteVolatileFields(value)
+	return value
+}
+
+// frameValues parses JSON lines or server-sent events, of which at least one must be a JSON object. Comments, such as
+// pings, and the fields id and retry are left out. A line that is not JSON stays a string.
+func frameValues(text string) (frames []any, isStream bool) {
+	hasEvents := strings.HasPrefix(text, "data:") || strings.Contains(text, "\ndata:")
+	if !hasEvents && !startsWithJSON(text) {
+		return nil, false
+	}
+	for line := range strings.Lines(text) {
+		if hasEvents && hasAnyPrefix(line, ":", "id:", "retry:") {
+			continue
+		}
+		line = strings.TrimSpace(strings.TrimPrefix(line, "data:"))
+		if value, isJSON := JSONValue(line); isJSON {
+			frames = append(frames, value)
+			isStream = isStream || gjson.Parse(line).IsObject()
+		} else if line != "" {
+			frames = append(frames, line)
+		}
+	}
+	return frames, isStream
+}
+
+func (d Decoder) deleteVolatileFields(response any) {
+	patterns := d.protocol.traits().volatileFields
+	if d.Family() == FamilyLLM || hasTokenUsage(response) {
+		patterns = slices.Concat(patterns, llmVolatileFields)
+	}
+	for _, pattern := range patterns {
+		deleteFields(response, pattern)
+	}
+}
+
+// hasTokenUsage recognises the envelope of OpenAI's API, which vLLM also uses for /classify, /score and /pooling.
+func hasTokenUsage(response any) bool {
+	fields, _ := response.(map[string]any)
+	usage, _ := fields["usage"].(map[string]any)
+	return usage["prompt_tokens"] != nil && fields["model"] != nil
+}
+
+// deleteFields removes the fields that match a pattern, in which * is any element of a list.
+func deleteFields(value any, pattern string) {
+	name, rest, isNested := strings.Cut(pattern, ".")
+	switch value := value.(type) {
+	case []any:
+		if name != "*" {
+			return
+		}
+		for _, element := range value {
+			deleteFields(element, rest)
+		}
+	case map[string]any:
+		if isNested {
+			deleteFields(value[name], rest)
+		} else {
+			delete(value, name)
+		}
+	}
+}
