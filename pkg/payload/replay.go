@@ -106,10 +106,20 @@ func (d Decoder) isManagementCall() bool {
 
 var modelInPath = regexp.MustCompile(`/(models|deployments)/[^/:]+`)
 
+// modelInForm captures the value of the field "model" of a multipart form.
+var modelInForm = regexp.MustCompile(
+	`(?i)\r\ncontent-disposition: *form-data; *name="model"\r\n(?:[^\r\n]+\r\n)*\r\n([^\r\n]*)\r\n--`)
+
 // WithModel returns the path and the body of a request that asks for another model. All other bytes are unchanged.
 func WithModel(path string, body []byte, model string) (string, []byte) {
 	segment := strings.ReplaceAll(url.PathEscape(model), "$", "$$")
 	path = modelInPath.ReplaceAllString(path, "/$1/"+segment)
+	if isForm(body) {
+		if match := modelInForm.FindSubmatchIndex(body); match != nil {
+			body = slices.Concat(body[:match[2]], []byte(model), body[match[3]:])
+		}
+		return path, body
+	}
 	field := parseView(body).Get("model")
 	if !field.Exists() || !isValidJSON(view(body)) {
 		return path, body

@@ -104,6 +104,16 @@ func TestWithModel(t *testing.T) {
 	}
 }
 
+func TestWithModelInAForm(t *testing.T) {
+	form := func(model string) string {
+		return "--b\r\nContent-Disposition: form-data; name=\"prompt\"\r\n\r\nmodel\r\n" +
+			"--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\n" + model + "\r\n--b--\r\n"
+	}
+	if _, body := payload.WithModel("/v1/audio/transcriptions", []byte(form("tiny")), "large"); string(body) != form("large") {
+		t.Errorf("got %q, want %q", body, form("large"))
+	}
+}
+
 func TestResponseValue(t *testing.T) {
 	type object = map[string]any
 	const header = `{"id":"1","outputs":[{"datatype":"FP32","parameters":{"binary_data_size":4}}]}`

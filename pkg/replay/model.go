@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"bytes"
 	"net"
 	"net/url"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -41,7 +43,8 @@ func ModelURL(models []table.Model, x *table.Exchange) string {
 }
 
 // IsSameModel reports whether target leads to the model that served an exchange. An IP address or a loopback name is
-// looked up in models. Any other host is taken for the name of a Kubernetes Service. No name is resolved.
+// looked up in models. Any other host is taken for the name of a Kubernetes Service. No name is resolved. A server
+// can have several models: see [RenamesModel].
 func IsSameModel(models []table.Model, x *table.Exchange, target *url.URL) bool {
 	host := normalizedHost(target)
 	if !egress.IsLoopback(host) && net.ParseIP(host) == nil {
@@ -54,6 +57,17 @@ func IsSameModel(models []table.Model, x *table.Exchange, target *url.URL) bool 
 	}
 	model := findModel(models, x)
 	return isTarget(model.AgentURL) || slices.ContainsFunc(model.ServerURLs, isTarget)
+}
+
+// RenamesModel reports whether an Endpoint.Model makes the request of an exchange ask for another model than it did. It
+// is false for a request that names no model, which is sent unchanged.
+func RenamesModel(x *table.Exchange, name string) bool {
+	if name == "" || name == x.RequestModel {
+		return false
+	}
+	body := x.RequestBody().Data
+	renamedPath, renamedBody := payload.WithModel(x.Path, body, name)
+	return renamedPath != x.Path || !bytes.Equal(renamedBody, body)
 }
 
 // findModel returns the zero Model if the exchange's model is unknown.

@@ -68,3 +68,21 @@ func TestIsSameModel(t *testing.T) {
 		}
 	}
 }
+
+func TestRenamesModel(t *testing.T) {
+	for _, test := range []struct {
+		path, request, name string
+		want                bool
+	}{
+		{chatPath, `{"model":"a"}`, "b", true},
+		{chatPath, `{"model":"a"}`, "a", false},
+		{chatPath, `{"model":"a"}`, "", false},
+		{chatPath, `{"messages":[]}`, "b", false},
+		{predictPath, `{}`, "n", true},
+		{predictPath, `{}`, "m", false},
+	} {
+		if got := RenamesModel(newExchange(test.path, test.request, "1"), test.name); got != test.want {
+			t.Errorf("%s %s as %q: got %t, want %t", test.path, test.request, test.name, got, test.want)
+		}
+	}
+}

@@ -92,7 +92,8 @@ func (f *replayFlags) addTo(command *cobra.Command) {
 	flags.IntVar(&f.limit, "limit", 0,
 		"maximum `number` of requests to replay, oldest first. By default all are replayed")
 	flags.BoolVar(&f.allowsSameModel, "to-same-model", false,
-		"allow --to to be the model that served the recorded requests. By default such requests are skipped")
+		"allow --to to be the model that served the recorded requests. By default such requests are skipped, "+
+			"unless --as-model names another model")
 
 	flags.StringVar(&f.targetURL, "to", "",
 		"base `URL` of the new model, to which the recorded path is appended. Required")

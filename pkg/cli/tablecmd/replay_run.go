@@ -139,7 +139,8 @@ func (r *replayRun) selectExchanges(ctx context.Context, models []table.Model) i
 }
 
 func (r *replayRun) skipReason(models []table.Model, x *table.Exchange) string {
-	if !r.config.allowsSameModel && replay.IsSameModel(models, x, r.config.options.Target.URL) {
+	target := r.config.options.Target
+	if !r.config.allowsSameModel && replay.IsSameModel(models, x, target.URL) && !replay.RenamesModel(x, target.Model) {
 		return sameModelReason
 	}
 	return replay.SkipReason(x)

@@ -275,6 +275,11 @@ func TestReplaySkipsTheRecordedModel(t *testing.T) {
 		if got.err != nil || report.Outcomes[replay.OutcomeSame] != len(replayCases) {
 			t.Errorf("from %s with --to-same-model: want all requests replayed, got %s", from, got)
 		}
+		// Only two requests name a model, and one of them is this one.
+		report, got = replayJSON(t, "--from %s --to %s --as-model items", from, model)
+		if got.err != nil || report.Requests != 1 || report.Skipped[sameModelReason] != len(replayCases)-1 {
+			t.Errorf("from %s with --as-model: want one request replayed, got %s", from, got)
+		}
 	}
 }
 
