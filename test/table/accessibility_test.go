@@ -43,7 +43,7 @@ func TestAccessibility(t *testing.T) {
 	paths := []string{
 		"/", "/?team=risk", "/?team=none", "/trigger?team=risk", "/complete", "/replays", "/exchange/none",
 		"/replay/" + replayName, "/compare", "/audit",
-		"/?_sort=-request_bytes&status!=200", "/?staus!=200", "/trigger?search=hi",
+		"/?_sort=-request_bytes&status!=200", "/?staus!=200", "/trigger?search=hi", "/?search=risk",
 	}
 	rowPaths := evaluate[[]string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")]
 		.map(link => link.pathname)`)
@@ -53,8 +53,8 @@ func TestAccessibility(t *testing.T) {
 			paths = append(paths, path+"?_format=raw", path+"/resend")
 		}
 	}
-	// Thirteen fixed pages, one conversation, and three pages for each of three exchanges.
-	const wantPages = 13 + 1 + 3*3
+	// Fourteen fixed pages, one conversation, and three pages for each of three exchanges.
+	const wantPages = 14 + 1 + 3*3
 	if len(paths) != wantPages {
 		t.Fatalf("got %d pages, want %d: %v", len(paths), wantPages, paths)
 	}

@@ -193,8 +193,8 @@ func TestListShortcutsAndTextSelection(t *testing.T) {
 
 	// "/" focuses the search field.
 	b.pressKeys("/")
-	if got := evaluate[string](b, `document.activeElement.name`); got != "text" {
-		t.Errorf(`after "/": got focus on field %q, want "text"`, got)
+	if got := evaluate[string](b, `document.activeElement.name`); got != "search" {
+		t.Errorf(`after "/": got focus on field %q, want "search"`, got)
 	}
 	b.pressKeys(kb.Escape)
 	b.navigate(server.url)
