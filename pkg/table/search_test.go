@@ -95,7 +95,7 @@ func TestSnippetsShowEachWordDecoded(t *testing.T) {
 	for words, want := range map[string]string{
 		"zürich parcel": `tool result: {"«parcel»": "in «Zürich»"}`,
 		"köln":          `tool call: track({"to":"«Köln»"})`,
-		"where":         `history: «Where» is C:\new or my parcel?`,
+		"where":         `input: «Where» is C:\new or my parcel?`,
 		"abroad":        "output: …" + strings.Repeat("世", 40) + "«Abroad»" + strings.Repeat("界", 100) + "…",
 		"brief swiss":   "reasoning: «Swiss», so|system: Be «brief»",
 		"shop risk":     "metadata: team=«risk»|model: «shop»-a",

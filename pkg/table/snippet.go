@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -44,31 +45,13 @@ type Snippet struct {
 }
 
 // Snippets returns up to three snippets, each of which shows a further word. It prefers what is new in the exchange to
-// its history, and decoded text to a raw body. Those for the input and the output follow, if these have a word too.
-// isComplete is false if a word is missing, as it can be without bodies.
+// its history, and decoded text to a raw body. isComplete is false if a word is missing, as it can be without bodies.
 func (s *Search) Snippets(x *Exchange) (snippets []Snippet, isComplete bool) {
 	if s == nil {
 		return nil, true
 	}
-	snippets, isComplete = s.coverTerms(x)
-	for _, column := range []*Column{inputColumn, outputColumn} {
-		if slices.ContainsFunc(snippets, func(snippet Snippet) bool { return snippet.Place == column.Name }) {
-			continue
-		}
-		value, _ := column.Get(x)
-		for _, term := range s.terms {
-			if match, isFound := term.phrase.first(value.Text); isFound {
-				snippets = append(snippets, s.newSnippet(column.Name, value.Text, match, term.phrase))
-				break
-			}
-		}
-	}
-	return snippets, isComplete
-}
-
-func (s *Search) coverTerms(x *Exchange) (snippets []Snippet, isComplete bool) {
 	var found termSet
-	for place, text := range searchedTexts(x) {
+	for place, text := range s.searchedTexts(x) {
 		for i, term := range s.terms {
 			if found&(1<<i) != 0 {
 				continue
@@ -88,6 +71,27 @@ func (s *Search) coverTerms(x *Exchange) (snippets []Snippet, isComplete bool) {
 	return snippets, false
 }
 
+// AddExcerpts appends a snippet for the input and for the output, if they have a word and no snippet yet. A list shows
+// both anyway, and their beginnings could lack the word.
+func (s *Search) AddExcerpts(snippets []Snippet, x *Exchange) []Snippet {
+	if s == nil {
+		return snippets
+	}
+	for _, column := range []*Column{inputColumn, outputColumn} {
+		if slices.ContainsFunc(snippets, func(snippet Snippet) bool { return snippet.Place == column.Name }) {
+			continue
+		}
+		value, _ := column.Get(x)
+		for _, term := range s.terms {
+			if match, isFound := term.phrase.first(value.Text); isFound {
+				snippets = append(snippets, s.newSnippet(column.Name, value.Text, match, term.phrase))
+				break
+			}
+		}
+	}
+	return snippets
+}
+
 func (p phrase) first(text string) (match Range, isFound bool) {
 	for _, form := range p {
 		if ranges := form.find(text, 1); len(ranges) > 0 {
@@ -98,24 +102,24 @@ func (p phrase) first(text string) (match Range, isFound bool) {
 }
 
 // searchedTexts yields the places and the texts of an exchange, in the order of preference.
-func searchedTexts(x *Exchange) iter.Seq2[string, string] {
+func (s *Search) searchedTexts(x *Exchange) iter.Seq2[string, string] {
 	return func(yield func(place, text string) bool) {
-		var messages []payload.Message
-		if body := x.RequestBody(); len(body.Data) > 0 {
-			messages = x.Decoder().DecodeRequest(body).Messages
-		}
-		firstNew := len(messages)
-		for firstNew > 0 && messages[firstNew-1].Role != payload.RoleAssistant {
-			firstNew--
-		}
-		isPreamble := func(m payload.Message) bool { return m.Role != payload.RoleUser && m.Role != payload.RoleTool }
-		added := slices.DeleteFunc(slices.Clone(messages[firstNew:]), isPreamble)
-
-		if !yieldMessages(added, inputColumn.Name, yield) {
-			return
-		}
-		if len(added) == 0 && !yield(inputColumn.Name, x.Input) {
-			return
+		messages := sync.OnceValue(func() []payload.Message {
+			if body := x.RequestBody(); len(body.Data) > 0 {
+				return x.Decoder().DecodeRequest(body).Messages
+			}
+			return nil
+		})
+		// A long history is decoded only if the words are not found otherwise.
+		raw, hasHistory := payload.NewMessages(x.Request)
+		if !hasHistory || s.OccursIn(raw) {
+			added := latestMessages(messages())
+			if !yieldMessages(added, inputColumn.Name, yield) {
+				return
+			}
+			if len(added) == 0 && !yield(inputColumn.Name, x.Input) {
+				return
+			}
 		}
 		if !yield(outputColumn.Name, x.Output) || !yield("reasoning", x.Reasoning) {
 			return
@@ -125,10 +129,20 @@ func searchedTexts(x *Exchange) iter.Seq2[string, string] {
 				return
 			}
 		}
-		if yieldColumns(x, true, yield) && yieldMessages(messages, placeHistory, yield) {
+		if yield(inputColumn.Name, x.Input) && yieldColumns(x, true, yield) && yieldMessages(messages(), placeHistory, yield) {
 			yieldColumns(x, false, yield)
 		}
 	}
+}
+
+// latestMessages returns what the user and the tools have said since the model's last message.
+func latestMessages(messages []payload.Message) []payload.Message {
+	first := len(messages)
+	for first > 0 && messages[first-1].Role != payload.RoleAssistant {
+		first--
+	}
+	isPreamble := func(m payload.Message) bool { return m.Role != payload.RoleUser && m.Role != payload.RoleTool }
+	return slices.DeleteFunc(slices.Clone(messages[first:]), isPreamble)
 }
 
 // yieldMessages yields the parts of messages. textPlace is the place of what the user or the model wrote.
@@ -189,7 +203,11 @@ func (s *Search) newSnippet(place, text string, match Range, wanted phrase) Snip
 
 	head, tail := []rune(singleLine(before)), []rune(singleLine(after))
 	if len(head) > runesBefore || start > 0 {
-		head = append([]rune("…"), head[max(len(head)-runesBefore, 0):]...)
+		head = head[max(len(head)-runesBefore, 0):]
+		if space := slices.Index(head, ' '); space >= 0 && space < runesBefore/2 {
+			head = head[space+1:]
+		}
+		head = append([]rune("…"), head...)
 	}
 	if len(tail) > runesAfter || end < len(text) {
 		tail = append(tail[:min(len(tail), runesAfter)], '…')

@@ -157,8 +157,7 @@ func summarizeFind(ctx context.Context, source *openedTable, query table.Query, 
 
 	var note string
 	if resent > 0 {
-		note = fmt.Sprintf(". To also see the %s with the same words in the history, add --include-resent",
-			terminal.Count(resent, "later turn"))
+		note = fmt.Sprintf(". Add --include-resent to see %s too", terminal.Count(resent, "later turn"))
 	}
 	total := table.Count{Exchanges: printed + resent}
 	if printed == query.Limit {

@@ -210,8 +210,7 @@ func (s *searcher) readRows(ctx context.Context, set table.RowSet, rows table.Se
 		for i, x := range exchanges {
 			turn := s.turns.get(x)
 			snippets, isComplete := s.search.Snippets(x)
-			// A later turn can have the input of an earlier one, while its new match is in a tool's result.
-			if !hasBodies && (!isComplete || turn.followsMatch) {
+			if !hasBodies && (!isComplete || needsRequest(x, turn, snippets)) {
 				remaining = append(remaining, rows[i])
 				continue
 			}
@@ -222,11 +221,19 @@ func (s *searcher) readRows(ctx context.Context, set table.RowSet, rows table.Se
 			if err != nil {
 				return nil, err
 			}
+			snippets = s.search.AddExcerpts(snippets, x)
 			hits = append(hits, table.Hit{Exchange: projected[0], Snippets: snippets, Resent: turn.resent})
 		}
 		rows = remaining
 	}
 	return hits, nil
+}
+
+// needsRequest reports whether a turn may have the words in a tool's result, which says more than the answer that
+// repeats them. The input is no proof of the opposite in a later turn, because it can be that of an earlier one.
+func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
+	isElsewhere := func(snippet table.Snippet) bool { return snippet.Place != "input" }
+	return x.ConversationID != "" && (turn.followsMatch || slices.ContainsFunc(snippets, isElsewhere))
 }
 
 // selectMatches finds the rows of known matches by their keys, without searching them again.

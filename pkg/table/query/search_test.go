@@ -18,8 +18,8 @@ import (
 
 // newAgentRun returns 200 turns, each of which resends those before it. The partitions interleave.
 func newAgentRun() []table.Rows {
-	results := map[int]string{100: "a parcel", 150: "the parcel again", 170: "lost", 180: "lost"}
-	answers := map[int]string{190: "refund"}
+	results := map[int]string{100: "a parcel", 150: "the parcel again", 170: "lost", 180: "lost", 195: "a question"}
+	answers := map[int]string{170: "it is lost", 190: "refund"}
 
 	partitions := make([]table.Rows, 3)
 	history := `{"role":"user","content":"question"}`
@@ -50,7 +50,7 @@ func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
 		// want has the turn, the number of resending turns and the place of the first snippet.
 		want string
 	}{
-		{name: "first message", words: "question", want: "1+199 input"},
+		{name: "first message", words: "question", want: "195+5 tool result, 1+193 input"},
 		{name: "tool definition", words: "lookup", want: "1+199 tools"},
 		{name: "answer", words: "refund", want: "190+10 output"},
 		{name: "said twice", words: "parcel", want: "150+50 tool result, 100+49 tool result"},
