@@ -7,6 +7,7 @@ package web
 
 import (
 	"fmt"
+	"html/template"
 	"maps"
 	"net/http"
 	"net/url"
@@ -70,6 +71,7 @@ type chatView struct {
 
 type metadataEntry struct {
 	Field, Value string
+	Marked       template.HTML
 }
 
 func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
@@ -135,14 +137,24 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.Request.mark(marker)
 		view.Response.mark(marker)
 	}
+	for i, entry := range view.Metadata {
+		view.Metadata[i].Marked = marker.markText(entry.Value)
+	}
 	return view
 }
 
 func newChatView(x *table.Exchange, request payload.Payload, formatter *messageFormatter) *chatView {
 	view := &chatView{OutputTitle: "Output"}
+	// The most important texts get the budget first, but the page opens at the snippet of the list.
+	marker := formatter.marker
+	place := marker.firstPlace(x)
+	marker.holdAnchor(place != "output")
 	view.Output = formatter.format(x.Output)
+	marker.holdAnchor(place != "input")
 	view.Input = formatter.format(x.Input)
+	marker.holdAnchor(place != "reasoning")
 	view.Reasoning = formatter.format(x.Reasoning)
+	marker.holdAnchor(false)
 	view.History, view.Results = formatter.formatHistory(request, x.Input)
 	view.IsTruncated = formatter.isTruncated
 

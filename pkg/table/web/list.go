@@ -102,7 +102,7 @@ func (s *Server) handleList(w http.ResponseWriter, r *request) error {
 
 	view := newListView(r.filter, query, page, r.URL.Query().Has(pausedParameter))
 	for i, row := range view.Rows {
-		view.Rows[i].showHit(hits[row.Latest])
+		view.Rows[i].showHit(r.filter, hits[row.Latest])
 	}
 	view.OlderURL = cmp.Or(sortedNextURL, view.OlderURL)
 	if len(page.Conversations) == 0 {

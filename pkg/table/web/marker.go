@@ -25,6 +25,9 @@ const (
 type marker struct {
 	search *table.Search
 	marks  int
+	// holdsAnchor keeps the matchAnchor for a later text.
+	holdsAnchor bool
+	hasAnchor   bool
 }
 
 // newMarker returns nil for a filter without words.
@@ -41,13 +44,32 @@ func (m *marker) matches(text string) bool {
 	return m != nil && m.search.OccursIn(text)
 }
 
+// firstPlace returns the place of the snippet that the list shows for an exchange, or "".
+func (m *marker) firstPlace(x *table.Exchange) string {
+	if m == nil {
+		return ""
+	}
+	if snippets, _ := m.search.Snippets(x); len(snippets) > 0 {
+		return snippets[0].Place
+	}
+	return ""
+}
+
+// holdAnchor says whether the following texts must leave the matchAnchor to a later one.
+func (m *marker) holdAnchor(isHeld bool) {
+	if m != nil {
+		m.holdsAnchor = isHeld
+	}
+}
+
 // markText escapes a plain text, and marks the words in it.
 func (m *marker) markText(text string) template.HTML {
-	if m == nil || m.marks >= maxMarks {
+	if m == nil || m.marks >= maxMarks && (m.hasAnchor || m.holdsAnchor) {
 		return markRanges(text, nil, false)
 	}
 	ranges := m.search.Find(text)
-	isFirst := m.marks == 0
+	isFirst := !m.hasAnchor && !m.holdsAnchor && len(ranges) > 0
+	m.hasAnchor = m.hasAnchor || isFirst
 	m.marks += len(ranges)
 	return markRanges(text, ranges, isFirst)
 }

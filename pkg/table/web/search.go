@@ -8,6 +8,7 @@ package web
 import (
 	"html/template"
 	"iter"
+	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -61,9 +62,13 @@ type snippetView struct {
 }
 
 // showHit adds snippets to a row, and makes its link lead to the first match.
-func (row *listRow) showHit(hit table.Hit) {
+func (row *listRow) showHit(filter urlFilter, hit table.Hit) {
 	row.Match.Resent = hit.Resent
 	if len(hit.Snippets) > 0 {
+		// A page that shows a chat has only its messages.
+		if slices.Contains([]string{"request", "response", "tools"}, hit.Snippets[0].Place) {
+			row.URL = filter.url(exchangePath(hit.Exchange.Key()), formatParameter, jsonFormat.name)
+		}
 		row.URL += "#" + matchAnchor
 	}
 	for _, snippet := range hit.Snippets {

@@ -44,6 +44,22 @@ func TestSearchShowsAWordOnceAndOpensItsRequest(t *testing.T) {
 	c.get(held).assertContains(">1 new<")
 }
 
+func TestRequestOpensAtTheSnippet(t *testing.T) {
+	x := newExchange(1, chatPath, `{"seed":4711,"messages":[{"role":"user","content":"A Kettle"},
+		{"role":"assistant","content":"Wait"},{"role":"tool","content":"A PARCEL"}]}`, chatResponse("A parcel, a kettle"))
+	x.Metadata = map[string]string{"region": "Zurich"}
+	c := newClient(t, newStore(x))
+
+	for _, word := range []string{"PARCEL", "kettle", "Wait", "4711", "Zurich"} {
+		links := c.get("/?search=" + word).rowURLs()
+		if len(links) != 1 {
+			t.Fatalf("%s: got links %q, want one", word, links)
+		}
+		anchors := c.get(strings.TrimSuffix(links[0], "#match")).findAll(`<mark id="match">([^<]*)`)
+		assertEqual(t, "anchors", anchors, []string{word})
+	}
+}
+
 func TestSearchHasEachHitOnOnePage(t *testing.T) {
 	store := newStore()
 	for n := 1; n <= 70; n++ {
