@@ -35,8 +35,9 @@ func newAgentRun() []table.Rows {
 		})
 	}
 	// Another team's exchange has the key of a hit.
-	foreign := &table.Exchange{Time: 100, CorrelationID: "100", Namespace: "theirs", Input: "secret parcel"}
-	partitions[1] = append(table.Rows{foreign}, partitions[1]...)
+	partitions[1] = append(partitions[1],
+		&table.Exchange{Time: 300, CorrelationID: "300", Namespace: "theirs", Input: "secret letter"},
+		&table.Exchange{Time: 300, CorrelationID: "300", Namespace: "ours", Input: "letter"})
 	return partitions
 }
 
@@ -57,6 +58,7 @@ func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
 		{name: "few matches", words: "lost", want: "180+20 tool result, 170+9 tool result"},
 		{name: "words of two turns", words: "lost parcel", want: "170+30 tool result"},
 		{name: "another team", words: "secret"},
+		{name: "key of another team", words: "letter", want: "300+0 input"},
 		{name: "limit", words: "parcel", change: func(q searchQuery) { q.Limit = 1 }, want: "150+50 tool result"},
 		{name: "oldest first", words: "lost", change: func(q searchQuery) { q.OldestFirst = true },
 			want: "170+9 tool result, 180+20 tool result"},
