@@ -42,12 +42,12 @@ another model, oldest first. Then report how its outputs, failures, latency and
 token usage differ from the recorded ones.
 
 The command exits with status 1 if --max-failed or --max-changed is exceeded. By
-default, that is when any request fails that succeeded before. It exits with
-status 2 if it could not run, or could not check a limit.`,
+default, that is when any output changed, or any request fails that succeeded
+before. It exits with status 2 if it could not run, or could not check a limit.`,
 		Example: `  # Compare a new model on a team's traffic of the last 24 hours:
   sidenote replay --since 24h --where team=risk --to http://new-model
 
-  # In CI, also fail if more than 1% of the outputs changed:
+  # In CI, fail only if more than 1% of the outputs changed:
   sidenote replay --since 1h --to http://new-model --max-changed 1%
 
   # Replay against an LLM with a different name, and have an LLM judge the changes:

@@ -129,7 +129,7 @@ func (f *replayFlags) addTo(command *cobra.Command) {
 		"`difference` up to which floating-point results count as equal too. Whole numbers have no tolerance")
 	flags.StringSliceVar(&f.ignoredFields, "ignore", nil,
 		"comma-separated JSON `fields` of the responses to exclude from the comparison, such as request.id,request.time")
-	flags.StringVar(&f.maxChanged, "max-changed", "100%",
+	flags.StringVar(&f.maxChanged, "max-changed", "0%",
 		"fail if more than this `percentage` of the compared outputs changed")
 	flags.StringVar(&f.maxFailed, "max-failed", "0%",
 		"fail if more than this `percentage` of the requests failed and had not failed before")

@@ -180,13 +180,14 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 		wantStored      string
 	}{
 		{"equivalent", equivalent, "--max-changed 0%", "same", 7, "", ""},
-		{"different", different, "", "changed", 7, "", ""},
+		{"different", different, "", "changed", 7, "exceeds --max-changed 0%", ""},
+		{"changes allowed", different, "--max-changed 100%", "changed", 7, "", ""},
 		{"over the limit", different, "--max-changed 0.5", "changed", 7, "exceeds --max-changed 50%", ""},
 		{"unreachable", unreachable, "", "failed", 7, "exceeds --max-failed 0%", `refused":7`},
 		{"failures allowed", unreachable, "--max-failed 100%", "failed", 7, "", ""},
 		{"nothing compared", unreachable, "--max-failed 1 --max-changed 1", "failed", 7, "cannot check --max-changed", ""},
 		{"unauthorized", unauthorized, "", "failed", 7, "exceeds --max-failed", `"401":7`},
-		{"authorized", unauthorized, "--header Authorization:key --limit 2", "changed", 2, "", ""},
+		{"authorized", unauthorized, "--header Authorization:key --limit 2 --max-changed 1", "changed", 2, "", ""},
 		{"URL with /v1", equivalent + "/v1", "--where path=/v1/rerank", "same", 1, "", ""},
 		{"failing baseline", equivalent, "--baseline " + unreachable, "same", 7, "the baseline or the judge failed", ""},
 		{"failing judge", different, "--judge-model m --judge " + unreachable, "changed", 7, "or the judge failed", ""},
@@ -215,6 +216,17 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 				t.Errorf("got %d stored results, want %d that are %s", len(results), test.wantRequests, test.wantOutcome)
 			}
 		})
+	}
+}
+
+func TestReplayHasAnAbsoluteTolerance(t *testing.T) {
+	source := newTestTable(t)
+	source.addExchange(1, "/predict", `{"score":0.00030}`)
+	model := serveHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"score":0.00031}`) })
+	for flags, wantStatus := range map[string]int{"": 0, "--absolute-tolerance 0": 1} {
+		if _, got := replayJSON(t, "--from %s --to %s %s", source.url, model, flags); got.status() != wantStatus {
+			t.Errorf("%q: want status %d, got %s", flags, wantStatus, got)
+		}
 	}
 }
 
@@ -249,7 +261,7 @@ func TestReplaySelectsRequests(t *testing.T) {
 		model := serveHTTP(t, func(_ http.ResponseWriter, r *http.Request) {
 			paths.Store(fmt.Sprint(paths.Load(), r.URL.Path, " "))
 		})
-		got := runCommand(t, fmt.Sprintf("replay --concurrency 1 --from %s --to %s %s", source.url, model, flags))
+		got := runCommand(t, fmt.Sprintf("replay --max-changed 1 --from %s --to %s %s", source.url, model, flags))
 		const wantSkipped = "skipped    1 × invalid path\n           1 × management call\n"
 		if got.err != nil || paths.Load() != wantPaths || !strings.Contains(got.stdout, wantSkipped) {
 			t.Errorf("%q: the model got %q, want %q and two skipped requests\n%s", flags, paths.Load(), wantPaths, got)
@@ -276,7 +288,7 @@ func TestReplaySkipsTheRecordedModel(t *testing.T) {
 			t.Errorf("from %s with --to-same-model: want all requests replayed, got %s", from, got)
 		}
 		// Only two requests name a model, and one of them is this one.
-		report, got = replayJSON(t, "--from %s --to %s --as-model items", from, model)
+		report, got = replayJSON(t, "--from %s --to %s --as-model items --max-changed 1", from, model)
 		if got.err != nil || report.Requests != 1 || report.Skipped[sameModelReason] != len(replayCases)-1 {
 			t.Errorf("from %s with --as-model: want one request replayed, got %s", from, got)
 		}
@@ -363,7 +375,7 @@ func TestReplaySavesResults(t *testing.T) {
 	// The second replay replaces the results of the first, and the third, of nothing, keeps them.
 	for _, flags := range []string{
 		"--limit 1 --to " + serveCases(t, recordedResponse),
-		"--to " + serveCases(t, differentResponse),
+		"--max-changed 1 --to " + serveCases(t, differentResponse),
 		"--where service=other --to http://127.0.0.1:1",
 	} {
 		got := runCommand(t, fmt.Sprintf("replay --from %s --save %s %s", source.dir, saveDir, flags))

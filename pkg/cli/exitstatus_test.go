@@ -1,0 +1,51 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cli
+
+import (
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+)
+
+// The tests of each command cover its findings, and what it does when there are none.
+func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
+	// Only root can listen on this port.
+	const unreachable = "http://127.0.0.1:1"
+	cannotRun := map[string][]string{
+		"dev":    {"--filename=no-such-file.yaml", "--output=yaml", "surplus"},
+		"erase":  {"--yes text --from " + unreachable, "--yes --from " + unreachable},
+		"find":   {"--from " + unreachable, "--from no-such-directory", "--since=never"},
+		"replay": {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
+		"table":  {"--dir=/dev/null/table", "surplus"},
+		"verify": {"--from no-such-directory --key no-such-file", ""},
+	}
+	want := map[string]int{"--version": exitstatus.OK, "--unknown": exitstatus.Failure, "unknown": exitstatus.Failure}
+	for _, command := range NewCommand("test", io.Discard, io.Discard).Commands() {
+		name := command.Name()
+		if len(cannotRun[name]) == 0 {
+			t.Errorf("%s has no case in which it cannot run", name)
+		}
+		want[name+" --help"] = exitstatus.OK
+		for _, args := range append(cannotRun[name], "--unknown") {
+			want[name+" "+args] = exitstatus.Failure
+		}
+	}
+
+	for _, commandLine := range slices.Sorted(maps.Keys(want)) {
+		var stderr strings.Builder
+		root := NewCommand("test", io.Discard, &stderr)
+		root.SetArgs(strings.Fields(commandLine))
+		got := exitstatus.Of(root.ExecuteContext(t.Context()))
+		if got != want[commandLine] || (got != exitstatus.OK) != (stderr.Len() > 0) {
+			t.Errorf("sidenote %s: got status %d and the message %q, want %d", commandLine, got, &stderr, want[commandLine])
+		}
+	}
+}
