@@ -15,5 +15,5 @@ SPDX-License-Identifier: Apache-2.0
 //
 // Recorded requests are untrusted. Their paths cannot change the host, connections go through [egress.Dial], and
 // neither redirects nor proxies are followed. A request is repeated only if the server asks for that with status 429
-// or 503.
+// or 503, and for a bounded time (see [Refusal]).
 package replay
