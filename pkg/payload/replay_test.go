@@ -109,7 +109,8 @@ func TestWithModelInAForm(t *testing.T) {
 		return "--b\r\nContent-Disposition: form-data; name=\"prompt\"\r\n\r\nmodel\r\n" +
 			"--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\n" + model + "\r\n--b--\r\n"
 	}
-	if _, body := payload.WithModel("/v1/audio/transcriptions", []byte(form("tiny")), "large"); string(body) != form("large") {
+	_, body := payload.WithModel("/v1/audio/transcriptions", []byte(form("tiny")), "large")
+	if string(body) != form("large") {
 		t.Errorf("got %q, want %q", body, form("large"))
 	}
 }

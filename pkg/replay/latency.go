@@ -15,8 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxConcurrencyRatio is the factor by which two concurrencies may differ for their latencies to be comparable. A server
-// that takes one request at a time is slower by the same factor.
+// maxConcurrencyRatio is the factor by which two concurrencies may differ for their latencies to be comparable. A
+// server that takes one request at a time is slower by the same factor.
 const maxConcurrencyRatio = 1.25
 
 // LatencyChange holds the recorded and the new durations. Either both are nil, or neither is.
@@ -36,7 +36,8 @@ func (l LatencyChange) Caveat() string {
 	if !l.IsIncomparable {
 		return ""
 	}
-	return fmt.Sprintf("not comparable: the mean concurrency was %.1f (%.1f before)", l.ConcurrencyNow, l.ConcurrencyBefore)
+	return fmt.Sprintf("not comparable: the mean concurrency was %.1f (%.1f before)",
+		l.ConcurrencyNow, l.ConcurrencyBefore)
 }
 
 // latencyBuilder accumulates a [LatencyChange].

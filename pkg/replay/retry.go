@@ -90,7 +90,9 @@ func retryDelay(status int, header http.Header, backoff time.Duration, now time.
 
 	var delay time.Duration
 	// A number that is out of range becomes an infinity.
-	if seconds, err := strconv.ParseFloat(retryAfter, 64); (err == nil || errors.Is(err, strconv.ErrRange)) && seconds > 0 {
+	seconds, err := strconv.ParseFloat(retryAfter, 64)
+	isNumber := err == nil || errors.Is(err, strconv.ErrRange)
+	if isNumber && seconds > 0 {
 		delay = time.Duration(min(seconds, maxRetryAfter.Seconds()) * float64(time.Second))
 	} else if date, err := http.ParseTime(retryAfter); err == nil {
 		delay = min(date.Sub(now), maxRetryAfter)
