@@ -48,8 +48,9 @@ func startHostileServer(t *testing.T) (url string) {
 			fmt.Fprint(w, "a different output")
 		case r.URL.Query().Has("team"):
 			http.Error(w, hostileString, http.StatusInternalServerError)
-		case r.Method == http.MethodGet && r.URL.Path == "/api/v1/exchanges":
-			_ = cbor.NewEncoder(w).Encode(map[string]any{"exchange": row})
+		case r.Method == http.MethodGet && r.URL.Path == "/api/v1/search":
+			snippets := []table.Snippet{{Place: hostileString, Text: hostileString, Marks: []table.Range{{End: 9999}}}}
+			_ = cbor.NewEncoder(w).Encode(map[string]any{"exchange": row, "snippets": snippets})
 			_ = cbor.NewEncoder(w).Encode(map[string]any{"end": true})
 		default:
 			_, _ = io.Copy(io.Discard, r.Body)

@@ -33,6 +33,10 @@ func callAll(t *testing.T, querier table.Querier, filter table.Filter) (map[stri
 	for x, err := range querier.Select(ctx, table.Query{Filter: filter}) {
 		record("Select", nil, err, cmp.Or(x, new(table.Exchange)).Namespace)
 	}
+	record("Search", nil, nil)
+	for hit, err := range querier.Search(ctx, table.SearchQuery{Query: table.Query{Filter: filter}}) {
+		record("Search", nil, err, cmp.Or(hit.Exchange, new(table.Exchange)).Namespace)
+	}
 	count, err := querier.Count(ctx, filter)
 	record("Count", count.Unreadable, err, count.Exchanges)
 	page, err := querier.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 9})

@@ -129,7 +129,10 @@ func (s *Search) searchedTexts(x *Exchange) iter.Seq2[string, string] {
 				return
 			}
 		}
-		if yield(inputColumn.Name, x.Input) && yieldColumns(x, true, yield) && yieldMessages(messages(), placeHistory, yield) {
+		if !yield(inputColumn.Name, x.Input) || !yieldColumns(x, true, yield) {
+			return
+		}
+		if yieldMessages(messages(), placeHistory, yield) {
 			yieldColumns(x, false, yield)
 		}
 	}

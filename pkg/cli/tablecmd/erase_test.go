@@ -58,7 +58,8 @@ func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
 		wantErased  bool
 	}{
 		{name: "confirmed", args: []string{"--where=team=risk"}, stdin: "y\n", wantErased: true,
-			wantOutput: "1 matching exchange.\nErase it, including from previous file versions? [y/N] Erased 1 exchange from 1 file."},
+			wantOutput: "1 matching exchange.\nErase it, including from previous file versions? [y/N] " +
+				"Erased 1 exchange from 1 file."},
 		{name: "default answer", args: []string{"--where=team=risk"}, stdin: "\n", wantOutput: "nothing was erased"},
 		{name: "no terminal", args: []string{"--where=team=risk"}, wantOutput: "nothing was erased"},
 		{name: "no filter", args: []string{"--yes"}, wantOutput: "a filter is required"},
@@ -283,7 +284,8 @@ func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
 	checkResult(t, runCommand(t, "find müller --include-resent --from "+source.url), 0, "friend", "1 of 1 exchange in")
 
 	// A log must not keep what was erased.
-	if got := runCommand(t, "erase --yes friend --from "+source.url); got.err != nil || strings.Contains(got.stdout, "Erika") {
+	got = runCommand(t, "erase --yes friend --from "+source.url)
+	if got.err != nil || strings.Contains(got.stdout, "Erika") {
 		t.Errorf("want no snippet with --yes, got %s", got)
 	}
 }

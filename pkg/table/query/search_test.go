@@ -99,7 +99,8 @@ func TestSearchYieldsNothingThatWasErasedMeanwhile(t *testing.T) {
 	}))
 
 	hits := 0
-	for _, err := range engine.Search(t.Context(), table.SearchQuery{Query: table.Query{Filter: table.Filter{Search: "word"}}}) {
+	search := table.SearchQuery{Query: table.Query{Filter: table.Filter{Search: "word"}}}
+	for _, err := range engine.Search(t.Context(), search) {
 		if err != nil {
 			t.Fatal(err)
 		}
