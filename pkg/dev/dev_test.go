@@ -534,6 +534,7 @@ func TestTableCommandsReadRunningAndSavedTable(t *testing.T) {
 }
 
 func TestSavedExchangesSurviveRestart(t *testing.T) {
+	startDay := time.Now().UTC().YearDay()
 	dir := t.TempDir()
 	cookies, err := cookiejar.New(nil)
 	if err != nil {
@@ -564,9 +565,15 @@ func TestSavedExchangesSurviveRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reopened.Close()
+	hasMissing := func(c table.Completeness) bool { return c.Missing+c.MissingAtStart > 0 }
 	completeness, err := reopened.Completeness(t.Context(), time.Time{})
-	if err != nil || len(completeness) != 1 || !strings.HasPrefix(completeness[0].String(), "complete up to ") {
-		t.Errorf("got completeness %v and error %v, want one that is complete", completeness, err)
+	if err != nil || len(completeness) == 0 || slices.ContainsFunc(completeness, hasMissing) {
+		t.Fatalf("got completeness %v and error %v, want nothing missing", completeness, err)
+	}
+	// Each UTC day has a verdict of its own.
+	isOneDay := time.Now().UTC().YearDay() == startDay
+	if isOneDay && (len(completeness) != 1 || !strings.HasPrefix(completeness[0].String(), "complete up to ")) {
+		t.Errorf("got completeness %v, want one that is complete", completeness)
 	}
 }
 

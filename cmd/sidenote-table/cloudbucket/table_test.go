@@ -119,16 +119,18 @@ func openTable(t *testing.T, dir string, bucket objstore.Bucket) *db.DB {
 	return database
 }
 
-// appendRow adds a row to the head. All rows are of the same day.
+// rowTime is the time of every row. It is read once, so that the rows share a file even if midnight passes.
+var rowTime = time.Now().UTC().Truncate(24 * time.Hour).Add(-time.Hour)
+
+// appendRow adds a row to the head.
 func appendRow(t *testing.T, database *db.DB, request string) {
 	t.Helper()
-	at := time.Now().UTC().Truncate(24 * time.Hour).Add(-time.Hour)
 	must(t, database.Append(t.Context(), &table.Event{
 		Kind:       table.KindRequest,
 		ID:         table.NewDigest(request),
-		Time:       at,
+		Time:       rowTime,
 		ReceivedAt: time.Now().Add(-time.Second),
-		Exchange:   table.Exchange{Time: table.NewTimestamp(at), CorrelationID: request, Request: request},
+		Exchange:   table.Exchange{Time: table.NewTimestamp(rowTime), CorrelationID: request, Request: request},
 	}))
 	must(t, database.ExpirePending())
 }

@@ -43,14 +43,16 @@ func (w *warehouse) startServer(dir string, servers int) server {
 	return server{DB: database, t: w.t}
 }
 
-// add adds a row to the head for each request. All rows are of the same day.
+// rowTime is the time of every row. It is read once, so that the rows share a file even if midnight passes.
+var rowTime = time.Now().UTC().Truncate(24 * time.Hour).Add(-time.Hour)
+
+// add adds a row to the head for each request.
 func (s server) add(team string, requests ...string) {
 	s.t.Helper()
-	at := time.Now().UTC().Truncate(24 * time.Hour).Add(-time.Hour)
 	for _, request := range requests {
 		id := table.NewDigest(team, request)
 		exchange := table.Exchange{
-			Time:          table.NewTimestamp(at),
+			Time:          table.NewTimestamp(rowTime),
 			Namespace:     "default",
 			CorrelationID: team + "/" + request,
 			Request:       request,
@@ -59,7 +61,7 @@ func (s server) add(team string, requests ...string) {
 			exchange.Metadata = map[string]string{"team": team}
 		}
 		receivedAt := time.Now().Add(-time.Second)
-		event := table.Event{Kind: table.KindRequest, ID: id, Time: at, ReceivedAt: receivedAt, Exchange: exchange}
+		event := table.Event{Kind: table.KindRequest, ID: id, Time: rowTime, ReceivedAt: receivedAt, Exchange: exchange}
 		must(s.t, s.Append(s.t.Context(), &event))
 	}
 	must(s.t, s.ExpirePending())
