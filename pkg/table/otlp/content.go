@@ -77,10 +77,10 @@ func contentAttributes(r *record) attributes {
 func (c *content) addValues(x *table.Exchange, request, response payload.Payload) {
 	c.addText(inputValueName, x.Input)
 	c.addText(outputValueName, x.Output)
-	if request.Truncated && x.Input == request.Text {
+	if request.Truncated && len(request.Messages) == 0 {
 		c.markTruncated(inputValueName)
 	}
-	if response.Truncated && x.Output == response.Text {
+	if response.Truncated && len(response.Messages) == 0 {
 		c.markTruncated(outputValueName)
 	}
 	if x.Output != "" {
