@@ -81,7 +81,8 @@ func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
 	}
 
 	view := newExchangeView(x, r.filter, r.URL.Query().Get(formatParameter))
-	view.Context = s.readContext(r, x)
+	matchesResult := view.Chat != nil && view.Chat.Results.HasMatch()
+	view.Context = s.readContext(r, x, matchesResult)
 	if s.isOperator() {
 		view.SkipReason = replay.SkipReason(x)
 		if view.SkipReason == "" {

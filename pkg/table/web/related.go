@@ -146,8 +146,9 @@ type contextView struct {
 	Unreadable unreadableView
 }
 
-// readContext never fails, because the exchange is worth showing without its context.
-func (s *Server) readContext(r *request, x *table.Exchange) contextView {
+// readContext never fails, because the exchange is worth showing without its context. matchesResult says that
+// a word of the search is in the tool results with which the request ends.
+func (s *Server) readContext(r *request, x *table.Exchange, matchesResult bool) contextView {
 	ctx, cancel := context.WithTimeout(r.Context(), contextTimeout)
 	defer cancel()
 
@@ -159,7 +160,7 @@ func (s *Server) readContext(r *request, x *table.Exchange) contextView {
 		var opened *conversationReader
 		if opened, err = openConversation(ctx, r.querier, x.ConversationID); err == nil {
 			c = opened
-			err = view.readNeighbours(ctx, c, x, r.filter)
+			err = view.readNeighbours(ctx, c, x, r.filter, matchesResult)
 		}
 	}
 	if err == nil && x.TraceID != "" {
@@ -178,7 +179,7 @@ func (s *Server) readContext(r *request, x *table.Exchange) contextView {
 }
 
 func (v *contextView) readNeighbours(
-	ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter,
+	ctx context.Context, c *conversationReader, x *table.Exchange, filter urlFilter, matchesResult bool,
 ) error {
 	if c.totals.Turns == 1 {
 		return nil
@@ -202,6 +203,10 @@ func (v *contextView) readNeighbours(
 		v.PreviousURL = filter.url(exchangePath(previous.Key()))
 	}
 	v.Turn = fmt.Sprintf("Turn %d of %d", number, c.totals.Turns)
+	if matchesResult && previous != nil {
+		// A conversation shows a result beside its call, which is in the previous turn.
+		number--
+	}
 	v.ConversationURL = fmt.Sprintf("%s#turn-%d", c.pageURL(filter, turnPage(number)), number)
 	return nil
 }
