@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
@@ -34,7 +35,7 @@ func TestAgentFrameworks(t *testing.T) {
 	python := requireInstalled(t, "agents/bin/python")
 	sidenoteBinary := buildBinary(t, "sidenote")
 	var recording agenttest.SyncBuffer
-	model := agenttest.Serve(t, recordRequests(t, shopmodel.Server{}, &recording))
+	model := agenttest.Serve(t, recordRequests(t, shopmodel.Server{WordTime: 5 * time.Millisecond}, &recording))
 
 	tests := []struct {
 		framework     string
