@@ -109,7 +109,7 @@ func TestSearchOpensAtTheMatch(t *testing.T) {
 	c.get(pathOf(rows[3]) + "?search=refund").assertContains("<details open>")
 
 	// The third request has the result of the second turn's call.
-	c.get(pathOf(rows[2]) + "?search=needle").assertContains("Turn 3 of 4", `?search=needle#turn-2"`)
+	c.get(pathOf(rows[2])+"?search=needle").assertContains("Turn 3 of 4", `?search=needle#turn-2"`)
 	c.get(pathOf(rows[2]) + "?search=refund").assertContains(`?search=refund#turn-3"`)
 }
 
