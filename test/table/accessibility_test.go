@@ -124,7 +124,8 @@ func accessibilityEvents(now time.Time) []*cloudevents.Event {
 
 	return []*cloudevents.Event{
 		newEvent("request", 1, now, markdownRequest, "subject", chatPath, "team", "risk"),
-		newEvent("response", 1, now, markdownResponse, "statuscode", "200"),
+		newEvent("response", 1, now, markdownResponse, "statuscode", "200", "durationms", "400",
+			"genairesponsemodel", "llama", "genaifinishreasons", "length"),
 
 		newEvent("request", 2, now, `{"instances":[[1,2]]}`, "subject", "/v1/models/m:predict"),
 		newEvent("failure", 2, now, `{"error":"no"}`, "statuscode", "503"),
