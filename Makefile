@@ -75,6 +75,10 @@ client: ## Use the API types and the clientset from another Go module.
 table: ## Query the inference table with DuckDB, and test its web UI. Needs a C++ compiler, Chromium and npm.
 	CGO_ENABLED=1 go -C test/table test -count=1 .
 
+.PHONY: screenshots
+screenshots: ## Renew the screenshots of the web UI in docs/images. Needs what the target table needs, and the font Inter.
+	CGO_ENABLED=1 go -C test/table test -count=1 -run TestScreenshots . -screenshots=$(CURDIR)/docs/images
+
 .PHONY: control-plane
 control-plane: ## Test the webhook and controller on a real API server without nodes.
 	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build

@@ -1,0 +1,73 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/shopmodel"
+)
+
+var screenshotDir = flag.String("screenshots", "", "`directory` in which TestScreenshots saves the images of the docs")
+
+// TestScreenshots makes the images for the README and the guide from the recorded requests of real agent frameworks.
+func TestScreenshots(t *testing.T) {
+	if *screenshotDir == "" {
+		t.Skip("run make screenshots")
+	}
+	model := agenttest.Serve(t, shopmodel.Server{WordTime: 25 * time.Millisecond})
+	dev := startDev(t, "http://127.0.0.1:"+model.Port())
+	recording, err := os.ReadFile("testdata/agent_requests.jsonl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range bytes.Lines(recording) {
+		var recorded shopmodel.RecordedRequest
+		if err := json.Unmarshal(line, &recorded); err != nil {
+			t.Fatal(err)
+		}
+		dev.send(recorded)
+		// The recording has no times. This stands for the agent's tools, which the timeline shows.
+		time.Sleep(400 * time.Millisecond)
+	}
+
+	b := newBrowser(t)
+	b.navigate(dev.uiURL.String())
+	b.waitUntil(`document.querySelector("#charts")?.childElementCount > 0`)
+	b.saveScreenshot("web-ui.png", 1200, 780)
+
+	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]
+		.find(row => row.innerText.includes("kettle")).querySelector("`+rowLinkSelector+`").href`)
+	b.navigate(runURL + "?search=" + wrongAmount)
+	b.saveScreenshot("agent-run.png", 976, 1020)
+}
+
+// saveScreenshot saves the top of the page. The size is in CSS pixels.
+func (b *browser) saveScreenshot(name string, width, height int64) {
+	b.t.Helper()
+	sendCommand(b, emulation.SetScrollbarsHidden, emulation.SetScrollbarsHiddenParams{Hidden: true})
+	sendCommand(b, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{
+		Width: width, Height: height, DeviceScaleFactor: 1.5,
+	})
+	evaluate[bool](b, `document.documentElement.style.scrollbarGutter = "auto"; scrollTo(0, 0); true`)
+	image, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(*screenshotDir, name), image, 0o600); err != nil {
+		b.t.Fatal(err)
+	}
+}
