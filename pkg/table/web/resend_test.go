@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"unicode"
 
@@ -201,17 +202,24 @@ func TestFormAndCurlSendWhatReplaySends(t *testing.T) {
 		"above one page":     {body: strings.Repeat("0123456789\r\n", 100_000)},
 	}
 
-	requests := make(chan wireRequest, 1)
+	var mu sync.Mutex
+	var requests []wireRequest
 	modelURL := startModel(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		requests <- wireRequest{r.Method, r.RequestURI, r.Host, r.Header, string(body)}
+		mu.Lock()
+		defer mu.Unlock()
+		requests = append(requests, wireRequest{r.Method, r.RequestURI, r.Host, r.Header, string(body)})
 	})
 	received := func(t *testing.T) wireRequest {
 		t.Helper()
-		if len(requests) != 1 {
-			t.Fatal("the server has received no request")
+		mu.Lock()
+		defer mu.Unlock()
+		taken := requests
+		requests = nil
+		if len(taken) != 1 {
+			t.Fatalf("the server has received %d requests, want 1", len(taken))
 		}
-		return <-requests
+		return taken[0]
 	}
 	// The recorded paths have /v1 too.
 	base, err := url.Parse(modelURL + "/v1")
