@@ -257,6 +257,7 @@ func (c *comparison) compareObjects(a, b map[string]any) {
 				c.recordChange(1, SeverityLabel, absent{}, valueB)
 			case !isInB:
 				c.recordChange(1, SeverityLabel, valueA, absent{})
+			case field == "data" && c.compareTensorData(a, b):
 			default:
 				c.compareValues(field, valueA, valueB)
 			}

@@ -82,23 +82,52 @@ func asNumber(value any) (number, bool) {
 }
 
 func (c *comparison) compareNumbers(a, b []number) {
+	c.compareRows(a, b, len(a))
+}
+
+// compareTensorData compares the data of two tensors that have a batch in one flat list, and reports whether they do.
+func (c *comparison) compareTensorData(a, b map[string]any) bool {
+	shape, hasShape := asNumbers(a["shape"])
+	data, _ := a["data"].([]any)
+	if !hasShape || len(shape) < 2 {
+		return false
+	}
+	rowLength, err := strconv.Atoi(shape[len(shape)-1].String())
+	if err != nil || rowLength <= 0 || len(data)%rowLength != 0 {
+		return false
+	}
+	return compareAs(a["data"], b["data"], asNumbers, func(a, b []number) { c.compareRows(a, b, rowLength) })
+}
+
+// compareRows compares lists in which each rowLength numbers belong to one instance. That must divide the length of a.
+func (c *comparison) compareRows(a, b []number, rowLength int) {
 	if len(a) == 1 && len(b) == 1 {
 		c.compareNumber(a[0], b[0])
 		return
 	}
 	changedBefore := c.changed
 	compareElements(c, a, b, c.compareNumber)
-
-	// The greatest probability is the predicted label, however close the next one is.
-	if len(a) != len(b) || !areProbabilities(a) || !areProbabilities(b) {
+	if len(a) != len(b) {
 		return
 	}
-	if topA, topB := indexOfGreatest(a), indexOfGreatest(b); topA != topB {
-		before, now := describeGreatest(a, topA), describeGreatest(b, topB)
-		if c.changed == changedBefore {
-			c.recordChange(1, SeverityLabel, before, now)
-		} else {
+
+	// The greatest probability is the predicted label, however close the next one is.
+	isCounted := c.changed != changedBefore
+	for start := 0; start < len(a); start += rowLength {
+		rowA, rowB := a[start:start+rowLength], b[start:start+rowLength]
+		topA, topB := indexOfGreatest(rowA), indexOfGreatest(rowB)
+		if topA == topB || !areProbabilities(rowA) || !areProbabilities(rowB) {
+			continue
+		}
+		before, now := describeGreatest(rowA, topA), describeGreatest(rowB, topB)
+		if rowLength < len(a) {
+			row := fmt.Sprintf(" in row %d", start/rowLength)
+			before, now = before+row, now+row
+		}
+		if isCounted {
 			c.noteSeverity(SeverityLabel, before, now)
+		} else {
+			c.recordChange(1, SeverityLabel, before, now)
 		}
 	}
 }

@@ -157,3 +157,24 @@ func TestDifferenceShowsTheMostSevereChange(t *testing.T) {
 		}
 	}
 }
+
+func TestTopClassOfEachRowOfATensor(t *testing.T) {
+	for _, c := range []struct {
+		shape, before, now string
+		want               Severity
+	}{
+		{"[2,2]", "[0.1,0.9,0.49998,0.50002]", "[0.1,0.9,0.50002,0.49998]", SeverityLabel},
+		{"[1,2,2]", "[0.1,0.9,0.2,0.8]", "[0.9,0.1,0.2,0.8]", SeverityLabel},
+		{"[2,2]", "[0.1,0.9,0.2,0.8]", "[0.2,0.8,0.1,0.9]", SeverityNumber},
+		{"[2,1]", "[0.49998,0.50002]", "[0.50002,0.49998]", SeverityNone},
+		{"[2,0]", "[0.49998,0.50002]", "[0.50002,0.49998]", SeverityLabel},
+		{"[1,9]", "[0.49998,0.50002]", "[0.50002,0.49998]", SeverityLabel},
+	} {
+		const format = `{"outputs":[{"name":"y","datatype":"FP32","shape":%s,"data":%s}]}`
+		before, now := fmt.Sprintf(format, c.shape, c.before), fmt.Sprintf(format, c.shape, c.now)
+		got := compareBodies(DefaultComparer(), "/v2/models/m/infer", before, now)
+		if got.Severity != c.want || (got.Share > 0) != (c.want != SeverityNone) {
+			t.Errorf("%s %s: got %+v, want %v", c.shape, c.before, got, c.want)
+		}
+	}
+}
