@@ -210,7 +210,9 @@ func (c *comparison) compareValues(field string, a, b any) {
 	if strings.HasPrefix(field, "embedding") && compareAs(a, b, asEmbedding, c.compareEmbeddings) {
 		return
 	}
-	isCompared := compareAs(a, b, asNumbers, c.compareNumbers) ||
+	_, isListA := a.([]any)
+	_, isListB := b.([]any)
+	isCompared := isListA == isListB && compareAs(a, b, asNumbers, c.compareNumbers) ||
 		compareAs(a, b, asRankedLabels, c.compareRankedLabels) ||
 		field == "outputs" && compareAs(a, b, asNamedOutputs, c.compareNamedOutputs) ||
 		compareAs(a, b, asType[[]any], func(a, b []any) { c.compareLists(field, a, b) }) ||

@@ -63,6 +63,8 @@ func TestCompareJSON(t *testing.T) {
 		{"shorter list", `[1,2,3,4]`, `[1,2,3]`, 0.25, ""},
 		{"longer list", `[true]`, `[true,true]`, 0.5, ""},
 		{"regrouped lists", `[[101,102],[103]]`, `[[101],[102,103]]`, 0.75, ""},
+		{"number that became a list", `{"a":5}`, `{"a":[5]}`, 1, "a"},
+		{"rows that became numbers", `[[0.5],[0.25]]`, `[0.5,0.25]`, 1, ""},
 		{"empty response", `{"a":1}`, "", 1, ""},
 		{"previously empty response", "", `{"a":1}`, 1, ""},
 	})
