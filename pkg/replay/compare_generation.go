@@ -6,10 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // generation is the output of an LLM.
@@ -86,10 +88,26 @@ func callAt(calls []toolCall, index int) any {
 }
 
 func (t toolCall) isEquivalent(other toolCall) bool {
-	if t.name != other.name {
-		return false
+	return t.name == other.name && isSameArgument(t.arguments, other.arguments)
+}
+
+// isSameArgument ignores only the order of fields and the notation of numbers. White space counts, because a program
+// reads an argument, which may be source code.
+func isSameArgument(recorded, replayed any) bool {
+	if recorded == any(table.RedactedValue) {
+		return true
+	}
+	switch recorded := recorded.(type) {
+	case []any:
+		elements, isList := replayed.([]any)
+		return isList && slices.EqualFunc(recorded, elements, isSameArgument)
+	case map[string]any:
+		fields, isObject := replayed.(map[string]any)
+		return isObject && maps.EqualFunc(recorded, fields, isSameArgument)
 	}
 	var exact comparison
-	exact.compareValues("", t.arguments, other.arguments)
-	return exact.changed == 0
+	if compareAs(recorded, replayed, asNumber, exact.compareNumber) {
+		return exact.changed == 0
+	}
+	return recorded == replayed
 }

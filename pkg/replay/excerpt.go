@@ -75,6 +75,9 @@ type change struct {
 // absent stands for the value that one of two responses lacks.
 type absent struct{}
 
+// visibleSpace shows a change that is only in the white space of a tool's argument.
+var visibleSpace = strings.NewReplacer(" ", "·", "\t", `\t`, "\r", `\r`, "\n", `\n`)
+
 // excerpts shows a change between two outputs.
 func (c change) excerpts(beforeOutput, nowOutput string) (before, now string) {
 	if max(len(beforeOutput), len(nowOutput)) <= maxWholeOutputBytes {
@@ -83,7 +86,11 @@ func (c change) excerpts(beforeOutput, nowOutput string) (before, now string) {
 			return before, now
 		}
 	}
-	before, now = ExcerptDifference(formatValue(c.before), formatValue(c.now))
+	beforeValue, nowValue := formatValue(c.before), formatValue(c.now)
+	before, now = ExcerptDifference(beforeValue, nowValue)
+	if before == now {
+		before, now = ExcerptDifference(visibleSpace.Replace(beforeValue), visibleSpace.Replace(nowValue))
+	}
 	return c.locate(c.before, before), c.locate(c.now, now)
 }
 

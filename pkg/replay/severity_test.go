@@ -178,3 +178,23 @@ func TestTopClassOfEachRowOfATensor(t *testing.T) {
 		}
 	}
 }
+
+func TestToolArgumentsAreComparedExactly(t *testing.T) {
+	for _, c := range []struct {
+		before, now string
+		want        Severity
+	}{
+		{`{"code":"if a:\n  b()\n  c()"}`, `{"code":"if a:\n  b()\nc()"}`, SeverityToolCall},
+		{`{"old":"a  b"}`, `{"old":"a b"}`, SeverityToolCall},
+		{"if a:\n  b()\n  c()", "if a:\n  b()\nc()", SeverityToolCall},
+		{`{"embedding":[1,2]}`, `{"embedding":[2,4]}`, SeverityToolCall},
+		{`{"outputs":[{"name":"a"},{"name":"b"}]}`, `{"outputs":[{"name":"b"},{"name":"a"}]}`, SeverityToolCall},
+		{`{"a":[1.0,null,true],"card":"***"}`, `{"card": "4111", "a": [1, null, true]}`, SeverityNone},
+	} {
+		before, now := toolCallResponse("", "run", c.before), toolCallResponse("", "run", c.now)
+		got := compareBodies(DefaultComparer(), chatPath, before, now)
+		if got.Severity != c.want || (got.Before != got.Now) != (c.want != SeverityNone) {
+			t.Errorf("%q and %q: got %+v, want %v", c.before, c.now, got, c.want)
+		}
+	}
+}
