@@ -67,8 +67,7 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		view.Back = link{Label: "Conversation", URL: conversationPath(id)}
 	}
 
-	query := table.Query{Filter: latest.filter, SkipPending: true, Limit: maxComparedRequests}
-	for x, err := range selectListed(r.Context(), r.querier, query) {
+	for x, err := range latest.read(r.Context(), r.querier, false) {
 		if err != nil {
 			return err
 		}
@@ -96,14 +95,15 @@ func selectListed(ctx context.Context, querier table.Querier, query table.Query)
 
 // latestExchanges are the last maxComparedRequests exchanges of a filter.
 type latestExchanges struct {
-	// filter selects only them, unless several have the same time.
+	// filter is narrowed to their period, which can have other exchanges too.
 	filter  table.Filter
+	keys    map[table.Key]bool
 	count   int
 	hasMore bool
 }
 
 func selectLatest(r *request) (latestExchanges, error) {
-	latest := latestExchanges{filter: r.filter.Filter}
+	latest := latestExchanges{filter: r.filter.Filter, keys: make(map[table.Key]bool)}
 	query := table.Query{Filter: r.filter.Filter, SkipPending: true, Projection: table.ShortColumns}
 	for x, err := range selectListed(r.Context(), r.querier, query) {
 		if err != nil {
@@ -117,9 +117,32 @@ func selectLatest(r *request) (latestExchanges, error) {
 			latest.filter.Until = (x.Time + 1).Time()
 		}
 		latest.filter.Since = x.Time.Time()
+		latest.keys[x.Key()] = true
 		latest.count++
 	}
 	return latest, nil
+}
+
+// read yields the exchanges with all columns. It picks them by their keys: within a shorter period, a search takes a
+// resent turn for the first of its conversation.
+func (l latestExchanges) read(
+	ctx context.Context, querier table.Querier, isOldestFirst bool,
+) iter.Seq2[*table.Exchange, error] {
+	query := table.Query{Filter: l.filter, OldestFirst: isOldestFirst, SkipPending: true}
+	return func(yield func(*table.Exchange, error) bool) {
+		remaining := l.count
+		if remaining == 0 {
+			return
+		}
+		for x, err := range selectListed(ctx, querier, query) {
+			if err == nil && !l.keys[x.Key()] {
+				continue
+			}
+			if remaining--; !yield(x, err) || err != nil || remaining == 0 {
+				return
+			}
+		}
+	}
 }
 
 // replayCommand returns the command that replays the exchanges of the request's filter, without its target. It has no
@@ -206,7 +229,7 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	write("compare-start", progress)
 
 	job := &replayJob{target: target}
-	job.exchanges = replayableExchanges(r.Context(), r.querier, latest.filter, &job.report)
+	job.exchanges = replayableExchanges(latest.read(r.Context(), r.querier, true), &job.report)
 	job.onResult = func() {
 		summary := job.report.Summary()
 		progress.Done = summary.Requests
@@ -227,13 +250,12 @@ func (s *Server) handleCompare(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// replayableExchanges yields the oldest first, and counts the others in the report.
+// replayableExchanges counts the others in the report.
 func replayableExchanges(
-	ctx context.Context, querier table.Querier, filter table.Filter, report *replay.ReportBuilder,
+	exchanges iter.Seq2[*table.Exchange, error], report *replay.ReportBuilder,
 ) iter.Seq2[*table.Exchange, error] {
-	query := table.Query{Filter: filter, OldestFirst: true, SkipPending: true, Limit: maxComparedRequests}
 	return func(yield func(*table.Exchange, error) bool) {
-		for x, err := range selectListed(ctx, querier, query) {
+		for x, err := range exchanges {
 			if err != nil {
 				yield(nil, err)
 				return

@@ -214,6 +214,30 @@ func TestCompareSendsTheHitsOfASearch(t *testing.T) {
 	assertEqual(t, "requests", len(requests), 1)
 }
 
+func TestCompareSendsTheLatestHitsAndNoResentTurn(t *testing.T) {
+	resent := newExchange(50, chatPath, `{"messages":[{"role":"user","content":"kettle"},`+
+		`{"role":"assistant","content":"ok"},{"role":"user","content":"thanks"}]}`, chatResponse("ok"))
+	resent.ConversationID = "c"
+	store := newStore(newTurn(1, "c", "kettle", "ok"), resent)
+	for n := 2; n <= 102; n++ {
+		if n != 50 {
+			store.rows = append(store.rows, newChat(n, fmt.Sprint("kettle ", n), "ok"))
+		}
+	}
+	modelURL := startModel(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, chatResponse("ok"))
+	})
+	c := newClient(t, store)
+
+	report := c.submit("/compare?search=kettle", url.Values{"url": {modelURL}}).find(`url=([^"]*)"`)
+	c.get(report).assertContains("0 of 100 changed")
+	resultOf := func(x *table.Exchange) page {
+		return c.do(http.MethodGet, report+strings.TrimPrefix(pathOf(x), "/exchange"), nil)
+	}
+	resultOf(store.rows[len(store.rows)-1]).assertStatus(http.StatusOK)
+	resultOf(resent).assertStatus(http.StatusNotFound)
+}
+
 func TestCompareSavesNothingWithoutAResult(t *testing.T) {
 	modelURL := startModel(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	store := newStore(newChat(1, "Why?", "So"))
