@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const (
@@ -115,11 +116,12 @@ func (a *localAgent) lossError() error {
 		case event.LostShutdown:
 			explanation = "the shutdown was interrupted"
 		}
-		count := status.Events.Lost[reason]
-		errs = append(errs, fmt.Errorf("the agent for %s lost %d events: %s", a.modelName, count, explanation))
+		lost := terminal.Count(status.Events.Lost[reason], "event")
+		errs = append(errs, fmt.Errorf("the agent for %s lost %s: %s", a.modelName, lost, explanation))
 	}
 	if count := status.Omitted[event.OmittedMemory]; count > 0 {
-		errs = append(errs, fmt.Errorf("the agent for %s omitted %d bodies: %s", a.modelName, count, bufferFull))
+		omitted := terminal.Count(count, "body")
+		errs = append(errs, fmt.Errorf("the agent for %s omitted %s: %s", a.modelName, omitted, bufferFull))
 	}
 	return errors.Join(errs...)
 }

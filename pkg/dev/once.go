@@ -21,6 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/manifest"
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // eventLineWidth is the column at which formatEvent wraps the attributes.
@@ -101,7 +102,7 @@ func (l *deliveryLog) print(w io.Writer, triggers []manifest.Trigger) {
 
 		// Delivery is unordered, but readers expect the request before the response.
 		slices.SortStableFunc(events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
-		fmt.Fprintf(w, "\nTrigger %s received %d events:\n", trigger.Name, len(events))
+		fmt.Fprintf(w, "\nTrigger %s received %s:\n", trigger.Name, terminal.Count(len(events), "event"))
 		for _, event := range events {
 			fmt.Fprintln(w, formatEvent(event))
 		}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const (
@@ -203,7 +204,7 @@ func (p *pipeline) lossError() error {
 	}
 	lost := p.broker.Lost()
 	for _, name := range slices.Sorted(maps.Keys(lost)) {
-		errs = append(errs, fmt.Errorf("%d events were not delivered to %s", lost[name], name))
+		errs = append(errs, fmt.Errorf("failed to deliver %s to %s", terminal.Count(lost[name], "event"), name))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return LossError{err}
@@ -239,10 +240,10 @@ func (p *pipeline) describeProgress() string {
 		events += agent.Status().Events.Pending
 	}
 	if events > 0 {
-		return fmt.Sprintf("waiting for %d events to be delivered. %s", events, hint)
+		return fmt.Sprintf("waiting for %s to be delivered. %s", terminal.Count(events, "event"), hint)
 	}
 	if spans := p.table.SpanStats().Pending(); spans > 0 {
-		return fmt.Sprintf("waiting for %d spans to be exported. %s", spans, hint)
+		return fmt.Sprintf("waiting for %s to be exported. %s", terminal.Count(spans, "span"), hint)
 	}
 	return "closing the inference table."
 }

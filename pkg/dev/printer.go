@@ -248,7 +248,7 @@ func (p *eventPrinter) formatBody(
 		formatted = terminal.Preview(cmp.Or(text, compactJSON(body)))
 	}
 	if formatted == "" || !utf8.ValidString(formatted) {
-		return fmt.Sprintf("(%d bytes, %s)", len(body), event.DataContentType())
+		return fmt.Sprintf("(%s, %s)", terminal.Count(len(body), "byte"), event.DataContentType())
 	}
 	return formatted
 }

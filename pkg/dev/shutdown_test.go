@@ -158,7 +158,7 @@ func TestAbortedShutdownReportsLostEvents(t *testing.T) {
 	}
 
 	// The subscriber has received nothing, so every event was lost in either the agent or the Broker.
-	lossPattern := regexp.MustCompile(`lost (\d+) events|(\d+) events were not delivered to Trigger audit`)
+	lossPattern := regexp.MustCompile(`lost (\d+) events?|failed to deliver (\d+) events? to Trigger audit`)
 	lost := 0
 	for _, match := range lossPattern.FindAllStringSubmatch(err.Error(), -1) {
 		count, _ := strconv.Atoi(match[1] + match[2])
@@ -184,7 +184,7 @@ func TestRunReportsFailedDeliveries(t *testing.T) {
 		Stderr: io.Discard,
 	})
 
-	for _, want := range []string{"3 events were not delivered to Trigger audit", "1 spans were not exported"} {
+	for _, want := range []string{"failed to deliver 3 events to Trigger audit", "failed to export 1 span to"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want it to contain %q", err, want)
 		}

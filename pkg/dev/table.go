@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // localTable is the inference table behind the web UI.
@@ -66,7 +67,8 @@ func (t *localTable) close(ctx context.Context) error {
 
 	errs = append(errs, t.Close())
 	if spans := t.SpanStats(); spans.Exported < spans.Total {
-		errs = append(errs, fmt.Errorf("%d spans were not exported to the OTLP endpoint", spans.Total-spans.Exported))
+		lost := terminal.Count(spans.Total-spans.Exported, "span")
+		errs = append(errs, fmt.Errorf("failed to export %s to the OTLP endpoint", lost))
 	}
 	if t.temporary {
 		errs = append(errs, os.RemoveAll(t.dir))
