@@ -130,6 +130,9 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	parent, diff := b.findParent(next)
 	turn.IsTruncated = turn.IsTruncated || request.Truncated
 	turn.Relation, turn.Dropped = diff.relation, diff.dropped
+	if diff.relation == Edited && slices.EqualFunc(parent.question(), next.items, item.equal) {
+		turn.Relation, turn.Dropped = Restarts, 0
+	}
 	turn.Parent = parent.lastTurn
 	turn.setSettings(parent, next)
 

@@ -136,6 +136,16 @@ func (t *thread) awaitsResults(turn *Turn) bool {
 	})
 }
 
+// question returns the items before the first one of the assistant, or nil if there is no such item.
+func (t *thread) question() []item {
+	for i, current := range t.items {
+		if current.role == payload.RoleAssistant {
+			return t.items[:i]
+		}
+	}
+	return nil
+}
+
 // forgetCalls keeps a turn from changing after it was returned.
 func (t *thread) forgetCalls(turn *Turn) {
 	t.calls = slices.DeleteFunc(t.calls, func(call pendingCall) bool { return call.turn == turn })

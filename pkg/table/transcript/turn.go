@@ -65,6 +65,8 @@ const (
 	Continues Relation = "continues"
 	// Repeats is a request with the same messages as its parent: a retry, or a request for another answer.
 	Repeats Relation = "repeats"
+	// Restarts is a request with only the messages that precede its parent's first answer, as in a second run.
+	Restarts Relation = "restarts"
 	// Edited is a request that lacks a part of its parent's history: a branch, or a history that was compacted.
 	Edited Relation = "edited"
 	// Resumes is a request that continues a history on the server, of which no recent turn is the end.

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/transcript"
@@ -219,4 +220,17 @@ func TestConversationDownloads(t *testing.T) {
 	assertEqual(t, "complete", document.Complete, true)
 	assertEqual(t, "result", document.Turns[0].Output[0].Parts[1].Result,
 		&transcript.Result{Text: "</style><script>alert(1)</script>", Turn: 2})
+}
+
+func TestSecondRunIsNotCalledAnEdit(t *testing.T) {
+	rows := newRun("Stale")
+	for _, x := range newRun("Fresh") {
+		x.Time = table.NewTimestamp(x.Time.Time().Add(time.Minute))
+		x.CorrelationID += "-again"
+		rows = append(rows, x)
+	}
+
+	p := newClient(t, newStore(rows...)).get("/conversation/c")
+	p.assertContains("Starts over with the same question", ">Stale<", ">Fresh<")
+	p.assertLacks("edited or compacted")
 }

@@ -326,6 +326,8 @@ func describeRequest(turn *transcript.Turn) []string {
 		addNote("Continues turn %d.", turn.Parent)
 	case relation == transcript.Repeats:
 		addNote("Sends the messages of turn %d again.", turn.Parent)
+	case relation == transcript.Restarts:
+		addNote("Starts over with the same question, without the history of turn %d.", turn.Parent)
 	case relation == transcript.Edited:
 		addNote("The history was edited or compacted: it lacks %s of turn %d.",
 			formatCount(turn.Dropped, "message part"), turn.Parent)
