@@ -147,7 +147,12 @@ type Conversation struct {
 	Failures     int       `json:"failures"`
 	InputTokens  int64     `json:"input_tokens"`
 	OutputTokens int64     `json:"output_tokens"`
+	// Models has the distinct models of the exchanges in ascending order, up to [MaxConversationModels].
+	Models []string `json:"models,omitempty"`
 }
+
+// MaxConversationModels bounds [Conversation.Models].
+const MaxConversationModels = 4
 
 // ValueCounts is the result of [Querier.Values].
 type ValueCounts struct {

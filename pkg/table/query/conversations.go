@@ -238,7 +238,7 @@ func singleTurn(x *table.Exchange) turnTotals {
 }
 
 // turnColumns are the columns that addValue uses.
-var turnColumns = []*table.Column{table.TimeColumn, failedColumn, inputTokensColumn, outputTokensColumn}
+var turnColumns = []*table.Column{table.TimeColumn, failedColumn, inputTokensColumn, outputTokensColumn, modelColumn}
 
 func (t *turnTotals) addValue(column *table.Column, value table.Value) {
 	switch column {
@@ -250,7 +250,19 @@ func (t *turnTotals) addValue(column *table.Column, value table.Value) {
 		t.InputTokens = addTokens(t.InputTokens, value.Int)
 	case outputTokensColumn:
 		t.OutputTokens = addTokens(t.OutputTokens, value.Int)
+	case modelColumn:
+		t.addModel(value.Text)
 	}
+}
+
+// addModel keeps the smallest names, so that the result does not depend on the order of the partitions.
+func (t *turnTotals) addModel(name string) {
+	index, isKnown := slices.BinarySearch(t.Models, name)
+	if name == "" || isKnown || index >= table.MaxConversationModels {
+		return
+	}
+	kept := t.Models[:min(len(t.Models), table.MaxConversationModels-1)]
+	t.Models = slices.Insert(kept, index, strings.Clone(name))
 }
 
 func (t *turnTotals) add(other turnTotals) {
@@ -262,6 +274,9 @@ func (t *turnTotals) add(other turnTotals) {
 	t.Failures += other.Failures
 	t.InputTokens = addTokens(t.InputTokens, other.InputTokens)
 	t.OutputTokens = addTokens(t.OutputTokens, other.OutputTokens)
+	for _, name := range other.Models {
+		t.addModel(name)
+	}
 	t.isOnEarlierPage = t.isOnEarlierPage || other.isOnEarlierPage
 }
 

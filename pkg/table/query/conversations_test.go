@@ -158,3 +158,16 @@ func TestConversationsReadLittle(t *testing.T) {
 		}
 	})
 }
+
+func TestModelsOfAConversationAreBounded(t *testing.T) {
+	var rows table.Rows
+	for n, model := range []string{"f", "b", "e", "b", "d", "a", "g", "c"} {
+		rows = append(rows, &table.Exchange{Time: table.Timestamp(n + 1), ConversationID: "c", Model: model})
+	}
+
+	page, err := query.NewEngine(query.RowsSource(rows)).Conversations(t.Context(), table.ConversationQuery{Limit: 1})
+	if err != nil || len(page.Conversations) != 1 {
+		t.Fatalf("got %d conversations and error %v, want one conversation", len(page.Conversations), err)
+	}
+	expectEqual(t, "models", page.Conversations[0].Models, []string{"a", "b", "c", "d"})
+}

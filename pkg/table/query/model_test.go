@@ -197,6 +197,10 @@ func checkConversations(t *testing.T, engine *query.Engine, q table.Conversation
 		if x.HasFailed() {
 			want[i].Failures++
 		}
+		if x.Model != "" {
+			models := slices.Compact(slices.Sorted(slices.Values(append(want[i].Models, x.Model))))
+			want[i].Models = models[:min(len(models), table.MaxConversationModels)]
+		}
 	}
 
 	format := func(pages [][]table.Conversation) (lines []string) {

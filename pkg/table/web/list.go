@@ -245,6 +245,14 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 	}
 
 	row.URL = filter.url(conversationPath(latest.ConversationID))
+	var otherModels []link
+	for _, model := range conversation.Models {
+		if model != latest.Model {
+			otherModels = append(otherModels, filter.link(model, "model", model))
+		}
+	}
+	// They follow the model of the answer that the row shows.
+	row.Tags = slices.Insert(row.Tags, min(len(row.Tags), 1), otherModels...)
 	// A client that leaves the history on the server sends the results of tools without the question.
 	latest.Input = cmp.Or(latest.Input, conversation.FirstInput)
 	if conversation.FirstInput != latest.Input {

@@ -248,3 +248,17 @@ func TestUnreadableFilesAreNamed(t *testing.T) {
 		p.assertContains("2 more files cannot be read")
 	}
 }
+
+func TestRowNamesEachModelOfAConversation(t *testing.T) {
+	var rows table.Rows
+	for n, model := range []string{"small", "", "small", "large"} {
+		x := newTurn(n, "c", "Question", "Answer of "+model)
+		x.Model = model
+		rows = append(rows, x)
+	}
+	c := newClient(t, newStore(rows...))
+
+	list := c.get("/")
+	assertEqual(t, "models", list.findAll(`href="/\?model=\w+">(\w+)<`), []string{"large", "small"})
+	c.get(list.find(`href="([^"]*)">small<`)).assertContains("Answer of small")
+}
