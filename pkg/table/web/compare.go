@@ -47,6 +47,8 @@ type compareFormView struct {
 	// Target is nil if none of them can be replayed, for the SkipReason if there are any.
 	Target     *targetForm
 	SkipReason string
+	// Models narrow the selection to one recorded model each. There are none unless it has several.
+	Models []link
 	// Command is followed by the Arguments that name the target.
 	Command, Arguments string
 }
@@ -66,6 +68,12 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 	if id := r.filter.Where[table.ConversationIDColumn.Name]; id != "" {
 		view.Back = link{Label: "Conversation", URL: conversationPath(id)}
 	}
+	if len(latest.models) > 1 {
+		for _, model := range slices.Sorted(maps.Keys(latest.models)) {
+			formURL := r.filter.url(comparePath, "request_model", model)
+			view.Models = append(view.Models, link{Label: model, URL: formURL})
+		}
+	}
 
 	for x, err := range latest.read(r.Context(), r.querier, false) {
 		if err != nil {
@@ -77,6 +85,9 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		target, err := s.newTargetForm(r, x)
 		if err != nil {
 			return err
+		}
+		if len(view.Models) > 0 {
+			target.RecordedModel = ""
 		}
 		view.Target = &target
 		if target.NamesModel {
@@ -100,10 +111,12 @@ type latestExchanges struct {
 	keys    map[table.Key]bool
 	count   int
 	hasMore bool
+	// models has the names that the requests ask for.
+	models map[string]bool
 }
 
 func selectLatest(r *request) (latestExchanges, error) {
-	latest := latestExchanges{filter: r.filter.Filter, keys: make(map[table.Key]bool)}
+	latest := latestExchanges{filter: r.filter.Filter, keys: make(map[table.Key]bool), models: make(map[string]bool)}
 	query := table.Query{Filter: r.filter.Filter, SkipPending: true, Projection: table.ShortColumns}
 	for x, err := range selectListed(r.Context(), r.querier, query) {
 		if err != nil {
@@ -119,6 +132,9 @@ func selectLatest(r *request) (latestExchanges, error) {
 		latest.filter.Since = x.Time.Time()
 		latest.keys[x.Key()] = true
 		latest.count++
+		if x.RequestModel != "" {
+			latest.models[x.RequestModel] = true
+		}
 	}
 	return latest, nil
 }

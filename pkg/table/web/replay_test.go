@@ -275,3 +275,21 @@ func TestExchangeThatWasNotReplayed(t *testing.T) {
 	p.assertStatus(http.StatusNotFound)
 	p.assertContains("replay result not found")
 }
+
+func TestCompareFormOffersEachRecordedModel(t *testing.T) {
+	var rows table.Rows
+	for n, model := range []string{"small", "small", "large"} {
+		x := newExchange(n, chatPath, `{"model":"`+model+`","messages":[]}`, chatResponse("A"))
+		x.RequestModel = model
+		rows = append(rows, x)
+	}
+	c := newClient(t, newStore(rows...))
+
+	mixed := c.get("/compare")
+	mixed.assertContains("Sends 3 recorded requests", "several models")
+	mixed.assertLacks("Instead of")
+
+	single := c.get(mixed.find(`href="([^"]*)">small<`))
+	single.assertContains("Sends 2 recorded requests", "Instead of small", "--where request_model=small")
+	single.assertLacks("several models")
+}
