@@ -189,3 +189,16 @@ func TestOmittedBodySaysHowToRaiseTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestToolResultNamesItsTool(t *testing.T) {
+	const request = `{"messages":[{"role":"user","content":"Price?"},
+		{"role":"assistant","tool_calls":[{"id":"1","function":{"name":"get_fare","arguments":"{}"}},
+			{"id":"2","function":{"name":"get_rate","arguments":"{}"}}]},
+		{"role":"tool","tool_call_id":"2","content":"10.8"},
+		{"role":"tool","tool_call_id":"unknown","content":"0"},
+		{"role":"tool","tool_call_id":"1","content":"120"}]}`
+	x := newExchange(1, chatPath, request, chatResponse("1296"))
+
+	p := newClient(t, newStore(x)).get(pathOf(x))
+	assertEqual(t, "tools", p.findAll(`From <code>(\w*)</code>`), []string{"get_rate", "get_fare"})
+}

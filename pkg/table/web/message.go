@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
+	"cmp"
 	"html/template"
 	"slices"
 	"strings"
@@ -20,6 +21,8 @@ type message struct {
 	HTML template.HTML
 	// Marked is the plain text with the words of a search marked. If it is empty, the page shows Text.
 	Marked template.HTML
+	// Tools names the tools whose results the message has, as far as they are known.
+	Tools []string
 }
 
 // newMessage renders a text as Markdown if the budget is not nil and covers it, and marks the words of a search.
@@ -87,7 +90,32 @@ func (f *messageFormatter) formatHistory(request payload.Payload, input string) 
 		end--
 	}
 	results = f.formatMessages(earlier[end:])
+	names := toolNames(earlier[:end])
+	for i, original := range earlier[end:] {
+		for _, part := range original.Parts {
+			name := truncate(cmp.Or(part.ToolName, names[part.ToolCallID]), partBytes)
+			if name != "" && len(results[i].Tools) < maxResultTools && !slices.Contains(results[i].Tools, name) {
+				results[i].Tools = append(results[i].Tools, name)
+			}
+		}
+	}
 	return f.formatMessages(earlier[:end]), results
+}
+
+// maxResultTools bounds the names above one message.
+const maxResultTools = 20
+
+// toolNames maps the ID of each call to its tool. If an ID is reused, the latest call counts.
+func toolNames(history []payload.Message) map[string]string {
+	names := make(map[string]string)
+	for _, original := range history {
+		for _, part := range original.Parts {
+			if part.Kind == payload.PartToolCall && part.ToolCallID != "" {
+				names[part.ToolCallID] = part.ToolName
+			}
+		}
+	}
+	return names
 }
 
 func (f *messageFormatter) formatMessages(originals []payload.Message) messages {
