@@ -166,6 +166,9 @@ func (c *collector) readField(at position, objectType, name string, value gjson.
 		call.id = cmp.Or(call.id, value.Str)
 	case at.isCall && (name == "arguments" || name == "input" || name == "partial_json"):
 		c.addArguments(at, value)
+	case at.isCall && isClientAction(objectType, name):
+		c.fragmentAt(at).name = strings.TrimSuffix(objectType, "_call")
+		c.addArguments(at, value)
 	case !isReadable(objectType, name, value):
 	case at.isCall && (name == "function" || name == "custom"):
 		c.readValue(at, value, depth)
@@ -176,6 +179,16 @@ func (c *collector) readField(at position, objectType, name string, value gjson.
 		at.isCall, at.field = false, name
 		c.readValue(at, value, depth)
 	}
+}
+
+// isClientAction reports whether a field has the arguments of a tool that is built into the Responses API, and that the
+// client runs. Such a call has no name.
+func isClientAction(objectType, name string) bool {
+	switch objectType {
+	case "computer_call", "local_shell_call", "shell_call", "apply_patch_call":
+		return name == "action" || name == "actions" || name == "operation"
+	}
+	return false
 }
 
 // readCall reads an element of tool_calls, or a fragment of one.

@@ -12,7 +12,8 @@ import (
 
 // modelField matches the field that identifies a message or an item as the model's, in the chat APIs.
 var modelField = regexp.MustCompile(
-	`^(?:"role"\s*:\s*"(?:assistant|model)"|"type"\s*:\s*"(?:function_call|custom_tool_call)")`)
+	`^(?:"role"\s*:\s*"(?:assistant|model)"|` +
+		`"type"\s*:\s*"(?:function|custom_tool|computer|local_shell|shell|apply_patch)_call")`)
 
 // NewMessages returns the part of a chat request that has the messages after the model's last one, such as the user's
 // reply or the results of tools. It is raw JSON, but not a whole value. hasHistory is false if no message is the

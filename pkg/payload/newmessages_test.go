@@ -16,6 +16,7 @@ func TestNewMessagesFollowTheLastOfTheModel(t *testing.T) {
 		`[{"role":"assistant"},{"a":1},{"content":[{}], "role" : "assistant"},{"b":1}]`: `,{"b":1}]`,
 		`{"contents":[{"role":"model","parts":[{"text":"a"}]},{"b":1}]}`:                `,{"b":1}]`,
 		`{"input":[{"type":"function_call"},{"type":"function_call_output"}]}`:          `,{"type":"function_call_output"}]`,
+		`{"input":[{"type":"shell_call"},{"type":"shell_call_output"}]}`:                `,{"type":"shell_call_output"}]`,
 		`{"messages":[{"role":"assistant","content":"cut`:                               "",
 	} {
 		got, hasHistory := NewMessages(request)

@@ -198,3 +198,21 @@ func TestToolArgumentsAreComparedExactly(t *testing.T) {
 		}
 	}
 }
+
+func TestBuiltInToolsOfTheClientAreToolCalls(t *testing.T) {
+	for item, want := range map[string]string{
+		`"type":"computer_call","action":{"type":"click","x":$}`: `computer({"type":"click","x":2})`,
+		`"type":"computer_call","actions":[{"x":$}]`:             `computer([{"x":2}])`,
+		`"type":"local_shell_call","action":{"command":["$"]}`:   `local_shell({"command":["2"]})`,
+		`"type":"shell_call","action":{"commands":["$"]}`:        `shell({"commands":["2"]})`,
+		`"type":"apply_patch_call","operation":{"diff":"$"}`:     `apply_patch({"diff":"2"})`,
+	} {
+		response := `{"object":"response","output":[{"type":"message","content":[{"type":"output_text","text":"Wait"}]},` +
+			`{"call_id":"call_$",` + item + `}]}`
+		before, now := strings.ReplaceAll(response, "$", "1"), strings.ReplaceAll(response, "$", "2")
+		got := compareBodies(DefaultComparer(), "/v1/responses", before, now)
+		if got.Severity != SeverityToolCall || got.Now != "Wait "+want {
+			t.Errorf("%s: got %+v, want the changed call %s", item, got, want)
+		}
+	}
+}
