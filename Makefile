@@ -174,6 +174,11 @@ bench: ## Measure throughput to a slow sink, and CPU, latency and memory against
 bench-table: ## Measure the table server's disk, CPU, memory and queries against an earlier commit. Needs 7 GB.
 	@go run ./test/tablebench
 
+.PHONY: bench-phoenix
+bench-phoenix: ## Measure the time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
+	CGO_ENABLED=1 go -C test/table test -v -run='^$$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
+	  -installed=$(CURDIR)/bin/neighbours
+
 .PHONY: compare-kserve
 compare-kserve: ## Compare the agent with KServe's during a sink outage.
 	@go run ./test/compare

@@ -20,12 +20,12 @@ const rowLinkSelector = "a.row-input"
 
 // browser is a headless Chromium. Its methods fail the test on error.
 type browser struct {
-	t   *testing.T
+	t   testing.TB
 	ctx context.Context
 }
 
 // newBrowser starts the Chromium in $CHROMIUM or on the PATH.
-func newBrowser(t *testing.T) *browser {
+func newBrowser(t testing.TB) *browser {
 	t.Helper()
 	path := os.Getenv("CHROMIUM")
 	if path == "" {

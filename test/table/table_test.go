@@ -33,7 +33,7 @@ const (
 
 // testServer is an inference table in a temporary directory, with its web UI.
 type testServer struct {
-	t        *testing.T
+	t        testing.TB
 	dir      string
 	table    *db.DB
 	ingest   *ingest.Handler
@@ -42,7 +42,7 @@ type testServer struct {
 	url string
 }
 
-func newTestServer(t *testing.T) *testServer {
+func newTestServer(t testing.TB) *testServer {
 	t.Helper()
 	dir := t.TempDir()
 	tableServer, err := server.Open(server.Options{DB: db.Options{Dir: dir}})
