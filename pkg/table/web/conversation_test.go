@@ -94,6 +94,17 @@ func TestRunSaysWhatIsMissing(t *testing.T) {
 	c.get("/conversation/c/download.json").assertContains(`"complete": false`, "cannot read f")
 }
 
+func TestRunShowsWhatChangedInTheSystemPrompt(t *testing.T) {
+	rows := newRun("One", "Two")
+	for i, hour := range []string{"1", "1", "2"} {
+		system := `{"role":"system","content":"a\nb\nc\nTime: ` + hour + `\nd\ne"},`
+		rows[i].Request = strings.Replace(rows[i].Request, "[", "["+system, 1)
+	}
+	p := newClient(t, newStore(rows...)).get("/conversation/c")
+	assertEqual(t, "system prompts", p.findAll(`ystem prompt</summary><div class="plain">([^<]*)`),
+		[]string{"a\nb\nc\nTime: 1\nd\ne", "…\nc\nTime: 2\nd\n…"})
+}
+
 func TestSearchOpensAtTheMatch(t *testing.T) {
 	long := strings.Repeat("hay ", 50_000) + "needle"
 	rows := newRun(strings.Repeat("hay\n", 100), long, "needle")

@@ -96,10 +96,14 @@ type turnFormatter struct {
 	// textBytes bounds each text of the current turn.
 	textBytes   int
 	isTruncated bool
+
+	// instructions is the system prompt that was shown last, and hasInstructions has the numbers of its turns.
+	instructions    string
+	hasInstructions map[int]bool
 }
 
 func newTurnFormatter(filter urlFilter, limits turnLimits, marker *marker) *turnFormatter {
-	return &turnFormatter{filter: filter, limits: limits, marker: marker}
+	return &turnFormatter{filter: filter, limits: limits, marker: marker, hasInstructions: make(map[int]bool)}
 }
 
 func (f *turnFormatter) isFull() bool {
@@ -135,7 +139,8 @@ func (f *turnFormatter) format(turn *transcript.Turn) *turnView {
 		view.Missing = describeMissingOutput(turn)
 	}
 	// These come last, so that a search opens at a message if it can.
-	f.formatSettings(turn, view, maxParts)
+	view.Instructions = f.formatInstructions(turn)
+	f.formatTools(turn, view, maxParts)
 	view.IsTruncated = f.isTruncated
 
 	for _, part := range turn.Parts() {
@@ -202,19 +207,22 @@ func (f *turnFormatter) fold(title, text string) *foldedText {
 }
 
 // foldJSON indents JSON, unless it fits on a line.
-func (f *turnFormatter) foldJSON(title, text string) *foldedText {
+func (f *turnFormatter) foldJSON(text string) *foldedText {
 	const maxLineBytes, maxIndentedBytes = 200, 8 << 10
 
-	if len(text) > maxLineBytes && len(text) <= min(f.textBytes/4, maxIndentedBytes) {
-		if indented := indentJSON(text); len(indented) <= f.textBytes {
-			folded := f.fold(title, indented)
-			if folded.Size != "" {
-				folded.Size = formatSize(new(int64(len(text))))
-			}
-			return folded
-		}
+	mayBeJSON := strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
+	if !mayBeJSON || len(text) <= maxLineBytes || len(text) > maxIndentedBytes {
+		return f.fold("", text)
 	}
-	return f.fold(title, text)
+	indented := indentJSON(text)
+	if len(indented) > f.textBytes {
+		return f.fold("", text)
+	}
+	folded := f.fold("", indented)
+	if folded.Size != "" {
+		folded.Size = formatSize(new(int64(len(text))))
+	}
+	return folded
 }
 
 // formatParts formats the last maxParts parts of some messages.
@@ -269,12 +277,12 @@ func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
 	call := &callView{Name: truncate(cmp.Or(part.ToolName, "tool"), partBytes), ID: truncate(part.ToolCallID, partBytes)}
 	call.MarkedName = f.marker.markText(call.Name)
 	if part.Kind == transcript.ToolResult {
-		call.Result = f.foldJSON("Result", part.Text)
+		call.Result = f.foldJSON(part.Text)
 		return call
 	}
-	call.Arguments = f.foldJSON("Arguments", part.Text)
+	call.Arguments = f.foldJSON(part.Text)
 	if part.Result != nil {
-		call.Result = f.foldJSON("Result", part.Result.Text)
+		call.Result = f.foldJSON(part.Result.Text)
 	}
 	return call
 }
@@ -287,24 +295,59 @@ func (p partView) hasMatch() bool {
 	return p.Text.HasMatch() || isOpen(p.Folded)
 }
 
-func (f *turnFormatter) formatSettings(turn *transcript.Turn, view *turnView, maxTools int) {
-	isChange := turn.Parent != 0
-	if len(turn.Instructions) > 0 {
-		var lines []string
-		for _, message := range turn.Instructions {
-			for _, part := range message.Parts {
-				lines = append(lines, part.Text)
-			}
-		}
-		title := "System prompt"
-		if isChange {
-			title = "Changed system prompt"
-		}
-		view.Instructions = f.fold(title, strings.Join(lines, "\n\n"))
+// formatInstructions shows only the changed lines if it can, because a system prompt with the time in it changes in
+// every turn.
+func (f *turnFormatter) formatInstructions(turn *transcript.Turn) *foldedText {
+	isParentShown := f.hasInstructions[turn.Parent]
+	if len(turn.Instructions) == 0 {
+		f.hasInstructions[turn.Number] = isParentShown && !turn.HasNewInstructions
+		return nil
 	}
 
+	var texts []string
+	for _, message := range turn.Instructions {
+		for _, part := range message.Parts {
+			texts = append(texts, part.Text)
+		}
+	}
+	previous := f.instructions
+	f.instructions = strings.Join(texts, "\n\n")
+	f.hasInstructions = map[int]bool{turn.Number: true}
+
+	switch {
+	case turn.Parent == 0:
+		return f.fold("System prompt", f.instructions)
+	case isParentShown:
+		return f.fold("Changed system prompt", changedLines(previous, f.instructions))
+	default:
+		return f.fold("Changed system prompt", f.instructions)
+	}
+}
+
+// changedLines returns a text with an ellipsis in place of the first and last lines that it shares with an older one.
+// One of them remains on each side.
+func changedLines(older, text string) string {
+	old, lines := strings.Split(older, "\n"), strings.Split(text, "\n")
+	shared := min(len(old), len(lines))
+	var leading, trailing int
+	for leading < shared && old[leading] == lines[leading] {
+		leading++
+	}
+	for leading+trailing < shared && old[len(old)-1-trailing] == lines[len(lines)-1-trailing] {
+		trailing++
+	}
+	if trailing > 1 {
+		lines = append(lines[:len(lines)-trailing+1], "…")
+	}
+	if leading > 1 {
+		lines = append([]string{"…"}, lines[leading-1:]...)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (f *turnFormatter) formatTools(turn *transcript.Turn, view *turnView, maxTools int) {
 	view.ToolsTitle = formatCount(len(turn.Tools), "available tool")
-	if isChange {
+	if turn.Parent != 0 {
 		view.ToolsTitle = "Changed to " + view.ToolsTitle
 	}
 	f.isTruncated = f.isTruncated || len(turn.Tools) > maxTools
