@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// maxThreads bounds the histories that can alternate in one conversation, as those of an agent and its sub-agents do.
+	// maxThreads bounds the histories that can alternate in a conversation, such as those of sub-agents.
 	maxThreads = 8
-	// A turn waits for its results until this many turns or bytes have queued up. A result that is later still becomes a
-	// part of the input of its own turn.
+	// A turn waits for its results until this many turns or bytes have queued up. A later result becomes a part of
+	// the input of its own turn.
 	maxQueuedTurns = 100
 	maxQueuedBytes = 16 << 20
 )

@@ -144,6 +144,7 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 			{"function":{"name":"f","arguments":{"a":2}}}]}`
 		functionCall = `{"type":"function_call","call_id":"1","name":"f","arguments":"{}"}`
 	)
+	reencodedToolUse := strings.Replace(toolUse, `"a":1,"b":2`, `"b":2,"a":1.0`, 1)
 	storedOutput := func(text string) string {
 		return `{"previous_response_id":"resp_1","input":[{"type":"function_call_output","call_id":"1","output":"` +
 			text + `"}]}`
@@ -155,8 +156,10 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 		want      []string
 	}{
 		"chat": {
-			exchanges: []exchange{{chat(say("system", "S"), q), reply(a)}, {chat(say("system", "S"), q, a, q), reply(a)}},
-			want:      []string{"starts system:S user:Q => assistant:A", "continues 1 user:Q => assistant:A"},
+			exchanges: []exchange{
+				{chat(say("system", "S"), q), reply(a)}, {chat(say("system", "S"), q, a, q), reply(a)},
+			},
+			want: []string{"starts system:S user:Q => assistant:A", "continues 1 user:Q => assistant:A"},
 		},
 		"parallel calls, one without a result and one with an empty one": {
 			exchanges: []exchange{
@@ -167,7 +170,8 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 		},
 		"the client renames a call and drops the thoughts": {
 			exchanges: []exchange{
-				{chat(q), reply(`{"content":"<think>T</think> A","tool_calls":[{"id":"x","function":{"name":"f","arguments":"a"}}]}`)},
+				{chat(q), reply(`{"content":"<think>T</think> A",
+					"tool_calls":[{"id":"x","function":{"name":"f","arguments":"a"}}]}`)},
 				{chat(q, a, calls("a"), result("a", "R")), done},
 			},
 			want: []string{"starts user:Q => assistant:<think>T</think> A f(a)=R", "continues 1 => assistant:Done"},
@@ -236,7 +240,8 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 				{chat(say("system", "T"), q, a, user("R")), done},
 			},
 			want: []string{
-				"starts tools=1 system:S user:Q => assistant:A", "continues 1 tools=0 system:T user:R => assistant:Done",
+				"starts tools=1 system:S user:Q => assistant:A",
+				"continues 1 tools=0 system:T user:R => assistant:Done",
 			},
 		},
 		"omitted bodies and a pending exchange": {
@@ -254,12 +259,14 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 			path: "/v1/messages",
 			exchanges: []exchange{
 				{chat(q), `{"type":"message","content":[{"type":"thinking","thinking":"T"},` + toolUse + `]}`},
-				{chat(q, `{"role":"assistant","content":[`+strings.Replace(toolUse, `"a":1,"b":2`, `"b":2,"a":1.0`, 1)+`]}`,
+				{chat(q, `{"role":"assistant","content":[`+reencodedToolUse+`]}`,
 					`{"role":"user","content":[{"type":"tool_result","tool_use_id":"2"},{"type":"tool_result",
 					"tool_use_id":"1","content":[{"type":"text","text":"R"},{"type":"text","text":"S"}]},
 					{"type":"text","text":"Go on"}]}`), pending},
 			},
-			want: []string{"starts user:Q => reasoning:T assistant:Hm f({\"a\":1,\"b\":2})=R\nS g({})=", "continues 1 user:Go on =>"},
+			want: []string{
+				"starts user:Q => reasoning:T assistant:Hm f({\"a\":1,\"b\":2})=R\nS g({})=", "continues 1 user:Go on =>",
+			},
 		},
 		"Gemini pairs by name": {
 			path: "/v1beta/models/m:generateContent",
@@ -322,7 +329,8 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 func TestTurnKeepsWhatAnExportNeeds(t *testing.T) {
 	const tool = `{"type":"function","function":{"name":"f","description":"Finds"}}`
 	builder := transcript.Builder{Skipped: 10}
-	first := newExchange(1, chatPath, exchange{`{"tools":[` + tool + `],"messages":[` + user("Q") + `]}`, reply(calls("a"))})
+	request := `{"tools":[` + tool + `],"messages":[` + user("Q") + `]}`
+	first := newExchange(1, chatPath, exchange{request, reply(calls("a"))})
 	if turns := builder.Add(first); len(turns) != 0 {
 		t.Fatalf("got %d turns before the result, want none", len(turns))
 	}
@@ -339,7 +347,9 @@ func TestTurnKeepsWhatAnExportNeeds(t *testing.T) {
 		Relation:    transcript.Starts,
 		Tools:       []transcript.Tool{{Name: "f", Description: "Finds", Definition: tool}},
 		HasNewTools: true,
-		Input:       []transcript.Message{{Role: "user", Parts: []*transcript.Part{{Kind: transcript.Text, Text: "Q"}}}},
+		Input: []transcript.Message{
+			{Role: "user", Parts: []*transcript.Part{{Kind: transcript.Text, Text: "Q"}}},
+		},
 		Output: []transcript.Message{{Role: "assistant", Parts: []*transcript.Part{{
 			Kind: transcript.ToolCall, Text: "a", ToolName: "f", ToolCallID: "a",
 			Result: &transcript.Result{Text: "R", Turn: 12},

@@ -55,7 +55,7 @@ func (b *inputBuilder) resolve(result *Part, index int) bool {
 	if b.ownCalls.resolve(result, b.turn) {
 		return true
 	}
-	// A changed result in the middle of a history belongs to an older call, although the ID or the name may be the same.
+	// A changed result in the middle of a history belongs to an older call, even if the ID or name is the same.
 	isOlder := b.diff.relation == Edited && index < b.diff.lastInput
 	if isOlder || !b.parent.calls.resolve(result, b.turn) {
 		return false
@@ -137,8 +137,8 @@ func (c pendingCalls) resolve(result *Part, current *Turn) bool {
 	}
 	for i, call := range slices.Backward(c) {
 		earlier := call.part.Result
-		isSameResult := call.id != "" && call.id == result.ToolCallID && earlier != nil && earlier.Turn == current.Number
-		if isSameResult && call.appended < maxAppendedParts {
+		isFromCurrent := earlier != nil && earlier.Turn == current.Number
+		if isFromCurrent && call.id != "" && call.id == result.ToolCallID && call.appended < maxAppendedParts {
 			earlier.Text += "\n" + result.Text
 			c[i].appended++
 			return true

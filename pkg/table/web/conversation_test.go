@@ -149,7 +149,8 @@ func TestLongConversationIsPaged(t *testing.T) {
 
 	c.get(pathOf(store.rows[254])).assertContains(`href="/conversation/c?_page=2#turn-255"`)
 	c.get("/conversation/c?search=Re255").assertContains("Turns 251 to 260", `<mark id="match">`)
-	assertEqual(t, "turns in the download", len(c.get("/conversation/c/download.html").findAll(`<li id="(turn)`)), turns)
+	download := c.get("/conversation/c/download.html")
+	assertEqual(t, "turns in the download", strings.Count(download.body, `<li id="turn-`), turns)
 	for _, page := range []string{"abc", "0", "3"} {
 		c.do(http.MethodGet, "/conversation/c?_page="+page, nil).assertStatus(http.StatusBadRequest)
 	}
@@ -187,7 +188,8 @@ func TestRequestLinksToItsNeighboursAndItsTrace(t *testing.T) {
 
 	p := c.get(pathOf(rows[1]))
 	p.assertContains("Turn 2 of 3", `href="/conversation/c#turn-2"`, `href="/?trace_id=t"`)
-	assertEqual(t, "neighbours", p.findAll(`rel="(?:prev|next)" href="([^"]*)`), []string{pathOf(rows[0]), pathOf(rows[2])})
+	assertEqual(t, "neighbours", p.findAll(`rel="(?:prev|next)" href="([^"]*)`),
+		[]string{pathOf(rows[0]), pathOf(rows[2])})
 	assertEqual(t, "requests of the trace", p.findAll(`"related-text">(\w+)`),
 		[]string{"Refund", "Refund", "Policy", "Refund"})
 	c.get(pathOf(rows[0])).assertLacks(`rel="prev"`)

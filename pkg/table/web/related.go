@@ -107,7 +107,9 @@ func (c *conversationReader) addRelated(ctx context.Context, view *conversationV
 
 	slices.SortStableFunc(related, func(a, b relatedView) int { return a.Exchange.Key().Compare(b.Exchange.Key()) })
 	for _, other := range related {
-		later := sort.Search(len(view.Turns), func(i int) bool { return view.Turns[i].Exchange.Time > other.Exchange.Time })
+		later := sort.Search(len(view.Turns), func(i int) bool {
+			return view.Turns[i].Exchange.Time > other.Exchange.Time
+		})
 		if later == 0 {
 			view.Related = append(view.Related, other)
 		} else {

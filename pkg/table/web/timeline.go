@@ -42,7 +42,8 @@ func newTimeline(turns []*turnView) []timelineSpan {
 		busyMS += model.Width
 
 		if turn.ToolsMS != nil {
-			tools := timelineSpan{Turn: turn.Number, Class: "tools", X: start + model.Width, Width: float64(*turn.ToolsMS)}
+			tools := timelineSpan{Turn: turn.Number, Class: "tools", X: start + model.Width}
+			tools.Width = float64(*turn.ToolsMS)
 			tools.Title = fmt.Sprintf("Turn %d: tools %s", turn.Number, formatDuration(turn.ToolsMS))
 			spans = append(spans, tools)
 			busyMS += tools.Width

@@ -23,7 +23,7 @@ type turnLimits struct {
 }
 
 var (
-	pageLimits     = turnLimits{turns: turnsPerPage, totalBytes: maxTextBytes, turnBytes: 256 << 10, textBytes: 64 << 10}
+	pageLimits     = turnLimits{turns: turnsPerPage, totalBytes: 1 << 20, turnBytes: 256 << 10, textBytes: 64 << 10}
 	downloadLimits = turnLimits{turns: 2500, totalBytes: 16 << 20, turnBytes: 4 << 20, textBytes: 4 << 20}
 )
 
@@ -274,7 +274,10 @@ func (f *turnFormatter) formatPart(role string, part *transcript.Part) []partVie
 }
 
 func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
-	call := &callView{Name: truncate(cmp.Or(part.ToolName, "tool"), partBytes), ID: truncate(part.ToolCallID, partBytes)}
+	call := &callView{
+		Name: truncate(cmp.Or(part.ToolName, "tool"), partBytes),
+		ID:   truncate(part.ToolCallID, partBytes),
+	}
 	call.MarkedName = f.marker.markText(call.Name)
 	if part.Kind == transcript.ToolResult {
 		call.Result = f.foldJSON(part.Text)
