@@ -32,6 +32,8 @@ type textSearch struct {
 	isASCII bool
 	// isLatin is true if singleByteEncoding can express the phrase.
 	isLatin bool
+	// isShort is true if the phrase could occur in a random ID by chance.
+	isShort bool
 }
 
 func newTextSearch(text string) (*textSearch, error) {
@@ -41,14 +43,14 @@ func newTextSearch(text string) (*textSearch, error) {
 	}
 	_, err = singleByteEncoding.NewEncoder().String(norm.NFC.String(text))
 	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
-	return &textSearch{phrase: wanted, isASCII: isASCII, isLatin: err == nil}, nil
+	return &textSearch{phrase: wanted, isASCII: isASCII, isLatin: err == nil, isShort: len(text) < minIDSearchBytes}, nil
 }
 
 // newPredicate returns a predicate for the values of one column. It is not safe for concurrent use.
-func (s *textSearch) newPredicate() func(Value) bool {
+func (s *textSearch) newPredicate(column *Column) func(Value) bool {
 	scanner := phraseScanner{phrase: s.phrase}
 	occursIn := func(value string) bool { return scanner.occursIn(value) || s.occursInDecoded(value) }
-	return func(v Value) bool { return occursIn(v.Text) || occursIn(v.Key) }
+	return func(v Value) bool { return (occursIn(v.Text) || occursIn(v.Key)) && !s.ignores(column, v.Text) }
 }
 
 func (s *textSearch) occursInDecoded(value string) bool {

@@ -29,7 +29,7 @@ type condition struct {
 	columns   []*Column
 	predicate func(Value) bool
 	// newPredicate is set instead of predicate if each scan needs a predicate of its own.
-	newPredicate func() func(Value) bool
+	newPredicate func(*Column) func(Value) bool
 	// isNegated makes the condition hold for all other rows instead.
 	isNegated bool
 }
@@ -121,7 +121,7 @@ func (c condition) apply(ctx context.Context, set RowSet, rows Selection) (Selec
 		}
 		predicate := c.predicate
 		if c.newPredicate != nil {
-			predicate = c.newPredicate()
+			predicate = c.newPredicate(column)
 		}
 		found, err := set.Match(ctx, column, rows, predicate)
 		if err != nil {

@@ -49,7 +49,12 @@ func (m *Matcher) SelectResent(ctx context.Context, set RowSet, rows Selection) 
 			if found[row] == m.search.allTerms() {
 				return
 			}
-			found[row] = m.search.addTerms(m.search.addTerms(found[row], value.Key), value.Text)
+			for i, term := range m.search.terms {
+				occurs := term.phrase.occursIn(value.Key) || term.phrase.occursIn(value.Text)
+				if occurs && !term.ignores(column, value.Text) {
+					found[row] |= 1 << i
+				}
+			}
 			if found[row] == m.search.allTerms() {
 				complete = append(complete, row)
 			}

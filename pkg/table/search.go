@@ -21,6 +21,21 @@ const (
 	maxRanges = 1000
 )
 
+// minIDSearchBytes is the length of the shortest word that is searched in a random ID. A shorter one, such as 4990 or
+// ada, occurs in some by chance, so an erasure would delete unrelated exchanges.
+const minIDSearchBytes = 8
+
+var (
+	randomIDColumns = []*Column{CorrelationIDColumn, MustColumn("agent"), MustColumn("trace_id"), MustColumn("span_id")}
+	// randomIDPattern matches UUIDs and the IDs of W3C Trace Context, and not what a client of KServe might choose.
+	randomIDPattern = regexp.MustCompile(`^[0-9a-f-]{16,}$`)
+)
+
+// ignores reports whether a match in a value would be a coincidence.
+func (s *textSearch) ignores(column *Column, value string) bool {
+	return s.isShort && slices.Contains(randomIDColumns, column) && randomIDPattern.MatchString(value)
+}
+
 // termPattern matches a quoted phrase or a word. Quotes count only at the ends of words, so "a":"b" is one phrase.
 // Phones type curly quotes.
 var termPattern = regexp.MustCompile(`(?s)["“„](.*?)(?:["”“](?:[\s\pZ]|$)|$)|([^\s\pZ]+)`)

@@ -111,3 +111,32 @@ func TestSnippetsShowEachWordDecoded(t *testing.T) {
 		}
 	}
 }
+
+func TestShortWordsDoNotMatchRandomIDs(t *testing.T) {
+	const uuid = "3f2a4990-ada1-4c6e-9b7d-5e8f0a1b2c3d"
+	for _, test := range []struct {
+		word      string
+		x         table.Exchange
+		wantMatch bool
+	}{
+		{"4990", table.Exchange{CorrelationID: uuid}, false},
+		{"ada", table.Exchange{Agent: uuid}, false},
+		{"4736", table.Exchange{TraceID: "4bf92f3577b34da6a3ce929d0e0e4736"}, false},
+		{"2b7", table.Exchange{SpanID: "00f067aa0ba902b7"}, false},
+		{"3f2a4990", table.Exchange{CorrelationID: uuid}, true},
+		// With KServe's logger, a client can choose the correlation ID.
+		{"ada", table.Exchange{CorrelationID: "order-of-ada-number-1"}, true},
+		{"ada", table.Exchange{CorrelationID: "ada"}, true},
+		{"4990", table.Exchange{UserID: uuid}, true},
+	} {
+		for _, filter := range []table.Filter{{Search: test.word}, {Text: test.word}} {
+			matcher, err := table.Compile(filter)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := matcher.Matches(&test.x); got != test.wantMatch {
+				t.Errorf("%q in %+v: got match = %t, want %t", test.word, test.x, got, test.wantMatch)
+			}
+		}
+	}
+}
