@@ -29,7 +29,8 @@ const (
 //  1. its session;
 //  2. the server-side conversation that its request names;
 //  3. the conversation of its previous_response_id, or that ID itself if the response is unknown;
-//  4. its opening turn: the user's first messages with their answer, from the history or else from the response;
+//  4. its opening turn: the user's first messages with their answer and the IDs of its tool calls, from the history
+//     or else from the response;
 //  5. its own key, if it is a chat.
 //
 // Only the third depends on earlier exchanges, so all others agree between servers and in any order of arrival.
@@ -155,7 +156,7 @@ func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
 	}
 	var prefill []payload.Part
 	if link.kind == linkPrefill {
-		prefill = findOpening(x.Decoder().DecodeRequest(x.RequestBody()).Messages).answer
+		prefill = findOpening(x.Decoder().DecodeRequest(x.RequestBody())).answer
 	} else if cached, isCached := c.answers.Get(c.bodyKey(x, x.Response)); isCached {
 		return cached
 	}

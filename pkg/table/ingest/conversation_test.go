@@ -242,7 +242,7 @@ func TestResentOpeningIsRecognised(t *testing.T) {
 		},
 		"tool calls": {
 			chat(question, toolCalls(toolCall("1", "f", `{"b": 1.0, "a": "\u00e9<"}`), toolCall("2", "g", ``))),
-			followUp(question, toolCalls(toolCall("x", "g", `{}`), toolCall("y", "f", `{"a":"é\u003c","b":1}`)),
+			followUp(question, toolCalls(toolCall("2", "g", `{}`), toolCall("1", "f", `{"a":"é\u003c","b":1}`)),
 				toolResult),
 		},
 		"prefill": {
@@ -373,6 +373,78 @@ func TestConversationsAreKeptApart(t *testing.T) {
 	}
 }
 
+func TestToolCallIDsKeepRunsApart(t *testing.T) {
+	// In these bodies, CALL stands for the ID of the opening tool call.
+	const (
+		useBlock     = `{"type":"tool_use","id":"CALL","name":"f","input":{}}`
+		useResult    = `{"role":"user","content":[{"type":"tool_result","tool_use_id":"CALL","content":"Snow"}]}`
+		callItem     = `{"type":"function_call","id":"fc_1","call_id":"CALL","name":"f","arguments":"{}"}`
+		resentItem   = `{"type":"function_call","call_id":"CALL","id":"fc_other","name":"f","arguments":"{}"}`
+		callOutput   = `{"type":"function_call_output","call_id":"CALL","output":"Snow"}`
+		ollamaAnswer = `{"role":"assistant","tool_calls":[{"id":"CALL","function":{"name":"f","arguments":{}}}]}`
+		geminiCall   = `{"functionCall":{"id":"CALL","name":"f","args":{}}}`
+	)
+	withID := func(tn turn, id string) turn {
+		replacer := strings.NewReplacer("CALL", id)
+		if id == "" {
+			replacer = strings.NewReplacer(`"id":"CALL",`, "")
+		}
+		tn.request, tn.response = replacer.Replace(tn.request), replacer.Replace(tn.response)
+		return tn
+	}
+	calls := toolCalls(toolCall("CALL", "f", `{}`))
+	chatHistory := followUp(question, calls)
+	responsesHistory := responsesTurn(input(question, resentItem, callOutput), "r2", outputText("No."))
+	anthropicHistory := anthropicTurn(messages(question, `{"role":"assistant","content":[`+useBlock+`]}`, useResult))
+
+	for name, run := range map[string]struct{ opening, later turn }{
+		"chat":            {chat(question, calls), chatHistory},
+		"KServe's logger": {chat(question, calls).at(noPath), chatHistory.at(noPath)},
+		"chat stream": {turn{request: first.request, response: sse(
+			`{"choices":[{"delta":{"tool_calls":[{"index":0,"id":"CALL","function":{"name":"f"}}]}}]}`,
+			`{"choices":[{"delta":{"tool_calls":[{"index":0,"id":"","function":{"arguments":"{}"}}]}}]}`,
+			`{"choices":[{"delta":{},"finish_reason":"tool_calls"}]}`, `[DONE]`)}, chatHistory},
+		"Responses": {responsesTurn(input(question), "r1", callItem), responsesHistory},
+		"Responses stream": {turn{path: responsesPath, request: input(question), response: sse(
+			`{"type":"response.output_item.added","output_index":0,"item":`+callItem+`}`,
+			`{"type":"response.function_call_arguments.delta","output_index":0,"item_id":"fc_1","delta":"{}"}`,
+			`{"type":"response.output_item.done","output_index":0,"item":`+callItem+`}`,
+			`{"type":"response.completed","response":{"status":"completed","output":[`+callItem+`]}}`,
+		)}, responsesHistory},
+		"Anthropic": {anthropicTurn(first.request, useBlock), anthropicHistory},
+		"Anthropic stream": {turn{path: anthropicPath, request: first.request, response: sse(
+			`{"type":"message_start","message":{"id":"m1","content":[]}}`,
+			`{"type":"content_block_start","index":0,"content_block":`+useBlock+`}`,
+			`{"type":"message_stop"}`)}, anthropicHistory},
+	} {
+		t.Run(name, func(t *testing.T) {
+			checkStateless(t, PipelineOptions{}, "ababcc", []turn{
+				withID(run.opening, "1"), withID(run.opening, "2"), withID(run.later, "1"), withID(run.later, "2"),
+				withID(run.later, "rewritten"), withID(run.later, "rewritten"),
+			})
+		})
+	}
+
+	geminiQuestion := geminiContent("user", textPart("What is a fish?"))
+	geminiResult := geminiContent("user", `{"functionResponse":{"name":"f","response":{"result":"Snow"}}}`)
+	for name, run := range map[string]struct{ opening, later turn }{
+		"Gemini": {
+			geminiTurn(candidate(geminiCall), geminiQuestion),
+			geminiTurn(candidate(textPart("No.")), geminiQuestion, geminiContent("model", geminiCall), geminiResult),
+		},
+		"Ollama": {
+			turn{path: ollamaPath, request: first.request, response: `{"message":` + ollamaAnswer + `,"done":true}`},
+			followUp(question, ollamaAnswer).at(ollamaPath),
+		},
+	} {
+		t.Run(name+" has optional IDs", func(t *testing.T) {
+			checkStateless(t, PipelineOptions{}, "aaaa", []turn{
+				withID(run.opening, ""), withID(run.later, "invented"), withID(run.opening, "1"), withID(run.later, ""),
+			})
+		})
+	}
+}
+
 func TestConversationsUnderRedaction(t *testing.T) {
 	const (
 		short      = "My password is SECRET."
@@ -403,6 +475,14 @@ func TestConversationsUnderRedaction(t *testing.T) {
 		"name of a tool": {
 			chat(question, toolCalls(toolCall("1", "reset_password", `{}`))),
 			followUp(question, toolCalls(toolCall("1", "reset_password", `{}`)), toolResult),
+		},
+		"stream with a tool call": {
+			{request: first.request, response: sse(
+				`{"choices":[{"delta":{"tool_calls":[{"index":0,"id":"1","function":{"name":"f"}}]}}]}`,
+				`{"choices":[{"delta":{"tool_calls":[{"index":0,"function":{"arguments":"{\"pass"}}]}}]}`,
+				`{"choices":[{"delta":{"tool_calls":[{"index":0,"function":{"arguments":"word\":\"SECRET\"}"}}]}}]}`,
+				`{"choices":[{"delta":{},"finish_reason":"tool_calls"}]}`, `[DONE]`)},
+			followUp(question, toolCalls(toolCall("1", "f", `{"password":"SECRET"}`)), toolResult),
 		},
 		"stream and parts": {
 			{request: first.request, response: sse(

@@ -51,7 +51,7 @@ func newLink(request payload.Payload) link {
 		return link{kind: linkPrevious, digest: responseDigest(id)}
 	}
 
-	opening := findOpening(request.Messages)
+	opening := findOpening(request)
 	switch {
 	case !opening.hasQuestion:
 		return link{}
@@ -79,7 +79,7 @@ func newAnswer(prefill []payload.Part, response payload.Payload) answer {
 	if len(response.Messages) == 0 || response.ErrorType != "" {
 		return result
 	}
-	if parts := answerParts(response.Messages[0]); len(parts) > 0 {
+	if parts := answerParts(response.Protocol, response.Messages[0]); len(parts) > 0 {
 		result.digest = digestAnswer(append(prefill, parts...))
 		result.exists = true
 	}
@@ -106,12 +106,12 @@ type opening struct {
 }
 
 // findOpening ignores system prompts, which vary with the date or the client's state, and the assistant's greeting.
-func findOpening(messages []payload.Message) opening {
+func findOpening(request payload.Payload) opening {
 	var result opening
 	var question []byte
-	for _, message := range messages {
+	for _, message := range request.Messages {
 		if message.Role == payload.RoleAssistant && result.hasQuestion {
-			result.answer = append(result.answer, answerParts(message)...)
+			result.answer = append(result.answer, answerParts(request.Protocol, message)...)
 			continue
 		}
 		if message.Role != payload.RoleAssistant && len(result.answer) > 0 {
@@ -128,11 +128,14 @@ func findOpening(messages []payload.Message) opening {
 }
 
 // answerParts returns the parts of a message that every client sends back: its texts and its tool calls.
-func answerParts(message payload.Message) []payload.Part {
+func answerParts(protocol payload.Protocol, message payload.Message) []payload.Part {
 	var parts []payload.Part
 	for _, part := range message.Parts {
 		if part.Kind == payload.PartText {
 			part.Text = withoutThinking(part.Text)
+		}
+		if !assignsCallIDs(protocol) {
+			part.ToolCallID = ""
 		}
 		isText := part.Kind == payload.PartText && strings.TrimSpace(part.Text) != ""
 		if isText || part.Kind == payload.PartToolCall {
@@ -142,13 +145,21 @@ func answerParts(message payload.Message) []payload.Part {
 	return parts
 }
 
-// digestAnswer ignores how the text is split, the order of the tool calls, and their IDs, which gateways rewrite.
+// assignsCallIDs reports whether the server gives each tool call an ID that the client must send back. In the APIs of
+// Gemini and Ollama the ID is optional, so clients invent or drop it, and a history does not show whose it is.
+func assignsCallIDs(protocol payload.Protocol) bool {
+	return protocol != payload.ProtocolGemini && protocol != payload.ProtocolOllama
+}
+
+// digestAnswer ignores how the text is split, and the order of the tool calls. Their IDs count, because nothing else
+// tells apart two runs that begin with the same call. A client that replaces them only splits off its first turn, which
+// hides nothing, whereas joining two runs hides the answer of one.
 func digestAnswer(parts []payload.Part) table.Digest {
 	var content []byte
 	var calls []string
 	for _, part := range parts {
 		if part.Kind == payload.PartToolCall {
-			calls = append(calls, part.ToolName+"("+canonicalJSON(part.Text)+")")
+			calls = append(calls, part.ToolName+"("+canonicalJSON(part.Text)+")"+part.ToolCallID)
 		} else {
 			content = appendSignificant(content, part.Text)
 		}
