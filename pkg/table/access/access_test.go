@@ -11,6 +11,7 @@ import (
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
@@ -84,6 +85,21 @@ func TestGuardChecksToken(t *testing.T) {
 				t.Errorf("got %d with Location %q, want %d with %q", response.Code, location, test.wantStatus, test.wantLocation)
 			}
 		})
+	}
+}
+
+func TestGuardExplainsMissingToken(t *testing.T) {
+	for accept, want := range map[string]string{
+		"text/html,*/*;q=0.8": "<h1>Open the link that Sidenote printed</h1>",
+		"*/*":                 "missing or invalid token",
+	} {
+		request := httptest.NewRequest(http.MethodGet, "http://localhost/", nil)
+		request.Header.Set("Accept", accept)
+		response := httptest.NewRecorder()
+		access.Guard{Token: token}.Wrap(respondOK).ServeHTTP(response, request)
+		if body := response.Body.String(); response.Code != http.StatusForbidden || !strings.Contains(body, want) {
+			t.Errorf("Accept %s: got %d %q, want 403 with %q", accept, response.Code, body, want)
+		}
 	}
 }
 

@@ -50,6 +50,8 @@ func (g Guard) Wrap(next http.Handler) http.Handler {
 			g.exchangeTokenForCookie(w, r)
 		case g.hasToken(r):
 			next.ServeHTTP(w, r)
+		case strings.Contains(r.Header.Get("Accept"), "text/html"):
+			writeTokenPage(w)
 		default:
 			const message = "missing or invalid token: use the web UI URL that was printed at startup, " +
 				"in the browser or with --from"
