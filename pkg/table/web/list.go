@@ -239,6 +239,7 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		Tokens:   formatExchangeTokens(latest),
 		Tags:     newRowTags(filter, latest, hasSeveralServices),
 	}
+	latest.Output = withoutBold(latest.Output)
 	if conversation.Turns == 1 {
 		row.Summary = describeSortValue(filter.sort, latest)
 		return row

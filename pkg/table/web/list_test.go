@@ -194,6 +194,12 @@ func TestValuesAreBounded(t *testing.T) {
 	values.assertContains("10 more values")
 }
 
+func TestListOmitsBoldMarkers(t *testing.T) {
+	const literal = "2**3**4, f(**a, **b), ls **/a/** and ***** stay"
+	x := newChat(1, "Price?", "**Total:** it is **49.90** (**net**). "+literal)
+	newClient(t, newStore(x)).get("/").assertContains("Total: it is 49.90 (net). " + literal)
+}
+
 func TestCharts(t *testing.T) {
 	store := newStore()
 	for n, team := range []string{"a", "a", "a", "b", "b", "c", "c", "d", "e", ""} {

@@ -160,3 +160,12 @@ func renderPlainLink(w util.BufWriter, _ []byte, node ast.Node, isEntering bool)
 	_, err := fmt.Fprintf(w, " (%s)", html.EscapeString(strings.ToValidUTF8(string(destination), "")))
 	return ast.WalkContinue, err
 }
+
+// boldText matches strong emphasis at the start of a word, and so neither 2**3**4, a/**/b/** nor a redacted text.
+var boldText = regexp.MustCompile(`(^|[\s(])\*\*([^\s*/](?:[^*]*[^\s*])?)\*\*`)
+
+// withoutBold removes Markdown's ** from an excerpt, which cannot be parsed because it is cut and has lost its lines.
+// It removes only asterisks, so escaped HTML stays safe.
+func withoutBold[T ~string](excerpt T) T {
+	return T(boldText.ReplaceAllString(string(excerpt), "$1$2"))
+}

@@ -77,7 +77,7 @@ func (row *listRow) showHit(filter urlFilter, hit table.Hit) {
 		case snippet.Place == "input" && row.Match.Input == "":
 			row.Match.Input = marked
 		case snippet.Place == "output" && row.Match.Output == "":
-			row.Match.Output = marked
+			row.Match.Output = withoutBold(marked)
 		default:
 			row.Match.Snippets = append(row.Match.Snippets, snippetView{Place: snippet.Place, HTML: marked})
 		}
