@@ -24,7 +24,7 @@ func (v *fakeVerifier) Request() { v.status.IsRunning = true }
 
 func TestAudit(t *testing.T) {
 	const (
-		complete = "Known agents: complete up to 21 Dec 12:10:30 UTC"
+		complete = "No missing events found up to 21 Dec 12:10:30 UTC"
 		mismatch = "Verification failed: the files do not match their seals"
 	)
 	intact := &table.Verification{

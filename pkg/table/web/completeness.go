@@ -83,7 +83,7 @@ func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string 
 	case total.Unnumbered || !hasVerdict:
 		return ""
 	default:
-		return "Known agents: complete" + period + " up to " + provenUntil
+		return "No missing events found" + period + " up to " + provenUntil
 	}
 }
 

@@ -28,11 +28,11 @@ func TestCompleteness(t *testing.T) {
 		"nothing has arrived": {},
 		"young table": {
 			verdicts: []table.Completeness{running, stopped},
-			wantLink: "Known agents: complete up to 21 Dec 12:09:00 UTC",
+			wantLink: "No missing events found up to 21 Dec 12:09:00 UTC",
 		},
 		"earlier loss": {
 			verdicts:        []table.Completeness{running, {Day: day.AddDate(0, 0, -2), Missing: 1}},
-			wantLink:        "Known agents: complete since yesterday up to 21 Dec 12:09:00 UTC",
+			wantLink:        "No missing events found since yesterday up to 21 Dec 12:09:00 UTC",
 			wantHighlighted: []int{1},
 		},
 		"nothing recent": {verdicts: []table.Completeness{{Day: day.AddDate(0, 0, -2)}}},
