@@ -335,7 +335,7 @@ func TestOutputVisibleWithoutScrolling(t *testing.T) {
 func TestTimesUseBrowserTimeZone(t *testing.T) {
 	// 20:00 UTC is 1:30 in India.
 	timestamp := time.Date(2026, 12, 20, 20, 0, 0, 0, time.UTC)
-	const localTime = "1:30:00"
+	const localTime = "01:30:00"
 
 	server := newTestServer(t)
 	server.addEvents(

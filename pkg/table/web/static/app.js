@@ -23,13 +23,15 @@ function setUpCopyButtons() {
 
 // The server renders times in UTC, because only the browser knows the user's time zone.
 function setUpLocalTimes() {
+  // Times that stay in UTC have 24 hours, and one page should not mix two clocks.
+  const newFormat = (options) => new Intl.DateTimeFormat(undefined, { ...options, hourCycle: "h23" });
   const dayOptions = { day: "numeric", month: "short" };
   const minuteOptions = { ...dayOptions, hour: "numeric", minute: "2-digit", timeZoneName: "short" };
-  const dayFormat = new Intl.DateTimeFormat(undefined, dayOptions);
-  const minuteFormat = new Intl.DateTimeFormat(undefined, minuteOptions);
-  const clockFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
-  const tickFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
-  const exactFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" });
+  const dayFormat = newFormat(dayOptions);
+  const minuteFormat = newFormat(minuteOptions);
+  const clockFormat = newFormat({ timeStyle: "medium" });
+  const tickFormat = newFormat({ timeStyle: "short" });
+  const exactFormat = newFormat({ dateStyle: "medium", timeStyle: "long" });
 
   function format(date, className) {
     if (className === "exact") return exactFormat.format(date);
