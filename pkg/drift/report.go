@@ -1,0 +1,126 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import "slices"
+
+// Verdict is the result of a comparison.
+type Verdict string
+
+const (
+	// Drifted means that the values are unusual.
+	Drifted Verdict = "drifted"
+	// Usual means that the values were compared, and that no change stands out.
+	Usual Verdict = "usual"
+	// TooFewRows means that even a gross change could have gone unnoticed. It is no claim that nothing drifted.
+	TooFewRows Verdict = "too_few_rows"
+)
+
+// Reason says how a column drifted. It holds no payload.
+type Reason string
+
+// The reasons for the verdict Drifted.
+const (
+	ReasonMissing    Reason = "missing"      // The share of missing values changed, or the column appeared or vanished.
+	ReasonType       Reason = "type"         // Numbers became strings, or the reverse.
+	ReasonStuck      Reason = "stuck"        // One value became much more common.
+	ReasonOutOfRange Reason = "out_of_range" // Numbers are far outside the usual range.
+	ReasonShifted    Reason = "shifted"      // The distribution changed in another way.
+)
+
+// Report is the result of Compare. Its Findings hold payload: names and values. All its numbers are finite.
+type Report struct {
+	// Verdict is Drifted if any finding is, otherwise TooFewRows if any finding is or there is none, otherwise Usual.
+	Verdict Verdict `json:"verdict"`
+	// Rows and ReferenceRows are the sizes of the samples.
+	Rows          int `json:"rows"`
+	ReferenceRows int `json:"reference_rows"`
+	// ReferencePeriods is the number of reference summaries that have rows, such as days.
+	ReferencePeriods int `json:"reference_periods"`
+	// VariationKnown is false with fewer than MinDays days of history. An ordinary change may then count as drift.
+	VariationKnown bool `json:"variation_known"`
+	// ColumnsOmitted is true if there were more columns than are compared.
+	ColumnsOmitted bool `json:"columns_omitted,omitempty"`
+	// Notes are whole sentences about the limits of this comparison, to be shown with it. They hold no payload.
+	Notes []string `json:"notes,omitempty"`
+	// Findings has the features and then the outputs, each in the order of their first appearance.
+	Findings []Finding `json:"findings"`
+}
+
+// Drifted returns the findings with the verdict Drifted, for both features and outputs.
+func (r *Report) Drifted() []Finding {
+	return slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Verdict != Drifted })
+}
+
+// Finding is the result for one feature or output.
+type Finding struct {
+	Column
+	Verdict Verdict `json:"verdict"`
+	// Reason is set if the verdict is Drifted.
+	Reason Reason `json:"reason,omitempty"`
+	// Sentence is always set, for example to "missing in 60 % of rows, usually 0 %". It may quote untrusted values.
+	Sentence string `json:"sentence"`
+	// Condition selects the rows behind the sentence. It is set if the verdict is Drifted.
+	Condition *Condition `json:"condition,omitempty"`
+	// Histogram has up to 26 bins: ranges of numbers in ascending order, then categories, then missing values.
+	Histogram []Bin `json:"histogram"`
+}
+
+// Bin is one bar of a histogram.
+type Bin struct {
+	// Label is for example "1.5 to 2", "red", "other" or "missing".
+	Label string `json:"label"`
+	// Condition selects the values in the bin.
+	Condition Condition `json:"condition"`
+	// Current and Usual are shares of all rows, from 0 to 1. Each adds up to 1 over the bins, if there are rows.
+	Current float64 `json:"current"`
+	Usual   float64 `json:"usual"`
+}
+
+// Operator is the kind of a Condition.
+type Operator string
+
+// The operators of a Condition.
+const (
+	IsMissing  Operator = "missing"  // No value.
+	IsPresent  Operator = "present"  // Any value.
+	InRange    Operator = "range"    // A number with Min <= number <= Max.
+	OutOfRange Operator = "outside"  // A number below Min or above Max.
+	IsCategory Operator = "category" // One of the strings in Categories.
+	IsOther    Operator = "other"    // A string that is not in Categories.
+)
+
+// Condition is a predicate on the values of one column. It survives a round trip through JSON.
+type Condition struct {
+	Operator Operator `json:"operator"`
+	// Min and Max are finite. Nil means unbounded, which includes the infinity.
+	Min        *float64 `json:"min,omitempty"`
+	Max        *float64 `json:"max,omitempty"`
+	Categories []string `json:"categories,omitempty"`
+}
+
+// Matches reports whether the value satisfies the condition. Pass the zero Value for a row that lacks the column.
+// Nothing matches an unknown operator.
+func (c Condition) Matches(value Value) bool {
+	below := c.Min != nil && value.number < *c.Min
+	above := c.Max != nil && value.number > *c.Max
+	switch c.Operator {
+	case IsMissing:
+		return value.isMissing()
+	case IsPresent:
+		return !value.isMissing()
+	case InRange:
+		return value.isNumber && !below && !above
+	case OutOfRange:
+		return value.isNumber && (below || above)
+	case IsCategory:
+		return value.category != "" && slices.Contains(c.Categories, value.category)
+	case IsOther:
+		return value.category != "" && !slices.Contains(c.Categories, value.category)
+	default:
+		return false
+	}
+}

@@ -1,0 +1,197 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package drift finds the features and outputs of a predictive model whose values are unusual.
+//
+// Rows go into a Sample, which is reduced to a Summary. Compare judges one summary against those of earlier days, and
+// returns a Report. See docs/guides/drift.md for the rule.
+package drift
+
+import (
+	"math"
+	"strings"
+)
+
+const (
+	// MaxRows is the number of rows that a Sample holds.
+	MaxRows = 10_000
+	// MaxColumns is the number of features that a Sample holds. It holds maxOutputs outputs besides.
+	MaxColumns = 500
+
+	maxOutputs = 20
+	// maxCategories is the number of distinct strings that are told apart in a column of a Sample.
+	maxCategories = 1000
+	// maxCategoryBytes is the length above which a string counts as text.
+	maxCategoryBytes = 100
+	// maxNameBytes is the length of the longest name of a column.
+	maxNameBytes = 256
+)
+
+// Column identifies a feature or an output.
+type Column struct {
+	Name   string `json:"name"`
+	Output bool   `json:"output,omitempty"`
+}
+
+// Value is a number, a category or missing. The zero value is missing.
+type Value struct {
+	category string
+	number   float64
+	isNumber bool
+}
+
+// Number returns a numeric value. NaN is missing. Infinities are numbers beyond every range.
+func Number(number float64) Value {
+	if math.IsNaN(number) {
+		return Value{}
+	}
+	if number == 0 {
+		return Value{isNumber: true} // Drops the sign of -0.
+	}
+	return Value{number: number, isNumber: true}
+}
+
+// Category returns a categorical value, such as "red" or "true". The empty string is missing.
+func Category(category string) Value {
+	return Value{category: category}
+}
+
+func (v Value) isMissing() bool {
+	return !v.isNumber && v.category == ""
+}
+
+// Cell is the value of one column in one row.
+type Cell struct {
+	Column Column
+	Value  Value
+}
+
+// Sample collects the rows of one period. The zero value is an empty sample. It takes 8 bytes per number and 2 per
+// category, so keep one at a time, and its Summary afterwards. It is not safe for concurrent use.
+type Sample struct {
+	columns []*sampleColumn
+	byName  map[Column]*sampleColumn
+	outputs int
+	// omitted is true if a column did not fit.
+	omitted bool
+	// batches has the index of the request of each row.
+	batches  []uint16
+	requests map[string]uint16
+}
+
+// sampleColumn has one element per row in each slice, up to the last row with a value of that type.
+type sampleColumn struct {
+	Column
+	// numbers has NaN in rows without a number.
+	numbers []float64
+	// codes has 0 in rows without a string, otherCode, or 1 + an index of categories.
+	codes      []uint16
+	categories []string
+	codeOf     map[string]uint16
+}
+
+// otherCode stands for the strings that exceed maxCategories or maxCategoryBytes.
+const otherCode = math.MaxUint16
+
+// Rows returns the number of rows in the sample.
+func (s *Sample) Rows() int {
+	return len(s.batches)
+}
+
+// Add adds a row, or returns false if the sample has MaxRows rows already. The caller chooses the rows, evenly over the
+// period. Rows of one batch must have the same request, because they may not be independent. An empty request marks an
+// independent row. A column without a cell is missing in this row. Add keeps no reference to its arguments.
+func (s *Sample) Add(request string, cells []Cell) bool {
+	row := s.Rows()
+	if row == MaxRows {
+		return false
+	}
+	s.batches = append(s.batches, s.batch(request))
+	for i, cell := range cells {
+		if column := s.column(i, cell.Column); column != nil {
+			column.set(row, cell.Value)
+		}
+	}
+	return true
+}
+
+// batch identifies a request by the index of its first row.
+func (s *Sample) batch(request string) uint16 {
+	if batch, ok := s.requests[request]; ok {
+		return batch
+	}
+	batch := uint16(s.Rows())
+	if request != "" {
+		if s.requests == nil {
+			s.requests = map[string]uint16{}
+		}
+		s.requests[strings.Clone(request)] = batch
+	}
+	return batch
+}
+
+// column finds or adds a column, which is probably at the given position. It returns nil if there is no room.
+func (s *Sample) column(position int, name Column) *sampleColumn {
+	if position < len(s.columns) && s.columns[position].Column == name {
+		return s.columns[position]
+	}
+	if column, ok := s.byName[name]; ok {
+		return column
+	}
+
+	full := len(s.columns)-s.outputs == MaxColumns
+	if name.Output {
+		full = s.outputs == maxOutputs
+	}
+	if full || len(name.Name) > maxNameBytes {
+		s.omitted = true
+		return nil
+	}
+	if name.Output {
+		s.outputs++
+	}
+	if s.byName == nil {
+		s.byName = map[Column]*sampleColumn{}
+	}
+	name.Name = strings.Clone(name.Name)
+	column := &sampleColumn{Column: name}
+	s.byName[name] = column
+	s.columns = append(s.columns, column)
+	return column
+}
+
+// set keeps the first value if a row names a column twice.
+func (c *sampleColumn) set(row int, value Value) {
+	if value.isMissing() || len(c.numbers) > row || len(c.codes) > row {
+		return
+	}
+	if value.isNumber {
+		for len(c.numbers) < row {
+			c.numbers = append(c.numbers, math.NaN())
+		}
+		c.numbers = append(c.numbers, value.number)
+		return
+	}
+	for len(c.codes) < row {
+		c.codes = append(c.codes, 0)
+	}
+	c.codes = append(c.codes, c.code(value.category))
+}
+
+func (c *sampleColumn) code(category string) uint16 {
+	if code, ok := c.codeOf[category]; ok {
+		return code
+	}
+	if len(c.categories) == maxCategories || len(category) > maxCategoryBytes {
+		return otherCode
+	}
+	if c.codeOf == nil {
+		c.codeOf = map[string]uint16{}
+	}
+	category = strings.Clone(category)
+	c.categories = append(c.categories, category)
+	c.codeOf[category] = uint16(len(c.categories))
+	return uint16(len(c.categories))
+}
