@@ -1,0 +1,116 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import "strconv"
+
+// CellKind is the kind of a Cell.
+type CellKind uint8
+
+// The kinds of cells.
+const (
+	// CellMissing is null, NaN, an infinity, an absent field or an empty CSV field.
+	CellMissing CellKind = iota
+	CellNumber
+	CellCategory
+)
+
+// Cell is the value of one feature or output in one row. A boolean is the number 0 or 1. An integer beyond 2^53,
+// which is usually an ID, is a category, so that it keeps its digits.
+type Cell struct {
+	Kind CellKind
+	// Number is finite.
+	Number float64
+	// Category is valid UTF-8.
+	Category string
+}
+
+// String returns the value as it would be written in CSV.
+func (c Cell) String() string {
+	if c.Kind != CellNumber {
+		return c.Category
+	}
+	if size := max(c.Number, -c.Number); size != 0 && (size < 1e-6 || size >= 1e21) {
+		return strconv.FormatFloat(c.Number, 'g', -1, 64)
+	}
+	return strconv.FormatFloat(c.Number, 'f', -1, 64)
+}
+
+// Problem is why a part of an exchange could not be read as rows. It is one of a few phrases without any payload, and
+// reads well after a count and a colon.
+type Problem string
+
+// The problems of a request, of a response, and of given names.
+const (
+	ProblemNone Problem = ""
+	// ProblemLLM is FamilyLLM or FamilyAgent.
+	ProblemLLM Problem = "LLM or agent traffic"
+	// ProblemNoBody is a body that is empty, was omitted, or has not arrived.
+	ProblemNoBody Problem = "no body stored"
+	// ProblemFormat is a body in another format than those of FamilyPredictive.
+	ProblemFormat Problem = "unknown format"
+	// ProblemMalformed is a body that is cut off, has bad syntax, or has other data than its shape says.
+	ProblemMalformed Problem = "malformed body"
+	// ProblemHighRank is a tensor with more than one dimension per row.
+	ProblemHighRank Problem = "image or other tensor of high rank"
+	// ProblemBinary is a file, or a value that is not text.
+	ProblemBinary Problem = "image or other binary value"
+	// ProblemRagged is rows or columns of different lengths.
+	ProblemRagged Problem = "rows or columns of different lengths"
+	// ProblemEmpty is a batch without rows or columns.
+	ProblemEmpty Problem = "empty batch"
+	// ProblemTooLarge is a body beyond MaxColumns or MaxCells, or with a name of more than 1 KiB.
+	ProblemTooLarge Problem = "too many values"
+	// ProblemAmbiguous is one flat list of values, which only a response tells to be one row or one column.
+	ProblemAmbiguous Problem = "one row or one column, and no response to tell"
+
+	// ProblemFailed is the response to a request that failed.
+	ProblemFailed Problem = "failed request"
+	// ProblemRowCount is a response with another number of rows than its request.
+	ProblemRowCount Problem = "response with another number of rows"
+
+	// ProblemNameCount is more or fewer given names than features.
+	ProblemNameCount Problem = "wrong number of feature names"
+	// ProblemNameInvalid is a list of given names in which one is empty, repeated or longer than 1 KiB.
+	ProblemNameInvalid Problem = "empty, repeated or overlong feature name"
+)
+
+// The bounds of a Frame.
+const (
+	MaxColumns = 4096
+	MaxCells   = 1 << 20
+)
+
+// Frame is the features or the outputs of a batch.
+type Frame struct {
+	// Names has one name per column. Names are not empty, and are unique among the features and outputs together.
+	Names []string
+	// Cells is in row-major order.
+	Cells []Cell
+	// Problem is why the frame has no columns. Its values are then unknown, which is not the same as missing.
+	Problem Problem
+}
+
+// Row returns the cells of a row, one per name.
+func (f *Frame) Row(i int) []Cell {
+	return f.Cells[i*len(f.Names) : (i+1)*len(f.Names)]
+}
+
+// Rows is an exchange as a table, with one row per instance.
+//
+// Features without names are feature_0, feature_1 and so on. An output without a name is prediction, and several are
+// prediction_0 and so on. The columns of a named tensor or list are NAME_0 and so on, and the fields of a nested object
+// NAME.FIELD. A repeated name gets the suffix _2, and an output with the name of a feature gets the prefix output_.
+//
+// Records name their fields in any order, and may leave some out, so match the columns of two exchanges by name.
+type Rows struct {
+	// Count is the number of rows. It is 0 exactly if Features has a Problem, and Outputs then has the same.
+	Count int
+	// Outputs has Count rows too, or else a Problem.
+	Features, Outputs Frame
+	// NamesProblem is why the given names were not applied. The features then have their positions as names.
+	NamesProblem Problem
+}
