@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package tablecmd
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,11 +14,7 @@ import (
 	"iter"
 	"net/url"
 	"os"
-	"sync"
 	"time"
-
-	"github.com/schollz/progressbar/v3"
-	"golang.org/x/term"
 
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -76,7 +71,7 @@ func (r *replayRun) execute(ctx context.Context) (*replay.Report, error) {
 }
 
 func (r *replayRun) replayAll(ctx context.Context, models []table.Model) error {
-	progress, stopProgress := r.startProgress(ctx)
+	progress, stopProgress := startProgress(ctx, r.source, r.config.filter, r.config.limit)
 	defer stopProgress()
 
 	// If the replay ends early, that also ends a read that is waiting for the table.
@@ -177,40 +172,4 @@ func replayPageURL(serverURL *url.URL, name string, includeToken bool) string {
 		page.RawQuery = ""
 	}
 	return page.String()
-}
-
-// startProgress shows a progress bar if stderr is a terminal.
-func (r *replayRun) startProgress(ctx context.Context) (bar *progressbar.ProgressBar, stop func()) {
-	const unknownTotal = -1
-
-	isVisible := isTerminal(os.Stderr)
-	// r.stderr would escape the control characters that redraw the bar.
-	bar = progressbar.NewOptions(unknownTotal,
-		progressbar.OptionSetWriter(os.Stderr),
-		progressbar.OptionSetVisibility(isVisible),
-		progressbar.OptionShowCount(),
-		progressbar.OptionShowIts(),
-		progressbar.OptionThrottle(200*time.Millisecond),
-		progressbar.OptionClearOnFinish(),
-	)
-
-	// Counting can take long, so the first request does not wait for it.
-	ctx, cancel := context.WithCancel(ctx)
-	var counting sync.WaitGroup
-	if isVisible {
-		counting.Go(func() {
-			if count, err := r.source.Count(ctx, r.config.filter); err == nil {
-				bar.ChangeMax(min(count.Exchanges, cmp.Or(r.config.limit, count.Exchanges)))
-			}
-		})
-	}
-	return bar, func() {
-		cancel()
-		counting.Wait()
-		_ = bar.Finish()
-	}
-}
-
-func isTerminal(file *os.File) bool {
-	return term.IsTerminal(int(file.Fd()))
 }
