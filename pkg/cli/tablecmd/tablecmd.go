@@ -32,6 +32,7 @@ func NewCommands(backends Backends) []*cobra.Command {
 	return []*cobra.Command{
 		newTableCommand(backends),
 		newFindCommand(backends),
+		newExportCommand(backends),
 		newReplayCommand(backends),
 		newEraseCommand(),
 		newVerifyCommand(backends),

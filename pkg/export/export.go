@@ -1,0 +1,74 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package export converts the exchanges of an inference table to the formats that other tools read.
+package export
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Exporter exports the exchanges that match a filter. It has one method for each format.
+type Exporter struct {
+	Querier table.Querier
+	Filter  table.Filter
+	// Progress is called once for each exchange that has been read. It may be nil.
+	Progress func()
+}
+
+// Summary says what an export has written, and what it has left out.
+type Summary struct {
+	// Records is the number of rows or conversations in the output.
+	Records int
+	// Exchanges is the number of exchanges that they come from.
+	Exchanges int
+	// Skipped counts the matching exchanges that are not in the output, by reason. A reason contains no payload.
+	Skipped map[string]int
+	// Notes are sentences about the output that the user should read. They can contain the names of features.
+	Notes []string
+	// Unreadable lists the files of the table that could not be read, each once.
+	Unreadable []*table.UnreadableError
+}
+
+func (s *Summary) skip(reason string, exchanges int) {
+	if s.Skipped == nil {
+		s.Skipped = make(map[string]int)
+	}
+	s.Skipped[reason] += exchanges
+}
+
+func (s *Summary) addUnreadable(files ...*table.UnreadableError) {
+	for _, file := range files {
+		isListed := slices.ContainsFunc(s.Unreadable, func(listed *table.UnreadableError) bool {
+			return listed.File == file.File
+		})
+		if !isListed {
+			s.Unreadable = append(s.Unreadable, file)
+		}
+	}
+}
+
+// read yields the result of a query, reports the progress, and adds unreadable files to the summary. Any error that it
+// yields is the last element.
+func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		for x, err := range e.Querier.Select(ctx, query) {
+			if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+				summary.addUnreadable(unreadable)
+				continue
+			}
+			if err == nil && e.Progress != nil {
+				e.Progress()
+			}
+			if !yield(x, err) || err != nil {
+				return
+			}
+		}
+	}
+}
