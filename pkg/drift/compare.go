@@ -5,18 +5,118 @@ SPDX-License-Identifier: Apache-2.0
 
 package drift
 
+import (
+	"fmt"
+	"slices"
+)
+
 const (
 	// HistoryDays is the number of preceding days that a day is compared with.
 	HistoryDays = 28
 	// MinDays is the number of days that it takes to know the ordinary variation.
 	MinDays = 7
+
+	// minDayRows is the number of rows that a day needs to tell anything about the ordinary variation.
+	minDayRows = 30
+	// maxFindings leaves room for every column to be renamed once.
+	maxFindings = 2 * (MaxColumns + maxOutputs)
 )
 
-// Compare judges the current period against the reference: one summary for each preceding day, oldest first, or a single
-// one for a file or another window. Summaries without rows are ignored.
+// Compare judges the current period against the reference: one summary for each preceding day, or a single one for a
+// file or another window. Summaries without rows are ignored.
 //
 // Compare like with like. If the current period is a part of a day, such as midnight to 09:00, each day of the reference
 // must be sampled from the same hours. Otherwise a daily pattern looks like drift.
 func Compare(current *Summary, reference []*Summary) *Report {
-	return &Report{Verdict: TooFewRows, Rows: current.rows, ReferencePeriods: len(reference)}
+	reference = slices.DeleteFunc(slices.Clone(reference), func(s *Summary) bool { return s.rows == 0 })
+	report := &Report{Rows: current.rows, ReferencePeriods: len(reference), Findings: []Finding{}}
+	days := 0
+	for _, summary := range reference {
+		report.ReferenceRows += summary.rows
+		if summary.rows >= minDayRows {
+			days++
+		}
+	}
+	report.VariationKnown = days >= MinDays
+
+	var columns []Column
+	if current.rows > 0 {
+		columns, report.ColumnsOmitted = allColumns(append([]*Summary{current}, reference...))
+	}
+	for _, column := range columns {
+		c := comparison{current: current.distribution(column), columns: len(columns)}
+		for _, summary := range reference {
+			if d := summary.distribution(column); d != nil {
+				c.reference = append(c.reference, d)
+			}
+		}
+		isOmitted := c.current == nil || (len(c.reference) == 0 && len(reference) > 0)
+		if isOmitted {
+			continue
+		}
+		finding := c.judge()
+		finding.Column = column
+		report.Findings = append(report.Findings, finding)
+	}
+	report.conclude()
+	return report
+}
+
+// allColumns returns the features and then the outputs, and whether any were omitted.
+func allColumns(summaries []*Summary) (columns []Column, omitted bool) {
+	var outputs []Column
+	seen := map[Column]bool{}
+	for _, summary := range summaries {
+		omitted = omitted || summary.omitted
+		for _, column := range summary.columns {
+			switch {
+			case seen[column]:
+				continue
+			case len(seen) == maxFindings:
+				omitted = true
+				continue
+			case column.Output:
+				outputs = append(outputs, column)
+			default:
+				columns = append(columns, column)
+			}
+			seen[column] = true
+		}
+	}
+	return append(columns, outputs...), omitted
+}
+
+// conclude sets the verdict and the notes.
+func (r *Report) conclude() {
+	verdicts := map[Verdict]int{}
+	for _, finding := range r.Findings {
+		verdicts[finding.Verdict]++
+	}
+	switch {
+	case verdicts[Drifted] > 0:
+		r.Verdict = Drifted
+	case verdicts[TooFewRows] > 0 || len(r.Findings) == 0:
+		r.Verdict = TooFewRows
+	default:
+		r.Verdict = Usual
+	}
+
+	switch {
+	case r.Rows == 0:
+		r.Notes = append(r.Notes, "There are no rows to compare.")
+	case r.ReferenceRows == 0:
+		r.Notes = append(r.Notes, "There are no reference rows to compare with.")
+	case !r.VariationKnown:
+		r.Notes = append(r.Notes, fmt.Sprintf(
+			"Ordinary variation is unknown without %d days of history, so an ordinary change may count as drift.", MinDays))
+	}
+	if verdicts[TooFewRows] > 0 && r.ReferenceRows > 0 {
+		r.Notes = append(r.Notes, fmt.Sprintf("There are too few rows to tell for %d of %d features and outputs.",
+			verdicts[TooFewRows], len(r.Findings)))
+	}
+	if r.ColumnsOmitted {
+		r.Notes = append(r.Notes, fmt.Sprintf(
+			"Some columns were not compared. The limits are %d features, %d outputs and names of %d bytes.",
+			MaxColumns, maxOutputs, maxNameBytes))
+	}
 }

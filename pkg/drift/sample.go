@@ -21,8 +21,9 @@ const (
 	MaxColumns = 500
 
 	maxOutputs = 20
-	// maxCategories is the number of distinct strings that are told apart in a column of a Sample.
-	maxCategories = 1000
+	// Each column of a Sample tells ownCategories distinct strings apart, and all columns share room for more.
+	ownCategories    = 100
+	sharedCategories = 50_000
 	// maxCategoryBytes is the length above which a string counts as text.
 	maxCategoryBytes = 100
 	// maxNameBytes is the length of the longest name of a column.
@@ -74,6 +75,8 @@ type Sample struct {
 	columns []*sampleColumn
 	byName  map[Column]*sampleColumn
 	outputs int
+	// shared is the used part of sharedCategories.
+	shared int
 	// omitted is true if a column did not fit.
 	omitted bool
 	// batches has the index of the request of each row.
@@ -92,7 +95,7 @@ type sampleColumn struct {
 	codeOf     map[string]uint16
 }
 
-// otherCode stands for the strings that exceed maxCategories or maxCategoryBytes.
+// otherCode stands for the strings that are too long or too many.
 const otherCode = math.MaxUint16
 
 // Rows returns the number of rows in the sample.
@@ -111,7 +114,7 @@ func (s *Sample) Add(request string, cells []Cell) bool {
 	s.batches = append(s.batches, s.batch(request))
 	for i, cell := range cells {
 		if column := s.column(i, cell.Column); column != nil {
-			column.set(row, cell.Value)
+			s.set(column, row, cell.Value)
 		}
 	}
 	return true
@@ -163,7 +166,7 @@ func (s *Sample) column(position int, name Column) *sampleColumn {
 }
 
 // set keeps the first value if a row names a column twice.
-func (c *sampleColumn) set(row int, value Value) {
+func (s *Sample) set(c *sampleColumn, row int, value Value) {
 	if value.isMissing() || len(c.numbers) > row || len(c.codes) > row {
 		return
 	}
@@ -177,15 +180,19 @@ func (c *sampleColumn) set(row int, value Value) {
 	for len(c.codes) < row {
 		c.codes = append(c.codes, 0)
 	}
-	c.codes = append(c.codes, c.code(value.category))
+	c.codes = append(c.codes, s.code(c, value.category))
 }
 
-func (c *sampleColumn) code(category string) uint16 {
+func (s *Sample) code(c *sampleColumn, category string) uint16 {
 	if code, ok := c.codeOf[category]; ok {
 		return code
 	}
-	if len(c.categories) == maxCategories || len(category) > maxCategoryBytes {
+	needsShared := len(c.categories) >= ownCategories
+	if len(category) > maxCategoryBytes || (needsShared && s.shared == sharedCategories) {
 		return otherCode
+	}
+	if needsShared {
+		s.shared++
 	}
 	if c.codeOf == nil {
 		c.codeOf = map[string]uint16{}

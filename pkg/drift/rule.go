@@ -1,0 +1,298 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"maps"
+	"math"
+	"slices"
+)
+
+const (
+	// minChange is the smallest change of a share that counts as drift.
+	minChange = 0.05
+	// falseAlarmRate bounds how often sampling noise alone makes a measure drift in any column.
+	falseAlarmRate = 0.01
+	// variationFactor is how many times the change must exceed that of the most unusual day of the history.
+	variationFactor = 1.5
+	// incidentFactor is how many times a day must exceed the weekly variation to be left out of the history.
+	incidentFactor = 3
+	// grossChange is the change of a share that must stand out from the noise for the verdict Usual.
+	grossChange = 0.3
+)
+
+// comparison judges one column.
+type comparison struct {
+	current   *distribution
+	reference pool
+	// columns is the number of columns that are judged, each of which is a chance for a false alarm.
+	columns int
+	// quantiles are those of the reference.
+	quantiles []float64
+}
+
+// measure is one way in which a period can differ from others: the largest change in the share of some conditions.
+type measure struct {
+	reason Reason
+	// conditions apply to every period.
+	conditions []Condition
+	// ownConditions, if set, replaces conditions by those of the period. Only an increase counts for them.
+	ownConditions func(*distribution) []Condition
+}
+
+// base returns the number of rows that shares refer to. Missing values do not affect the other measures.
+func (m measure) base(d *distribution) int {
+	if m.reason == ReasonMissing {
+		return d.rows
+	}
+	return d.present()
+}
+
+// change is a difference in the share of a condition. The condition is the one that became more common.
+type change struct {
+	size      float64
+	condition Condition
+}
+
+func (c *comparison) judge() Finding {
+	if len(c.reference) == 0 {
+		return Finding{Verdict: TooFewRows, Sentence: "nothing to compare with", Histogram: c.histogram()}
+	}
+	c.quantiles = c.reference.quantiles()
+	c.dropIncidents()
+
+	finding := Finding{Verdict: Usual, Sentence: "as usual", Histogram: c.histogram()}
+	isVolatile := false
+	for _, m := range c.measures() {
+		largest := m.largestChange(c.current, c.reference)
+		ordinary := variationFactor * slices.Max(append(m.dailyChanges(c.reference), 0))
+		if largest.size > max(minChange, c.noise(m), ordinary) {
+			finding.Verdict = Drifted
+			finding.Condition = &largest.condition
+			finding.Reason, finding.Sentence = c.describe(m.reason, largest)
+			return finding
+		}
+		isVolatile = isVolatile || ordinary > 0.5
+	}
+
+	missing := Condition{Operator: IsMissing}
+	fewRows := c.noise(measure{reason: ReasonMissing}) > grossChange
+	fewValues := c.noise(measure{reason: ReasonShifted}) > grossChange
+	switch {
+	case !fewRows && c.isSequence():
+		finding.Sentence = "looks like a counter or a timestamp, so its growth is ignored"
+	case !fewRows && fewValues && max(c.reference.share(missing), c.currentShare(missing)) > 0.5:
+		finding.Sentence = c.shares("missing", missing) + "; too few values to compare"
+	case fewRows || fewValues:
+		finding.Verdict = TooFewRows
+		finding.Sentence = "too few rows to tell"
+		if c.current.batchSize > 1.5 && min(c.current.rows, c.reference.sum(allRows)) >= 200 {
+			finding.Sentence = "too few requests to tell, because the rows of a request are alike"
+		}
+	case isVolatile:
+		finding.Sentence = "within its usual variation, which is wide"
+	case c.current.numbers == 0 && len(c.current.categories) == 0:
+		finding.Sentence = "looks like text or IDs, whose content is not compared"
+	}
+	return finding
+}
+
+// measures returns the measures in the order in which they explain a change best.
+func (c *comparison) measures() []measure {
+	measures := []measure{
+		{reason: ReasonMissing, conditions: []Condition{{Operator: IsMissing}}},
+		{reason: ReasonType, conditions: []Condition{{Operator: InRange}}},
+		{reason: ReasonStuck, ownConditions: commonValues},
+	}
+	shift := measure{reason: ReasonShifted}
+	if c.quantiles != nil && !c.isSequence() {
+		// The extremes are left out, so that one outlier does not widen the range.
+		low, high := c.quantiles[1], c.quantiles[99]
+		outside := Condition{Operator: OutOfRange, Min: finite(low - (high - low)), Max: finite(high + (high - low))}
+		measures = append(measures, measure{
+			reason:        ReasonOutOfRange,
+			ownConditions: func(*distribution) []Condition { return []Condition{outside} },
+		})
+		for i := 2; i < 100; i += 3 {
+			cut := c.quantiles[i]
+			isRepeated := i > 2 && cut == c.quantiles[i-3]
+			if isRepeated {
+				continue
+			}
+			shift.conditions = append(shift.conditions, Condition{Operator: OutOfRange, Max: &cut})
+			if i == 2 || cut == c.quantiles[i+1] {
+				shift.conditions = append(shift.conditions, Condition{Operator: OutOfRange, Min: &cut})
+			}
+		}
+	}
+	for _, category := range commonCategories(c.reference, 20) {
+		shift.conditions = append(shift.conditions, Condition{Operator: IsCategory, Categories: []string{category}})
+	}
+	return append(measures, shift)
+}
+
+// commonValues returns a condition for each value that is common enough to have grown by minChange.
+func commonValues(d *distribution) []Condition {
+	var conditions []Condition
+	least := int(minChange * float64(d.present()))
+	for i, number := range d.points {
+		if d.countBefore(i+1)-d.countBefore(i) > least {
+			conditions = append(conditions, equalTo(number))
+		}
+	}
+	for _, category := range slices.Sorted(maps.Keys(d.categories)) {
+		if d.categories[category] > least {
+			conditions = append(conditions, Condition{Operator: IsCategory, Categories: []string{category}})
+		}
+	}
+	return conditions
+}
+
+func equalTo(number float64) Condition {
+	condition := Condition{Operator: InRange}
+	if !math.IsInf(number, -1) {
+		condition.Min = finite(number)
+	}
+	if !math.IsInf(number, 1) {
+		condition.Max = finite(number)
+	}
+	return condition
+}
+
+// finite clamps a bound, because JSON has no infinity.
+func finite(number float64) *float64 {
+	number = max(-math.MaxFloat64, min(number, math.MaxFloat64))
+	return &number
+}
+
+func (m measure) largestChange(d *distribution, others pool) change {
+	var largest change
+	base, otherBase := float64(m.base(d)), float64(others.sum(m.base))
+	if base == 0 || otherBase == 0 {
+		return largest
+	}
+	conditions := m.conditions
+	if m.ownConditions != nil {
+		conditions = m.ownConditions(d)
+	}
+	for _, condition := range conditions {
+		size := float64(d.count(condition))/base - float64(others.count(condition))/otherBase
+		if size < 0 && m.ownConditions == nil {
+			size, condition = -size, opposite(condition)
+		}
+		if size > largest.size {
+			largest = change{size, condition}
+		}
+	}
+	return largest
+}
+
+// opposite returns the condition that becomes more common when one of a measure's conditions becomes rarer.
+func opposite(c Condition) Condition {
+	switch c.Operator {
+	case IsMissing:
+		c.Operator = IsPresent
+	case OutOfRange:
+		c.Operator = InRange
+	default:
+		c.Operator = IsOther
+	}
+	return c
+}
+
+// dailyChanges returns how much each day differs from the others, or nil if there are too few days.
+func (m measure) dailyChanges(days pool) []float64 {
+	changes := make([]float64, len(days))
+	others := make(pool, 0, len(days))
+	usable := 0
+	for i, day := range days {
+		if day.rows < minDayRows {
+			continue
+		}
+		usable++
+		if m.base(day) >= minDayRows {
+			others = append(append(others[:0], days[:i]...), days[i+1:]...)
+			changes[i] = m.largestChange(day, others).size
+		}
+	}
+	if usable < MinDays {
+		return nil
+	}
+	return changes
+}
+
+// dropIncidents removes days from the reference that stand far out. Otherwise one broken day would make the same fault
+// look ordinary for four weeks. What happens once a week is not an incident, so at most three days of 28 are removed.
+func (c *comparison) dropIncidents() {
+	weeks := c.reference.sum(func(d *distribution) int { return min(1, d.rows/minDayRows) }) / 7
+	if weeks < 2 {
+		return
+	}
+	excess := make([]float64, len(c.reference))
+	for _, m := range c.measures() {
+		changes := m.dailyChanges(c.reference)
+		weekly := slices.Sorted(slices.Values(changes))[len(changes)-weeks]
+		for i, size := range changes {
+			excess[i] = max(excess[i], size/(incidentFactor*max(weekly, minChange)))
+		}
+	}
+	limit := max(1, slices.Sorted(slices.Values(excess))[len(excess)-weeks])
+	var kept pool
+	for i, day := range c.reference {
+		if excess[i] <= limit {
+			kept = append(kept, day)
+		}
+	}
+	if len(kept) < len(c.reference) {
+		c.reference = kept
+		c.quantiles = kept.quantiles()
+	}
+}
+
+// noise returns the change that sampling alone rarely exceeds, by the Dvoretzky-Kiefer-Wolfowitz inequality. Rows of a
+// request count for less the more alike they are (Kish's design effect). It is infinite without rows.
+func (c *comparison) noise(m measure) float64 {
+	// The reference is preferred, because a fault in some requests also makes their rows alike.
+	batched := slices.DeleteFunc(slices.Clone(c.reference), func(d *distribution) bool { return !d.batched })
+	if len(batched) == 0 {
+		batched = pool{c.current}
+	}
+	correlation := 0.0
+	for _, d := range batched {
+		if m.reason == ReasonMissing {
+			correlation += d.missingCorrelation / float64(len(batched))
+		} else {
+			correlation += d.valueCorrelation / float64(len(batched))
+		}
+	}
+	effectiveRows := func(d *distribution) float64 {
+		return float64(m.base(d)) / (1 + max(0, d.batchSize-1)*correlation)
+	}
+	referenceRows := 0.0
+	for _, d := range c.reference {
+		referenceRows += effectiveRows(d)
+	}
+	return math.Sqrt(math.Log(2*float64(c.columns)/falseAlarmRate) / 2 * (1/effectiveRows(c.current) + 1/referenceRows))
+}
+
+// isSequence reports whether the column is a counter or a Unix time, which grows by its nature.
+func (c *comparison) isSequence() bool {
+	points := c.current.points
+	if c.quantiles == nil || len(points) < 2 {
+		return false
+	}
+	low, high := points[0], points[len(points)-1]
+	usualLow, usualHigh := c.quantiles[0], c.quantiles[100]
+	for _, perSecond := range []float64{1, 1e3, 1e6, 1e9} {
+		isTime := usualLow >= 1e9*perSecond && high < 4e9*perSecond // From 2001 to 2096.
+		if isTime && low >= c.quantiles[50] {
+			return true
+		}
+	}
+	isSerial := c.current.serial && !slices.ContainsFunc(c.reference, func(d *distribution) bool { return !d.serial })
+	// A change of unit also moves all values, but it widens their range.
+	return isSerial && low > usualHigh && high-low < 10*(usualHigh-usualLow)
+}

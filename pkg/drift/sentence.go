@@ -1,0 +1,141 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+)
+
+// describe puts a change into words. It refines the reason of the measure that found it.
+func (c *comparison) describe(reason Reason, largest change) (Reason, string) {
+	condition := largest.condition
+	switch reason {
+	case ReasonMissing:
+		if c.reference.count(Condition{Operator: IsPresent}) == 0 {
+			return reason, c.shares("new: present", condition)
+		}
+		return reason, c.shares(string(condition.Operator), condition)
+	case ReasonType:
+		if condition.Operator == InRange {
+			return reason, c.shares("a number", condition)
+		}
+		return reason, c.shares("a string", condition)
+	case ReasonStuck:
+		if c.isStuck(condition) {
+			return reason, c.shares("stuck at "+formatValue(condition), condition)
+		}
+		return ReasonShifted, c.shares("equal to "+formatValue(condition), condition)
+	case ReasonOutOfRange:
+		usual := formatApart(c.quantiles[1], c.quantiles[99])
+		if usual[0] == usual[1] {
+			return reason, c.shares("different from "+usual[0], condition)
+		}
+		return reason, c.shares(fmt.Sprintf("far outside the usual %s to %s", usual[0], usual[1]), condition)
+	default:
+		return reason, c.describeShift(largest)
+	}
+}
+
+// isStuck tells a value that took over from one that merely became more common, such as one side of a boolean.
+func (c *comparison) isStuck(value Condition) bool {
+	share := c.currentShare(value)
+	if share >= 0.95*c.currentShare(Condition{Operator: IsPresent}) {
+		return true
+	}
+	for _, common := range commonValues(c.reference[len(c.reference)-1]) {
+		if share < 1.5*c.reference.share(common) {
+			return false
+		}
+	}
+	return share > 3*c.reference.share(value)
+}
+
+func (c *comparison) describeShift(largest change) string {
+	condition := largest.condition
+	switch condition.Operator {
+	case IsCategory:
+		return c.shares("equal to "+formatValue(condition), condition)
+	case IsOther:
+		return c.shares("other than "+formatValue(condition), condition)
+	}
+
+	// The median says little if it is the spread or a tail that changed.
+	median := c.quantiles[50]
+	atMedian := measure{conditions: []Condition{{Operator: OutOfRange, Max: &median}}}
+	quantiles := pool{c.current}.quantiles()
+	if quantiles != nil && quantiles[50] != median && atMedian.largestChange(c.current, c.reference).size > largest.size/2 {
+		medians := formatApart(quantiles[50], median)
+		return fmt.Sprintf("shifted: median %s, usually %s", medians[0], medians[1])
+	}
+
+	var side string
+	bound := condition.Max
+	switch {
+	case condition.Operator == OutOfRange && bound != nil:
+		side = "above"
+	case condition.Operator == OutOfRange:
+		side, bound = "below", condition.Min
+	case bound != nil:
+		side = "at most"
+	default:
+		side, bound = "at least", condition.Min
+	}
+	return c.shares("shifted: "+side+" "+formatApart(*bound, median)[0], condition)
+}
+
+func (c *comparison) currentShare(condition Condition) float64 {
+	return pool{c.current}.share(condition)
+}
+
+func (c *comparison) shares(what string, condition Condition) string {
+	return fmt.Sprintf("%s in %s of rows, usually %s",
+		what, formatShare(c.currentShare(condition)), formatShare(c.reference.share(condition)))
+}
+
+// formatShare keeps 0 % and 100 % for none and all.
+func formatShare(share float64) string {
+	switch {
+	case share > 0 && share < 0.01:
+		return "under 1 %"
+	case share > 0.99 && share < 1:
+		return "over 99 %"
+	default:
+		return fmt.Sprintf("%.0f %%", 100*share)
+	}
+}
+
+// formatValue formats the one value that a condition names.
+func formatValue(c Condition) string {
+	switch {
+	case len(c.Categories) > 0:
+		return strconv.Quote(c.Categories[0])
+	case c.Max == nil:
+		return "infinity"
+	case c.Min == nil:
+		return "-infinity"
+	default:
+		return formatNumber(*c.Min, 6)
+	}
+}
+
+// formatApart formats two numbers with two significant digits, or as many as it takes to show their difference.
+func formatApart(a, b float64) [2]string {
+	digits := 2
+	for digits < 17 && a != b && math.Abs(a-b) < max(math.Abs(a), math.Abs(b))*math.Pow10(1-digits) {
+		digits++
+	}
+	return [2]string{formatNumber(a, digits), formatNumber(b, digits)}
+}
+
+// formatNumber rounds to significant digits, but keeps all digits before the decimal point.
+func formatNumber(number float64, digits int) string {
+	if size := math.Abs(number); size >= math.Pow10(digits-1) && size < 1e15 {
+		return strconv.FormatFloat(number, 'f', 0, 64)
+	}
+	return strconv.FormatFloat(number, 'g', digits, 64)
+}
