@@ -58,7 +58,13 @@ written.`,
 }
 
 func (o *exportOptions) formats() map[string]exportFormat {
-	return map[string]exportFormat{}
+	return map[string]exportFormat{
+		"chats": {noun: "conversation", write: writeChats},
+	}
+}
+
+func writeChats(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
+	return exporter.WriteChats(ctx, out)
 }
 
 func (o *exportOptions) run(command *cobra.Command, args []string, backends Backends) error {

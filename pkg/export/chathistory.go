@@ -1,0 +1,192 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"container/list"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxChatDigests is the number of recent digests that are remembered at least. A turn takes about two.
+	maxChatDigests = 400_000
+	// maxTailBytes bounds the dialogues that wait for their previous responses.
+	maxTailBytes = 64 << 20
+)
+
+// historyDigest identifies the messages of a request and its tools, within their conversation.
+type historyDigest struct {
+	// whole covers all messages after the system prompt, and each of answers those up to one of the assistant.
+	whole   table.Digest
+	answers []table.Digest
+	// instructions covers the system prompt.
+	instructions table.Digest
+}
+
+func digestHistory(d *dialogue) historyDigest {
+	instructions, messages := d.splitInstructions()
+	// Another set of tools is another agent, whose line must not be the only one with the calls of its predecessor.
+	parts := []string{string(d.scope[:])}
+	for _, tool := range d.Tools {
+		parts = append(parts, tool.Name)
+	}
+	slices.Sort(parts[1:])
+
+	h := historyDigest{whole: table.NewDigest(parts...), instructions: table.NewDigest(instructions)}
+	for _, message := range messages {
+		h.whole = h.next(message)
+		if message.Role == payload.RoleAssistant {
+			h.answers = append(h.answers, h.whole)
+		}
+	}
+	return h
+}
+
+// next returns the digest of the history with one more message. It ignores what clients change when they resend an
+// answer: reasoning, white space, the IDs of calls, and the encoding of arguments.
+func (h *historyDigest) next(message payload.ChatMessage) table.Digest {
+	content := message.Content
+	if message.Role == payload.RoleAssistant {
+		if _, answer, hasThoughts := strings.Cut(content, "</think>"); hasThoughts {
+			content = answer
+		}
+		content = strings.Join(strings.Fields(content), "")
+	}
+	parts := []string{string(h.whole[:]), message.Role, content}
+	for _, call := range message.Calls {
+		parts = append(parts, call.Name, normalizeArguments(call.Arguments))
+	}
+	return table.NewDigest(parts...)
+}
+
+func (h *historyDigest) withInstructions(digest table.Digest) table.Digest {
+	return table.NewDigest(string(digest[:]), string(h.instructions[:]))
+}
+
+func normalizeArguments(arguments string) string {
+	var value any
+	if json.Unmarshal([]byte(arguments), &value) != nil {
+		return arguments
+	}
+	normal, err := json.Marshal(value)
+	if err != nil {
+		return arguments
+	}
+	return string(normal)
+}
+
+// digestSet remembers at least the last limit digests, and at most twice as many.
+type digestSet struct {
+	limit        int
+	recent, past map[table.Digest]struct{}
+}
+
+func (s *digestSet) add(digest table.Digest) {
+	if s.recent == nil || len(s.recent) >= s.limit {
+		s.past, s.recent = s.recent, make(map[table.Digest]struct{})
+	}
+	s.recent[digest] = struct{}{}
+}
+
+func (s *digestSet) has(digest table.Digest) bool {
+	_, isRecent := s.recent[digest]
+	_, isPast := s.past[digest]
+	return isRecent || isPast
+}
+
+// remove reports whether the set had the digest.
+func (s *digestSet) remove(digest table.Digest) bool {
+	had := s.has(digest)
+	delete(s.recent, digest)
+	delete(s.past, digest)
+	return had
+}
+
+// responseKey includes the conversation, and so the tenant, because a client can name any response.
+type responseKey struct {
+	scope table.Digest
+	id    string
+}
+
+// tailQueue holds the dialogues that wait for their previous responses. The zero value is ready.
+type tailQueue struct {
+	// order has a *dialogue in each element, the longest waiting first. So has each slice of waiting.
+	order   list.List
+	waiting map[responseKey][]*list.Element
+	bytes   int
+}
+
+// put adds a dialogue, and returns those that no longer fit.
+func (q *tailQueue) put(d *dialogue) (evicted []*dialogue) {
+	if q.waiting == nil {
+		q.waiting = make(map[responseKey][]*list.Element)
+	}
+	key := d.previous()
+	q.waiting[key] = append(q.waiting[key], q.order.PushBack(d))
+	q.bytes += d.sizeBytes()
+	for q.bytes > maxTailBytes {
+		evicted = append(evicted, q.takeOldest()...)
+	}
+	return evicted
+}
+
+// take removes and returns the dialogues that wait for a response.
+func (q *tailQueue) take(key responseKey) []*dialogue {
+	var taken []*dialogue
+	for _, element := range q.waiting[key] {
+		d := q.order.Remove(element).(*dialogue)
+		q.bytes -= d.sizeBytes()
+		taken = append(taken, d)
+	}
+	delete(q.waiting, key)
+	return taken
+}
+
+func (q *tailQueue) takeOldest() []*dialogue {
+	return q.take(q.order.Front().Value.(*dialogue).previous())
+}
+
+func (q *tailQueue) drain() []*dialogue {
+	var all []*dialogue
+	for q.order.Len() > 0 {
+		all = append(all, q.takeOldest()...)
+	}
+	return all
+}
+
+func (d *dialogue) previous() responseKey {
+	return responseKey{scope: d.scope, id: d.PreviousResponseID}
+}
+
+func (d *dialogue) sizeBytes() int {
+	const (
+		dialogueBytes = 1 << 10
+		itemBytes     = 128
+	)
+
+	size := dialogueBytes + len(d.Instructions) + len(d.PreviousResponseID)
+	addMessage := func(message payload.ChatMessage) {
+		size += itemBytes + len(message.Content) + len(message.Reasoning) + len(message.Name) + len(message.CallID)
+		for _, call := range message.Calls {
+			size += itemBytes + len(call.ID) + len(call.Name) + len(call.Arguments)
+		}
+	}
+	for _, message := range d.Messages {
+		addMessage(message)
+	}
+	for _, answer := range d.answers {
+		addMessage(answer.ChatMessage)
+	}
+	for _, tool := range d.Tools {
+		size += itemBytes + len(tool.Name) + len(tool.Description) + len(tool.Schema)
+	}
+	return size
+}

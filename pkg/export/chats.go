@@ -1,0 +1,203 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// The reasons to skip an exchange, besides those of [payload.ChatProblem].
+const (
+	reasonNoChat         = "not a chat"
+	reasonChatFailed     = "failed"
+	reasonChatNotStored  = "body not stored"
+	reasonChatRedacted   = "redacted message"
+	reasonChatDuplicate  = "duplicate"
+	reasonMissingHistory = "previous response not available"
+	reasonLongHistory    = "previous response too far back"
+)
+
+// WriteChats writes a line of JSON for each conversation, the one that ended last first. A line is a request with its
+// history and its answer, so it is always something that a model has read and written. An exchange has no line of its
+// own if a later line begins with it. Memory does not grow with the number of conversations.
+func (e *Exporter) WriteChats(ctx context.Context, out io.Writer) (*Summary, error) {
+	buffered := bufio.NewWriter(out)
+	w := newChatWriter(buffered)
+	for x, err := range e.read(ctx, table.Query{Filter: e.Filter}, w.summary) {
+		if err != nil {
+			return nil, err
+		}
+		if err := w.add(x); err != nil {
+			return nil, fmt.Errorf("write conversation: %w", err)
+		}
+	}
+	w.finish()
+	if err := buffered.Flush(); err != nil {
+		return nil, fmt.Errorf("write conversation: %w", err)
+	}
+	return w.summary, nil
+}
+
+// chatWriter takes exchanges newest first. In that order, the first exchange of a conversation has all of it, and only
+// digests are needed to recognise the earlier turns. A transcript.Builder is not used, because it shows the parts of
+// several requests together, and needs the bodies of every conversation that may still go on.
+type chatWriter struct {
+	out     io.Writer
+	summary *Summary
+	// seen has the digests of the answers in the output.
+	seen  digestSet
+	tails tailQueue
+	// omittedChoices counts the skipped choices of the exchanges that have another choice in the output.
+	omittedChoices int
+}
+
+// dialogue is a request with its answers.
+type dialogue struct {
+	// source is the last exchange, and scope its conversation.
+	source chatSource
+	scope  table.Digest
+	payload.Chat
+	answers []payload.ChatAnswer
+	// exchanges is the number of exchanges that share the fate of the dialogue in the summary.
+	exchanges int
+}
+
+func newChatWriter(out io.Writer) *chatWriter {
+	return &chatWriter{out: out, summary: &Summary{}, seen: digestSet{limit: maxChatDigests}}
+}
+
+func (w *chatWriter) add(x *table.Exchange) error {
+	d, reason := readDialogue(x)
+	tails := w.tails.take(responseKey{scope: d.scope, id: x.ResponseID})
+	if reason != "" {
+		w.summary.skip(reason, 1)
+		w.skipAll(tails, reasonMissingHistory)
+		return nil
+	}
+	if len(tails) == 0 || len(d.answers) > 1 {
+		w.skipAll(tails, reasonMissingHistory)
+		return w.advance(d)
+	}
+
+	tails[0].exchanges++
+	for _, tail := range tails {
+		// The instructions and tools of an earlier response do not carry over.
+		tail.Messages = slices.Concat(d.Messages, []payload.ChatMessage{d.answers[0].ChatMessage}, tail.Messages)
+		tail.PreviousResponseID = d.PreviousResponseID
+		if err := w.advance(tail); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readDialogue returns a dialogue with at least one answer, or a reason to skip the exchange. The scope is always set.
+func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
+	d = &dialogue{source: newChatSource(x), scope: table.NewDigest(x.Namespace, x.ConversationID), exchanges: 1}
+	decoder, request, response := x.Decoder(), x.RequestBody(), x.ResponseBody()
+	isUnknown := x.Path == "" && len(request.Data) == 0
+	switch {
+	case !isUnknown && !decoder.IsChat(response):
+		return d, reasonNoChat
+	case x.HasFailed():
+		return d, reasonChatFailed
+	case len(request.Data) == 0 || len(response.Data) == 0:
+		return d, reasonChatNotStored
+	}
+
+	var problem payload.ChatProblem
+	if d.Chat, problem = decoder.DecodeChat(request); problem != payload.ChatOK {
+		return d, string(problem)
+	}
+	d.answers = decoder.DecodeAnswers(response)
+	hasMessage := func(answer payload.ChatAnswer) bool { return answer.Role != "" }
+	if !slices.ContainsFunc(d.answers, hasMessage) {
+		return d, string(d.answers[0].Problem)
+	}
+	if x.Redacted && d.hasRedactedMessage() {
+		return d, reasonChatRedacted
+	}
+	return d, ""
+}
+
+func (d *dialogue) hasRedactedMessage() bool {
+	return d.Instructions == table.RedactedValue ||
+		slices.ContainsFunc(d.Messages, func(m payload.ChatMessage) bool { return m.Content == table.RedactedValue }) ||
+		slices.ContainsFunc(d.answers, func(a payload.ChatAnswer) bool { return a.Content == table.RedactedValue })
+}
+
+// advance writes a dialogue, or lets it wait for its previous response.
+func (w *chatWriter) advance(d *dialogue) error {
+	if d.PreviousResponseID == "" {
+		return w.write(d)
+	}
+	isUsable := func(answer payload.ChatAnswer) bool { return answer.Problem == payload.ChatOK }
+	if !slices.ContainsFunc(d.answers, isUsable) {
+		// It must not take its earlier turns with it.
+		w.summary.skip(string(d.answers[0].Problem), d.exchanges)
+		return nil
+	}
+	w.skipAll(w.tails.put(d), reasonLongHistory)
+	return nil
+}
+
+// write writes a line for each finished answer that no line has yet.
+func (w *chatWriter) write(d *dialogue) error {
+	history := digestHistory(d)
+	var reasons []string
+	for _, answer := range d.answers {
+		digest := history.next(answer.ChatMessage)
+		exact := history.withInstructions(digest)
+		switch {
+		case w.seen.has(exact):
+			reasons = append(reasons, reasonChatDuplicate)
+		case answer.Role != "" && w.seen.remove(digest):
+			// A later line has this turn. Its system prompt may differ, since many have the time in them. The removal
+			// keeps it from standing in for any number of requests that differ only in their system prompts.
+			w.seen.add(exact)
+		case answer.Problem != payload.ChatOK:
+			reasons = append(reasons, string(answer.Problem))
+		default:
+			if err := writeChatLine(w.out, d, answer.ChatMessage); err != nil {
+				return err
+			}
+			w.summary.Records++
+			w.seen.add(exact)
+			for _, earlier := range history.answers {
+				w.seen.add(earlier)
+			}
+		}
+	}
+
+	if len(reasons) == len(d.answers) {
+		w.summary.skip(reasons[0], d.exchanges)
+		return nil
+	}
+	w.summary.Exchanges += d.exchanges
+	w.omittedChoices += len(reasons)
+	return nil
+}
+
+func (w *chatWriter) skipAll(dialogues []*dialogue, reason string) {
+	for _, d := range dialogues {
+		w.summary.skip(reason, d.exchanges)
+	}
+}
+
+func (w *chatWriter) finish() {
+	w.skipAll(w.tails.drain(), reasonMissingHistory)
+	if w.omittedChoices > 0 {
+		note := fmt.Sprintf("Choices that were left out because they are unusable or equal another: %d", w.omittedChoices)
+		w.summary.Notes = append(w.summary.Notes, note)
+	}
+}

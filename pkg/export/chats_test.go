@@ -1,0 +1,180 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// chatQuerier has exchanges oldest first.
+type chatQuerier struct {
+	table.Querier
+	exchanges []*table.Exchange
+}
+
+func (q chatQuerier) Select(_ context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		exchanges := slices.Clone(q.exchanges)
+		if !query.OldestFirst {
+			slices.Reverse(exchanges)
+		}
+		for _, x := range exchanges {
+			if !yield(x, nil) {
+				return
+			}
+		}
+	}
+}
+
+// parseChatScript reads exchanges. "> BODY" begins one, and "< BODY" adds a line to its response. An indented line
+// continues the body before it. "! NAME VALUE" sets a column of the exchange.
+func parseChatScript(t *testing.T, path, script string) []*table.Exchange {
+	var exchanges []*table.Exchange
+	var x *table.Exchange
+	for line := range strings.SplitSeq(strings.ReplaceAll(script, "\n  ", ""), "\n") {
+		kind, text, _ := strings.Cut(line, " ")
+		name, value, _ := strings.Cut(text, " ")
+		switch {
+		case kind == ">":
+			x = &table.Exchange{
+				Time:           table.NewTimestamp(time.Unix(int64(len(exchanges)), 0)),
+				CorrelationID:  fmt.Sprint(len(exchanges) + 1),
+				ConversationID: "c",
+				Path:           path,
+				Request:        text,
+			}
+			exchanges = append(exchanges, x)
+		case kind == "<":
+			x.Response += text + "\n"
+		case name == "path":
+			x.Path = value
+		case name == "conversation":
+			x.ConversationID = value
+		case name == "failed":
+			x.Failed = new(true)
+		case name == "redacted":
+			x.Redacted = true
+		default:
+			t.Fatalf("unknown line %q", line)
+		}
+	}
+	for _, x := range exchanges {
+		x.DecodeResponseBody()
+	}
+	return exchanges
+}
+
+func exportChats(t *testing.T, exchanges []*table.Exchange) (lines []string, summary *Summary) {
+	t.Helper()
+	var out strings.Builder
+	summary, err := (&Exporter{Querier: chatQuerier{exchanges: exchanges}}).WriteChats(t.Context(), &out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines = slices.Collect(strings.Lines(out.String()))
+	counted := summary.Exchanges
+	for _, count := range summary.Skipped {
+		counted += count
+	}
+	if counted != len(exchanges) || summary.Records != len(lines) {
+		t.Errorf("got %+v for %d exchanges and %d lines", summary, len(exchanges), len(lines))
+	}
+	return lines, summary
+}
+
+func TestChatScripts(t *testing.T) {
+	datadriven.Walk(t, "testdata/chats", func(t *testing.T, file string) {
+		datadriven.RunTest(t, file, func(t *testing.T, d *datadriven.TestData) string {
+			path := "/v1/chat/completions"
+			d.MaybeScanArgs(t, "path", &path)
+			lines, summary := exportChats(t, parseChatScript(t, path, d.Input))
+
+			var out strings.Builder
+			for _, text := range lines {
+				if d.Cmd == "raw" {
+					out.WriteString(text)
+					continue
+				}
+				var line struct {
+					ID       string            `json:"correlation_id"`
+					Tools    string            `json:"tools"`
+					Messages []json.RawMessage `json:"messages"`
+				}
+				if err := json.Unmarshal([]byte(text), &line); err != nil {
+					t.Fatal(err)
+				}
+				fmt.Fprintf(&out, "exchange %s, tools %s\n", line.ID, line.Tools)
+				for _, message := range line.Messages {
+					fmt.Fprintf(&out, "  %s\n", message)
+				}
+			}
+			if len(summary.Skipped) > 0 {
+				fmt.Fprintln(&out, "skipped", summary.Skipped)
+			}
+			return out.String() + strings.Join(summary.Notes, "\n")
+		})
+	})
+}
+
+func TestChatsThatWaitAreBounded(t *testing.T) {
+	const conversations = 70
+	text := strings.Repeat("x", 1<<20)
+	var firstTurns, secondTurns []*table.Exchange
+	for i := range conversations {
+		first := table.Exchange{Path: "/v1/responses", ConversationID: fmt.Sprint(i), Request: `{"input":"a"}`}
+		first.Response = `{"output":[{"role":"assistant","content":"b"}]}`
+		second := first
+		first.ResponseID = "r"
+		second.Request = `{"previous_response_id":"r","input":"` + text + `"}`
+		firstTurns, secondTurns = append(firstTurns, &first), append(secondTurns, &second)
+	}
+
+	lines, summary := exportChats(t, append(firstTurns, secondTurns...))
+	// The first turn of a conversation that did not fit is written by itself.
+	if got := summary.Skipped[reasonLongHistory]; got != 7 || len(lines) != conversations {
+		t.Errorf("got %d lines and skipped %v, want %d lines and 7 that did not fit",
+			len(lines), summary.Skipped, conversations)
+	}
+}
+
+func TestDigestSetForgetsTheOldest(t *testing.T) {
+	set := digestSet{limit: 3}
+	for i := range byte(7) {
+		set.add(table.Digest{i})
+	}
+	for i := range byte(7) {
+		if got, want := set.has(table.Digest{i}), i >= 3; got != want {
+			t.Errorf("has(%d) = %t, want %t", i, got, want)
+		}
+	}
+}
+
+type fullDisk struct{}
+
+var errFullDisk = errors.New("disk is full")
+
+func (fullDisk) Write([]byte) (int, error) { return 0, errFullDisk }
+
+func TestChatsReportWriteErrors(t *testing.T) {
+	exchanges := parseChatScript(t, "/api/chat", `> {"messages":[{"role":"user","content":"a"}]}
+< {"model":"m","message":{"content":"b"},"done":true}`)
+	_, err := (&Exporter{Querier: chatQuerier{exchanges: exchanges}}).WriteChats(t.Context(), fullDisk{})
+	if !errors.Is(err, errFullDisk) {
+		t.Errorf("got error %v, want %v", err, errFullDisk)
+	}
+}
