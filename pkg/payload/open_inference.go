@@ -246,12 +246,17 @@ const (
 	fieldBools, fieldInts, fieldLongs, fieldFP32, fieldFP64, fieldBytes = 1, 2, 3, 6, 7, 8
 )
 
-// decodeProtobuf reads a ModelInferRequest or a ModelInferResponse, with or without its gRPC prefix.
-func (m *inferenceMessage) decodeProtobuf(message []byte) {
+func trimGRPCPrefix(message []byte) []byte {
 	const grpcPrefixBytes = 5
 	if len(message) >= grpcPrefixBytes && message[0] == 0 { // No protobuf field begins with 0.
-		message = message[grpcPrefixBytes:]
+		return message[grpcPrefixBytes:]
 	}
+	return message
+}
+
+// decodeProtobuf reads a ModelInferRequest or a ModelInferResponse, with or without its gRPC prefix.
+func (m *inferenceMessage) decodeProtobuf(message []byte) {
+	message = trimGRPCPrefix(message)
 	rawField := protowire.Number(fieldRawOutputs)
 	if m.isRequest {
 		rawField = fieldRawInputs

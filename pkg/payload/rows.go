@@ -18,7 +18,7 @@ const (
 	CellCategory
 )
 
-// Cell is the value of one feature or output in one row. A boolean is the number 0 or 1. An integer beyond 2^53,
+// Cell is the value of one feature or output in one row. A boolean is the number 0 or 1. An integer from 2^53 on,
 // which is usually an ID, is a category, so that it keeps its digits.
 type Cell struct {
 	Kind CellKind
@@ -64,8 +64,9 @@ const (
 	ProblemEmpty Problem = "empty batch"
 	// ProblemTooLarge is a body beyond MaxColumns or MaxCells, or with a name of more than 1 KiB.
 	ProblemTooLarge Problem = "too many values"
-	// ProblemAmbiguous is one flat list of values, which only a response tells to be one row or one column.
-	ProblemAmbiguous Problem = "one row or one column, and no response to tell"
+	// ProblemAmbiguous is a body with two readings, such as a flat list that may be one row or one column, if neither
+	// the response nor the given names decide.
+	ProblemAmbiguous Problem = "unclear number of rows"
 
 	// ProblemFailed is the response to a request that failed.
 	ProblemFailed Problem = "failed request"
@@ -86,7 +87,8 @@ const (
 
 // Frame is the features or the outputs of a batch.
 type Frame struct {
-	// Names has one name per column. Names are not empty, and are unique among the features and outputs together.
+	// Names has one name per column. Names are not empty, and are unique among the features and outputs together. The
+	// slice must not be modified.
 	Names []string
 	// Cells is in row-major order.
 	Cells []Cell
