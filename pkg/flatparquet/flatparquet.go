@@ -20,6 +20,8 @@ const (
 	Text
 	// Boolean has the Number 1 for true, and 0 for false.
 	Boolean
+	// Time has the microseconds since 1970 as its Number. It is only written.
+	Time
 )
 
 // Value is one cell. The zero value is missing.
