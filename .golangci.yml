@@ -247,6 +247,22 @@ linters:
             - github.com/sidenote-dev/sidenote/pkg/table/seal$
             - github.com/sidenote-dev/sidenote/pkg/table/web$
           deny: *table-packages
+        export:
+          list-mode: lax
+          files: ["**/pkg/export/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/flatparquet$
+            - github.com/sidenote-dev/sidenote/pkg/payload$
+            - github.com/sidenote-dev/sidenote/pkg/table$
+            - github.com/sidenote-dev/sidenote/pkg/table/transcript$
+            - github.com/sidenote-dev/sidenote/pkg/terminal$
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/, desc: an export reads a table.Querier}
+        flatparquet:
+          list-mode: lax
+          files: ["**/pkg/flatparquet/**", "!$test"]
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/, desc: package flatparquet knows nothing about the table}
         table-commands:
           list-mode: lax
           files: ["**/pkg/cli/**", "**/pkg/dev/**", "!$test"]
@@ -270,9 +286,9 @@ linters:
         # One package owns each dependency.
         owner-parquet:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/block/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/block/**", "!**/pkg/flatparquet/**", "!$test"]
           deny:
-            - {pkg: github.com/parquet-go/, desc: only package block knows Parquet}
+            - {pkg: github.com/parquet-go/, desc: only packages block and flatparquet know Parquet}
         owner-bbolt:
           list-mode: lax
           files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/head/**", "!$test"]

@@ -32,6 +32,8 @@ type Summary struct {
 	Skipped map[string]int
 	// Notes are sentences about the output that the user should read. They can contain the names of features.
 	Notes []string
+	// Labels is nil unless labels were joined.
+	Labels *LabelSummary
 	// Unreadable lists the files of the table that could not be read, each once.
 	Unreadable []*table.UnreadableError
 }

@@ -11,11 +11,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/export"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
@@ -33,6 +36,9 @@ type exportOptions struct {
 	from   location
 	format string
 	output string
+
+	labelsPath   string
+	featureNames string
 }
 
 func newExportCommand(backends Backends) *cobra.Command {
@@ -44,8 +50,21 @@ func newExportCommand(backends Backends) *cobra.Command {
 oldest first. The file appears only when it is complete, and only you can read it.
 It is a copy that sidenote erase does not reach.
 
-The exit status is 1 if files of the table were unreadable, and 2 if no file was
-written.`,
+--format rows is for a predictive model: flat Parquet with one row per instance.
+Its columns are time, correlation_id, request_id, row, revision and sampled_rate,
+and then the features, the outputs and the labels. --format chats is for an LLM:
+JSON lines with one conversation each.
+
+The exit status is 1 if files of the table were unreadable or no label matched,
+and 2 if no file was written.`,
+		Example: `  # Write the features and predictions of the last week:
+  sidenote export --where service=my-model --since 7d --output rows.parquet
+
+  # Add the ground truth from a file with the header request_id,row,label:
+  sidenote export --where service=my-model --labels labels.csv --output rows.parquet
+
+  # Write the conversations with an LLM as a training set:
+  sidenote export --format chats --where model=llama --output chats.jsonl`,
 		RunE: func(command *cobra.Command, args []string) error {
 			return withRemedy(options.run(command, args, backends))
 		},
@@ -54,17 +73,68 @@ written.`,
 	options.from.addTo(command)
 	command.Flags().StringVar(&options.format, "format", "rows", "`format` of the file: rows or chats")
 	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
+	command.Flags().StringVar(&options.labelsPath, "labels", "",
+		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id "+
+			"or a feature), for batches the column row, and one or more labels")
+	command.Flags().StringVar(&options.featureNames, "feature-names", "",
+		"comma-separated `names` for features that have only positions in the request. "+
+			"By default they come from the metadata attribute featurenames")
 	return command
 }
 
 func (o *exportOptions) formats() map[string]exportFormat {
 	return map[string]exportFormat{
 		"chats": {noun: "conversation", write: writeChats},
+		"rows":  {noun: "row", write: o.writeRows},
 	}
 }
 
 func writeChats(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
 	return exporter.WriteChats(ctx, out)
+}
+
+func (o *exportOptions) writeRows(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
+	// The system's temporary directory is often small, or in memory.
+	options := export.RowOptions{FeatureNames: o.featureNames, TempDir: filepath.Dir(o.output)}
+	if o.labelsPath != "" {
+		file, err := os.Open(o.labelsPath)
+		if err != nil {
+			return nil, fmt.Errorf("invalid --labels: %w", err)
+		}
+		defer file.Close()
+		if options.Labels, err = export.ReadLabels(file); err != nil {
+			return nil, fmt.Errorf("invalid --labels %s: %w", o.labelsPath, err)
+		}
+	}
+	return exporter.WriteRows(ctx, out, options)
+}
+
+func (o *exportOptions) validate(command *cobra.Command) error {
+	if o.output == "" || o.output == "-" {
+		return errors.New("set --output to the name of the file to write")
+	}
+	// In other commands, this flag selects a format.
+	if o.output == "json" {
+		return errors.New("invalid --output json: must be the name of a file. To choose a format, use --format")
+	}
+	for _, name := range []string{"labels", "feature-names"} {
+		switch flag := command.Flag(name); {
+		case flag.Changed && o.format != "rows":
+			return fmt.Errorf("--%s works only with --format rows", name)
+		case flag.Changed && flag.Value.String() == "":
+			return fmt.Errorf("invalid --%s: must not be blank", name)
+		}
+	}
+	if isSameFile(o.labelsPath, o.output) {
+		return errors.New("invalid --output: it would replace the file of --labels")
+	}
+	return nil
+}
+
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 func (o *exportOptions) run(command *cobra.Command, args []string, backends Backends) error {
@@ -74,8 +144,8 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends Back
 		names := slices.Sorted(maps.Keys(formats))
 		return fmt.Errorf("invalid --format %q: must be %s", o.format, strings.Join(names, " or "))
 	}
-	if o.output == "" || o.output == "-" {
-		return errors.New("set --output to the name of the file to write")
+	if err := o.validate(command); err != nil {
+		return err
 	}
 	filter, err := o.filter.parseSearch(args)
 	if err != nil {
@@ -118,7 +188,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends Back
 	fmt.Fprintf(stderr, "Wrote %s from %s to %s\n",
 		terminal.Count(summary.Records, format.noun), countExchanges(summary.Exchanges), o.output)
 	printExportDetails(stderr, summary)
-	return unreadableFilesError(summary.Unreadable)
+	return errors.Join(reportLabels(stderr, summary.Labels), unreadableFilesError(summary.Unreadable))
 }
 
 // explainEmpty returns the error of an export without records. An empty file would only fail later, in another tool.
@@ -141,4 +211,25 @@ func printExportDetails(out io.Writer, summary *export.Summary) {
 	for _, note := range summary.Notes {
 		fmt.Fprintln(out, note)
 	}
+}
+
+// reportLabels prints what became of the labels, if there are any. It returns a finding if none matched.
+func reportLabels(out io.Writer, labels *export.LabelSummary) error {
+	if labels == nil {
+		return nil
+	}
+	fmt.Fprintf(out, "Labels by %s: %d matched, %d did not match, %d matched twice or more. %s without a label\n",
+		terminal.Preview(labels.Key), labels.Matched, labels.Unmatched, labels.MatchedTwice,
+		terminal.Count(labels.UnlabeledRows, "row"))
+	if labels.Replaced > 0 {
+		fmt.Fprintf(out, "Ignored %s: a later line has the same key\n", terminal.Count(labels.Replaced, "label"))
+	}
+	if labels.WithoutRow > 0 {
+		fmt.Fprintf(out, "%s did not match because the request is a batch: add the column row, which starts at 0\n",
+			terminal.Count(labels.WithoutRow, "label"))
+	}
+	if labels.Matched+labels.MatchedTwice == 0 {
+		return exitstatus.Found(errors.New("no label matched: check the key of --labels, and the filters"))
+	}
+	return nil
 }

@@ -1,0 +1,184 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"bufio"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+)
+
+// MaxLabelBytes bounds the size of a file of labels, which is held in memory.
+const MaxLabelBytes = 256 << 20
+
+const byteOrderMark = "\uFEFF"
+
+// Labels is a CSV file of ground truth. Its header names a key, optionally the column row, and the labels.
+//
+// The key is correlation_id, request_id or response_id, in this order of preference, or else the first column that has
+// the name of a feature. Columns without a name, such as the index of a pandas data frame, are ignored.
+type Labels struct {
+	header []string
+	// text has all fields of all records one after the other, and ends has where each field ends.
+	text string
+	ends []uint32
+	// rows has the column row of each record. It is nil without that column.
+	rows []int32
+}
+
+// ReadLabels reads a CSV file with a header. An error names the line, and contains no label.
+func ReadLabels(in io.Reader) (*Labels, error) {
+	limited := &io.LimitedReader{R: in, N: MaxLabelBytes + 1}
+	labels, err := parseLabels(bufio.NewReader(limited))
+	if limited.N == 0 {
+		return nil, fmt.Errorf("the file is larger than %d MiB: export a shorter period, with only its labels",
+			MaxLabelBytes>>20)
+	}
+	return labels, err
+}
+
+func parseLabels(in *bufio.Reader) (*Labels, error) {
+	// Excel writes it. A failure to read comes up again below.
+	if start, _ := in.Peek(len(byteOrderMark)); string(start) == byteOrderMark {
+		_, _ = in.Discard(len(byteOrderMark))
+	}
+	reader := csv.NewReader(in)
+	reader.ReuseRecord = true
+	reader.TrimLeadingSpace = true
+
+	var labels Labels
+	var text strings.Builder
+	for {
+		record, err := reader.Read()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, err // It names the line.
+		}
+		if err := labels.add(record, &text); err != nil {
+			line, _ := reader.FieldPos(0)
+			return nil, fmt.Errorf("line %d: %w", line, err)
+		}
+	}
+	if len(labels.ends) == 0 {
+		return nil, errors.New("the file has no labels: it needs a header such as request_id,label, and a line per label")
+	}
+	labels.text = text.String()
+	return &labels, nil
+}
+
+func (l *Labels) add(record []string, text *strings.Builder) error {
+	for i, field := range record {
+		if !utf8.ValidString(field) {
+			return errors.New("the file must be in UTF-8")
+		}
+		record[i] = strings.TrimSpace(field)
+	}
+	if l.header == nil {
+		l.header = slices.Clone(record)
+		return checkHeader(l.header)
+	}
+
+	for i, field := range record {
+		text.WriteString(field)
+		l.ends = append(l.ends, uint32(text.Len()))
+		if l.header[i] != rowName {
+			continue
+		}
+		row, err := strconv.ParseInt(trimZeroFraction(field), 10, 32)
+		if err != nil || row < 0 {
+			return errors.New("the column row must be a position in the batch: 0, 1, 2 and so on")
+		}
+		l.rows = append(l.rows, int32(row))
+	}
+	return nil
+}
+
+func checkHeader(header []string) error {
+	if len(header) > payload.MaxColumns {
+		return fmt.Errorf("the header has more than %d columns", payload.MaxColumns)
+	}
+	var names []string
+	for _, name := range header {
+		if name != "" && slices.Contains(names, name) {
+			return fmt.Errorf("the header has the column %q twice", name)
+		}
+		names = append(names, name)
+	}
+	ids := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(idNames, name) })
+	others := slices.DeleteFunc(names, func(name string) bool { return !canBeLabel(name) })
+	if len(others) == 0 || len(ids)+len(others) < 2 {
+		return errors.New("the header must name a key and a label, separated by a comma, such as request_id,label")
+	}
+	return nil
+}
+
+// idNames are the columns of the table that can be the key, in the order of preference.
+var idNames = []string{correlationIDName, requestIDName, responseIDName}
+
+func canBeLabel(name string) bool {
+	return name != "" && name != rowName && !slices.Contains(idNames, name)
+}
+
+func (l *Labels) count() int {
+	return len(l.ends) / len(l.header)
+}
+
+func (l *Labels) field(record, column int) string {
+	i := record*len(l.header) + column
+	if i == 0 {
+		return l.text[:l.ends[0]]
+	}
+	return l.text[l.ends[i-1]:l.ends[i]]
+}
+
+// parseField types a field as package payload types a value, so that a label can be compared with a prediction.
+func parseField(field string) payload.Cell {
+	// From here on, a float64 does not hold every integer.
+	const maxExactInteger = 1 << 53
+
+	switch field {
+	case "", "NaN", "nan":
+		return payload.Cell{}
+	case "true", "True", "TRUE":
+		return payload.Cell{Kind: payload.CellNumber, Number: 1}
+	case "false", "False", "FALSE":
+		return payload.Cell{Kind: payload.CellNumber}
+	}
+	// ParseFloat alone would also accept Inf, 0x1p4 and 1_000.
+	if strings.Trim(field, "0123456789+-.eE") == "" {
+		number, err := strconv.ParseFloat(field, 64)
+		isLongID := math.Abs(number) >= maxExactInteger && isInteger(field)
+		if err == nil && !isLongID {
+			return payload.Cell{Kind: payload.CellNumber, Number: number}
+		}
+	}
+	return payload.Cell{Kind: payload.CellCategory, Category: field}
+}
+
+func isInteger(text string) bool {
+	digits := strings.TrimPrefix(text, "-")
+	return digits != "" && strings.Trim(digits, "0123456789") == ""
+}
+
+// trimZeroFraction turns 17.0 into 17. pandas writes integers like that if one of them is missing.
+func trimZeroFraction(text string) string {
+	whole, fraction, hasPoint := strings.Cut(text, ".")
+	if hasPoint && isInteger(whole) && fraction != "" && strings.Trim(fraction, "0") == "" {
+		return whole
+	}
+	return text
+}

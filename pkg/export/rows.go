@@ -1,0 +1,215 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
+)
+
+// RowOptions are the options of [Exporter.WriteRows].
+type RowOptions struct {
+	// FeatureNames is a comma-separated list that takes the place of the metadata attribute featurenames.
+	FeatureNames string
+	// Labels may be nil.
+	Labels *Labels
+	// TempDir gets a file of about 9 bytes per number until the export ends. Empty means the system's default.
+	TempDir string
+}
+
+// WriteRows writes a flat Parquet file with one row per instance, oldest first. Its columns are time, correlation_id,
+// request_id, row, revision and sampled_rate, and then the features, the outputs and the labels. It writes nothing if
+// there are no rows, and fails if the exchanges went to several models with different features.
+func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOptions) (*Summary, error) {
+	spill, err := createSpillFile(options.TempDir)
+	if err != nil {
+		return nil, fmt.Errorf("create a temporary file: %w", err)
+	}
+	defer spill.close()
+
+	r := &rowExport{
+		reader:         payload.RowReader{FeatureNames: options.FeatureNames},
+		spill:          spill,
+		schema:         newSchema(),
+		outputProblems: make(map[payload.Problem]int),
+		namesProblems:  make(map[payload.Problem]int),
+	}
+	for x, err := range e.read(ctx, table.Query{Filter: e.Filter, OldestFirst: true}, &r.summary) {
+		if err != nil {
+			return nil, err
+		}
+		if err := r.add(x); err != nil {
+			return nil, err
+		}
+	}
+	if r.summary.Records == 0 {
+		return &r.summary, nil
+	}
+	if err := r.layOut(options.Labels); err != nil {
+		return nil, err
+	}
+	if err := r.write(ctx, out); err != nil {
+		return nil, fmt.Errorf("write the rows: %w", err)
+	}
+	if r.join != nil {
+		r.summary.Labels = r.join.summarize()
+	}
+	return &r.summary, nil
+}
+
+// rowExport has two phases: add learns the columns and spills the rows, and write converts them.
+type rowExport struct {
+	reader  payload.RowReader
+	spill   *spillFile
+	schema  *schema
+	batch   batch
+	summary Summary
+	// join is nil without labels.
+	join *labelJoin
+	// outputProblems and namesProblems count rows.
+	outputProblems, namesProblems map[payload.Problem]int
+}
+
+func (r *rowExport) add(x *table.Exchange) error {
+	rows := x.Rows(&r.reader)
+	if rows.Count == 0 {
+		r.summary.skip(string(rows.Features.Problem), 1)
+		return nil
+	}
+	if rows.Outputs.Problem != payload.ProblemNone {
+		r.outputProblems[rows.Outputs.Problem] += rows.Count
+	}
+	if rows.NamesProblem != payload.ProblemNone {
+		r.namesProblems[rows.NamesProblem] += rows.Count
+	}
+
+	ids, err := r.schema.addFrame(r.batch.columns[:0], featureRole, &rows.Features, rows.Count)
+	if err != nil {
+		return err
+	}
+	if err := r.schema.addOrigin(x, ids); err != nil {
+		return err
+	}
+	if ids, err = r.schema.addFrame(ids, outputRole, &rows.Outputs, rows.Count); err != nil {
+		return err
+	}
+
+	r.batch = batch{
+		time:          x.Time,
+		correlationID: x.CorrelationID,
+		requestID:     x.RequestID,
+		responseID:    x.ResponseID,
+		revision:      x.Revision,
+		sampledRate:   *cmp.Or(x.SampledRate, new(int64(1))),
+		rows:          rows.Count,
+		columns:       ids,
+		cells:         r.batch.cells[:0],
+	}
+	for row := range rows.Count {
+		r.batch.cells = append(r.batch.cells, rows.Features.Row(row)...)
+		r.batch.cells = append(r.batch.cells, rows.Outputs.Row(row)...)
+	}
+	if err := r.spill.write(&r.batch); err != nil {
+		return fmt.Errorf("write a temporary file: %w", err)
+	}
+	r.summary.Exchanges++
+	r.summary.Records += rows.Count
+	return nil
+}
+
+// layOut settles the columns of the file, and the notes about them.
+func (r *rowExport) layOut(labels *Labels) error {
+	originNotes, err := r.schema.checkOrigins()
+	if err != nil {
+		return err
+	}
+	features := r.schema.withRole(featureRole)
+	columns := slices.Concat(features, r.schema.withRole(outputRole))
+	r.schema.place(columns)
+	if labels != nil {
+		if r.join, err = newLabelJoin(labels, features); err != nil {
+			return err
+		}
+		r.schema.place(r.join.columns)
+		columns = append(columns, r.join.columns...)
+	}
+
+	r.summary.Notes = slices.Concat(
+		describeProblems("No outputs in", r.outputProblems),
+		describeProblems("Positions instead of names in", r.namesProblems),
+		describeColumns(columns, r.summary.Records),
+		originNotes,
+	)
+	return nil
+}
+
+func describeProblems(heading string, rows map[payload.Problem]int) []string {
+	var notes []string
+	for _, problem := range slices.Sorted(maps.Keys(rows)) {
+		notes = append(notes, fmt.Sprintf("%s %s: %s", heading, terminal.Count(rows[problem], "row"), problem))
+	}
+	return notes
+}
+
+func (r *rowExport) write(ctx context.Context, out io.Writer) error {
+	if err := r.spill.rewind(); err != nil {
+		return err
+	}
+	writer, err := flatparquet.NewWriter(out, r.schema.fields)
+	if err != nil {
+		return err
+	}
+	values := make([]flatparquet.Value, len(r.schema.fields))
+	for range r.summary.Exchanges {
+		if err := cmp.Or(ctx.Err(), r.spill.read(&r.batch)); err != nil {
+			return err
+		}
+		for row := range r.batch.rows {
+			r.fillRow(values, row)
+			if err := writer.Write(values); err != nil {
+				return err
+			}
+		}
+	}
+	return writer.Close()
+}
+
+func (r *rowExport) fillRow(values []flatparquet.Value, row int) {
+	b := &r.batch
+	clear(values)
+	// In the order of fixedFields.
+	copy(values, []flatparquet.Value{
+		{Kind: flatparquet.Time, Number: float64(b.time.Time().UnixMicro())},
+		optionalText(b.correlationID),
+		optionalText(b.requestID),
+		{Kind: flatparquet.Number, Number: float64(row)},
+		optionalText(b.revision),
+		{Kind: flatparquet.Number, Number: float64(b.sampledRate)},
+	})
+	for i, id := range b.columns {
+		column := r.schema.columns[id]
+		values[column.position] = column.convert(b.cells[row*len(b.columns)+i])
+	}
+	if r.join != nil {
+		r.join.fillRow(values, b, row)
+	}
+}
+
+func optionalText(text string) flatparquet.Value {
+	if text == "" {
+		return flatparquet.Value{}
+	}
+	return flatparquet.Value{Kind: flatparquet.Text, Text: text}
+}

@@ -1,0 +1,274 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
+)
+
+const (
+	// maxColumns admits the widest exchange. Clients can invent names without end.
+	maxColumns = 2 * payload.MaxColumns
+	maxOrigins = 1000
+	// maxListed bounds the lists in notes and errors.
+	maxListed = 10
+)
+
+// The names of columns that both the output and a file of labels have.
+const (
+	correlationIDName = "correlation_id"
+	requestIDName     = "request_id"
+	responseIDName    = "response_id"
+	rowName           = "row"
+)
+
+var fixedFields = []flatparquet.Field{
+	{Name: "time", Kind: flatparquet.Time},
+	{Name: correlationIDName, Kind: flatparquet.Text},
+	{Name: requestIDName, Kind: flatparquet.Text},
+	{Name: rowName, Kind: flatparquet.Number},
+	{Name: "revision", Kind: flatparquet.Text},
+	{Name: "sampled_rate", Kind: flatparquet.Number},
+}
+
+// role is what a column holds. It is also the prefix for a name that is taken.
+type role string
+
+const (
+	featureRole role = "feature"
+	outputRole  role = "output"
+	labelRole   role = "label"
+)
+
+type columnKey struct {
+	role role
+	name string
+}
+
+// column is a feature, an output or a label.
+type column struct {
+	columnKey
+	// rows counts the rows that have the column, even with a missing value.
+	rows, numbers, texts int
+	// fieldName and position say where the column is in the file. They are set by schema.place.
+	fieldName string
+	position  int
+}
+
+// kind is Text if any value is, so that no value is lost.
+func (c *column) kind() flatparquet.Kind {
+	if c.texts > 0 {
+		return flatparquet.Text
+	}
+	return flatparquet.Number
+}
+
+func (c *column) convert(cell payload.Cell) flatparquet.Value {
+	switch {
+	case cell.Kind == payload.CellMissing:
+		return flatparquet.Value{}
+	case c.kind() == flatparquet.Text:
+		return flatparquet.Value{Kind: flatparquet.Text, Text: cell.String()}
+	default:
+		return flatparquet.Value{Kind: flatparquet.Number, Number: cell.Number}
+	}
+}
+
+// origin is the model that an exchange went to.
+type origin struct {
+	namespace, service, component, model string
+}
+
+// String returns the flags that select the origin.
+func (o origin) String() string {
+	var flags []string
+	for _, condition := range [][2]string{
+		{"namespace", o.namespace}, {"service", o.service}, {"component", o.component}, {"model", o.model},
+	} {
+		if condition[1] != "" {
+			flags = append(flags, "--where "+condition[0]+"="+terminal.Preview(condition[1]))
+		}
+	}
+	return strings.Join(flags, " ")
+}
+
+// schema collects the columns of the exchanges, and then lays out the file.
+type schema struct {
+	// columns is in the order of their first appearance. The index of a column is its ID.
+	columns []*column
+	ids     map[columnKey]int
+	// features says for each origin and ID whether that is one of its features. The last element is true.
+	features map[origin][]bool
+
+	fields     []flatparquet.Field
+	takenNames map[string]bool
+}
+
+func newSchema() *schema {
+	return &schema{ids: make(map[columnKey]int), features: make(map[origin][]bool)}
+}
+
+// addFrame counts the values of a frame, and appends the IDs of its columns to ids.
+func (s *schema) addFrame(ids []int, role role, frame *payload.Frame, rows int) ([]int, error) {
+	for i, name := range frame.Names {
+		key := columnKey{role: role, name: name}
+		id, isKnown := s.ids[key]
+		if !isKnown {
+			if id = len(s.columns); id == maxColumns {
+				return nil, fmt.Errorf("the exchanges have more than %d different features and outputs: "+
+					"select fewer with --where, --since or --until", maxColumns)
+			}
+			s.ids[key] = id
+			s.columns = append(s.columns, &column{columnKey: key})
+		}
+		ids = append(ids, id)
+
+		column := s.columns[id]
+		column.rows += rows
+		for row := range rows {
+			switch frame.Row(row)[i].Kind {
+			case payload.CellNumber:
+				column.numbers++
+			case payload.CellCategory:
+				column.texts++
+			}
+		}
+	}
+	return ids, nil
+}
+
+func (s *schema) addOrigin(x *table.Exchange, featureIDs []int) error {
+	key := origin{namespace: x.Namespace, service: x.Service, component: x.Component, model: x.Model}
+	features, isKnown := s.features[key]
+	if !isKnown && len(s.features) == maxOrigins {
+		return fmt.Errorf("the exchanges went to more than %d models: select one, for example with %s", maxOrigins, key)
+	}
+	for _, id := range featureIDs {
+		for len(features) <= id {
+			features = append(features, false)
+		}
+		features[id] = true
+	}
+	s.features[key] = features
+	return nil
+}
+
+// checkOrigins fails if the models have different features. If there are several with the same, it returns a note.
+func (s *schema) checkOrigins() (notes []string, err error) {
+	origins := maps.Clone(s.features)
+	for key := range s.features {
+		// A request that failed, or has no response yet, may not name the model of its service.
+		if key.model != "" {
+			key.model = ""
+			delete(origins, key)
+		}
+	}
+	if len(origins) < 2 {
+		return nil, nil
+	}
+
+	var lines []string
+	for key := range origins {
+		lines = append(lines, key.String())
+	}
+	slices.Sort(lines)
+	choices := "\n  " + joinFirst(lines, "\n  ")
+	features := slices.Collect(maps.Values(origins))
+	if len(slices.CompactFunc(features, slices.Equal)) > 1 {
+		return nil, fmt.Errorf("the exchanges went to %d models with different features. Select one:%s", len(lines), choices)
+	}
+	return []string{fmt.Sprintf("The file mixes the rows of %d models. To select one:%s", len(lines), choices)}, nil
+}
+
+// withRole returns the columns that have a role.
+func (s *schema) withRole(role role) []*column {
+	return slices.DeleteFunc(slices.Clone(s.columns), func(c *column) bool { return c.role != role })
+}
+
+// place appends columns to the fields of the file. A column whose name is taken gets its role as a prefix. Case does
+// not tell names apart, because it does not in SQL.
+func (s *schema) place(columns []*column) {
+	if s.fields == nil {
+		s.fields = slices.Clone(fixedFields)
+		s.takenNames = make(map[string]bool)
+		for _, field := range fixedFields {
+			s.claim(field.Name)
+		}
+	}
+	// First, so that a new name never displaces a real one.
+	for _, column := range columns {
+		if s.claim(column.name) {
+			column.fieldName = column.name
+		}
+	}
+	for _, column := range columns {
+		for attempt := 1; column.fieldName == ""; attempt++ {
+			name := string(column.role) + "_" + column.name
+			if attempt > 1 {
+				name = fmt.Sprintf("%s_%d", name, attempt)
+			}
+			if s.claim(name) {
+				column.fieldName = name
+			}
+		}
+		column.position = len(s.fields)
+		s.fields = append(s.fields, flatparquet.Field{Name: column.fieldName, Kind: column.kind()})
+	}
+}
+
+func (s *schema) claim(name string) bool {
+	name = strings.ToLower(name)
+	isFree := !s.takenNames[name]
+	s.takenNames[name] = true
+	return isFree
+}
+
+// describeColumns returns notes about the columns that are not what a user would expect.
+func describeColumns(columns []*column, totalRows int) []string {
+	var renamed, mixed, partial []string
+	for _, c := range slices.SortedFunc(slices.Values(columns), func(a, b *column) int {
+		return cmp.Compare(a.position, b.position)
+	}) {
+		name := terminal.Preview(c.fieldName)
+		if c.fieldName != c.name {
+			renamed = append(renamed, terminal.Preview(c.name)+" to "+name)
+		}
+		if c.texts > 0 && c.numbers > 0 {
+			counts := terminal.Count(c.numbers, "number") + ", " + terminal.Count(c.texts, "string")
+			mixed = append(mixed, name+" ("+counts+")")
+		}
+		if c.role == featureRole && c.rows < totalRows {
+			partial = append(partial, name+" ("+terminal.Count(totalRows-c.rows, "row")+")")
+		}
+	}
+
+	var notes []string
+	addNote := func(heading string, items []string) {
+		if len(items) > 0 {
+			notes = append(notes, heading+": "+joinFirst(items, ", "))
+		}
+	}
+	addNote("Renamed, because the name is taken", renamed)
+	addNote("Written as text, because the type varies", mixed)
+	addNote("NULL where a request lacks the feature", partial)
+	return notes
+}
+
+func joinFirst(items []string, separator string) string {
+	if len(items) <= maxListed {
+		return strings.Join(items, separator)
+	}
+	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:maxListed], separator), separator, len(items)-maxListed)
+}
