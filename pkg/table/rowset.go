@@ -49,6 +49,8 @@ const (
 	AllColumns Projection = ""
 	// WithoutBodies omits the columns of ClassBody, which hold most of the bytes.
 	WithoutBodies Projection = "without_bodies"
+	// WithoutTexts omits the columns of ClassText, which repeat parts of the bodies.
+	WithoutTexts Projection = "without_texts"
 	// ShortColumns omits the columns of ClassBody and ClassText.
 	ShortColumns Projection = "short"
 )
@@ -58,6 +60,8 @@ func (p Projection) Includes(column *Column) bool {
 	switch p {
 	case WithoutBodies:
 		return column.Class != ClassBody
+	case WithoutTexts:
+		return column.Class != ClassText
 	case ShortColumns:
 		return column.IsShort()
 	default:

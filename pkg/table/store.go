@@ -58,7 +58,9 @@ type Query struct {
 	After *Position
 	// SkipPending omits the events that still wait for the other event of their exchange.
 	SkipPending bool
-	Projection  Projection
+	// Sample omits the exchanges outside a sample, without reading their bodies.
+	Sample     Sample
+	Projection Projection
 	// Limit is the maximum number of exchanges. Zero means no limit.
 	Limit int
 }

@@ -53,8 +53,9 @@ var (
 	}
 	sampleQuery = table.Query{
 		Filter: sampleFilter, OldestFirst: true, SkipPending: true, Projection: table.WithoutBodies, Limit: 7,
-		Sort:  table.Sort{By: "model", IsDescending: true},
-		After: &table.Position{HasValue: true, Text: "llama3:8b %", Key: sampleExchange.Key()},
+		Sample: table.Sample{From: 0.000001, To: 0.25},
+		Sort:   table.Sort{By: "model", IsDescending: true},
+		After:  &table.Position{HasValue: true, Text: "llama3:8b %", Key: sampleExchange.Key()},
 	}
 	corruptFile  = &table.UnreadableError{File: "day=2026-12-21/a.parquet", Reason: "corrupt"}
 	corruptFiles = []*table.UnreadableError{corruptFile}

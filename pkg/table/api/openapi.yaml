@@ -29,6 +29,7 @@ paths:
         - $ref: '#/components/parameters/OldestFirst'
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
+        - $ref: '#/components/parameters/Sample'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
@@ -82,6 +83,7 @@ paths:
         - $ref: '#/components/parameters/OldestFirst'
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
+        - $ref: '#/components/parameters/Sample'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
@@ -319,6 +321,7 @@ paths:
         - $ref: '#/components/parameters/OldestFirst'
         - $ref: '#/components/parameters/Projection'
         - $ref: '#/components/parameters/SkipPending'
+        - $ref: '#/components/parameters/Sample'
       responses:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
@@ -429,8 +432,16 @@ components:
     Projection:
       name: _projection
       in: query
-      description: Omit the raw bodies, or the bodies and the readable texts. By default all columns are returned.
-      schema: {type: string, enum: [without_bodies, short]}
+      description: Omit the raw bodies, the readable texts, or both. By default all columns are returned.
+      schema: {type: string, enum: [without_bodies, without_texts, short]}
+    Sample:
+      name: _sample
+      in: query
+      description: >-
+        Returns a sample, given as `FROM,TO`. The time and the correlation ID of each exchange are hashed to a number
+        from 0 to below 1, which must be at least `FROM` and below `TO`. So `0,0.01` is the same 1 % each time, and
+        `0.01,0.02` is another. A search for words cannot be sampled.
+      schema: {type: string}
     SkipPending:
       name: _skip_pending
       in: query

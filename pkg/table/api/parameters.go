@@ -81,7 +81,8 @@ func encodeFilter(filter table.Filter) (url.Values, error) {
 
 // queryOptions are the options of a table.Query.
 var queryOptions = []string{
-	afterParameter, limitParameter, oldestFirstParameter, projectionParameter, skipPendingParameter, sortParameter,
+	afterParameter, limitParameter, oldestFirstParameter, projectionParameter, sampleParameter, skipPendingParameter,
+	sortParameter,
 }
 
 func encodeQueryOptions(query table.Query) url.Values {
@@ -95,6 +96,9 @@ func encodeQueryOptions(query table.Query) url.Values {
 	if query.Sort != (table.Sort{}) {
 		values.Set(sortParameter, query.Sort.String())
 	}
+	if query.Sample != (table.Sample{}) {
+		values.Set(sampleParameter, query.Sample.String())
+	}
 	if query.After != nil {
 		values.Set(afterParameter, query.Sort.FormatPosition(*query.After))
 	}
@@ -103,9 +107,10 @@ func encodeQueryOptions(query table.Query) url.Values {
 
 func (p parameters) query() (table.Query, error) {
 	query := table.Query{Filter: p.filter, Projection: table.Projection(p.options.Get(projectionParameter))}
-	if !slices.Contains([]table.Projection{table.AllColumns, table.WithoutBodies, table.ShortColumns}, query.Projection) {
-		return table.Query{}, table.Invalidf("invalid %s %q: must be %s or %s",
-			projectionParameter, query.Projection, table.WithoutBodies, table.ShortColumns)
+	projections := []table.Projection{table.AllColumns, table.WithoutBodies, table.WithoutTexts, table.ShortColumns}
+	if !slices.Contains(projections, query.Projection) {
+		return table.Query{}, table.Invalidf("invalid %s %q: must be %s, %s or %s",
+			projectionParameter, query.Projection, table.WithoutBodies, table.WithoutTexts, table.ShortColumns)
 	}
 
 	var err error
@@ -119,6 +124,9 @@ func (p parameters) query() (table.Query, error) {
 		return table.Query{}, err
 	}
 	if query.Sort, err = table.ParseSort(p.options.Get(sortParameter)); err != nil {
+		return table.Query{}, err
+	}
+	if query.Sample, err = table.ParseSample(p.options.Get(sampleParameter)); err != nil {
 		return table.Query{}, err
 	}
 	if p.options.Has(afterParameter) {

@@ -32,6 +32,7 @@ const (
 	onlyReplaysParameter   = "_only_replays"
 	projectionParameter    = "_projection"
 	reasonParameter        = "_reason"
+	sampleParameter        = "_sample"
 	skipPendingParameter   = "_skip_pending"
 	sortParameter          = "_sort"
 	targetParameter        = "_target"

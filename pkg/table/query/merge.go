@@ -183,7 +183,7 @@ func (m *merger) matchingRows(ctx context.Context, partition *Partition, set tab
 			return nil, err
 		}
 	}
-	rows, err = m.plan.matcherFor(partition).Select(ctx, set, rows)
+	rows, err = m.plan.selectRows(ctx, partition, set, rows)
 	if err != nil {
 		return nil, err
 	}

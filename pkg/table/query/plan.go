@@ -34,6 +34,8 @@ type plan struct {
 	matcher *table.Matcher
 	// untimedMatcher is for the partitions that are wholly inside the period.
 	untimedMatcher *table.Matcher
+	// sample is set only by Select.
+	sample table.Sample
 	// partitions are those of the snapshot that overlap the period.
 	partitions []Partition
 	release    func()
@@ -86,6 +88,18 @@ func (p *plan) matcherFor(partition *Partition) *table.Matcher {
 		return p.untimedMatcher
 	}
 	return p.matcher
+}
+
+// selectRows returns those of the given rows of a partition that are in the sample and match.
+func (p *plan) selectRows(
+	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,
+) (table.Selection, error) {
+	// The sample comes first, because the filter can have words, and so read bodies.
+	rows, err := p.sample.Select(ctx, set, rows)
+	if err != nil {
+		return nil, err
+	}
+	return p.matcherFor(partition).Select(ctx, set, rows)
 }
 
 // parallelism returns how many partitions can be matched at once.

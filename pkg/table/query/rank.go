@@ -100,7 +100,7 @@ func (r *ranker) rankPartition(ctx context.Context, partition *Partition, index 
 	}
 	defer release()
 
-	matching, err := r.plan.matcherFor(partition).Select(ctx, set, table.AllRows(set))
+	matching, err := r.plan.selectRows(ctx, partition, set, table.AllRows(set))
 	if err != nil {
 		return nil, err
 	}

@@ -24,6 +24,8 @@ func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 		switch {
 		case err != nil:
 			yield(table.Hit{}, err)
+		case search != nil && query.Sample != table.Sample{}:
+			yield(table.Hit{}, table.Invalidf("a search for words cannot be sampled: select the exchanges instead"))
 		case search == nil || query.Limit < 0: // Select reports the invalid limit.
 			table.Hits(e.Select(ctx, query.Query))(yield)
 		default:

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 			yield(nil, table.Invalidf("invalid limit %d: must be positive, or 0 for no limit", query.Limit))
 			return
 		}
-		if err := query.Sort.Validate(); err != nil {
+		if err := cmp.Or(query.Sort.Validate(), query.Sample.Validate()); err != nil {
 			yield(nil, err)
 			return
 		}
@@ -86,6 +87,7 @@ func (s *selector) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.sample = s.query.Sample
 	s.endAfter(p.partitions)
 	if s.query.SkipPending {
 		p.partitions = slices.DeleteFunc(p.partitions, func(partition Partition) bool { return partition.IsPending })
