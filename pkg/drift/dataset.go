@@ -1,0 +1,123 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Dataset is a fixed reference, such as a training set. Up to MaxRows of its rows are compared.
+type Dataset struct {
+	// Names has the names of the columns, by which they are matched with features and outputs.
+	Names []string
+	Rows  int64
+	// Cells yields one cell per row for an index of Names. It is called only for the columns that match.
+	Cells func(ctx context.Context, column int) iter.Seq2[payload.Cell, error]
+}
+
+// MismatchError means that no column of a reference has the name of a feature.
+type MismatchError struct {
+	Columns, Features []string
+}
+
+// Error quotes the names, which are payload.
+func (e *MismatchError) Error() string {
+	return fmt.Sprintf("no column of the reference (%s) has the name of a feature (%s)",
+		listNames(e.Columns), listNames(e.Features))
+}
+
+// match returns the columns that both sides have, and lists the others in the result.
+func (d *Dataset) match(ctx context.Context, current *reservoir, result *Result) (features, outputs sides, err error) {
+	featureNames, outputNames := current.names()
+	isMatched := make(map[string]bool)
+	for _, name := range d.Names {
+		isMatched[name] = slices.Contains(featureNames, name) || slices.Contains(outputNames, name)
+		if !isMatched[name] && len(featureNames) > 0 {
+			result.UnmatchedColumns = append(result.UnmatchedColumns, name)
+		}
+	}
+	for _, name := range featureNames {
+		if !isMatched[name] {
+			result.UnmatchedFeatures = append(result.UnmatchedFeatures, name)
+		}
+	}
+	if len(featureNames) > 0 && len(result.UnmatchedFeatures) == len(featureNames) {
+		return sides{}, sides{}, &MismatchError{Columns: d.Names, Features: featureNames}
+	}
+
+	features.current, outputs.current = current.summarize(isMatched)
+	if features.reference, err = d.summarize(ctx, featureNames, false); err != nil {
+		return sides{}, sides{}, err
+	}
+	outputs.reference, err = d.summarize(ctx, outputNames, true)
+	return features, outputs, err
+}
+
+// summarize returns one summary of the columns with the given names, or none if there are no such columns.
+func (d *Dataset) summarize(ctx context.Context, names []string, isOutput bool) ([]*Summary, error) {
+	var cells []Cell
+	var columns []packedCells
+	for _, name := range names {
+		index := slices.Index(d.Names, name)
+		if index < 0 {
+			continue
+		}
+		column, err := d.sampleColumn(ctx, index)
+		if err != nil {
+			return nil, fmt.Errorf("read column %q of the reference: %w", name, err)
+		}
+		cells = append(cells, Cell{Column: Column{Name: name, Output: isOutput}})
+		columns = append(columns, column)
+	}
+	if len(columns) == 0 {
+		return nil, nil
+	}
+
+	var sample Sample
+	for row := range columns[0].numbers {
+		for i := range cells {
+			cells[i].Value = columns[i].value(row)
+		}
+		sample.Add("", cells)
+	}
+	return []*Summary{sample.Summarize()}, nil
+}
+
+func (d *Dataset) sampleColumn(ctx context.Context, index int) (packedCells, error) {
+	var column packedCells
+	var row int64
+	next := d.sampledRow(0)
+	for cell, err := range d.Cells(ctx, index) {
+		if err != nil {
+			return packedCells{}, err
+		}
+		if row == next {
+			column.append(cell)
+			next = d.sampledRow(int64(len(column.numbers)))
+		}
+		row++
+	}
+	if row != d.Rows {
+		return packedCells{}, fmt.Errorf("it has %d of %d values", row, d.Rows)
+	}
+	return column, nil
+}
+
+// sampledRow divides the rows into MaxRows equal parts, and picks one row of a part by a hash. A file may be sorted, or
+// repeat a pattern, so neither its first rows nor every hundredth would do.
+func (d *Dataset) sampledRow(part int64) int64 {
+	if d.Rows <= MaxRows {
+		return part
+	}
+	start, end := part*d.Rows/MaxRows, (part+1)*d.Rows/MaxRows
+	return start + int64(table.Key{}.Hash(uint64(part))*float64(end-start))
+}

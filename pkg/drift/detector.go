@@ -1,0 +1,244 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Detector finds drift in an inference table. It reads its samples anew in each call, and keeps nothing, so an erasure
+// takes effect at once. It is safe for concurrent use.
+type Detector struct {
+	Querier table.Querier
+	// TeamBy is the metadata attribute whose values are teams, or empty if each namespace is a team.
+	TeamBy string
+	// FeatureNames is a comma-separated list that takes the place of the attribute featurenames, unless it is empty.
+	FeatureNames string
+}
+
+// Query is the argument of [Detector.Compare].
+type Query struct {
+	// Service is one of those that [Detector.Services] returns.
+	Service Service
+	// Current is the period to judge, such as [Today].
+	Current Period
+	// Baseline is what it is compared with, such as another window of the same day. Nil means Current.History().
+	Baseline []Period
+	// Reference is a fixed data set that takes the place of Baseline, or nil.
+	Reference *Dataset
+}
+
+// Result is the result of [Detector.Compare]. It holds payload.
+type Result struct {
+	Service Service `json:"service"`
+	Period  Period  `json:"period"`
+	// Report also has Notes for the Problems, and for the columns that do not match a reference.
+	Report
+	// Exchanges counts those of the period, and SampledExchanges those that were read.
+	Exchanges        int `json:"exchanges"`
+	SampledExchanges int `json:"sampled_exchanges"`
+	// Problems counts the exchanges that were read, in any period, and did not give all their rows, outputs or names.
+	Problems map[payload.Problem]int `json:"problems,omitempty"`
+	// UnmatchedColumns are in the reference, and not in the traffic. UnmatchedFeatures are the reverse.
+	UnmatchedColumns  []string `json:"unmatched_columns,omitempty"`
+	UnmatchedFeatures []string `json:"unmatched_features,omitempty"`
+	// Unreadable lists the files that were skipped. The verdict Usual is then no claim about their rows.
+	Unreadable []*table.UnreadableError `json:"unreadable,omitempty"`
+}
+
+// Compare samples up to MaxRows rows of each period, and judges the current one. The same table gives the same result.
+// The error matches [table.ErrInvalid] for an empty period, and is a [*MismatchError] for a useless reference.
+func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
+	s := d.newSampler(query.Service)
+	current := new(reservoir)
+	total, sampled, err := s.visit(ctx, query.Current, current.addExchange)
+	if err != nil {
+		return nil, err
+	}
+	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
+
+	var features, outputs sides
+	if query.Reference != nil {
+		features, outputs, err = query.Reference.match(ctx, current, result)
+	} else {
+		features.current, outputs.current = current.summarize(nil)
+		features.reference, outputs.reference, err = s.summarizeBaseline(ctx, query, features.current.Rows() > 0)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	result.Report = mergeReports(features, outputs)
+	result.Problems, result.Unreadable = s.problems, s.unreadable
+	result.Notes = append(result.Notes, result.samplingNotes()...)
+	return result, nil
+}
+
+// sides holds the arguments of Compare. Features and outputs have one each, because the outputs of a failed or
+// pending request are unknown, and must not count as missing.
+type sides struct {
+	current   *Summary
+	reference []*Summary
+}
+
+func mergeReports(features, outputs sides) Report {
+	report := *Compare(features.current, features.reference)
+	hasRows := func(s *Summary) bool { return s.Rows() > 0 }
+	if !hasRows(outputs.current) || !slices.ContainsFunc(outputs.reference, hasRows) {
+		if report.ReferenceRows > 0 && report.Rows > 0 {
+			report.Notes = append(report.Notes, "Outputs were not compared, because one side has none.")
+		}
+		return report
+	}
+
+	other := Compare(outputs.current, outputs.reference)
+	report.Findings = append(report.Findings, other.Findings...)
+	report.ColumnsOmitted = report.ColumnsOmitted || other.ColumnsOmitted
+	if report.Verdict == Usual || other.Verdict == Drifted {
+		report.Verdict = other.Verdict
+	}
+	for _, note := range other.Notes {
+		if !slices.Contains(report.Notes, note) {
+			report.Notes = append(report.Notes, note)
+		}
+	}
+	return report
+}
+
+func (r *Result) samplingNotes() []string {
+	var notes []string
+	for problem, count := range r.Problems {
+		exchanges := fmt.Sprintf("%d sampled exchanges were", count)
+		if count == 1 {
+			exchanges = "1 sampled exchange was"
+		}
+		notes = append(notes, fmt.Sprintf("%s not read in full: %s.", exchanges, problem))
+	}
+	slices.Sort(notes)
+	if len(r.UnmatchedColumns) > 0 {
+		notes = append(notes, "Columns of the reference that match no feature: "+listNames(r.UnmatchedColumns)+".")
+	}
+	if len(r.UnmatchedFeatures) > 0 {
+		notes = append(notes, "Not compared, because the reference lacks them: "+listNames(r.UnmatchedFeatures)+".")
+	}
+	return notes
+}
+
+func listNames(names []string) string {
+	const maxListed = 10
+	if len(names) <= maxListed {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
+}
+
+// MatchQuery is the argument of [Detector.Matches].
+type MatchQuery struct {
+	Service Service
+	Period  Period
+	// Column and Condition are those of a [Finding] or a [Bin].
+	Column    Column
+	Condition Condition
+	// Limit is the maximum number of matches to return, and must be positive.
+	Limit int
+}
+
+// Matches is the result of [Detector.Matches].
+type Matches struct {
+	// Matches has the newest first.
+	Matches []Match
+	// Total counts the matches among the SampledExchanges, which were read from all Exchanges of the period.
+	Total, SampledExchanges, Exchanges int
+	Unreadable                         []*table.UnreadableError
+}
+
+// Match is an exchange with at least one row that satisfies a condition.
+type Match struct {
+	// Exchange has neither bodies nor texts.
+	Exchange *table.Exchange
+	// MatchingRows counts those of its Rows that satisfy the condition.
+	MatchingRows, Rows int
+	// FirstRow is the index of the first of them, from 0, and FirstValue its value.
+	FirstRow   int
+	FirstValue payload.Cell
+}
+
+// Matches returns the exchanges behind a finding. It looks at those that [Detector.Compare] samples for the period.
+func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, error) {
+	if query.Limit < 1 {
+		return nil, table.Invalidf("invalid limit %d: must be positive", query.Limit)
+	}
+	result := new(Matches)
+	s := d.newSampler(query.Service)
+	var err error
+	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *payload.Rows) {
+		match := query.match(r)
+		if match.MatchingRows == 0 {
+			return
+		}
+		result.Total++
+		position, _ := slices.BinarySearchFunc(result.Matches, x, func(m Match, x *table.Exchange) int {
+			return cmp.Or(cmp.Compare(x.Time, m.Exchange.Time), cmp.Compare(x.CorrelationID, m.Exchange.CorrelationID))
+		})
+		match.Exchange = withoutBodies(x)
+		result.Matches = slices.Insert(result.Matches, position, match)
+		result.Matches = result.Matches[:min(len(result.Matches), query.Limit)]
+	})
+	if err != nil {
+		return nil, err
+	}
+	result.Unreadable = s.unreadable
+	return result, nil
+}
+
+func (q MatchQuery) match(rows *payload.Rows) Match {
+	match := Match{Rows: rows.Count}
+	frame := &rows.Features
+	if q.Column.Output {
+		frame = &rows.Outputs
+	}
+	if frame.Problem != payload.ProblemNone {
+		return match
+	}
+
+	column := slices.Index(frame.Names, q.Column.Name)
+	for i := range rows.Count {
+		var cell payload.Cell
+		if column >= 0 {
+			cell = frame.Row(i)[column]
+		}
+		if !q.Condition.Matches(cellValue(cell)) {
+			continue
+		}
+		if match.MatchingRows == 0 {
+			cell.Category = strings.Clone(cell.Category)
+			match.FirstRow, match.FirstValue = i, cell
+		}
+		match.MatchingRows++
+	}
+	return match
+}
+
+func cellValue(cell payload.Cell) Value {
+	if cell.Kind == payload.CellNumber {
+		return Number(cell.Number)
+	}
+	return Category(cell.Category)
+}
+
+func withoutBodies(x *table.Exchange) *table.Exchange {
+	short := *x
+	short.Request, short.Response, short.SearchText = "", "", ""
+	short.RequestBinary, short.ResponseBinary = nil, nil
+	return &short
+}

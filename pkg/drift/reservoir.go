@@ -1,0 +1,191 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"cmp"
+	"container/heap"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// reservoir keeps the MaxRows rows with the lowest hashes, so the order in which they arrive does not matter. The zero
+// value is empty.
+type reservoir struct {
+	rows rowHeap
+	// featureNames and outputNames are those of the last exchange, which the next one probably shares.
+	featureNames, outputNames []string
+}
+
+type sampledRow struct {
+	hash float64
+	// request identifies the exchange, and is empty if that has one row.
+	request string
+	// outputs has no names if they are unknown.
+	features, outputs namedCells
+}
+
+type namedCells struct {
+	names []string
+	packedCells
+}
+
+// packedCells is a copy of some cells in a quarter of their size.
+type packedCells struct {
+	// numbers has NaN for a cell that is not a number.
+	numbers []float64
+	// categories ends with the last cell that has one.
+	categories []string
+}
+
+func (r *reservoir) addExchange(x *table.Exchange, rows *payload.Rows) {
+	// One column more than a Sample holds lets it report that some were omitted.
+	r.featureNames = shareNames(r.featureNames, rows.Features.Names, MaxColumns+1)
+	r.outputNames = shareNames(r.outputNames, rows.Outputs.Names, maxOutputs+1)
+	var request string
+	if rows.Count > 1 {
+		request = x.Key().String()
+	}
+	for i := range rows.Count {
+		// Seed 0 chose the exchange.
+		hash := x.Key().Hash(uint64(i) + 1)
+		var row *sampledRow
+		switch {
+		case len(r.rows) < MaxRows:
+			row = new(sampledRow)
+		case hash < r.rows[0].hash:
+			row = heap.Pop(&r.rows).(*sampledRow)
+		default:
+			continue
+		}
+		row.hash, row.request = hash, request
+		row.features.pack(r.featureNames, rows.Features.Row(i))
+		row.outputs.pack(r.outputNames, rows.Outputs.Row(i))
+		heap.Push(&r.rows, row)
+	}
+}
+
+// shareNames returns a copy of the first names, or the previous copy if that is equal.
+func shareNames(previous, names []string, limit int) []string {
+	names = names[:min(len(names), limit)]
+	if slices.Equal(previous, names) {
+		return previous
+	}
+	clones := make([]string, len(names))
+	for i, name := range names {
+		clones[i] = strings.Clone(name[:min(len(name), maxNameBytes+1)])
+	}
+	return clones
+}
+
+// pack replaces the cells with the first len(names) of the given ones.
+func (p *namedCells) pack(names []string, cells []payload.Cell) {
+	p.names = names
+	p.packedCells = packedCells{numbers: slices.Grow(p.numbers[:0], len(names))}
+	for _, cell := range cells[:len(names)] {
+		p.append(cell)
+	}
+}
+
+// unpack appends the cells whose names are included. Nil includes all.
+func (p *namedCells) unpack(cells []Cell, isOutput bool, included map[string]bool) []Cell {
+	for i, name := range p.names {
+		if included == nil || included[name] {
+			cells = append(cells, Cell{Column: Column{Name: name, Output: isOutput}, Value: p.value(i)})
+		}
+	}
+	return cells
+}
+
+func (p *packedCells) append(cell payload.Cell) {
+	number := math.NaN()
+	if cell.Kind == payload.CellNumber {
+		number = cell.Number
+	}
+	if cell.Kind == payload.CellCategory {
+		p.categories = append(p.categories, make([]string, len(p.numbers)-len(p.categories))...)
+		// A Sample does not tell longer strings apart.
+		p.categories = append(p.categories, strings.Clone(cell.Category[:min(len(cell.Category), maxCategoryBytes+1)]))
+	}
+	p.numbers = append(p.numbers, number)
+}
+
+func (p *packedCells) value(i int) Value {
+	if i < len(p.categories) && p.categories[i] != "" {
+		return Category(p.categories[i])
+	}
+	return Number(p.numbers[i])
+}
+
+// sorted returns the rows in an order that does not depend on how they arrived.
+func (r *reservoir) sorted() []*sampledRow {
+	rows := slices.Clone(r.rows)
+	slices.SortFunc(rows, func(a, b *sampledRow) int { return cmp.Compare(a.hash, b.hash) })
+	return rows
+}
+
+// summarize returns the summaries of the included columns. Nil includes all.
+func (r *reservoir) summarize(included map[string]bool) (features, outputs *Summary) {
+	var featureSample, outputSample Sample
+	var cells []Cell
+	for _, row := range r.sorted() {
+		cells = row.features.unpack(cells[:0], false, included)
+		featureSample.Add(row.request, cells)
+		if cells = row.outputs.unpack(cells[:0], true, included); len(cells) > 0 {
+			outputSample.Add(row.request, cells)
+		}
+	}
+	return featureSample.Summarize(), outputSample.Summarize()
+}
+
+// names returns the distinct names of the features and of the outputs.
+func (r *reservoir) names() (features, outputs []string) {
+	isKnown := make(map[string]bool)
+	add := func(known, names []string) []string {
+		for _, name := range names {
+			if !isKnown[name] && len(known) <= MaxColumns {
+				isKnown[name] = true
+				known = append(known, name)
+			}
+		}
+		return known
+	}
+	for _, row := range r.sorted() {
+		features = add(features, row.features.names)
+		outputs = add(outputs, row.outputs.names)
+	}
+	return features, outputs
+}
+
+// rowHeap implements [heap.Interface], with the highest hash first.
+type rowHeap []*sampledRow
+
+func (h rowHeap) Len() int {
+	return len(h)
+}
+
+func (h rowHeap) Less(i, j int) bool {
+	return h[i].hash > h[j].hash
+}
+
+func (h rowHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+}
+
+func (h *rowHeap) Push(row any) {
+	*h = append(*h, row.(*sampledRow))
+}
+
+func (h *rowHeap) Pop() any {
+	last := len(*h) - 1
+	row := (*h)[last]
+	*h = (*h)[:last]
+	return row
+}

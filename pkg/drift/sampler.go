@@ -1,0 +1,177 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// How many exchanges of a period are read. Rows of one batch tend to be alike, so many exchanges are better than few.
+const (
+	// minExchanges are read first, and tell how large the requests are.
+	minExchanges = 20
+	// spreadExchanges are read even if fewer have MaxRows rows, unless they have more than maxDecodedRows.
+	spreadExchanges = 200
+	maxDecodedRows  = 20 * MaxRows
+	// maxDecodedBytes limits requests that are large for their number of rows, such as images.
+	maxDecodedBytes = 128 << 20
+)
+
+// sampler reads the exchanges of one service, and counts what it cannot read.
+type sampler struct {
+	querier table.Querier
+	service Service
+	reader  payload.RowReader
+
+	problems   map[payload.Problem]int
+	unreadable unreadableFiles
+}
+
+func (d *Detector) newSampler(service Service) *sampler {
+	return &sampler{
+		querier:  d.Querier,
+		service:  service,
+		reader:   payload.RowReader{FeatureNames: d.FeatureNames},
+		problems: make(map[payload.Problem]int),
+	}
+}
+
+// progress is what has been read of a period.
+type progress struct {
+	exchanges, rows int
+	bytes           int64
+}
+
+// wantedExchanges estimates how many exchanges make a full sample.
+func (p progress) wantedExchanges() float64 {
+	if p.exchanges == 0 {
+		return minExchanges
+	}
+	if p.rows == 0 {
+		return spreadExchanges
+	}
+	rowsEach := float64(p.rows) / float64(p.exchanges)
+	bytesEach := float64(p.bytes) / float64(p.exchanges)
+	wanted := max(MaxRows/rowsEach, spreadExchanges)
+	return max(min(wanted, MaxRows, maxDecodedRows/rowsEach, maxDecodedBytes/bytesEach), minExchanges)
+}
+
+// visit calls add for each readable exchange in the sample of a period. The rows are valid only during the call. It
+// returns how many exchanges the period has, and how many it read.
+//
+// The table does not know how many rows an exchange has, so the sample grows in steps. Each covers the whole period.
+func (s *sampler) visit(
+	ctx context.Context, period Period, add func(*table.Exchange, *payload.Rows),
+) (total, sampled int, err error) {
+	// A step that ends a little short is not worth another pass over the files.
+	const enough = 0.8
+
+	if err := period.validate(); err != nil {
+		return 0, 0, err
+	}
+	query := table.Query{Filter: period.Restrict(s.service.Filter), Projection: table.WithoutTexts}
+	count, err := s.querier.Count(ctx, query.Filter)
+	if err != nil {
+		return 0, 0, fmt.Errorf("count exchanges: %w", err)
+	}
+	s.unreadable.add(count.Unreadable...)
+
+	var read progress
+	for count.Exchanges > 0 && query.Sample.To < 1 {
+		missing := read.wantedExchanges() - float64(read.exchanges)
+		if missing <= (1-enough)*read.wantedExchanges() {
+			break
+		}
+		query.Sample.From = query.Sample.To
+		query.Sample.To = min(query.Sample.From+missing/float64(count.Exchanges), 1)
+		// Whoever would get most exchanges expects all.
+		if query.Sample.To > enough {
+			query.Sample.To = 1
+		}
+		if err := s.readStep(ctx, query, &read, add); err != nil {
+			return 0, 0, err
+		}
+	}
+	return max(count.Exchanges, read.exchanges), read.exchanges, nil
+}
+
+func (s *sampler) readStep(
+	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *payload.Rows),
+) error {
+	for x, err := range s.querier.Select(ctx, query) {
+		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			s.unreadable.add(file)
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("sample exchanges: %w", err)
+		}
+		read.exchanges++
+		read.bytes += x.SizeBytes()
+		if !s.service.includes(x) {
+			continue
+		}
+
+		s.service.lendNames(x)
+		rows := x.Rows(&s.reader)
+		s.countProblems(x, rows)
+		if rows.Count > 0 {
+			read.rows += rows.Count
+			add(x, rows)
+		}
+	}
+	return nil
+}
+
+func (s *sampler) countProblems(x *table.Exchange, rows *payload.Rows) {
+	// Without a response event there are no outputs to read. With logger.mode request, that is so for all exchanges.
+	hasNoResponse := rows.Count > 0 && x.Failed == nil
+	if rows.Outputs.Problem != payload.ProblemNone && !hasNoResponse {
+		s.problems[rows.Outputs.Problem]++
+	}
+	if rows.NamesProblem != payload.ProblemNone {
+		s.problems[rows.NamesProblem]++
+	}
+}
+
+// summarizeBaseline holds the rows of one period at a time. It reads nothing unless there is something to compare.
+func (s *sampler) summarizeBaseline(
+	ctx context.Context, query Query, isNeeded bool,
+) (features, outputs []*Summary, err error) {
+	if !isNeeded {
+		return nil, nil, nil
+	}
+	periods := query.Baseline
+	if periods == nil {
+		periods = query.Current.History()
+	}
+	for _, period := range periods {
+		var rows reservoir
+		if _, _, err := s.visit(ctx, period, rows.addExchange); err != nil {
+			return nil, nil, err
+		}
+		periodFeatures, periodOutputs := rows.summarize(nil)
+		features = append(features, periodFeatures)
+		outputs = append(outputs, periodOutputs)
+	}
+	return features, outputs, nil
+}
+
+// unreadableFiles has each file once.
+type unreadableFiles []*table.UnreadableError
+
+func (u *unreadableFiles) add(files ...*table.UnreadableError) {
+	for _, file := range files {
+		if !slices.ContainsFunc(*u, func(known *table.UnreadableError) bool { return known.File == file.File }) {
+			*u = append(*u, file)
+		}
+	}
+}

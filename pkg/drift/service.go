@@ -1,0 +1,248 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// MaxServices bounds the result of [Detector.Services].
+	MaxServices = 200
+	// maxGroups bounds the groups of exchanges that are examined, because clients choose the names of models.
+	maxGroups = 25 * MaxServices
+	// probeExchanges is how many of its newest exchanges tell whether a service is predictive.
+	probeExchanges = 20
+)
+
+// Service is one predictive model of one tenant: the exchanges that have the same features. A field is empty if the
+// exchanges have no such value.
+type Service struct {
+	Namespace string `json:"namespace,omitempty"`
+	// Team is set only with [Detector.TeamBy].
+	Team      string `json:"team,omitempty"`
+	Name      string `json:"name,omitempty"`
+	Component string `json:"component,omitempty"`
+	Model     string `json:"model,omitempty"`
+
+	// Exchanges counts those that matched the filter of [Detector.Services].
+	Exchanges int `json:"-"`
+	// Filter is that filter, narrowed to this service, and without its period.
+	Filter table.Filter `json:"-"`
+
+	teamBy string
+	// featureNames is the newest value of the attribute featurenames.
+	featureNames string
+}
+
+// String returns a name for people, such as "shop/churn (transformer, model v2)".
+func (s Service) String() string {
+	name := cmp.Or(s.Name, "unnamed service")
+	if s.Namespace != "" {
+		name = s.Namespace + "/" + name
+	}
+	var details []string
+	if s.Component != "" && s.Component != "predictor" {
+		details = append(details, s.Component)
+	}
+	if s.Model != "" && s.Model != s.Name {
+		details = append(details, "model "+s.Model)
+	}
+	if s.Team != "" {
+		details = append(details, "team "+s.Team)
+	}
+	if len(details) == 0 {
+		return name
+	}
+	return name + " (" + strings.Join(details, ", ") + ")"
+}
+
+// includes is exact where Filter is not: a filter cannot ask for NULL, and only excludes the values that were seen.
+func (s Service) includes(x *table.Exchange) bool {
+	isOfTenant := x.Namespace == s.Namespace && (s.teamBy == "" || x.Metadata[s.teamBy] == s.Team)
+	return isOfTenant && x.Service == s.Name && x.Component == s.Component && x.Model == s.Model
+}
+
+// lendNames names the features of an exchange from before the attribute was set. They would all seem to have vanished.
+func (s Service) lendNames(x *table.Exchange) {
+	if s.featureNames == "" || x.Metadata[table.FeatureNamesAttribute] != "" {
+		return
+	}
+	if x.Metadata == nil {
+		x.Metadata = make(map[string]string)
+	}
+	x.Metadata[table.FeatureNamesAttribute] = s.featureNames
+}
+
+// ServiceList is the result of [Detector.Services].
+type ServiceList struct {
+	// Services are in ascending order of namespace, team, name, component and model.
+	Services []Service
+	// IsTruncated is true if there may be more.
+	IsTruncated bool
+	Unreadable  []*table.UnreadableError
+}
+
+// Services returns the predictive models that have a matching exchange. It reads no body of an LLM or an agent at a
+// known path, and the newest few of any other service.
+func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceList, error) {
+	// A client that misspells the name of a model must not create a service.
+	unknownModel := table.Comparison{Field: "status", Operator: table.NotEqual, Value: "404"}
+	filter.Comparisons = append(slices.Clone(filter.Comparisons), unknownModel)
+	count, err := d.Querier.Count(ctx, filter)
+	if err != nil {
+		return nil, fmt.Errorf("count exchanges: %w", err)
+	}
+
+	f := &serviceFinder{querier: d.Querier}
+	f.unreadable.add(count.Unreadable...)
+	if count.Exchanges > 0 {
+		all := Service{Exchanges: count.Exchanges, Filter: filter, teamBy: d.TeamBy}
+		if err := f.split(ctx, all, serviceFields(d.TeamBy)); err != nil {
+			return nil, fmt.Errorf("list services: %w", err)
+		}
+	}
+	slices.SortFunc(f.services, func(a, b Service) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Team, b.Team), cmp.Compare(a.Name, b.Name),
+			cmp.Compare(a.Component, b.Component), cmp.Compare(a.Model, b.Model))
+	})
+	return &ServiceList{Services: f.services, IsTruncated: f.isTruncated, Unreadable: f.unreadable}, nil
+}
+
+// serviceField is a [table.Field] that tells services apart.
+type serviceField struct {
+	name string
+	set  func(*Service, string)
+}
+
+func serviceFields(teamBy string) []serviceField {
+	fields := []serviceField{{"namespace", func(s *Service, value string) { s.Namespace = value }}}
+	if teamBy != "" {
+		fields = append(fields, serviceField{table.MetadataField(teamBy), func(s *Service, value string) { s.Team = value }})
+	}
+	return append(fields,
+		serviceField{"service", func(s *Service, value string) { s.Name = value }},
+		serviceField{"component", func(s *Service, value string) { s.Component = value }},
+		serviceField{"model", func(s *Service, value string) { s.Model = value }},
+	)
+}
+
+// serviceFinder is the progress of a call to Services.
+type serviceFinder struct {
+	querier table.Querier
+
+	groups      int
+	services    []Service
+	isTruncated bool
+	unreadable  unreadableFiles
+}
+
+// split divides a group of exchanges by the first field, the largest part first, and each part by the other fields.
+func (f *serviceFinder) split(ctx context.Context, group Service, fields []serviceField) error {
+	if f.groups++; f.groups > maxGroups {
+		f.isTruncated = true
+		return nil
+	}
+	if len(fields) <= 1 { // Before and after the models are told apart.
+		if isLLM, err := f.hasOnlyLLMPaths(ctx, group); err != nil || isLLM {
+			return err
+		}
+	}
+	if len(fields) == 0 {
+		return f.probe(ctx, group)
+	}
+
+	field := fields[0]
+	counts, err := f.values(ctx, group, field.name)
+	if err != nil {
+		return err
+	}
+	f.isTruncated = f.isTruncated || counts.IsTruncated
+	rest := group
+	rest.Filter.Comparisons = slices.Clone(group.Filter.Comparisons)
+	for _, count := range counts.Values {
+		part := group
+		part.Exchanges = count.Exchanges
+		part.Filter.Where = map[string]string{field.name: count.Value}
+		maps.Copy(part.Filter.Where, group.Filter.Where)
+		field.set(&part, count.Value)
+		if err := f.split(ctx, part, fields[1:]); err != nil {
+			return err
+		}
+		rest.Exchanges -= count.Exchanges
+		if len(counts.Values) <= MaxServices {
+			other := table.Comparison{Field: field.name, Operator: table.NotEqual, Value: count.Value}
+			rest.Filter.Comparisons = append(rest.Filter.Comparisons, other)
+		}
+	}
+	if rest.Exchanges <= 0 {
+		return nil
+	}
+	if len(counts.Values) > MaxServices {
+		f.isTruncated = true
+		return nil
+	}
+	return f.split(ctx, rest, fields[1:])
+}
+
+func (f *serviceFinder) values(ctx context.Context, group Service, field string) (table.ValueCounts, error) {
+	counts, err := f.querier.Values(ctx, group.Filter, field)
+	f.unreadable.add(counts.Unreadable...)
+	return counts, err
+}
+
+func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (bool, error) {
+	paths, err := f.values(ctx, group, "path")
+	others := group.Exchanges
+	for _, path := range paths.Values {
+		if family := payload.ForPath(path.Value).Family(); family == payload.FamilyLLM || family == payload.FamilyAgent {
+			others -= path.Exchanges
+		}
+	}
+	return others <= 0, err
+}
+
+// probe adds the group to the services if one of its newest exchanges is predictive, even if that has no rows.
+func (f *serviceFinder) probe(ctx context.Context, group Service) error {
+	var reader payload.RowReader
+	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
+	for _, limit := range []int{1, probeExchanges} {
+		query := table.Query{Filter: group.Filter, Projection: table.WithoutTexts, Limit: limit}
+		for x, err := range f.querier.Select(ctx, query) {
+			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
+				f.unreadable.add(file)
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if x.Decoder().Family() == payload.FamilyPredictive || x.Rows(&reader).Count > 0 {
+				group.featureNames = x.Metadata[table.FeatureNamesAttribute]
+				f.add(group)
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+func (f *serviceFinder) add(service Service) {
+	if len(f.services) == MaxServices {
+		f.isTruncated = true
+		f.groups = maxGroups
+		return
+	}
+	service.Filter = Period{}.Restrict(service.Filter)
+	f.services = append(f.services, service)
+}
