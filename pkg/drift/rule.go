@@ -17,7 +17,7 @@ const (
 	// falseAlarmRate bounds how often sampling noise alone makes a measure drift in any column.
 	falseAlarmRate = 0.01
 	// variationFactor is how many times the change must exceed that of the most unusual day of the history.
-	variationFactor = 1.5
+	variationFactor = 2
 	// incidentFactor is how many times a day must exceed the weekly variation to be left out of the history.
 	incidentFactor = 3
 	// grossChange is the change of a share that must stand out from the noise for the verdict Usual.
