@@ -25,8 +25,8 @@ const (
 // Compare judges the current period against the reference: one summary for each preceding day, or a single one for a
 // file or another window. Summaries without rows are ignored.
 //
-// Compare like with like. If the current period is a part of a day, such as midnight to 09:00, each day of the reference
-// must be sampled from the same hours. Otherwise a daily pattern looks like drift.
+// Compare like with like. If the current period is a part of a day, such as midnight to 09:00, each day of the
+// reference must be sampled from the same hours. Otherwise a daily pattern looks like drift.
 func Compare(current *Summary, reference []*Summary) *Report {
 	reference = slices.DeleteFunc(slices.Clone(reference), func(s *Summary) bool { return s.rows == 0 })
 	report := &Report{Rows: current.rows, ReferencePeriods: len(reference), Findings: []Finding{}}
@@ -108,7 +108,8 @@ func (r *Report) conclude() {
 		r.Notes = append(r.Notes, "There are no reference rows to compare with.")
 	case !r.VariationKnown:
 		r.Notes = append(r.Notes, fmt.Sprintf(
-			"Ordinary variation is unknown without %d days of history, so an ordinary change may count as drift.", MinDays))
+			"Ordinary variation is unknown without %d days of history, so an ordinary change may count as drift.",
+			MinDays))
 	}
 	if verdicts[TooFewRows] > 0 && r.ReferenceRows > 0 {
 		r.Notes = append(r.Notes, fmt.Sprintf("There are too few rows to tell for %d of %d features and outputs.",

@@ -32,7 +32,8 @@ func (c *comparison) histogram() []Bin {
 		}
 	}
 	for _, category := range categories {
-		bins = append(bins, Bin{Label: category, Condition: Condition{Operator: IsCategory, Categories: []string{category}}})
+		condition := Condition{Operator: IsCategory, Categories: []string{category}}
+		bins = append(bins, Bin{Label: category, Condition: condition})
 	}
 	rest := []Bin{
 		{Label: "other", Condition: Condition{Operator: IsOther, Categories: categories}},

@@ -68,7 +68,8 @@ func (c *comparison) describeShift(largest change) string {
 	median := c.quantiles[50]
 	atMedian := measure{conditions: []Condition{{Operator: OutOfRange, Max: &median}}}
 	quantiles := pool{c.current}.quantiles()
-	if quantiles != nil && quantiles[50] != median && atMedian.largestChange(c.current, c.reference).size > largest.size/2 {
+	medianMoved := atMedian.largestChange(c.current, c.reference).size > largest.size/2
+	if medianMoved && quantiles != nil && quantiles[50] != median {
 		medians := formatApart(quantiles[50], median)
 		return fmt.Sprintf("shifted: median %s, usually %s", medians[0], medians[1])
 	}
