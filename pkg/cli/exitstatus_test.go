@@ -26,7 +26,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"replay": {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
 		"table":  {"--dir=/dev/null/table", "surplus"},
 		"verify": {"--from no-such-directory --key no-such-file", ""},
-		"drift":  {"--from no-such-directory", ""},
+		"drift":  {"--from no-such-directory", "--from " + unreachable},
 	}
 	want := map[string]int{"--version": exitstatus.OK, "--unknown": exitstatus.Failure, "unknown": exitstatus.Failure}
 	for _, command := range NewCommand("test", io.Discard, io.Discard).Commands() {

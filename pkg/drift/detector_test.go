@@ -1,0 +1,243 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift_test
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/query"
+)
+
+var (
+	testDay    = time.Date(2026, time.March, 10, 0, 0, 0, 0, time.UTC)
+	testPeriod = drift.Period{Since: testDay, Until: testDay.AddDate(0, 0, 1)}
+)
+
+// dayOfTraffic spreads requests over a day. The row function gets the part of the day that has passed, and a counter.
+func dayOfTraffic(daysAgo, requests, rowsEach int, row func(elapsed float64, n int) string) table.Rows {
+	var exchanges table.Rows
+	for i := range requests {
+		elapsed := float64(i) / float64(requests)
+		instances := make([]string, rowsEach)
+		for j := range instances {
+			instances[j] = row(elapsed, i*rowsEach+j)
+		}
+		exchanges = append(exchanges, &table.Exchange{
+			Time:          table.NewTimestamp(testDay.AddDate(0, 0, -daysAgo).Add(time.Duration(elapsed * float64(24*time.Hour)))),
+			CorrelationID: fmt.Sprint(i),
+			Service:       "churn",
+			Path:          "/v1/models/churn:predict",
+			Failed:        new(false),
+			Request:       `{"instances":[` + strings.Join(instances, ",") + `]}`,
+			Response:      `{"predictions":[1` + strings.Repeat(",1", rowsEach-1) + `]}`,
+		})
+	}
+	return exchanges
+}
+
+func calmRow(_ float64, n int) string {
+	return fmt.Sprintf("[%d,%d]", n%7, n%11)
+}
+
+// lateFault lacks the second feature in the last 30 % of the day.
+func lateFault(elapsed float64, n int) string {
+	if elapsed >= 0.7 {
+		return fmt.Sprintf("[%d,null]", n%7)
+	}
+	return calmRow(elapsed, n)
+}
+
+// bodyCounter counts the exchanges that are returned with a body.
+type bodyCounter struct {
+	table.Querier
+	bodies int
+}
+
+func (c *bodyCounter) Select(ctx context.Context, q table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		for x, err := range c.Querier.Select(ctx, q) {
+			if x != nil && x.Request != "" {
+				c.bodies++
+			}
+			if !yield(x, err) {
+				return
+			}
+		}
+	}
+}
+
+func newDetector(sets ...table.Rows) (*drift.Detector, *bodyCounter) {
+	counter := &bodyCounter{Querier: query.NewEngine(query.RowsSource(sets...))}
+	return &drift.Detector{Querier: counter}, counter
+}
+
+func compareOnlyService(t *testing.T, detector *drift.Detector, reference *drift.Dataset) *drift.Result {
+	t.Helper()
+	list, err := detector.Services(t.Context(), table.Filter{})
+	if err != nil || len(list.Services) != 1 {
+		t.Fatalf("Services() = %+v, %v, want one", list, err)
+	}
+	q := drift.Query{Service: list.Services[0], Current: testPeriod, Reference: reference}
+	result, err := detector.Compare(t.Context(), q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
+}
+
+func TestDetectorSamplesTheWholeDay(t *testing.T) {
+	for _, test := range []struct {
+		requests, rowsEach, maxBodies int
+		tolerance                     float64
+	}{
+		{requests: 20_000, rowsEach: 1, maxBodies: 11_000, tolerance: 0.02},
+		{requests: 1000, rowsEach: 100, maxBodies: 250, tolerance: 0.1},
+		{requests: 50, rowsEach: 10_000, maxBodies: 30, tolerance: 0.2},
+	} {
+		t.Run(fmt.Sprint(test.rowsEach, " rows each"), func(t *testing.T) {
+			detector, counter := newDetector(dayOfTraffic(0, test.requests, test.rowsEach, lateFault))
+			result := compareOnlyService(t, detector, nil)
+			if result.Rows < 0.9*drift.MaxRows || result.Rows > drift.MaxRows || counter.bodies > test.maxBodies {
+				t.Errorf("got %d rows from %d bodies, want about %d from at most %d",
+					result.Rows, counter.bodies, drift.MaxRows, test.maxBodies)
+			}
+			if len(result.Findings) != 2 {
+				t.Fatalf("got %d findings, want 2", len(result.Findings))
+			}
+			bins := result.Findings[1].Histogram
+			if last := bins[len(bins)-1]; last.Label != "missing" || max(last.Current-0.3, 0.3-last.Current) > test.tolerance {
+				t.Errorf("the last bin is %+v, want about 30 %% missing", last)
+			}
+		})
+	}
+}
+
+func TestDetectorDoesNotDependOnFiles(t *testing.T) {
+	today, yesterday := dayOfTraffic(0, 400, 100, lateFault), dayOfTraffic(1, 100, 10, calmRow)
+	whole, _ := newDetector(slices.Concat(yesterday, today))
+	divided, _ := newDetector(today[250:], yesterday, today[:250])
+	if a, b := compareOnlyService(t, whole, nil), compareOnlyService(t, divided, nil); !reflect.DeepEqual(a, b) {
+		t.Errorf("the results differ:\n%+v\n%+v", a, b)
+	}
+}
+
+func TestDetectorFindsFaultAndItsExchanges(t *testing.T) {
+	today := dayOfTraffic(0, 100, 10, lateFault)
+	for i, x := range today {
+		// The history has no names, and an error is not a missing prediction.
+		x.Metadata = map[string]string{table.FeatureNamesAttribute: "age,income"}
+		x.Failed = new(i%4 == 0)
+	}
+	sets := []table.Rows{today}
+	for daysAgo := 1; daysAgo <= drift.HistoryDays+1; daysAgo++ {
+		sets = append(sets, dayOfTraffic(daysAgo, 20, 10, calmRow))
+	}
+	detector, _ := newDetector(sets...)
+
+	result := compareOnlyService(t, detector, nil)
+	drifted := result.Drifted()
+	if len(result.Findings) != 3 || len(drifted) != 1 || drifted[0].Name != "income" {
+		t.Fatalf("got the findings %+v, want drift in income alone", result.Findings)
+	}
+	if result.ReferencePeriods != drift.HistoryDays || result.Problems[payload.ProblemFailed] != 25 {
+		t.Errorf("got %d days and the problems %v, want 28 and 25 failures", result.ReferencePeriods, result.Problems)
+	}
+
+	matches, err := detector.Matches(t.Context(), drift.MatchQuery{
+		Service: result.Service, Period: testPeriod, Column: drifted[0].Column, Condition: *drifted[0].Condition, Limit: 2,
+	})
+	if err != nil || matches.Total != 30 || len(matches.Matches) != 2 {
+		t.Fatalf("Matches() = %+v, %v, want 2 of 30", matches, err)
+	}
+	if newest := matches.Matches[0]; newest.Exchange.CorrelationID != "99" || newest.MatchingRows != 10 {
+		t.Errorf("the first match is %+v, want all rows of the last exchange", newest)
+	}
+}
+
+func TestDetectorSamplesSortedReference(t *testing.T) {
+	const rows = 33_000
+	reference := &drift.Dataset{
+		Names: []string{"label", "feature_1"},
+		Rows:  rows,
+		Cells: func(context.Context, int) iter.Seq2[payload.Cell, error] {
+			return func(yield func(payload.Cell, error) bool) {
+				for i := 0; i < rows && yield(payload.Cell{Kind: payload.CellNumber, Number: float64(11 * i / rows)}, nil); {
+					i++
+				}
+			}
+		},
+	}
+	detector, _ := newDetector(dayOfTraffic(0, 200, 10, calmRow))
+	result := compareOnlyService(t, detector, reference)
+	got := fmt.Sprint(result.Verdict, " ", result.ReferenceRows, result.UnmatchedColumns, result.UnmatchedFeatures)
+	if want := "usual 10000 [label] [feature_0]"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestServices(t *testing.T) {
+	var rows table.Rows
+	for _, change := range []func(*table.Exchange){
+		func(*table.Exchange) {},
+		func(x *table.Exchange) { x.Namespace = "shop" },
+		func(x *table.Exchange) { x.Metadata = map[string]string{"team": "risk"} },
+		func(x *table.Exchange) { x.Component = "transformer" },
+		func(x *table.Exchange) { x.Model = "v2" },
+		func(x *table.Exchange) { x.Model, x.Status = "misspelled", 404 },
+		func(x *table.Exchange) { x.Service, x.Path = "chat", "/v1/chat/completions" },
+	} {
+		for _, x := range dayOfTraffic(0, 2, 1, calmRow) {
+			change(x)
+			rows = append(rows, x)
+		}
+	}
+	detector, counter := newDetector(rows)
+	detector.TeamBy = "team"
+	list, err := detector.Services(t.Context(), table.Filter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if counter.bodies != 5 {
+		t.Errorf("read %d bodies, want one of each predictive service", counter.bodies)
+	}
+
+	var got []string
+	for _, service := range list.Services {
+		result, err := detector.Compare(t.Context(), drift.Query{Service: service, Current: testPeriod})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, fmt.Sprint(service, ": ", result.Rows))
+	}
+	want := []string{"churn: 2", "churn (model v2): 2", "churn (transformer): 2", "churn (team risk): 2", "shop/churn: 2"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestHistory(t *testing.T) {
+	for name, test := range map[string]struct{ length, want time.Duration }{
+		"the same hours":     {9 * time.Hour, 9 * time.Hour},
+		"days before a week": {7 * 24 * time.Hour, 24 * time.Hour},
+	} {
+		days := drift.Period{Since: testDay, Until: testDay.Add(test.length)}.History()
+		yesterday := testDay.AddDate(0, 0, -1)
+		want := drift.Period{Since: yesterday, Until: yesterday.Add(test.want)}
+		if len(days) != drift.HistoryDays || days[len(days)-1] != want {
+			t.Errorf("%s: got %v, want 28 days that end with %v", name, days, want)
+		}
+	}
+}
