@@ -327,3 +327,9 @@ func (db *DB) changeBucket(ctx context.Context, change func() error) error {
 func (db *DB) isReadOnly() bool {
 	return db.head == nil
 }
+
+// Erasures returns a number that changes whenever an erasure ends. Whoever keeps something that derives from rows must
+// drop it then.
+func (db *DB) Erasures() uint64 {
+	return db.erasures.Load()
+}
