@@ -160,6 +160,7 @@ linters:
           files: ["**/pkg/table/**", "**/pkg/replay/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/connlimit$
+            - github.com/sidenote-dev/sidenote/pkg/drift/monitor$
             - github.com/sidenote-dev/sidenote/pkg/egress$
             - github.com/sidenote-dev/sidenote/pkg/metadata$
             - github.com/sidenote-dev/sidenote/pkg/payload$
@@ -263,6 +264,16 @@ linters:
           files: ["**/pkg/flatparquet/**", "!$test"]
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: package flatparquet knows nothing about the table}
+        drift-monitor:
+          list-mode: lax
+          files: ["**/pkg/drift/monitor/**", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/drift$
+            - github.com/sidenote-dev/sidenote/pkg/egress$
+            - github.com/sidenote-dev/sidenote/pkg/metadata$
+            - github.com/sidenote-dev/sidenote/pkg/table$
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/, desc: the drift monitor reads a table.Querier}
         table-commands:
           list-mode: lax
           files: ["**/pkg/cli/**", "**/pkg/dev/**", "!$test"]

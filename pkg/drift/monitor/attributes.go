@@ -1,0 +1,115 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package monitor
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	sourceAttribute    = "source"
+	namespaceAttribute = "namespace"
+
+	// maxHistoricValues lets the owner of a model change an annotation once in the days of the history.
+	maxHistoricValues = 2
+)
+
+// personalAttributes describe a caller even if there is only one.
+var personalAttributes = []string{"userid", "sessionid"}
+
+// modelAttributes returns the identifying attributes of a model's latest exchange, and those of its metadata attributes
+// that belong to the model.
+func (m *Monitor) modelAttributes(
+	ctx context.Context, service drift.Service, today drift.Period,
+) (map[string]string, error) {
+	latest, err := m.latestExchange(ctx, service, today)
+	if err != nil {
+		return nil, err
+	}
+
+	// The team is added first, so that it fits. It needs no test, because the rows were selected by it.
+	attributes := make(metadata.Set)
+	names := append([]string{m.options.TeamBy}, slices.Sorted(maps.Keys(latest.Metadata))...)
+	for _, name := range names {
+		value := latest.Metadata[name]
+		isValid := value != "" && attributes.Add(name, value) == nil
+		if !isValid {
+			continue
+		}
+		belongs := !slices.Contains(personalAttributes, name)
+		if belongs && name != m.options.TeamBy {
+			if belongs, err = m.isConstant(ctx, service, today, name, value); err != nil {
+				return nil, err
+			}
+		}
+		if !belongs {
+			delete(attributes, name)
+		}
+	}
+
+	identity := map[string]string{
+		sourceAttribute:    latest.Source,
+		namespaceAttribute: latest.Namespace,
+		"component":        latest.Component,
+		"revision":         latest.Revision,
+	}
+	// A plain Knative Service has no InferenceService, and the table names it by its source.
+	if latest.Service != latest.Source || latest.Component != "" {
+		identity["inferenceservicename"] = latest.Service
+	}
+	for name, value := range identity {
+		if value != "" && metadata.ValidateValue(value) == nil {
+			attributes[name] = value
+		}
+	}
+	return attributes, nil
+}
+
+func (m *Monitor) latestExchange(
+	ctx context.Context, service drift.Service, today drift.Period,
+) (*table.Exchange, error) {
+	query := table.Query{Filter: today.Restrict(service.Filter), Projection: table.ShortColumns, Limit: 1}
+	for x, err := range m.options.Querier.Select(ctx, query) {
+		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		// The filter of a service that lacks a namespace or a team also matches a tenant that has appeared since.
+		isOfTeam := m.options.TeamBy == "" || x.Metadata[m.options.TeamBy] == service.Team
+		if isOfTeam && x.Namespace == service.Namespace && x.Service == service.Name {
+			return x, nil
+		}
+	}
+	return nil, errors.New("its exchanges have changed during the check")
+}
+
+// isConstant tells an annotation from a request header, which the table does not record: all of today's exchanges have
+// the value, and the history has at most one other.
+func (m *Monitor) isConstant(
+	ctx context.Context, service drift.Service, today drift.Period, name, value string,
+) (bool, error) {
+	field := table.MetadataField(name)
+	others := today.Restrict(service.Filter)
+	differs := table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
+	others.Comparisons = append(slices.Clone(others.Comparisons), differs)
+	count, err := m.options.Querier.Count(ctx, others)
+	if err != nil || count.Exchanges > 0 {
+		return false, err
+	}
+
+	history := drift.Period{Since: today.History()[0].Since, Until: today.Until}
+	counts, err := m.options.Querier.Values(ctx, history.Restrict(service.Filter), field)
+	return err == nil && len(counts.Values) <= maxHistoricValues, err
+}

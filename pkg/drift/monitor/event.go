@@ -1,0 +1,108 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package monitor
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/cloudevents/sdk-go/v2/types"
+
+	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// EventType is the type of the event that says that a feature has started to drift.
+const EventType = "io.kubeflow.serving.inference.drift"
+
+const (
+	// fallbackSource stands in for a source that cannot be sent again.
+	fallbackSource = "sidenote-table"
+	// maxNameBytes bounds the names in EventData, which clients choose.
+	maxNameBytes = 256
+)
+
+// EventData is the data of a drift event. It must never get a field that holds values of a feature, as the sentence,
+// the condition and the histogram of a finding do.
+type EventData struct {
+	// Feature is the name of the feature, or of the output if Output is true. It is cut to 256 bytes.
+	Feature string `json:"feature"`
+	Output  bool   `json:"output"`
+	// Model tells the models of one service apart. It is cut to 256 bytes, and is empty if the exchanges name none.
+	Model  string       `json:"model"`
+	Reason drift.Reason `json:"reason"`
+	// Day is the UTC day that was judged, such as 2026-12-26.
+	Day string `json:"day"`
+	// VariationKnown is false with fewer than seven days of history.
+	VariationKnown bool `json:"variationKnown"`
+}
+
+// eventID is the same in every round of a day, and on every table server.
+func eventID(result *drift.Result, column drift.Column) string {
+	service := result.Service
+	parts := []string{
+		service.Namespace, service.Team, service.Name, service.Component, service.Model,
+		column.Name, strconv.FormatBool(column.Output), result.Period.Since.Format(time.DateOnly),
+	}
+	// Quotes keep the parts apart, whatever they contain.
+	return fmt.Sprintf("%x-drift", table.NewDigest(fmt.Sprintf("%q", parts)))
+}
+
+// newEvent takes the result of modelAttributes.
+func newEvent(
+	result *drift.Result, finding drift.Finding, attributes map[string]string, now time.Time,
+) (*cloudevents.Event, error) {
+	data, err := json.Marshal(EventData{
+		Feature:        shorten(finding.Name),
+		Output:         finding.Output,
+		Model:          shorten(result.Service.Model),
+		Reason:         finding.Reason,
+		Day:            result.Period.Since.Format(time.DateOnly),
+		VariationKnown: result.VariationKnown,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("encode the data of an event: %w", err)
+	}
+
+	event := cloudevents.New()
+	event.SetID(eventID(result, finding.Column))
+	event.SetType(EventType)
+	event.SetTime(now.UTC())
+	event.SetDataContentType(cloudevents.ApplicationJSON)
+	// As from the agent, the data is in data_base64 in structured mode.
+	event.DataEncoded = data
+	event.DataBase64 = true
+
+	source := attributes[sourceAttribute]
+	if types.ParseURIRef(source) == nil || !metadata.IsHeaderSafe(source) {
+		source = fallbackSource
+	}
+	event.SetSource(source)
+
+	unsafeValues := make(map[string]string)
+	for name, value := range attributes {
+		if name == sourceAttribute {
+			continue
+		}
+		event.SetExtension(name, value)
+		if !metadata.IsHeaderSafe(value) {
+			unsafeValues[name] = value
+		}
+	}
+	if len(unsafeValues) > 0 {
+		event.SetExtension(metadata.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
+	}
+	return &event, nil
+}
+
+func shorten(name string) string {
+	return strings.ToValidUTF8(name[:min(len(name), maxNameBytes)], "")
+}

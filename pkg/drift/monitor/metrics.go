@@ -1,0 +1,189 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package monitor
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/sidenote-dev/sidenote/pkg/drift"
+)
+
+// The values of the label result.
+const (
+	resultCompared     = "compared"
+	resultShortHistory = "short_history"
+	resultTooFewRows   = "too_few_rows"
+	resultNoRows       = "no_rows"
+	resultUnreadable   = "unreadable"
+	resultFailed       = "failed"
+)
+
+// ServiceMetric describes a gauge that has a series only while there is a service to report on.
+type ServiceMetric struct {
+	Name, Help string
+	Labels     []string
+}
+
+// Prometheus gives the label namespace to the table server's own, so that of the model has another name.
+var (
+	featuresMetric = ServiceMetric{
+		Name: "sidenote_table_drift_features",
+		Help: "Number of a service's features and outputs that drift today. It is absent, and not 0, " +
+			"if nothing could be compared, or if a check that found nothing has failed or missed a file.",
+		Labels: []string{"model_namespace", "service"},
+	}
+	modelsMetric = ServiceMetric{
+		Name: "sidenote_table_drift_models",
+		Help: "Number of a service's models by the result of their last check for drift: " +
+			"compared, short_history, too_few_rows, no_rows, unreadable or failed.",
+		Labels: []string{"model_namespace", "service", "result"},
+	}
+
+	// ServiceMetrics is for the reference, which cannot gather them from an empty table.
+	ServiceMetrics = []ServiceMetric{featuresMetric, modelsMetric}
+
+	featuresDesc = prometheus.NewDesc(featuresMetric.Name, featuresMetric.Help, featuresMetric.Labels, nil)
+	modelsDesc   = prometheus.NewDesc(modelsMetric.Name, modelsMetric.Help, modelsMetric.Labels, nil)
+
+	timestampDesc = prometheus.NewDesc("sidenote_table_drift_timestamp_seconds",
+		"Start of the last finished round of checks for drift, in seconds since the Unix epoch. "+
+			"It is 0 before the first, and on a server that makes none.", nil, nil)
+	incompleteDesc = prometheus.NewDesc("sidenote_table_drift_incomplete",
+		"1 if the last round of checks for drift could not list all models, "+
+			"because of an error, an unreadable file, or their number. Otherwise 0.", nil, nil)
+)
+
+// round holds the results of one round of checks. It has at most drift.MaxServices services.
+type round struct {
+	startedAt time.Time
+	// isComplete is true if all models were listed.
+	isComplete bool
+	services   map[serviceLabels]*serviceResults
+}
+
+// serviceLabels has neither the team nor the model, which can come from a request.
+type serviceLabels struct{ namespace, service string }
+
+type serviceResults struct {
+	drifting int
+	// models counts by the label result.
+	models map[string]int
+}
+
+func newRound(startedAt time.Time) *round {
+	return &round{startedAt: startedAt, services: make(map[serviceLabels]*serviceResults)}
+}
+
+// add records the check of one model. With an error, result may be nil.
+func (r *round) add(service drift.Service, result *drift.Result, err error) {
+	labels := serviceLabels{namespace: service.Namespace, service: service.Name}
+	if r.services[labels] == nil {
+		r.services[labels] = &serviceResults{models: make(map[string]int)}
+	}
+	r.services[labels].models[classify(result, err)]++
+	if result != nil {
+		r.services[labels].drifting += len(result.Drifted())
+	}
+}
+
+func classify(result *drift.Result, err error) string {
+	switch {
+	case err != nil:
+		return resultFailed
+	case len(result.Unreadable) > 0:
+		return resultUnreadable
+	case result.Rows == 0:
+		return resultNoRows
+	case result.Verdict == drift.TooFewRows:
+		return resultTooFewRows
+	case !result.VariationKnown:
+		return resultShortHistory
+	default:
+		return resultCompared
+	}
+}
+
+// hasVerdict is false if a count of 0 would claim more than is known.
+func (s *serviceResults) hasVerdict() bool {
+	isCompared := s.models[resultCompared]+s.models[resultShortHistory] > 0
+	isBroken := s.models[resultFailed]+s.models[resultUnreadable] > 0
+	return s.drifting > 0 || isCompared && !isBroken
+}
+
+// metrics is also the collector of the last round, so that a scrape never sees a part of one, or an older series.
+type metrics struct {
+	lastRound atomic.Pointer[round]
+
+	pending                                              prometheus.Gauge
+	sent, sendFailures, droppedByLimit, droppedByErasure prometheus.Counter
+}
+
+func newMetrics(registerer prometheus.Registerer) *metrics {
+	factory := promauto.With(registerer)
+	dropped := factory.NewCounterVec(prometheus.CounterOpts{
+		Name: "sidenote_table_drift_events_dropped_total",
+		Help: "Total number of drift events that were dropped, by reason: limit or erasure. " +
+			"The next check makes them again if the feature still drifts.",
+	}, []string{"reason"})
+	m := &metrics{
+		pending: factory.NewGauge(prometheus.GaugeOpts{
+			Name: "sidenote_table_drift_events_pending",
+			Help: "Number of drift events that the sink has not accepted yet.",
+		}),
+		sent: factory.NewCounter(prometheus.CounterOpts{
+			Name: "sidenote_table_drift_events_sent_total",
+			Help: "Total number of drift events that the sink has accepted.",
+		}),
+		sendFailures: factory.NewCounter(prometheus.CounterOpts{
+			Name: "sidenote_table_drift_send_failures_total",
+			Help: "Total number of failed attempts to deliver a drift event. Each is retried.",
+		}),
+		droppedByLimit:   dropped.WithLabelValues("limit"),
+		droppedByErasure: dropped.WithLabelValues("erasure"),
+	}
+	m.lastRound.Store(&round{startedAt: time.Unix(0, 0), isComplete: true})
+	if registerer != nil {
+		registerer.MustRegister(m)
+	}
+	return m
+}
+
+// Describe implements [prometheus.Collector].
+func (m *metrics) Describe(descs chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{featuresDesc, modelsDesc, timestampDesc, incompleteDesc} {
+		descs <- desc
+	}
+}
+
+// Collect implements [prometheus.Collector].
+func (m *metrics) Collect(samples chan<- prometheus.Metric) {
+	gauge := func(desc *prometheus.Desc, value int64, labels ...string) {
+		// A file that another program wrote can have a name that is not UTF-8, which must not fail the scrape.
+		if sample, err := prometheus.NewConstMetric(desc, prometheus.GaugeValue, float64(value), labels...); err == nil {
+			samples <- sample
+		}
+	}
+
+	last := m.lastRound.Load()
+	gauge(timestampDesc, last.startedAt.Unix())
+	if last.isComplete {
+		gauge(incompleteDesc, 0)
+	} else {
+		gauge(incompleteDesc, 1)
+	}
+	for labels, results := range last.services {
+		if results.hasVerdict() {
+			gauge(featuresDesc, int64(results.drifting), labels.namespace, labels.service)
+		}
+		for result, count := range results.models {
+			gauge(modelsDesc, int64(count), labels.namespace, labels.service, result)
+		}
+	}
+}

@@ -1,0 +1,119 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package monitor
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+)
+
+const (
+	// maxNamespaceEvents bounds both the events of a namespace in a day, and those of it that wait.
+	maxNamespaceEvents = 1000
+	// maxPendingEvents bounds the events that wait in all namespaces.
+	maxPendingEvents = 10_000
+
+	// The pause after a failed attempt doubles from minBackoff to maxBackoff.
+	minBackoff = 5 * time.Second
+	maxBackoff = 5 * time.Minute
+)
+
+// outbox decides which event to send next. Each namespace has its own queue and backoff, because it may have its own
+// Broker. An outbox does no I/O, and is not safe for concurrent use.
+type outbox struct {
+	queues  map[string]*queue
+	pending int
+	// day is the UTC day of the IDs in queue.known.
+	day time.Time
+}
+
+type queue struct {
+	events []*cloudevents.Event
+	// known has the IDs of the day's events, whether they wait or were delivered.
+	known     map[string]bool
+	backoff   time.Duration
+	notBefore time.Time
+}
+
+// startDay forgets the IDs of any other day. Its events still wait.
+func (o *outbox) startDay(day time.Time) {
+	if day.Equal(o.day) {
+		return
+	}
+	o.day = day
+	maps.DeleteFunc(o.queues, func(_ string, q *queue) bool { return len(q.events) == 0 })
+	for _, q := range o.queues {
+		clear(q.known)
+	}
+}
+
+func (o *outbox) isKnown(namespace, id string) bool {
+	q := o.queues[namespace]
+	return q != nil && q.known[id]
+}
+
+// add returns false if there is no room. The event then stays unknown, so the next check offers it again.
+func (o *outbox) add(namespace string, event *cloudevents.Event) bool {
+	q := o.queues[namespace]
+	if q == nil {
+		q = &queue{known: make(map[string]bool)}
+	}
+	if max(len(q.known), len(q.events)) >= maxNamespaceEvents || o.pending >= maxPendingEvents {
+		return false
+	}
+	o.queues[namespace] = q
+	q.known[event.ID()] = true
+	q.events = append(q.events, event)
+	o.pending++
+	return true
+}
+
+func (o *outbox) namespaces() []string {
+	return slices.Sorted(maps.Keys(o.queues))
+}
+
+// next returns the event to send for a namespace, or nil if none is due.
+func (o *outbox) next(namespace string, now time.Time) *cloudevents.Event {
+	q := o.queues[namespace]
+	if q == nil || len(q.events) == 0 || now.Before(q.notBefore) {
+		return nil
+	}
+	return q.events[0]
+}
+
+// finish records an attempt to send an event from next. One that failed goes to the end of its queue, so that an event
+// which the sink never accepts does not hold back the others.
+func (o *outbox) finish(namespace string, event *cloudevents.Event, isDelivered bool, now time.Time) {
+	q := o.queues[namespace]
+	if q == nil || len(q.events) == 0 || q.events[0] != event {
+		return // It was discarded meanwhile.
+	}
+	q.events = slices.Delete(q.events, 0, 1)
+	if isDelivered {
+		o.pending--
+		q.backoff = 0
+		return
+	}
+	q.events = append(q.events, event)
+	q.backoff = min(max(2*q.backoff, minBackoff), maxBackoff)
+	q.notBefore = now.Add(q.backoff)
+}
+
+// discard drops the events that wait, and returns their number. They become unknown again.
+func (o *outbox) discard() int {
+	for _, q := range o.queues {
+		for _, event := range q.events {
+			delete(q.known, event.ID())
+		}
+		q.events = nil
+	}
+	discarded := o.pending
+	o.pending = 0
+	return discarded
+}

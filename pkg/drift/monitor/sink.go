@@ -1,0 +1,100 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package monitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/cloudevents/sdk-go/v2/binding"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
+
+	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/metadata"
+)
+
+// namespacePlaceholder in the URL of a sink stands for the namespace of the model.
+const namespacePlaceholder = "{namespace}"
+
+// namespacePattern is Kubernetes' rule. A sender chooses the namespace, which must not steer the URL in other ways.
+var namespacePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+
+// Sink receives drift events.
+type Sink interface {
+	// Send returns nil once the event is accepted, and returns early when ctx is done. It must not modify the event. Its
+	// error is logged, and so must not quote the event.
+	Send(ctx context.Context, event *cloudevents.Event) error
+}
+
+// HTTPSink posts events to a URL, in the content mode that the agent would choose.
+type HTTPSink struct {
+	urlTemplate string
+	client      *http.Client
+}
+
+// NewHTTPSink returns a sink for an http or https URL, in which {namespace} stands for the namespace of the model. The
+// error does not quote the URL.
+func NewHTTPSink(urlTemplate string) (*HTTPSink, error) {
+	example := strings.ReplaceAll(urlTemplate, namespacePlaceholder, "default")
+	parsed, err := url.Parse(example)
+	isHTTP := err == nil && (parsed.Scheme == "http" || parsed.Scheme == "https")
+	if !isHTTP || parsed.Hostname() == "" || parsed.User != nil || strings.ContainsAny(example, "{}") {
+		return nil, errors.New("must be an http or https URL without credentials, " +
+			"such as http://broker-ingress.knative-eventing.svc/{namespace}/default")
+	}
+	return &HTTPSink{
+		urlTemplate: urlTemplate,
+		client: &http.Client{
+			// Events are rare, so an idle connection would not be used again.
+			Transport:     &http.Transport{DialContext: egress.Dial, DisableKeepAlives: true},
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+	}, nil
+}
+
+// Send implements [Sink]. Any status but 2xx is an error.
+func (s *HTTPSink) Send(ctx context.Context, event *cloudevents.Event) error {
+	namespace, _ := event.Extensions()[namespaceAttribute].(string)
+	if strings.Contains(s.urlTemplate, namespacePlaceholder) && !namespacePattern.MatchString(namespace) {
+		return errors.New("the model has no valid namespace to put in the URL of the sink")
+	}
+	target := strings.ReplaceAll(s.urlTemplate, namespacePlaceholder, namespace)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target, nil)
+	if err != nil {
+		return fmt.Errorf("create the request: %w", withoutURL(err))
+	}
+
+	if _, hasUnsafeValues := event.Extensions()[metadata.EncodedAttributes]; hasUnsafeValues {
+		ctx = binding.WithForceStructured(ctx)
+	}
+	if err := cehttp.WriteRequest(ctx, binding.ToMessage(event), request); err != nil {
+		return errors.New("the event cannot be encoded")
+	}
+
+	response, err := s.client.Do(request)
+	if err != nil {
+		return withoutURL(err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode/100 != 2 {
+		return fmt.Errorf("the sink responded with status %d", response.StatusCode)
+	}
+	return nil
+}
+
+// withoutURL removes the URL from an error, because its path or query may be a secret.
+func withoutURL(err error) error {
+	if urlErr, hasURL := errors.AsType[*url.Error](err); hasURL {
+		return urlErr.Err
+	}
+	return err
+}
