@@ -10,11 +10,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
@@ -50,6 +52,11 @@ func renderMetrics(out *bytes.Buffer) error {
 		tableRows = append(tableRows,
 			[]string{code(family.GetName()), metricType, labelNames(family), escapeMarkup(family.GetHelp())})
 	}
+	for _, metric := range monitor.ServiceMetrics {
+		labels := code(strings.Join(metric.Labels, "`, `"))
+		tableRows = append(tableRows, []string{code(metric.Name), "gauge", labels, escapeMarkup(metric.Help)})
+	}
+	slices.SortFunc(tableRows[1:], slices.Compare)
 	tableRows.writeTo(out)
 
 	// These come from knative.dev/pkg and OpenTelemetry. The tests of pkg/reconciler/metrics check their names.

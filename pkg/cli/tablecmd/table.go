@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
@@ -34,6 +35,10 @@ const (
 	// minFlushInterval keeps a mistake such as 1ms from writing a file for each exchange.
 	minFlushInterval = 100 * time.Millisecond
 	maxRetentionDays = 100 * 365
+	// minDriftInterval keeps a mistake from reading four weeks of files without a pause.
+	minDriftInterval = time.Second
+	// sinkVariable is set by a SinkBinding of Knative.
+	sinkVariable = "K_SINK"
 )
 
 type tableOptions struct {
@@ -43,6 +48,7 @@ type tableOptions struct {
 	catalogURL   string
 	retention    string
 	previousKeys []string
+	sinkURL      string
 
 	eventAddress string
 	routesPath   string
@@ -79,11 +85,15 @@ The port that receives events also serves /metrics and /healthz.`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			options.hasRoutes = command.Flags().Changed("routes")
+			if !command.Flags().Changed("sink") {
+				options.sinkURL = os.Getenv(sinkVariable)
+			}
 			return options.run(command.Context(), backends, command.OutOrStdout())
 		},
 	}
 	options.addStorageFlags(command, backends)
 	options.addEventFlags(command)
+	options.addDriftFlags(command)
 	options.addUIFlags(command)
 	return command
 }
@@ -142,6 +152,16 @@ func (o *tableOptions) addEventFlags(command *cobra.Command) {
 	flags.BoolVar(&o.server.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
 }
 
+func (o *tableOptions) addDriftFlags(command *cobra.Command) {
+	flags := command.Flags()
+	flags.DurationVar(&o.server.DriftInterval, "drift-interval", time.Hour,
+		"how often the features of predictive models are checked for drift, for the metrics and for --sink. "+
+			"With 0, they are not")
+	flags.StringVar(&o.sinkURL, "sink", "",
+		"`URL` that receives a CloudEvent when a feature starts to drift, such as a Broker. "+
+			"{namespace} in it stands for the namespace of the model. Defaults to $"+sinkVariable)
+}
+
 func (o *tableOptions) addUIFlags(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&o.uiAddress, "ui-address", fmt.Sprintf("localhost:%d", access.DefaultPort),
@@ -172,6 +192,11 @@ func (o *tableOptions) run(ctx context.Context, backends Backends, out io.Writer
 	}
 	if o.server.PreviousKeys, err = parsePublicKeys("--previous-key", o.previousKeys); err != nil {
 		return err
+	}
+	if o.sinkURL != "" {
+		if o.server.DriftSink, err = monitor.NewHTTPSink(o.sinkURL); err != nil {
+			return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
+		}
 	}
 	if o.server.Logger, err = zap.NewProduction(); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
@@ -214,6 +239,11 @@ func (o *tableOptions) validate() error {
 			storage.FlushInterval, minFlushInterval)
 	case o.server.VerifyInterval < 0:
 		return fmt.Errorf("invalid --verify-interval %v: must be 0 or more, such as 24h", o.server.VerifyInterval)
+	case o.server.DriftInterval != 0 && o.server.DriftInterval < minDriftInterval:
+		return fmt.Errorf("invalid --drift-interval %v: must be 0, or at least %v, such as 1h",
+			o.server.DriftInterval, minDriftInterval)
+	case o.server.DriftInterval == 0 && o.sinkURL != "":
+		return fmt.Errorf("--sink or $%s would receive nothing with --drift-interval=0: remove one of them", sinkVariable)
 	case storage.Servers < 1:
 		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)
 	case storage.Shard < 0 || storage.Shard >= storage.Servers:

@@ -33,6 +33,11 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		"--listen=":                            "invalid --listen",
 		"--listen=8080":                        "invalid --listen",
 		"--ui-address=" + busy.Addr().String(): "cannot use --ui-address",
+		"--drift-interval=-1h":                 "invalid --drift-interval",
+		"--drift-interval=0 --sink=http://a":   "would receive nothing",
+		"--sink=broker":                        "invalid --sink",
+		"--sink=http://a:b@broker":             "without credentials",
+		"--sink=http://broker/{team}":          "invalid --sink",
 		"--otlp-content":                       "requires --otlp",
 		"--otlp=localhost":                     "--otlp",
 		"--redact=*":                           "--redact",
@@ -50,6 +55,20 @@ func TestTableRejectsInvalidFlags(t *testing.T) {
 		}
 		if _, err := os.Stat(dir); err == nil {
 			t.Errorf("%s: the command created its directory", args)
+		}
+	}
+}
+
+func TestTableTakesSinkFromSinkBinding(t *testing.T) {
+	t.Setenv("K_SINK", "not-a-url")
+	for args, wantMessage := range map[string]string{
+		"":                     "invalid --sink or $K_SINK",
+		"--sink=http://broker": "invalid --listen",
+		"--sink=":              "invalid --listen",
+	} {
+		got := runCommand(t, "table --listen= --dir="+t.TempDir()+" "+args)
+		if got.status() != 2 || !strings.Contains(got.stderr, wantMessage) {
+			t.Errorf("%q: want an error with %q, got %s", args, wantMessage, got)
 		}
 	}
 }

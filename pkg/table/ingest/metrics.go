@@ -35,7 +35,7 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 		}),
 		ignored: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_ignored_total",
-			Help: "Total number of events that were acknowledged and discarded because they are not inference events.",
+			Help: "Total number of events that were acknowledged and discarded because of their type, such as drift events.",
 		}),
 		rejected: factory.NewCounter(prometheus.CounterOpts{
 			Name: "sidenote_table_events_rejected_total",

@@ -27,6 +27,8 @@ const (
 	maxConnections = 512
 	// drainTimeout is how long a shutdown waits for the requests in flight, before the head is flushed.
 	drainTimeout = 10 * time.Second
+	// driftStartDelay leaves the first minute to recovery, and spares the bucket if a server restarts in a loop.
+	driftStartDelay = time.Minute
 
 	readHeaderTimeout = time.Minute
 	readTimeout       = 5 * time.Minute
@@ -87,6 +89,10 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	})
 	add(func() error {
 		s.Audit.Run(ctx)
+		return nil
+	})
+	add(func() error {
+		s.Drift.Run(ctx, min(driftStartDelay, s.options.DriftInterval))
 		return nil
 	})
 	// An event in flight is still stored after a shutdown begins, whereas a query is canceled.

@@ -8,9 +8,12 @@ SPDX-License-Identifier: Apache-2.0
 //	event port -> ingest -> db -> otlp
 //	                        ^
 //	UI port -> access -> api, web
+//
+// The monitors of the audit and of drift read the db in the background.
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +25,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
 	"github.com/sidenote-dev/sidenote/pkg/table/audit"
@@ -50,7 +54,11 @@ type Options struct {
 	VerifyInterval time.Duration
 	// PreviousKeys have signed seals of this table before the current key.
 	PreviousKeys []*seal.PublicKey
-	Logger       *zap.Logger
+	// DriftInterval is how often the models are checked for drift. If it is 0, they are not.
+	DriftInterval time.Duration
+	// DriftSink optionally receives an event for each feature that starts to drift.
+	DriftSink monitor.Sink
+	Logger    *zap.Logger
 }
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
@@ -59,6 +67,8 @@ type Server struct {
 	Ingest *ingest.Handler
 	// Audit verifies the table. Like DB, it needs a call of Run, which Serve makes.
 	Audit *audit.Monitor
+	// Drift checks the models for drift. It needs a call of Run too.
+	Drift *monitor.Monitor
 	// Metrics has the sidenote_table_* metrics of all parts.
 	Metrics *prometheus.Registry
 
@@ -121,7 +131,31 @@ func Open(options Options) (*Server, error) {
 		Logger:     options.Logger,
 		Registerer: s.Metrics,
 	})
+	s.Drift = monitor.New(s.driftOptions())
 	return s, nil
+}
+
+func (s *Server) driftOptions() monitor.Options {
+	storage := s.options.DB
+	options := monitor.Options{
+		Querier:    s.DB,
+		Erasures:   s.DB.Erasures,
+		TeamBy:     storage.TeamBy,
+		Interval:   s.options.DriftInterval,
+		Sink:       s.options.DriftSink,
+		Now:        storage.Now,
+		Logger:     s.options.Logger,
+		Registerer: s.Metrics,
+	}
+	// Servers that share a catalog read each other's files, but not each other's heads. So one of them checks all
+	// models, up to the time that all have flushed.
+	if storage.Servers > 1 {
+		options.Lag = cmp.Or(storage.FlushInterval, db.DefaultFlushInterval)
+	}
+	if storage.Shard > 0 {
+		options.Interval = 0
+	}
+	return options
 }
 
 // auditOptions adds what the volume knows to what the bucket says: the last seal, and which ones are unfinished.

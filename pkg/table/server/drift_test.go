@@ -1,0 +1,31 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package server
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/db"
+)
+
+func TestOneOfSeveralServersChecksForDrift(t *testing.T) {
+	tests := map[string]struct {
+		storage               db.Options
+		wantInterval, wantLag time.Duration
+	}{
+		"alone":  {storage: db.Options{Servers: 1}, wantInterval: time.Minute},
+		"first":  {storage: db.Options{Servers: 2}, wantInterval: time.Minute, wantLag: time.Hour},
+		"second": {storage: db.Options{Servers: 2, Shard: 1}, wantLag: time.Hour},
+	}
+	for name, test := range tests {
+		s := &Server{options: Options{DB: test.storage, DriftInterval: time.Minute}}
+		if got := s.driftOptions(); got.Interval != test.wantInterval || got.Lag != test.wantLag {
+			t.Errorf("%s: got the interval %v and the lag %v, want %v and %v",
+				name, got.Interval, got.Lag, test.wantInterval, test.wantLag)
+		}
+	}
+}
