@@ -45,10 +45,12 @@ type pipeline struct {
 	options  Options
 	topology *topology
 
-	agents  []*localAgent
-	broker  *broker.Broker
-	printer *eventPrinter
-	table   *localTable
+	agents []*localAgent
+	broker *broker.Broker
+	// brokerURL is set at startup. A Broker's path follows it.
+	brokerURL string
+	printer   *eventPrinter
+	table     *localTable
 	// deliveries are recorded only if Options.Once is set.
 	deliveries deliveryLog
 
@@ -66,16 +68,15 @@ type pipeline struct {
 
 // newPipeline opens the inference table and starts the Broker. The caller must call shutdown.
 func newPipeline(ctx context.Context, topology *topology, options Options) (*pipeline, error) {
-	table, err := openTable(options)
-	if err != nil {
-		return nil, err
-	}
 	p := &pipeline{
 		options:      options,
 		topology:     topology,
 		printer:      newEventPrinter(topology, options),
-		table:        table,
 		shuttingDown: make(chan struct{}),
+	}
+	var err error
+	if p.table, err = openTable(options, driftSink{p}); err != nil {
+		return nil, err
 	}
 	p.abortCtx, p.abort = context.WithCancel(context.WithoutCancel(ctx))
 	p.workersCtx, p.stopWorkers = context.WithCancel(p.abortCtx)
@@ -138,6 +139,11 @@ func (p *pipeline) run(ctx context.Context) error {
 	p.workers.Go(func() { p.table.Audit.Run(p.workersCtx) })
 	printBanner(p.options.infoWriter(), p.topology, uiURL)
 
+	// The drift monitor sends to the Broker, so it has to stop before the Broker is drained.
+	var driftMonitor sync.WaitGroup
+	defer driftMonitor.Wait()
+	driftMonitor.Go(func() { p.table.Drift.Run(ctx, 0) })
+
 	var instructionPrinters sync.WaitGroup
 	defer instructionPrinters.Wait()
 	for _, m := range p.topology.models {
@@ -149,8 +155,8 @@ func (p *pipeline) run(ctx context.Context) error {
 
 // startAgents starts an agent for every model, and a sample model server for every model without a target.
 func (p *pipeline) startAgents() error {
-	brokerURL, err := p.startServer(p.broker)
-	if err != nil {
+	var err error
+	if p.brokerURL, err = p.startServer(p.broker); err != nil {
 		return err
 	}
 	for _, m := range p.topology.models {
@@ -160,7 +166,7 @@ func (p *pipeline) startAgents() error {
 				return err
 			}
 		}
-		agent, err := startAgent(p.abortCtx, m, brokerURL, p.options)
+		agent, err := startAgent(p.abortCtx, m, p.brokerURL, p.options)
 		if err != nil {
 			return err
 		}

@@ -37,12 +37,13 @@ const (
 	sampledFailureDelay = time.Second
 )
 
-// The last segment of the agent's event types. See eventKind.
+// The last segment of Sidenote's event types. See eventKind.
 const (
 	kindRequest  = "request"
 	kindResponse = "response"
 	kindFailure  = "failure"
 	kindReport   = "report"
+	kindDrift    = "drift"
 )
 
 // eventPrinter prints the events that arrive at the Brokers: either each event as a line of JSON, or a summary of each
@@ -98,7 +99,11 @@ func (p *eventPrinter) add(event *cloudevents.Event) error {
 		_, err = fmt.Fprintf(p.options.Stdout, "%s\n", line)
 		return err
 	}
-	if !p.options.Once {
+	switch {
+	case p.options.Once:
+	case eventKind(event) == kindDrift:
+		p.printDrift(event)
+	default:
 		p.joinLocked(event)
 	}
 	return nil
@@ -186,11 +191,7 @@ func (p *eventPrinter) flush() {
 //	  triggers  audit
 func (p *eventPrinter) printExchange(x exchange) {
 	var summary strings.Builder
-	addRow := func(label, value string) {
-		if value != "" {
-			fmt.Fprintf(&summary, "  %-9s %s\n", label, value)
-		}
-	}
+	addRow := func(label, value string) { writeRow(&summary, label, value) }
 
 	fmt.Fprintf(&summary, "\n%s\n", p.formatHeading(x))
 	decoder := payload.ForPath(x.lastEvent().Subject())
@@ -206,6 +207,13 @@ func (p *eventPrinter) printExchange(x exchange) {
 	addRow("triggers", strings.Join(p.topology.matchingTriggers(x.model, x.lastEvent()), ", "))
 
 	_, _ = io.WriteString(p.options.Stdout, summary.String())
+}
+
+// writeRow writes one line of a summary, unless its value is empty.
+func writeRow(summary *strings.Builder, label, value string) {
+	if value != "" {
+		fmt.Fprintf(summary, "  %-9s %s\n", label, value)
+	}
 }
 
 // formatHeading returns the time, path, status and duration of an exchange, and its model if there are several.

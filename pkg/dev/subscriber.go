@@ -69,7 +69,13 @@ func (p *pipeline) subscriberTriggers() []broker.Trigger {
 			continue
 		}
 		subscriber.actAsSink()
-		triggers = append(triggers, broker.Trigger{Name: name, BrokerPath: m.brokerPath, Deliver: subscriber.deliver})
+		triggers = append(triggers, broker.Trigger{
+			Name:       name,
+			BrokerPath: m.brokerPath,
+			// On a cluster, only the agent sends to this sink.
+			Filter:  func(event *cloudevents.Event) bool { return eventKind(event) != kindDrift },
+			Deliver: subscriber.deliver,
+		})
 	}
 	return triggers
 }

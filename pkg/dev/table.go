@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
+	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
@@ -31,7 +32,7 @@ type localTable struct {
 }
 
 // openTable opens the table in the directory of --save, or in a temporary directory.
-func openTable(options Options) (*localTable, error) {
+func openTable(options Options, driftSink monitor.Sink) (*localTable, error) {
 	t := &localTable{dir: options.SaveDir, temporary: options.SaveDir == ""}
 	var err error
 	if t.temporary {
@@ -43,11 +44,13 @@ func openTable(options Options) (*localTable, error) {
 
 	t.Server, err = server.Open(server.Options{
 		// The Broker delivers one event at a time, so an fsync for each would limit the throughput.
-		DB:           db.Options{Dir: t.dir, Syncer: fsync.None{}},
-		Redact:       options.Redact,
-		OTLPEndpoint: options.OTLP,
-		OTLPContent:  options.OTLPContent,
-		Logger:       newErrorLogger(options.Stderr),
+		DB:            db.Options{Dir: t.dir, Syncer: fsync.None{}},
+		Redact:        options.Redact,
+		OTLPEndpoint:  options.OTLP,
+		OTLPContent:   options.OTLPContent,
+		DriftInterval: driftInterval,
+		DriftSink:     driftSink,
+		Logger:        newErrorLogger(options.Stderr),
 	})
 	if err != nil {
 		if t.temporary {
