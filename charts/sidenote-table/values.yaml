@@ -57,6 +57,16 @@ delivery:
   # exclusive with deadLetterSink.
   inheritFromBroker: false
 
+# The table server checks the features of predictive models for drift, and counts them in a metric.
+drift:
+  # The URL that receives a CloudEvent when a feature starts to drift. {namespace} stands for the
+  # namespace of the model, so that no team gets another's alarms, as in
+  # "http://broker-ingress.knative-eventing.svc/{namespace}/default". By default, no event is sent.
+  sink: ""
+  # How often to check, such as 15m, or 0s for never. Defaults to 1h. With several table servers,
+  # the first one checks all models.
+  interval: ""
+
 # The keys with which the table servers sign their seals, which "sidenote verify" checks.
 signingKeys:
   # Mount the keys from a Secret. Otherwise each table server creates a key on its volume.

@@ -45,6 +45,7 @@ spec:
         - name: table
           image: ko://github.com/sidenote-dev/sidenote/cmd/sidenote-table
           # The web UI needs no token: it listens on localhost, so only port forwarding reaches it.
+          # To send drift events, add --sink=http://broker-ingress.knative-eventing.svc/{namespace}/default in quotes.
           args: [table, --dir=/data, --ui-token=false]
           ports: [{name: events, containerPort: 8080}]
           readinessProbe:
@@ -72,7 +73,8 @@ spec:
   ports: [{port: 80, targetPort: events}]
 ---
 # Only Knative's Brokers may send events. Each other namespace needs its own
-# policy, see docs/install/inference-table.md.
+# policy, see docs/install/inference-table.md. Egress, such as to a bucket or to
+# the sink of drift events, is not restricted.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -98,17 +98,38 @@ func TestTableSharding(t *testing.T) {
 	}
 }
 
+func TestTableDriftValues(t *testing.T) {
+	const sink = "http://broker-ingress.knative-eventing.svc/{namespace}/default"
+	objects := renderTable(t, fmt.Sprintf("drift: {sink: %q, interval: 15m}", sink))
+
+	pod := nestedField(objects["Deployment /sidenote-table"], "spec", "template", "spec")
+	args := nestedField(nestedField(pod, "containers").([]any)[0], "args").([]any)
+	for _, want := range []any{"--sink=" + sink, "--drift-interval=15m"} {
+		if !slices.Contains(args, want) {
+			t.Errorf("got args %v, want %s", args, want)
+		}
+	}
+
+	// The table server must be able to reach the sink.
+	policy := nestedField(objects["NetworkPolicy /sidenote-table"], "spec")
+	if policy == nil || strings.Contains(strings.ToLower(fmt.Sprint(policy)), "egress") {
+		t.Errorf("got the NetworkPolicy %v, want one that does not restrict egress", policy)
+	}
+}
+
 func TestTableChartRejectsInvalidValues(t *testing.T) {
 	tests := map[string]string{
-		"shards without a catalog":  "tables: 2",
-		"too many shards":           "tables: 17",
-		"short route key":           "routes: {key: guessable}",
-		"route without a namespace": "routes: {namespaces: {central: []}}",
-		"route with a pattern":      "routes: {namespaces: {central: ['team-*']}}",
-		"route with a line break":   `routes: {namespaces: {"a\nb": [team-a]}}`,
-		"no routes":                 "routes: null",
-		"unknown key":               "table: 1",
-		"both bucket and catalog":   "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
+		"shards without a catalog":    "tables: 2",
+		"too many shards":             "tables: 17",
+		"short route key":             "routes: {key: guessable}",
+		"route without a namespace":   "routes: {namespaces: {central: []}}",
+		"route with a pattern":        "routes: {namespaces: {central: ['team-*']}}",
+		"route with a line break":     `routes: {namespaces: {"a\nb": [team-a]}}`,
+		"no routes":                   "routes: null",
+		"drift sink without a scheme": "drift: {sink: broker}",
+		"drift interval in days":      "drift: {interval: 1d}",
+		"unknown key":                 "table: 1",
+		"both bucket and catalog":     "{bucket: 's3://b', catalog: 'https://catalog.example.com'}",
 	}
 	for name, values := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -20,7 +20,8 @@ and renders one copy per table server.
 {{- with $deadLetterSink.ref }}{{ $_ := set . "namespace" (.namespace | default $.Release.Namespace) }}{{ end }}
 {{- $hexDigits := splitList "" "0123456789abcdef" }}
 {{- $args := .Values.args }}
-{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention }}
+{{- $drift := .Values.drift | default dict }}
+{{- range $flag, $value := dict "bucket" .Values.bucket "catalog" .Values.catalog "team-by" .Values.teamBy "retention" .Values.retention "sink" $drift.sink "drift-interval" $drift.interval }}
 {{- with $value }}{{ $args = append $args (printf "--%s=%s" $flag .) }}{{ end }}
 {{- end }}
 {{- if gt (int .Values.tables) 1 }}{{ $args = append $args (printf "--tables=%d" (int .Values.tables)) }}{{ end }}
