@@ -203,3 +203,41 @@ spec:
         description: >-
           {{ $value | humanizePercentage }} of it is free. When it is full, the table server rejects events.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetablevolumefilling
+    - alert: SidenoteModelDrifting
+      # The gauge is absent after a restart and after midnight, which must not resolve the alert at once.
+      expr: |
+        max by (namespace, model_namespace, service) (max_over_time(sidenote_table_drift_features[2h])) > 0
+          unless
+        max by (namespace, model_namespace, service) (
+          max_over_time(sidenote_table_drift_models{result="short_history"}[2h])
+            unless ignoring (result)
+          max_over_time(sidenote_table_drift_models{result="compared"}[2h])
+        )
+      labels: {severity: warning}
+      annotations:
+        summary: The features of {{ $labels.model_namespace }}/{{ $labels.service }} are drifting.
+        description: >-
+          Features and outputs that differ from the days before: {{ $value }}. "sidenote drift" names them.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotemodeldrifting
+    - alert: SidenoteDriftCheckFailing
+      # This outlasts two rounds at the default interval.
+      expr: |
+        max by (namespace, server) (
+          sidenote_table_drift_models{result=~"failed|unreadable"} or sidenote_table_drift_incomplete
+        ) > 0
+      for: 2h30m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot check some models for drift.
+        description: >-
+          Their drift would go unnoticed.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotedriftcheckfailing
+    - alert: SidenoteDriftEventsUndelivered
+      expr: max by (namespace, server) (sidenote_table_drift_events_pending) > 0
+      for: 30m
+      labels: {severity: warning}
+      annotations:
+        summary: The table server {{ $labels.namespace }}/{{ $labels.server }} cannot deliver drift events.
+        description: >-
+          Events that wait for the sink: {{ $value }}. They are retried.
+        runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotedrifteventsundelivered
