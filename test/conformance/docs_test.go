@@ -27,8 +27,8 @@ const (
 var exampleEventPattern = regexp.MustCompile(`(?m)^{"specversion.*}$`)
 
 func TestStepsCoverContract(t *testing.T) {
-	// checkReportEvent covers the "report" row.
-	got := []string{"report"}
+	// checkReportEvent covers the "report" row, and TestDriftEventMatchesExample the "drift" row.
+	got := []string{"report", "drift"}
 	for _, step := range Steps {
 		got = append(got, step.Row)
 	}
@@ -51,8 +51,8 @@ func TestExamplesUseDocumentedAttributes(t *testing.T) {
 	}
 
 	examples := exampleEventPattern.FindAllString(contract, -1)
-	if len(examples) != 4 {
-		t.Fatalf("got %d example events, want 4 (one for each event type)", len(examples))
+	if len(examples) != 5 {
+		t.Fatalf("got %d example events, want 5 (one for each event type)", len(examples))
 	}
 	for _, example := range examples {
 		var event map[string]any
