@@ -10,6 +10,7 @@ package e2e
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -18,14 +19,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
+	"github.com/sidenote-dev/sidenote/test/agenttest"
+	"github.com/sidenote-dev/sidenote/test/drifttest"
 )
 
 const tableDeployment = "deployment/sidenote-table"
 
 // TestInferenceTable verifies that the table server in config/table stores every exchange exactly once, even if its pod
-// is killed, and that the stored requests can be replayed.
+// is killed, that the stored requests can be replayed, and that a Trigger routes its drift events.
 func TestInferenceTable(t *testing.T) {
 	t.Parallel()
 	ns := newTestNamespace(t)
@@ -84,12 +88,76 @@ func TestInferenceTable(t *testing.T) {
 		t.Errorf("replay to the same model: got report %q, want only unchanged responses", report)
 	}
 
+	ns.checkDriftEvents(route)
+
 	// The route works no longer once it is meant for another namespace.
 	ns.kubectl("patch", "secret", "sidenote-table-routes", "--patch",
 		fmt.Sprintf(`{"stringData": {"routes": "other %s team-b"}}`, route))
 	ns.kubectl("rollout", "restart", tableDeployment)
 	ns.kubectl("rollout", "status", tableDeployment, "--timeout=4m")
 	model.predictUntilRefused("the route other may not carry the namespace " + ns.name)
+}
+
+// checkDriftEvents posts a week of traffic to a route of the table server, and expects an alarm through the Broker.
+func (ns *testNamespace) checkDriftEvents(route string) {
+	ns.t.Helper()
+	ns.subscribe("risk-drift", fmt.Sprintf("exact: {type: %s, team: risk}", monitor.EventType))
+	brokerURL := ns.kubectl("get", "broker/default", "--output=jsonpath={.status.address.url}")
+	ns.patchTable(fmt.Sprintf(`[
+		{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--drift-interval=2s"},
+		{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--sink=%s"}
+	]`, strings.Replace(strings.TrimSpace(brokerURL), ns.name, "{namespace}", 1)))
+
+	// Each model causes one event, which a new Trigger can drop and midnight can prevent. So further models follow.
+	const modelInterval = 20 * time.Second
+	var postedAt time.Time
+	var events []agenttest.Event
+	ns.waitFor("a drift event", func() error {
+		if events = ns.receivedEvents("risk-drift"); len(events) > 0 {
+			return nil
+		}
+		if time.Since(postedAt) > modelInterval {
+			if err := ns.postBrokenTraffic(route); err != nil {
+				return err
+			}
+			postedAt = time.Now()
+		}
+		return errors.New("none has arrived")
+	})
+
+	var data monitor.EventData
+	if err := json.Unmarshal(events[0].DataEncoded, &data); err != nil || data.Feature != "income" {
+		ns.t.Errorf("got the data %s and the error %v, want the feature income", events[0].DataEncoded, err)
+	}
+}
+
+// postBrokenTraffic stores the exchanges of a new model, whose feature income is stuck today.
+func (ns *testNamespace) postBrokenTraffic(route string) error {
+	address, stop, err := ns.forwardTablePort(8080)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	sink, err := monitor.NewHTTPSink("http://" + address + route)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	traffic := drifttest.Traffic{
+		Namespace:   ns.name,
+		Name:        strings.ToLower(rand.Text()),
+		HistoryDays: 7,
+		IsBroken:    true,
+		Metadata:    func(int, int) map[string]string { return map[string]string{"team": "risk"} },
+	}
+	for _, event := range traffic.Events(time.Now().UTC().Truncate(24 * time.Hour)) {
+		if err := sink.Send(ctx, event); err != nil {
+			return fmt.Errorf("post an event: %w", err)
+		}
+	}
+	return nil
 }
 
 // installTable applies config/table, and then a merge patch to its Trigger's subscriber and a JSON patch to its
@@ -143,30 +211,41 @@ func (m *testModel) predictUntilRefused(message string) {
 	})
 }
 
+// forwardTablePort runs kubectl port-forward until stop is called, and returns its local address.
+func (ns *testNamespace) forwardTablePort(port int) (address string, stop func(), err error) {
+	portForward := exec.Command("kubectl", "--namespace", ns.name, "port-forward", tableDeployment, fmt.Sprint(":", port))
+	stdout, err := portForward.StdoutPipe()
+	if err != nil {
+		return "", nil, err
+	}
+	if err := portForward.Start(); err != nil {
+		return "", nil, fmt.Errorf("start kubectl port-forward: %w", err)
+	}
+	stop = func() {
+		_ = portForward.Process.Kill()
+		_ = portForward.Wait()
+	}
+
+	var localPort int
+	if _, err := fmt.Fscanf(stdout, "Forwarding from 127.0.0.1:%d ->", &localPort); err != nil {
+		stop()
+		return "", nil, fmt.Errorf("read local port from kubectl port-forward: %w", err)
+	}
+	return fmt.Sprintf("localhost:%d", localPort), stop, nil
+}
+
 // fetchTableRows exports the inference table from its API through kubectl port-forward. It returns the rows grouped
 // by client request ID.
 func (ns *testNamespace) fetchTableRows() (map[string][]table.Exchange, error) {
-	portForward := exec.Command("kubectl", "--namespace", ns.name, "port-forward", tableDeployment, ":9080")
-	stdout, err := portForward.StdoutPipe()
+	address, stop, err := ns.forwardTablePort(9080)
 	if err != nil {
 		return nil, err
 	}
-	if err := portForward.Start(); err != nil {
-		return nil, fmt.Errorf("start kubectl port-forward: %w", err)
-	}
-	defer func() {
-		_ = portForward.Process.Kill()
-		_ = portForward.Wait()
-	}()
-
-	var localPort int
-	if _, err := fmt.Fscanf(stdout, "Forwarding from 127.0.0.1:%d -> 9080", &localPort); err != nil {
-		return nil, fmt.Errorf("read local port from kubectl port-forward: %w", err)
-	}
+	defer stop()
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	client := api.NewClient(&url.URL{Scheme: "http", Host: fmt.Sprintf("localhost:%d", localPort)})
+	client := api.NewClient(&url.URL{Scheme: "http", Host: address})
 
 	rows := make(map[string][]table.Exchange)
 	for row, err := range client.Select(ctx, table.Query{}) {
