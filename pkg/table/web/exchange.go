@@ -36,6 +36,7 @@ type exchangeFormat struct {
 var (
 	chatFormat = exchangeFormat{name: "chat", label: "Chat"}
 	textFormat = exchangeFormat{name: "text", label: "Text"}
+	rowsFormat = exchangeFormat{name: "table", label: "Table"}
 	jsonFormat = exchangeFormat{name: "json", label: "Formatted"}
 	rawFormat  = exchangeFormat{name: "raw", label: "Raw"}
 )
@@ -48,8 +49,11 @@ type exchangeView struct {
 	// ResendURL is empty for teams, and if there is a SkipReason.
 	ResendURL, SkipReason string
 
-	// Chat is nil in the formats that show the bodies.
-	Chat              *chatView
+	// Chat and Rows are nil in the formats that show the bodies.
+	Chat *chatView
+	Rows *rowsView
+	// RowsProblem is why the request of a predictive model is not a table.
+	RowsProblem       payload.Problem
 	Request, Response bodyView
 	// ErrorMessage is extracted from a failed response, because a stack trace is hard to read as a JSON string.
 	ErrorMessage string
@@ -72,6 +76,8 @@ type chatView struct {
 type metadataEntry struct {
 	Field, Value string
 	Marked       template.HTML
+	// IsFolded hides a long value until it is asked for.
+	IsFolded bool
 }
 
 func (s *Server) handleExchange(w http.ResponseWriter, r *request) error {
@@ -105,8 +111,16 @@ func (r *request) exchange() (*table.Exchange, error) {
 func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exchangeView {
 	request := x.Decoder().DecodeRequest(x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
-	if len(request.Messages) > 0 {
+	rows := x.Rows(new(payload.RowReader))
+	switch {
+	case len(request.Messages) > 0:
 		formats = []exchangeFormat{chatFormat, textFormat, jsonFormat, rawFormat}
+	case rows.Count > 0:
+		formats = []exchangeFormat{rowsFormat, jsonFormat, rawFormat}
+		if formatName == "" && filter.HasWords() {
+			// The table shows only a part of the bodies, which may not have the words.
+			formatName = jsonFormat.name
+		}
 	}
 	index := slices.IndexFunc(formats, func(format exchangeFormat) bool { return format.name == formatName })
 	current := formats[max(index, 0)]
@@ -115,7 +129,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		Exchange: x,
 		ListURL:  filter.url("/"),
 		Request:  newBodyView(requestBody(x), current == jsonFormat),
-		Response: newBodyView(responseBody(x), current == jsonFormat),
+		Response: newBodyView(responseBody(x), current == jsonFormat || current == rowsFormat),
 	}
 	for _, format := range formats {
 		formatURL := filter.url(exchangePath(x.Key()), formatParameter, format.name)
@@ -123,11 +137,18 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 	}
 	for _, attribute := range slices.Sorted(maps.Keys(x.Metadata)) {
 		entry := metadataEntry{Field: attributeField(attribute), Value: x.Metadata[attribute]}
+		entry.IsFolded = attribute == table.FeatureNamesAttribute
 		view.Metadata = append(view.Metadata, entry)
 	}
 	if len(request.Messages) > 0 {
 		view.Parameters = truncateParameters(request.Parameters)
 		view.Tools = request.Tools
+	}
+	if current == rowsFormat {
+		view.Rows = newRowsView(rows)
+	}
+	if x.Decoder().Family() == payload.FamilyPredictive && rows.Features.Problem != payload.ProblemNoBody {
+		view.RowsProblem = rows.Features.Problem
 	}
 
 	marker := newMarker(filter.Filter)
@@ -140,6 +161,7 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 	}
 	for i, entry := range view.Metadata {
 		view.Metadata[i].Marked = marker.markText(entry.Value)
+		view.Metadata[i].IsFolded = entry.IsFolded && !marker.matches(entry.Value)
 	}
 	return view
 }

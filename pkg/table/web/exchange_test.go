@@ -46,7 +46,8 @@ func TestFormats(t *testing.T) {
 		{chat, "text", "Text", `<div class="plain">*So*</div>`},
 		{chat, "json", "Formatted", "{\n  &#34;choices&#34;: [\n"},
 		{chat, "raw", "Raw", "{&#34;choices&#34;:[{"},
-		{prediction, "chat", "Formatted", "&#34;instances&#34;: [1, 2]"},
+		{prediction, "chat", "Table", "2 rows of 1 feature<"},
+		{prediction, "json", "Formatted", "&#34;instances&#34;: [1, 2]"},
 	}
 	for _, tc := range tests {
 		p := getExchange(t, tc.exchange, "?_format="+tc.format)

@@ -219,7 +219,7 @@ func newListView(filter urlFilter, query table.ConversationQuery, page table.Con
 	attributeSet := make(map[string]bool)
 	for _, conversation := range page.Conversations {
 		view.Rows = append(view.Rows, newListRow(filter, conversation, hasSeveralServices))
-		for attribute := range conversation.Latest.Metadata {
+		for _, attribute := range listedAttributes(conversation.Latest.Metadata) {
 			attributeSet[attribute] = true
 		}
 	}
@@ -239,7 +239,7 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		Tokens:   formatExchangeTokens(latest),
 		Tags:     newRowTags(filter, latest, hasSeveralServices),
 	}
-	latest.Output = withoutBold(latest.Output)
+	latest.Output = listOutput(latest)
 	if conversation.Turns == 1 {
 		row.Summary = describeSortValue(filter.sort, latest)
 		return row
@@ -297,7 +297,7 @@ func newRowTags(filter urlFilter, x *table.Exchange, hasSeveralServices bool) []
 	if x.Service != "" && x.Service != x.Model && (hasSeveralServices || x.Model == "") {
 		tags = append(tags, filter.link(x.Service, "service", x.Service))
 	}
-	attributes := slices.Sorted(maps.Keys(x.Metadata))
+	attributes := listedAttributes(x.Metadata)
 	for _, attribute := range attributes[:min(len(attributes), maxRowTags)] {
 		field, value := attributeField(attribute), x.Metadata[attribute]
 		tags = append(tags, filter.link(field+"="+value, field, value))

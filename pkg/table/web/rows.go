@@ -1,0 +1,114 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// The bounds of the table on the page of an exchange.
+const (
+	maxTableRows     = 100
+	maxTableFeatures = 50
+	maxTableOutputs  = 20
+	maxCellBytes     = 200
+)
+
+// rowsView is an exchange with a predictive model, as a table.
+type rowsView struct {
+	// Summary has the size of the whole table, and says if only a part is shown.
+	Summary string
+	Header  rowView
+	Rows    []rowView
+	// OutputsProblem and NamesProblem are empty if there is none.
+	OutputsProblem, NamesProblem payload.Problem
+	// LacksNames reports that the features are only numbered.
+	LacksNames bool
+}
+
+// rowView has the outputs first, so that they are visible however many features there are.
+type rowView struct {
+	Outputs, Features []cellView
+}
+
+type cellView struct {
+	Text      string
+	IsMissing bool
+}
+
+func newRowsView(rows *payload.Rows) *rowsView {
+	features, outputs := &rows.Features, &rows.Outputs
+	view := &rowsView{
+		Summary:        formatCount(rows.Count, "row") + " of " + formatCount(len(features.Names), "feature"),
+		Header:         rowView{nameViews(outputs.Names, maxTableOutputs), nameViews(features.Names, maxTableFeatures)},
+		OutputsProblem: outputs.Problem,
+		NamesProblem:   rows.NamesProblem,
+		LacksNames:     features.Names[0] == "feature_0",
+	}
+	for i := range min(rows.Count, maxTableRows) {
+		view.Rows = append(view.Rows, rowView{
+			Outputs:  cellViews(outputs.Row(i), maxTableOutputs),
+			Features: cellViews(features.Row(i), maxTableFeatures),
+		})
+	}
+
+	var limits []string
+	if rows.Count > maxTableRows {
+		limits = append(limits, formatCount(maxTableRows, "row"))
+	}
+	if len(features.Names) > maxTableFeatures {
+		limits = append(limits, formatCount(maxTableFeatures, "feature"))
+	}
+	if len(outputs.Names) > maxTableOutputs {
+		limits = append(limits, formatCount(maxTableOutputs, "output"))
+	}
+	if len(limits) > 0 {
+		view.Summary += fmt.Sprintf(". Only the first %s are shown.", strings.Join(limits, " and "))
+	}
+	return view
+}
+
+func nameViews(names []string, limit int) []cellView {
+	views := make([]cellView, min(len(names), limit))
+	for i := range views {
+		views[i].Text = truncate(names[i], maxCellBytes)
+	}
+	return views
+}
+
+func cellViews(cells []payload.Cell, limit int) []cellView {
+	views := make([]cellView, min(len(cells), limit))
+	for i := range views {
+		views[i].Text = truncate(cells[i].String(), maxCellBytes)
+		views[i].IsMissing = cells[i].Kind == payload.CellMissing
+	}
+	return views
+}
+
+// listOutput returns the text for the output of an exchange in the list. Of a predictive model that is the prediction,
+// which the rest of the response would push out of sight. An LLM's answer stays as it is, even if it looks like one.
+func listOutput(x *table.Exchange) string {
+	family := payload.ForPath(x.Path).Family()
+	isLLM := family == payload.FamilyLLM || family == payload.FamilyAgent || x.FinishReason != ""
+	if !isLLM && !x.HasFailed() {
+		if prediction := payload.Prediction(x.Output); prediction != "" {
+			return table.Excerpt(prediction)
+		}
+	}
+	return withoutBold(x.Output)
+}
+
+// listedAttributes returns the sorted names of the metadata attributes that are worth filtering and grouping by.
+func listedAttributes(metadata map[string]string) []string {
+	attributes := slices.Sorted(maps.Keys(metadata))
+	return slices.DeleteFunc(attributes, func(attribute string) bool { return attribute == table.FeatureNamesAttribute })
+}
