@@ -174,6 +174,10 @@ bench: ## Measure throughput to a slow sink, and CPU, latency and memory against
 bench-table: ## Measure the table server's disk, CPU, memory and queries against an earlier commit. Needs 7 GB.
 	@go run ./test/tablebench
 
+.PHONY: bench-drift
+bench-drift: ## Measure false alarms and found faults of the drift rule on two real data sets, and Evidently's alarms.
+	@./test/driftbench/run.sh bin/driftbench
+
 .PHONY: bench-phoenix
 bench-phoenix: ## Measure the time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
 	CGO_ENABLED=1 go -C test/table test -v -run='^$$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
