@@ -54,6 +54,7 @@ func fuzzDecoder(f *testing.F, protocol payload.Protocol) {
 		decoder.Generated(body)
 		payload.WithModel(s.request.Path, data, "m")
 		checkSpans(t, decoder, data)
+		checkChat(t, decoder, body)
 
 		response := decoder.DecodeResponse(body)
 		for _, p := range []payload.Payload{decoder.DecodeRequest(body), response} {
@@ -125,6 +126,31 @@ func TestAllocationFollowsTheBody(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+// checkChat verifies that what a chat has as JSON can be written as JSON.
+func checkChat(t *testing.T, decoder payload.Decoder, body payload.Body) {
+	chat, problem := decoder.DecodeChat(body)
+	if problem != payload.ChatOK {
+		chat = payload.Chat{}
+	}
+	for _, answer := range decoder.DecodeAnswers(body) {
+		chat.Messages = append(chat.Messages, answer.ChatMessage)
+	}
+	var objects []string
+	for _, tool := range chat.Tools {
+		objects = append(objects, tool.Schema)
+	}
+	for _, message := range chat.Messages {
+		for _, call := range message.Calls {
+			objects = append(objects, call.Arguments)
+		}
+	}
+	for _, object := range objects {
+		if !json.Valid([]byte(object)) || !utf8.ValidString(object) || object[0] != '{' {
+			t.Errorf("not a JSON object: %q", object)
 		}
 	}
 }
