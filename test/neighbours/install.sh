@@ -87,6 +87,16 @@ install_vllm() {
   "${prefix}/bin/hf" download openai/whisper-tiny "${download_flags[@]}" --local-dir "${prefix}/speech"
 }
 
+# Installs TRL with a PyTorch build for CPUs, which is not on PyPI.
+# Usage: install_trl PREFIX
+install_trl() {
+  local prefix=$1
+  micromamba create --quiet --yes --prefix "${prefix}" --channel conda-forge \
+    python=3.12 'pytorch=2.13.0=cpu_generic*' uv || return
+  "${prefix}/bin/uv" pip install --quiet --system-certs --python "${prefix}/bin/python" \
+    trl==1.16.0 datasets==5.2.0 transformers==5.27.1 --excludes <(echo torch)
+}
+
 # Installs a program from conda-forge into an environment of its own.
 # Usage: install_conda_package SUBDIRECTORY PACKAGE
 install_conda_package() {
@@ -156,6 +166,11 @@ fi
 
 # Agent frameworks.
 install_venv agents 'pydantic-ai-slim[openai]==2.82.0' langgraph==1.3.6 langchain-openai==1.8.11 openai==3.76.1
+
+# Fine-tuning.
+if [[ ! -x ${install_dir}/trl/bin/trl ]]; then
+  install_trl "${install_dir}/trl" || discard trl
+fi
 
 # Trace backends.
 # Phoenix fails to start with opentelemetry-sdk 1.46.2. Its own image has 1.45.0.
