@@ -492,7 +492,7 @@ func (r *chatReader) readFunction(function gjson.Result) {
 var geminiTypes = []string{"OBJECT", "ARRAY", "STRING", "NUMBER", "INTEGER", "BOOLEAN", "NULL"}
 
 // portableObject encodes a JSON object again, in the same order, with valid UTF-8 and without needless escapes. It
-// rejects what many parsers do: more than maxDepth levels, and in arguments, numbers beyond 64 bits.
+// rejects what many parsers cannot read: more than maxDepth levels, and in arguments, numbers beyond 64 bits.
 func portableObject(text string, isSchema bool) (object string, isValid bool) {
 	value := gjson.Parse(text)
 	if !isValidJSON(text) || !value.IsObject() {
