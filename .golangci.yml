@@ -255,7 +255,6 @@ linters:
             - github.com/sidenote-dev/sidenote/pkg/flatparquet$
             - github.com/sidenote-dev/sidenote/pkg/payload$
             - github.com/sidenote-dev/sidenote/pkg/table$
-            - github.com/sidenote-dev/sidenote/pkg/table/transcript$
             - github.com/sidenote-dev/sidenote/pkg/terminal$
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: an export reads a table.Querier}
