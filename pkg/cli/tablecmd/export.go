@@ -46,14 +46,14 @@ func newExportCommand(backends Backends) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "export [WORD...] --output FILE",
 		Short: "Write the exchanges in an inference table to a file for other tools",
-		Long: `Write the exchanges that match the filters and contain all words to a file,
-oldest first. The file appears only when it is complete, and only you can read it.
+		Long: `Write the exchanges that match the filters and contain all words to a file.
+The file appears only when it is complete, and only you can read it.
 It is a copy that sidenote erase does not reach.
 
 --format rows is for a predictive model: flat Parquet with one row per instance.
 Its columns are time, correlation_id, request_id, row, revision and sampled_rate,
 and then the features, the outputs and the labels. --format chats is for an LLM:
-JSON lines with one conversation each.
+JSON lines with one conversation each, which TRL and datasets load as they are.
 
 The exit status is 1 if files of the table were unreadable or no label matched,
 and 2 if no file was written.`,
