@@ -32,7 +32,7 @@ const (
 // converter converts a value that is not NULL.
 type converter func(parquet.Value) Value
 
-func (r *Reader) describe(field *parquet.Column) (Column, error) {
+func (p *part) describe(field *parquet.Column) (Column, error) {
 	column := Column{Name: field.Name(), leaf: field}
 	if !field.Leaf() || field.Repeated() {
 		column.Unsupported = nestedReason
@@ -42,8 +42,8 @@ func (r *Reader) describe(field *parquet.Column) (Column, error) {
 	if field.Type().Kind() != parquet.Boolean {
 		return column, nil
 	}
-	for _, group := range r.file.Metadata().RowGroups {
-		isRunLength, err := r.hasRunLengthPages(&group.Columns[field.Index()].MetaData)
+	for _, group := range p.file.Metadata().RowGroups {
+		isRunLength, err := p.hasRunLengthPages(&group.Columns[field.Index()].MetaData)
 		if err != nil {
 			return Column{}, err
 		}
@@ -56,12 +56,12 @@ func (r *Reader) describe(field *parquet.Column) (Column, error) {
 }
 
 // hasRunLengthPages reads the page headers, because the footer also lists RLE if only the levels use it.
-func (r *Reader) hasRunLengthPages(chunk *format.ColumnMetaData) (bool, error) {
+func (p *part) hasRunLengthPages(chunk *format.ColumnMetaData) (bool, error) {
 	start := chunk.DataPageOffset
 	if chunk.DictionaryPageOffset != 0 {
 		start = chunk.DictionaryPageOffset
 	}
-	pages := bufio.NewReader(io.NewSectionReader(r.source, start, chunk.TotalCompressedSize))
+	pages := bufio.NewReader(io.NewSectionReader(p.source, start, chunk.TotalCompressedSize))
 	decoder := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(pages))
 	for values := int64(0); values < chunk.NumValues; {
 		var header format.PageHeader

@@ -6,30 +6,30 @@ SPDX-License-Identifier: Apache-2.0
 package flatparquet
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/parquet-go/parquet-go"
 )
 
-const readBatchValues = 1024
-
-var errCorrupt = errors.New("the file is corrupt")
-
-// Reader reads a file that pandas, PyArrow, Polars, DuckDB, Spark or a [Writer] has written. It reads one column at a
-// time, and holds one page and one dictionary in memory.
+// Reader reads a data frame that pandas, PyArrow, Polars, DuckDB, Spark or a [Writer] has written. It reads one column
+// at a time, and holds one page and one dictionary in memory.
 type Reader struct {
-	source  *os.File
-	file    *parquet.File
+	paths   []string
 	columns []Column
+	rows    int64
+	// current is the file at paths[currentIndex], or nil. Only one file is open at a time.
+	current      *part
+	currentIndex int
 }
 
-// Column is a top-level column of a file.
+// Column is a top-level column of a data frame.
 type Column struct {
 	Name string
 	// Unsupported says why the values cannot be read, such as "it holds dates or times". It is empty if they can.
@@ -39,55 +39,84 @@ type Column struct {
 	convert converter
 }
 
-// Open reads the footer of a file. The caller must close the reader.
+// Open reads the footer of a file, or of each file in a directory as Spark writes it. These must have the same columns.
+// The caller must close the reader.
 func Open(path string) (*Reader, error) {
-	source, err := os.Open(path)
+	paths, err := listParts(path)
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{source: source}
-	if err := r.readFooter(); err != nil {
-		source.Close()
-		return nil, fmt.Errorf("read %s as Parquet: %w", path, err)
+	r := &Reader{paths: paths}
+	for i := range paths {
+		if err := r.open(i); err != nil {
+			return nil, err
+		}
+		r.rows += r.current.file.NumRows()
+		for j, column := range r.current.columns {
+			r.columns[j].Unsupported = cmp.Or(r.columns[j].Unsupported, column.Unsupported)
+		}
 	}
 	return r, nil
 }
 
-func (r *Reader) readFooter() error {
-	info, err := r.source.Stat()
+func listParts(path string) ([]string, error) {
+	info, err := os.Stat(path)
+	if err != nil || !info.IsDir() {
+		return []string{path}, err
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return nil, err
+	}
+	var paths []string
+	for _, entry := range entries {
+		switch name := entry.Name(); {
+		case strings.HasPrefix(name, "."), strings.HasPrefix(name, "_"): // Checksums, and markers such as _SUCCESS.
+		case entry.IsDir():
+			return nil, fmt.Errorf("%s has subdirectories: write the data without partitions", path)
+		default:
+			paths = append(paths, filepath.Join(path, name))
+		}
+	}
+	if len(paths) == 0 {
+		return nil, fmt.Errorf("the directory %s has no Parquet files", path)
+	}
+	return paths, nil
+}
+
+// open makes a file the current one. After an error, no file is open.
+func (r *Reader) open(index int) error {
+	if r.current != nil && r.currentIndex == index {
+		return nil
+	}
+	r.Close()
+	opened, err := openPart(r.paths[index])
 	if err != nil {
 		return err
 	}
-	if info.IsDir() {
-		return errors.New("it is a directory: name one file in it, or combine its files")
+	if r.columns == nil {
+		r.columns = slices.Clone(opened.columns)
 	}
-	return catchPanic(func() error {
-		r.file, err = parquet.OpenFile(r.source, info.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
-		if err != nil {
-			return err
-		}
-		for _, field := range r.file.Root().Columns() {
-			if pandasIndex.MatchString(field.Name()) {
-				continue
-			}
-			column, err := r.describe(field)
-			if err != nil {
-				return fmt.Errorf("column %q: %w", field.Name(), err)
-			}
-			r.columns = append(r.columns, column)
-		}
-		return nil
-	})
+	if !slices.EqualFunc(r.columns, opened.columns, func(a, b Column) bool { return a.Name == b.Name }) {
+		opened.close()
+		return fmt.Errorf("%s has other columns than %s", r.paths[index], r.paths[0])
+	}
+	r.current, r.currentIndex = opened, index
+	return nil
 }
 
-// Close closes the file.
+// Close closes the open file. It never fails, because nothing was written.
 func (r *Reader) Close() error {
-	return r.source.Close()
+	if r.current != nil {
+		r.current.close()
+		r.current = nil
+	}
+	return nil
 }
 
 // NumRows returns the number of rows.
 func (r *Reader) NumRows() int64 {
-	return r.file.NumRows()
+	return r.rows
 }
 
 // Columns returns the columns in the order of the file, except for the unnamed index of a pandas data frame.
@@ -95,37 +124,19 @@ func (r *Reader) Columns() []Column {
 	return slices.Clone(r.columns)
 }
 
-// Values yields one value for each row, in the order of the file. An error ends the sequence, and is all that an
-// unsupported column yields. Integers and decimals are rounded to the nearest float64.
+// Values yields one value for each row, in the order of the files. An error ends the sequence, and is all that an
+// unsupported column yields. Integers and decimals are rounded to the nearest float64. Finish one sequence before
+// starting the next.
 func (r *Reader) Values(ctx context.Context, column Column) iter.Seq2[Value, error] {
 	return func(yield func(Value, error) bool) {
-		if column.Unsupported != "" {
-			yield(Value{}, fmt.Errorf("cannot read column %q: %s", column.Name, column.Unsupported))
-			return
-		}
-		c := cursor{column: column, groups: r.file.RowGroups(), raw: make([]parquet.Value, readBatchValues)}
-		defer c.closeChunk()
-		var rows int64
-		for {
-			err := ctx.Err()
-			if err == nil {
-				err = catchPanic(c.next)
-			}
-			if errors.Is(err, errLastValue) {
-				if rows == r.NumRows() {
-					return
-				}
-				err = errCorrupt
-			}
-			if rows += int64(len(c.values)); rows > r.NumRows() {
-				err = errCorrupt
-			}
+		for i := range r.paths {
+			current, err := r.findColumn(i, column)
 			if err != nil {
-				yield(Value{}, fmt.Errorf("read column %q of %s: %w", column.Name, r.source.Name(), err))
+				yield(Value{}, err)
 				return
 			}
-			for _, value := range c.values {
-				if !yield(value, nil) {
+			for value, err := range r.current.values(ctx, current) {
+				if !yield(value, err) || err != nil {
 					return
 				}
 			}
@@ -133,86 +144,18 @@ func (r *Reader) Values(ctx context.Context, column Column) iter.Seq2[Value, err
 	}
 }
 
-var errLastValue = errors.New("no more values")
-
-// cursor reads the pages of a column in all row groups.
-type cursor struct {
-	column Column
-	groups []parquet.RowGroup
-	pages  parquet.Pages
-	page   parquet.Page
-	reader parquet.ValueReader
-	raw    []parquet.Value
-	values []Value
-}
-
-// next replaces c.values with the next batch, which may be empty.
-func (c *cursor) next() error {
-	c.values = c.values[:0]
-	if c.page == nil {
-		return c.nextPage()
+// findColumn opens a file, and returns its version of a column.
+func (r *Reader) findColumn(index int, wanted Column) (Column, error) {
+	if err := r.open(index); err != nil {
+		return Column{}, err
 	}
-	count, err := c.reader.ReadValues(c.raw)
-	for _, raw := range c.raw[:count] {
-		var value Value
-		if !raw.IsNull() {
-			value = c.column.convert(raw)
-		}
-		c.values = append(c.values, value)
+	position := slices.IndexFunc(r.current.columns, func(column Column) bool { return column.Name == wanted.Name })
+	if position < 0 {
+		return Column{}, fmt.Errorf("%s has no column %q", r.paths[index], wanted.Name)
 	}
-	switch {
-	case errors.Is(err, io.EOF):
-		c.releasePage()
-		return nil
-	case err == nil && count == 0:
-		return errCorrupt
+	column := r.current.columns[position]
+	if reason := cmp.Or(wanted.Unsupported, column.Unsupported); reason != "" {
+		return Column{}, fmt.Errorf("cannot read column %q: %s", column.Name, reason)
 	}
-	return err
-}
-
-func (c *cursor) nextPage() error {
-	if c.pages == nil {
-		if len(c.groups) == 0 {
-			return errLastValue
-		}
-		group := c.groups[0]
-		c.groups = c.groups[1:]
-		if group.NumRows() == 0 {
-			return nil
-		}
-		c.pages = group.ColumnChunks()[c.column.leaf.Index()].Pages()
-	}
-	page, err := c.pages.ReadPage()
-	if errors.Is(err, io.EOF) {
-		c.closeChunk()
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	c.page, c.reader = page, page.Values()
-	return nil
-}
-
-func (c *cursor) releasePage() {
-	parquet.Release(c.page)
-	c.page = nil
-}
-
-func (c *cursor) closeChunk() {
-	c.releasePage()
-	if c.pages != nil {
-		c.pages.Close()
-		c.pages = nil
-	}
-}
-
-// catchPanic keeps a damaged file from ending the process.
-func catchPanic(read func() error) (err error) {
-	defer func() {
-		if recover() != nil {
-			err = errCorrupt
-		}
-	}()
-	return read()
+	return column, nil
 }
