@@ -46,7 +46,8 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 		outputProblems: make(map[payload.Problem]int),
 		namesProblems:  make(map[payload.Problem]int),
 	}
-	for x, err := range e.read(ctx, table.Query{Filter: e.Filter, OldestFirst: true}, &r.summary) {
+	query := table.Query{Filter: e.Filter, OldestFirst: true, Projection: table.WithoutTexts}
+	for x, err := range e.read(ctx, query, &r.summary) {
 		if err != nil {
 			return nil, err
 		}
