@@ -176,7 +176,7 @@ bench-table: ## Measure the table server's disk, CPU, memory and queries against
 
 .PHONY: bench-drift
 bench-drift: ## Measure false alarms and found faults of the drift rule on two real data sets, and Evidently's alarms.
-	@./test/driftbench/run.sh bin/driftbench
+	@./test/driftrule/run.sh bin/driftrule
 
 .PHONY: bench-phoenix
 bench-phoenix: ## Measure the time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Command driftbench replays real data sets through the drift rule, day by day. It counts the days with an alarm, and
+// Command driftrule replays real data sets through the drift rule, day by day. It counts the days with an alarm, and
 // how many planted faults are found. Its arguments are the CSV files that prepare.py wrote.
 package main
 
