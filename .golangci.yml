@@ -263,6 +263,14 @@ linters:
           files: ["**/pkg/flatparquet/**", "!$test"]
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: package flatparquet knows nothing about the table}
+        drift:
+          list-mode: lax
+          files: ["**/pkg/drift/*.go", "!$test"]
+          allow:
+            - github.com/sidenote-dev/sidenote/pkg/payload$
+            - github.com/sidenote-dev/sidenote/pkg/table$
+          deny:
+            - {pkg: github.com/sidenote-dev/sidenote/, desc: drift detection reads a table.Querier}
         drift-monitor:
           list-mode: lax
           files: ["**/pkg/drift/monitor/**", "!$test"]
