@@ -24,6 +24,9 @@ const (
 	maxBatchRows  = 16 << 10
 	batchGrowth   = 4
 	maxBatchBytes = 32 << 20
+	// The rows of a sample are far apart and share few pages, so larger batches would only cost memory.
+	maxSampleBatchRows  = 2 << 10
+	maxSampleBatchBytes = 4 << 20
 )
 
 var bodySizeColumns = []*table.Column{table.MustColumn("request_bytes"), table.MustColumn("response_bytes")}
@@ -98,6 +101,7 @@ func (s *selector) run(ctx context.Context) error {
 	// A caller can stall for a day, and open files would keep the erased bytes on the disk.
 	defer context.AfterFunc(purged, reader.close)()
 
+	maxRows, _ := p.batchLimits()
 	for batchRows := minBatchRows; s.query.Limit == 0 || s.returned < s.query.Limit; {
 		if s.query.Limit > 0 {
 			batchRows = min(batchRows, s.query.Limit-s.returned)
@@ -116,7 +120,7 @@ func (s *selector) run(ctx context.Context) error {
 		if next.isFull {
 			batchRows = len(next.exchanges)
 		} else {
-			batchRows = min(batchGrowth*batchRows, maxBatchRows)
+			batchRows = min(batchGrowth*batchRows, maxRows)
 		}
 	}
 	return nil
@@ -182,10 +186,17 @@ func (s *selector) yieldBatch(purged context.Context, b batch) (hasStopped bool,
 	return false, nil
 }
 
+func (p *plan) batchLimits() (rows int, bytes int64) {
+	if p.sample != (table.Sample{}) {
+		return maxSampleBatchRows, maxSampleBatchBytes
+	}
+	return maxBatchRows, maxBatchBytes
+}
+
 // batch is the rows that were read together. The row of an unreadable partition is nil.
 type batch struct {
 	exchanges []*table.Exchange
-	// isFull is true if more rows would have exceeded maxBatchBytes.
+	// isFull is true if more rows would have had too many bytes.
 	isFull bool
 	// isKeySplit is true if the row after the batch has the key of its last row.
 	isKeySplit bool
@@ -255,10 +266,11 @@ func (m *merger) read(ctx context.Context, refs []reference, projection table.Pr
 	}
 
 	// The estimate can be too low, so no further partition is read once the batch is full.
+	_, maxBytes := m.plan.batchLimits()
 	var readBytes atomic.Int64
 	exchanges := make([]*table.Exchange, len(refs))
 	err := m.forEachGroup(ctx, refs, maxParallelReads, func(ctx context.Context, group *referenceGroup) error {
-		if readBytes.Load() > maxBatchBytes && group.cursor != refs[0].cursor {
+		if readBytes.Load() > maxBytes && group.cursor != refs[0].cursor {
 			return nil
 		}
 		rows, err := group.cursor.set.Read(ctx, group.rows, projection)
@@ -295,10 +307,11 @@ func (m *merger) estimateBatchRows(ctx context.Context, refs []reference) (int, 
 		}
 	}
 
+	_, maxBytes := m.plan.batchLimits()
 	var total int64
 	for i, size := range sizes {
 		total += size
-		if total > maxBatchBytes {
+		if total > maxBytes {
 			return max(i, 1), nil
 		}
 	}
