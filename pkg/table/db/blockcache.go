@@ -19,6 +19,8 @@ import (
 const (
 	// maxOpenBlocks bounds the file descriptors and footers that are kept between queries.
 	maxOpenBlocks = 256
+	// maxReadOnlyBlocks is the same for a command, which seldom returns to a block. A footer takes about 120 KiB.
+	maxReadOnlyBlocks = 64
 	// maxFilterBytes is enough for about 15 million conversations.
 	maxFilterBytes = 64 << 20
 )

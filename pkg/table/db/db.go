@@ -145,7 +145,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	if db.options.Servers > 1 {
 		maxListingAge = maxSharedListingAge
 	}
-	db.files = newFileStore(db.options.Bucket, maxListingAge)
+	db.files = newFileStore(db.options.Bucket, maxListingAge, maxOpenBlocks)
 	db.models = &modelRegistry{state: db.state}
 	db.clock = newClockGuard(db.state.get().ClockReading)
 	db.purger = &purger{bucket: db.options.Bucket, state: db.state}

@@ -75,10 +75,10 @@ type listing struct {
 	changes   uint64
 }
 
-func newFileStore(bucket objstore.Bucket, maxListingAge time.Duration) *fileStore {
+func newFileStore(bucket objstore.Bucket, maxListingAge time.Duration, maxBlocks int) *fileStore {
 	return &fileStore{
 		bucket:        bucket,
-		cache:         newBlockCache(bucket, maxOpenBlocks, maxFilterBytes),
+		cache:         newBlockCache(bucket, maxBlocks, maxFilterBytes),
 		maxListingAge: maxListingAge,
 		listingLock:   semaphore.NewWeighted(1),
 	}

@@ -35,7 +35,7 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*DB, error) {
 	options := Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}}
 	options.applyDefaults()
 
-	r := &reader{files: newFileStore(options.Bucket, maxSharedListingAge)}
+	r := &reader{files: newFileStore(options.Bucket, maxSharedListingAge, maxReadOnlyBlocks)}
 	saved := new(stateFile)
 	if dir != "" {
 		var err error
