@@ -178,6 +178,11 @@ bench-table: ## Measure the table server's disk, CPU, memory and queries against
 bench-drift: ## Measure false alarms and found faults of the drift rule on two real data sets, and Evidently's alarms.
 	@./test/driftrule/run.sh bin/driftrule
 
+.PHONY: bench-drift-cost
+bench-drift-cost: ## Measure the CPU time and memory of sidenote drift for a million rows against as many.
+	@go build -o bin/sidenote ./cmd/sidenote
+	@go run ./test/driftcost
+
 .PHONY: bench-phoenix
 bench-phoenix: ## Measure the time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
 	CGO_ENABLED=1 go -C test/table test -v -run='^$$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
