@@ -164,15 +164,7 @@ func (l latestExchanges) read(
 // replayCommand returns the command that replays the exchanges of the request's filter, without its target. It has no
 // token, which the command finds by itself on the server's machine.
 func replayCommand(r *request) string {
-	words := []string{"sidenote", "replay"}
-	if r.Host != fmt.Sprint("localhost:", access.DefaultPort) && r.Host != fmt.Sprint("127.0.0.1:", access.DefaultPort) {
-		scheme := "http://"
-		if r.Header.Get("X-Forwarded-Proto") == "https" {
-			scheme = "https://"
-		}
-		words = append(words, "--from", shellWord(scheme+r.Host))
-	}
-
+	words := append([]string{"sidenote", "replay"}, fromFlag(r)...)
 	comparesTime := slices.ContainsFunc(slices.Collect(maps.Keys(r.filter.parameters)), func(name string) bool {
 		return strings.HasPrefix(name, table.TimeColumn.Name)
 	})
@@ -186,14 +178,32 @@ func replayCommand(r *request) string {
 					value = written
 				}
 				words = append(words, "--"+name, shellWord(value))
-			case table.IsComparisonParameter(name):
-				words = append(words, "--where", shellWord(table.ParameterComparison(name, value).String()))
 			default:
-				words = append(words, "--where", shellWord(name+"="+value))
+				words = append(words, whereFlag(name, value)...)
 			}
 		}
 	}
 	return strings.Join(words, " ")
+}
+
+// fromFlag returns the words that point a command at this server. There are none for the default address.
+func fromFlag(r *request) []string {
+	if r.Host == fmt.Sprint("localhost:", access.DefaultPort) || r.Host == fmt.Sprint("127.0.0.1:", access.DefaultPort) {
+		return nil
+	}
+	scheme := "http://"
+	if r.Header.Get("X-Forwarded-Proto") == "https" {
+		scheme = "https://"
+	}
+	return []string{"--from", shellWord(scheme + r.Host)}
+}
+
+// whereFlag returns the two words for a URL parameter of a filter.
+func whereFlag(name, value string) []string {
+	if table.IsComparisonParameter(name) {
+		return []string{"--where", shellWord(table.ParameterComparison(name, value).String())}
+	}
+	return []string{"--where", shellWord(name + "=" + value)}
 }
 
 var (
