@@ -230,6 +230,7 @@ linters:
           list-mode: lax
           files: ["**/pkg/table/web/**", "!$test"]
           allow:
+            - github.com/sidenote-dev/sidenote/pkg/drift$
             - github.com/sidenote-dev/sidenote/pkg/replay$
             - github.com/sidenote-dev/sidenote/pkg/table/access$
             - github.com/sidenote-dev/sidenote/pkg/table/transcript$

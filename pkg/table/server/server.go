@@ -216,6 +216,7 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 		Store:         s.DB,
 		Replays:       s.DB,
 		Verifier:      s.Audit,
+		TeamBy:        s.options.DB.TeamBy,
 		AllowLoopback: guard.Token != "",
 		Now:           s.options.DB.Now,
 		Logger:        s.options.Logger,

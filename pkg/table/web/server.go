@@ -45,6 +45,8 @@ type Options struct {
 	Replays table.ReplayStore
 	// Verifier adds the Audit page.
 	Verifier table.Verifier
+	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
+	TeamBy string
 	// AllowLoopback lets users send a request again to localhost. Set it only if the UI requires a token. Without one
 	// it runs in a pod, where localhost is the table server itself.
 	AllowLoopback bool
@@ -65,6 +67,9 @@ type Server struct {
 
 	// authorize returns the part of the table that the sender of a request may read.
 	authorize func(*http.Request) (table.Querier, error)
+	teamBy    string
+	// driftSlots has an element for each page that is reading samples.
+	driftSlots chan struct{}
 
 	// These are set only in the operator's UI.
 	store         table.Store
@@ -79,6 +84,7 @@ type Server struct {
 func New(options Options) *Server {
 	s := newServer(options.Now, options.Logger)
 	s.authorize = func(*http.Request) (table.Querier, error) { return options.Store, nil }
+	s.teamBy = options.TeamBy
 	s.store = options.Store
 	s.replays = options.Replays
 	s.verifier = options.Verifier
@@ -100,6 +106,7 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 		now = time.Now
 	}
 	s := &Server{mux: http.NewServeMux(), now: now, logger: cmp.Or(logger, zap.NewNop())}
+	s.driftSlots = make(chan struct{}, maxDriftQueries)
 	s.templates = s.parseTemplates()
 	s.downloadTemplates = s.parseDownloadTemplates()
 
@@ -110,6 +117,7 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 	s.registerExchangeRoutes()
 	s.registerBodyRoutes()
 	s.registerConversationRoutes()
+	s.registerFeatureRoutes()
 	s.handle("GET /static/{name}", func(w http.ResponseWriter, r *request) error {
 		http.FileServerFS(assets).ServeHTTP(w, r.Request)
 		return nil

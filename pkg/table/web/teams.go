@@ -44,6 +44,7 @@ type TeamOptions struct {
 // The password is ignored.
 func NewForTeams(querier table.Querier, options TeamOptions) http.Handler {
 	s := newServer(options.Now, options.Logger)
+	s.teamBy = options.TeamBy
 	s.authorize = func(r *http.Request) (table.Querier, error) {
 		teams, err := userTeams(r, options)
 		if err != nil {

@@ -1,0 +1,181 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// featureParameter or outputParameter has the name of a column.
+	featureParameter = "_feature"
+	outputParameter  = "_output"
+	// binParameter is the index of a bin of the histogram. Without it, the page lists what is behind the sentence.
+	binParameter = "_bin"
+
+	maxFeatureRequests = 100
+	maxValueBytes      = 200
+)
+
+func columnParameter(column drift.Column) string {
+	if column.Output {
+		return outputParameter
+	}
+	return featureParameter
+}
+
+// featureView is the page of one feature or output.
+type featureView struct {
+	Line             featureLine
+	Service, BackURL string
+	Periods          driftPeriods
+	Notes            []string
+	Bins             []binRow
+	// Values describes the values whose requests are listed. IsBin is true if the user has chosen them.
+	Values string
+	IsBin  bool
+
+	Requests []featureRequest
+	// Total counts the matches among the Sampled of all Exchanges.
+	Total, Sampled, Exchanges int
+	Unreadable                unreadableView
+}
+
+type binRow struct {
+	Link           link
+	Current, Usual string
+}
+
+type featureRequest struct {
+	URL string
+	// Exchange has only the time and the status.
+	Exchange           *table.Exchange
+	MatchingRows, Rows int
+	// Value is that of the first matching row, whose index is Row.
+	Value     string
+	IsMissing bool
+	Row       int
+}
+
+func (s *Server) handleFeature(w http.ResponseWriter, r *request) error {
+	var view featureView
+	err := s.withDrift(r, func(ctx context.Context, page *driftPage) (err error) {
+		view, err = loadFeatureView(ctx, r, page)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	s.render(w, http.StatusOK, "feature.html", view)
+	return nil
+}
+
+func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureView, error) {
+	if !page.hasService {
+		return featureView{}, fmt.Errorf("service %w", table.ErrNotFound)
+	}
+	parameters := r.URL.Query()
+	index := slices.IndexFunc(page.result.Findings, func(finding drift.Finding) bool {
+		return parameters.Get(columnParameter(finding.Column)) == finding.Name
+	})
+	if index < 0 {
+		return featureView{}, fmt.Errorf("feature %w in this period", table.ErrNotFound)
+	}
+	finding := page.result.Findings[index]
+
+	view := featureView{
+		Line:    newFeatureLine(finding),
+		Service: page.service.String(),
+		BackURL: page.url(r.filter, featuresPath),
+		Periods: page.periods,
+		Notes:   page.result.Notes,
+	}
+	view.Line.URL = page.url(r.filter, featurePath, columnParameter(finding.Column), finding.Name)
+	query := drift.MatchQuery{
+		Service:   page.service,
+		Period:    page.periods.Current,
+		Column:    finding.Column,
+		Condition: drift.Condition{Operator: drift.IsPresent},
+		Limit:     maxFeatureRequests,
+	}
+	if finding.Condition != nil {
+		query.Condition = *finding.Condition
+	}
+	view.Values = describeCondition(query.Condition)
+	for i, bin := range finding.Histogram {
+		number := strconv.Itoa(i)
+		row := binRow{
+			Link:    link{Label: bin.Label, URL: view.Line.URL + "&" + binParameter + "=" + number},
+			Current: formatShare(bin.Current),
+			Usual:   formatShare(bin.Usual),
+		}
+		if parameters.Get(binParameter) == number {
+			row.Link.IsCurrent = true
+			view.Values, view.IsBin = bin.Label, true
+			query.Condition = bin.Condition
+		}
+		view.Bins = append(view.Bins, row)
+	}
+
+	matches, err := page.detector.Matches(ctx, query)
+	if err != nil {
+		return featureView{}, err
+	}
+	view.Total, view.Sampled, view.Exchanges = matches.Total, matches.SampledExchanges, matches.Exchanges
+	view.Unreadable = newUnreadableView(slices.Concat(page.result.Unreadable, matches.Unreadable))
+	for _, match := range matches.Matches {
+		x := match.Exchange
+		view.Requests = append(view.Requests, featureRequest{
+			URL:          exchangePath(x.Key()),
+			Exchange:     &table.Exchange{Time: x.Time, Status: x.Status, Failed: x.Failed},
+			MatchingRows: match.MatchingRows,
+			Rows:         match.Rows,
+			Value:        truncate(match.FirstValue.String(), maxValueBytes),
+			IsMissing:    match.FirstValue.Kind == payload.CellMissing,
+			Row:          match.FirstRow,
+		})
+	}
+	return view, nil
+}
+
+// describeCondition rounds the bounds of a range.
+func describeCondition(condition drift.Condition) string {
+	format := func(number *float64) string { return strconv.FormatFloat(*number, 'g', 7, 64) }
+	low, high := condition.Min, condition.Max
+	switch operator := condition.Operator; {
+	case operator == drift.IsMissing:
+		return "missing"
+	case operator == drift.IsPresent:
+		return "any value"
+	case operator == drift.IsCategory:
+		return truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
+	case operator == drift.IsOther && len(condition.Categories) == 0:
+		return "any text"
+	case operator == drift.IsOther:
+		return "other than " + truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
+	case operator == drift.OutOfRange:
+		return "not " + describeCondition(drift.Condition{Operator: drift.InRange, Min: low, Max: high})
+	case low == nil && high == nil:
+		return "any number"
+	case low == nil:
+		return "up to about " + format(high)
+	case high == nil:
+		return "from about " + format(low) + " up"
+	case *low == *high:
+		return format(low)
+	default:
+		return format(low) + " to " + format(high)
+	}
+}

@@ -1,0 +1,288 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (s *Server) registerFeatureRoutes() {
+	s.handle("GET "+featuresPath, s.handleFeatures)
+	s.handle("GET "+featurePath, s.handleFeature)
+}
+
+const (
+	featuresPath = "/features"
+	featurePath  = "/features/requests"
+
+	// serviceParameter has a serviceID.
+	serviceParameter = "_service"
+
+	// maxDriftQueries is how many viewers hold samples in memory at a time. The others wait.
+	maxDriftQueries = 2
+	// driftTimeout includes that wait.
+	driftTimeout = time.Minute
+)
+
+// driftPage is what both pages about features are made of.
+type driftPage struct {
+	detector *drift.Detector
+	services *drift.ServiceList
+	// hasService is false if the chosen service, or any, has no requests. The fields below are then unset.
+	hasService bool
+	service    drift.Service
+	periods    driftPeriods
+	result     *drift.Result
+}
+
+// withDrift compares the periods of the request, and calls use while it still has its turn to read samples.
+func (s *Server) withDrift(r *request, use func(context.Context, *driftPage) error) error {
+	ctx, cancel := context.WithTimeout(r.Context(), driftTimeout)
+	defer cancel()
+
+	select {
+	case s.driftSlots <- struct{}{}:
+		defer func() { <-s.driftSlots }()
+	case <-ctx.Done():
+		return fmt.Errorf("%w: other comparisons are running, try again in a minute", table.ErrUnavailable)
+	}
+
+	page, err := s.loadDriftPage(ctx, r)
+	if err == nil {
+		err = use(ctx, page)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w: the comparison timed out, choose shorter periods or run sidenote drift",
+			table.ErrUnavailable)
+	}
+	return err
+}
+
+func (s *Server) loadDriftPage(ctx context.Context, r *request) (*driftPage, error) {
+	now := s.now()
+	choice, err := parsePeriodChoice(r, now)
+	if err != nil {
+		return nil, err
+	}
+
+	page := &driftPage{detector: &drift.Detector{Querier: r.querier, TeamBy: s.teamBy}}
+	listed := drift.Period{Since: cmp.Or(choice.since, choice.until, now).AddDate(0, 0, -drift.HistoryDays)}
+	if page.services, err = page.detector.Services(ctx, listed.Restrict(r.filter.Filter)); err != nil {
+		return nil, err
+	}
+	page.service, page.hasService = chooseService(page.services.Services, r.URL.Query().Get(serviceParameter))
+	if !page.hasService {
+		return page, nil
+	}
+
+	if page.periods, err = choice.resolve(ctx, r.querier, page.service.Filter, now); err != nil {
+		return nil, fmt.Errorf("choose the periods: %w", err)
+	}
+	query := drift.Query{Service: page.service, Current: page.periods.Current}
+	if page.periods.HasWindow {
+		query.Baseline = []drift.Period{page.periods.Window}
+	}
+	page.result, err = page.detector.Compare(ctx, query)
+	return page, err
+}
+
+// serviceID is unique, which the name of a service is not.
+func serviceID(service drift.Service) string {
+	parts := []string{service.Namespace, service.Team, service.Name, service.Component, service.Model}
+	for i, part := range parts {
+		parts[i] = url.PathEscape(part)
+	}
+	return strings.Join(parts, "/")
+}
+
+// chooseService returns the service with an ID, or without an ID the busiest one.
+func chooseService(services []drift.Service, id string) (_ drift.Service, exists bool) {
+	if id == "" && len(services) > 0 {
+		return slices.MaxFunc(services, func(a, b drift.Service) int { return a.Exchanges - b.Exchanges }), true
+	}
+	for _, service := range services {
+		if serviceID(service) == id {
+			return service, true
+		}
+	}
+	return drift.Service{}, false
+}
+
+// url returns a link that compares the same rows as this page, whenever it is followed.
+func (p *driftPage) url(filter urlFilter, path string, pairs ...string) string {
+	service := []string{serviceParameter, serviceID(p.service)}
+	return filter.url(path, slices.Concat(service, p.periods.parameters(), pairs)...)
+}
+
+type featuresView struct {
+	Services []link
+	// Service is the name of the chosen one, or empty.
+	Service string
+	// Conditions is the filter without its period.
+	Conditions string
+	Menu       periodMenu
+	Periods    driftPeriods
+
+	// Result has no Findings, which are in Lines.
+	Result  *drift.Result
+	Verdict string
+	Lines   []featureLine
+	// HasMoreServices is true if Services is truncated.
+	HasMoreServices bool
+	Unreadable      unreadableView
+	// Command is empty in the UI for teams, who cannot reach the API.
+	Command string
+}
+
+type featureLine struct {
+	drift.Column
+	URL, Sentence        string
+	IsDrifted, IsUnknown bool
+	Histogram            histogramView
+}
+
+func newFeatureLine(finding drift.Finding) featureLine {
+	return featureLine{
+		Column:    finding.Column,
+		Sentence:  finding.Sentence,
+		IsDrifted: finding.Verdict == drift.Drifted,
+		IsUnknown: finding.Verdict == drift.TooFewRows,
+		Histogram: newHistogramView(finding.Histogram),
+	}
+}
+
+func (s *Server) handleFeatures(w http.ResponseWriter, r *request) error {
+	var view featuresView
+	err := s.withDrift(r, func(_ context.Context, page *driftPage) error {
+		view = newFeaturesView(r, page)
+		if s.isOperator() && page.hasService {
+			view.Command = driftCommand(r, page)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	s.render(w, http.StatusOK, "features.html", view)
+	return nil
+}
+
+func newFeaturesView(r *request, page *driftPage) featuresView {
+	isPeriod := func(name string) bool { return name == table.SinceParameter || name == table.UntilParameter }
+	view := featuresView{
+		Conditions:      r.filter.searchBox(isPeriod),
+		HasMoreServices: page.services.IsTruncated,
+		Unreadable:      newUnreadableView(page.services.Unreadable),
+	}
+	for _, service := range page.services.Services {
+		id := serviceID(service)
+		view.Services = append(view.Services, link{
+			Label:     service.String(),
+			URL:       r.filter.url(featuresPath, slices.Concat(writtenUsualPeriod(r), []string{serviceParameter, id})...),
+			IsCurrent: page.hasService && id == serviceID(page.service),
+		})
+	}
+	if !page.hasService {
+		return view
+	}
+
+	view.Service = page.service.String()
+	view.Periods = page.periods
+	view.Menu = newPeriodMenu(r, page)
+	view.Unreadable = newUnreadableView(slices.Concat(page.services.Unreadable, page.result.Unreadable))
+	view.Verdict = describeVerdict(page.result, len(view.Unreadable.Files) > 0)
+
+	summary := *page.result
+	summary.Findings = nil
+	view.Result = &summary
+	if summary.Rows == 0 || summary.ReferenceRows == 0 {
+		return view
+	}
+
+	var drifted, others []featureLine
+	for _, finding := range page.result.Findings {
+		line := newFeatureLine(finding)
+		line.URL = page.url(r.filter, featurePath, columnParameter(finding.Column), finding.Name)
+		if line.IsDrifted {
+			drifted = append(drifted, line)
+		} else {
+			others = append(others, line)
+		}
+	}
+	view.Lines = append(drifted, others...)
+	return view
+}
+
+// describeVerdict says "No drift" only if everything was compared.
+func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
+	var features, outputs int
+	for _, finding := range result.Findings {
+		switch {
+		case result.Verdict == drift.Drifted && finding.Verdict != drift.Drifted:
+		case finding.Output:
+			outputs++
+		default:
+			features++
+		}
+	}
+	var counts []string
+	if features > 0 {
+		counts = append(counts, formatCount(features, "feature"))
+	}
+	if outputs > 0 {
+		counts = append(counts, formatCount(outputs, "output"))
+	}
+	columns := strings.Join(counts, " and ")
+
+	switch {
+	case result.Verdict == drift.Drifted:
+		return columns + " drifted"
+	case result.Verdict != drift.Usual:
+		return "Too few rows to rule out drift"
+	case hasUnreadableFiles || result.ColumnsOmitted || len(result.Problems) > 0:
+		return "No drift in what could be read"
+	default:
+		return "No drift in " + columns
+	}
+}
+
+// driftCommand returns the command that compares the same rows as the page.
+func driftCommand(r *request, page *driftPage) string {
+	words := append([]string{"sidenote", "drift"}, fromFlag(r)...)
+	if teamBy := page.detector.TeamBy; teamBy != "" {
+		words = append(words, "--team-by", shellWord(teamBy))
+	}
+	filter := page.service.Filter
+	filter.Comparisons = slices.DeleteFunc(slices.Clone(filter.Comparisons), func(c table.Comparison) bool {
+		// The command adds this one itself.
+		return c == table.Comparison{Field: "status", Operator: table.NotEqual, Value: "404"}
+	})
+	parameters := filter.Values()
+	for _, name := range slices.Sorted(maps.Keys(parameters)) {
+		for _, value := range parameters[name] {
+			words = append(words, whereFlag(name, value)...)
+		}
+	}
+	current, window := page.periods.Current, page.periods.Window
+	words = append(words, "--since", formatInstant(current.Since), "--until", formatInstant(current.Until))
+	if page.periods.HasWindow {
+		words = append(words,
+			"--reference-since", formatInstant(window.Since), "--reference-until", formatInstant(window.Until))
+	}
+	return strings.Join(words, " ")
+}
