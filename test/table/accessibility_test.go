@@ -74,6 +74,15 @@ func TestAccessibility(t *testing.T) {
 	b.navigateToLink(rowLinkSelector)
 	b.run(chromedp.WaitVisible(chromedp.CSS("ins")))
 	assertNoAxeViolations(b, axeSource, "replay result")
+
+	// So far the only prediction has failed.
+	b.navigate(server.url + "/features")
+	assertNoAxeViolations(b, axeSource, "features without a comparison")
+	server.addEvents(churnEvents(time.Now())...)
+	b.navigate(server.url + "/features")
+	assertNoAxeViolations(b, axeSource, "features")
+	b.navigateToLink(featureLinkSelector)
+	assertNoAxeViolations(b, axeSource, "requests behind a feature")
 }
 
 // saveReplay replays the successful exchanges to a model, and returns the name of the replay.

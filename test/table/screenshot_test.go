@@ -23,7 +23,8 @@ import (
 
 var screenshotDir = flag.String("screenshots", "", "`directory` in which TestScreenshots saves the images of the docs")
 
-// TestScreenshots makes the images for the README and the guide from the recorded requests of real agent frameworks.
+// TestScreenshots makes the images for the README and the guides: from the recorded requests of real agent frameworks,
+// and from generated requests to a classifier.
 func TestScreenshots(t *testing.T) {
 	if *screenshotDir == "" {
 		t.Skip("run make screenshots")
@@ -53,6 +54,12 @@ func TestScreenshots(t *testing.T) {
 		.find(row => row.innerText.includes("kettle")).querySelector("`+rowLinkSelector+`").href`)
 	b.navigate(runURL + "?search=" + wrongAmount)
 	b.saveScreenshot("agent-run.png", 976, 1020)
+
+	classifier := newTestServer(t)
+	classifier.addEvents(churnEvents(time.Now())...)
+	b.navigate(classifier.loginURL())
+	b.navigate(classifier.url + "/features")
+	b.saveScreenshot("features.png", 1100, 875)
 }
 
 // saveScreenshot saves the top of the page. The size is in CSS pixels.
