@@ -187,7 +187,8 @@ func (s *schema) checkOrigins() (notes []string, err error) {
 	choices := "\n  " + joinFirst(lines, "\n  ")
 	features := slices.Collect(maps.Values(origins))
 	if len(slices.CompactFunc(features, slices.Equal)) > 1 {
-		return nil, fmt.Errorf("the exchanges went to %d models with different features. Select one:%s", len(lines), choices)
+		return nil, fmt.Errorf("the exchanges went to %d models with different features. Select one:%s",
+			len(lines), choices)
 	}
 	return []string{fmt.Sprintf("The file mixes the rows of %d models. To select one:%s", len(lines), choices)}, nil
 }

@@ -93,7 +93,9 @@ func writeChats(ctx context.Context, exporter *export.Exporter, out io.Writer) (
 	return exporter.WriteChats(ctx, out)
 }
 
-func (o *exportOptions) writeRows(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
+func (o *exportOptions) writeRows(
+	ctx context.Context, exporter *export.Exporter, out io.Writer,
+) (*export.Summary, error) {
 	// The system's temporary directory is often small, or in memory.
 	options := export.RowOptions{FeatureNames: o.featureNames, TempDir: filepath.Dir(o.output)}
 	if o.labelsPath != "" {
