@@ -20,7 +20,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/drift"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 type driftOptions struct {
@@ -249,7 +248,9 @@ func (r *driftRun) describeReference(result *drift.Result) string {
 		return "of " + r.options.reference
 	case r.query.Baseline != nil:
 		return formatPeriod(r.query.Baseline[0])
+	case result.ReferencePeriods == 1:
+		return "of 1 earlier day"
 	default:
-		return "of " + terminal.Count(result.ReferencePeriods, "earlier day")
+		return fmt.Sprintf("of %d earlier days", result.ReferencePeriods)
 	}
 }
