@@ -10,15 +10,6 @@ import "github.com/sidenote-dev/sidenote/pkg/payload"
 // FeatureNamesAttribute is the metadata attribute that names the features of a model, separated by commas.
 const FeatureNamesAttribute = "featurenames"
 
-// RowColumns returns the names of the columns that [Exchange.Rows] reads.
-func RowColumns() []string {
-	return []string{
-		"failed", "method", "path", "metadata",
-		"request", "request_binary", "request_type", "request_json_bytes",
-		"response", "response_binary", "response_type", "response_json_bytes",
-	}
-}
-
 // Rows returns the features and outputs of the exchange, which are valid until the reader's next use. Features that the
 // request does not name get the reader's FeatureNames, or else those of the attribute featurenames.
 func (x *Exchange) Rows(reader *payload.RowReader) *payload.Rows {
