@@ -140,8 +140,8 @@ func (b *frameBuilder) readColumns(prefix string, columns gjson.Result, depth in
 			b.fail(ProblemBinary)
 		case !value.IsObject():
 			b.readList(prefix+name, value)
-		case depth == 0:
-			b.fail(ProblemHighRank)
+		case depth == 0, len(prefix)+len(name) > maxLabelBytes:
+			b.fail(ProblemTooLarge)
 		default:
 			b.readColumns(prefix+name+".", value, depth-1)
 		}

@@ -185,6 +185,7 @@ func TestRowBounds(t *testing.T) {
 		"too many fields":                 {`[{"a":1,"b":` + wideRow + `}]`, 0},
 		"too many cells":                  {repeatJSON("1", payload.MaxCells+1), 0},
 		"too many absent cells":           {`[{"a":` + wideRow + `}` + strings.Repeat(",{}", 256) + `]`, 0},
+		"long prefix":                     {`{"a":[1],"` + strings.Repeat("b", 1025) + `":{}}`, 0},
 		"long name":                       {`[{"` + strings.Repeat("a", 1025) + `":1}]`, 0},
 	}
 	for name, test := range tests {
