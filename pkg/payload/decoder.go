@@ -11,6 +11,8 @@ SPDX-License-Identifier: Apache-2.0
 //   - NewStream does the same for a response that arrives in chunks, and merges its frames.
 //   - DecodeRequest and DecodeResponse also return messages, tensors and identity.
 //
+// A RowReader turns the exchange of a predictive model into Rows of named features and outputs.
+//
 // Everything is pure, and takes time and memory in proportion to the body. A body is untrusted and may be truncated.
 // What cannot be read is skipped, so decoding returns no errors. Results do not alias the body.
 //
