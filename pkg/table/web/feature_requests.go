@@ -165,14 +165,18 @@ func describeCondition(condition drift.Condition) string {
 		return "any text"
 	case operator == drift.IsOther:
 		return "other than " + truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
-	case operator == drift.OutOfRange:
-		return "not " + describeCondition(drift.Condition{Operator: drift.InRange, Min: low, Max: high})
 	case low == nil && high == nil:
 		return "any number"
+	case operator == drift.OutOfRange && low == nil:
+		return "above " + format(high)
+	case operator == drift.OutOfRange && high == nil:
+		return "below " + format(low)
+	case operator == drift.OutOfRange:
+		return "below " + format(low) + " or above " + format(high)
 	case low == nil:
-		return "up to about " + format(high)
+		return "up to " + format(high)
 	case high == nil:
-		return "from about " + format(low) + " up"
+		return format(low) + " or more"
 	case *low == *high:
 		return format(low)
 	default:
