@@ -37,13 +37,13 @@ func newPredictions(age time.Duration, batches int, isBroken bool) []*table.Exch
 			instances = append(instances, fmt.Sprintf(`{"age":%d,"plan":%q,"income":%s}`, 20+row, plan, income))
 			predictions = append(predictions, fmt.Sprint(row%2))
 		}
-		x := newPrediction(age-time.Duration(batch)*time.Second, instances, predictions)
+		x := newBatch(age-time.Duration(batch)*time.Second, instances, predictions)
 		exchanges = append(exchanges, x)
 	}
 	return exchanges
 }
 
-func newPrediction(age time.Duration, instances, predictions []string) *table.Exchange {
+func newBatch(age time.Duration, instances, predictions []string) *table.Exchange {
 	x := newExchange(0, "/v1/models/my-model:predict",
 		`{"instances":[`+strings.Join(instances, ",")+`]}`, `{"predictions":[`+strings.Join(predictions, ",")+`]}`)
 	x.Time = table.NewTimestamp(now.Add(-age))
@@ -166,7 +166,7 @@ func TestFeatureListsItsRequests(t *testing.T) {
 }
 
 func TestFeaturesWithNothingToShow(t *testing.T) {
-	image := newPrediction(time.Hour, []string{"[[[1,2],[3,4]],[[5,6],[7,8]]]"}, []string{"1"})
+	image := newBatch(time.Hour, []string{"[[[1,2],[3,4]],[[5,6],[7,8]]]"}, []string{"1"})
 	tests := []struct {
 		store *memoryStore
 		query string
@@ -240,7 +240,7 @@ func TestFeaturesOfAWideModel(t *testing.T) {
 	store := newStore()
 	for i := range 40 {
 		instance := "[" + strings.Repeat(fmt.Sprint(i, ","), features-1) + "0]"
-		store.rows = append(store.rows, newPrediction(time.Duration(i)*time.Second, []string{instance}, []string{"1"}))
+		store.rows = append(store.rows, newBatch(time.Duration(i)*time.Second, []string{instance}, []string{"1"}))
 	}
 	p := newClient(t, store).get("/features")
 	assertEqual(t, "lines", len(p.featureNames()), 500+1)
