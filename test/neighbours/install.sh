@@ -164,6 +164,9 @@ if [[ ! -d ${install_dir}/vllm/speech ]]; then
   install_vllm "${install_dir}/vllm" || discard vllm
 fi
 
+# Drift reports. Evidently 0.7.23 fails to import with pandas 3.1.1.
+install_venv evidently evidently==0.7.23 pandas==3.0.6 pyarrow==27.0.0 duckdb==2.0.1
+
 # Agent frameworks.
 install_venv agents 'pydantic-ai-slim[openai]==2.82.0' langgraph==1.3.6 langchain-openai==1.8.11 openai==3.76.1
 
