@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"os"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -21,6 +23,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/drift"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+// driftGCPercent lowers the peak memory. Most of the heap is pages and numbers, which are cheap to collect.
+const driftGCPercent = 40
 
 type driftOptions struct {
 	filter filterFlags
@@ -61,6 +66,9 @@ for example because a model has too few rows or no history.`,
   # Print the names of the features that drifted:
   sidenote drift -o json | jq -r '.findings[] | select(.verdict == "drifted") | .name'`,
 		RunE: func(command *cobra.Command, args []string) error {
+			if os.Getenv("GOGC") == "" {
+				defer debug.SetGCPercent(debug.SetGCPercent(driftGCPercent))
+			}
 			return withRemedy(options.run(command, args, backends))
 		},
 	}
