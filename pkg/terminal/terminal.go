@@ -71,12 +71,14 @@ func Preview(s string) string {
 	return string([]rune(line)[:maxPreviewRunes]) + "…"
 }
 
-// Count returns a number with a noun, such as "1 file" or "2 bodies". The noun's plural must end in s, or in ies for y.
+// Count returns a number with a noun, such as "1 file" or "2 bodies". The noun must have a regular plural.
 func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
 	if number == 1 {
 		return "1 " + noun
 	}
-	if stem, isCut := strings.CutSuffix(noun, "y"); isCut {
+	stem, endsInY := strings.CutSuffix(noun, "y")
+	followsVowel := strings.TrimRight(stem, "aeiou") != stem
+	if endsInY && !followsVowel {
 		noun = stem + "ie"
 	}
 	return fmt.Sprintf("%d %ss", number, noun)

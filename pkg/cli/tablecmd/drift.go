@@ -22,6 +22,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/drift"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // driftGCPercent lowers the peak memory. Most of the heap is pages and numbers, which are cheap to collect.
@@ -256,9 +257,7 @@ func (r *driftRun) describeReference(result *drift.Result) string {
 		return "of " + r.options.reference
 	case r.query.Baseline != nil:
 		return formatPeriod(r.query.Baseline[0])
-	case result.ReferencePeriods == 1:
-		return "of 1 earlier day"
 	default:
-		return fmt.Sprintf("of %d earlier days", result.ReferencePeriods)
+		return "of " + terminal.Count(result.ReferencePeriods, "earlier day")
 	}
 }
