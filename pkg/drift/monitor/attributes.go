@@ -10,6 +10,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
@@ -95,21 +96,38 @@ func (m *Monitor) latestExchange(
 	return nil, errors.New("its exchanges have changed during the check")
 }
 
-// isConstant tells an annotation from a request header, which the table does not record: all of today's exchanges have
-// the value, and the history has at most one other.
+// isConstant tells an annotation from a request header, which the table does not record: today's exchanges have the
+// value, or have changed to it cleanly, and the history has at most one other.
 func (m *Monitor) isConstant(
 	ctx context.Context, service drift.Service, today drift.Period, name, value string,
 ) (bool, error) {
 	field := table.MetadataField(name)
-	others := today.Restrict(service.Filter)
-	differs := table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
-	others.Comparisons = append(slices.Clone(others.Comparisons), differs)
-	count, err := m.options.Querier.Count(ctx, others)
-	if err != nil || count.Exchanges > 0 {
+	history := drift.Period{Since: today.History()[0].Since, Until: today.Until}
+	counts, err := m.options.Querier.Values(ctx, history.Restrict(service.Filter), field)
+	if err != nil || len(counts.Values) > maxHistoricValues {
 		return false, err
 	}
 
-	history := drift.Period{Since: today.History()[0].Since, Until: today.Until}
-	counts, err := m.options.Querier.Values(ctx, history.Restrict(service.Filter), field)
-	return err == nil && len(counts.Values) <= maxHistoricValues, err
+	others := withOtherValue(today.Restrict(service.Filter), field, value)
+	query := table.Query{Filter: others, Projection: table.ShortColumns, Limit: 1}
+	for x, err := range m.options.Querier.Select(ctx, query) {
+		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			continue
+		}
+		if err != nil || x.Metadata[name] == "" {
+			return false, err
+		}
+		// The change is clean if everything up to the last exchange with the old value has that value.
+		before := drift.Period{Since: today.Since, Until: x.Time.Time().Add(time.Microsecond)}
+		count, err := m.options.Querier.Count(ctx, withOtherValue(before.Restrict(service.Filter), field, x.Metadata[name]))
+		return err == nil && count.Exchanges == 0, err
+	}
+	return true, nil
+}
+
+// withOtherValue narrows a filter to the exchanges whose field has another value, or none.
+func withOtherValue(filter table.Filter, field, value string) table.Filter {
+	differs := table.Comparison{Field: field, Operator: table.NotEqual, Value: value}
+	filter.Comparisons = append(slices.Clone(filter.Comparisons), differs)
+	return filter
 }

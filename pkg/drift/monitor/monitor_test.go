@@ -169,6 +169,7 @@ func TestEventOfDriftingFeature(t *testing.T) {
 			"team":     "risk",
 			"site":     "東京",
 			"owner":    fmt.Sprint("changed-", daysAgo < 3),
+			"oncall":   fmt.Sprint("changed-", daysAgo == 0 && request >= 2),
 			"userid":   "the-only-user",
 			"customer": fmt.Sprint(request % 2),
 			"batchjob": fmt.Sprint(daysAgo),
@@ -202,6 +203,7 @@ func TestEventOfDriftingFeature(t *testing.T) {
 		"revision":             "churn-predictor-default-00001",
 		"team":                 "risk",
 		"owner":                "changed-true",
+		"oncall":               "changed-true",
 		"site":                 "東京",
 		"encodedattributes":    "site=%E6%9D%B1%E4%BA%AC",
 		"data": `{"feature":"income","output":false,"model":"churn","reason":"stuck",` +
