@@ -38,7 +38,9 @@ func saveBrokenTraffic(t *testing.T, day time.Time) (dir string) {
 		Name:        "my-model",
 		HistoryDays: 7,
 		IsBroken:    true,
-		Metadata:    func(int, int) map[string]string { return map[string]string{"team": "ai-platform"} },
+		Metadata: func(int, int) map[string]string {
+			return map[string]string{"team": "ai-platform", "featurenames": "age,income"}
+		},
 	}
 	for _, event := range traffic.Events(day) {
 		if err := tableServer.Ingest.Ingest(t.Context(), event); err != nil {
@@ -81,7 +83,7 @@ spec: {broker: default, filters: [{suffix: {type: .drift}}], subscriber: {uri: %
 	const want = `  drift in my-model
   feature   income
   reason    stuck
-  metadata  team=ai-platform
+  metadata  featurenames=(2 names), team=ai-platform
   triggers  ai-platform, ai-platform-drift, local
 `
 	if !strings.Contains(output.String(), want) {

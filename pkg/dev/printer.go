@@ -25,6 +25,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -285,9 +286,15 @@ func formatMetadata(event *cloudevents.Event) string {
 
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(event.Extensions())) {
-		if !metadata.IsReserved(name) {
-			pairs = append(pairs, name+"="+cmp.Or(decoded[name], extension(event, name)))
+		if metadata.IsReserved(name) {
+			continue
 		}
+		value := cmp.Or(decoded[name], extension(event, name))
+		if name == table.FeatureNamesAttribute {
+			// The list is long, and the same for every request.
+			value = "(" + terminal.Count(strings.Count(value, ",")+1, "name") + ")"
+		}
+		pairs = append(pairs, name+"="+value)
 	}
 	return strings.Join(pairs, ", ")
 }
