@@ -241,3 +241,20 @@ func TestHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestServicesOfOneTenantLeaveRoomForOthers(t *testing.T) {
+	rows := dayOfTraffic(0, drift.MaxServices+11, 1, calmRow)
+	for i, x := range rows {
+		x.Namespace, x.Model = "busy", fmt.Sprint(i)
+	}
+	rows[0].Namespace = "quiet"
+	detector, _ := newDetector(rows)
+	list, err := detector.Services(t.Context(), table.Filter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	hasQuiet := slices.ContainsFunc(list.Services, func(s drift.Service) bool { return s.Namespace == "quiet" })
+	if !hasQuiet || !list.IsTruncated || len(list.Services) > drift.MaxServices {
+		t.Errorf("got %d services, truncated: %t, with the quiet one: %t", len(list.Services), list.IsTruncated, hasQuiet)
+	}
+}

@@ -105,14 +105,18 @@ func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceL
 		return nil, fmt.Errorf("count exchanges: %w", err)
 	}
 
+	all := Service{Exchanges: count.Exchanges, Filter: filter, teamBy: d.TeamBy}
 	f := &serviceFinder{querier: d.Querier}
-	f.unreadable.add(count.Unreadable...)
-	if count.Exchanges > 0 {
-		all := Service{Exchanges: count.Exchanges, Filter: filter, teamBy: d.TeamBy}
-		if err := f.split(ctx, all, serviceFields(d.TeamBy)); err != nil {
-			return nil, fmt.Errorf("list services: %w", err)
-		}
+	err = f.find(ctx, all)
+	if err == nil && f.isTruncated {
+		// Equal shares can leave room unused, so they apply only if there is not enough for all.
+		f = &serviceFinder{querier: d.Querier, sharesRoom: true}
+		err = f.find(ctx, all)
 	}
+	if err != nil {
+		return nil, fmt.Errorf("list services: %w", err)
+	}
+	f.unreadable.add(count.Unreadable...)
 	slices.SortFunc(f.services, func(a, b Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Team, b.Team), cmp.Compare(a.Name, b.Name),
 			cmp.Compare(a.Component, b.Component), cmp.Compare(a.Model, b.Model))
@@ -141,6 +145,8 @@ func serviceFields(teamBy string) []serviceField {
 // serviceFinder is the progress of a call to Services.
 type serviceFinder struct {
 	querier table.Querier
+	// sharesRoom keeps a tenant with many models from crowding out the others.
+	sharesRoom bool
 
 	groups      int
 	services    []Service
@@ -148,19 +154,43 @@ type serviceFinder struct {
 	unreadable  unreadableFiles
 }
 
+// quota is the totals of groups and services at which the search of a group ends.
+type quota struct {
+	groups, services int
+}
+
+func (f *serviceFinder) find(ctx context.Context, all Service) error {
+	if all.Exchanges == 0 {
+		return nil
+	}
+	return f.split(ctx, all, serviceFields(all.teamBy), quota{groups: maxGroups, services: MaxServices})
+}
+
+// share returns the quota of the next of some parts. It suffices for one service, which takes a group per field.
+func (f *serviceFinder) share(total quota, parts, fields int) quota {
+	if !f.sharesRoom {
+		return total
+	}
+	return quota{
+		groups:   min(f.groups+max((total.groups-f.groups)/parts, fields), total.groups),
+		services: min(len(f.services)+max((total.services-len(f.services))/parts, 1), total.services),
+	}
+}
+
 // split divides a group of exchanges by the first field, the largest part first, and each part by the other fields.
-func (f *serviceFinder) split(ctx context.Context, group Service, fields []serviceField) error {
-	if f.groups++; f.groups > maxGroups {
+func (f *serviceFinder) split(ctx context.Context, group Service, fields []serviceField, limit quota) error {
+	if f.groups >= limit.groups || f.isTruncated && len(f.services) >= limit.services {
 		f.isTruncated = true
 		return nil
 	}
+	f.groups++
 	if len(fields) <= 1 { // Before and after the models are told apart.
 		if isLLM, err := f.hasOnlyLLMPaths(ctx, group); err != nil || isLLM {
 			return err
 		}
 	}
 	if len(fields) == 0 {
-		return f.probe(ctx, group)
+		return f.probe(ctx, group, limit.services)
 	}
 
 	field := fields[0]
@@ -171,13 +201,17 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 	f.isTruncated = f.isTruncated || counts.IsTruncated
 	rest := group
 	rest.Filter.Comparisons = slices.Clone(group.Filter.Comparisons)
-	for _, count := range counts.Values {
+	for i, count := range counts.Values {
+		parts := len(counts.Values) - i
+		if rest.Exchanges > count.Exchanges {
+			parts++ // Some exchanges may lack the field.
+		}
 		part := group
 		part.Exchanges = count.Exchanges
 		part.Filter.Where = map[string]string{field.name: count.Value}
 		maps.Copy(part.Filter.Where, group.Filter.Where)
 		field.set(&part, count.Value)
-		if err := f.split(ctx, part, fields[1:]); err != nil {
+		if err := f.split(ctx, part, fields[1:], f.share(limit, parts, len(fields))); err != nil {
 			return err
 		}
 		rest.Exchanges -= count.Exchanges
@@ -193,7 +227,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 		f.isTruncated = true
 		return nil
 	}
-	return f.split(ctx, rest, fields[1:])
+	return f.split(ctx, rest, fields[1:], limit)
 }
 
 func (f *serviceFinder) values(ctx context.Context, group Service, field string) (table.ValueCounts, error) {
@@ -214,7 +248,7 @@ func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (boo
 }
 
 // probe adds the group to the services if one of its newest exchanges is predictive, even if that has no rows.
-func (f *serviceFinder) probe(ctx context.Context, group Service) error {
+func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices int) error {
 	var reader payload.RowReader
 	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
 	for _, limit := range []int{1, probeExchanges} {
@@ -229,7 +263,7 @@ func (f *serviceFinder) probe(ctx context.Context, group Service) error {
 			}
 			if x.Decoder().Family() == payload.FamilyPredictive || x.Rows(&reader).Count > 0 {
 				group.featureNames = x.Metadata[table.FeatureNamesAttribute]
-				f.add(group)
+				f.add(group, maxServices)
 				return nil
 			}
 		}
@@ -237,10 +271,9 @@ func (f *serviceFinder) probe(ctx context.Context, group Service) error {
 	return nil
 }
 
-func (f *serviceFinder) add(service Service) {
-	if len(f.services) == MaxServices {
+func (f *serviceFinder) add(service Service, maxServices int) {
+	if len(f.services) >= maxServices {
 		f.isTruncated = true
-		f.groups = maxGroups
 		return
 	}
 	service.Filter = Period{}.Restrict(service.Filter)
