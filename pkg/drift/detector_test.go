@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -256,5 +257,41 @@ func TestServicesOfOneTenantLeaveRoomForOthers(t *testing.T) {
 	hasQuiet := slices.ContainsFunc(list.Services, func(s drift.Service) bool { return s.Namespace == "quiet" })
 	if !hasQuiet || !list.IsTruncated || len(list.Services) > drift.MaxServices {
 		t.Errorf("got %d services, truncated: %t, with the quiet one: %t", len(list.Services), list.IsTruncated, hasQuiet)
+	}
+}
+
+// heapMeter records the live heap after each query, when the sample is still held.
+type heapMeter struct {
+	table.Querier
+	peak uint64
+}
+
+func (m *heapMeter) Select(ctx context.Context, q table.Query) iter.Seq2[*table.Exchange, error] {
+	return func(yield func(*table.Exchange, error) bool) {
+		m.Querier.Select(ctx, q)(yield)
+		m.peak = max(m.peak, liveHeap())
+	}
+}
+
+func liveHeap() uint64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return stats.HeapAlloc
+}
+
+func TestDetectorBoundsInventedNames(t *testing.T) {
+	rows := dayOfTraffic(0, 400, 1, calmRow)
+	for i, x := range rows {
+		x.Request = fmt.Sprintf(`{"inputs":{"%0250d":[[0%s]]}}`, i, strings.Repeat(",0", drift.MaxColumns-1))
+	}
+	meter := &heapMeter{Querier: query.NewEngine(query.RowsSource(rows))}
+	before := liveHeap()
+	result := compareOnlyService(t, &drift.Detector{Querier: meter}, nil)
+	if result.Rows != len(rows) || !result.ColumnsOmitted {
+		t.Errorf("got %d rows and the notes %q, want all rows and omitted columns", result.Rows, result.Notes)
+	}
+	if meter.peak > before+20<<20 {
+		t.Errorf("the sample takes %d MiB, want at most 20", (meter.peak-before)>>20)
 	}
 }

@@ -22,7 +22,15 @@ type reservoir struct {
 	rows rowHeap
 	// featureNames and outputNames are those of the last exchange, which the next one probably shares.
 	featureNames, outputNames []string
+	// knownNames has the one copy of each name, up to maxKnownNames.
+	knownNames map[string]string
 }
+
+// maxKnownNames bounds the names in a reservoir. A body of 1 KiB can spell 100 KiB of them, with a named list.
+const maxKnownNames = 2 * maxFindings
+
+// omittedName stands for the names beyond maxKnownNames. A Sample reports it as omitted, because it is too long.
+var omittedName = strings.Repeat(".", maxNameBytes+1)
 
 type sampledRow struct {
 	hash float64
@@ -47,8 +55,8 @@ type packedCells struct {
 
 func (r *reservoir) addExchange(x *table.Exchange, rows *payload.Rows) {
 	// One column more than a Sample holds lets it report that some were omitted.
-	r.featureNames = shareNames(r.featureNames, rows.Features.Names, MaxColumns+1)
-	r.outputNames = shareNames(r.outputNames, rows.Outputs.Names, maxOutputs+1)
+	r.featureNames = r.shareNames(r.featureNames, rows.Features.Names, MaxColumns+1)
+	r.outputNames = r.shareNames(r.outputNames, rows.Outputs.Names, maxOutputs+1)
 	var request string
 	if rows.Count > 1 {
 		request = x.Key().String()
@@ -73,16 +81,31 @@ func (r *reservoir) addExchange(x *table.Exchange, rows *payload.Rows) {
 }
 
 // shareNames returns a copy of the first names, or the previous copy if that is equal.
-func shareNames(previous, names []string, limit int) []string {
+func (r *reservoir) shareNames(previous, names []string, limit int) []string {
 	names = names[:min(len(names), limit)]
 	if slices.Equal(previous, names) {
 		return previous
 	}
 	clones := make([]string, len(names))
 	for i, name := range names {
-		clones[i] = strings.Clone(name[:min(len(name), maxNameBytes+1)])
+		clones[i] = r.intern(name[:min(len(name), maxNameBytes+1)])
 	}
 	return clones
+}
+
+func (r *reservoir) intern(name string) string {
+	if known, isKnown := r.knownNames[name]; isKnown {
+		return known
+	}
+	if len(r.knownNames) == maxKnownNames {
+		return omittedName
+	}
+	if r.knownNames == nil {
+		r.knownNames = make(map[string]string)
+	}
+	name = strings.Clone(name)
+	r.knownNames[name] = name
+	return name
 }
 
 // pack replaces the cells with the first len(names) of the given ones.
