@@ -47,6 +47,8 @@ type Result struct {
 	// Exchanges counts those of the period, and SampledExchanges those that were read.
 	Exchanges        int `json:"exchanges"`
 	SampledExchanges int `json:"sampled_exchanges"`
+	// UnreadExchanges counts the SampledExchanges that gave no rows although they did not fail.
+	UnreadExchanges int `json:"unread_exchanges,omitempty"`
 	// Problems counts the exchanges that were read, in any period, and did not give all their rows, outputs or names.
 	Problems map[payload.Problem]int `json:"problems,omitempty"`
 	// UnmatchedColumns are in the reference, and not in the traffic. UnmatchedFeatures are the reverse.
@@ -66,6 +68,7 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 		return nil, err
 	}
 	result := &Result{Service: query.Service, Period: query.Current, Exchanges: total, SampledExchanges: sampled}
+	result.UnreadExchanges = s.withoutRows
 
 	var features, outputs sides
 	if query.Reference != nil {
@@ -79,9 +82,17 @@ func (d *Detector) Compare(ctx context.Context, query Query) (*Result, error) {
 	}
 
 	result.Report = mergeReports(features, outputs)
+	if result.Verdict == Usual && result.HasManyUnread() {
+		result.Verdict = TooFewRows
+	}
 	result.Problems, result.Unreadable = s.problems, s.unreadable
 	result.Notes = append(result.Notes, result.samplingNotes()...)
 	return result, nil
+}
+
+// HasManyUnread reports whether a gross change could hide in the UnreadExchanges. The verdict is then never Usual.
+func (r *Result) HasManyUnread() bool {
+	return float64(r.UnreadExchanges) > grossChange*float64(r.SampledExchanges)
 }
 
 // sides holds the arguments of Compare. Features and outputs have one each, because the outputs of a failed or

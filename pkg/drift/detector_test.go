@@ -295,3 +295,16 @@ func TestDetectorBoundsInventedNames(t *testing.T) {
 		t.Errorf("the sample takes %d MiB, want at most 20", (meter.peak-before)>>20)
 	}
 }
+
+func TestDetectorDoesNotVouchForUnreadRequests(t *testing.T) {
+	for hasFailed, want := range map[bool]drift.Verdict{false: drift.TooFewRows, true: drift.Usual} {
+		today := dayOfTraffic(0, 1000, 1, calmRow)
+		for _, x := range today[200:] {
+			x.Request, x.Failed = `{"instances":[[1,[2,3]]]}`, new(hasFailed)
+		}
+		detector, _ := newDetector(today, dayOfTraffic(1, 200, 1, calmRow))
+		if result := compareOnlyService(t, detector, nil); result.Verdict != want {
+			t.Errorf("unread requests failed: %t: got the verdict %s, want %s", hasFailed, result.Verdict, want)
+		}
+	}
+}

@@ -33,6 +33,8 @@ type sampler struct {
 
 	problems   map[payload.Problem]int
 	unreadable unreadableFiles
+	// withoutRows counts the exchanges that gave no rows although they did not fail.
+	withoutRows int
 }
 
 func (d *Detector) newSampler(service Service) *sampler {
@@ -126,6 +128,8 @@ func (s *sampler) readStep(
 		if rows.Count > 0 {
 			read.rows += rows.Count
 			add(x, rows)
+		} else if !x.HasFailed() {
+			s.withoutRows++
 		}
 	}
 	return nil
