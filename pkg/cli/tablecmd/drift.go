@@ -224,6 +224,10 @@ func (r *driftRun) compareAll(ctx context.Context) error {
 		if result.Verdict == drift.TooFewRows {
 			failures = append(failures, r.explainUndecided(ctx, result))
 		}
+		if result.ColumnsOmitted {
+			failures = append(failures, fmt.Errorf("%s was compared only in part: some columns are beyond the limits. "+
+				"Compare those in another tool, with sidenote export", service))
+		}
 	}
 
 	err = errors.Join(append(failures, unreadableFilesError(unreadable))...)

@@ -125,6 +125,8 @@ func TestDrift(t *testing.T) {
 	}{
 		{"as trained", named + " --until " + at(5) + " --reference " + reference, 0, "match no feature: label."},
 		{"not as trained", named + " --since " + at(5) + " --reference " + reference, 1, "variation is unknown"},
+		{"omitted column", named + strings.Repeat("s", 300) + " --reference-since " + at(0) + " --since " + at(5), 2,
+			"no drift in the columns that were compared"},
 		{"no column matches", command + " --since " + at(0) + " --reference " + reference, 2, "with --feature-names"},
 		{"no file", command + " --reference " + reference + ".missing", 2, "invalid --reference"},
 		{"few rows", named + " --since " + at(0) + " --where id=7 --reference " + reference, 2, "too few rows"},
