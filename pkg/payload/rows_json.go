@@ -301,9 +301,18 @@ func (b *frameBuilder) readFrames(frames gjson.Result) {
 		count++
 		firstRow := b.rows
 		b.nextColumn = 0
+		// pandas aligns columns by these keys, so positions are right only if all columns agree in them.
+		var rowKeys []string
 		for name, series := range fields(frame) {
 			row, position := firstRow, b.findColumn(name, wholeField)
-			series.ForEach(func(_, element gjson.Result) bool {
+			series.ForEach(func(key, element gjson.Result) bool {
+				switch index := row - firstRow; {
+				case key.Type != gjson.String:
+				case index == len(rowKeys):
+					rowKeys = append(rowKeys, key.Str)
+				case rowKeys[index] != key.Str:
+					b.fail(ProblemAmbiguous)
+				}
 				b.place(row, position, b.jsonCell(&element))
 				row++
 				return !b.hasFailed()
