@@ -160,6 +160,7 @@ linters:
           files: ["**/pkg/table/**", "**/pkg/replay/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/connlimit$
+            - github.com/sidenote-dev/sidenote/pkg/drift$
             - github.com/sidenote-dev/sidenote/pkg/drift/monitor$
             - github.com/sidenote-dev/sidenote/pkg/egress$
             - github.com/sidenote-dev/sidenote/pkg/metadata$
