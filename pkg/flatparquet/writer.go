@@ -34,7 +34,7 @@ type Field struct {
 // Writer writes a file with the plain encoding, data pages of version 1 and Snappy, which every reader supports. It
 // holds one row group in memory.
 type Writer struct {
-	file   *parquet.Writer
+	file   *parquet.GenericWriter[any]
 	fields []Field
 
 	batch  []parquet.Row
@@ -69,7 +69,7 @@ func NewWriter(out io.Writer, fields []Field) (*Writer, error) {
 		root.fields = append(root.fields, parquet.Group{field.Name: node}.Fields()...)
 	}
 
-	file := parquet.NewWriter(out,
+	file := parquet.NewGenericWriter[any](out,
 		parquet.NewSchema("rows", root),
 		parquet.Compression(&parquet.Snappy),
 		parquet.DataPageVersion(1),
