@@ -94,6 +94,13 @@ func (b *browser) waitVisible(xpath string) {
 	b.run(chromedp.WaitVisible(xpath))
 }
 
+// waitForCharts waits for the charts of a list. They load after the page, and can move what is below them from under
+// a click.
+func (b *browser) waitForCharts() {
+	b.t.Helper()
+	b.waitUntil(`document.querySelector("#charts")?.childElementCount > 0`)
+}
+
 // pressKeys presses keys one after another.
 func (b *browser) pressKeys(keys ...string) {
 	b.t.Helper()

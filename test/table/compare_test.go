@@ -72,6 +72,7 @@ func TestCompareFromTheList(t *testing.T) {
 	}
 	b := newBrowser(t)
 	b.navigate(server.loginURL())
+	b.waitForCharts()
 	clickAndWaitForLoad(b, `//a[text()="Compare with another model"]`)
 	b.run(chromedp.SetValue(`//input[@name="url"]`, modelURL))
 	b.run(chromedp.SendKeys(`//input[@name="api_key"]`, "secret"), chromedp.SendKeys(`//input[@name="model"]`, "it's"))

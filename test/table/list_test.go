@@ -52,6 +52,7 @@ func TestListGroupsConversations(t *testing.T) {
 	}
 	for row, messages := range messagesByRow {
 		b.navigate(server.url)
+		b.waitForCharts()
 		clickAndWaitForLoad(b, `//a[text()="`+row+`"]`)
 		for _, message := range messages {
 			b.waitVisible(`//p[text()="` + message + `"]`)
@@ -199,6 +200,7 @@ func TestListShortcutsAndTextSelection(t *testing.T) {
 	b.pressKeys(kb.Escape)
 	b.navigate(server.url)
 	b.waitVisible(`//a[text()="Question number 1"]`)
+	b.waitForCharts()
 
 	const minSelectionLength = 5
 	for _, selector := range []string{rowLinkSelector, ".meta"} {

@@ -47,7 +47,7 @@ func TestScreenshots(t *testing.T) {
 
 	b := newBrowser(t)
 	b.navigate(dev.uiURL.String())
-	b.waitUntil(`document.querySelector("#charts")?.childElementCount > 0`)
+	b.waitForCharts()
 	b.saveScreenshot("web-ui.png", 1200, 780)
 
 	runURL := evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]

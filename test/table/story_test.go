@@ -51,8 +51,7 @@ func TestDebugAgentAndShareResult(t *testing.T) {
 	// A search for the amount leads to the tool's result.
 	b.typeInto("input[type=search]", wrongAmount)
 	b.loadPage(chromedp.KeyEvent(kb.Enter))
-	// The charts load later, and move the rows.
-	b.waitUntil(`document.querySelector("#charts")?.childElementCount > 0`)
+	b.waitForCharts()
 	// Which other rows match is left open, because a random ID can contain the same digits.
 	row := "#" + evaluate[string](b, `[...document.querySelectorAll(".exchanges > li")]
 		.find(row => row.innerText.includes('"price"'))?.id ?? "row-with-the-price"`)
