@@ -81,6 +81,7 @@ func newDevCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&options.Targets, "target", nil,
 		"`URL` of the model server, or NAME=URL for a model in the manifests. Can be repeated. "+
+			"It can end in /v1: requests keep the path that the client sent. "+
 			"A model without a target is served by a built-in sample model")
 	flags.StringArrayVar(&options.Metadata, "metadata", nil,
 		"attribute to add to every event, as `NAME=VALUE`. Can be repeated")

@@ -400,7 +400,7 @@ func TestInvalidOptions(t *testing.T) {
 			wantErr: "--target",
 		},
 		"target with a path": {
-			options: dev.Options{Targets: []string{"http://h:1/v1"}},
+			options: dev.Options{Targets: []string{"http://h:1/v1/chat/completions"}},
 			wantErr: "http://h:1",
 		},
 		"target for an unknown model": {

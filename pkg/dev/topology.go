@@ -131,8 +131,12 @@ func normalizeTargetURL(rawURL string) (string, error) {
 		return "", errors.New("invalid --target: must be an http URL without credentials, " +
 			"such as http://localhost:8000")
 	}
-	if strings.Trim(target.Path, "/") != "" || target.RawQuery != "" {
-		return "", fmt.Errorf("invalid --target: must not have a path or query: use http://%s", target.Host)
+	// The base URL of an OpenAI-compatible server ends in /v1. Clients send that prefix, and the agent forwards it.
+	path := strings.Trim(target.Path, "/")
+	isBaseURL := path == "" || path == "v1"
+	if !isBaseURL || target.RawQuery != "" {
+		return "", fmt.Errorf("invalid --target: must not have a query, or a path other than /v1: use http://%s",
+			target.Host)
 	}
 	return "http://" + target.Host, nil
 }
