@@ -228,7 +228,7 @@ func parsePeriod(text string, now time.Time) (start, end time.Time, err error) {
 		end, err = parseTime(TimeColumn.Name, endText, now)
 		return start, end, err
 	}
-	if _, err := time.Parse(time.DateOnly, text); err == nil {
+	if _, err := time.Parse(time.DateOnly, resolveDay(text, now)); err == nil {
 		return start, start.AddDate(0, 0, 1), nil
 	}
 	return start, start.Add(time.Microsecond), nil

@@ -56,8 +56,9 @@ func IsFieldParameter(name string) bool {
 }
 
 // ParseFilter is the inverse of [Filter.Values]. A time can also be a duration before now, such as 24h or 7d, or a
-// date in the time zone of now. Parameters with a blank value are ignored, unless they are comparisons. Conditions on
-// the time become Since and Until, except with [NotEqual]. The error matches [ErrInvalid].
+// date, a time, "today" or "yesterday" in the time zone of now. Parameters with a blank value are ignored, unless they
+// are comparisons. Conditions on the time become Since and Until, except with [NotEqual]. The error matches
+// [ErrInvalid].
 func ParseFilter(values url.Values, now time.Time) (Filter, error) {
 	var filter Filter
 	var comparisons []Comparison
@@ -136,6 +137,23 @@ func (f Filter) HasWords() bool {
 	return f.Text != "" || f.Search != ""
 }
 
+// timeLayouts includes [time.DateTime], in which the CLI prints times.
+var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, time.DateOnly}
+
+// resolveDay returns the date that "today" or "yesterday" stands for, and any other text unchanged.
+func resolveDay(text string, now time.Time) string {
+	// UTC has no change of the clocks that could move the result to another day.
+	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.UTC)
+	switch text {
+	case "today":
+		return today.Format(time.DateOnly)
+	case "yesterday":
+		return today.AddDate(0, 0, -1).Format(time.DateOnly)
+	default:
+		return text
+	}
+}
+
 func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 	if number, hasUnit := strings.CutSuffix(text, "d"); hasUnit {
 		// A larger number could overflow into the future, where an erasure would select everything.
@@ -147,15 +165,15 @@ func parseTime(parameter, text string, now time.Time) (time.Time, error) {
 	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
 		return now.Add(-age), nil
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04", time.DateOnly} {
+	for _, layout := range timeLayouts {
 		// As the end of a period, the zero time would mean that there is none.
-		parsed, err := time.ParseInLocation(layout, text, now.Location())
+		parsed, err := time.ParseInLocation(layout, resolveDay(text, now), now.Location())
 		if err == nil && (parsed.After(time.Time{}) || parameter == SinceParameter) {
 			return parsed, nil
 		}
 	}
 	return time.Time{}, Invalidf("invalid time %q for %s: must be a duration such as 24h or 7d, "+
-		"or a time such as 2026-12-21 or 2026-12-21T14:00", text, parameter)
+		"today, yesterday, or a time such as 2026-12-21 or 2026-12-21T14:00", text, parameter)
 }
 
 // Field is something to filter or group by: a short column, a metadata attribute, or "id", which stands for any of the

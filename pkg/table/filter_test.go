@@ -38,6 +38,11 @@ func TestParseFilter(t *testing.T) {
 		"metadata.text=a":                   {Where: map[string]string{"metadata.text": "a"}},
 		"since=7d&until=90m":                {Since: filterNow.AddDate(0, 0, -7), Until: filterNow.Add(-90 * time.Minute)},
 		"since=2026-12-21":                  {Since: filterNow.Add(-12 * time.Hour)},
+		"since=today":                       {Since: filterNow.Add(-12 * time.Hour)},
+		"until=yesterday":                   {Until: filterNow.Add(-36 * time.Hour)},
+		"time=yesterday":                    {Since: filterNow.Add(-36 * time.Hour), Until: filterNow.Add(-12 * time.Hour)},
+		"since=2026-12-21T12:00:20":         {Since: filterNow.Add(20 * time.Second)},
+		"since=2026-12-21+12:00:20":         {Since: filterNow.Add(20 * time.Second)},
 		"since=2026-12-21T14:00":            {Since: filterNow.Add(2 * time.Hour)},
 		"until=2026-12-21T11:00:00.000001Z": {Until: filterNow.Add(time.Microsecond)},
 	} {
@@ -54,7 +59,8 @@ func TestParseFilter(t *testing.T) {
 
 func TestParseFilterNamesWhatIsInvalid(t *testing.T) {
 	for rawQuery, want := range map[string]string{
-		"since=yesterday":                   `invalid time "yesterday" for since`,
+		"since=tomorrow":                    `invalid time "tomorrow" for since`,
+		"until=0001-01-01T00:00:00":         "invalid time",
 		"until=-1h":                         `invalid time "-1h" for until`,
 		"since=-1d":                         `invalid time "-1d" for since`,
 		"until=999999999999999d":            `invalid time "999999999999999d" for until`,

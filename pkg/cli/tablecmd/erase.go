@@ -12,6 +12,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -117,6 +118,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 			return fmt.Errorf("nothing was erased: %w", err)
 		}
 	}
+	printPeriod(out, filter)
 	subject := fmt.Sprintf("The table at %s has", servers[0].name)
 	if len(servers) > 1 {
 		subject = fmt.Sprintf("The %d table servers have", len(servers))
@@ -135,6 +137,16 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 		return err
 	}
 	return errors.Join(err, fieldErr)
+}
+
+// printPeriod shows what a time such as "yesterday" has become, which depends on this machine's clock and time zone.
+func printPeriod(out io.Writer, filter table.Filter) {
+	if !filter.Since.IsZero() {
+		fmt.Fprintf(out, "Since %s (inclusive).\n", filter.Since.Format(time.RFC3339Nano))
+	}
+	if !filter.Until.IsZero() {
+		fmt.Fprintf(out, "Until %s (exclusive).\n", filter.Until.Format(time.RFC3339Nano))
+	}
 }
 
 // printPreview shows where the latest matches have the phrase.

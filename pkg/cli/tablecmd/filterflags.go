@@ -33,7 +33,8 @@ func (f *filterFlags) addTo(command *cobra.Command) {
 			"or a metadata attribute such as team. Also with !=, <, <=, > or >=, in quotes: 'duration_ms>2000'. "+
 			"Only != matches an exchange without a value. Can be repeated, and all filters must match")
 	flags.StringVar(&f.since, "since", "",
-		"start `time`, inclusive: a duration before now (24h, 7d), a local date or time (2026-12-21, 2026-12-21T14:00), "+
+		"start `time`, inclusive: a duration before now (24h, 7d), today or yesterday (their local midnight), "+
+			"a local date or time (2026-12-21, 2026-12-21T14:00, 2026-12-21T14:00:30), "+
 			"or an RFC 3339 timestamp. By default there is no lower bound")
 	flags.StringVar(&f.until, "until", "",
 		"end `time`, exclusive, in the same formats as --since. By default there is no upper bound")
