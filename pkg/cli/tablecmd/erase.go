@@ -128,7 +128,7 @@ func (o *eraseOptions) run(command *cobra.Command, args []string) error {
 	if count == 1 {
 		question = strings.Replace(question, "them", "it", 1)
 	}
-	if !o.isConfirmed && !confirm(command.InOrStdin(), out, question) {
+	if !o.isConfirmed && !confirm(ctx, command.InOrStdin(), out, question) {
 		return errors.Join(errors.New("nothing was erased"), fieldErr)
 	}
 	report := erasureReport{hasUnknownField: fieldErr != nil}
@@ -278,10 +278,22 @@ func (r *erasureReport) check(allowsOpaque bool) error {
 	return exitstatus.Found(errors.Join(errs...))
 }
 
-// confirm asks a question. Anything but yes, including the end of the input, means no.
-func confirm(in io.Reader, out io.Writer, question string) bool {
+// confirm asks a question. Anything but yes, including the end of the input and the end of ctx, means no.
+func confirm(ctx context.Context, in io.Reader, out io.Writer, question string) bool {
 	fmt.Fprint(out, question+" [y/N] ")
-	var reply string
-	_, _ = fmt.Fscanln(in, &reply)
-	return strings.EqualFold(reply, "y") || strings.EqualFold(reply, "yes")
+	replies := make(chan string, 1)
+	// A read from a terminal cannot be canceled. After Ctrl-C, it ends with the process.
+	go func() {
+		var reply string
+		_, _ = fmt.Fscanln(in, &reply)
+		replies <- reply
+	}()
+
+	select {
+	case reply := <-replies:
+		return strings.EqualFold(reply, "y") || strings.EqualFold(reply, "yes")
+	case <-ctx.Done():
+		fmt.Fprintln(out)
+		return false
+	}
 }
