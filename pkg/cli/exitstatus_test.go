@@ -26,6 +26,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"export": {"--from " + unreachable},
 		"find":   {"--from " + unreachable, "--from no-such-directory", "--since=never"},
 		"replay": {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
+		"show":   {"my-id --from " + unreachable, "my-id --from no-such-directory", ""},
 		"table":  {"--dir=/dev/null/table", "surplus"},
 		"verify": {"--from no-such-directory --key no-such-file", ""},
 	}

@@ -43,7 +43,7 @@ func newFindCommand(backends Backends) *cobra.Command {
 		Short: "Search the exchanges in an inference table",
 		Long: `Print the exchanges that match the filters and contain all words, newest first,
 with the words marked. Case and the order of the words do not matter. Quotes make
-a phrase.
+a phrase. Each exchange begins with an ID for sidenote show.
 
 A chat resends its history with each turn. A word is shown at the turn that
 introduced it, with the number of later turns that resent it. --limit counts the
@@ -254,7 +254,7 @@ func markSnippet(snippet table.Snippet) string {
 }
 
 func formatHeading(x *table.Exchange) string {
-	fields := []string{x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
+	fields := []string{shortID(x), x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
 	for _, name := range slices.Compact([]string{x.Service, x.Model, x.Path}) {
 		if name != "" {
 			fields = append(fields, terminal.Preview(name))

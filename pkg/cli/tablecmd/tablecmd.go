@@ -32,6 +32,7 @@ func NewCommands(backends Backends) []*cobra.Command {
 	return []*cobra.Command{
 		newTableCommand(backends),
 		newFindCommand(backends),
+		newShowCommand(backends),
 		newExportCommand(backends),
 		newDriftCommand(backends),
 		newReplayCommand(backends),
