@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 package cli
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -15,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
-// NewCommand returns the root command with all its subcommands. version is what --version prints.
+// NewCommand returns the root command with all its subcommands. version is what "version" and --version print.
 //
 // The commands print untrusted data, such as prompts and model output, so stdout and stderr are wrapped in writers
 // that escape terminal control characters.
@@ -29,7 +30,22 @@ func NewCommand(version string, stdout, stderr io.Writer) *cobra.Command {
 	root.SetOut(terminal.NewWriter(stdout))
 	root.SetErr(terminal.NewWriter(stderr))
 
-	root.AddCommand(newDevCommand())
+	root.AddCommand(newDevCommand(), newVersionCommand())
 	root.AddCommand(tablecmd.NewCommands(tablecmd.Backends{})...)
 	return root
+}
+
+func newVersionCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:               "version",
+		Short:             "Print the version",
+		Long:              "Print the version of this binary, as --version does.",
+		Example:           "  sidenote version",
+		Args:              cobra.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s version %s\n", cmd.Root().Name(), cmd.Root().Version)
+			return err
+		},
+	}
 }

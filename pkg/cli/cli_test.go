@@ -102,3 +102,22 @@ func TestEscapingPreservesJSONOutput(t *testing.T) {
 		t.Errorf("got request %q, want %q", exchange.Request, hostileString)
 	}
 }
+
+func stdoutOf(t *testing.T, args ...string) string {
+	t.Helper()
+	var stdout strings.Builder
+	cmd := NewCommand("v1.2.3", &stdout, io.Discard)
+	cmd.SetArgs(args)
+	if err := cmd.ExecuteContext(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return stdout.String()
+}
+
+func TestVersion(t *testing.T) {
+	for _, arg := range []string{"version", "--version"} {
+		if got, want := stdoutOf(t, arg), "sidenote version v1.2.3\n"; got != want {
+			t.Errorf("%s: got %q, want %q", arg, got, want)
+		}
+	}
+}

@@ -20,15 +20,16 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 	// Only root can listen on this port.
 	const unreachable = "http://127.0.0.1:1"
 	cannotRun := map[string][]string{
-		"dev":    {"--filename=no-such-file.yaml", "--output=yaml", "surplus"},
-		"drift":  {"--from no-such-directory", "--from " + unreachable},
-		"erase":  {"--yes text --from " + unreachable, "--yes --from " + unreachable},
-		"export": {"--from " + unreachable},
-		"find":   {"--from " + unreachable, "--from no-such-directory", "--since=never"},
-		"replay": {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
-		"show":   {"my-id --from " + unreachable, "my-id --from no-such-directory", ""},
-		"table":  {"--dir=/dev/null/table", "surplus"},
-		"verify": {"--from no-such-directory --key no-such-file", ""},
+		"dev":     {"--filename=no-such-file.yaml", "--output=yaml", "surplus"},
+		"drift":   {"--from no-such-directory", "--from " + unreachable},
+		"erase":   {"--yes text --from " + unreachable, "--yes --from " + unreachable},
+		"export":  {"--from " + unreachable},
+		"find":    {"--from " + unreachable, "--from no-such-directory", "--since=never"},
+		"replay":  {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
+		"show":    {"my-id --from " + unreachable, "my-id --from no-such-directory", ""},
+		"table":   {"--dir=/dev/null/table", "surplus"},
+		"verify":  {"--from no-such-directory --key no-such-file", ""},
+		"version": {"surplus"},
 	}
 	want := map[string]int{"--version": exitstatus.OK, "--unknown": exitstatus.Failure, "unknown": exitstatus.Failure}
 	for _, command := range NewCommand("test", io.Discard, io.Discard).Commands() {
