@@ -121,3 +121,23 @@ func TestVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagValuesAreCompleted(t *testing.T) {
+	// The last line is a directive for the shell: 0 completes files, 4 does not, and 6 also adds no space.
+	for args, want := range map[string]string{
+		"dev -o j":                  "json\n:4\n",
+		"find -o j":                 "json\n:4\n",
+		"verify -o t":               "text\njson\n:4\n",
+		"export -o j":               ":0\n",
+		"export --format r":         "rows\nchats\n:4\n",
+		"find --sort d":             "\nduration_ms\n",
+		"find --sort=-d":            "\n-duration_ms\n",
+		"erase --where user":        "user_id=\n:6\n",
+		"replay --since y":          "yesterday\n",
+		"drift --reference-since y": "yesterday\n",
+	} {
+		if got := stdoutOf(t, strings.Fields("__complete "+args)...); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", args, got, want)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 	"github.com/sidenote-dev/sidenote/pkg/dev"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
@@ -104,6 +105,7 @@ func newDevCommand() *cobra.Command {
 		"send one prediction to the sample model, print the events that each Trigger receives, and exit")
 	flags.BoolVar(&printYAML, "print-yaml", false,
 		"print the equivalent LoggerBinding and Trigger for a cluster, and exit")
+	tablecmd.CompleteFlags(cmd)
 	return cmd
 }
 

@@ -29,7 +29,7 @@ type Backends struct {
 
 // NewCommands returns all commands of this package.
 func NewCommands(backends Backends) []*cobra.Command {
-	return []*cobra.Command{
+	commands := []*cobra.Command{
 		newTableCommand(backends),
 		newFindCommand(backends),
 		newShowCommand(backends),
@@ -39,4 +39,8 @@ func NewCommands(backends Backends) []*cobra.Command {
 		newEraseCommand(),
 		newVerifyCommand(backends),
 	}
+	for _, command := range commands {
+		CompleteFlags(command)
+	}
+	return commands
 }

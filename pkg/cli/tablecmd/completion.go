@@ -1,0 +1,69 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// CompleteFlags registers the shell completion of the flag values that commands share. It never contacts a table. A
+// flag that has a completion already keeps it.
+func CompleteFlags(command *cobra.Command) {
+	command.Flags().VisitAll(func(flag *pflag.Flag) {
+		if complete := completionOf(flag); complete != nil {
+			// The only possible error is that the flag has a completion.
+			_ = command.RegisterFlagCompletionFunc(flag.Name, complete)
+		}
+	})
+}
+
+// completionOf returns nil for a flag that keeps the default, which is file names.
+func completionOf(flag *pflag.Flag) cobra.CompletionFunc {
+	valueName, _ := pflag.UnquoteUsage(flag)
+	switch {
+	case flag.Name == "output" && flag.DefValue == "text":
+		return completeWords("text", "json")
+	case flag.Name == "output" && valueName == "format":
+		return completeWords("json")
+	case flag.Name == "format":
+		return completeWords("rows", "chats")
+	case flag.Name == "sort":
+		return completeSort
+	case flag.Name == "where":
+		return completeWhere
+	case valueName == "time":
+		return completeWords("today", "yesterday", "1h", "24h", "7d")
+	default:
+		return nil
+	}
+}
+
+func completeWords(words ...string) cobra.CompletionFunc {
+	return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
+}
+
+func completeSort(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	var names []string
+	for _, name := range table.SortNames() {
+		names = append(names, table.Sort{By: name, IsDescending: strings.HasPrefix(typed, "-")}.String())
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+func completeWhere(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	var conditions []string
+	for _, name := range append(table.ColumnFields(), table.TimeColumn.Name) {
+		if strings.HasPrefix(name, typed) {
+			conditions = append(conditions, name+"=")
+		}
+	}
+	return conditions, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+}
