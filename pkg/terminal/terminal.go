@@ -9,6 +9,8 @@ package terminal
 import (
 	"fmt"
 	"io"
+	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"unicode"
@@ -22,22 +24,28 @@ const maxPreviewRunes = 100
 // and tab, and Unicode bidi control characters, with JSON escapes such as \u001b. This makes them visible, and does not
 // change the meaning of JSON output. Invalid UTF-8 becomes U+FFFD. The writer is safe for concurrent use.
 func NewWriter(out io.Writer) io.Writer {
-	return &escapingWriter{out: out}
+	return &escapingWriter{out: out, hasColor: isTerminal(out) && allowsColor(runtime.GOOS, os.Getenv)}
 }
 
 type escapingWriter struct {
-	mu  sync.Mutex
-	out io.Writer
+	mu       sync.Mutex
+	out      io.Writer
+	hasColor bool
 	// partialRune holds the start of a UTF-8 sequence that continues in the next Write.
 	partialRune []byte
 }
 
 func (w *escapingWriter) Write(p []byte) (int, error) {
+	return w.write("", p, "")
+}
+
+// write escapes p, but not the prefix and the suffix around it.
+func (w *escapingWriter) write(prefix string, p []byte, suffix string) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	input := append(w.partialRune, p...)
-	escaped := make([]byte, 0, len(p))
+	escaped := append(make([]byte, 0, len(prefix)+len(p)+len(suffix)), prefix...)
 	for utf8.FullRune(input) {
 		r, size := utf8.DecodeRune(input)
 		input = input[size:]
@@ -49,7 +57,7 @@ func (w *escapingWriter) Write(p []byte) (int, error) {
 	}
 	w.partialRune = input
 
-	if _, err := w.out.Write(escaped); err != nil {
+	if _, err := w.out.Write(append(escaped, suffix...)); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -198,9 +198,22 @@ func newJSONPrinter(out io.Writer) func(table.Hit) error {
 
 func newTextPrinter(out io.Writer, sort table.Sort) func(table.Hit) error {
 	return func(hit table.Hit) error {
-		_, err := io.WriteString(out, formatHit(hit, sort))
+		return printWithHeading(out, hit.Exchange, formatHit(hit, sort))
+	}
+}
+
+// printWithHeading prints a text about an exchange. On a terminal its first line is bold, or red for a failure.
+func printWithHeading(out io.Writer, x *table.Exchange, text string) error {
+	style := terminal.Bold
+	if x.HasFailed() {
+		style = terminal.Red
+	}
+	heading, details, _ := strings.Cut(text, "\n")
+	if err := terminal.WriteStyled(out, style, heading); err != nil {
 		return err
 	}
+	_, err := io.WriteString(out, "\n"+details)
+	return err
 }
 
 // formatHit returns a heading, and a line each for the input, the snippets and the output.

@@ -199,8 +199,7 @@ func printExchange(out io.Writer, x *table.Exchange) error {
 			fmt.Fprintf(&text, "\n%s:\n  %s\n", section.name, strings.ReplaceAll(section.content, "\n", "\n  "))
 		}
 	}
-	_, err := io.WriteString(out, formatHeading(x)+"\n"+text.String())
-	return err
+	return printWithHeading(out, x, formatHeading(x)+"\n"+text.String())
 }
 
 func formatBody(text string, binary []byte) string {
