@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
@@ -198,7 +197,7 @@ func (o *tableOptions) run(ctx context.Context, backends Backends, out io.Writer
 			return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
 		}
 	}
-	if o.server.Logger, err = zap.NewProduction(); err != nil {
+	if o.server.Logger, err = newLogger(os.Stderr, isTerminal(os.Stderr)); err != nil {
 		return fmt.Errorf("create the logger: %w", err)
 	}
 	if o.server.DB.Bucket, err = o.openBucket(ctx, backends); err != nil {
