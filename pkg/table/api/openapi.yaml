@@ -88,6 +88,20 @@ paths:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
 
+  /tail:
+    get:
+      operationId: tailExchanges
+      summary: Stream the matching exchanges that this server completes from now on, in the order of completion.
+      description: >-
+        The first record is a heartbeat, and another follows every 5 seconds. The stream has no history and cannot be
+        resumed. It is closed if the client reads nothing for a minute. At most 32 clients are served at a time.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+        - $ref: '#/components/parameters/Projection'
+      responses:
+        '200': {$ref: '#/components/responses/Stream'}
+        default: {$ref: '#/components/responses/Error'}
+
   /count:
     get:
       operationId: countExchanges
@@ -502,6 +516,10 @@ components:
         unreadable: {$ref: '#/components/schemas/UnreadableFile'}
         error: {$ref: '#/components/schemas/Error'}
         end: {const: true}
+        heartbeat: {const: true, description: A sign of life from /tail.}
+        dropped:
+          type: integer
+          description: How many more exchanges, matching or not, /tail has left out because the client was too slow.
         report: {type: string, description: The report of an uploaded replay as JSON.}
     Snippet:
       type: object

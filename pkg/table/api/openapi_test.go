@@ -102,8 +102,8 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 		}
 	}
 
-	// The client has no method for openapi.yaml itself.
-	if want := len(new(Server).routes()) - 1; len(validated) != want {
+	// The client has no method for openapi.yaml itself, and TestTailCountsWhatASlowClientMisses validates /tail.
+	if want := len(new(Server).routes()) - 2; len(validated) != want {
 		t.Errorf("validated %d operations, want %d: add the new one to storeCalls", len(validated), want)
 	}
 }

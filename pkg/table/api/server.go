@@ -37,6 +37,8 @@ type Server struct {
 	replays table.ReplayStore
 	logger  *zap.Logger
 	mux     *http.ServeMux
+	// feed is nil unless WithFeed was called.
+	feed *Feed
 }
 
 // route is one operation of openapi.yaml.
@@ -71,6 +73,7 @@ func (s *Server) routes() []route {
 		// A browser sends no DELETE for another site without a preflight request, which is never granted.
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
 		{http.MethodGet, "/search", searchOptions, s.search},
+		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
 		{http.MethodGet, "/count", nil, s.count},
 		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
 		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
@@ -264,17 +267,21 @@ func serveOpenAPIDocument(w http.ResponseWriter, _ *http.Request, _ parameters) 
 	return nil
 }
 
-// writeStream returns an error that precedes the first record. A later one becomes the last record, because the status
-// has been sent by then.
-func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.Seq2[table.Hit, error]) error {
+// startStream sets the media type that the client accepts, and returns its encoder. It writes nothing.
+func startStream(w http.ResponseWriter, r *http.Request) recordEncoder {
 	mediaType := jsonLinesMediaType
 	if r.Header.Get("Accept") == cborMediaType {
 		mediaType = cborMediaType
 	}
 	w.Header().Set("Content-Type", mediaType)
+	return newRecordEncoder(w, mediaType)
+}
 
+// writeStream returns an error that precedes the first record. A later one becomes the last record, because the status
+// has been sent by then.
+func (s *Server) writeStream(w http.ResponseWriter, r *http.Request, hits iter.Seq2[table.Hit, error]) error {
 	connection := http.NewResponseController(w)
-	encoder := newRecordEncoder(w, mediaType)
+	encoder := startStream(w, r)
 	send := func(next record) (isSent bool) {
 		_ = connection.SetWriteDeadline(time.Now().Add(recordTimeout))
 		return encoder.Encode(next) == nil

@@ -20,6 +20,8 @@ import (
 // maxRecordBytes bounds one record of a stream. A row has two bodies of up to 32 MiB, and the texts derived from them.
 const maxRecordBytes = 256 << 20
 
+var errTruncated = errors.New("the stream of exchanges was truncated, try again")
+
 // record is one element of a stream of exchanges. Exactly one of its fields is set, except that Snippets and Resent
 // accompany an Exchange, and that the last record of a replay has both End and Report. A stream ends with End or with
 // Error, so a reader can tell when it was cut off.
@@ -31,6 +33,9 @@ type record struct {
 	Error      *wireError             `json:"error,omitempty"`
 	End        bool                   `json:"end,omitempty"`
 	Report     string                 `json:"report,omitempty"`
+	// Heartbeat and Dropped occur only in GET /tail, where Dropped can accompany any other field.
+	Heartbeat bool  `json:"heartbeat,omitempty"`
+	Dropped   int64 `json:"dropped,omitempty"`
 }
 
 // newRecord converts one element of a query's result.
@@ -114,7 +119,7 @@ func (s *streamReader) readRecord() (record, error) {
 	case s.limited.N == 0:
 		return record{}, table.Invalidf("an exchange in the stream is larger than %d bytes", maxRecordBytes)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return record{}, errors.New("the stream of exchanges was truncated, try again")
+		return record{}, errTruncated
 	default:
 		return record{}, fmt.Errorf("read the stream of exchanges: %w", err)
 	}

@@ -26,6 +26,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
 	"github.com/sidenote-dev/sidenote/pkg/table/audit"
@@ -73,6 +74,7 @@ type Server struct {
 	Metrics *prometheus.Registry
 
 	options Options
+	feed    api.Feed
 	// exporter is nil without an OTLP endpoint.
 	exporter *otlp.Exporter
 	// droppedConns has the label port.
@@ -97,6 +99,7 @@ func Open(options Options) (*Server, error) {
 	storage.PrepareReplayResult = pipeline.PrepareReplayResult
 	storage.Logger = options.Logger
 	storage.Registerer = s.Metrics
+	storage.OnCommit = s.publishRow
 	if options.OTLPEndpoint != "" {
 		s.exporter, err = otlp.New(otlp.Options{
 			Endpoint:       options.OTLPEndpoint,
@@ -107,7 +110,6 @@ func Open(options Options) (*Server, error) {
 		if err != nil {
 			return nil, err
 		}
-		storage.OnCommit = s.exporter.Export
 	}
 
 	s.DB, err = db.Open(storage)
@@ -133,6 +135,13 @@ func Open(options Options) (*Server, error) {
 	})
 	s.Drift = monitor.New(s.driftOptions())
 	return s, nil
+}
+
+func (s *Server) publishRow(x *table.Exchange) {
+	if s.exporter != nil {
+		s.exporter.Export(x)
+	}
+	s.feed.Publish(x)
 }
 
 func (s *Server) driftOptions() monitor.Options {
@@ -211,7 +220,7 @@ func (s *Server) EventHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle(api.Prefix+"/", api.NewServer(s.DB, s.DB, s.options.Logger))
+	mux.Handle(api.Prefix+"/", api.NewServer(s.DB, s.DB, s.options.Logger).WithFeed(&s.feed))
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.DB,
 		Replays:       s.DB,

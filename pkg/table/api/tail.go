@@ -1,0 +1,167 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// heartbeatInterval keeps proxies from closing an idle stream, and lets a client notice a dead one.
+	heartbeatInterval = 5 * time.Second
+	// silenceTimeout is how long a client waits for the next record.
+	silenceTimeout = 6 * heartbeatInterval
+)
+
+// TailUpdate is one element of [Client.Tail]. The zero value only says that the connection is alive.
+type TailUpdate struct {
+	// Hit has no Exchange unless one has completed.
+	Hit table.Hit
+	// Dropped is the number of further rows, matching or not, that the server left out because the client was too slow.
+	Dropped int64
+}
+
+// WithFeed makes the server answer GET /tail from a feed, and returns the server. Call it before the first request.
+func (s *Server) WithFeed(feed *Feed) *Server {
+	s.feed = feed
+	return s
+}
+
+// tail matches rows here and not in the feed, so that a costly filter delays only its own client.
+func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters) error {
+	if s.feed == nil {
+		return fmt.Errorf("%w: this server receives no events", table.ErrNotFound)
+	}
+	query, err := params.query()
+	if err != nil {
+		return err
+	}
+	matcher, err := table.Compile(query.Filter)
+	if err != nil {
+		return err
+	}
+	search, err := table.NewSearch(query.Filter)
+	if err != nil {
+		return err
+	}
+	subscriber, err := s.feed.subscribe()
+	if err != nil {
+		return err
+	}
+	defer s.feed.unsubscribe(subscriber)
+
+	connection := http.NewResponseController(w)
+	encoder := startStream(w, r)
+	send := func(next record) (isSent bool) {
+		_ = connection.SetWriteDeadline(time.Now().Add(writeTimeout))
+		next.Dropped = subscriber.dropped.Swap(0)
+		return encoder.Encode(next) == nil && connection.Flush() == nil
+	}
+	heartbeat := time.NewTicker(heartbeatInterval)
+	defer heartbeat.Stop()
+
+	for isOpen := send(record{Heartbeat: true}); isOpen; {
+		select {
+		case <-r.Context().Done():
+			send(record{End: true})
+			return nil
+		case <-heartbeat.C:
+			isOpen = send(record{Heartbeat: true})
+		case x := <-subscriber.queue:
+			subscriber.queuedBytes.Add(-x.SizeBytes())
+			if matcher.Matches(x) {
+				next := newRecord(newTailHit(r.Context(), x, search, query.Projection))
+				isOpen = send(next) && next.Error == nil
+			}
+		}
+	}
+	return nil
+}
+
+func newTailHit(
+	ctx context.Context, x *table.Exchange, search *table.Search, projection table.Projection,
+) (table.Hit, error) {
+	projected, err := table.Rows{x}.Read(ctx, table.Selection{0}, projection)
+	if err != nil {
+		return table.Hit{}, err
+	}
+	hit := table.Hit{Exchange: projected[0]}
+	if search != nil {
+		snippets, _ := search.Snippets(x)
+		hit.Snippets = search.AddExcerpts(snippets, x)
+	}
+	return hit, nil
+}
+
+// Tail yields each matching exchange that the server completes from now on, once, in the order of completion. The first
+// update comes at once, and means that the server has begun to collect them. The sequence always ends with an error,
+// at the latest after 30 seconds without a sign of life.
+func (c *Client) Tail(
+	ctx context.Context, filter table.Filter, projection table.Projection,
+) iter.Seq2[TailUpdate, error] {
+	options := encodeQueryOptions(table.Query{Projection: projection})
+	options = url.Values{projectionParameter: options[projectionParameter]}
+	return func(yield func(TailUpdate, error) bool) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		watchdog := time.AfterFunc(silenceTimeout, func() {
+			cancel(fmt.Errorf("%s has sent nothing for %s", c.host, silenceTimeout))
+		})
+		defer watchdog.Stop()
+		fail := func(err error) {
+			if ctx.Err() != nil {
+				err = context.Cause(ctx)
+			}
+			yield(TailUpdate{}, err)
+		}
+
+		body, err := c.call(ctx, request{path: "/tail", filter: filter, options: options}, cborMediaType)
+		if err != nil {
+			fail(err)
+			return
+		}
+		defer body.Close()
+
+		stream := newStreamReader(body)
+		for {
+			update, err := readTailUpdate(stream)
+			if err != nil {
+				fail(err)
+				return
+			}
+			// The time that the caller takes is not the server's silence.
+			watchdog.Stop()
+			if !yield(update, nil) {
+				return
+			}
+			watchdog.Reset(silenceTimeout)
+		}
+	}
+}
+
+func readTailUpdate(stream *streamReader) (TailUpdate, error) {
+	next, err := stream.readRecord()
+	switch {
+	case errors.Is(err, errTruncated):
+		return TailUpdate{}, errors.New("the connection was closed")
+	case err != nil:
+		return TailUpdate{}, err
+	case next.Error != nil:
+		return TailUpdate{}, next.Error
+	case next.End:
+		return TailUpdate{}, errors.New("the server is shutting down")
+	default:
+		return TailUpdate{Hit: table.Hit{Exchange: next.Exchange, Snippets: next.Snippets}, Dropped: next.Dropped}, nil
+	}
+}
