@@ -28,6 +28,7 @@ func TestEveryCommandTellsAFailureFromAFinding(t *testing.T) {
 		"replay":  {"--to " + unreachable + " --from " + unreachable, "--from " + unreachable},
 		"show":    {"my-id --from " + unreachable, "my-id --from no-such-directory", ""},
 		"table":   {"--dir=/dev/null/table", "surplus"},
+		"tail":    {"--from " + unreachable, "--from no-such-directory", "--since=1h", "--output=yaml"},
 		"verify":  {"--from no-such-directory --key no-such-file", ""},
 		"version": {"surplus"},
 	}

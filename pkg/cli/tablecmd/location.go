@@ -70,11 +70,19 @@ func (l location) open(ctx context.Context, backends Backends, stderr io.Writer)
 	return &openedTable{Store: database, ReplayStore: database, name: string(l), close: func() { database.Close() }}, nil
 }
 
-func (l location) connect() (*openedTable, error) {
+func (l location) parseURL() (*url.URL, error) {
 	serverURL, err := url.Parse(string(l))
 	if err != nil || serverURL.Host == "" {
 		// The value is not quoted, because it may contain a token.
 		return nil, errors.New("invalid --from: must be the URL of the table's web UI, such as http://localhost:9080")
+	}
+	return serverURL, nil
+}
+
+func (l location) connect() (*openedTable, error) {
+	serverURL, err := l.parseURL()
+	if err != nil {
+		return nil, err
 	}
 	name := serverURL.Host
 	serverURL = access.Lookup(serverURL)

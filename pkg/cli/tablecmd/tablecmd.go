@@ -33,6 +33,7 @@ func NewCommands(backends Backends) []*cobra.Command {
 		newTableCommand(backends),
 		newFindCommand(backends),
 		newShowCommand(backends),
+		newTailCommand(),
 		newExportCommand(backends),
 		newDriftCommand(backends),
 		newReplayCommand(backends),

@@ -1,0 +1,185 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tablecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/table/api"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
+)
+
+const (
+	reconnectInterval = 250 * time.Millisecond
+	// maxRefusals is more than one because a server can publish a new token between its lookup and its use.
+	maxRefusals = 4
+)
+
+var errPrint = errors.New("print exchange")
+
+type tailOptions struct {
+	filter filterFlags
+	from   location
+	output string
+}
+
+func newTailCommand() *cobra.Command {
+	var options tailOptions
+	command := &cobra.Command{
+		Use:   "tail [WORD...]",
+		Short: "Print exchanges as they complete",
+		Long: `Print each exchange that matches the filters and contains all words, as soon as
+the table server has its request and its response. The filters and the output are
+those of sidenote find. Ctrl-C ends the command.
+
+If the connection is lost, the command reconnects. It does not print the exchanges
+that completed in between, and says so on stderr. Use sidenote find for those.`,
+		Example: `  # Follow a running sidenote dev or sidenote table:
+  sidenote tail
+
+  # Follow a team's failures:
+  sidenote tail --where team=risk --where failed=true
+
+  # Print complete exchanges that mention an invoice as JSON lines:
+  sidenote tail invoice -o json`,
+		RunE: options.run,
+	}
+	options.filter.addTo(command)
+	options.from.addTo(command)
+	flags := command.Flags()
+	flags.Lookup("from").Usage = "`URL` of the table's web UI. For one of another user or machine, " +
+		"use the URL with the token that it printed at startup"
+	// They remain only to be refused with a remedy.
+	flags.Lookup("since").Hidden = true
+	flags.Lookup("until").Hidden = true
+	flags.StringVarP(&options.output, "output", "o", "",
+		"output `format`. With json, each exchange is printed as one line with all its columns")
+	return command
+}
+
+func (o *tailOptions) run(command *cobra.Command, args []string) error {
+	if o.output != "" && o.output != "json" {
+		return fmt.Errorf("invalid --output %q: the only supported format is json", o.output)
+	}
+	filter, err := o.filter.parseSearch(args)
+	if err != nil {
+		return err
+	}
+	if !filter.Since.IsZero() || !filter.Until.IsZero() {
+		return errors.New("tail prints only new exchanges: for --since and --until, use sidenote find")
+	}
+	if !o.from.isServer() {
+		return errors.New("invalid --from: a directory or a bucket cannot be followed. " +
+			"Use the URL of the table's web UI, such as http://localhost:9080, or search the files with sidenote find")
+	}
+	serverURL, err := o.from.parseURL()
+	if err != nil {
+		return err
+	}
+
+	f := &follower{
+		serverURL:  serverURL,
+		filter:     filter,
+		projection: table.WithoutBodies,
+		printHit:   newTextPrinter(command.OutOrStdout(), table.Sort{}),
+		stderr:     command.ErrOrStderr(),
+	}
+	if o.output == "json" {
+		f.projection = table.AllColumns
+		f.printHit = newJSONPrinter(command.OutOrStdout())
+	}
+	return f.run(command.Context())
+}
+
+// follower prints the new exchanges of a table server, over as many connections as it takes.
+type follower struct {
+	serverURL  *url.URL
+	filter     table.Filter
+	projection table.Projection
+	printHit   func(table.Hit) error
+	stderr     io.Writer
+
+	// lastHeard is when the last update arrived. It is zero until the first connection.
+	lastHeard time.Time
+}
+
+// run returns nil once ctx is done. It does not retry the first connection, whose failure is probably a wrong --from.
+func (f *follower) run(ctx context.Context) error {
+	refusals := 0
+	for {
+		wasConnected, err := f.follow(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case f.lastHeard.IsZero() && errors.Is(err, api.ErrUnreachable):
+			return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI", err)
+		case f.lastHeard.IsZero(), errors.Is(err, errPrint), errors.Is(err, table.ErrInvalid):
+			return err
+		case wasConnected:
+			refusals = 0
+			fmt.Fprintf(f.stderr, "Lost the connection to %s: %v. Reconnecting\n", f.serverURL.Host, err)
+		case errors.Is(err, table.ErrForbidden):
+			refusals++
+			if refusals == maxRefusals {
+				return fmt.Errorf("reconnect: %w. For a new token, set --from to the URL that it printed", err)
+			}
+			// The token of --from is out of date. Without it, the published one is used.
+			f.serverURL.RawQuery = ""
+		}
+
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(reconnectInterval):
+		}
+	}
+}
+
+// follow prints the exchanges of one connection, and returns why it ended.
+func (f *follower) follow(ctx context.Context) (wasConnected bool, err error) {
+	client := api.NewClient(access.Lookup(f.serverURL))
+	for update, err := range client.Tail(ctx, f.filter, f.projection) {
+		if err != nil {
+			return wasConnected, err
+		}
+		if !wasConnected {
+			f.announce()
+			wasConnected = true
+		}
+		f.lastHeard = time.Now()
+
+		if update.Dropped > 0 {
+			fmt.Fprintf(f.stderr, "Missed up to %s, which arrived faster than they were read. "+
+				"Use sidenote find to see them\n",
+				terminal.Count(int(update.Dropped), "exchange"))
+		}
+		if update.Hit.Exchange == nil {
+			continue
+		}
+		if err := f.printHit(update.Hit); err != nil {
+			return true, fmt.Errorf("%w: %w", errPrint, err)
+		}
+	}
+	return wasConnected, nil
+}
+
+func (f *follower) announce() {
+	if f.lastHeard.IsZero() {
+		fmt.Fprintf(f.stderr, "Waiting for exchanges in %s. Press Ctrl-C to stop\n", f.serverURL.Host)
+		return
+	}
+	fmt.Fprintf(f.stderr, "Reconnected to %s. Exchanges that completed since about %s may be missing. "+
+		"Use sidenote find to see them\n", f.serverURL.Host, f.lastHeard.Format(time.DateTime))
+}
