@@ -26,6 +26,9 @@ import (
 // notReplayableNotice is the web UI's own text on the page of a retrieved response.
 const notReplayableNotice = "Cannot be replayed: depends on server state"
 
+// unnamedFeaturesHint is the web UI's own text below rows whose features have no names.
+const unnamedFeaturesHint = "To name the features, list them in the metadata attribute featurenames."
+
 // wordPattern matches words of at least five letters.
 var wordPattern = regexp.MustCompile(`\pL{5,}`)
 
@@ -99,7 +102,7 @@ func payloadCorpus(t *testing.T) []*cloudevents.Event {
 		`{"instances":["a letter from M\u00fcnchen"]}`,
 		`{"predictions":[{"category":"correspondence"}]}`)
 	addExchange("/v2/models/m/infer",
-		`{"inputs":[{"name":"feature","datatype":"BYTES","shape":[1],"data":["landscape"]}]}`,
+		`{"inputs":[{"name":"scenery","datatype":"BYTES","shape":[1],"data":["landscape"]}]}`,
 		`{"outputs":[{"name":"caption","data":["mountains"]}]}`)
 
 	const minTestDataFiles = 10
@@ -139,6 +142,7 @@ func assertDisplayedWordsSearchable(
 			b.expandDetails()
 			pageText := evaluate[string](b, `document.querySelector("main").innerText`)
 			pageText = strings.Replace(pageText, notReplayableNotice, "", 1)
+			pageText = strings.Replace(pageText, unnamedFeaturesHint, "", 1)
 			words = append(words, wordPattern.FindAllString(pageText, -1)...)
 		}
 		return words
@@ -146,7 +150,7 @@ func assertDisplayedWordsSearchable(
 
 	// These labels only appear if there is a payload.
 	uiWords := append(displayedWords(emptyRow), "Input", "Output", "Reasoning", "earlier", "Parameters", "Conversation")
-	uiWords = append(uiWords, "Tool", "results", "Turn", "Previous", "Next", "Trace")
+	uiWords = append(uiWords, "Tool", "results", "Turn", "Previous", "Next", "Trace", "Table", "feature")
 	// This label replaces "Send again".
 	uiWords = append(uiWords, wordPattern.FindAllString("Cannot be replayed: depends on server state", -1)...)
 
