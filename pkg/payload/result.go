@@ -35,7 +35,7 @@ func (d Decoder) Generated(body Body) []Part {
 	isUnknownAPI := d.Family() != FamilyLLM
 	if isUnknownAPI {
 		var exists bool
-		if d.protocol, exists = llmProtocolOf(body); !exists {
+		if d.protocol, exists = detectLLMProtocol(body); !exists {
 			return nil
 		}
 	}
@@ -64,8 +64,8 @@ func (d Decoder) Generated(body Body) []Part {
 	return parts
 }
 
-// llmProtocolOf returns the LLM API whose shape the first frame of a response has.
-func llmProtocolOf(body Body) (protocol, bool) {
+// detectLLMProtocol returns the LLM API whose shape the first frame of a response has.
+func detectLLMProtocol(body Body) (protocol, bool) {
 	for frame := range jsonFrames(view(body.Data)) {
 		for _, candidate := range protocols {
 			if candidate.traits().family == FamilyLLM && candidate.matchResponse(frame) {

@@ -18,15 +18,15 @@ import (
 // flag that has a completion already keeps it.
 func CompleteFlags(command *cobra.Command) {
 	command.Flags().VisitAll(func(flag *pflag.Flag) {
-		if complete := completionOf(flag); complete != nil {
+		if complete := flagCompletion(flag); complete != nil {
 			// The only possible error is that the flag has a completion.
 			_ = command.RegisterFlagCompletionFunc(flag.Name, complete)
 		}
 	})
 }
 
-// completionOf returns nil for a flag that keeps the default, which is file names.
-func completionOf(flag *pflag.Flag) cobra.CompletionFunc {
+// flagCompletion returns nil for a flag that keeps the default, which is file names.
+func flagCompletion(flag *pflag.Flag) cobra.CompletionFunc {
 	valueName, _ := pflag.UnquoteUsage(flag)
 	switch {
 	case flag.Name == "output" && flag.DefValue == "text":
