@@ -16,7 +16,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Detector finds drift in an inference table. It reads its samples anew in each call, and keeps nothing, so an erasure
+// Detector finds drift in an inference table. It resamples in each call, and caches nothing, so an erasure
 // takes effect at once. It is safe for concurrent use.
 type Detector struct {
 	Querier table.Querier

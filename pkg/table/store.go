@@ -73,8 +73,8 @@ type SearchQuery struct {
 }
 
 // Hit is a result of [Querier.Search]. Of the turns of a conversation that match the whole filter, the first is a hit,
-// and so is each that has the words anew: see [Matcher.SelectResent]. For a filter without words, every match is a hit,
-// and has no snippets.
+// and so is each that has the words outside its resent history: see [Matcher.SelectResent]. For a filter without words,
+// every match is a hit, and has no snippets.
 type Hit struct {
 	Exchange *Exchange
 	Snippets []Snippet
