@@ -21,7 +21,7 @@ type atomicFile struct {
 func createAtomicFile(path string) (*atomicFile, error) {
 	// A rename would replace a link or a device, such as /dev/stdout, instead of writing to it.
 	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s exists and is not a regular file", path)
+		return nil, fmt.Errorf("%s exists and is not a regular file: choose another --output", path)
 	}
 	file, err := os.CreateTemp(filepath.Dir(path), ".sidenote-*.tmp")
 	if err != nil {

@@ -37,7 +37,7 @@ func openReference(path string) (*referenceFile, error) {
 	f.Dataset = drift.Dataset{Rows: reader.NumRows(), Cells: f.cells}
 	if f.Rows == 0 {
 		f.close()
-		return nil, errors.New("the file has no rows")
+		return nil, errors.New("the file has no rows: use one with your training data")
 	}
 	for _, column := range reader.Columns() {
 		if column.Unsupported != "" {

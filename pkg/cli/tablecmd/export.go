@@ -128,7 +128,7 @@ func (o *exportOptions) validate(command *cobra.Command) error {
 		}
 	}
 	if isSameFile(o.labelsPath, o.output) {
-		return errors.New("invalid --output: it would replace the file of --labels")
+		return errors.New("invalid --output: it would replace the file of --labels. Choose another name")
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func (o *exportOptions) explainEmpty(
 	if err := table.CheckFields(ctx, source, filter); err != nil {
 		return err
 	}
-	return fmt.Errorf("%s was not written: no exchange matches in %s", o.output, source.name)
+	return fmt.Errorf("%s was not written: no exchange matches in %s. Check the filters and --from", o.output, source.name)
 }
 
 func printExportDetails(out io.Writer, summary *export.Summary) {
