@@ -11,7 +11,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -21,7 +21,7 @@ type Dataset struct {
 	Names []string
 	Rows  int64
 	// Cells yields one cell per row for an index of Names. It is called only for the columns that match.
-	Cells func(ctx context.Context, column int) iter.Seq2[payload.Cell, error]
+	Cells func(ctx context.Context, column int) iter.Seq2[rows.Cell, error]
 }
 
 // MismatchError means that no column of a reference has the name of a feature.

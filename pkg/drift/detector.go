@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -50,7 +50,7 @@ type Result struct {
 	// UnreadExchanges counts the SampledExchanges that gave no rows although they did not fail.
 	UnreadExchanges int `json:"unread_exchanges,omitempty"`
 	// Problems counts the exchanges that were read, in any period, and did not give all their rows, outputs or names.
-	Problems map[payload.Problem]int `json:"problems,omitempty"`
+	Problems map[rows.Problem]int `json:"problems,omitempty"`
 	// UnmatchedColumns are in the reference, and not in the traffic. UnmatchedFeatures are the reverse.
 	UnmatchedColumns  []string `json:"unmatched_columns,omitempty"`
 	UnmatchedFeatures []string `json:"unmatched_features,omitempty"`
@@ -181,7 +181,7 @@ type Match struct {
 	MatchingRows, Rows int
 	// FirstRow is the index of the first of them, from 0, and FirstValue its value.
 	FirstRow   int
-	FirstValue payload.Cell
+	FirstValue rows.Cell
 }
 
 // Matches returns the exchanges behind a finding. It looks at those that [Detector.Compare] samples for the period.
@@ -192,7 +192,7 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 	result := new(Matches)
 	s := d.newSampler(query.Service)
 	var err error
-	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *payload.Rows) {
+	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *rows.Rows) {
 		match := query.match(r)
 		if match.MatchingRows == 0 {
 			return
@@ -212,19 +212,19 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 	return result, nil
 }
 
-func (q MatchQuery) match(rows *payload.Rows) Match {
-	match := Match{Rows: rows.Count}
-	frame := &rows.Features
+func (q MatchQuery) match(batch *rows.Rows) Match {
+	match := Match{Rows: batch.Count}
+	frame := &batch.Features
 	if q.Column.Output {
-		frame = &rows.Outputs
+		frame = &batch.Outputs
 	}
-	if frame.Problem != payload.ProblemNone {
+	if frame.Problem != rows.ProblemNone {
 		return match
 	}
 
 	column := slices.Index(frame.Names, q.Column.Name)
-	for i := range rows.Count {
-		var cell payload.Cell
+	for i := range batch.Count {
+		var cell rows.Cell
 		if column >= 0 {
 			cell = frame.Row(i)[column]
 		}
@@ -240,8 +240,8 @@ func (q MatchQuery) match(rows *payload.Rows) Match {
 	return match
 }
 
-func cellValue(cell payload.Cell) Value {
-	if cell.Kind == payload.CellNumber {
+func cellValue(cell rows.Cell) Value {
+	if cell.Kind == rows.CellNumber {
 		return Number(cell.Number)
 	}
 	return Category(cell.Category)

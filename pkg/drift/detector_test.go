@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/query"
 )
@@ -153,7 +153,7 @@ func TestDetectorFindsFaultAndItsExchanges(t *testing.T) {
 	if len(result.Findings) != 3 || len(drifted) != 1 || drifted[0].Name != "income" {
 		t.Fatalf("got the findings %+v, want drift in income alone", result.Findings)
 	}
-	if result.ReferencePeriods != drift.HistoryDays || result.Problems[payload.ProblemFailed] != 25 {
+	if result.ReferencePeriods != drift.HistoryDays || result.Problems[rows.ProblemFailed] != 25 {
 		t.Errorf("got %d days and the problems %v, want 28 and 25 failures", result.ReferencePeriods, result.Problems)
 	}
 
@@ -169,13 +169,13 @@ func TestDetectorFindsFaultAndItsExchanges(t *testing.T) {
 }
 
 func TestDetectorSamplesSortedReference(t *testing.T) {
-	const rows = 33_000
+	const rowCount = 33_000
 	reference := &drift.Dataset{
 		Names: []string{"label", "feature_1"},
-		Rows:  rows,
-		Cells: func(context.Context, int) iter.Seq2[payload.Cell, error] {
-			return func(yield func(payload.Cell, error) bool) {
-				for i := 0; i < rows && yield(payload.Cell{Kind: payload.CellNumber, Number: float64(11 * i / rows)}, nil); {
+		Rows:  rowCount,
+		Cells: func(context.Context, int) iter.Seq2[rows.Cell, error] {
+			return func(yield func(rows.Cell, error) bool) {
+				for i := 0; i < rowCount && yield(rows.Cell{Kind: rows.CellNumber, Number: float64(11 * i / rowCount)}, nil); {
 					i++
 				}
 			}

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -53,15 +53,15 @@ type packedCells struct {
 	categories []string
 }
 
-func (r *reservoir) addExchange(x *table.Exchange, rows *payload.Rows) {
+func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Rows) {
 	// One column more than a Sample holds lets it report that some were omitted.
-	r.featureNames = r.shareNames(r.featureNames, rows.Features.Names, MaxColumns+1)
-	r.outputNames = r.shareNames(r.outputNames, rows.Outputs.Names, maxOutputs+1)
+	r.featureNames = r.shareNames(r.featureNames, batch.Features.Names, MaxColumns+1)
+	r.outputNames = r.shareNames(r.outputNames, batch.Outputs.Names, maxOutputs+1)
 	var request string
-	if rows.Count > 1 {
+	if batch.Count > 1 {
 		request = x.Key().String()
 	}
-	for i := range rows.Count {
+	for i := range batch.Count {
 		// Seed 0 chose the exchange.
 		hash := x.Key().Hash(uint64(i) + 1)
 		var row *sampledRow
@@ -74,8 +74,8 @@ func (r *reservoir) addExchange(x *table.Exchange, rows *payload.Rows) {
 			continue
 		}
 		row.hash, row.request = hash, request
-		row.features.pack(r.featureNames, rows.Features.Row(i))
-		row.outputs.pack(r.outputNames, rows.Outputs.Row(i))
+		row.features.pack(r.featureNames, batch.Features.Row(i))
+		row.outputs.pack(r.outputNames, batch.Outputs.Row(i))
 		heap.Push(&r.rows, row)
 	}
 }
@@ -109,7 +109,7 @@ func (r *reservoir) intern(name string) string {
 }
 
 // pack replaces the cells with the first len(names) of the given ones.
-func (p *namedCells) pack(names []string, cells []payload.Cell) {
+func (p *namedCells) pack(names []string, cells []rows.Cell) {
 	p.names = names
 	p.packedCells = packedCells{numbers: slices.Grow(p.numbers[:0], len(names))}
 	for _, cell := range cells[:len(names)] {
@@ -127,12 +127,12 @@ func (p *namedCells) unpack(cells []Cell, isOutput bool, included map[string]boo
 	return cells
 }
 
-func (p *packedCells) append(cell payload.Cell) {
+func (p *packedCells) append(cell rows.Cell) {
 	number := math.NaN()
-	if cell.Kind == payload.CellNumber {
+	if cell.Kind == rows.CellNumber {
 		number = cell.Number
 	}
-	if cell.Kind == payload.CellCategory {
+	if cell.Kind == rows.CellCategory {
 		p.categories = append(p.categories, make([]string, len(p.numbers)-len(p.categories))...)
 		// A Sample does not tell longer strings apart.
 		p.categories = append(p.categories, strings.Clone(cell.Category[:min(len(cell.Category), maxCategoryBytes+1)]))

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -29,9 +29,9 @@ const (
 type sampler struct {
 	querier table.Querier
 	service Service
-	reader  payload.RowReader
+	reader  rows.RowReader
 
-	problems   map[payload.Problem]int
+	problems   map[rows.Problem]int
 	unreadable unreadableFiles
 	// withoutRows counts the exchanges that gave no rows although they did not fail.
 	withoutRows int
@@ -41,8 +41,8 @@ func (d *Detector) newSampler(service Service) *sampler {
 	return &sampler{
 		querier:  d.Querier,
 		service:  service,
-		reader:   payload.RowReader{FeatureNames: d.FeatureNames},
-		problems: make(map[payload.Problem]int),
+		reader:   rows.RowReader{FeatureNames: d.FeatureNames},
+		problems: make(map[rows.Problem]int),
 	}
 }
 
@@ -71,7 +71,7 @@ func (p progress) wantedExchanges() float64 {
 //
 // The table does not know how many rows an exchange has, so the sample grows in steps. Each covers the whole period.
 func (s *sampler) visit(
-	ctx context.Context, period Period, add func(*table.Exchange, *payload.Rows),
+	ctx context.Context, period Period, add func(*table.Exchange, *rows.Rows),
 ) (total, sampled int, err error) {
 	// A step that ends a little short is not worth another pass over the files.
 	const enough = 0.8
@@ -106,7 +106,7 @@ func (s *sampler) visit(
 }
 
 func (s *sampler) readStep(
-	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *payload.Rows),
+	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *rows.Rows),
 ) error {
 	for x, err := range s.querier.Select(ctx, query) {
 		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
@@ -123,11 +123,11 @@ func (s *sampler) readStep(
 		}
 
 		s.service.lendNames(x)
-		rows := x.Rows(&s.reader)
-		s.countProblems(x, rows)
-		if rows.Count > 0 {
-			read.rows += rows.Count
-			add(x, rows)
+		batch := x.Rows(&s.reader)
+		s.countProblems(x, batch)
+		if batch.Count > 0 {
+			read.rows += batch.Count
+			add(x, batch)
 		} else if !x.HasFailed() {
 			s.withoutRows++
 		}
@@ -135,14 +135,14 @@ func (s *sampler) readStep(
 	return nil
 }
 
-func (s *sampler) countProblems(x *table.Exchange, rows *payload.Rows) {
+func (s *sampler) countProblems(x *table.Exchange, batch *rows.Rows) {
 	// Without a response event there are no outputs to read. With logger.mode request, that is so for all exchanges.
-	hasNoResponse := rows.Count > 0 && x.Failed == nil
-	if rows.Outputs.Problem != payload.ProblemNone && !hasNoResponse {
-		s.problems[rows.Outputs.Problem]++
+	hasNoResponse := batch.Count > 0 && x.Failed == nil
+	if batch.Outputs.Problem != rows.ProblemNone && !hasNoResponse {
+		s.problems[batch.Outputs.Problem]++
 	}
-	if rows.NamesProblem != payload.ProblemNone {
-		s.problems[rows.NamesProblem]++
+	if batch.NamesProblem != rows.ProblemNone {
+		s.problems[batch.NamesProblem]++
 	}
 }
 

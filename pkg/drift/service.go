@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -249,7 +250,7 @@ func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (boo
 
 // probe adds the group to the services if one of its newest exchanges is predictive, even if that has no rows.
 func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices int) error {
-	var reader payload.RowReader
+	var reader rows.RowReader
 	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
 	for _, limit := range []int{1, probeExchanges} {
 		query := table.Query{Filter: group.Filter, Projection: table.WithoutTexts, Limit: limit}

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -120,9 +120,9 @@ func (j *labelJoin) addColumn(source int) {
 	label := &column{columnKey: columnKey{role: labelRole, name: j.labels.header[source]}}
 	for record := range j.labels.count() {
 		switch parseField(j.labels.field(record, source)).Kind {
-		case payload.CellNumber:
+		case rows.CellNumber:
 			label.numbers++
-		case payload.CellCategory:
+		case rows.CellCategory:
 			label.texts++
 		}
 	}
@@ -144,7 +144,7 @@ func (j *labelJoin) rowKey(values []flatparquet.Value, b *batch) string {
 	if j.keyFeature != nil {
 		value := values[j.keyFeature.position]
 		if value.Kind == flatparquet.Number {
-			return payload.Cell{Kind: payload.CellNumber, Number: value.Number}.String()
+			return rows.Cell{Kind: rows.CellNumber, Number: value.Number}.String()
 		}
 		return trimZeroFraction(strings.TrimSpace(value.Text))
 	}

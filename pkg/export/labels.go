@@ -17,7 +17,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
 
 // MaxLabelBytes bounds the size of a file of labels, which is held in memory.
@@ -112,8 +112,8 @@ func (l *Labels) add(record []string, text *strings.Builder) error {
 }
 
 func checkHeader(header []string) error {
-	if len(header) > payload.MaxColumns {
-		return fmt.Errorf("the header has more than %d columns", payload.MaxColumns)
+	if len(header) > rows.MaxColumns {
+		return fmt.Errorf("the header has more than %d columns", rows.MaxColumns)
 	}
 	var names []string
 	for _, name := range header {
@@ -150,27 +150,27 @@ func (l *Labels) field(record, column int) string {
 }
 
 // parseField types a field as package payload types a value, so that a label can be compared with a prediction.
-func parseField(field string) payload.Cell {
+func parseField(field string) rows.Cell {
 	// From here on, a float64 does not hold every integer.
 	const maxExactInteger = 1 << 53
 
 	switch field {
 	case "", "NaN", "nan":
-		return payload.Cell{}
+		return rows.Cell{}
 	case "true", "True", "TRUE":
-		return payload.Cell{Kind: payload.CellNumber, Number: 1}
+		return rows.Cell{Kind: rows.CellNumber, Number: 1}
 	case "false", "False", "FALSE":
-		return payload.Cell{Kind: payload.CellNumber}
+		return rows.Cell{Kind: rows.CellNumber}
 	}
 	// ParseFloat alone would also accept Inf, 0x1p4 and 1_000.
 	if strings.Trim(field, "0123456789+-.eE") == "" {
 		number, err := strconv.ParseFloat(field, 64)
 		isLongID := math.Abs(number) >= maxExactInteger && isInteger(field)
 		if err == nil && !isLongID {
-			return payload.Cell{Kind: payload.CellNumber, Number: number}
+			return rows.Cell{Kind: rows.CellNumber, Number: number}
 		}
 	}
-	return payload.Cell{Kind: payload.CellCategory, Category: field}
+	return rows.Cell{Kind: rows.CellCategory, Category: field}
 }
 
 func isInteger(text string) bool {

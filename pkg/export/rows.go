@@ -14,7 +14,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
@@ -40,11 +40,11 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 	defer spill.close()
 
 	r := &rowExport{
-		reader:         payload.RowReader{FeatureNames: options.FeatureNames},
+		reader:         rows.RowReader{FeatureNames: options.FeatureNames},
 		spill:          spill,
 		schema:         newSchema(),
-		outputProblems: make(map[payload.Problem]int),
-		namesProblems:  make(map[payload.Problem]int),
+		outputProblems: make(map[rows.Problem]int),
+		namesProblems:  make(map[rows.Problem]int),
 	}
 	query := table.Query{Filter: e.Filter, OldestFirst: true, Projection: table.WithoutTexts}
 	for x, err := range e.read(ctx, query, &r.summary) {
@@ -72,7 +72,7 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 
 // rowExport has two phases: add learns the columns and spills the rows, and write converts them.
 type rowExport struct {
-	reader  payload.RowReader
+	reader  rows.RowReader
 	spill   *spillFile
 	schema  *schema
 	batch   batch
@@ -80,30 +80,30 @@ type rowExport struct {
 	// join is nil without labels.
 	join *labelJoin
 	// outputProblems and namesProblems count rows.
-	outputProblems, namesProblems map[payload.Problem]int
+	outputProblems, namesProblems map[rows.Problem]int
 }
 
 func (r *rowExport) add(x *table.Exchange) error {
-	rows := x.Rows(&r.reader)
-	if rows.Count == 0 {
-		r.summary.skip(string(rows.Features.Problem), 1)
+	read := x.Rows(&r.reader)
+	if read.Count == 0 {
+		r.summary.skip(string(read.Features.Problem), 1)
 		return nil
 	}
-	if rows.Outputs.Problem != payload.ProblemNone {
-		r.outputProblems[rows.Outputs.Problem] += rows.Count
+	if read.Outputs.Problem != rows.ProblemNone {
+		r.outputProblems[read.Outputs.Problem] += read.Count
 	}
-	if rows.NamesProblem != payload.ProblemNone {
-		r.namesProblems[rows.NamesProblem] += rows.Count
+	if read.NamesProblem != rows.ProblemNone {
+		r.namesProblems[read.NamesProblem] += read.Count
 	}
 
-	ids, err := r.schema.addFrame(r.batch.columns[:0], featureRole, &rows.Features, rows.Count)
+	ids, err := r.schema.addFrame(r.batch.columns[:0], featureRole, &read.Features, read.Count)
 	if err != nil {
 		return err
 	}
 	if err := r.schema.addOrigin(x, ids); err != nil {
 		return err
 	}
-	if ids, err = r.schema.addFrame(ids, outputRole, &rows.Outputs, rows.Count); err != nil {
+	if ids, err = r.schema.addFrame(ids, outputRole, &read.Outputs, read.Count); err != nil {
 		return err
 	}
 
@@ -114,19 +114,19 @@ func (r *rowExport) add(x *table.Exchange) error {
 		responseID:    x.ResponseID,
 		revision:      x.Revision,
 		sampledRate:   *cmp.Or(x.SampledRate, new(int64(1))),
-		rows:          rows.Count,
+		rows:          read.Count,
 		columns:       ids,
 		cells:         r.batch.cells[:0],
 	}
-	for row := range rows.Count {
-		r.batch.cells = append(r.batch.cells, rows.Features.Row(row)...)
-		r.batch.cells = append(r.batch.cells, rows.Outputs.Row(row)...)
+	for row := range read.Count {
+		r.batch.cells = append(r.batch.cells, read.Features.Row(row)...)
+		r.batch.cells = append(r.batch.cells, read.Outputs.Row(row)...)
 	}
 	if err := r.spill.write(&r.batch); err != nil {
 		return fmt.Errorf("write a temporary file: %w", err)
 	}
 	r.summary.Exchanges++
-	r.summary.Records += rows.Count
+	r.summary.Records += read.Count
 	return nil
 }
 
@@ -156,10 +156,10 @@ func (r *rowExport) layOut(labels *Labels) error {
 	return nil
 }
 
-func describeProblems(heading string, rows map[payload.Problem]int) []string {
+func describeProblems(heading string, rowCounts map[rows.Problem]int) []string {
 	var notes []string
-	for _, problem := range slices.Sorted(maps.Keys(rows)) {
-		notes = append(notes, fmt.Sprintf("%s %s: %s", heading, terminal.Count(rows[problem], "row"), problem))
+	for _, problem := range slices.Sorted(maps.Keys(rowCounts)) {
+		notes = append(notes, fmt.Sprintf("%s %s: %s", heading, terminal.Count(rowCounts[problem], "row"), problem))
 	}
 	return notes
 }

@@ -13,14 +13,14 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const (
 	// maxColumns admits the widest exchange. Clients can invent names without end.
-	maxColumns = 2 * payload.MaxColumns
+	maxColumns = 2 * rows.MaxColumns
 	maxOrigins = 1000
 	// maxListed bounds the lists in notes and errors.
 	maxListed = 10
@@ -75,9 +75,9 @@ func (c *column) kind() flatparquet.Kind {
 	return flatparquet.Number
 }
 
-func (c *column) convert(cell payload.Cell) flatparquet.Value {
+func (c *column) convert(cell rows.Cell) flatparquet.Value {
 	switch {
-	case cell.Kind == payload.CellMissing:
+	case cell.Kind == rows.CellMissing:
 		return flatparquet.Value{}
 	case c.kind() == flatparquet.Text:
 		return flatparquet.Value{Kind: flatparquet.Text, Text: cell.String()}
@@ -121,7 +121,7 @@ func newSchema() *schema {
 }
 
 // addFrame counts the values of a frame, and appends the IDs of its columns to ids.
-func (s *schema) addFrame(ids []int, role role, frame *payload.Frame, rows int) ([]int, error) {
+func (s *schema) addFrame(ids []int, role role, frame *rows.Frame, rowCount int) ([]int, error) {
 	for i, name := range frame.Names {
 		key := columnKey{role: role, name: name}
 		id, isKnown := s.ids[key]
@@ -136,12 +136,12 @@ func (s *schema) addFrame(ids []int, role role, frame *payload.Frame, rows int) 
 		ids = append(ids, id)
 
 		column := s.columns[id]
-		column.rows += rows
-		for row := range rows {
+		column.rows += rowCount
+		for row := range rowCount {
 			switch frame.Row(row)[i].Kind {
-			case payload.CellNumber:
+			case rows.CellNumber:
 				column.numbers++
-			case payload.CellCategory:
+			case rows.CellCategory:
 				column.texts++
 			}
 		}

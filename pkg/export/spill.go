@@ -14,7 +14,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -26,7 +26,7 @@ type batch struct {
 	rows                                           int
 	// columns has the ID of each column, and cells the values of each row in turn.
 	columns []int
-	cells   []payload.Cell
+	cells   []rows.Cell
 }
 
 // spillFile keeps the batches on disk until all columns and their types are known. Reading the table twice instead
@@ -69,9 +69,9 @@ func (s *spillFile) write(b *batch) error {
 	for _, cell := range b.cells {
 		record = append(record, byte(cell.Kind))
 		switch cell.Kind {
-		case payload.CellNumber:
+		case rows.CellNumber:
 			record = binary.LittleEndian.AppendUint64(record, math.Float64bits(cell.Number))
-		case payload.CellCategory:
+		case rows.CellCategory:
 			record = appendText(record, cell.Category)
 		}
 	}
@@ -119,11 +119,11 @@ func (s *spillFile) read(b *batch) error {
 		b.columns = append(b.columns, int(record.integer()))
 	}
 	for range b.rows * width {
-		cell := payload.Cell{Kind: payload.CellKind(record.take(1)[0])}
+		cell := rows.Cell{Kind: rows.CellKind(record.take(1)[0])}
 		switch cell.Kind {
-		case payload.CellNumber:
+		case rows.CellNumber:
 			cell.Number = math.Float64frombits(binary.LittleEndian.Uint64(record.take(8)))
-		case payload.CellCategory:
+		case rows.CellCategory:
 			cell.Category = record.text()
 		}
 		b.cells = append(b.cells, cell)

@@ -27,11 +27,12 @@ var csvTraits = traits{name: ProtocolCSV, family: FamilyPredictive}
 func (csvTable) traits() *traits { return &csvTraits }
 
 func (csvTable) matchRequest(request Request) (Operation, bool) {
-	return OperationNone, isCSV(request.Body)
+	return OperationNone, request.Body.IsCSV()
 }
 
-func isCSV(body Body) bool {
-	return hasMediaType(body.ContentType, "text/csv")
+// IsCSV reports whether the content type is text/csv.
+func (b Body) IsCSV() bool {
+	return hasMediaType(b.ContentType, "text/csv")
 }
 
 func (csvTable) decodeRequest(_ Decoder, body Body, p *Payload) {

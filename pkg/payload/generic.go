@@ -18,6 +18,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 const (
@@ -99,8 +101,8 @@ func isJSONLines(data []byte) bool {
 	if firstKey(data) == "" {
 		return false
 	}
-	var scanner valueScanner
-	n, _ := scanner.scan(view(data))
+	var scanner rawjson.ValueScanner
+	n, _ := scanner.Scan(view(data))
 	return firstKey(data[n:]) != ""
 }
 
@@ -198,6 +200,11 @@ func embeddedStrings(data []byte) string {
 	return result.String()
 }
 
+// IsForm reports whether the body begins like a multipart form.
+func (b Body) IsForm() bool {
+	return isForm(b.Data)
+}
+
 func isForm(data []byte) bool {
 	return bytes.HasPrefix(data, []byte("--"))
 }
@@ -272,7 +279,7 @@ func decodeValue(d Decoder, body Body) any {
 	if value, ok := JSONValue(text); ok {
 		return value
 	}
-	if isCSV(body) {
+	if body.IsCSV() {
 		if value, ok := csvValue(body.Data); ok {
 			return value
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // maxCachedRequests covers an agent whose requests alternate with those of a few sub-agents.
@@ -138,8 +140,8 @@ func (r *cachedRequest) decodeElements(text string) bool {
 		if !strings.HasPrefix(rest, "{") {
 			break
 		}
-		var scanner valueScanner
-		length, hasEnded := scanner.scan(rest)
+		var scanner rawjson.ValueScanner
+		length, hasEnded := scanner.Scan(rest)
 		if !hasEnded || rest[length-1] != '}' {
 			return false
 		}

@@ -6,15 +6,15 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"bytes"
 	"encoding/json"
 	"iter"
 	"regexp"
 	"strings"
 	"unicode/utf8"
-	"unsafe"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 const (
@@ -24,14 +24,17 @@ const (
 	// maxLabelBytes limits a name or an ID. A longer one is dropped.
 	maxLabelBytes = 1 << 10
 
-	byteOrderMark = "\uFEFF"
-	leadingSpace  = " \t\r\n" + byteOrderMark
+	byteOrderMark = rawjson.ByteOrderMark
+	leadingSpace  = rawjson.LeadingSpace
 )
 
-// view returns data as a string without copying it. No substring may outlive the call that received data.
-func view(data []byte) string {
-	return unsafe.String(unsafe.SliceData(data), len(data))
-}
+func view(data []byte) string                                   { return rawjson.View(data) }
+func fields(value gjson.Result) iter.Seq2[string, gjson.Result] { return rawjson.Fields(value) }
+func elements(value gjson.Result) iter.Seq2[int, gjson.Result]  { return rawjson.Elements(value) }
+func firstKey(data []byte) string                               { return rawjson.FirstKey(data) }
+func isValidJSON(text string) bool                              { return rawjson.IsValid(text) }
+func startsWithJSON(text string) bool                           { return rawjson.StartsWithContainer(text) }
+func isText(data []byte) bool                                   { return rawjson.IsText(data) }
 
 // parseView parses a view of data lazily.
 func parseView(data []byte) gjson.Result {
@@ -51,24 +54,6 @@ func parseCopy(data []byte) gjson.Result {
 	return gjson.Parse(strings.TrimLeft(terminated(data), leadingSpace))
 }
 
-// fields yields the fields of an object, and nothing for another value.
-func fields(value gjson.Result) iter.Seq2[string, gjson.Result] {
-	return func(yield func(string, gjson.Result) bool) {
-		if value.IsObject() {
-			value.ForEach(func(key, field gjson.Result) bool { return yield(key.Str, field) })
-		}
-	}
-}
-
-// elements yields the elements of an array, and nothing for another value.
-func elements(value gjson.Result) iter.Seq2[int, gjson.Result] {
-	return func(yield func(int, gjson.Result) bool) {
-		if value.IsArray() {
-			value.ForEach(func(key, element gjson.Result) bool { return yield(int(key.Num), element) })
-		}
-	}
-}
-
 // firstField returns the first of the named fields that is not empty.
 func firstField(value gjson.Result, names ...string) gjson.Result {
 	for _, name := range names {
@@ -86,17 +71,6 @@ func hasAnyField(value gjson.Result, names ...string) bool {
 		}
 	}
 	return false
-}
-
-// firstKey returns the name of the first field of an object, without reading its value.
-func firstKey(data []byte) string {
-	rest, isObject := strings.CutPrefix(strings.TrimLeft(view(data), leadingSpace), "{")
-	rest, hasKey := strings.CutPrefix(strings.TrimLeft(rest, leadingSpace), `"`)
-	if !isObject || !hasKey {
-		return ""
-	}
-	key, _, _ := strings.Cut(rest, `"`)
-	return key
 }
 
 func isEmpty(value gjson.Result) bool {
@@ -132,89 +106,6 @@ func validUTF8(text string) string {
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
-// isValidJSON uses gjson's faster check only where its recursion is bounded.
-func isValidJSON(text string) bool {
-	const maxRecursion = 1000
-	if len(text) <= maxRecursion || strings.Count(text, "{")+strings.Count(text, "[") <= maxRecursion {
-		return gjson.Valid(text)
-	}
-	return json.Valid(unsafe.Slice(unsafe.StringData(text), len(text)))
-}
-
-// stringScanner tracks whether the bytes of JSON are inside a string.
-type stringScanner struct {
-	inString, isEscaped bool
-}
-
-// step consumes a byte, and reports whether it belongs to a string, which includes the quotes.
-func (s *stringScanner) step(c byte) bool {
-	switch {
-	case !s.inString:
-		s.inString = c == '"'
-		return s.inString
-	case s.isEscaped:
-		s.isEscaped = false
-	case c == '\\':
-		s.isEscaped = true
-	case c == '"':
-		s.inString = false
-	}
-	return true
-}
-
-// valueScanner finds the end of an object or array that may arrive in chunks.
-type valueScanner struct {
-	stringScanner
-	depth int
-}
-
-// scan returns how many bytes belong to the value, and whether it has ended. A line break inside a string also ends
-// it, so that a corrupt line does not swallow the following ones.
-func (s *valueScanner) scan(text string) (n int, hasEnded bool) {
-	for i := 0; i < len(text); i++ {
-		if s.inString && !s.isEscaped {
-			i += plainStringBytes(text[i:])
-		}
-		c := text[i]
-		if s.step(c) {
-			if c == '\n' {
-				*s = valueScanner{}
-				return i + 1, true
-			}
-			continue
-		}
-		switch c {
-		case '{', '[':
-			s.depth++
-		case '}', ']':
-			s.depth--
-			if s.depth == 0 {
-				return i + 1, true
-			}
-		}
-	}
-	return len(text), false
-}
-
-// plainStringBytes returns how much of the rest of a string can be skipped: up to its next quote or line break, or the
-// backslash that escapes it. It never skips the last byte of text.
-func plainStringBytes(text string) int {
-	end := strings.IndexByte(text, '"')
-	if end < 0 {
-		end = len(text) - 1
-	}
-	if lineBreak := strings.IndexByte(text[:end], '\n'); lineBreak >= 0 {
-		end = lineBreak
-	}
-	backslashes := end - len(strings.TrimRight(text[:end], `\`))
-	return end - backslashes%2
-}
-
-// startsWithJSON reports whether text begins like an object or an array.
-func startsWithJSON(text string) bool {
-	return hasAnyPrefix(strings.TrimLeft(text, leadingSpace), "{", "[")
-}
-
 // jsonFrames yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of
 // server-sent events. Their Index is their position in text. They are not validated.
 func jsonFrames(text string) iter.Seq[gjson.Result] {
@@ -229,8 +120,8 @@ func jsonFrames(text string) iter.Seq[gjson.Result] {
 				return
 			}
 			position += offset
-			var scanner valueScanner
-			n, _ := scanner.scan(text[position:])
+			var scanner rawjson.ValueScanner
+			n, _ := scanner.Scan(text[position:])
 			if !yield(gjson.Result{Type: gjson.JSON, Raw: text[position : position+n], Index: position}) {
 				return
 			}
@@ -267,9 +158,9 @@ func appendCompact(target []byte, text string) []byte {
 	if !strings.ContainsAny(text, " \t\r\n") {
 		return append(target, text...)
 	}
-	var scanner stringScanner
+	var scanner rawjson.StringScanner
 	for i := range len(text) {
-		if c := text[i]; scanner.step(c) || c > ' ' {
+		if c := text[i]; scanner.Step(c) || c > ' ' {
 			target = append(target, c)
 		}
 	}
@@ -325,17 +216,6 @@ func readable(text string) string {
 		}
 		return letters
 	})
-}
-
-// isText reports whether data is UTF-8 without NUL bytes. The last character may be truncated.
-func isText(data []byte) bool {
-	for i := len(data) - 1; i >= max(0, len(data)-utf8.UTFMax+1); i-- {
-		if utf8.RuneStart(data[i]) && !utf8.FullRune(data[i:]) {
-			data = data[:i]
-			break
-		}
-	}
-	return utf8.Valid(data) && bytes.IndexByte(data, 0) < 0
 }
 
 var idField = regexp.MustCompile(`"id"\s*:\s*"([^"\\]+)"`)

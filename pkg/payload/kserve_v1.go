@@ -46,7 +46,7 @@ func (kserveV1) decodeResponse(d Decoder, body Body, p *Payload) {
 
 // decodeTensorFields reads the tensors in the named top-level fields, or the columns of a CSV body.
 func decodeTensorFields(d Decoder, body Body, p *Payload, names ...string) {
-	if isCSV(body) {
+	if body.IsCSV() {
 		decodeCSV(body, p)
 		return
 	}

@@ -8,6 +8,8 @@ package payload
 import (
 	"regexp"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // modelField matches the field that identifies a message or an item as the model's, in the chat APIs.
@@ -33,13 +35,13 @@ func NewMessages(request string) (raw string, hasHistory bool) {
 			continue
 		}
 
-		message, list := valueScanner{depth: 1}, valueScanner{depth: 1}
-		start, _ := message.scan(rest)
+		message, list := rawjson.ValueScanner{Depth: 1}, rawjson.ValueScanner{Depth: 1}
+		start, _ := message.Scan(rest)
 		if strings.HasPrefix(strings.TrimLeft(rest[start:], " \t\r\n"), "]") && !hasPrefill {
 			hasPrefill = true
 			continue
 		}
-		length, _ := list.scan(rest[start:])
+		length, _ := list.Scan(rest[start:])
 		return rest[start : start+length], true
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/tidwall/gjson"
 	"github.com/x448/float16"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
 // openInference decodes the Open Inference Protocol (KServe V2): JSON, JSON followed by binary tensors, and gRPC.
@@ -30,6 +32,11 @@ var openInferenceTraits = traits{
 }
 
 const grpcInferMethod = "GRPCInferenceService/ModelInfer"
+
+// IsGRPCInfer reports whether the bodies are the protobuf messages of the Open Inference Protocol.
+func (d Decoder) IsGRPCInfer() bool {
+	return strings.HasSuffix(d.path, grpcInferMethod)
+}
 
 func (openInference) traits() *traits { return &openInferenceTraits }
 
@@ -83,7 +90,7 @@ type inferenceMessage struct {
 
 func (m *inferenceMessage) decode(d Decoder, body Body) {
 	p := m.payload
-	if strings.HasSuffix(d.path, grpcInferMethod) {
+	if d.IsGRPCInfer() {
 		m.decodeProtobuf(body.Data)
 	} else if hasBinary := m.decodeJSON(body); !hasBinary {
 		return
@@ -109,21 +116,8 @@ func (m *inferenceMessage) decode(d Decoder, body Body) {
 	}
 }
 
-// splitBinaryTensors returns the JSON of a body and the binary data after it. KServe's logger does not pass the header
-// with the length on, so the end of the JSON is searched if necessary.
-func splitBinaryTensors(body Body) (header, data []byte) {
-	n := len(body.Data)
-	if body.JSONBytes > 0 {
-		n = int(min(body.JSONBytes, int64(n)))
-	} else if firstKey(body.Data) != "" {
-		var scanner valueScanner
-		n, _ = scanner.scan(view(body.Data))
-	}
-	return body.Data[:n], body.Data[n:]
-}
-
 func (m *inferenceMessage) decodeJSON(body Body) (hasBinary bool) {
-	header, data := splitBinaryTensors(body)
+	header, data := tensor.SplitBinary(body.Data, body.JSONBytes)
 	document := parseCopy(header)
 	if !document.IsObject() {
 		return false
@@ -237,39 +231,22 @@ func binaryNumbers(datatype string, data []byte) iter.Seq[any] {
 	}
 }
 
-// The field numbers of KServe's open_inference_grpc.proto.
-const (
-	fieldModelName, fieldID, fieldTensors, fieldRawOutputs, fieldRawInputs = 1, 3, 5, 6, 7
-
-	fieldTensorName, fieldTensorDatatype, fieldTensorShape, fieldTensorContents = 1, 2, 3, 5
-
-	fieldBools, fieldInts, fieldLongs, fieldFP32, fieldFP64, fieldBytes = 1, 2, 3, 6, 7, 8
-)
-
-func trimGRPCPrefix(message []byte) []byte {
-	const grpcPrefixBytes = 5
-	if len(message) >= grpcPrefixBytes && message[0] == 0 { // No protobuf field begins with 0.
-		return message[grpcPrefixBytes:]
-	}
-	return message
-}
-
 // decodeProtobuf reads a ModelInferRequest or a ModelInferResponse, with or without its gRPC prefix.
 func (m *inferenceMessage) decodeProtobuf(message []byte) {
-	message = trimGRPCPrefix(message)
-	rawField := protowire.Number(fieldRawOutputs)
+	message = tensor.TrimGRPCPrefix(message)
+	rawField := protowire.Number(tensor.FieldRawOutputs)
 	if m.isRequest {
-		rawField = fieldRawInputs
+		rawField = tensor.FieldRawInputs
 	}
 	// Raw contents are in the order of the tensors.
 	nextRaw := 0
-	for number, value := range protobufFields(message) {
+	for number, value := range tensor.ProtobufFields(message) {
 		switch number {
-		case fieldModelName:
+		case tensor.FieldModelName:
 			m.Model = clipLabel(view(value))
-		case fieldID:
+		case tensor.FieldID:
 			m.ID = clipLabel(view(value))
-		case fieldTensors:
+		case tensor.FieldTensors:
 			m.decodeProtobufTensor(value)
 		case rawField:
 			if nextRaw < len(m.payload.Tensors) {
@@ -286,20 +263,20 @@ func (m *inferenceMessage) decodeProtobufTensor(message []byte) {
 	if t == nil {
 		return
 	}
-	for number, value := range protobufFields(message) {
+	for number, value := range tensor.ProtobufFields(message) {
 		switch number {
-		case fieldTensorName:
+		case tensor.FieldTensorName:
 			t.Name = clipLabel(view(value))
-		case fieldTensorDatatype:
+		case tensor.FieldTensorDatatype:
 			t.Datatype = clipLabel(view(value))
-		case fieldTensorShape:
-			for size := range varints(value) {
+		case tensor.FieldTensorShape:
+			for size := range tensor.Varints(value) {
 				if len(t.Shape) < maxDimensions {
 					t.Shape = append(t.Shape, int64(size))
 				}
 			}
-		case fieldTensorContents:
-			for contentsNumber, contents := range protobufFields(value) {
+		case tensor.FieldTensorContents:
+			for contentsNumber, contents := range tensor.ProtobufFields(value) {
 				m.addContents(t, contentsNumber, contents)
 			}
 		}
@@ -309,19 +286,19 @@ func (m *inferenceMessage) decodeProtobufTensor(message []byte) {
 // addContents adds the elements in a field of InferTensorContents.
 func (m *inferenceMessage) addContents(t *Tensor, number protowire.Number, data []byte) {
 	switch number {
-	case fieldFP32:
+	case tensor.FieldFP32:
 		m.addBinaryElements(t, "FP32", data)
-	case fieldFP64:
+	case tensor.FieldFP64:
 		m.addBinaryElements(t, "FP64", data)
-	case fieldBytes:
+	case tensor.FieldBytes:
 		m.addBytes(t, data)
 	default:
-		for value := range varints(data) {
+		for value := range tensor.Varints(data) {
 			var element any = value
 			switch number {
-			case fieldBools:
+			case tensor.FieldBools:
 				element = value != 0
-			case fieldInts, fieldLongs:
+			case tensor.FieldInts, tensor.FieldLongs:
 				element = int64(value)
 			}
 			if !m.payload.addElement(t, element) {
@@ -331,49 +308,9 @@ func (m *inferenceMessage) addContents(t *Tensor, number protowire.Number, data 
 	}
 }
 
-// protobufFields yields the fields of a message. The value of a scalar is its encoding, so a repeated field reads the
-// same whether or not it is packed. Of a truncated field, the available bytes are yielded.
-func protobufFields(message []byte) iter.Seq2[protowire.Number, []byte] {
-	return func(yield func(protowire.Number, []byte) bool) {
-		for rest := message; len(rest) > 0; {
-			number, wireType, n := protowire.ConsumeTag(rest)
-			if n < 0 || wireType == protowire.StartGroupType {
-				return
-			}
-			rest = rest[n:]
-			if wireType == protowire.BytesType {
-				size, prefixBytes := protowire.ConsumeVarint(rest)
-				if prefixBytes < 0 {
-					return
-				}
-				rest = rest[prefixBytes:]
-				n = int(min(size, uint64(len(rest))))
-			} else {
-				n = protowire.ConsumeFieldValue(number, wireType, rest)
-			}
-			if n < 0 || !yield(number, rest[:n]) {
-				return
-			}
-			rest = rest[n:]
-		}
-	}
-}
-
-func varints(packed []byte) iter.Seq[uint64] {
-	return func(yield func(uint64) bool) {
-		for rest := packed; ; {
-			value, n := protowire.ConsumeVarint(rest)
-			if n < 0 || !yield(value) {
-				return
-			}
-			rest = rest[n:]
-		}
-	}
-}
-
 // binaryTensorsValue returns a response in the form of ResponseValue, with the binary tensors in their places.
 func binaryTensorsValue(body Body) (value any, ok bool) {
-	header, data := splitBinaryTensors(body)
+	header, data := tensor.SplitBinary(body.Data, body.JSONBytes)
 	value, ok = JSONValue(string(header))
 	document, _ := value.(map[string]any)
 	outputs, _ := document["outputs"].([]any)

@@ -10,10 +10,15 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // maxPredictionValues limits the elements that Prediction shows of each list.
 const maxPredictionValues = 8
+
+// maxPredictionDepth limits the nested lists and objects that are shown.
+const maxPredictionDepth = 8
 
 // Prediction returns the outputs in the text of a predictive model's response as one short line, such as "1, 0, 1" or
 // "label: cat; score: 0.9". Fractions are rounded to four digits. The text may be only the beginning of Payload.Text,
@@ -24,12 +29,12 @@ func Prediction(text string) string {
 	}
 	outputs := firstField(gjson.Parse(text), "predictions", "outputs")
 	if !outputs.Get("0.datatype").Exists() && !outputs.Get("0.shape").Exists() {
-		return formatPrediction(outputs, false, maxRecordDepth)
+		return formatPrediction(outputs, false, maxPredictionDepth)
 	}
 
 	var parts []string
 	for _, tensor := range elements(outputs) {
-		values := formatPrediction(tensor.Get("data"), false, maxRecordDepth)
+		values := formatPrediction(tensor.Get("data"), false, maxPredictionDepth)
 		if shape := tensor.Get("shape").Array(); len(shape) > 1 && shape[1].Int() > 1 {
 			values = formatTensorRows(tensor.Get("data"), int(shape[1].Int()), values)
 		}
@@ -74,8 +79,8 @@ func leadingValues(array gjson.Result, limit int) (values []gjson.Result, isCut 
 }
 
 func isCutOff(container gjson.Result) bool {
-	var scanner valueScanner
-	_, hasEnded := scanner.scan(container.Raw)
+	var scanner rawjson.ValueScanner
+	_, hasEnded := scanner.Scan(container.Raw)
 	return !hasEnded
 }
 
@@ -131,7 +136,7 @@ func formatFields(object gjson.Result, depth int) string {
 
 // roundFraction keeps four significant digits, and all digits before the point.
 func roundFraction(number gjson.Result) string {
-	const digits, limit = 4, 1000
+	const digits, limit, maxExactInteger = 4, 1000, 1 << 53
 	switch size := max(number.Num, -number.Num); {
 	case !strings.Contains(number.Raw, "."):
 		return validUTF8(number.Raw)

@@ -5,7 +5,11 @@ SPDX-License-Identifier: Apache-2.0
 
 package payload
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
 
 // frameState says how a frame was received.
 type frameState int
@@ -46,7 +50,7 @@ type splitter struct {
 	maxFrameBytes int
 
 	framing framing
-	scanner valueScanner
+	scanner rawjson.ValueScanner
 	// pending has the beginning of the current frame. Once that exceeds maxFrameBytes, abridger has it instead.
 	pending  []byte
 	abridger *abridger
@@ -114,12 +118,12 @@ func (s *splitter) splitLines(text string) (rest string) {
 
 func (s *splitter) splitValues(text string) (rest string) {
 	for text != "" {
-		if s.scanner.depth == 0 && text[0] != '{' {
+		if s.scanner.Depth == 0 && text[0] != '{' {
 			s.skipDelimiter(text[0])
 			text = text[1:]
 			continue
 		}
-		n, hasEnded := s.scanner.scan(text)
+		n, hasEnded := s.scanner.Scan(text)
 		if !hasEnded {
 			return text
 		}
@@ -274,7 +278,7 @@ const (
 // with "...", and empties long arrays and objects.
 type abridger struct {
 	output  []byte
-	scanner stringScanner
+	scanner rawjson.StringScanner
 	depth   int
 	// starts has the position in output of each open container, and stringStart that of the current string.
 	starts      [maxDepth]int
@@ -287,9 +291,9 @@ type abridger struct {
 func (a *abridger) write(text string) {
 	for i := 0; i < len(text) && len(a.output) < maxAbridgedBytes; i++ {
 		c := text[i]
-		wasInString := a.scanner.inString
+		wasInString := a.scanner.InString
 		switch {
-		case !a.scanner.step(c):
+		case !a.scanner.Step(c):
 			a.writeStructure(c)
 		case a.skippedDepth == 0:
 			a.writeString(c, !wasInString)

@@ -5,15 +5,15 @@ SPDX-License-Identifier: Apache-2.0
 
 package table
 
-import "github.com/sidenote-dev/sidenote/pkg/payload"
+import "github.com/sidenote-dev/sidenote/pkg/payload/rows"
 
 // FeatureNamesAttribute is the metadata attribute that names the features of a model, separated by commas.
 const FeatureNamesAttribute = "featurenames"
 
 // Rows returns the features and outputs of the exchange, which are valid until the reader's next use. Features that the
 // request does not name get the reader's FeatureNames, or else those of the attribute featurenames.
-func (x *Exchange) Rows(reader *payload.RowReader) *payload.Rows {
-	return reader.Read(payload.RowSource{
+func (x *Exchange) Rows(reader *rows.RowReader) *rows.Rows {
+	return reader.Read(rows.RowSource{
 		Decoder:      x.Decoder(),
 		Request:      x.RequestBody(),
 		Response:     x.ResponseBody(),

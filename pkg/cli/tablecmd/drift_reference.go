@@ -14,7 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/drift"
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -55,8 +55,8 @@ func (f *referenceFile) close() {
 	_ = f.reader.Close() // The file was only read.
 }
 
-func (f *referenceFile) cells(ctx context.Context, column int) iter.Seq2[payload.Cell, error] {
-	return func(yield func(payload.Cell, error) bool) {
+func (f *referenceFile) cells(ctx context.Context, column int) iter.Seq2[rows.Cell, error] {
+	return func(yield func(rows.Cell, error) bool) {
 		for value, err := range f.reader.Values(ctx, f.columns[column]) {
 			if !yield(referenceCell(value), err) {
 				return
@@ -66,13 +66,13 @@ func (f *referenceFile) cells(ctx context.Context, column int) iter.Seq2[payload
 }
 
 // referenceCell returns the cell that the same value would be in a request.
-func referenceCell(value flatparquet.Value) payload.Cell {
+func referenceCell(value flatparquet.Value) rows.Cell {
 	switch {
 	case value.Kind == flatparquet.Text:
-		return payload.Cell{Kind: payload.CellCategory, Category: value.Text}
+		return rows.Cell{Kind: rows.CellCategory, Category: value.Text}
 	case value.Kind == flatparquet.Missing || math.IsInf(value.Number, 0):
-		return payload.Cell{}
+		return rows.Cell{}
 	default:
-		return payload.Cell{Kind: payload.CellNumber, Number: value.Number}
+		return rows.Cell{Kind: rows.CellNumber, Number: value.Number}
 	}
 }

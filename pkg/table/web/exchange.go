@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -53,7 +54,7 @@ type exchangeView struct {
 	Chat *chatView
 	Rows *rowsView
 	// RowsProblem is why the request of a predictive model is not a table.
-	RowsProblem       payload.Problem
+	RowsProblem       rows.Problem
 	Request, Response bodyView
 	// ErrorMessage is extracted from a failed response, because a stack trace is hard to read as a JSON string.
 	ErrorMessage string
@@ -111,11 +112,11 @@ func (r *request) exchange() (*table.Exchange, error) {
 func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exchangeView {
 	request := x.Decoder().DecodeRequest(x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
-	rows := x.Rows(new(payload.RowReader))
+	batch := x.Rows(new(rows.RowReader))
 	switch {
 	case len(request.Messages) > 0:
 		formats = []exchangeFormat{chatFormat, textFormat, jsonFormat, rawFormat}
-	case rows.Count > 0:
+	case batch.Count > 0:
 		formats = []exchangeFormat{rowsFormat, jsonFormat, rawFormat}
 		if formatName == "" && filter.HasWords() {
 			// The table shows only a part of the bodies, which may not have the words.
@@ -145,10 +146,10 @@ func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exc
 		view.Tools = request.Tools
 	}
 	if current == rowsFormat {
-		view.Rows = newRowsView(rows)
+		view.Rows = newRowsView(batch)
 	}
-	if x.Decoder().Family() == payload.FamilyPredictive && rows.Features.Problem != payload.ProblemNoBody {
-		view.RowsProblem = rows.Features.Problem
+	if x.Decoder().Family() == payload.FamilyPredictive && batch.Features.Problem != rows.ProblemNoBody {
+		view.RowsProblem = batch.Features.Problem
 	}
 
 	marker := newMarker(filter.Filter)

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift"
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -143,7 +143,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,
 			Value:        truncate(match.FirstValue.String(), maxValueBytes),
-			IsMissing:    match.FirstValue.Kind == payload.CellMissing,
+			IsMissing:    match.FirstValue.Kind == rows.CellMissing,
 			Row:          match.FirstRow,
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -30,7 +31,7 @@ type rowsView struct {
 	Header  rowView
 	Rows    []rowView
 	// OutputsProblem and NamesProblem are empty if there is none.
-	OutputsProblem, NamesProblem payload.Problem
+	OutputsProblem, NamesProblem rows.Problem
 	// LacksNames reports that the features are only numbered.
 	LacksNames bool
 }
@@ -45,16 +46,16 @@ type cellView struct {
 	IsMissing bool
 }
 
-func newRowsView(rows *payload.Rows) *rowsView {
-	features, outputs := &rows.Features, &rows.Outputs
+func newRowsView(batch *rows.Rows) *rowsView {
+	features, outputs := &batch.Features, &batch.Outputs
 	view := &rowsView{
-		Summary:        formatCount(rows.Count, "row") + " of " + formatCount(len(features.Names), "feature"),
+		Summary:        formatCount(batch.Count, "row") + " of " + formatCount(len(features.Names), "feature"),
 		Header:         rowView{nameViews(outputs.Names, maxTableOutputs), nameViews(features.Names, maxTableFeatures)},
 		OutputsProblem: outputs.Problem,
-		NamesProblem:   rows.NamesProblem,
+		NamesProblem:   batch.NamesProblem,
 		LacksNames:     features.Names[0] == "feature_0",
 	}
-	for i := range min(rows.Count, maxTableRows) {
+	for i := range min(batch.Count, maxTableRows) {
 		view.Rows = append(view.Rows, rowView{
 			Outputs:  cellViews(outputs.Row(i), maxTableOutputs),
 			Features: cellViews(features.Row(i), maxTableFeatures),
@@ -62,7 +63,7 @@ func newRowsView(rows *payload.Rows) *rowsView {
 	}
 
 	var limits []string
-	if rows.Count > maxTableRows {
+	if batch.Count > maxTableRows {
 		limits = append(limits, formatCount(maxTableRows, "row"))
 	}
 	if len(features.Names) > maxTableFeatures {
@@ -85,11 +86,11 @@ func nameViews(names []string, limit int) []cellView {
 	return views
 }
 
-func cellViews(cells []payload.Cell, limit int) []cellView {
+func cellViews(cells []rows.Cell, limit int) []cellView {
 	views := make([]cellView, min(len(cells), limit))
 	for i := range views {
 		views[i].Text = truncate(cells[i].String(), maxCellBytes)
-		views[i].IsMissing = cells[i].Kind == payload.CellMissing
+		views[i].IsMissing = cells[i].Kind == rows.CellMissing
 	}
 	return views
 }

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package rows
 
 import (
 	"bufio"
@@ -14,7 +14,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
+
+// maxCSVCommas limits the separators of a body that is parsed, because each field takes about 50 bytes.
+const maxCSVCommas = 1 << 20
 
 // readCSV usually takes the first of several lines for a header if it has only text, or the numbers 0, 1, 2 and so on.
 func (b *frameBuilder) readCSV(data []byte) {
@@ -25,7 +30,7 @@ func (b *frameBuilder) readCSV(data []byte) {
 	if b.csv == nil {
 		b.csv = bufio.NewReader(nil)
 	}
-	b.csv.Reset(bytes.NewReader(bytes.TrimPrefix(data, []byte(byteOrderMark))))
+	b.csv.Reset(bytes.NewReader(bytes.TrimPrefix(data, []byte(rawjson.ByteOrderMark))))
 	defer b.csv.Reset(nil)
 	reader := csv.NewReader(b.csv)
 	reader.ReuseRecord = true

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package rows
 
 import (
 	"bufio"
@@ -11,11 +11,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 const (
 	// wholeField is the index of a column that is not one of several in a list.
 	wholeField = -1
+	// maxNameBytes limits the name of a column.
+	maxNameBytes = 1 << 10
 	// maxExactInteger is the end of the range in which a float64 holds every integer.
 	maxExactInteger = 1 << 53
 	// maxInternedStrings and maxInternedBytes limit the strings that a builder shares between cells, and each of them.
@@ -112,7 +116,7 @@ func (b *frameBuilder) intern(text string) string {
 	if known, ok := b.interned[text]; ok {
 		return known
 	}
-	owned := validUTF8(strings.Clone(text))
+	owned := strings.ToValidUTF8(strings.Clone(text), "\uFFFD")
 	if len(owned) > maxInternedBytes {
 		return owned
 	}
@@ -125,7 +129,7 @@ func (b *frameBuilder) intern(text string) string {
 
 // addColumns appends the columns of a list with the given width.
 func (b *frameBuilder) addColumns(name string, width int) {
-	if len(name) > maxLabelBytes || width > MaxColumns-len(b.columns) {
+	if len(name) > maxNameBytes || width > MaxColumns-len(b.columns) {
 		b.fail(ProblemTooLarge)
 		return
 	}
@@ -251,10 +255,13 @@ func (b *frameBuilder) frame(names []string) Frame {
 	return Frame{Names: names, Cells: b.cells}
 }
 
+var imagePrefixes = []string{"data:image/", "/9j/", "iVBORw0KGgo", "R0lGOD", "UklGR"}
+
 // textCell returns a category, unless the text is an image in base64: JPEG, PNG, GIF or WebP.
 func (b *frameBuilder) textCell(text string) Cell {
 	const minImageBytes = 64
-	if len(text) >= minImageBytes && hasAnyPrefix(text, "data:image/", "/9j/", "iVBORw0KGgo", "R0lGOD", "UklGR") {
+	isPrefix := func(prefix string) bool { return strings.HasPrefix(text, prefix) }
+	if len(text) >= minImageBytes && slices.ContainsFunc(imagePrefixes, isPrefix) {
 		b.fail(ProblemBinary)
 		return Cell{}
 	}
@@ -305,6 +312,6 @@ func float32Cell(value float32) Cell {
 		return numberCell(number)
 	}
 	var buffer [32]byte
-	number, _ = strconv.ParseFloat(view(strconv.AppendFloat(buffer[:0], number, 'e', -1, 32)), 64) // It is valid.
+	number, _ = strconv.ParseFloat(rawjson.View(strconv.AppendFloat(buffer[:0], number, 'e', -1, 32)), 64) // It is valid.
 	return numberCell(number)
 }

@@ -3,30 +3,35 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package rows
 
 import (
+	"encoding/binary"
 	"math"
+	"strings"
 
 	"github.com/tidwall/gjson"
 	"github.com/x448/float16"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
 // readJSONTensors reads the tensors of the Open Inference Protocol. binary has the data of those that are binary.
 func (b *frameBuilder) readJSONTensors(tensors gjson.Result, binary []byte) {
-	for _, tensor := range elements(tensors) {
+	for _, tensor := range rawjson.Elements(tensors) {
 		var name, datatype string
 		var data, binarySize gjson.Result
 		b.shape = b.shape[:0]
-		for key, value := range fields(tensor) {
+		for key, value := range rawjson.Fields(tensor) {
 			switch key {
 			case "name":
 				name = value.Str
 			case "datatype":
 				datatype = value.Str
 			case "shape":
-				for _, size := range elements(value) {
+				for _, size := range rawjson.Elements(value) {
 					b.addDimension(size.Int())
 				}
 			case "data":
@@ -86,8 +91,8 @@ func (b *frameBuilder) endShapedTensor(name string, start int) {
 // addJSONData adds the elements of a tensor, which are flat or nested by row.
 func (b *frameBuilder) addJSONData(datatype string, data gjson.Result) {
 	start := len(b.placed)
-	if hasAnyPrefix(firstElement(data.Raw), "[") {
-		for _, row := range elements(data) {
+	if strings.HasPrefix(firstElement(data.Raw), "[") {
+		for _, row := range rawjson.Elements(data) {
 			b.addScalars(row)
 		}
 	} else {
@@ -105,7 +110,9 @@ func (b *frameBuilder) addJSONData(datatype string, data gjson.Result) {
 	}
 }
 
-// cellFormats is numberFormats without an allocation per element.
+var littleEndian = binary.LittleEndian
+
+// cellFormats has the decoder of each datatype except BYTES.
 var cellFormats = map[string]func([]byte) Cell{
 	"BOOL":   func(b []byte) Cell { return boolCell(b[0] != 0) },
 	"INT8":   func(b []byte) Cell { return intCell(int64(int8(b[0]))) },
@@ -128,7 +135,7 @@ func (b *frameBuilder) addBinaryData(datatype string, data []byte) {
 		return
 	}
 	decode, isKnown := cellFormats[datatype]
-	width := numberFormats[datatype].width
+	width := tensor.Width(datatype)
 	if !isKnown || len(data)%width != 0 {
 		b.fail(ProblemMalformed)
 		return
@@ -152,32 +159,32 @@ func (b *frameBuilder) addByteStrings(data []byte) {
 }
 
 func (b *frameBuilder) addBytes(element []byte) {
-	if !isText(element) {
+	if !rawjson.IsText(element) {
 		b.fail(ProblemBinary)
 		return
 	}
-	b.addElement(b.textCell(view(element)))
+	b.addElement(b.textCell(rawjson.View(element)))
 }
 
 // readProtobuf reads a ModelInferRequest or a ModelInferResponse, with or without its gRPC prefix.
 func (b *frameBuilder) readProtobuf(message []byte) {
-	message = trimGRPCPrefix(message)
+	message = tensor.TrimGRPCPrefix(message)
 	if !isWholeProtobuf(message) {
 		b.fail(ProblemMalformed)
 		return
 	}
-	rawField := protowire.Number(fieldRawOutputs)
+	rawField := protowire.Number(tensor.FieldRawOutputs)
 	if b.isRequest {
-		rawField = fieldRawInputs
+		rawField = tensor.FieldRawInputs
 	}
 	b.rawContents = b.rawContents[:0]
-	for number, value := range protobufFields(message) {
+	for number, value := range tensor.ProtobufFields(message) {
 		if number == rawField && len(b.rawContents) <= MaxColumns {
 			b.rawContents = append(b.rawContents, value)
 		}
 	}
-	for number, value := range protobufFields(message) {
-		if number == fieldTensors && !b.hasFailed() {
+	for number, value := range tensor.ProtobufFields(message) {
+		if number == tensor.FieldTensors && !b.hasFailed() {
 			b.readProtobufTensor(value)
 		}
 	}
@@ -204,18 +211,18 @@ func (b *frameBuilder) readProtobufTensor(message []byte) {
 	var name, datatype string
 	start := len(b.placed)
 	b.shape = b.shape[:0]
-	for number, value := range protobufFields(message) {
+	for number, value := range tensor.ProtobufFields(message) {
 		switch number {
-		case fieldTensorName:
-			name = view(value)
-		case fieldTensorDatatype:
-			datatype = view(value)
-		case fieldTensorShape:
-			for size := range varints(value) {
+		case tensor.FieldTensorName:
+			name = rawjson.View(value)
+		case tensor.FieldTensorDatatype:
+			datatype = rawjson.View(value)
+		case tensor.FieldTensorShape:
+			for size := range tensor.Varints(value) {
 				b.addDimension(int64(size))
 			}
-		case fieldTensorContents:
-			for contentsNumber, contents := range protobufFields(value) {
+		case tensor.FieldTensorContents:
+			for contentsNumber, contents := range tensor.ProtobufFields(value) {
 				b.addContents(contentsNumber, contents)
 			}
 		}
@@ -230,20 +237,20 @@ func (b *frameBuilder) readProtobufTensor(message []byte) {
 // addContents adds the elements in a field of InferTensorContents.
 func (b *frameBuilder) addContents(number protowire.Number, data []byte) {
 	switch number {
-	case fieldFP32:
+	case tensor.FieldFP32:
 		b.addBinaryData("FP32", data)
-	case fieldFP64:
+	case tensor.FieldFP64:
 		b.addBinaryData("FP64", data)
-	case fieldBytes:
+	case tensor.FieldBytes:
 		b.addBytes(data)
 	default:
-		for value := range varints(data) {
+		for value := range tensor.Varints(data) {
 			switch {
 			case b.hasFailed():
 				return
-			case number == fieldBools:
+			case number == tensor.FieldBools:
 				b.addElement(boolCell(value != 0))
-			case number == fieldInts, number == fieldLongs:
+			case number == tensor.FieldInts, number == tensor.FieldLongs:
 				b.addElement(intCell(int64(value)))
 			default:
 				b.addElement(uintCell(value))

@@ -3,7 +3,9 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+// Package rows reads the exchanges of predictive models as tables: one row per instance, with its features and outputs.
+// It reads KServe V1, the Open Inference Protocol, MLflow and CSV. Bodies are untrusted, and the package does no I/O.
+package rows
 
 import "strconv"
 

@@ -3,13 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload_test
+package rows_test
 
 import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,13 +20,16 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
+
+func textBody(text string) payload.Body { return payload.Body{Data: []byte(text)} }
 
 // parseRowSource reads the directive "rows", with the arguments path, names and failed. A line "=>"
 // separates the request from the response. A body is binary if it begins with "base64 ", and CSV with "csv ".
-func parseRowSource(t testing.TB, d *datadriven.TestData) payload.RowSource {
+func parseRowSource(t testing.TB, d *datadriven.TestData) rows.RowSource {
 	request, response, _ := strings.Cut(d.Input, "\n=>\n")
-	source := payload.RowSource{Request: parseRowBody(t, request), Response: parseRowBody(t, response)}
+	source := rows.RowSource{Request: parseRowBody(t, request), Response: parseRowBody(t, response)}
 	path := "/v1/models/m:predict"
 	for _, arg := range d.CmdArgs {
 		switch arg.Key {
@@ -58,37 +62,37 @@ func parseRowBody(t testing.TB, text string) payload.Body {
 	return payload.Body{Data: data}
 }
 
-func formatRows(rows *payload.Rows) string {
-	if rows.Count == 0 {
-		return fmt.Sprintf("no rows: %s\n", rows.Features.Problem)
+func formatRows(batch *rows.Rows) string {
+	if batch.Count == 0 {
+		return fmt.Sprintf("no rows: %s\n", batch.Features.Problem)
 	}
 	var text strings.Builder
 	addLine := func(features, outputs []string) {
 		line := strings.Join(features, " ") + " => " + strings.Join(outputs, " ")
 		text.WriteString(strings.TrimSuffix(line, " => ") + "\n")
 	}
-	addLine(rows.Features.Names, rows.Outputs.Names)
-	for i := range rows.Count {
-		addLine(formatCells(rows.Features.Row(i)), formatCells(rows.Outputs.Row(i)))
+	addLine(batch.Features.Names, batch.Outputs.Names)
+	for i := range batch.Count {
+		addLine(formatCells(batch.Features.Row(i)), formatCells(batch.Outputs.Row(i)))
 	}
-	if rows.Outputs.Problem != payload.ProblemNone {
-		fmt.Fprintf(&text, "no outputs: %s\n", rows.Outputs.Problem)
+	if batch.Outputs.Problem != rows.ProblemNone {
+		fmt.Fprintf(&text, "no outputs: %s\n", batch.Outputs.Problem)
 	}
-	if rows.NamesProblem != payload.ProblemNone {
-		fmt.Fprintf(&text, "no names: %s\n", rows.NamesProblem)
+	if batch.NamesProblem != rows.ProblemNone {
+		fmt.Fprintf(&text, "no names: %s\n", batch.NamesProblem)
 	}
 	return text.String()
 }
 
-func formatCells(cells []payload.Cell) []string {
+func formatCells(cells []rows.Cell) []string {
 	texts := make([]string, len(cells))
 	for i, cell := range cells {
 		switch cell.Kind {
-		case payload.CellMissing:
+		case rows.CellMissing:
 			texts[i] = "-"
-		case payload.CellNumber:
+		case rows.CellNumber:
 			texts[i] = cell.String()
-		case payload.CellCategory:
+		case rows.CellCategory:
 			texts[i] = strconv.Quote(cell.String())
 		}
 	}
@@ -97,29 +101,29 @@ func formatCells(cells []payload.Cell) []string {
 
 // TestRows uses one reader for all cases, so it also shows that nothing of one exchange reaches the next.
 func TestRows(t *testing.T) {
-	var reader payload.RowReader
-	datadriven.Walk(t, "testdata/rows", func(t *testing.T, file string) {
+	var reader rows.RowReader
+	datadriven.Walk(t, "testdata", func(t *testing.T, file string) {
 		datadriven.RunTest(t, file, func(t *testing.T, d *datadriven.TestData) string {
-			rows := reader.Read(parseRowSource(t, d))
-			checkRows(t, rows)
-			return formatRows(rows)
+			batch := reader.Read(parseRowSource(t, d))
+			checkRows(t, batch)
+			return formatRows(batch)
 		})
 	})
 }
 
 // checkRows checks what the documentation of Rows promises.
-func checkRows(t *testing.T, rows *payload.Rows) {
+func checkRows(t *testing.T, batch *rows.Rows) {
 	t.Helper()
-	if (rows.Count == 0) != (rows.Features.Problem != payload.ProblemNone) {
-		t.Fatalf("%d rows with the problem %q", rows.Count, rows.Features.Problem)
+	if (batch.Count == 0) != (batch.Features.Problem != rows.ProblemNone) {
+		t.Fatalf("%d rows with the problem %q", batch.Count, batch.Features.Problem)
 	}
 	seen := make(map[string]bool)
-	for _, frame := range []payload.Frame{rows.Features, rows.Outputs} {
-		hasProblem := frame.Problem != payload.ProblemNone
-		isBounded := len(frame.Names) <= payload.MaxColumns && len(frame.Cells) <= payload.MaxCells
-		if hasProblem != (len(frame.Names) == 0) || len(frame.Cells) != rows.Count*len(frame.Names) || !isBounded {
+	for _, frame := range []rows.Frame{batch.Features, batch.Outputs} {
+		hasProblem := frame.Problem != rows.ProblemNone
+		isBounded := len(frame.Names) <= rows.MaxColumns && len(frame.Cells) <= rows.MaxCells
+		if hasProblem != (len(frame.Names) == 0) || len(frame.Cells) != batch.Count*len(frame.Names) || !isBounded {
 			t.Fatalf("%d rows, %d names, %d cells, problem %q",
-				rows.Count, len(frame.Names), len(frame.Cells), frame.Problem)
+				batch.Count, len(frame.Names), len(frame.Cells), frame.Problem)
 		}
 		for _, name := range frame.Names {
 			if name == "" || seen[name] || !utf8.ValidString(name) {
@@ -137,7 +141,11 @@ func checkRows(t *testing.T, rows *payload.Rows) {
 
 func FuzzRows(f *testing.F) {
 	paths := []string{"", "/invocations", "/inference.GRPCInferenceService/ModelInfer"}
-	for _, file := range glob(f, "rows/*") {
+	files, err := filepath.Glob("testdata/*")
+	if err != nil {
+		f.Fatal(err)
+	}
+	for _, file := range files {
 		datadriven.RunTestAny(f, file, func(_ testing.TB, d *datadriven.TestData) string {
 			source := parseRowSource(f, d)
 			var path uint8
@@ -151,19 +159,19 @@ func FuzzRows(f *testing.F) {
 	}
 	contentTypes := map[bool]string{true: "text/csv"}
 	f.Fuzz(func(t *testing.T, request, response []byte, names string, path uint8, isCSV, isCSVResponse bool) {
-		source := payload.RowSource{
+		source := rows.RowSource{
 			Decoder:      payload.ForPath(paths[int(path)%len(paths)]),
 			Request:      payload.Body{ContentType: contentTypes[isCSV], Data: bytes.Clone(request)},
 			Response:     payload.Body{ContentType: contentTypes[isCSVResponse], Data: bytes.Clone(response)},
 			FeatureNames: names,
 		}
-		var reader payload.RowReader
+		var reader rows.RowReader
 		first := formatRows(reader.Read(source))
-		rows := reader.Read(source)
-		checkRows(t, rows)
+		batch := reader.Read(source)
+		checkRows(t, batch)
 		clear(source.Request.Data)
 		clear(source.Response.Data)
-		if second := formatRows(rows); second != first {
+		if second := formatRows(batch); second != first {
 			t.Fatalf("the rows alias a body, or depend on the previous exchange:\n%s\n%s", first, second)
 		}
 	})
@@ -174,26 +182,26 @@ func repeatJSON(element string, count int) string {
 }
 
 func TestRowBounds(t *testing.T) {
-	wideRow := repeatJSON("1", payload.MaxColumns)
+	wideRow := repeatJSON("1", rows.MaxColumns)
 	tests := map[string]struct {
 		instances string
 		wantCells int
 	}{
 		"beyond the elements of a Tensor": {repeatJSON("[1,2]", 3000), 6000},
-		"all columns":                     {repeatJSON(wideRow, 1), payload.MaxColumns},
-		"too many columns":                {repeatJSON(repeatJSON("1", payload.MaxColumns+1), 1), 0},
+		"all columns":                     {repeatJSON(wideRow, 1), rows.MaxColumns},
+		"too many columns":                {repeatJSON(repeatJSON("1", rows.MaxColumns+1), 1), 0},
 		"too many fields":                 {`[{"a":1,"b":` + wideRow + `}]`, 0},
-		"too many cells":                  {repeatJSON("1", payload.MaxCells+1), 0},
+		"too many cells":                  {repeatJSON("1", rows.MaxCells+1), 0},
 		"too many absent cells":           {`[{"a":` + wideRow + `}` + strings.Repeat(",{}", 256) + `]`, 0},
 		"long prefix":                     {`{"a":[1],"` + strings.Repeat("b", 1025) + `":{}}`, 0},
 		"long name":                       {`[{"` + strings.Repeat("a", 1025) + `":1}]`, 0},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			var reader payload.RowReader
+			var reader rows.RowReader
 			request := textBody(`{"instances":` + test.instances + `}`)
-			features := reader.Read(payload.RowSource{Decoder: payload.ForPath(""), Request: request}).Features
-			isTooLarge := features.Problem == payload.ProblemTooLarge
+			features := reader.Read(rows.RowSource{Decoder: payload.ForPath(""), Request: request}).Features
+			isTooLarge := features.Problem == rows.ProblemTooLarge
 			if len(features.Cells) != test.wantCells || isTooLarge != (test.wantCells == 0) {
 				t.Errorf("got %d cells and %q, want %d cells", len(features.Cells), features.Problem, test.wantCells)
 			}
@@ -202,7 +210,7 @@ func TestRowBounds(t *testing.T) {
 }
 
 // batchSources returns exchanges with count rows of 30 features.
-func batchSources(count int) map[string]payload.RowSource {
+func batchSources(count int) map[string]rows.RowSource {
 	var values, fields []string
 	for i := range 30 {
 		values = append(values, fmt.Sprintf("%.6f", math.Sqrt(float64(i+2))))
@@ -218,10 +226,10 @@ func batchSources(count int) map[string]payload.RowSource {
 			tensor, 4*30*count, strings.Repeat("33\xa3@", 30*count))),
 		"csv": {ContentType: "text/csv", Data: []byte(strings.Repeat(row+"\n", count))},
 	}
-	sources := make(map[string]payload.RowSource)
+	sources := make(map[string]rows.RowSource)
 	for name, request := range requests {
 		response := textBody(`{"predictions":` + repeatJSON(`"yes"`, count) + `}`)
-		sources[name] = payload.RowSource{Decoder: payload.ForPath(""), Request: request, Response: response}
+		sources[name] = rows.RowSource{Decoder: payload.ForPath(""), Request: request, Response: response}
 	}
 	return sources
 }
@@ -229,9 +237,9 @@ func batchSources(count int) map[string]payload.RowSource {
 func TestRowsDoNotAllocatePerCell(t *testing.T) {
 	const count = 20
 	for name, source := range batchSources(count) {
-		var reader payload.RowReader
-		if rows := reader.Read(source); len(rows.Features.Cells) != 30*count || len(rows.Outputs.Cells) != count {
-			t.Fatalf("%s: got %s", name, formatRows(rows))
+		var reader rows.RowReader
+		if batch := reader.Read(source); len(batch.Features.Cells) != 30*count || len(batch.Outputs.Cells) != count {
+			t.Fatalf("%s: got %s", name, formatRows(batch))
 		}
 		if allocations := testing.AllocsPerRun(5, func() { reader.Read(source) }); allocations > 3*count {
 			t.Errorf("%s: %v allocations for %d rows", name, allocations, count)
@@ -244,7 +252,7 @@ func BenchmarkRows(b *testing.B) {
 		for name, source := range batchSources(count) {
 			b.Run(fmt.Sprintf("%s/%d", name, count), func(b *testing.B) {
 				b.ReportAllocs()
-				var reader payload.RowReader
+				var reader rows.RowReader
 				for b.Loop() {
 					reader.Read(source)
 				}

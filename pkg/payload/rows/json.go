@@ -3,19 +3,23 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package rows
 
 import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
 // maxRecordDepth limits the objects within a record.
 const maxRecordDepth = 8
 
 // readJSON reads KServe V1, MLflow, and the Open Inference Protocol with or without binary tensors.
-func (b *frameBuilder) readJSON(body Body) {
+func (b *frameBuilder) readJSON(body payload.Body) {
 	document, binary, ok := b.parseJSON(body)
 	if !ok {
 		b.fail(ProblemMalformed)
@@ -27,7 +31,7 @@ func (b *frameBuilder) readJSON(body Body) {
 	}
 
 	problem := ProblemFormat
-	for name, value := range fields(document) {
+	for name, value := range rawjson.Fields(document) {
 		isTensors := b.isRequest && name == "inputs" || !b.isRequest && name == "outputs"
 		switch {
 		case isTensors && isOpenInference(value):
@@ -61,24 +65,24 @@ func (b *frameBuilder) readJSON(body Body) {
 
 // parseJSON returns a valid document, and the binary data after it. gjson skips what it does not understand, which
 // would move values into other columns.
-func (b *frameBuilder) parseJSON(body Body) (document gjson.Result, binary []byte, ok bool) {
-	if text := strings.TrimLeft(view(body.Data), leadingSpace); isValidJSON(text) {
+func (b *frameBuilder) parseJSON(body payload.Body) (document gjson.Result, binary []byte, ok bool) {
+	if text := strings.TrimLeft(rawjson.View(body.Data), rawjson.LeadingSpace); rawjson.IsValid(text) {
 		return gjson.Parse(text), nil, true
 	}
-	header, binary := splitBinaryTensors(body)
-	b.json = appendWithNulls(b.json[:0], strings.TrimLeft(view(header), leadingSpace))
-	if !isValidJSON(view(b.json)) {
+	header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
+	b.json = appendWithNulls(b.json[:0], strings.TrimLeft(rawjson.View(header), rawjson.LeadingSpace))
+	if !rawjson.IsValid(rawjson.View(b.json)) {
 		return gjson.Result{}, nil, false
 	}
-	return gjson.Parse(view(b.json)), binary, true
+	return gjson.Parse(rawjson.View(b.json)), binary, true
 }
 
 // appendWithNulls appends JSON with null in place of the NaN and the infinities that Python writes.
 func appendWithNulls(target []byte, text string) []byte {
-	var scanner stringScanner
+	var scanner rawjson.StringScanner
 	copied := 0
 	for i := 0; i < len(text); i++ {
-		if c := text[i]; scanner.step(c) || c != 'N' && c != 'I' && c != '-' {
+		if c := text[i]; scanner.Step(c) || c != 'N' && c != 'I' && c != '-' {
 			continue
 		}
 		for _, word := range [...]string{"NaN", "Infinity", "-Infinity"} {
@@ -99,7 +103,7 @@ func firstElement(array string) string {
 	if !isArray {
 		return ""
 	}
-	return strings.TrimLeft(rest, leadingSpace)
+	return strings.TrimLeft(rest, rawjson.LeadingSpace)
 }
 
 func isOpenInference(tensors gjson.Result) bool {
@@ -118,7 +122,7 @@ func (b *frameBuilder) readBatch(batch gjson.Result) {
 		b.readColumns("", batch, maxRecordDepth)
 		b.endTensors()
 	case b.isRequest && strings.HasPrefix(firstElement(first), "{"):
-		for _, records := range elements(batch) {
+		for _, records := range rawjson.Elements(batch) {
 			b.readRecords(records)
 		}
 	case !strings.HasPrefix(first, "{"):
@@ -132,7 +136,7 @@ func (b *frameBuilder) readBatch(batch gjson.Result) {
 }
 
 func (b *frameBuilder) readColumns(prefix string, columns gjson.Result, depth int) {
-	for name, value := range fields(columns) {
+	for name, value := range rawjson.Fields(columns) {
 		switch {
 		case b.hasFailed():
 			return
@@ -140,7 +144,7 @@ func (b *frameBuilder) readColumns(prefix string, columns gjson.Result, depth in
 			b.fail(ProblemBinary)
 		case !value.IsObject():
 			b.readList(prefix+name, value)
-		case depth == 0, len(prefix)+len(name) > maxLabelBytes:
+		case depth == 0, len(prefix)+len(name) > maxNameBytes:
 			b.fail(ProblemTooLarge)
 		default:
 			b.readColumns(prefix+name+".", value, depth-1)
@@ -157,7 +161,7 @@ func (b *frameBuilder) readList(name string, list gjson.Result) {
 		return
 	}
 	width := 0
-	for i, row := range elements(list) {
+	for i, row := range rawjson.Elements(list) {
 		rowStart := len(b.placed)
 		b.addScalars(row)
 		if i == 0 {
@@ -207,7 +211,7 @@ func (b *frameBuilder) readRecords(records gjson.Result) {
 	if !records.IsArray() {
 		b.fail(ProblemMalformed)
 	}
-	for _, record := range elements(records) {
+	for _, record := range rawjson.Elements(records) {
 		if !record.IsObject() {
 			b.fail(ProblemRagged)
 		}
@@ -225,7 +229,7 @@ func (b *frameBuilder) readRecords(records gjson.Result) {
 
 func (b *frameBuilder) readRecord(prefix string, record gjson.Result, depth int) {
 	row := b.rows - 1
-	for name, value := range fields(record) {
+	for name, value := range rawjson.Fields(record) {
 		switch {
 		case b.hasFailed():
 			return
@@ -235,7 +239,7 @@ func (b *frameBuilder) readRecord(prefix string, record gjson.Result, depth int)
 			b.place(row, b.findColumn(prefix+name, wholeField), b.jsonCell(&value))
 		case value.IsArray():
 			b.readVector(row, prefix+name, value)
-		case depth == 0, len(prefix)+len(name) > maxLabelBytes:
+		case depth == 0, len(prefix)+len(name) > maxNameBytes:
 			b.fail(ProblemTooLarge)
 		default:
 			b.readRecord(prefix+name+".", value, depth-1)
@@ -246,7 +250,7 @@ func (b *frameBuilder) readRecord(prefix string, record gjson.Result, depth int)
 // readVector reads a list within a record. A list of one value is that value, as in a tensor of the shape [n,1].
 func (b *frameBuilder) readVector(row int, name string, vector gjson.Result) {
 	isSingle := countValues(vector) == 1
-	for index, element := range elements(vector) {
+	for index, element := range rawjson.Elements(vector) {
 		if isSingle {
 			index = wholeField
 		}
@@ -269,10 +273,10 @@ func countValues(container gjson.Result) int {
 // hasOnlySeries reports whether each object of a list has fields of one length, which are lists or, as pandas writes
 // them, objects with row numbers as keys.
 func hasOnlySeries(frames gjson.Result) bool {
-	for _, frame := range elements(frames) {
+	for _, frame := range rawjson.Elements(frames) {
 		length := 0
-		for _, series := range fields(frame) {
-			isNumbered := series.IsObject() && isRowNumber(firstKey([]byte(series.Raw[:min(len(series.Raw), 64)])))
+		for _, series := range rawjson.Fields(frame) {
+			isNumbered := series.IsObject() && isRowNumber(rawjson.FirstKey([]byte(series.Raw[:min(len(series.Raw), 64)])))
 			if !series.IsArray() && !isNumbered {
 				return false
 			}
@@ -297,13 +301,13 @@ func isRowNumber(key string) bool {
 // features, whereas for TensorFlow Serving each object is one row with lists in it.
 func (b *frameBuilder) readFrames(frames gjson.Result) {
 	count := 0
-	for _, frame := range elements(frames) {
+	for _, frame := range rawjson.Elements(frames) {
 		count++
 		firstRow := b.rows
 		b.nextColumn = 0
 		// pandas aligns columns by these keys, so positions are right only if all columns agree in them.
 		var rowKeys []string
-		for name, series := range fields(frame) {
+		for name, series := range rawjson.Fields(frame) {
 			row, position := firstRow, b.findColumn(name, wholeField)
 			series.ForEach(func(key, element gjson.Result) bool {
 				switch index := row - firstRow; {
@@ -340,7 +344,7 @@ func (b *frameBuilder) readSplit(split gjson.Result) {
 	}
 	width := len(b.columns)
 	b.columns = b.columns[:0]
-	for _, name := range elements(names) {
+	for _, name := range rawjson.Elements(names) {
 		b.addColumns(name.String(), 1)
 	}
 	if len(b.columns) != width {

@@ -3,11 +3,14 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package rows
 
 import (
 	"cmp"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // RowReader turns exchanges into Rows. It reuses its memory, so use one for many exchanges, in one goroutine. It holds
@@ -23,8 +26,8 @@ type RowReader struct {
 
 // RowSource is the exchange that a RowReader reads.
 type RowSource struct {
-	Decoder           Decoder
-	Request, Response Body
+	Decoder           payload.Decoder
+	Request, Response payload.Body
 	// HasFailed reports that the response is an error, and not a prediction.
 	HasFailed bool
 	// FeatureNames is a comma-separated list of names. They apply to a request that is one tensor or matrix without
@@ -125,20 +128,20 @@ func chooseReading(features, outputs *frameBuilder, nameCount int) reading {
 
 // read replaces the contents of the builder with a body. The body's shape decides its format, because custom servers
 // accept the usual formats at any path.
-func (b *frameBuilder) read(d Decoder, body Body, how reading) {
+func (b *frameBuilder) read(d payload.Decoder, body payload.Body, how reading) {
 	b.reset(how)
 	switch {
-	case d.Family() == FamilyLLM, d.Family() == FamilyAgent:
+	case d.Family() == payload.FamilyLLM, d.Family() == payload.FamilyAgent:
 		b.fail(ProblemLLM)
 	case len(body.Data) == 0:
 		b.fail(ProblemNoBody)
-	case strings.HasSuffix(d.path, grpcInferMethod):
+	case d.IsGRPCInfer():
 		b.readProtobuf(body.Data)
-	case isCSV(body):
+	case body.IsCSV():
 		b.readCSV(body.Data)
-	case startsWithJSON(view(body.Data)):
+	case rawjson.StartsWithContainer(rawjson.View(body.Data)):
 		b.readJSON(body)
-	case isForm(body.Data), !isText(body.Data):
+	case body.IsForm(), !rawjson.IsText(body.Data):
 		b.fail(ProblemBinary)
 	default:
 		b.fail(ProblemFormat)

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package rows
 
 import (
 	"slices"
@@ -114,11 +114,11 @@ func parseNames(list string, count int) ([]string, Problem) {
 	if countNames(list) != count {
 		return nil, ProblemNameCount
 	}
-	names := strings.Split(validUTF8(list), ",")
+	names := strings.Split(strings.ToValidUTF8(list, "\uFFFD"), ",")
 	seen := make(map[string]bool, count)
 	for i, name := range names {
 		name = strings.TrimSpace(name)
-		if name == "" || len(name) > maxLabelBytes || seen[name] {
+		if name == "" || len(name) > maxNameBytes || seen[name] {
 			return nil, ProblemNameInvalid
 		}
 		names[i], seen[name] = name, true

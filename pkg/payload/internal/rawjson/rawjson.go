@@ -1,0 +1,157 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package rawjson reads JSON in place, without unmarshalling it. The input is untrusted and may be truncated.
+package rawjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"iter"
+	"strings"
+	"unicode/utf8"
+	"unsafe"
+
+	"github.com/tidwall/gjson"
+)
+
+const (
+	// ByteOrderMark is what some Windows clients write at the start of a UTF-8 body.
+	ByteOrderMark = "\uFEFF"
+	// LeadingSpace is the set of characters that may precede a JSON value.
+	LeadingSpace = " \t\r\n" + ByteOrderMark
+)
+
+// View returns data as a string without copying it. No substring may outlive the call that received data.
+func View(data []byte) string {
+	return unsafe.String(unsafe.SliceData(data), len(data))
+}
+
+// Fields yields the fields of an object, and nothing for another value.
+func Fields(value gjson.Result) iter.Seq2[string, gjson.Result] {
+	return func(yield func(string, gjson.Result) bool) {
+		if value.IsObject() {
+			value.ForEach(func(key, field gjson.Result) bool { return yield(key.Str, field) })
+		}
+	}
+}
+
+// Elements yields the elements of an array, and nothing for another value.
+func Elements(value gjson.Result) iter.Seq2[int, gjson.Result] {
+	return func(yield func(int, gjson.Result) bool) {
+		if value.IsArray() {
+			value.ForEach(func(key, element gjson.Result) bool { return yield(int(key.Num), element) })
+		}
+	}
+}
+
+// FirstKey returns the name of the first field of an object, without reading its value.
+func FirstKey(data []byte) string {
+	rest, isObject := strings.CutPrefix(strings.TrimLeft(View(data), LeadingSpace), "{")
+	rest, hasKey := strings.CutPrefix(strings.TrimLeft(rest, LeadingSpace), `"`)
+	if !isObject || !hasKey {
+		return ""
+	}
+	key, _, _ := strings.Cut(rest, `"`)
+	return key
+}
+
+// IsValid reports whether text is one JSON value. It uses gjson's faster check only where its recursion is bounded.
+func IsValid(text string) bool {
+	const maxRecursion = 1000
+	if len(text) <= maxRecursion || strings.Count(text, "{")+strings.Count(text, "[") <= maxRecursion {
+		return gjson.Valid(text)
+	}
+	return json.Valid(unsafe.Slice(unsafe.StringData(text), len(text)))
+}
+
+// StartsWithContainer reports whether text begins like an object or an array.
+func StartsWithContainer(text string) bool {
+	text = strings.TrimLeft(text, LeadingSpace)
+	return strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[")
+}
+
+// IsText reports whether data is UTF-8 without NUL bytes. The last character may be truncated.
+func IsText(data []byte) bool {
+	for i := len(data) - 1; i >= max(0, len(data)-utf8.UTFMax+1); i-- {
+		if utf8.RuneStart(data[i]) && !utf8.FullRune(data[i:]) {
+			data = data[:i]
+			break
+		}
+	}
+	return utf8.Valid(data) && bytes.IndexByte(data, 0) < 0
+}
+
+// StringScanner tracks whether the bytes of JSON are inside a string.
+type StringScanner struct {
+	// InString reports whether a string is open.
+	InString  bool
+	isEscaped bool
+}
+
+// Step consumes a byte, and reports whether it belongs to a string, which includes the quotes.
+func (s *StringScanner) Step(c byte) bool {
+	switch {
+	case !s.InString:
+		s.InString = c == '"'
+		return s.InString
+	case s.isEscaped:
+		s.isEscaped = false
+	case c == '\\':
+		s.isEscaped = true
+	case c == '"':
+		s.InString = false
+	}
+	return true
+}
+
+// ValueScanner finds the end of an object or array that may arrive in chunks.
+type ValueScanner struct {
+	StringScanner
+	// Depth is the number of open objects and arrays.
+	Depth int
+}
+
+// Scan returns how many bytes belong to the value, and whether it has ended. A line break inside a string also ends
+// it, so that a corrupt line does not swallow the following ones.
+func (s *ValueScanner) Scan(text string) (n int, hasEnded bool) {
+	for i := 0; i < len(text); i++ {
+		if s.InString && !s.isEscaped {
+			i += plainStringBytes(text[i:])
+		}
+		c := text[i]
+		if s.Step(c) {
+			if c == '\n' {
+				*s = ValueScanner{}
+				return i + 1, true
+			}
+			continue
+		}
+		switch c {
+		case '{', '[':
+			s.Depth++
+		case '}', ']':
+			s.Depth--
+			if s.Depth == 0 {
+				return i + 1, true
+			}
+		}
+	}
+	return len(text), false
+}
+
+// plainStringBytes returns how much of the rest of a string can be skipped: up to its next quote or line break, or the
+// backslash that escapes it. It never skips the last byte of text.
+func plainStringBytes(text string) int {
+	end := strings.IndexByte(text, '"')
+	if end < 0 {
+		end = len(text) - 1
+	}
+	if lineBreak := strings.IndexByte(text[:end], '\n'); lineBreak >= 0 {
+		end = lineBreak
+	}
+	backslashes := end - len(strings.TrimRight(text[:end], `\`))
+	return end - backslashes%2
+}
