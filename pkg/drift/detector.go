@@ -192,7 +192,7 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 	result := new(Matches)
 	s := d.newSampler(query.Service)
 	var err error
-	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *rows.Rows) {
+	result.Exchanges, result.SampledExchanges, err = s.visit(ctx, query.Period, func(x *table.Exchange, r *rows.Batch) {
 		match := query.match(r)
 		if match.MatchingRows == 0 {
 			return
@@ -212,7 +212,7 @@ func (d *Detector) Matches(ctx context.Context, query MatchQuery) (*Matches, err
 	return result, nil
 }
 
-func (q MatchQuery) match(batch *rows.Rows) Match {
+func (q MatchQuery) match(batch *rows.Batch) Match {
 	match := Match{Rows: batch.Count}
 	frame := &batch.Features
 	if q.Column.Output {

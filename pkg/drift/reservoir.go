@@ -53,7 +53,7 @@ type packedCells struct {
 	categories []string
 }
 
-func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Rows) {
+func (r *reservoir) addExchange(x *table.Exchange, batch *rows.Batch) {
 	// One column more than a Sample holds lets it report that some were omitted.
 	r.featureNames = r.shareNames(r.featureNames, batch.Features.Names, MaxColumns+1)
 	r.outputNames = r.shareNames(r.outputNames, batch.Outputs.Names, maxOutputs+1)

@@ -29,7 +29,7 @@ const (
 type sampler struct {
 	querier table.Querier
 	service Service
-	reader  rows.RowReader
+	reader  rows.Reader
 
 	problems   map[rows.Problem]int
 	unreadable unreadableFiles
@@ -41,7 +41,7 @@ func (d *Detector) newSampler(service Service) *sampler {
 	return &sampler{
 		querier:  d.Querier,
 		service:  service,
-		reader:   rows.RowReader{FeatureNames: d.FeatureNames},
+		reader:   rows.Reader{FeatureNames: d.FeatureNames},
 		problems: make(map[rows.Problem]int),
 	}
 }
@@ -71,7 +71,7 @@ func (p progress) wantedExchanges() float64 {
 //
 // The table does not know how many rows an exchange has, so the sample grows in steps. Each covers the whole period.
 func (s *sampler) visit(
-	ctx context.Context, period Period, add func(*table.Exchange, *rows.Rows),
+	ctx context.Context, period Period, add func(*table.Exchange, *rows.Batch),
 ) (total, sampled int, err error) {
 	// A step that ends a little short is not worth another pass over the files.
 	const enough = 0.8
@@ -106,7 +106,7 @@ func (s *sampler) visit(
 }
 
 func (s *sampler) readStep(
-	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *rows.Rows),
+	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *rows.Batch),
 ) error {
 	for x, err := range s.querier.Select(ctx, query) {
 		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
@@ -135,7 +135,7 @@ func (s *sampler) readStep(
 	return nil
 }
 
-func (s *sampler) countProblems(x *table.Exchange, batch *rows.Rows) {
+func (s *sampler) countProblems(x *table.Exchange, batch *rows.Batch) {
 	// Without a response event there are no outputs to read. With logger.mode request, that is so for all exchanges.
 	hasNoResponse := batch.Count > 0 && x.Failed == nil
 	if batch.Outputs.Problem != rows.ProblemNone && !hasNoResponse {

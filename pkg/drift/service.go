@@ -250,7 +250,7 @@ func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (boo
 
 // probe adds the group to the services if one of its newest exchanges is predictive, even if that has no rows.
 func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices int) error {
-	var reader rows.RowReader
+	var reader rows.Reader
 	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
 	for _, limit := range []int{1, probeExchanges} {
 		query := table.Query{Filter: group.Filter, Projection: table.WithoutTexts, Limit: limit}

@@ -40,7 +40,7 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 	defer spill.close()
 
 	r := &rowExport{
-		reader:         rows.RowReader{FeatureNames: options.FeatureNames},
+		reader:         rows.Reader{FeatureNames: options.FeatureNames},
 		spill:          spill,
 		schema:         newSchema(),
 		outputProblems: make(map[rows.Problem]int),
@@ -72,7 +72,7 @@ func (e *Exporter) WriteRows(ctx context.Context, out io.Writer, options RowOpti
 
 // rowExport has two phases: add learns the columns and spills the rows, and write converts them.
 type rowExport struct {
-	reader  rows.RowReader
+	reader  rows.Reader
 	spill   *spillFile
 	schema  *schema
 	batch   batch

@@ -12,8 +12,8 @@ const FeatureNamesAttribute = "featurenames"
 
 // Rows returns the features and outputs of the exchange, which are valid until the reader's next use. Features that the
 // request does not name get the reader's FeatureNames, or else those of the attribute featurenames.
-func (x *Exchange) Rows(reader *rows.RowReader) *rows.Rows {
-	return reader.Read(rows.RowSource{
+func (x *Exchange) Rows(reader *rows.Reader) *rows.Batch {
+	return reader.Read(rows.Source{
 		Decoder:      x.Decoder(),
 		Request:      x.RequestBody(),
 		Response:     x.ResponseBody(),

@@ -13,19 +13,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
-// RowReader turns exchanges into Rows. It reuses its memory, so use one for many exchanges, in one goroutine. It holds
+// Reader turns exchanges into batches. It reuses its memory, so use one for many exchanges, in one goroutine. It holds
 // payload, so do not keep it beyond a query. The zero value is ready to use.
-type RowReader struct {
-	// FeatureNames is a comma-separated list that takes the place of RowSource.FeatureNames, unless it is empty.
+type Reader struct {
+	// FeatureNames is a comma-separated list that takes the place of Source.FeatureNames, unless it is empty.
 	FeatureNames string
 
 	features, outputs frameBuilder
 	namer             columnNamer
-	rows              Rows
+	batch             Batch
 }
 
-// RowSource is the exchange that a RowReader reads.
-type RowSource struct {
+// Source is the exchange that a Reader reads.
+type Source struct {
 	Decoder           payload.Decoder
 	Request, Response payload.Body
 	// HasFailed reports that the response is an error, and not a prediction.
@@ -37,7 +37,7 @@ type RowSource struct {
 
 // Read returns the rows of an exchange. They and their slices are valid until the next call. Their strings do not
 // alias the bodies, and may be kept.
-func (r *RowReader) Read(source RowSource) *Rows {
+func (r *Reader) Read(source Source) *Batch {
 	givenNames := strings.TrimSpace(cmp.Or(r.FeatureNames, source.FeatureNames))
 	features, outputs := &r.features, &r.outputs
 	features.isRequest = true
@@ -71,18 +71,18 @@ func (r *RowReader) Read(source RowSource) *Rows {
 	}
 
 	names := r.namer.name(features, outputs, givenNames)
-	r.rows = Rows{
+	r.batch = Batch{
 		Count:        features.rows,
 		Features:     features.frame(names.features),
 		Outputs:      outputs.frame(names.outputs),
 		NamesProblem: names.problem,
 	}
-	return &r.rows
+	return &r.batch
 }
 
-func (r *RowReader) noRows(problem Problem) *Rows {
-	r.rows = Rows{Features: Frame{Problem: problem}, Outputs: Frame{Problem: problem}}
-	return &r.rows
+func (r *Reader) noRows(problem Problem) *Batch {
+	r.batch = Batch{Features: Frame{Problem: problem}, Outputs: Frame{Problem: problem}}
+	return &r.batch
 }
 
 // reading selects between the two ways in which some bodies can be read:

@@ -103,14 +103,14 @@ func (f *Frame) Row(i int) []Cell {
 	return f.Cells[i*len(f.Names) : (i+1)*len(f.Names)]
 }
 
-// Rows is an exchange as a table, with one row per instance.
+// Batch is an exchange as a table, with one row per instance.
 //
 // Features without names are feature_0, feature_1 and so on. An output without a name is prediction, and several are
 // prediction_0 and so on. The columns of a named tensor or list are NAME_0 and so on, and the fields of a nested object
 // NAME.FIELD. A repeated name gets the suffix _2, and an output with the name of a feature gets the prefix output_.
 //
 // Records name their fields in any order, and may leave some out, so match the columns of two exchanges by name.
-type Rows struct {
+type Batch struct {
 	// Count is the number of rows. It is 0 exactly if Features has a Problem, and Outputs then has the same.
 	Count int
 	// Outputs has Count rows too, or else a Problem.

@@ -25,11 +25,11 @@ import (
 
 func textBody(text string) payload.Body { return payload.Body{Data: []byte(text)} }
 
-// parseRowSource reads the directive "rows", with the arguments path, names and failed. A line "=>"
+// parseSource reads the directive "rows", with the arguments path, names and failed. A line "=>"
 // separates the request from the response. A body is binary if it begins with "base64 ", and CSV with "csv ".
-func parseRowSource(t testing.TB, d *datadriven.TestData) rows.RowSource {
+func parseSource(t testing.TB, d *datadriven.TestData) rows.Source {
 	request, response, _ := strings.Cut(d.Input, "\n=>\n")
-	source := rows.RowSource{Request: parseRowBody(t, request), Response: parseRowBody(t, response)}
+	source := rows.Source{Request: parseBody(t, request), Response: parseBody(t, response)}
 	path := "/v1/models/m:predict"
 	for _, arg := range d.CmdArgs {
 		switch arg.Key {
@@ -47,7 +47,7 @@ func parseRowSource(t testing.TB, d *datadriven.TestData) rows.RowSource {
 	return source
 }
 
-func parseRowBody(t testing.TB, text string) payload.Body {
+func parseBody(t testing.TB, text string) payload.Body {
 	if table, isCSV := strings.CutPrefix(text, "csv "); isCSV {
 		return payload.Body{ContentType: "text/csv", Data: []byte(table)}
 	}
@@ -62,7 +62,7 @@ func parseRowBody(t testing.TB, text string) payload.Body {
 	return payload.Body{Data: data}
 }
 
-func formatRows(batch *rows.Rows) string {
+func formatRows(batch *rows.Batch) string {
 	if batch.Count == 0 {
 		return fmt.Sprintf("no rows: %s\n", batch.Features.Problem)
 	}
@@ -101,18 +101,18 @@ func formatCells(cells []rows.Cell) []string {
 
 // TestRows uses one reader for all cases, so it also shows that nothing of one exchange reaches the next.
 func TestRows(t *testing.T) {
-	var reader rows.RowReader
+	var reader rows.Reader
 	datadriven.Walk(t, "testdata", func(t *testing.T, file string) {
 		datadriven.RunTest(t, file, func(t *testing.T, d *datadriven.TestData) string {
-			batch := reader.Read(parseRowSource(t, d))
+			batch := reader.Read(parseSource(t, d))
 			checkRows(t, batch)
 			return formatRows(batch)
 		})
 	})
 }
 
-// checkRows checks what the documentation of Rows promises.
-func checkRows(t *testing.T, batch *rows.Rows) {
+// checkRows checks what the documentation of Batch promises.
+func checkRows(t *testing.T, batch *rows.Batch) {
 	t.Helper()
 	if (batch.Count == 0) != (batch.Features.Problem != rows.ProblemNone) {
 		t.Fatalf("%d rows with the problem %q", batch.Count, batch.Features.Problem)
@@ -147,7 +147,7 @@ func FuzzRows(f *testing.F) {
 	}
 	for _, file := range files {
 		datadriven.RunTestAny(f, file, func(_ testing.TB, d *datadriven.TestData) string {
-			source := parseRowSource(f, d)
+			source := parseSource(f, d)
 			var path uint8
 			if strings.Contains(fmt.Sprint(d.CmdArgs), "GRPC") {
 				path = 2
@@ -159,13 +159,13 @@ func FuzzRows(f *testing.F) {
 	}
 	contentTypes := map[bool]string{true: "text/csv"}
 	f.Fuzz(func(t *testing.T, request, response []byte, names string, path uint8, isCSV, isCSVResponse bool) {
-		source := rows.RowSource{
+		source := rows.Source{
 			Decoder:      payload.ForPath(paths[int(path)%len(paths)]),
 			Request:      payload.Body{ContentType: contentTypes[isCSV], Data: bytes.Clone(request)},
 			Response:     payload.Body{ContentType: contentTypes[isCSVResponse], Data: bytes.Clone(response)},
 			FeatureNames: names,
 		}
-		var reader rows.RowReader
+		var reader rows.Reader
 		first := formatRows(reader.Read(source))
 		batch := reader.Read(source)
 		checkRows(t, batch)
@@ -198,9 +198,9 @@ func TestRowBounds(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			var reader rows.RowReader
+			var reader rows.Reader
 			request := textBody(`{"instances":` + test.instances + `}`)
-			features := reader.Read(rows.RowSource{Decoder: payload.ForPath(""), Request: request}).Features
+			features := reader.Read(rows.Source{Decoder: payload.ForPath(""), Request: request}).Features
 			isTooLarge := features.Problem == rows.ProblemTooLarge
 			if len(features.Cells) != test.wantCells || isTooLarge != (test.wantCells == 0) {
 				t.Errorf("got %d cells and %q, want %d cells", len(features.Cells), features.Problem, test.wantCells)
@@ -210,7 +210,7 @@ func TestRowBounds(t *testing.T) {
 }
 
 // batchSources returns exchanges with count rows of 30 features.
-func batchSources(count int) map[string]rows.RowSource {
+func batchSources(count int) map[string]rows.Source {
 	var values, fields []string
 	for i := range 30 {
 		values = append(values, fmt.Sprintf("%.6f", math.Sqrt(float64(i+2))))
@@ -226,10 +226,10 @@ func batchSources(count int) map[string]rows.RowSource {
 			tensor, 4*30*count, strings.Repeat("33\xa3@", 30*count))),
 		"csv": {ContentType: "text/csv", Data: []byte(strings.Repeat(row+"\n", count))},
 	}
-	sources := make(map[string]rows.RowSource)
+	sources := make(map[string]rows.Source)
 	for name, request := range requests {
 		response := textBody(`{"predictions":` + repeatJSON(`"yes"`, count) + `}`)
-		sources[name] = rows.RowSource{Decoder: payload.ForPath(""), Request: request, Response: response}
+		sources[name] = rows.Source{Decoder: payload.ForPath(""), Request: request, Response: response}
 	}
 	return sources
 }
@@ -237,7 +237,7 @@ func batchSources(count int) map[string]rows.RowSource {
 func TestRowsDoNotAllocatePerCell(t *testing.T) {
 	const count = 20
 	for name, source := range batchSources(count) {
-		var reader rows.RowReader
+		var reader rows.Reader
 		if batch := reader.Read(source); len(batch.Features.Cells) != 30*count || len(batch.Outputs.Cells) != count {
 			t.Fatalf("%s: got %s", name, formatRows(batch))
 		}
@@ -252,7 +252,7 @@ func BenchmarkRows(b *testing.B) {
 		for name, source := range batchSources(count) {
 			b.Run(fmt.Sprintf("%s/%d", name, count), func(b *testing.B) {
 				b.ReportAllocs()
-				var reader rows.RowReader
+				var reader rows.Reader
 				for b.Loop() {
 					reader.Read(source)
 				}

@@ -112,7 +112,7 @@ func (r *request) exchange() (*table.Exchange, error) {
 func newExchangeView(x *table.Exchange, filter urlFilter, formatName string) exchangeView {
 	request := x.Decoder().DecodeRequest(x.RequestBody())
 	formats := []exchangeFormat{jsonFormat, rawFormat}
-	batch := x.Rows(new(rows.RowReader))
+	batch := x.Rows(new(rows.Reader))
 	switch {
 	case len(request.Messages) > 0:
 		formats = []exchangeFormat{chatFormat, textFormat, jsonFormat, rawFormat}

@@ -46,7 +46,7 @@ type cellView struct {
 	IsMissing bool
 }
 
-func newRowsView(batch *rows.Rows) *rowsView {
+func newRowsView(batch *rows.Batch) *rowsView {
 	features, outputs := &batch.Features, &batch.Outputs
 	view := &rowsView{
 		Summary:        formatCount(batch.Count, "row") + " of " + formatCount(len(features.Names), "feature"),
