@@ -18,14 +18,14 @@ import (
 //
 //	json:"NAME,omitempty"   the name of the column
 //	column:"ID,CLASS"       its ID, and one of the values of Class
-//	attribute:"NAME"        optional: the event attribute that has the same value
+//	attribute:"NAME"        optional: the metadata attribute that fills the column
 type Column struct {
 	Name string
 	// ID identifies the column in the head's records, and is its Iceberg field ID. It never changes and is never reused.
 	ID    int
 	Type  Type
 	Class Class
-	// Attribute is the CloudEvents attribute by which a Trigger can apply the same filter, or empty.
+	// Attribute is the metadata attribute that fills the column, such as userid for user_id, or empty.
 	Attribute string
 
 	// fieldOffset is where the field is in an Exchange, and toPointer gives its address the field's type.

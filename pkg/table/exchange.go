@@ -17,22 +17,22 @@ type Exchange struct {
 	Time Timestamp `json:"time" column:"1,scalar"`
 	// DurationMS is the time from the start of the request to the end of the response, in milliseconds. NULL without a
 	// response event, and for KServe's logger.
-	DurationMS *int64 `json:"duration_ms,omitempty" column:"2,scalar" attribute:"durationms"`
+	DurationMS *int64 `json:"duration_ms,omitempty" column:"2,scalar"`
 	// FirstChunkMS is the time from the start of the request to the first byte of a streamed LLM response, in
 	// milliseconds. NULL for all other responses.
 	FirstChunkMS *int64 `json:"first_chunk_ms,omitempty" column:"3,scalar"`
 	// Status is the HTTP status code of the response. NULL if the model server did not respond, without a response
 	// event, and for KServe's logger.
-	Status int64 `json:"status,omitempty" column:"4,label" attribute:"statuscode"`
+	Status int64 `json:"status,omitempty" column:"4,label"`
 	// GRPCStatus is the gRPC status code, where 0 means OK. NULL if the response has none, as for plain HTTP.
 	GRPCStatus *int64 `json:"grpc_status,omitempty" column:"5,label"`
 	// Failed is true if the client got no usable response: an error status, a broken connection, or an error inside a
 	// stream with status 200. NULL without a response or failure event.
-	Failed *bool `json:"failed,omitempty" column:"6,scalar" attribute:"type"`
+	Failed *bool `json:"failed,omitempty" column:"6,scalar"`
 	// Method is the HTTP method of the request. NULL without a request event, and for KServe's logger.
-	Method string `json:"method,omitempty" column:"7,label" attribute:"httpmethod"`
+	Method string `json:"method,omitempty" column:"7,label"`
 	// Path is the URL path of the request, without the query. NULL for KServe's logger.
-	Path string `json:"path,omitempty" column:"8,label" attribute:"subject"`
+	Path string `json:"path,omitempty" column:"8,label"`
 	// Query is the part of the request's query string that the agent logs: a fixed list of parameters that cannot be
 	// secrets, such as api-version. NULL if the request has none of them, or if they were redacted.
 	Query string `json:"query,omitempty" column:"9,label"`
@@ -40,17 +40,17 @@ type Exchange struct {
 	QueryPartial bool `json:"query_partial,omitempty" column:"10,scalar"`
 
 	// Namespace is the Kubernetes namespace of the model. NULL if the events do not name one.
-	Namespace string `json:"namespace,omitempty" column:"11,label" attribute:"namespace"`
+	Namespace string `json:"namespace,omitempty" column:"11,label"`
 	// Service is the name of the InferenceService, or the source of the events if they name no InferenceService. NULL
 	// only if neither is a usable name.
-	Service string `json:"service,omitempty" column:"12,label" attribute:"inferenceservicename"`
+	Service string `json:"service,omitempty" column:"12,label"`
 	// Source is the CloudEvents source: the name of the Knative Service, or a URL for KServe's logger. Never NULL.
-	Source string `json:"source,omitempty" column:"13,label" attribute:"source"`
+	Source string `json:"source,omitempty" column:"13,label"`
 	// Component is the component of the InferenceService: predictor, transformer or explainer. NULL if the events do
 	// not name one.
-	Component string `json:"component,omitempty" column:"14,label" attribute:"component"`
+	Component string `json:"component,omitempty" column:"14,label"`
 	// Revision is the Knative Revision that served the request. NULL outside Knative Serving, and for KServe's logger.
-	Revision string `json:"revision,omitempty" column:"15,label" attribute:"revision"`
+	Revision string `json:"revision,omitempty" column:"15,label"`
 	// UserID is the end user's ID, from the metadata attribute userid, or else from the field user, safety_identifier or
 	// metadata.user_id of an LLM request. A value from the body is the client's claim. NULL if there is none.
 	UserID string `json:"user_id,omitempty" column:"16,label" attribute:"userid"`
@@ -64,9 +64,9 @@ type Exchange struct {
 
 	// Model is the LLM named in the response, or the one named in the request if the response names none. For a
 	// predictive model it is the model_name of the response, or else the name in the path. NULL if there is none.
-	Model string `json:"model,omitempty" column:"19,label" attribute:"genairesponsemodel"`
+	Model string `json:"model,omitempty" column:"19,label"`
 	// RequestModel is the LLM named in the request. NULL if the request names none.
-	RequestModel string `json:"request_model,omitempty" column:"20,label" attribute:"genairequestmodel"`
+	RequestModel string `json:"request_model,omitempty" column:"20,label"`
 	// InputTokens is the number of prompt tokens, including cached tokens. NULL if the response does not report it.
 	InputTokens *int64 `json:"input_tokens,omitempty" column:"21,scalar"`
 	// CachedTokens is the number of prompt tokens that were read from a cache. NULL if the response reports none.
@@ -80,10 +80,10 @@ type Exchange struct {
 	ReasoningTokens *int64 `json:"reasoning_tokens,omitempty" column:"25,scalar"`
 	// FinishReason is why the LLM stopped generating, such as stop or length. The reasons of several choices are
 	// separated by commas. NULL if the response has no choices.
-	FinishReason string `json:"finish_reason,omitempty" column:"26,label" attribute:"genaifinishreasons"`
+	FinishReason string `json:"finish_reason,omitempty" column:"26,label"`
 	// ErrorType is the type or code of an error in the response of an LLM or an MCP tool, which can occur with status
 	// 200. It is _OTHER for an error without a type. NULL if the response contains no error.
-	ErrorType string `json:"error_type,omitempty" column:"27,label" attribute:"genaierrortype"`
+	ErrorType string `json:"error_type,omitempty" column:"27,label"`
 
 	// Input is the readable form of the request. For an LLM it is the last message that the user wrote, without text that
 	// a known client inserted. For other models it is the first 64 KiB of the body, with binary tensors decoded. NULL if
@@ -138,10 +138,10 @@ type Exchange struct {
 	Redacted bool `json:"redacted,omitempty" column:"44,scalar"`
 
 	// RequestID is the client's X-Request-Id header. NULL if the client sent no valid one.
-	RequestID string `json:"request_id,omitempty" column:"45,scalar" attribute:"clientrequestid"`
+	RequestID string `json:"request_id,omitempty" column:"45,scalar"`
 	// CorrelationID is the ID that the request and response events share. For KServe's logger it is the event ID, which
 	// a client can choose and so may not be unique. Never NULL.
-	CorrelationID string `json:"correlation_id,omitempty" column:"46,scalar" attribute:"correlationid"`
+	CorrelationID string `json:"correlation_id,omitempty" column:"46,scalar"`
 	// ResponseID is the ID in the response body, such as its first JSON field named id. LLM servers generate this ID, and
 	// the Open Inference Protocol echoes the client's. NULL if there is none.
 	ResponseID string `json:"response_id,omitempty" column:"47,scalar"`

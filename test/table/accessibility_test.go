@@ -41,9 +41,9 @@ func TestAccessibility(t *testing.T) {
 	b.navigate(server.loginURL())
 
 	paths := []string{
-		"/", "/?team=risk", "/?team=none", "/trigger?team=risk", "/complete", "/replays", "/exchange/none",
+		"/", "/?team=risk", "/?team=none", "/complete", "/replays", "/exchange/none",
 		"/replay/" + replayName, "/compare", "/audit",
-		"/?_sort=-request_bytes&status!=200", "/?staus!=200", "/trigger?search=hi", "/?search=risk",
+		"/?_sort=-request_bytes&status!=200", "/?staus!=200", "/?search=risk",
 	}
 	rowPaths := evaluate[[]string](b, `[...document.querySelectorAll("`+rowLinkSelector+`")]
 		.map(link => link.pathname)`)

@@ -173,8 +173,8 @@ type filterForm struct {
 	Fields []fieldMenu
 	Time   timeMenu
 	Sort   sortMenu
-	// TriggerURL is empty if the filter is.
-	TriggerURL string
+	// CanClear is true if the filter has a condition.
+	CanClear bool
 }
 
 type fieldMenu struct {
@@ -204,9 +204,7 @@ var timePresets = []struct{ label, since string }{
 // newFilterForm has menus for the common fields, for those of the filter, and for the given metadata attributes.
 func newFilterForm(filter urlFilter, attributes []string) filterForm {
 	form := filterForm{Text: filter.searchBox(hasMenu), Time: newTimeMenu(filter), Sort: newSortMenu(filter)}
-	if !filter.isEmpty() {
-		form.TriggerURL = filter.url("/trigger")
-	}
+	form.CanClear = !filter.isEmpty()
 
 	others := slices.Collect(maps.Keys(filter.Where))
 	for _, attribute := range attributes {

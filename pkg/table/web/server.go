@@ -113,7 +113,6 @@ func newServer(now func() time.Time, logger *zap.Logger) *Server {
 	s.registerListRoutes()
 	s.registerValueRoutes()
 	s.registerChartRoutes()
-	s.registerTriggerRoutes()
 	s.registerExchangeRoutes()
 	s.registerBodyRoutes()
 	s.registerConversationRoutes()

@@ -119,7 +119,5 @@ func TestListIsProportionalToTheMetadata(t *testing.T) {
 	c := newClient(t, store)
 
 	storedBytes := rows * (len(longValue) + attributes*len("a100b"))
-	for _, path := range []string{"/", "/trigger"} {
-		assertProportional(t, storedBytes, func() page { return c.get(path + "?long=" + longValue) })
-	}
+	assertProportional(t, storedBytes, func() page { return c.get("/?long=" + longValue) })
 }

@@ -127,7 +127,7 @@ func TestTeamsNeedTheProxyAndAGroup(t *testing.T) {
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
 			c := newTeamClient(t, newStore(), web.TeamOptions{Proxy: tc.proxy}, tc.groups...)
-			for _, target := range []string{"/", "/trigger", "/static/app.js"} {
+			for _, target := range []string{"/", "/static/app.js"} {
 				p := c.do(http.MethodGet, target, nil)
 				p.assertStatus(tc.wantStatus)
 				if policy := p.header.Get("Content-Security-Policy"); !strings.Contains(policy, "default-src 'none'") {
