@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/egress"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -103,7 +103,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 	case isOld(status) && status.Events.Sent == 0 && status.Events.Lost[event.LostRejected] > 0:
 		result = failuref("the sink has rejected every event").withRemedy("The agent's log has the status:\n%s", readLog)
 	case status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent:
-		pending := terminal.Count(status.Events.Pending, "event")
+		pending := strutil.Count(status.Events.Pending, "event")
 		return new(warningf("the agent's buffer is nearly full, with %s pending", pending).
 			withRemedy("Make the sink faster, or give the agent more memory or a spool."))
 	default:
@@ -335,7 +335,7 @@ func describeCounts(m *Model, agents []*Agent) Result {
 		}
 	}
 
-	result := okf("%s sent", terminal.Count(sent, "event"))
+	result := okf("%s sent", strutil.Count(sent, "event"))
 	switch {
 	case fromRequests == 0:
 		result = infof("no request has been logged yet")

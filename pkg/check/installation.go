@@ -14,8 +14,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const (
@@ -197,7 +197,7 @@ func checkComponent(s *Snapshot, name string) Result {
 				deployment.Namespace, name)
 	default:
 		result = okf("%s/%s %s, %d of %s ready", deployment.Namespace, name, deployment.Labels[versionLabelKey],
-			deployment.Status.ReadyReplicas, terminal.Count(deployment.Spec.Replicas, "pod"))
+			deployment.Status.ReadyReplicas, strutil.Count(deployment.Spec.Replicas, "pod"))
 	}
 
 	if result.Status == Failure && len(s.Models) > 0 && !s.isNeeded(name) {

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // podModel is a model whose agent is a container that the control plane does not manage. Its methods that return a
@@ -95,7 +95,7 @@ func (m *podModel) countPods(count int) string {
 	if count == len(m.pods) {
 		return "every pod"
 	}
-	return fmt.Sprintf("%d of %s", count, terminal.Count(len(m.pods), "pod"))
+	return fmt.Sprintf("%d of %s", count, strutil.Count(len(m.pods), "pod"))
 }
 
 // checkStuck reports a pod that does not start. That is a warning while another pod serves with the agent.

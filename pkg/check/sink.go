@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // Service is a Kubernetes Service.
@@ -145,7 +145,7 @@ func checkService(s *Snapshot, objects *NamespaceObjects, d destination, name st
 	}
 
 	if ready := countReady(objects.EndpointSlices.Items, d.name); ready > 0 {
-		return okf("%s has %s", name, terminal.Count(ready, "ready endpoint"))
+		return okf("%s has %s", name, strutil.Count(ready, "ready endpoint"))
 	}
 	result := failuref("%s has no ready endpoint", name)
 	if len(service.Spec.Selector) == 0 {

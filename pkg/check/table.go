@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/egress"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -344,7 +344,7 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 			withRemedy("Find out what was changed with sidenote verify. The log names it too:\n%s", readLog)
 	}
 
-	result := okf("%s is ready, and has accepted %s", name, terminal.Count(metrics.total("events_accepted_total"), "event"))
+	result := okf("%s is ready, and has accepted %s", name, strutil.Count(metrics.total("events_accepted_total"), "event"))
 	refused := metrics.total("events_unauthorized_total") + metrics.total("events_rejected_total") +
 		metrics.total("events_invalid_total")
 	if refused > 0 {

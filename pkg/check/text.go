@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -71,13 +72,13 @@ func (r *Report) Summary() string {
 
 	var counts []string
 	if failures := r.Count(Failure); failures > 0 {
-		counts = append(counts, terminal.Count(failures, "failure"))
+		counts = append(counts, strutil.Count(failures, "failure"))
 	}
 	if warnings := r.Count(Warning); warnings > 0 {
-		counts = append(counts, terminal.Count(warnings, "warning"))
+		counts = append(counts, strutil.Count(warnings, "warning"))
 	}
 	if len(unseen) > 0 {
-		counts = append(counts, terminal.Count(len(unseen), "step")+" not checked")
+		counts = append(counts, strutil.Count(len(unseen), "step")+" not checked")
 	}
 
 	summary := strings.Join(counts, ", ")

@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -116,11 +116,11 @@ func (a *localAgent) lossError() error {
 		case event.LostShutdown:
 			explanation = "the shutdown was interrupted"
 		}
-		lost := terminal.Count(status.Events.Lost[reason], "event")
+		lost := strutil.Count(status.Events.Lost[reason], "event")
 		errs = append(errs, fmt.Errorf("the agent for %s lost %s: %s", a.modelName, lost, explanation))
 	}
 	if count := status.Omitted[event.OmittedMemory]; count > 0 {
-		omitted := terminal.Count(count, "body")
+		omitted := strutil.Count(count, "body")
 		errs = append(errs, fmt.Errorf("the agent for %s omitted %s: %s", a.modelName, omitted, bufferFull))
 	}
 	return errors.Join(errs...)

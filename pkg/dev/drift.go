@@ -16,6 +16,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
@@ -61,7 +62,7 @@ func (p *eventPrinter) printDrift(event *cloudevents.Event) {
 	service := cmp.Or(extension(event, "inferenceservicename"), event.Source())
 
 	var summary strings.Builder
-	writeRow(&summary, label, terminal.Preview(data.Feature))
+	writeRow(&summary, label, strutil.Preview(data.Feature))
 	writeRow(&summary, "reason", reason)
 	writeRow(&summary, "metadata", formatMetadata(event))
 	if m := p.topology.findModel(extension(event, "namespace"), event.Source()); m != nil {

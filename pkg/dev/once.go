@@ -21,7 +21,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/manifest"
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // eventLineWidth is the column at which formatEvent wraps the attributes.
@@ -102,7 +102,7 @@ func (l *deliveryLog) print(w io.Writer, triggers []manifest.Trigger) {
 
 		// Delivery is unordered, but readers expect the request before the response.
 		slices.SortStableFunc(events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
-		fmt.Fprintf(w, "\nTrigger %s received %s:\n", trigger.Name, terminal.Count(len(events), "event"))
+		fmt.Fprintf(w, "\nTrigger %s received %s:\n", trigger.Name, strutil.Count(len(events), "event"))
 		for _, event := range events {
 			fmt.Fprintln(w, formatEvent(event))
 		}

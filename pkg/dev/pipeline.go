@@ -20,7 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -210,7 +210,7 @@ func (p *pipeline) lossError() error {
 	}
 	lost := p.broker.Lost()
 	for _, name := range slices.Sorted(maps.Keys(lost)) {
-		errs = append(errs, fmt.Errorf("failed to deliver %s to %s", terminal.Count(lost[name], "event"), name))
+		errs = append(errs, fmt.Errorf("failed to deliver %s to %s", strutil.Count(lost[name], "event"), name))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return LossError{err}
@@ -246,10 +246,10 @@ func (p *pipeline) describeProgress() string {
 		events += agent.Status().Events.Pending
 	}
 	if events > 0 {
-		return fmt.Sprintf("waiting for %s to be delivered. %s", terminal.Count(events, "event"), hint)
+		return fmt.Sprintf("waiting for %s to be delivered. %s", strutil.Count(events, "event"), hint)
 	}
 	if spans := p.table.SpanStats().Pending(); spans > 0 {
-		return fmt.Sprintf("waiting for %s to be exported. %s", terminal.Count(spans, "span"), hint)
+		return fmt.Sprintf("waiting for %s to be exported. %s", strutil.Count(spans, "span"), hint)
 	}
 	return "closing the inference table."
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -248,10 +249,10 @@ func (p *eventPrinter) formatBody(
 		if len(decoded.Messages) == 0 {
 			text = compactJSON([]byte(text))
 		}
-		formatted = terminal.Preview(cmp.Or(text, compactJSON(body)))
+		formatted = strutil.Preview(cmp.Or(text, compactJSON(body)))
 	}
 	if formatted == "" || !utf8.ValidString(formatted) {
-		return fmt.Sprintf("(%s, %s)", terminal.Count(len(body), "byte"), event.DataContentType())
+		return fmt.Sprintf("(%s, %s)", strutil.Count(len(body), "byte"), event.DataContentType())
 	}
 	return formatted
 }
@@ -286,7 +287,7 @@ func formatMetadata(event *cloudevents.Event) string {
 		value := cmp.Or(decoded[name], extension(event, name))
 		if name == table.FeatureNamesAttribute {
 			// The list is long, and the same for every request.
-			value = "(" + terminal.Count(strings.Count(value, ",")+1, "name") + ")"
+			value = "(" + strutil.Count(strings.Count(value, ",")+1, "name") + ")"
 		}
 		pairs = append(pairs, name+"="+value)
 	}

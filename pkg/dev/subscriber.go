@@ -21,8 +21,8 @@ import (
 	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const (
@@ -184,7 +184,7 @@ func (s *httpSubscriber) post(ctx context.Context, event *cloudevents.Event) (*c
 		return nil, fmt.Errorf("read response: %w", err)
 	}
 	if response.StatusCode/100 != 2 {
-		return nil, fmt.Errorf("%s: %s", response.Status, terminal.Preview(string(body)))
+		return nil, fmt.Errorf("%s: %s", response.Status, strutil.Preview(string(body)))
 	}
 
 	hasReply := len(body) > 0 || response.Header.Get("Ce-Specversion") != ""

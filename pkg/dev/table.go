@@ -15,12 +15,12 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // localTable is the inference table behind the web UI.
@@ -70,7 +70,7 @@ func (t *localTable) close(ctx context.Context) error {
 
 	errs = append(errs, t.Close())
 	if spans := t.SpanStats(); spans.Exported < spans.Total {
-		lost := terminal.Count(spans.Total-spans.Exported, "span")
+		lost := strutil.Count(spans.Total-spans.Exported, "span")
 		errs = append(errs, fmt.Errorf("failed to export %s to the OTLP endpoint", lost))
 	}
 	if t.temporary {

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // LabelSummary says what became of the labels. Each line of the file is in exactly one of Matched, Unmatched,
@@ -110,7 +110,7 @@ func (j *labelJoin) findKey(features []*column) (int, error) {
 
 	var names []string
 	for _, feature := range features {
-		names = append(names, terminal.Preview(feature.fieldName))
+		names = append(names, strutil.Preview(feature.fieldName))
 	}
 	return 0, fmt.Errorf("the header of the labels has no key: name a column request_id, response_id or correlation_id, "+
 		"or after a feature (%s)", joinFirst(names, ", "))

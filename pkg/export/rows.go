@@ -14,9 +14,9 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // RowOptions are the options of [Exporter.WriteRows].
@@ -159,7 +159,7 @@ func (r *rowExport) layOut(labels *Labels) error {
 func describeProblems(heading string, rowCounts map[rows.Problem]int) []string {
 	var notes []string
 	for _, problem := range slices.Sorted(maps.Keys(rowCounts)) {
-		notes = append(notes, fmt.Sprintf("%s %s: %s", heading, terminal.Count(rowCounts[problem], "row"), problem))
+		notes = append(notes, fmt.Sprintf("%s %s: %s", heading, strutil.Count(rowCounts[problem], "row"), problem))
 	}
 	return notes
 }

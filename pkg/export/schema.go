@@ -13,9 +13,9 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const (
@@ -98,7 +98,7 @@ func (o origin) String() string {
 		{"namespace", o.namespace}, {"service", o.service}, {"component", o.component}, {"model", o.model},
 	} {
 		if condition[1] != "" {
-			flags = append(flags, "--where "+condition[0]+"="+terminal.Preview(condition[1]))
+			flags = append(flags, "--where "+condition[0]+"="+strutil.Preview(condition[1]))
 		}
 	}
 	return strings.Join(flags, " ")
@@ -242,16 +242,16 @@ func describeColumns(columns []*column, totalRows int) []string {
 	for _, c := range slices.SortedFunc(slices.Values(columns), func(a, b *column) int {
 		return cmp.Compare(a.position, b.position)
 	}) {
-		name := terminal.Preview(c.fieldName)
+		name := strutil.Preview(c.fieldName)
 		if c.fieldName != c.name {
-			renamed = append(renamed, terminal.Preview(c.name)+" to "+name)
+			renamed = append(renamed, strutil.Preview(c.name)+" to "+name)
 		}
 		if c.texts > 0 && c.numbers > 0 {
-			counts := terminal.Count(c.numbers, "number") + ", " + terminal.Count(c.texts, "string")
+			counts := strutil.Count(c.numbers, "number") + ", " + strutil.Count(c.texts, "string")
 			mixed = append(mixed, name+" ("+counts+")")
 		}
 		if c.role == featureRole && c.rows < totalRows {
-			partial = append(partial, name+" ("+terminal.Count(totalRows-c.rows, "row")+")")
+			partial = append(partial, name+" ("+strutil.Count(totalRows-c.rows, "row")+")")
 		}
 	}
 

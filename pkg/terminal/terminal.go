@@ -11,14 +11,10 @@ import (
 	"io"
 	"os"
 	"runtime"
-	"strings"
 	"sync"
 	"unicode"
 	"unicode/utf8"
 )
-
-// maxPreviewRunes is the length at which Preview truncates.
-const maxPreviewRunes = 100
 
 // NewWriter returns a writer that prevents terminal escape injection. It replaces control characters other than newline
 // and tab, and Unicode bidi control characters, with JSON escapes such as \u001b. This makes them visible, and does not
@@ -65,26 +61,4 @@ func needsEscaping(r rune) bool {
 		return false
 	}
 	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
-}
-
-// Preview shortens s to a single line. It collapses whitespace, and truncates with an ellipsis after 100 characters.
-func Preview(s string) string {
-	line := strings.Join(strings.Fields(s), " ")
-	if utf8.RuneCountInString(line) <= maxPreviewRunes {
-		return line
-	}
-	return string([]rune(line)[:maxPreviewRunes]) + "…"
-}
-
-// Count returns a number with a noun, such as "1 file" or "2 bodies". The noun must have a regular plural.
-func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
-	if number == 1 {
-		return "1 " + noun
-	}
-	stem, endsInY := strings.CutSuffix(noun, "y")
-	followsVowel := strings.TrimRight(stem, "aeiou") != stem
-	if endsInY && !followsVowel {
-		noun = stem + "ie"
-	}
-	return fmt.Sprintf("%d %ss", number, noun)
 }

@@ -42,19 +42,3 @@ func TestWriterEscapesControlCharacters(t *testing.T) {
 		})
 	}
 }
-
-func TestCount(t *testing.T) {
-	for _, test := range []struct {
-		number     int
-		noun, want string
-	}{
-		{0, "file", "0 files"},
-		{1, "body", "1 body"},
-		{2, "body", "2 bodies"},
-		{2, "day", "2 days"},
-	} {
-		if got := terminal.Count(test.number, test.noun); got != test.want {
-			t.Errorf("got %q, want %q", got, test.want)
-		}
-	}
-}

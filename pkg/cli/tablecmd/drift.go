@@ -22,8 +22,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // driftGCPercent lowers the peak memory. Most of the heap is pages and numbers, which are cheap to collect.
@@ -260,6 +260,6 @@ func (r *driftRun) describeReference(result *drift.Result) string {
 	case r.query.Baseline != nil:
 		return formatPeriod(r.query.Baseline[0])
 	default:
-		return "of " + terminal.Count(result.ReferencePeriods, "earlier day")
+		return "of " + strutil.Count(result.ReferencePeriods, "earlier day")
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // maxBars is the width of a histogram.
@@ -23,10 +23,10 @@ const maxBars = 12
 // formatDrift returns a heading, a line for each finding, and the notes.
 func formatDrift(result *drift.Result, reference string) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%s: %s\n", terminal.Preview(result.Service.String()), summarizeDrift(result))
-	fmt.Fprintf(&text, "%s %s", terminal.Count(result.Rows, "row"), formatPeriod(result.Period))
+	fmt.Fprintf(&text, "%s: %s\n", strutil.Preview(result.Service.String()), summarizeDrift(result))
+	fmt.Fprintf(&text, "%s %s", strutil.Count(result.Rows, "row"), formatPeriod(result.Period))
 	if result.ReferenceRows > 0 {
-		fmt.Fprintf(&text, ", against %s %s", terminal.Count(result.ReferenceRows, "row"), reference)
+		fmt.Fprintf(&text, ", against %s %s", strutil.Count(result.ReferenceRows, "row"), reference)
 	}
 	text.WriteString("\n\n")
 
@@ -71,7 +71,7 @@ func formatFinding(finding drift.Finding) string {
 	if finding.Verdict == drift.Drifted {
 		mark = "!"
 	}
-	name := terminal.Preview(finding.Name)
+	name := strutil.Preview(finding.Name)
 	if finding.Output {
 		name += " (output)"
 	}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/drift"
 	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // referenceFile is the open file of --reference.
@@ -42,7 +42,7 @@ func openReference(path string) (*referenceFile, error) {
 	for _, column := range reader.Columns() {
 		if column.Unsupported != "" {
 			f.notes = append(f.notes, fmt.Sprintf("Note: the column %s of the reference is ignored, because %s",
-				terminal.Preview(column.Name), column.Unsupported))
+				strutil.Preview(column.Name), column.Unsupported))
 			continue
 		}
 		f.Names = append(f.Names, column.Name)

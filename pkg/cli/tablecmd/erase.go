@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const outsideCopiesNote = `Note: copies outside the table are not erased. They can be in the Broker and its
@@ -274,7 +274,7 @@ func (r *erasureReport) add(server string, erasure table.Erasure) {
 		}
 	}
 	if erasure.OpaqueBodies > 0 {
-		r.opaque = append(r.opaque, server+": "+terminal.Count(erasure.OpaqueBodies, "body"))
+		r.opaque = append(r.opaque, server+": "+strutil.Count(erasure.OpaqueBodies, "body"))
 	}
 }
 
@@ -282,7 +282,7 @@ func (r *erasureReport) print(out io.Writer) {
 	// A misspelled name must not look like a finished erasure.
 	isMisspelled := r.hasUnknownField && !r.knowsAttributes && r.exchanges == 0
 	if !isMisspelled {
-		fmt.Fprintf(out, "Erased %s from %s.\n", countExchanges(r.exchanges), terminal.Count(r.files, "file"))
+		fmt.Fprintf(out, "Erased %s from %s.\n", countExchanges(r.exchanges), strutil.Count(r.files, "file"))
 	}
 	if len(r.remains) > 0 {
 		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))

@@ -11,9 +11,9 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // eraseTarget is one table of an erasure.
@@ -39,7 +39,7 @@ func (t *eraseTarget) summary() string {
 	if len(t.servers) > 1 {
 		subject, verb = fmt.Sprintf("The %d table servers", len(t.servers)), "have"
 	}
-	matches := terminal.Count(t.matches, "matching exchange")
+	matches := strutil.Count(t.matches, "matching exchange")
 
 	switch {
 	case t.cluster != nil && t.cluster.isShared():

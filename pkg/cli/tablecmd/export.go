@@ -20,8 +20,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/export"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // exportFormat is a value of --format.
@@ -188,7 +188,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends Back
 		return err
 	}
 	fmt.Fprintf(stderr, "Wrote %s from %s to %s\n",
-		terminal.Count(summary.Records, format.noun), countExchanges(summary.Exchanges), o.output)
+		strutil.Count(summary.Records, format.noun), countExchanges(summary.Exchanges), o.output)
 	printExportDetails(stderr, summary)
 	return errors.Join(reportLabels(stderr, summary.Labels), unreadableFilesError(summary.Unreadable))
 }
@@ -221,14 +221,14 @@ func reportLabels(out io.Writer, labels *export.LabelSummary) error {
 		return nil
 	}
 	fmt.Fprintf(out, "Labels by %s: %d matched, %d did not match, %d matched twice or more. %s without a label\n",
-		terminal.Preview(labels.Key), labels.Matched, labels.Unmatched, labels.MatchedTwice,
-		terminal.Count(labels.UnlabeledRows, "row"))
+		strutil.Preview(labels.Key), labels.Matched, labels.Unmatched, labels.MatchedTwice,
+		strutil.Count(labels.UnlabeledRows, "row"))
 	if labels.Replaced > 0 {
-		fmt.Fprintf(out, "Ignored %s: a later line has the same key\n", terminal.Count(labels.Replaced, "label"))
+		fmt.Fprintf(out, "Ignored %s: a later line has the same key\n", strutil.Count(labels.Replaced, "label"))
 	}
 	if labels.WithoutRow > 0 {
 		fmt.Fprintf(out, "%s did not match because the request is a batch: add the column row, which starts at 0\n",
-			terminal.Count(labels.WithoutRow, "label"))
+			strutil.Count(labels.WithoutRow, "label"))
 	}
 	if labels.Matched+labels.MatchedTwice == 0 {
 		return exitstatus.Found(errors.New("no label matched: check the key of --labels, and the filters"))

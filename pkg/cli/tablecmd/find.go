@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
@@ -155,7 +156,7 @@ func summarizeFind(ctx context.Context, source *openedTable, query table.Query, 
 
 	var note string
 	if resent > 0 {
-		note = fmt.Sprintf(". Add --include-resent to see %s too", terminal.Count(resent, "later turn"))
+		note = fmt.Sprintf(". Add --include-resent to see %s too", strutil.Count(resent, "later turn"))
 	}
 	total := table.Count{Exchanges: printed + resent}
 	if printed == query.Limit {
@@ -170,7 +171,7 @@ func summarizeFind(ctx context.Context, source *openedTable, query table.Query, 
 }
 
 func countExchanges(count int) string {
-	return terminal.Count(count, "exchange")
+	return strutil.Count(count, "exchange")
 }
 
 // quoteCondition keeps a shell from taking an operator for a redirection or for its history.
@@ -216,10 +217,10 @@ func formatHit(hit table.Hit, sort table.Sort) string {
 	x := hit.Exchange
 	heading := formatHeading(x)
 	if isInHeading := slices.Contains([]string{"", "time", "duration_ms", "status"}, sort.By); !isInHeading {
-		heading += "  " + terminal.Preview(sort.Describe(x))
+		heading += "  " + strutil.Preview(sort.Describe(x))
 	}
 	if hit.Resent > 0 {
-		heading += "  (resent in " + terminal.Count(hit.Resent, "later turn") + ")"
+		heading += "  (resent in " + strutil.Count(hit.Resent, "later turn") + ")"
 	}
 
 	var inputs, others, outputs []string
@@ -235,10 +236,10 @@ func formatHit(hit table.Hit, sort table.Sort) string {
 		}
 	}
 	if input := table.Excerpt(x.Input); input != "" && inputs == nil {
-		inputs = []string{formatField("input", terminal.Preview(input))}
+		inputs = []string{formatField("input", strutil.Preview(input))}
 	}
 	if output := table.Excerpt(x.Output); output != "" && outputs == nil {
-		outputs = []string{formatField("output", terminal.Preview(output))}
+		outputs = []string{formatField("output", strutil.Preview(output))}
 	}
 	return heading + "\n" + strings.Join(slices.Concat(inputs, others, outputs), "")
 }
@@ -265,7 +266,7 @@ func formatHeading(x *table.Exchange) string {
 	fields := []string{shortID(x), x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
 	for _, name := range slices.Compact([]string{x.Service, x.Model, x.Path}) {
 		if name != "" {
-			fields = append(fields, terminal.Preview(name))
+			fields = append(fields, strutil.Preview(name))
 		}
 	}
 	return strings.Join(fields, "  ")

@@ -22,8 +22,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // checksumDigits is the number of hexadecimal digits at the end of a short ID.
@@ -173,7 +173,7 @@ func (l *exchangeLookup) firstTwo(
 func printExchange(out io.Writer, x *table.Exchange) error {
 	var text strings.Builder
 	addValue := func(name, value string) {
-		fmt.Fprintf(&text, "  %-20s  %s\n", terminal.Preview(name), strings.ReplaceAll(value, "\n", `\n`))
+		fmt.Fprintf(&text, "  %-20s  %s\n", strutil.Preview(name), strings.ReplaceAll(value, "\n", `\n`))
 	}
 	addValue(table.TimeColumn.Name, x.Time.Time().Local().Format(time.RFC3339Nano))
 	for _, column := range table.Columns {
@@ -205,7 +205,7 @@ func formatBody(text string, binary []byte) string {
 	const maxIndentedBytes = 8 << 10
 
 	if len(binary) > 0 {
-		return fmt.Sprintf("(%s of binary data, which -o json prints as base64)", terminal.Count(len(binary), "byte"))
+		return fmt.Sprintf("(%s of binary data, which -o json prints as base64)", strutil.Count(len(binary), "byte"))
 	}
 	var indented bytes.Buffer
 	if len(text) <= maxIndentedBytes && json.Indent(&indented, []byte(text), "", "  ") == nil {

@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const (
@@ -290,7 +290,7 @@ func (f *follower) follow(ctx context.Context) (wasConnected bool, err error) {
 		if update.Dropped > 0 {
 			fmt.Fprintf(f.stderr, "Missed up to %s, which arrived faster than they were read. "+
 				"Use sidenote find to see them\n",
-				terminal.Count(int(update.Dropped), "exchange"))
+				strutil.Count(int(update.Dropped), "exchange"))
 		}
 		if update.Hit.Exchange == nil {
 			continue

@@ -21,12 +21,12 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/audit"
 	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table/seal"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 const verifyProgressInterval = 5 * time.Second
@@ -225,7 +225,7 @@ func formatVerification(result *table.Verification) string {
 	}
 
 	for _, chain := range result.Chains {
-		fmt.Fprintf(&out, "\nKey %s has %s.\n", chain.Key, terminal.Count(chain.Seals, "seal"))
+		fmt.Fprintf(&out, "\nKey %s has %s.\n", chain.Key, strutil.Count(chain.Seals, "seal"))
 		if chain.RetainedFrom != "" {
 			fmt.Fprintf(&out, "  The days before %s have expired.\n", chain.RetainedFrom)
 		}
