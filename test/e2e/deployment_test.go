@@ -20,7 +20,6 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 )
 
 // The names in samples/deployment.
@@ -241,7 +240,7 @@ func (ns *testNamespace) waitForCompleteSequence(subscriber, agentInstance strin
 	ns.t.Helper()
 	ns.waitFor("the final report and all events before it", func() error {
 		var report struct {
-			delivery.Stats
+			admin.EventStats
 			Final bool
 		}
 		eventIDs := make(map[string]bool)

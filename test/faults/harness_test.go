@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 )
 
@@ -196,7 +195,7 @@ func (h *harness) fullStatus() admin.Status {
 
 // observe combines the agent's statistics with the current records of the clients, the model and the sinks.
 // The statistics are read first, so every event that they count as sent is in the sink's records.
-func (h *harness) observe(stats delivery.Stats) observations {
+func (h *harness) observe(stats admin.EventStats) observations {
 	obs := observations{
 		stats:         stats,
 		clientResults: h.clients.results.snapshot(),
@@ -231,7 +230,7 @@ func (h *harness) observeWhenIdle() observations {
 
 // observeAfterKill returns the observations without statistics, which a killed agent cannot report.
 func (h *harness) observeAfterKill() observations {
-	return h.observe(delivery.Stats{})
+	return h.observe(admin.EventStats{})
 }
 
 // observeAfterShutdown returns the observations with the statistics that the agent logged when it shut down.
@@ -240,7 +239,7 @@ func (h *harness) observeAfterShutdown() observations {
 	for line := range strings.Lines(h.Logs.String()) {
 		var entry struct {
 			Message string
-			Events  delivery.Stats
+			Events  admin.EventStats
 		}
 		if json.Unmarshal([]byte(line), &entry) == nil && entry.Message == shutdownLogMessage {
 			return h.observe(entry.Events)

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 )
 
 // observations is a snapshot of what each component has recorded.
@@ -26,7 +26,7 @@ type observations struct {
 	sinkEvents  []receivedEvent
 	deadLetters []receivedEvent
 	// stats are the agent's own delivery statistics.
-	stats delivery.Stats
+	stats admin.EventStats
 }
 
 func (o observations) allEvents() []receivedEvent {
@@ -62,7 +62,7 @@ func checkInvariants(t *testing.T, obs observations, invariants ...invariant) {
 	}
 }
 
-func totalLost(stats delivery.Stats) uint64 {
+func totalLost(stats admin.EventStats) uint64 {
 	var total uint64
 	for _, count := range stats.Lost {
 		total += count
@@ -229,7 +229,7 @@ func validObservations() observations {
 	obs := observations{
 		clientResults: make(map[string]clientResult),
 		modelResults:  make(map[string]modelResult),
-		stats:         delivery.Stats{Numbered: 10, Sent: 9, Lost: map[string]uint64{"memory": 1}},
+		stats:         admin.EventStats{Numbered: 10, Sent: 9, Lost: map[string]uint64{"memory": 1}},
 	}
 	for number := range uint64(5) {
 		id := exchangePlan{prefix: "valid", number: number, pattern: patternUnary}.id()
@@ -269,11 +269,11 @@ func TestInvariantsDetectViolations(t *testing.T) {
 		name: "uncounted loss in queue-proxy",
 		mutate: func(o *observations) {
 			o.sinkEvents = o.sinkEvents[1:]
-			o.stats = delivery.Stats{Numbered: 8, Sent: 8}
+			o.stats = admin.EventStats{Numbered: 8, Sent: 8}
 		},
 	}, {
 		name:   "lost event counted as sent",
-		mutate: func(o *observations) { o.stats = delivery.Stats{Numbered: 10, Sent: 10} },
+		mutate: func(o *observations) { o.stats = admin.EventStats{Numbered: 10, Sent: 10} },
 	}, {
 		name:   "sent event not counted",
 		mutate: func(o *observations) { o.stats.Sent-- },

@@ -33,6 +33,9 @@ const (
 	idleTimeout  = time.Minute
 )
 
+// EventStats counts the events of an agent. Its reports and its last log line have the same fields.
+type EventStats = delivery.Stats
+
 // Status is a snapshot of the agent's state. It is the JSON body of /status and the source of /metrics.
 //
 // It deliberately omits the instance ID (the agentinstance attribute), which would let any pod forge events from this
@@ -50,7 +53,7 @@ type Status struct {
 	// Model is the address of the model server.
 	Model string `json:"model"`
 	// Events are the delivery statistics.
-	Events delivery.Stats `json:"events"`
+	Events EventStats `json:"events"`
 	// Reports counts the report events, which Events includes. Any others come from requests.
 	Reports uint64 `json:"reports"`
 	// Sink holds the last delivery and the last delivery error.
