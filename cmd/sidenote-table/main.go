@@ -14,7 +14,6 @@ import (
 	"syscall"
 
 	_ "github.com/apache/iceberg-go/io/gocloud" // object storage for Iceberg tables
-	"github.com/spf13/cobra"
 	_ "gocloud.dev/blob/azureblob" // azblob://
 	_ "gocloud.dev/blob/gcsblob"   // gs://
 	_ "gocloud.dev/blob/s3blob"    // s3://
@@ -23,7 +22,6 @@ import (
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // version is set with -ldflags in release builds.
@@ -41,24 +39,9 @@ func main() {
 		_ = os.Setenv(checksumValidationEnv, "when_required")
 	}
 
-	if err := newRootCommand().ExecuteContext(ctx); err != nil {
+	backends := tablecmd.Backends{OpenBucket: cloudbucket.Open, OpenCatalog: icebergbucket.Open}
+	root := tablecmd.NewRootCommand(version, backends, os.Stdout, os.Stderr)
+	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(exitstatus.Of(err))
 	}
-}
-
-func newRootCommand() *cobra.Command {
-	root := &cobra.Command{
-		Use:          "sidenote-table",
-		Short:        "Store and query an inference table in a directory, a bucket or an Iceberg catalog",
-		Version:      version,
-		SilenceUsage: true,
-	}
-	// The commands print untrusted data, so terminal control characters are escaped.
-	root.SetOut(terminal.NewWriter(os.Stdout))
-	root.SetErr(terminal.NewWriter(os.Stderr))
-
-	backends := tablecmd.Backends{OpenBucket: cloudbucket.Open, OpenCatalog: icebergbucket.Open}
-	root.AddCommand(tablecmd.NewCommands(backends)...)
-	root.AddCommand(tablecmd.NewVersionCommand())
-	return root
 }

@@ -9,11 +9,13 @@ package tablecmd
 
 import (
 	"context"
+	"io"
 
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // Backends are the kinds of storage that a binary supports in addition to a directory. A nil field removes the flags
@@ -27,6 +29,24 @@ type Backends struct {
 	) (objstore.Bucket, error)
 	// Cluster reaches the table servers in Kubernetes.
 	Cluster Cluster
+}
+
+// NewRootCommand returns the root command of sidenote-table. version is what "version" and --version print.
+//
+// The commands print untrusted data, so stdout and stderr are wrapped in writers that escape control characters.
+func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer) *cobra.Command {
+	root := &cobra.Command{
+		Use:          "sidenote-table",
+		Short:        "Store and query an inference table in a directory, a bucket or an Iceberg catalog",
+		Version:      version,
+		SilenceUsage: true,
+	}
+	root.SetOut(terminal.NewWriter(stdout))
+	root.SetErr(terminal.NewWriter(stderr))
+
+	root.AddCommand(NewCommands(backends)...)
+	root.AddCommand(NewVersionCommand())
+	return root
 }
 
 // NewCommands returns all commands of this package.
