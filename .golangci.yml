@@ -44,15 +44,15 @@ linters:
         shared:
           list-mode: lax
           files:
-            - "**/pkg/agentconfig/**"
+            - "**/pkg/logger/agentconfig/**"
             - "**/pkg/triggerfilter/**"
-            - "**/pkg/loggerspec/**"
-            - "**/pkg/egress/**"
-            - "**/pkg/connlimit/**"
-            - "**/pkg/wildcard/**"
+            - "**/pkg/logger/loggerspec/**"
+            - "**/pkg/network/egress/**"
+            - "**/pkg/network/connlimit/**"
+            - "**/pkg/logger/wildcard/**"
             - "**/pkg/apis/**"
             - "**/pkg/payload/**"
-            - "**/pkg/metadata/**"
+            - "**/pkg/logger/metadata/**"
             - "!$test"
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: shared packages must not import the agent}
@@ -66,14 +66,14 @@ linters:
           files:
             - "**/cmd/agent/**"
             - "**/pkg/agent/**"
-            - "**/pkg/agentconfig/**"
+            - "**/pkg/logger/agentconfig/**"
             - "**/pkg/triggerfilter/**"
-            - "**/pkg/loggerspec/**"
-            - "**/pkg/egress/**"
-            - "**/pkg/connlimit/**"
-            - "**/pkg/wildcard/**"
+            - "**/pkg/logger/loggerspec/**"
+            - "**/pkg/network/egress/**"
+            - "**/pkg/network/connlimit/**"
+            - "**/pkg/logger/wildcard/**"
             - "**/pkg/payload/**"
-            - "**/pkg/metadata/**"
+            - "**/pkg/logger/metadata/**"
             - "!$test"
           deny:
             - {pkg: k8s.io/, desc: the agent must not link a Kubernetes client}
@@ -173,11 +173,11 @@ linters:
           list-mode: lax
           files: ["**/pkg/table/**", "**/pkg/replay/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/connlimit$
+            - github.com/sidenote-dev/sidenote/pkg/network/connlimit$
             - github.com/sidenote-dev/sidenote/pkg/drift$
             - github.com/sidenote-dev/sidenote/pkg/drift/monitor$
-            - github.com/sidenote-dev/sidenote/pkg/egress$
-            - github.com/sidenote-dev/sidenote/pkg/metadata$
+            - github.com/sidenote-dev/sidenote/pkg/network/egress$
+            - github.com/sidenote-dev/sidenote/pkg/logger/metadata$
             - github.com/sidenote-dev/sidenote/pkg/payload$
             - github.com/sidenote-dev/sidenote/pkg/replay$
             - github.com/sidenote-dev/sidenote/pkg/table
@@ -292,8 +292,8 @@ linters:
           files: ["**/pkg/drift/monitor/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/drift$
-            - github.com/sidenote-dev/sidenote/pkg/egress$
-            - github.com/sidenote-dev/sidenote/pkg/metadata$
+            - github.com/sidenote-dev/sidenote/pkg/network/egress$
+            - github.com/sidenote-dev/sidenote/pkg/logger/metadata$
             - github.com/sidenote-dev/sidenote/pkg/table$
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: the drift monitor reads a table.Querier}

@@ -14,7 +14,7 @@ export CGO_ENABLED=0 GOFLAGS="-trimpath -buildvcs=false" GOTOOLCHAIN=auto
 
 echo "Generating deepcopy functions"
 go tool deepcopy-gen --go-header-file "${header}" --output-file zz_generated.deepcopy.go \
-  "${serving}" "${bindings}" "${module}/pkg/loggerspec"
+  "${serving}" "${bindings}" "${module}/pkg/logger/loggerspec"
 
 echo "Generating the clientset, listers and informers"
 rm -rf "pkg/client"

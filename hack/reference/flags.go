@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/cli"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 func renderAgentFlags(out *bytes.Buffer) error {

@@ -10,9 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 // LoggerBindingSelects reports whether a LoggerBinding selects a Knative Service, regardless of precedence and of

@@ -15,7 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 const (

@@ -22,7 +22,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
-	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 const (

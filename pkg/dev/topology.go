@@ -18,8 +18,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/broker"
 	"github.com/sidenote-dev/sidenote/pkg/dev/manifest"
-	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
 // unnamedTarget is the key of a --target flag that has no NAME= prefix.

@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
-	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/test/fixture"
 
 	_ "knative.dev/pkg/system/testing"
 )

@@ -27,15 +27,15 @@ import (
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	v1alpha1client "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1alpha1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
+	. "github.com/sidenote-dev/sidenote/test/fixture"
 
 	// Register the fake informers and clients for injection.
 	_ "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding/fake"

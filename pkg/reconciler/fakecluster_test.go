@@ -39,7 +39,6 @@ import (
 	fakeserving "knative.dev/serving/pkg/client/clientset/versioned/fake"
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
@@ -50,10 +49,11 @@ import (
 	isvcreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/serving/v1beta1/inferenceservice"
 	v1alpha1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/bindings/v1alpha1"
 	v1beta1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/inferenceservice"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 const (

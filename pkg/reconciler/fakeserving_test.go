@@ -28,7 +28,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 // This file contains the part of fakeCluster that simulates Knative Serving.

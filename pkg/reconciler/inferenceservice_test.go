@@ -24,14 +24,14 @@ import (
 	servingconfig "knative.dev/serving/pkg/apis/config"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
+	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 // The names of the example InferenceService and of its Knative Services.

@@ -16,13 +16,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"knative.dev/pkg/apis"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
 	"github.com/sidenote-dev/sidenote/pkg/sidecar"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 // bindingName is the name of the LoggerBinding under test.

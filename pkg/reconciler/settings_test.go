@@ -27,9 +27,9 @@ import (
 	servingscheme "knative.dev/serving/pkg/client/clientset/versioned/scheme"
 	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/binding"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/settingsroot"

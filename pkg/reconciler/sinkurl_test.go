@@ -12,7 +12,7 @@ import (
 	"knative.dev/pkg/apis"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	. "github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 func TestSinkURLWithQueryIsAWarning(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"github.com/cloudevents/sdk-go/v2/protocol"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 // A protocol.Sender has to apply transformers, finish the message, and return an ACK or a NACK.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/cloudevents/sdk-go/v2/protocol"
 
-	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
 // statusNoResponse is the status of an attempt that received no HTTP response.

@@ -9,7 +9,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 const (

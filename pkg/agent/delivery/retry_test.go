@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 // The delays follow Knative Eventing's DeliverySpec.

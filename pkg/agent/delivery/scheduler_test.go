@@ -21,7 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 // TestScheduler runs the scripts in testdata/steps against a scheduler with a simulated clock. Events are identified

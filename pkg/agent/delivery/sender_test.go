@@ -24,7 +24,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
 	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 // The expected outcomes are those of the Knative Eventing data plane contract.

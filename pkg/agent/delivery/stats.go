@@ -5,7 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 package delivery
 
-import "github.com/sidenote-dev/sidenote/pkg/egress"
+import "github.com/sidenote-dev/sidenote/pkg/network/egress"
 
 // SinkStatus describes the latest attempts to deliver to the current sink. Attempts at the dead letter sink, or at a
 // sink with another URL, do not count.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/cloudevents/sdk-go/v2/types"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

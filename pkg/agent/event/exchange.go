@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

@@ -8,8 +8,8 @@ package event
 import (
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
 // The kserve profile produces events that existing subscribers of KServe's logger can read unchanged. They have

@@ -9,7 +9,7 @@ import (
 	"hash/maphash"
 	"sync/atomic"
 
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

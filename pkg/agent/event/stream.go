@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

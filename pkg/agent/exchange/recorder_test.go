@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/agent/exchange"
 	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 const predictPath = "/v1/models/m:predict"

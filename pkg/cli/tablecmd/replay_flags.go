@@ -21,7 +21,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
-	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )

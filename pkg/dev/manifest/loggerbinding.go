@@ -11,7 +11,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // KServe sets these labels on the Knative Services of an InferenceService.

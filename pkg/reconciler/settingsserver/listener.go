@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 	"knative.dev/pkg/logging"
 
-	"github.com/sidenote-dev/sidenote/pkg/connlimit"
+	"github.com/sidenote-dev/sidenote/pkg/network/connlimit"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/connlimit"
+	"github.com/sidenote-dev/sidenote/pkg/network/connlimit"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
 )

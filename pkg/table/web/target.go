@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/egress"
+	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 func TestSetDefaults(t *testing.T) {

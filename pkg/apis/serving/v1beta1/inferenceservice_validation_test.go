@@ -14,7 +14,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/testing/fixture"
+	"github.com/sidenote-dev/sidenote/test/fixture"
 )
 
 // assertPaths checks the sorted field paths of the errors at one diagnostic level.
@@ -31,7 +31,7 @@ func assertPaths(t *testing.T, errs *apis.FieldError, level apis.DiagnosticLevel
 	}
 }
 
-// The logger's fields are tested in depth in pkg/loggerspec, and Knative Serving's validation in pkg/knativeservice.
+// The logger's fields are tested in depth in pkg/logger/loggerspec, and Knative Serving's validation in pkg/knativeservice.
 func TestValidateCreate(t *testing.T) {
 	const configMapSink = "{ref: {apiVersion: v1, kind: ConfigMap, name: a}}"
 	tests := map[string]struct {

@@ -12,7 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"knative.dev/pkg/apis"
 
-	"github.com/sidenote-dev/sidenote/pkg/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // The conditions of a logger. The model keeps serving regardless of them.

@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sidenote-dev/sidenote/pkg/metadata"
-	"github.com/sidenote-dev/sidenote/pkg/wildcard"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/logger/wildcard"
 )
 
 // Settings control which events an agent creates and where it delivers them. The settings server serves them as YAML
@@ -166,7 +166,7 @@ func ParseSettings(settingsYAML []byte) (Settings, error) {
 	var settings Settings
 	if err := yaml.Unmarshal(settingsYAML, &settings); err != nil {
 		// Do not wrap err, which may quote the input.
-		return Settings{}, errors.New("must be valid YAML that matches the schema in pkg/agentconfig/settings.go")
+		return Settings{}, errors.New("must be valid YAML that matches the schema in pkg/logger/agentconfig/settings.go")
 	}
 	return settings, settings.Validate()
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 func TestParseSettings(t *testing.T) {

@@ -8,7 +8,7 @@ package agentconfig_test
 import (
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 // Each case is a sequence of updates in a pod of Revision my-model-00001, whose arguments set the

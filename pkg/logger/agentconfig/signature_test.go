@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 func TestVerify(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
 func TestArgsRoundTrip(t *testing.T) {

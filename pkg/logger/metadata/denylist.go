@@ -8,7 +8,7 @@ package metadata
 import (
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/wildcard"
+	"github.com/sidenote-dev/sidenote/pkg/logger/wildcard"
 )
 
 // Denylist holds wildcard patterns for the annotation keys, label keys and header names whose values must not be
