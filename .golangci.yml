@@ -58,7 +58,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: shared packages must not import the agent}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: shared packages must not import the agent}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: shared packages must not import the control plane}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: shared packages must not import the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig, desc: shared packages must not import the control plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: shared packages must not import the control plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: shared packages must not import the control plane}
         no-kubernetes:
@@ -82,7 +82,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: the agent must not import API types}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: the agent must not link a Kubernetes client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/kube, desc: the agent must not link a Kubernetes client}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/knativeconfig, desc: the agent must not import the control plane}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig, desc: the agent must not import the control plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: the agent must not import the control plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: the agent must not import the control plane}
         # The API types and the typed clients would more than double the build time of make quickstart.
@@ -112,11 +112,11 @@ linters:
           files:
             - "**/cmd/controller/**"
             - "**/cmd/webhook/**"
-            - "**/pkg/sidecar/**"
-            - "**/pkg/binding/**"
-            - "**/pkg/knativeconfig/**"
-            - "**/pkg/knativeservice/**"
-            - "**/pkg/settingsroot/**"
+            - "**/pkg/inject/sidecar/**"
+            - "**/pkg/inject/binding/**"
+            - "**/pkg/inject/knativeconfig/**"
+            - "**/pkg/inject/knativeservice/**"
+            - "**/pkg/inject/settingsroot/**"
             - "**/pkg/reconciler/**"
             - "**/pkg/webhook/**"
             - "!$test"
@@ -125,7 +125,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: the control plane must not import the agent}
         below-reconciler:
           list-mode: lax
-          files: ["**/pkg/sidecar/**", "**/pkg/binding/**", "**/pkg/knativeservice/**", "**/pkg/webhook/**", "!$test"]
+          files: ["**/pkg/inject/sidecar/**", "**/pkg/inject/binding/**", "**/pkg/inject/knativeservice/**", "**/pkg/webhook/**", "!$test"]
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: only the controllers may import the reconcilers}
         agent-proxy:

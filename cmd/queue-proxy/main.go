@@ -12,7 +12,7 @@ import (
 
 	"knative.dev/serving/pkg/queue/sharedmain"
 
-	_ "github.com/sidenote-dev/sidenote/pkg/knativeconfig/schema" // Without this import, Knative exits at startup.
+	_ "github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig/schema" // Without this import, Knative exits at startup.
 	"github.com/sidenote-dev/sidenote/pkg/queueproxy"
 )
 

@@ -32,8 +32,8 @@ import (
 	v1alpha1client "github.com/sidenote-dev/sidenote/pkg/client/clientset/versioned/typed/bindings/v1alpha1"
 	fakeclient "github.com/sidenote-dev/sidenote/pkg/client/injection/client/fake"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
 

@@ -26,8 +26,8 @@ import (
 	"knative.dev/serving/pkg/apis/serving"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
 

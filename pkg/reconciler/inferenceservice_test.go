@@ -26,10 +26,10 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
-	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 	. "github.com/sidenote-dev/sidenote/test/fixture"
 )
@@ -616,7 +616,7 @@ func TestInvalidSinkDisablesLogging(t *testing.T) {
 		wantReason:    "SinkUnusable",
 		wantLookup:    true,
 	}, {
-		// The events would loop forever. pkg/sidecar determines which host names point at a Knative Service.
+		// The events would loop forever. pkg/inject/sidecar determines which host names point at a Knative Service.
 		name:         "URL points at the predictor",
 		loggerFields: "url: http://" + predictorName + ".models",
 		wantReason:   "SinkIsSelf",

@@ -28,12 +28,12 @@ import (
 	fakeservingclient "knative.dev/serving/pkg/client/injection/client/fake"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/loggerbinding"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
-	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
 )
 
 var rootKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))

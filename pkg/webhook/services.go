@@ -26,10 +26,10 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
-	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
-	"github.com/sidenote-dev/sidenote/pkg/settingsroot"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
 const (

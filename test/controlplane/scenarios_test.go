@@ -27,7 +27,7 @@ import (
 	servingclientset "knative.dev/serving/pkg/client/clientset/versioned"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/test/apiserver"
 )
 

@@ -21,8 +21,8 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/knativeservice"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
 // componentReconciler holds the state of one reconcile of one component.

@@ -14,12 +14,12 @@ import (
 	servingclient "knative.dev/serving/pkg/client/injection/client"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
 	inferenceserviceinformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/serving/v1beta1/inferenceservice"
 	inferenceservicereconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/serving/v1beta1/inferenceservice"
-	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
 // NewController creates the InferenceService controller and registers its event handlers. It also starts the settings

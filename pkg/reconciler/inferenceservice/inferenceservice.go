@@ -22,10 +22,10 @@ import (
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
-	"github.com/sidenote-dev/sidenote/pkg/knativeservice"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/conditions"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
 // Reconciler creates, updates and deletes the Knative Services of an InferenceService and maintains its status.

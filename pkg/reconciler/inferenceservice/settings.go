@@ -17,12 +17,12 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
 	v1beta1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/knativeservice"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
 // NewSettingsFunc returns the function that builds the dynamic settings for Knative Services owned by an

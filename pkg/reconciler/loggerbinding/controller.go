@@ -25,14 +25,14 @@ import (
 	servingclient "knative.dev/serving/pkg/client/injection/client"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
 	clusterbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/clusterloggerbinding"
 	loggerbindinginformer "github.com/sidenote-dev/sidenote/pkg/client/injection/informers/bindings/v1alpha1/loggerbinding"
 	clusterbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/clusterloggerbinding"
 	loggerbindingreconciler "github.com/sidenote-dev/sidenote/pkg/client/injection/reconciler/bindings/v1alpha1/loggerbinding"
-	"github.com/sidenote-dev/sidenote/pkg/knativeconfig"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/servicecache"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/servicecache"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
 // Each reconcile visits every Knative Service that the binding selects. Bindings are therefore enqueued with a delay,

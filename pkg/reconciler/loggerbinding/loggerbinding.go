@@ -37,10 +37,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/conditions"
-	"github.com/sidenote-dev/sidenote/pkg/reconciler/settingsserver"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
+	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
 )
 
 // Reconciler holds the dependencies and logic that both kinds of binding share.

@@ -18,8 +18,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/binding"
-	"github.com/sidenote-dev/sidenote/pkg/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
 // maxNewServiceAge is how long a Knative Service without a ready Revision counts as new. Helm and Argo CD create a

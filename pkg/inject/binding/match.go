@@ -1,0 +1,118 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package binding
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+)
+
+// settingsService is the Kubernetes Service of the binding controller, which serves the settings of bound agents.
+const settingsService = "controller"
+
+// The labels that KServe sets on the Knative Services of its InferenceServices.
+const (
+	kserveInferenceServiceLabelKey = "serving.kserve.io/inferenceservice"
+	kserveComponentLabelKey        = "component"
+)
+
+// Match is a Knative Service together with the binding that applies to it.
+type Match struct {
+	sidecar.LoggedService
+
+	// Binding is the metadata of the binding. Its namespace is empty for a ClusterLoggerBinding.
+	Binding metav1.ObjectMeta
+	// NeedsTokens is true if the binding has a separate sink in each namespace and those sinks require OIDC tokens.
+	NeedsTokens bool
+}
+
+// DesiredAgent returns the agent to inject into a new template. The agent records the name of the binding, because the
+// owner of the Service might not be allowed to read ClusterLoggerBindings.
+func (m *Match) DesiredAgent(ctx context.Context, cfg *config.Config) *sidecar.Agent {
+	agent := m.LoggedService.DesiredAgent(ctx, cfg)
+	if m.Binding.Namespace != "" {
+		agent.Binding = "LoggerBinding " + m.Binding.Name
+		return agent
+	}
+
+	agent.Binding = "ClusterLoggerBinding " + m.Binding.Name
+	if m.HasSinkRefWithoutNamespace(cfg.Logger) {
+		agent.Audience, agent.DeadLetterAudience = m.perNamespaceAudiences(cfg.Logger)
+	}
+	return agent
+}
+
+// perNamespaceAudiences derives the token audiences of per-namespace sinks from their references. The webhook does
+// not know the resolved addresses of these sinks, yet must inject the same agent as the controller.
+func (m *Match) perNamespaceAudiences(loggerConfig *config.Logger) (audience, deadLetterAudience string) {
+	if !m.NeedsTokens {
+		return "", ""
+	}
+	sink, deadLetterSink := m.Destinations(loggerConfig)
+	if deadLetterSink != nil {
+		deadLetterAudience = v1beta1.DefaultAudience(*deadLetterSink)
+	}
+	return v1beta1.DefaultAudience(*sink), deadLetterAudience
+}
+
+// IsOwnSink reports whether a Knative Service is its own sink. Logging it would cause an endless loop of events.
+func (m *Match) IsOwnSink(service *servingv1.Service) bool {
+	return m.Sink != nil && sidecar.URLTargetsService(m.Sink.URL, service.Name, service.Namespace, service.Status.URL)
+}
+
+// IsOwnedBySidenote reports whether one of Sidenote's InferenceServices controls a Knative Service. Such a Service has
+// its own logger and is never bound.
+func IsOwnedBySidenote(service *servingv1.Service) bool {
+	owner := metav1.GetControllerOfNoCopy(service)
+	if owner == nil {
+		return false
+	}
+	gvk := schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind)
+	return gvk.Group == serving.GroupName && gvk.Kind == "InferenceService"
+}
+
+// IsOwnedByKServe reports whether a Knative Service is a component of a KServe InferenceService.
+func IsOwnedByKServe(service *servingv1.Service) bool {
+	return service.Labels[kserveInferenceServiceLabelKey] != ""
+}
+
+// newLoggedService describes the given Knative Service, with an empty logger. The events of a KServe component carry
+// the names of its InferenceService and component. Any other Service is treated as a predictor under its own name.
+func newLoggedService(service *servingv1.Service) sidecar.LoggedService {
+	loggedService := sidecar.LoggedService{
+		Namespace:        service.Namespace,
+		Service:          service.Name,
+		SettingsService:  settingsService,
+		InferenceService: service.Name,
+		Component:        v1beta1.PredictorComponent,
+		Logger:           new(v1beta1.LoggerSpec),
+		MetadataSource:   metadata.Object{Annotations: service.Annotations, Labels: service.Labels},
+	}
+	if !IsOwnedByKServe(service) {
+		return loggedService
+	}
+
+	loggedService.InferenceService = service.Labels[kserveInferenceServiceLabelKey]
+	component := v1beta1.ComponentType(service.Labels[kserveComponentLabelKey])
+	if component == v1beta1.TransformerComponent || component == v1beta1.ExplainerComponent {
+		loggedService.Component = component
+	}
+
+	// Read the metadata from the template. KServe copies the annotations and labels of its InferenceService there, and
+	// KServe's dry-run requests, which it uses to detect changes, lack the Service's own annotations.
+	template := &service.Spec.Template
+	loggedService.MetadataSource = metadata.Object{Annotations: template.Annotations, Labels: template.Labels}
+	return loggedService
+}

@@ -1,0 +1,94 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package binding
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings/v1alpha1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+)
+
+// LoggerBindingSelects reports whether a LoggerBinding selects a Knative Service, regardless of precedence and of
+// whether the namespace has opted in.
+func LoggerBindingSelects(binding *v1alpha1.LoggerBinding, service *servingv1.Service) bool {
+	c, applies := newNamespacedCandidate(binding)
+	return applies && binding.Namespace == service.Namespace && c.selector.Selects(service)
+}
+
+// ClusterLoggerBindingSelects reports whether a ClusterLoggerBinding selects a Knative Service, regardless of
+// precedence. namespace must be the namespace of the Service.
+func ClusterLoggerBindingSelects(
+	binding *v1alpha1.ClusterLoggerBinding, service *servingv1.Service, namespace *corev1.Namespace,
+) bool {
+	c, applies := newClusterCandidate(binding, namespace)
+	return applies && c.selector.Selects(service)
+}
+
+// candidate is a common view of a LoggerBinding or a ClusterLoggerBinding that applies in a namespace.
+type candidate struct {
+	meta   *metav1.ObjectMeta
+	spec   *v1alpha1.CommonSpec
+	status *v1alpha1.LoggerBindingStatus
+
+	selector selection.Selector
+}
+
+// newNamespacedCandidate converts a LoggerBinding. applies is false if the binding is being deleted or its subject is
+// not a Service.
+func newNamespacedCandidate(binding *v1alpha1.LoggerBinding) (c candidate, applies bool) {
+	if binding.DeletionTimestamp != nil || binding.Spec.Subject.Kind != "Service" {
+		return candidate{}, false
+	}
+	return candidate{
+		meta:     &binding.ObjectMeta,
+		spec:     &binding.Spec.CommonSpec,
+		status:   &binding.Status,
+		selector: selection.ForSubject(binding.Spec.Subject.Name, binding.Spec.Subject.Selector),
+	}, true
+}
+
+// newClusterCandidate converts a ClusterLoggerBinding. applies is false if the binding is being deleted, or if the
+// namespace has not opted in or does not match the binding's namespaceSelector.
+func newClusterCandidate(
+	binding *v1alpha1.ClusterLoggerBinding, namespace *corev1.Namespace,
+) (c candidate, applies bool) {
+	if binding.DeletionTimestamp != nil || !selection.IsOptedIn(namespace) {
+		return candidate{}, false
+	}
+
+	selector, applies := selection.ForCluster(binding.Spec.NamespaceSelector, binding.Spec.Selector, namespace.Labels)
+	if !applies {
+		return candidate{}, false
+	}
+	return candidate{
+		meta:     &binding.ObjectMeta,
+		spec:     &binding.Spec.CommonSpec,
+		status:   &binding.Status,
+		selector: selector,
+	}, true
+}
+
+func (c *candidate) isClusterScoped() bool {
+	return c.meta.Namespace == ""
+}
+
+// forbidsPayload reports whether any ClusterLoggerBinding that selects object has "payload: None". That restriction
+// applies even if another binding takes precedence. ClusterLoggerBindings must come first in candidates.
+func forbidsPayload(candidates []candidate, object metav1.Object) bool {
+	for _, c := range candidates {
+		if !c.isClusterScoped() {
+			break
+		}
+		if c.spec.Logger != nil && c.spec.Logger.Payload == agentconfig.PayloadNone && c.selector.Selects(object) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,201 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package sidecar injects the agent, Sidenote's logging sidecar, into the template of a Knative Service, and removes
+// it again to recover the user's template: the template as the user submitted it.
+//
+// The agent runs either as a container in front of the model or inside Sidenote's build of Knative's queue-proxy. No
+// other package knows what the agent container looks like. The package does no I/O.
+package sidecar
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"knative.dev/pkg/apis"
+	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+)
+
+// Template is the Revision template of a Knative Service. Every change to it creates a Revision, which starts new
+// model pods and may need an additional GPU.
+type Template = servingv1.RevisionTemplateSpec
+
+// Agent describes the agent to inject into a template.
+type Agent struct {
+	ContainerOptions
+
+	// Binding is the kind and name of the binding that requested the agent. It is empty for an InferenceService.
+	Binding string
+	// QueueProxyAvailable is true if Knative Serving runs Sidenote's queue-proxy, which can host the agent. See
+	// FitsQueueProxy.
+	QueueProxyAvailable bool
+	// Limits are the LimitRanges and ResourceQuotas of the namespace.
+	Limits NamespaceLimits
+	// ClusterDefaults is the cluster's agent configuration, which supplies the default resources.
+	ClusterDefaults *config.Agent
+	// Settings are the initial settings. They apply until the agent's first successful poll of SettingsURL.
+	Settings agentconfig.Settings
+	// SettingsURL is where the agent polls its dynamic settings.
+	SettingsURL string
+	// RootErr says why the controllers cannot sign settings at the moment. It does not prevent injection.
+	RootErr error
+	// Problems are the errors and warnings from resolving the logger.
+	Problems []loggerspec.Problem
+}
+
+// Inject returns a copy of the user's template with the agent and an InjectionRecord. If agent is nil, it adds only
+// the record. It does not validate the result: see CheckInjectable.
+func Inject(userTemplate *Template, agent *Agent) *Template {
+	template := userTemplate.DeepCopy()
+	if template.Annotations == nil {
+		template.Annotations = make(map[string]string, 1)
+	}
+
+	record := InjectionRecord{Template: *userTemplate}
+	if agent != nil {
+		if agent.FitsQueueProxy() {
+			record.Agent = &ContainerOptions{InQueueProxy: true, SettingsRoot: agent.SettingsRoot}
+			agent.addQueueProxyAnnotations(template.Annotations)
+		} else {
+			record.Agent = &agent.ContainerOptions
+			agent.addContainer(&template.Spec.PodSpec)
+		}
+		if agent.Binding != "" {
+			template.Annotations[bindings.BindingAnnotationKey] = agent.Binding
+		}
+	}
+
+	recordJSON, err := json.Marshal(record)
+	if err != nil {
+		panic(fmt.Errorf("marshal injection record: %w", err)) // Kubernetes API types always marshal.
+	}
+	template.Annotations[bindings.RecordAnnotationKey] = string(recordJSON)
+	return template
+}
+
+// ReplaceUserTemplate returns userTemplate with the agent, the agent's volumes and the injection record copied
+// unchanged from stored. If stored has no agent, it is equivalent to Inject(userTemplate, nil).
+func ReplaceUserTemplate(stored, userTemplate *Template) *Template {
+	record := GetInjectionRecord(stored)
+	if record == nil || record.Agent == nil {
+		return Inject(userTemplate, nil)
+	}
+
+	// Inject also modifies the model container. Call it with a placeholder agent, then replace the placeholder with the
+	// stored agent.
+	template := Inject(userTemplate, &Agent{
+		ContainerOptions:    *record.Agent,
+		Binding:             stored.Annotations[bindings.BindingAnnotationKey],
+		QueueProxyAvailable: record.Agent.InQueueProxy,
+		ClusterDefaults:     new(config.Agent),
+	})
+	template.Annotations[bindings.RecordAnnotationKey] = recordAnnotation(stored)
+	if record.Agent.InQueueProxy {
+		template.Annotations[bindings.AgentAnnotationKey] = stored.Annotations[bindings.AgentAnnotationKey]
+		return template
+	}
+
+	*findAgentContainer(template) = *findAgentContainer(stored).DeepCopy()
+	userVolumes := exclude(template.Spec.Volumes, isAgentVolume)
+	template.Spec.Volumes = append(userVolumes, filter(stored.Spec.Volumes, isAgentVolume)...)
+	return template
+}
+
+// HasAgent reports whether a template has an agent, either as a container or in queue-proxy.
+func HasAgent(template *Template) bool {
+	return findAgentContainer(template) != nil || hasQueueProxyAgent(template)
+}
+
+// ReportProblems adds a problem if the injected agent has an outdated root key, image or token audience, which only
+// the next Revision can update, and one for each probe of the model that injection disabled. The given name identifies
+// the template in the messages. The template must have an injection record with an agent.
+func ReportProblems(name string, template *Template, desired *Agent, problems v1beta1.Problems) {
+	current := GetInjectionRecord(template).Agent
+	reportOutdated := func(part string) {
+		message := fmt.Sprintf("%s has an outdated %s: it is updated with the next Revision", name, part)
+		problems.Add(v1beta1.AgentCurrent, "Behind", message)
+	}
+
+	switch {
+	case desired.RootErr != nil:
+		problems.Add(v1beta1.AgentCurrent, "RootLost",
+			fmt.Sprintf("the agents of %s keep their last settings, because %v", name, desired.RootErr))
+	case current.SettingsRoot == "" && desired.SettingsRoot != "":
+		problems.Add(v1beta1.AgentCurrent, "RootChanged",
+			fmt.Sprintf("the agents of %s accept no settings, because they were injected without a root key: "+
+				"create a new Revision", name))
+	case current.SettingsRoot != desired.SettingsRoot:
+		problems.Add(v1beta1.AgentCurrent, "RootChanged",
+			fmt.Sprintf("the agents of %s keep their last settings, because they do not trust the key "+
+				"in the Secret %s: restore the previous Secret, or create a new Revision",
+				name, settingsroot.SecretName))
+	}
+	if !current.InQueueProxy && current.Image != desired.Image {
+		reportOutdated("agent image")
+	}
+	if current.Audience != desired.Audience || current.DeadLetterAudience != desired.DeadLetterAudience {
+		reportOutdated("sink token audience")
+	}
+
+	for _, probe := range DisabledProbes(template) {
+		message := fmt.Sprintf("%s has a probe that is disabled while the agent is injected (%s): "+
+			"set multi-container-probing: enabled in Knative Serving's ConfigMap config-features", name, probe)
+		problems.Add(v1beta1.LoggerValid, "Ignored", message)
+	}
+}
+
+// TemplatesEqual reports whether two user templates are semantically equal after applying the defaults that Knative
+// Serving sets on creation, which a client might have omitted. ctx must carry Serving's configuration.
+func TemplatesEqual(ctx context.Context, a, b *Template) bool {
+	return equality.Semantic.DeepEqual(withCreateDefaults(ctx, a), withCreateDefaults(ctx, b))
+}
+
+// withCreateDefaults returns a copy of template with the defaults that Knative Serving sets on creation.
+func withCreateDefaults(ctx context.Context, template *Template) *Template {
+	template = template.DeepCopy()
+	template.SetDefaults(apis.WithinCreate(ctx))
+	return template
+}
+
+// findAgentContainer returns a pointer to the agent container within template, or nil.
+func findAgentContainer(template *Template) *corev1.Container {
+	return findContainer(template, v1beta1.AgentContainerName)
+}
+
+// findContainer returns a pointer to the named container within template, or nil.
+func findContainer(template *Template, name string) *corev1.Container {
+	for i := range template.Spec.Containers {
+		if template.Spec.Containers[i].Name == name {
+			return &template.Spec.Containers[i]
+		}
+	}
+	return nil
+}
+
+// filter returns a new slice of the items that match, or nil if none does.
+func filter[T any](items []T, match func(T) bool) []T {
+	var result []T
+	for _, item := range items {
+		if match(item) {
+			result = append(result, item)
+		}
+	}
+	return result
+}
+
+// exclude returns a new slice of the items that do not match, or nil if all do.
+func exclude[T any](items []T, match func(T) bool) []T {
+	return filter(items, func(item T) bool { return !match(item) })
+}

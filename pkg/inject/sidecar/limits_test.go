@@ -1,0 +1,193 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package sidecar_test
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/test/fixture"
+)
+
+// By default, the agent requests 25m of CPU and 64Mi of memory, and has a memory limit of 128Mi.
+func TestAgentResourcesSatisfyLimitRange(t *testing.T) {
+	tests := map[string]struct {
+		limitRangeItems string
+		wantResources   string
+	}{
+		"no constraints": {
+			limitRangeItems: `[]`,
+			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {memory: 128Mi}}`,
+		},
+		"default CPU limit": {
+			limitRangeItems: `[{type: Container, default: {cpu: 500m}, defaultRequest: {cpu: 100m},
+				max: {cpu: 800m, memory: 1Gi}}]`,
+			wantResources: `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}`,
+		},
+		"minimum above the agent's resources": {
+			limitRangeItems: `[{type: Container, min: {cpu: 100m, memory: 256Mi}}]`,
+			wantResources:   `{requests: {cpu: 100m, memory: 256Mi}, limits: {memory: 256Mi}}`,
+		},
+		"maximum below the agent's resources": {
+			limitRangeItems: `[{type: Container, default: {memory: 48Mi}, max: {memory: 48Mi}}]`,
+			wantResources:   `{requests: {cpu: 25m, memory: 48Mi}, limits: {memory: 48Mi}}`,
+		},
+		"default limit below the agent's request": {
+			limitRangeItems: `[{type: Container, default: {cpu: 10m}}]`,
+			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 25m, memory: 128Mi}}`,
+		},
+		"limit to request ratio": {
+			limitRangeItems: `[{type: Container, default: {cpu: 1}, maxLimitRequestRatio: {cpu: 4, memory: 1}}]`,
+			wantResources:   `{requests: {cpu: 250m, memory: 128Mi}, limits: {cpu: 1, memory: 128Mi}}`,
+		},
+		"default above another item's maximum": {
+			limitRangeItems: `[{type: Container, default: {cpu: 1}}, {type: Container, max: {cpu: 500m}}]`,
+			wantResources:   `{requests: {cpu: 25m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}`,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			cluster := newTestCluster(t, "agent", nil)
+			service := cluster.newService(t, minimalTemplate)
+			loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
+			limitRange := fixture.FromYAML[corev1.LimitRange](`{spec: {limits: ` + test.limitRangeItems + `}}`)
+			loggedService.Limits.Ranges = []*corev1.LimitRange{limitRange}
+
+			agent := agentContainer(cluster.admit(nil, service, &loggedService))
+
+			if agent == nil {
+				t.Fatalf("agent was not injected: %v", cluster.checkInjectable(service, loggedService))
+			}
+			want := toJSON(t, fixture.FromYAML[corev1.ResourceRequirements](test.wantResources))
+			if got := toJSON(t, agent.Resources); got != want {
+				t.Errorf("got agent resources %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+// The agent must not be the reason why a model's pods are rejected. Here a pod requests 1025m of CPU without the agent
+// (1 CPU for the model and 25m for queue-proxy) and 1050m with it.
+func TestInjectionRespectsNamespaceCapacity(t *testing.T) {
+	const template = `
+spec:
+  containers:
+  - image: model
+    resources: {requests: {cpu: 1, memory: 1Gi}, limits: {memory: 1Gi}}`
+
+	tests := map[string]struct {
+		// limits is a sidecar.NamespaceLimits in YAML.
+		limits string
+		// wantError is empty if the agent must be injected.
+		wantError string
+	}{
+		"ample quota": {
+			limits: `quotas: [{spec: {hard: {requests.cpu: 3}}}]`,
+		},
+		"one pod fits only without the agent": {
+			limits:    `quotas: [{spec: {hard: {requests.cpu: 1030m}}}]`,
+			wantError: "would exceed",
+		},
+		"short resource name": {
+			limits:    `quotas: [{spec: {hard: {cpu: 1030m}}}]`,
+			wantError: "would exceed",
+		},
+		"rollout fits only without the agent": {
+			limits:    `quotas: [{spec: {hard: {requests.cpu: 2060m}}}]`,
+			wantError: "would exceed",
+		},
+		"model does not fit either way": {
+			limits: `quotas: [{spec: {hard: {requests.cpu: 1}}}]`,
+		},
+		"quota mostly used": {
+			limits:    `quotas: [{spec: {hard: {requests.cpu: 9}}, status: {used: {requests.cpu: 7970m}}}]`,
+			wantError: "would exceed",
+		},
+		"quota used by other pods": {
+			limits:    `quotas: [{spec: {hard: {requests.cpu: 3085m}}, status: {used: {requests.cpu: 1025m}}}]`,
+			wantError: "would exceed",
+		},
+		"quota used by the model, next Revision fits": {
+			limits: `{hasRunningPods: true,
+				quotas: [{spec: {hard: {requests.cpu: 3085m}}, status: {used: {requests.cpu: 1025m}}}]}`,
+		},
+		"quota used by the model, next Revision does not fit": {
+			limits: `{hasRunningPods: true,
+				quotas: [{spec: {hard: {requests.cpu: 2065m}}, status: {used: {requests.cpu: 1025m}}}]}`,
+			wantError: "would exceed",
+		},
+		"memory quota": {
+			limits:    `quotas: [{spec: {hard: {requests.memory: 1050Mi, pods: 1}}}]`,
+			wantError: "requests.memory",
+		},
+		"quota requires a CPU limit": {
+			limits:    `quotas: [{spec: {hard: {limits.cpu: 100}}}]`,
+			wantError: "limits.cpu",
+		},
+		"LimitRange supplies the required CPU limit": {
+			limits: `{quotas: [{spec: {hard: {limits.cpu: 100}}}],
+				ranges: [{spec: {limits: [{type: Container, default: {cpu: 1}}]}}]}`,
+		},
+		"quota scope excludes the model": {
+			limits: `quotas: [{spec: {hard: {cpu: 1030m}, scopes: [Terminating]}}]`,
+		},
+		"quota scope includes the model": {
+			limits:    `quotas: [{spec: {hard: {cpu: 1030m}, scopes: [NotTerminating]}}]`,
+			wantError: "would exceed",
+		},
+		"pod maximum too low": {
+			limits:    `ranges: [{spec: {limits: [{type: Pod, max: {memory: 1100Mi}}]}}]`,
+			wantError: "LimitRange",
+		},
+		"pod maximum high enough": {
+			limits: `ranges: [{spec: {limits: [{type: Pod, max: {memory: 2Gi}}]}}]`,
+		},
+		"container maximum too low for an agent": {
+			limits:    `ranges: [{spec: {limits: [{type: Container, default: {memory: 8Mi}, max: {memory: 8Mi}}]}}]`,
+			wantError: "LimitRange",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			cluster := newTestCluster(t, "agent", nil)
+			service := cluster.newService(t, template)
+			loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
+			loggedService.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](test.limits)
+			wantAgent := test.wantError == ""
+
+			err := cluster.checkInjectable(service, loggedService)
+			if !wantAgent {
+				assertErrorContains(t, err, test.wantError)
+			} else if err != nil {
+				t.Errorf("got error %v, want nil", err)
+			}
+
+			if got := sidecar.HasAgent(cluster.admit(nil, service, &loggedService)); got != wantAgent {
+				t.Errorf("HasAgent: got %t, want %t", got, wantAgent)
+			}
+		})
+	}
+}
+
+// With min-scale 2, a rollout runs four pods. They fit into a quota of 4100m only without their agents.
+func TestCapacityCheckCountsMinScale(t *testing.T) {
+	for minScale, wantAgent := range map[string]bool{"1": true, "2": false} {
+		cluster := newTestCluster(t, "agent", nil)
+		service := cluster.newService(t, `
+metadata: {annotations: {autoscaling.knative.dev/min-scale: "`+minScale+`"}}
+spec: {containers: [{image: model, resources: {requests: {cpu: 1}}}]}`)
+		loggedService := newLoggedService(service, &v1beta1.LoggerSpec{})
+		loggedService.Limits = *fixture.FromYAML[sidecar.NamespaceLimits](
+			`quotas: [{spec: {hard: {requests.cpu: 4100m}}}]`)
+
+		if got := sidecar.HasAgent(cluster.admit(nil, service, &loggedService)); got != wantAgent {
+			t.Errorf("HasAgent with min-scale %s: got %t, want %t", minScale, got, wantAgent)
+		}
+	}
+}

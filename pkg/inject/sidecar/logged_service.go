@@ -1,0 +1,160 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package sidecar
+
+import (
+	"context"
+	"fmt"
+
+	duckv1 "knative.dev/pkg/apis/duck/v1"
+	"knative.dev/pkg/network"
+	"knative.dev/pkg/system"
+	servingconfig "knative.dev/serving/pkg/apis/config"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+)
+
+// LoggedService is a Knative Service whose traffic is logged, together with its logging configuration. It is either
+// selected by a binding or a component of an InferenceService.
+type LoggedService struct {
+	// Namespace is the namespace of the Knative Service.
+	Namespace string
+	// Service is the name of the Knative Service. It is empty during admission of a Service that uses generateName. The
+	// agents then get the name from their pod.
+	Service string
+	// SettingsService is the name of the Kubernetes Service, in Sidenote's namespace, of the settings server that the
+	// agents poll.
+	SettingsService string
+	// InferenceService and Component identify the model in its events.
+	InferenceService string
+	Component        v1beta1.ComponentType
+	// Logger is the logger spec, with defaults applied.
+	Logger *v1beta1.LoggerSpec
+	// MetadataSource supplies the annotations and labels that the logger refers to.
+	MetadataSource metadata.Object
+	// Sink is the resolved sink. If it is nil, no events are sent.
+	Sink *duckv1.Addressable
+	// DeadLetterSink is the resolved dead-letter sink, or nil.
+	DeadLetterSink *duckv1.Addressable
+	// Limits are the LimitRanges and ResourceQuotas of the namespace.
+	Limits NamespaceLimits
+}
+
+// DesiredAgent returns the agent to inject into a new template of the Service. If the logger is invalid, the agent
+// starts with logging turned off. ctx must carry Knative Serving's configuration and the root key of the settings.
+func (s LoggedService) DesiredAgent(ctx context.Context, cfg *config.Config) *Agent {
+	settings, problems := s.Settings(cfg)
+	if settings == nil {
+		settings = &agentconfig.Settings{Off: true}
+	}
+
+	features := servingconfig.FromContextOrDefaults(ctx).Features
+	settingsHost := network.GetServiceHostname(s.SettingsService, system.Namespace())
+	root := settingsroot.FromContext(ctx)
+	return &Agent{
+		ContainerOptions: ContainerOptions{
+			Image:                 cfg.Agent.Image,
+			SettingsRoot:          root.PublicKey,
+			Audience:              tokenAudience(s.Sink),
+			DeadLetterAudience:    tokenAudience(s.DeadLetterSink),
+			MultiContainerProbing: features.MultiContainerProbing == servingconfig.Enabled,
+			Resources:             s.Logger.Resources,
+			Spool:                 s.Logger.Spool,
+		},
+		QueueProxyAvailable: isQueueProxyAvailable(ctx, cfg.Agent),
+		Limits:              s.Limits,
+		ClusterDefaults:     cfg.Agent,
+		Settings:            *settings,
+		SettingsURL:         fmt.Sprintf("http://%s/%s/%s", settingsHost, s.Namespace, s.Service),
+		RootErr:             root.Err,
+		Problems:            problems,
+	}
+}
+
+// Settings returns the dynamic settings for the Service's agents, and any problems with the logger. The settings are
+// nil if the logger is invalid, in which case running agents should keep their previous settings.
+func (s LoggedService) Settings(cfg *config.Config) (*agentconfig.Settings, []loggerspec.Problem) {
+	settings, problems := s.Logger.Resolve("logger", s.MetadataSource, cfg)
+	if settings == nil {
+		return nil, problems
+	}
+
+	settings.Service = s.Service
+	settings.InferenceService = s.InferenceService
+	settings.Namespace = s.Namespace
+	settings.Component = string(s.Component)
+
+	if s.Sink == nil {
+		settings.Off = true
+	} else {
+		settings.Sink = *toAgentDestination(s.Sink)
+	}
+	if s.Logger.Delivery != nil {
+		settings.Delivery.DeadLetterSink = toAgentDestination(s.DeadLetterSink)
+	}
+	return settings, problems
+}
+
+// Destinations returns the logger's unresolved sink and dead-letter sink. The sink defaults to the cluster's default
+// sink, and the dead-letter sink may be nil. A ref without a namespace gets the Service's namespace.
+func (s LoggedService) Destinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
+	sink, deadLetterSink = s.configuredDestinations(loggerConfig)
+	for _, destination := range []*duckv1.Destination{sink, deadLetterSink} {
+		if isRefWithoutNamespace(destination) {
+			destination.Ref.Namespace = s.Namespace
+		}
+	}
+	return sink, deadLetterSink
+}
+
+// HasSinkRefWithoutNamespace reports whether the sink or the dead-letter sink is a ref without a namespace, and so
+// resolves to a different object in each namespace.
+func (s LoggedService) HasSinkRefWithoutNamespace(loggerConfig *config.Logger) bool {
+	sink, deadLetterSink := s.configuredDestinations(loggerConfig)
+	return isRefWithoutNamespace(sink) || isRefWithoutNamespace(deadLetterSink)
+}
+
+// configuredDestinations is like Destinations, but does not default the namespace of refs.
+func (s LoggedService) configuredDestinations(loggerConfig *config.Logger) (sink, deadLetterSink *duckv1.Destination) {
+	switch {
+	case s.Logger.Sink != nil:
+		sink = s.Logger.Sink.DeepCopy()
+	case s.Logger.URL != nil:
+		sink = &duckv1.Destination{URI: s.Logger.URL}
+	default:
+		sink = loggerConfig.DefaultSink.DeepCopy()
+	}
+	if s.Logger.Delivery != nil {
+		deadLetterSink = s.Logger.Delivery.DeadLetterSink.DeepCopy()
+	}
+	return sink, deadLetterSink
+}
+
+func isRefWithoutNamespace(destination *duckv1.Destination) bool {
+	return destination != nil && destination.Ref != nil && destination.Ref.Namespace == ""
+}
+
+// tokenAudience returns the OIDC audience that a sink advertises, or "" if it has none. A token requires a volume, so a
+// sink without an audience gets no token, even though Knative Eventing's authentication could be enabled later.
+func tokenAudience(address *duckv1.Addressable) string {
+	if address == nil || address.Audience == nil {
+		return ""
+	}
+	return *address.Audience
+}
+
+// toAgentDestination converts a resolved address, without its CA certificates. It returns nil for nil.
+func toAgentDestination(address *duckv1.Addressable) *agentconfig.Destination {
+	if address == nil {
+		return nil
+	}
+	return &agentconfig.Destination{URL: address.URL.String(), Audience: tokenAudience(address)}
+}

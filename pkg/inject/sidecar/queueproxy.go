@@ -1,0 +1,93 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package sidecar
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	servingconfig "knative.dev/serving/pkg/apis/config"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig"
+)
+
+// This annotation makes Knative Serving mount the pod's annotations into queue-proxy, which is how an agent in
+// queue-proxy receives its arguments.
+const (
+	podInfoAnnotationKey = servingconfig.QueueProxyPodInfoFeatureKey
+	podInfoEnabled       = string(servingconfig.Enabled)
+)
+
+// isQueueProxyAvailable reports whether Knative Serving runs any version of Sidenote's queue-proxy image and allows
+// mounting the pod's annotations into it.
+func isQueueProxyAvailable(ctx context.Context, agentConfig *config.Agent) bool {
+	if agentConfig.QueueProxyImage == "" {
+		return false
+	}
+	if imageRepository(knativeconfig.QueueProxyImage(ctx)) != imageRepository(agentConfig.QueueProxyImage) {
+		return false
+	}
+	return servingconfig.FromContextOrDefaults(ctx).Features.QueueProxyMountPodInfo != servingconfig.Disabled
+}
+
+// FitsQueueProxy reports whether the agent can run inside queue-proxy. An agent that needs its own resources or a
+// volume, for a spool or a token, needs its own container.
+func (a *Agent) FitsQueueProxy() bool {
+	needsContainer := a.Resources != nil || a.Spool != nil || len(a.tokenProjections()) > 0
+	return a.QueueProxyAvailable && !needsContainer
+}
+
+// addQueueProxyAnnotations adds the annotations that enable and configure the agent in queue-proxy.
+func (a *Agent) addQueueProxyAnnotations(annotations map[string]string) {
+	flags := a.baseFlags()
+	argsJSON, _ := json.Marshal(flags.Args()) // A []string always marshals.
+	annotations[bindings.AgentAnnotationKey] = string(argsJSON)
+	annotations[podInfoAnnotationKey] = podInfoEnabled
+}
+
+// hasQueueProxyAgent reports whether a template enables the agent in queue-proxy.
+func hasQueueProxyAgent(template *Template) bool {
+	return template.Annotations[bindings.AgentAnnotationKey] != ""
+}
+
+// restorePodInfoAnnotation resets the pod info annotation to its state in userAnnotations, unless a client has changed
+// it from the injected value.
+func restorePodInfoAnnotation(annotations, userAnnotations map[string]string) {
+	if annotations[podInfoAnnotationKey] != podInfoEnabled {
+		return
+	}
+	if value, found := userAnnotations[podInfoAnnotationKey]; found {
+		annotations[podInfoAnnotationKey] = value
+	} else {
+		delete(annotations, podInfoAnnotationKey)
+	}
+}
+
+// DescribePlacement returns a status message that explains where the agent of a template runs. The message is empty for
+// a container in a cluster without Sidenote's queue-proxy, where a container is the only option. The template must have
+// an injection record with an agent.
+//
+// It returns an error if the template relies on Sidenote's queue-proxy and that image is no longer available.
+func DescribePlacement(template *Template, desired *Agent) (string, error) {
+	inQueueProxy := GetInjectionRecord(template).Agent.InQueueProxy
+	switch {
+	case inQueueProxy && !desired.QueueProxyAvailable:
+		return "", fmt.Errorf("no events are sent, because Knative Serving does not run Sidenote's queue-proxy: "+
+			"set queue-sidecar-image: %s in its ConfigMap config-deployment, "+
+			"and queueproxy.mount-podinfo: allowed in config-features", desired.ClusterDefaults.QueueProxyImage)
+	case inQueueProxy:
+		return "in queue-proxy, because Knative Serving runs Sidenote's queue-proxy image", nil
+	case !desired.QueueProxyAvailable:
+		return "", nil
+	case desired.FitsQueueProxy():
+		return "in a container until the next Revision, and then in queue-proxy", nil
+	default:
+		return "in a container, because it needs its own resources, a spool or a sink token", nil
+	}
+}

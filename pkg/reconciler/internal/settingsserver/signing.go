@@ -1,0 +1,102 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package settingsserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/metric"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/sidenote-dev/sidenote/pkg/inject/settingsroot"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+)
+
+// rotationInterval is much shorter than agentconfig.SigningKeyLifetime, to allow for agents whose clocks are ahead.
+const rotationInterval = time.Hour
+
+// signerCache holds the signing key of one replica. The key exists only in memory. The zero value is ready to use.
+type signerCache struct {
+	mu     sync.Mutex
+	signer *agentconfig.Signer
+	// root is the public key that certified signer, at the time issued.
+	root   string
+	issued time.Time
+}
+
+// get returns a signer under root. It replaces the signing key after rotationInterval, and when the root changes.
+func (c *signerCache) get(root settingsroot.Root, now time.Time) (*agentconfig.Signer, error) {
+	if root.PrivateKey == nil {
+		return nil, cmp.Or(root.Err, errors.New("no root key"))
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// Certificates expire by the wall clock, which can be stepped.
+	now = now.Round(0)
+	if c.root != root.PublicKey || now.Sub(c.issued).Abs() >= rotationInterval {
+		signer, err := agentconfig.NewSigner(root.PrivateKey, now)
+		if err != nil {
+			return nil, err
+		}
+		c.signer = signer
+		c.root = root.PublicKey
+		c.issued = now
+	}
+	return c.signer, nil
+}
+
+// registerMetrics exports the sidenote_settings_* metrics of a controller.
+func (s *Server) registerMetrics() error {
+	meter := otel.Meter("sidenote")
+	_, frozenErr := meter.Int64ObservableGauge("sidenote.settings.frozen_services",
+		metric.WithDescription(
+			"Number of Knative Services whose agents accept no settings, for lack of their root key."),
+		metric.WithInt64Callback(func(ctx context.Context, observer metric.Int64Observer) error {
+			observer.Observe(s.FrozenServices(ctx))
+			return nil
+		}))
+	_, withheldErr := meter.Int64ObservableCounter("sidenote.settings.withheld",
+		metric.WithDescription("Number of polls that got no settings, because the API server did not confirm them."),
+		metric.WithInt64Callback(func(_ context.Context, observer metric.Int64Observer) error {
+			observer.Observe(s.withheld.Load())
+			return nil
+		}))
+	_, droppedErr := meter.Int64ObservableCounter("sidenote.settings.connections_dropped",
+		metric.WithDescription("Number of connections that the settings port closed because too many were open."),
+		metric.WithInt64Callback(func(_ context.Context, observer metric.Int64Observer) error {
+			observer.Observe(s.dropped.Load())
+			return nil
+		}))
+	return errors.Join(frozenErr, withheldErr, droppedErr)
+}
+
+// FrozenServices counts the Knative Services whose agents accept no settings from this server, because the root key in
+// their template was lost or replaced.
+func (s *Server) FrozenServices(ctx context.Context) int64 {
+	services, _ := s.ServiceLister.List(labels.Everything()) // Listing from the cache does not fail.
+	if len(services) == 0 {
+		// The configuration may not have been loaded yet. Informers start after that.
+		return 0
+	}
+
+	root := settingsroot.FromContext(s.ConfigStore.ToContext(ctx))
+	var count int64
+	for _, service := range services {
+		template := &service.Spec.Template
+		isTrusted := root.PrivateKey != nil && sidecar.TrustsRoot(template, root.PublicKey)
+		if sidecar.HasAgent(template) && !isTrusted {
+			count++
+		}
+	}
+	return count
+}

@@ -1,0 +1,208 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package settingsserver
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"time"
+
+	"knative.dev/pkg/apis"
+	duckv1 "knative.dev/pkg/apis/duck/v1"
+	"knative.dev/pkg/controller"
+	"knative.dev/pkg/resolver"
+
+	"github.com/sidenote-dev/sidenote/pkg/apis/config"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
+	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+)
+
+// ResolveSinks sets the Sink and DeadLetterSink of loggedService to the addresses of the logger's destinations, and
+// adds any failure to problems. A sink that cannot be resolved at the moment keeps its previous address.
+//
+// The sinks are tracked on behalf of parent, so its controller is notified when they change. isSinkLoop reports whether
+// a URL points back at the logged Service.
+func (b *Builder) ResolveSinks(
+	ctx context.Context,
+	parent any,
+	loggedService *sidecar.LoggedService,
+	isSinkLoop func(*apis.URL) bool,
+	loggerConfig *config.Logger,
+	problems v1beta1.Problems,
+) {
+	r := sinkResolver{
+		uriResolver:  b.URIResolver,
+		parent:       parent,
+		namespace:    loggedService.Namespace,
+		isSinkLoop:   isSinkLoop,
+		loggerConfig: loggerConfig,
+		problems:     problems,
+	}
+	destination, deadLetterDestination := loggedService.Destinations(loggerConfig)
+
+	sink := sinkTarget{
+		role:          "the sink",
+		destination:   *destination,
+		lastAddress:   loggedService.Sink,
+		conditionType: v1beta1.SinkResolved,
+	}
+	if loggedService.Logger.Sink == nil && loggedService.Logger.URL == nil {
+		sink.role = "the cluster's default sink"
+		sink.isClusterDefault = true
+	}
+	loggedService.Sink = r.resolve(ctx, sink)
+
+	if deadLetterDestination == nil {
+		loggedService.DeadLetterSink = nil
+		return
+	}
+	loggedService.DeadLetterSink = r.resolve(ctx, sinkTarget{
+		role:          "the dead letter sink",
+		destination:   *deadLetterDestination,
+		lastAddress:   loggedService.DeadLetterSink,
+		conditionType: v1beta1.LoggerValid,
+	})
+}
+
+// RequeueIfUnresolved returns an error that requeues the key after a minute if a sink is unresolved, and nil otherwise.
+// The tracker notifies a controller when a sink object appears, but not when its CRD does, for example because Knative
+// Eventing is installed later.
+func RequeueIfUnresolved(problems v1beta1.Problems) error {
+	if problems.HasUnresolvedSink() {
+		return controller.NewRequeueAfter(time.Minute)
+	}
+	return nil
+}
+
+// sinkTarget is a sink or dead letter sink to be resolved.
+type sinkTarget struct {
+	// role starts every message about the sink, for example "the dead letter sink".
+	role        string
+	destination duckv1.Destination
+	// lastAddress is the last known address, or nil.
+	lastAddress *duckv1.Addressable
+	// isClusterDefault exempts the sink from the cluster's restrictions on sinks.
+	isClusterDefault bool
+	// conditionType is the condition that reports problems with the sink.
+	conditionType apis.ConditionType
+}
+
+// description names the sink in messages, for example "the sink (Broker models/default)".
+func (t sinkTarget) description() string {
+	ref := t.destination.Ref
+	if ref == nil {
+		return t.role
+	}
+	return fmt.Sprintf("%s (%s %s/%s)", t.role, ref.Kind, ref.Namespace, ref.Name)
+}
+
+// sinkResolver resolves the sinks of one logged Service. See Builder.ResolveSinks for its fields.
+type sinkResolver struct {
+	uriResolver  *resolver.URIResolver
+	parent       any
+	namespace    string
+	isSinkLoop   func(*apis.URL) bool
+	loggerConfig *config.Logger
+	problems     v1beta1.Problems
+}
+
+// resolve returns the address of a sink. It returns the last known address if the sink has no usable one at the moment,
+// and nil if the sink must not receive events.
+func (r *sinkResolver) resolve(ctx context.Context, sink sinkTarget) *duckv1.Addressable {
+	address := r.findAddress(ctx, sink)
+	// The other place for a secret, the user info, makes an address invalid.
+	if address != nil && address.URL != nil && address.URL.RawQuery != "" {
+		r.problems.Add(v1beta1.SinkShareable, "QueryString", sink.description()+
+			" has a query string in its URL, which any pod can read from the controller: "+
+			"if it holds a secret, revoke that and authenticate with OIDC instead")
+	}
+	return address
+}
+
+func (r *sinkResolver) findAddress(ctx context.Context, sink sinkTarget) *duckv1.Addressable {
+	if !r.checkDestination(sink) {
+		return nil
+	}
+
+	address, err := r.uriResolver.AddressableFromDestinationV1(ctx, sink.destination, r.parent)
+	if err != nil || address == nil {
+		r.addProblem(sink, v1beta1.ReasonNotResolved,
+			"could not be resolved: create it or specify a different sink (%v)", err)
+		return sink.lastAddress
+	}
+	if r.isSinkLoop(address.URL) {
+		r.addProblem(sink, "SinkIsSelf", "%s", v1beta1.SinkLoopMessage)
+		return nil
+	}
+	if err := validateAddress(address); err != nil {
+		r.addProblem(sink, "SinkUnusable", "resolved to an invalid address: %v", err)
+		return sink.lastAddress
+	}
+
+	address = address.DeepCopy()
+	address.Audience = r.permittedAudience(sink, address.Audience)
+	return address
+}
+
+// checkDestination reports whether a sink may be resolved. If not, it records the reason as a problem.
+func (r *sinkResolver) checkDestination(sink sinkTarget) bool {
+	violation := r.loggerConfig.CheckSink(sink.destination, r.namespace)
+	if violation != nil && !sink.isClusterDefault {
+		r.addProblem(sink, "SinkNotAllowed",
+			"is not allowed and receives no events: %s; %s", violation.Message, violation.Remedy)
+		return false
+	}
+
+	// Resolving a reference starts an informer that lists every object of its kind, so check the kind first.
+	if err := v1beta1.ValidateAddressable(sink.destination.Ref); err != nil {
+		r.addProblem(sink, "SinkNotAddressable", "is invalid: %v", err)
+		return false
+	}
+
+	if err := loggerspec.ValidateURL(sink.destination.URI.String()); err != nil {
+		r.addProblem(sink, "SinkUnusable", "has an invalid URL: %v", err)
+		return false
+	}
+	return true
+}
+
+// permittedAudience returns the OIDC audience of a sink if agents may request a token for it, and nil otherwise.
+func (r *sinkResolver) permittedAudience(sink sinkTarget, audience *string) *string {
+	if audience == nil || v1beta1.PermitsAudience(sink.destination, *audience, r.loggerConfig.AllowedAudiences) {
+		return audience
+	}
+	if *audience != "" {
+		r.addProblem(sink, "AudienceRefused",
+			"requests a token for audience %q, which is not its own: events are sent without a token, "+
+				"and a sink that requires one responds with 401; "+
+				"correct the audience or add it to allowed-audiences in ConfigMap %s",
+			*audience, config.LoggerConfigName)
+	}
+	return nil
+}
+
+// addProblem records a problem whose message starts with the description of the sink.
+func (r *sinkResolver) addProblem(sink sinkTarget, reason, format string, args ...any) {
+	r.problems.Add(sink.conditionType, reason, sink.description()+" "+fmt.Sprintf(format, args...))
+}
+
+// validateAddress returns an error if an agent could not use the address.
+func validateAddress(address *duckv1.Addressable) error {
+	if err := loggerspec.ValidateURL(address.URL.String()); err != nil {
+		return err
+	}
+	if _, err := agentconfig.ParseURL(address.URL.String()); err != nil {
+		return err
+	}
+	if address.CACerts != nil && !x509.NewCertPool().AppendCertsFromPEM([]byte(*address.CACerts)) {
+		return errors.New("CACerts must contain a PEM-encoded certificate")
+	}
+	return nil
+}
