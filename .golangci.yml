@@ -130,38 +130,38 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: only the controllers may import the reconcilers}
         agent-proxy:
           list-mode: lax
-          files: ["**/pkg/agent/proxy/**", "!$test"]
+          files: ["**/pkg/agent/internal/proxy/**", "!$test"]
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
         agent-exchange:
           list-mode: lax
-          files: ["**/pkg/agent/exchange/**", "!$test"]
+          files: ["**/pkg/agent/internal/exchange/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/agent/event
-            - github.com/sidenote-dev/sidenote/pkg/agent/memory
+            - github.com/sidenote-dev/sidenote/pkg/agent/internal/memory
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
         agent-leaves:
           list-mode: lax
-          files: ["**/pkg/agent/event/**", "**/pkg/agent/memory/**", "!$test"]
+          files: ["**/pkg/agent/event/**", "**/pkg/agent/internal/memory/**", "!$test"]
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
         agent-delivery:
           list-mode: lax
-          files: ["**/pkg/agent/delivery/**", "!$test"]
+          files: ["**/pkg/agent/internal/delivery/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/agent/event
-            - github.com/sidenote-dev/sidenote/pkg/agent/memory
-            - github.com/sidenote-dev/sidenote/pkg/agent/spool
+            - github.com/sidenote-dev/sidenote/pkg/agent/internal/memory
+            - github.com/sidenote-dev/sidenote/pkg/agent/internal/spool
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent$, desc: an agent package may import only the next pipeline stage}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/agent/, desc: an agent package may import only the next pipeline stage}
         agent-spool:
           list-mode: lax
-          files: ["**/pkg/agent/spool/**", "!$test"]
+          files: ["**/pkg/agent/internal/spool/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/agent/event
           deny:

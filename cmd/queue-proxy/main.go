@@ -12,8 +12,8 @@ import (
 
 	"knative.dev/serving/pkg/queue/sharedmain"
 
+	"github.com/sidenote-dev/sidenote/pkg/agent/queueproxy"
 	_ "github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig/schema" // Without this import, Knative exits at startup.
-	"github.com/sidenote-dev/sidenote/pkg/queueproxy"
 )
 
 func main() {

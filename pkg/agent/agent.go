@@ -29,7 +29,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
-	"github.com/sidenote-dev/sidenote/pkg/agent/proxy"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/proxy"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 

@@ -24,10 +24,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
-	"github.com/sidenote-dev/sidenote/pkg/agent/delivery"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/exchange"
-	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/delivery"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 

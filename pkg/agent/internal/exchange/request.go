@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package exchange
 
 import (
-	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 

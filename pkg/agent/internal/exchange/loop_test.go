@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/exchange"
-	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 )
 
 // loopAgent is a Recorder whose events can be delivered as requests.

@@ -18,8 +18,8 @@ import (
 	"weak"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/exchange"
-	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/exchange"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 

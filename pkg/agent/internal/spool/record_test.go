@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 )
 
 // readSingleRecord opens the spool in directory and returns its only record.

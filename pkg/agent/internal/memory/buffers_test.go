@@ -8,7 +8,7 @@ package memory_test
 import (
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/agent/memory"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/memory"
 )
 
 // Callers reserve BufferCapacity bytes, so GetBuffer must return exactly that, whatever is in the pools.

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
-	"github.com/sidenote-dev/sidenote/pkg/agent/spool"
+	"github.com/sidenote-dev/sidenote/pkg/agent/internal/spool"
 )
 
 // largeLimit is a size limit that no test reaches.
