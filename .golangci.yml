@@ -188,10 +188,10 @@ linters:
           files:
             - "**/pkg/table/*.go"
             - "**/pkg/table/access/**"
-            - "**/pkg/table/fsync/**"
+            - "**/pkg/storage/fsync/**"
             - "**/pkg/table/ingest/**"
             - "**/pkg/table/otlp/**"
-            - "**/pkg/table/query/**"
+            - "**/pkg/storage/query/**"
             - "**/pkg/table/transcript/**"
             - "**/pkg/replay/**"
             - "!$test"
@@ -200,40 +200,40 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/replay, desc: see the order of packages in docs/architecture/inference-table.md}
         table-storage:
           list-mode: lax
-          files: ["**/pkg/table/head/**", "**/pkg/table/objstore/*.go", "!$test"]
+          files: ["**/pkg/storage/internal/head/**", "**/pkg/storage/objstore/*.go", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/table/fsync$
+            - github.com/sidenote-dev/sidenote/pkg/storage/fsync$
           deny: *table-packages
         table-block:
           list-mode: lax
-          files: ["**/pkg/table/block/**", "!$test"]
+          files: ["**/pkg/storage/block/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
+            - github.com/sidenote-dev/sidenote/pkg/storage/objstore$
           deny: *table-packages
         table-seal:
           list-mode: lax
-          files: ["**/pkg/table/seal/**", "!$test"]
+          files: ["**/pkg/storage/seal/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
+            - github.com/sidenote-dev/sidenote/pkg/storage/objstore$
           deny: *table-packages
         table-audit:
           list-mode: lax
-          files: ["**/pkg/table/audit/**", "!$test"]
+          files: ["**/pkg/storage/audit/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/table/block$
-            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
-            - github.com/sidenote-dev/sidenote/pkg/table/seal$
+            - github.com/sidenote-dev/sidenote/pkg/storage/block$
+            - github.com/sidenote-dev/sidenote/pkg/storage/objstore$
+            - github.com/sidenote-dev/sidenote/pkg/storage/seal$
           deny: *table-packages
         table-db:
           list-mode: lax
-          files: ["**/pkg/table/db/**", "!$test"]
+          files: ["**/pkg/storage/db/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/table/block$
-            - github.com/sidenote-dev/sidenote/pkg/table/fsync$
-            - github.com/sidenote-dev/sidenote/pkg/table/head$
-            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
-            - github.com/sidenote-dev/sidenote/pkg/table/query$
-            - github.com/sidenote-dev/sidenote/pkg/table/seal$
+            - github.com/sidenote-dev/sidenote/pkg/storage/block$
+            - github.com/sidenote-dev/sidenote/pkg/storage/fsync$
+            - github.com/sidenote-dev/sidenote/pkg/storage/internal/head$
+            - github.com/sidenote-dev/sidenote/pkg/storage/objstore$
+            - github.com/sidenote-dev/sidenote/pkg/storage/query$
+            - github.com/sidenote-dev/sidenote/pkg/storage/seal$
           deny: *table-packages
         table-api:
           list-mode: lax
@@ -256,12 +256,12 @@ linters:
           allow:
             - github.com/sidenote-dev/sidenote/pkg/table/access$
             - github.com/sidenote-dev/sidenote/pkg/table/api$
-            - github.com/sidenote-dev/sidenote/pkg/table/audit$
-            - github.com/sidenote-dev/sidenote/pkg/table/db$
+            - github.com/sidenote-dev/sidenote/pkg/storage/audit$
+            - github.com/sidenote-dev/sidenote/pkg/storage/db$
             - github.com/sidenote-dev/sidenote/pkg/table/ingest$
-            - github.com/sidenote-dev/sidenote/pkg/table/objstore$
+            - github.com/sidenote-dev/sidenote/pkg/storage/objstore$
             - github.com/sidenote-dev/sidenote/pkg/table/otlp$
-            - github.com/sidenote-dev/sidenote/pkg/table/seal$
+            - github.com/sidenote-dev/sidenote/pkg/storage/seal$
             - github.com/sidenote-dev/sidenote/pkg/table/web$
           deny: *table-packages
         export:
@@ -301,11 +301,11 @@ linters:
           list-mode: lax
           files: ["**/pkg/cli/**", "**/pkg/dev/**", "!$test"]
           deny:
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/head, desc: the commands reach the head through package db}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/query, desc: the commands query a table.Querier}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/internal/head, desc: the commands reach the head through package db}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/query, desc: the commands query a table.Querier}
         table-without-io:
           list-mode: lax
-          files: ["**/pkg/table/*.go", "**/pkg/table/query/**", "**/pkg/table/transcript/**", "!$test"]
+          files: ["**/pkg/table/*.go", "**/pkg/storage/query/**", "**/pkg/table/transcript/**", "!$test"]
           deny:
             - {pkg: database/, desc: the root package and query do no I/O}
             - {pkg: io/fs, desc: the root package and query do no I/O}
@@ -320,12 +320,12 @@ linters:
         # One package owns each dependency.
         owner-parquet:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/block/**", "!**/pkg/flatparquet/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/block/**", "!**/pkg/flatparquet/**", "!$test"]
           deny:
             - {pkg: github.com/parquet-go/, desc: only packages block and flatparquet know Parquet}
         owner-bbolt:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/head/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/internal/head/**", "!$test"]
           deny:
             - {pkg: go.etcd.io/bbolt, desc: only package head knows bbolt}
         owner-html:
@@ -370,8 +370,8 @@ linters:
             - {pkg: github.com/google/go-cmp, desc: only tests may import test helpers}
             - {pkg: go.uber.org/goleak, desc: only tests may import test helpers}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/testing, desc: only tests may import test helpers}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/fsync/fsynctest, desc: only tests may import test helpers}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest, desc: only tests may import test helpers}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest, desc: only tests may import test helpers}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest, desc: only tests may import test helpers}
             - {pkg: github.com/sidenote-dev/sidenote/test/, desc: only tests may import test helpers}
   exclusions:
     presets:

@@ -16,10 +16,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/capture"
 	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
-	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 

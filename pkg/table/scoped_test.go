@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/query"
 )
 
 // callAll calls every method of a Querier, and returns the results as text, and the errors.

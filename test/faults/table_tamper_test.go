@@ -22,12 +22,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
-	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 )
 
 // TestVerifyFindsTampering tampers with a table at random, between erasures, compactions and crashes. After each step,

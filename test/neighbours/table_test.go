@@ -21,8 +21,8 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 

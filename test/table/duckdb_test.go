@@ -20,8 +20,8 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	_ "github.com/duckdb/duckdb-go/v2"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
 )
 
 const inferenceTableGuide = "../../docs/guides/inference-table.md"

@@ -15,9 +15,9 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )

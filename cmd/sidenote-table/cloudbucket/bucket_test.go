@@ -19,9 +19,9 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
 )
 
 const name = "day=2026-12-21/a.parquet"

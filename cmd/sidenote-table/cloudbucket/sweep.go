@@ -14,8 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
 // Sweep implements objstore.Sweeper. It is supported only for S3. It searches each noncurrent version before it deletes

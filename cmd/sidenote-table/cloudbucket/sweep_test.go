@@ -13,10 +13,10 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
 )
 
 // wantRemains erases a text, and checks that Remains has one entry that contains want, or none if want is empty.

@@ -8,11 +8,11 @@ package icebergbucket_test
 import (
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/audit"
-	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 )
 
 func TestVerifyWithOtherWriters(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 )
 
 const (

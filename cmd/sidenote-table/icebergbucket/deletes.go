@@ -21,8 +21,8 @@ import (
 	"github.com/apache/iceberg-go/table/dv"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
 // errCorruptDeletes replaces the errors of the Parquet reader, which can quote the file.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
 // uploadPattern matches the location of a data file that Sidenote wrote. It ends in the name of the block, with the

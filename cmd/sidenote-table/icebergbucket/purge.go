@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
 // PurgeVersions implements objstore.Bucket. It expires all old snapshots of the name's table, so a query of another

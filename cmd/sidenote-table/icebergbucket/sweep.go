@@ -16,8 +16,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
 
 // Sweep implements objstore.Sweeper. It searches the files of each table that are not data files of its current

@@ -17,10 +17,10 @@ import (
 	"github.com/apache/iceberg-go/catalog"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
-	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 )
 
 // server is a table server with one Iceberg table for each value of the attribute "team".

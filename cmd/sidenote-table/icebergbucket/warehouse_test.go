@@ -29,11 +29,11 @@ import (
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/block"
-	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore/objstoretest"
 )
 
 var (

@@ -18,7 +18,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 )
 
 // TestEraseLeavesNoBytes erases people from random workloads, in which events arrive in any order and more than once.

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
 )
 
 const (

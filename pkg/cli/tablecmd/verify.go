@@ -22,11 +22,11 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/audit"
-	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 )
 
 const verifyProgressInterval = 5 * time.Second

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
-	"github.com/sidenote-dev/sidenote/pkg/table/fsync"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 )
 
 func TestOneOfSeveralServersChecksForDrift(t *testing.T) {

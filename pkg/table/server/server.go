@@ -26,15 +26,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/access"
 	"github.com/sidenote-dev/sidenote/pkg/table/api"
-	"github.com/sidenote-dev/sidenote/pkg/table/audit"
-	"github.com/sidenote-dev/sidenote/pkg/table/db"
 	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
-	"github.com/sidenote-dev/sidenote/pkg/table/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table/otlp"
-	"github.com/sidenote-dev/sidenote/pkg/table/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table/web"
 )
 

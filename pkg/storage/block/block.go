@@ -1,0 +1,294 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// trailerBytes end every file: the length of its footer, and a magic number.
+	trailerBytes = 8
+	// tailBytes usually covers the footer and the offset indexes, so that opening a block takes one read.
+	tailBytes = 16 << 10
+	// readBufferBytes is how much of a column chunk is read at once. Each read can be a request to a cloud bucket.
+	readBufferBytes = 64 << 10
+
+	// A query allocates a few bytes for each row, so a small file must not be able to claim many.
+	maxRows        = 32 << 20
+	maxRowsPerByte = 8
+)
+
+// ErrClosed is the error for reading a block whose file has been closed.
+var ErrClosed = errors.New("block is closed")
+
+// Meta describes a block.
+type Meta struct {
+	// FormatVersion is 0 for a file that another program wrote.
+	FormatVersion int
+	NumRows       int
+	// TimeRange has the times of the earliest and the latest row. It covers all times if the file has no statistics,
+	// and none if it has no rows.
+	TimeRange table.TimeRange
+	// SizeBytes is the size of the file.
+	SizeBytes int64
+}
+
+// Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use. Its rows are all that
+// the file stores. [Block.Live] leaves out those that another engine has marked as deleted.
+//
+// The file stays open until the owner has called [Block.Close] and every reader has called [Block.Release], so a cache
+// can evict a block that queries still use.
+type Block struct {
+	name   string
+	reader objstore.Reader
+	size   int64
+	// tail holds the last bytes of the file.
+	tail []byte
+
+	file       *parquet.File
+	meta       Meta
+	properties map[string]string
+	layout     layout
+	rowGroups  []rowGroup
+	// deleted has the rows that another engine has marked as deleted.
+	deleted table.Selection
+
+	mu       sync.Mutex
+	readers  int
+	isClosed bool
+}
+
+var _ table.RowSet = (*Block)(nil)
+
+// Open opens an object of a bucket and reads its footer. The block outlives ctx.
+func Open(ctx context.Context, bucket objstore.Bucket, object objstore.Object) (*Block, error) {
+	reader, err := bucket.Open(ctx, object)
+	if err != nil {
+		return nil, bucketError(object.Name, err)
+	}
+	return OpenReader(ctx, object.Name, reader)
+}
+
+// OpenReader is like [Open] for a file that is already open. name is used in errors. The block takes over the reader,
+// which is closed if there is an error.
+func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Block, error) {
+	b := &Block{name: name, reader: reader, size: reader.Size()}
+	src := &source{ctx: ctx, block: b}
+	if err := src.decode(func() error { return b.readFooter(src) }); err != nil {
+		_ = reader.Close() // Nothing was written, and the first error is the one that helps.
+		return nil, err
+	}
+	b.deleted = deletedRows(reader, b.meta.NumRows)
+	return b, nil
+}
+
+func (b *Block) readFooter(src *source) error {
+	if b.size < trailerBytes {
+		return errCorrupt
+	}
+	tail := make([]byte, min(b.size, tailBytes))
+	if _, err := src.ReadAt(tail, b.size-int64(len(tail))); err != nil {
+		return err
+	}
+	b.tail = tail
+	if err := b.checkFooter(src); err != nil {
+		return err
+	}
+
+	// The file keeps src, but never uses it again: each later call brings its own.
+	file, err := parquet.OpenFile(src, b.size, parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true),
+		parquet.SkipBloomFilters(true), parquet.ReadBufferSize(readBufferBytes))
+	if err != nil {
+		return err
+	}
+
+	b.file = file
+	b.properties = make(map[string]string)
+	for _, entry := range file.Metadata().KeyValueMetadata {
+		b.properties[entry.Key] = entry.Value
+	}
+	b.meta = Meta{SizeBytes: b.size, TimeRange: table.TimeRange{Min: table.MaxTimestamp, Max: 0}}
+	if b.meta.FormatVersion, err = parseVersion(b.properties); err != nil {
+		return err
+	}
+	if b.layout, err = newLayout(file.Schema()); err != nil {
+		return err
+	}
+	for i := range file.RowGroups() {
+		if err := b.addRowGroup(file, i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFooter verifies the lengths of the footer and of the lists in it, which parquet-go allocates before it reads.
+func (b *Block) checkFooter(src *source) error {
+	// Decoding into an empty struct walks over every element without keeping it.
+	return b.decodeFooter(src, &struct{}{})
+}
+
+func (b *Block) decodeFooter(src *source, target any) error {
+	length := int64(binary.LittleEndian.Uint32(b.tail[len(b.tail)-trailerBytes:]))
+	if length > b.size-trailerBytes {
+		return errCorrupt
+	}
+	footer := make([]byte, length)
+	if _, err := src.ReadAt(footer, b.size-trailerBytes-length); err != nil {
+		return err
+	}
+	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, target)
+}
+
+func parseVersion(properties map[string]string) (int, error) {
+	text, isSet := properties[versionProperty]
+	if !isSet {
+		return 0, nil
+	}
+	version, err := strconv.Atoi(text)
+	if err != nil || version < 1 {
+		return 0, formatError("corrupt file: invalid format version")
+	}
+	if version > FormatVersion {
+		return 0, formatError(fmt.Sprintf(
+			"the file has format version %d, but this program reads only up to %d: upgrade Sidenote",
+			version, FormatVersion))
+	}
+	return version, nil
+}
+
+func (b *Block) addRowGroup(file *parquet.File, index int) error {
+	metadata := &file.Metadata().RowGroups[index]
+	allowedRows := min(maxRowsPerByte*b.size, maxRows) - int64(b.meta.NumRows)
+	if metadata.NumRows < 0 || metadata.NumRows > allowedRows {
+		return formatError("corrupt file: implausible row count")
+	}
+	if metadata.NumRows == 0 {
+		return nil
+	}
+	if len(metadata.Columns) != len(file.Schema().Columns()) {
+		return errCorrupt
+	}
+
+	group := rowGroup{firstRow: b.meta.NumRows, numRows: int(metadata.NumRows)}
+	for i, columnChunk := range file.RowGroups()[index].ColumnChunks() {
+		// parquet-go allocates this length before it reads.
+		if int64(metadata.Columns[i].OffsetIndexLength) > b.size {
+			return errCorrupt
+		}
+		group.chunks = append(group.chunks, chunk{
+			FileColumnChunk: columnChunk.(*parquet.FileColumnChunk),
+			metadata:        &metadata.Columns[i].MetaData,
+			footer:          &metadata.Columns[i],
+		})
+	}
+	paths := file.Schema().Columns()
+	for _, column := range table.Columns {
+		for _, leaf := range b.layout[column] {
+			group.chunks[leaf].nullability = newNullability(file.Schema(), column, paths[leaf])
+		}
+		if leaves := b.layout[column]; leaves != nil && group.chunks[leaves[0]].hasRunLengthBooleans() {
+			return formatError(fmt.Sprintf(
+				"column %s has the unsupported encoding RLE: rewrite the file with data pages of version 1",
+				column.Name))
+		}
+	}
+	// A query does not read a chunk that is all NULL, or whose bounds exclude it.
+	timeChunk := group.chunks[b.layout[table.TimeColumn][0]]
+	if timeChunk.NullCount() > 0 {
+		return nullError(table.TimeColumn)
+	}
+	b.rowGroups = append(b.rowGroups, group)
+	b.meta.NumRows += group.numRows
+
+	times := table.TimeRange{Min: 0, Max: table.MaxTimestamp}
+	if earliest, latest, isKnown := timeChunk.Bounds(); isKnown {
+		times = table.TimeRange{Min: clampTime(earliest.Int64()), Max: clampTime(latest.Int64())}
+	}
+	b.meta.TimeRange.Min = min(b.meta.TimeRange.Min, times.Min)
+	b.meta.TimeRange.Max = max(b.meta.TimeRange.Max, times.Max)
+	return nil
+}
+
+// clampTime does what [table.Exchange.Sanitize] does, so that a row has the same time however it is read.
+func clampTime(micros int64) table.Timestamp {
+	return min(max(table.Timestamp(micros), 0), table.MaxTimestamp)
+}
+
+// Meta returns what the footer says about the block.
+func (b *Block) Meta() Meta {
+	return b.meta
+}
+
+// Property returns an entry of the file's key-value metadata, such as [ReportProperty].
+func (b *Block) Property(key string) (string, bool) {
+	value, exists := b.properties[key]
+	return value, exists
+}
+
+// Acquire registers a reader, which must call [Block.Release] when it is done. It returns false if the file has already
+// been closed, in which case the caller has to open it again.
+func (b *Block) Acquire() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.isClosed && b.readers == 0 {
+		return false
+	}
+	b.readers++
+	return true
+}
+
+// Release ends a successful [Block.Acquire].
+func (b *Block) Release() {
+	b.mu.Lock()
+	b.readers--
+	isLast := b.isClosed && b.readers == 0
+	b.mu.Unlock()
+
+	if isLast {
+		_ = b.reader.Close() // Nothing was written, and this reader's results are complete.
+	}
+}
+
+// Close closes the file, or leaves that to the last [Block.Release]. It does not wait, and can be called repeatedly.
+func (b *Block) Close() error {
+	b.mu.Lock()
+	isLast := !b.isClosed && b.readers == 0
+	b.isClosed = true
+	b.mu.Unlock()
+
+	if !isLast {
+		return nil
+	}
+	if err := b.reader.Close(); err != nil {
+		return fmt.Errorf("close %s: %w", b.name, err)
+	}
+	return nil
+}
+
+// withSource keeps the file open while read runs.
+func (b *Block) withSource(ctx context.Context, read func(*source) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if !b.Acquire() {
+		return fmt.Errorf("read %s: %w", b.name, ErrClosed)
+	}
+	defer b.Release()
+	return read(&source{ctx: ctx, block: b})
+}

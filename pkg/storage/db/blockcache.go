@@ -1,0 +1,136 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"math"
+	"sync"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+const (
+	// maxOpenBlocks bounds the file descriptors and footers that are kept between queries.
+	maxOpenBlocks = 256
+	// maxReadOnlyBlocks is the same for a command, which seldom returns to a block. A footer takes about 120 KiB.
+	maxReadOnlyBlocks = 64
+	// maxFilterBytes is enough for about 15 million conversations.
+	maxFilterBytes = 64 << 20
+)
+
+// blockCache keeps the recently used blocks open. It also keeps their conversation filters, which are much smaller and
+// are needed for far more blocks. It is safe for concurrent use.
+type blockCache struct {
+	bucket         objstore.Bucket
+	maxFilterBytes int64
+
+	mu          sync.Mutex
+	blocks      *simplelru.LRU[objstore.Object, *block.Block]
+	filters     *simplelru.LRU[objstore.Object, *block.ConversationFilter]
+	filterBytes int64
+	// generation counts the calls of evict. What was read before one of them is not cached, because it may be stale.
+	generation int
+	isClosed   bool
+}
+
+func newBlockCache(bucket objstore.Bucket, maxBlocks int, maxFilterBytes int64) *blockCache {
+	c := &blockCache{bucket: bucket, maxFilterBytes: maxFilterBytes}
+	// NewLRU fails only for a size that is not positive.
+	c.blocks, _ = simplelru.NewLRU(maxBlocks, func(_ objstore.Object, evicted *block.Block) {
+		_ = evicted.Close() // Nothing was written.
+	})
+	c.filters, _ = simplelru.NewLRU(math.MaxInt, func(_ objstore.Object, evicted *block.ConversationFilter) {
+		c.filterBytes -= evicted.SizeBytes()
+	})
+	return c
+}
+
+// acquire returns an open block. The caller must call its Release method.
+func (c *blockCache) acquire(ctx context.Context, object objstore.Object) (*block.Block, error) {
+	c.mu.Lock()
+	cached, isCached := c.blocks.Get(object)
+	isAcquired := isCached && cached.Acquire()
+	generation := c.generation
+	c.mu.Unlock()
+	if isAcquired {
+		return cached, nil
+	}
+
+	opened, err := block.Open(ctx, c.bucket, object)
+	if err != nil {
+		return nil, err
+	}
+	opened.Acquire()
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if generation == c.generation && !c.isClosed && !c.blocks.Contains(object) {
+		c.blocks.Add(object, opened)
+	} else {
+		_ = opened.Close() // This takes effect when the caller releases it.
+	}
+	return opened, nil
+}
+
+// conversationFilter opens the block only for the moment, so that reading many filters evicts no open block.
+func (c *blockCache) conversationFilter(ctx context.Context, object objstore.Object) (*block.ConversationFilter, error) {
+	c.mu.Lock()
+	filter, isCached := c.filters.Get(object)
+	generation := c.generation
+	c.mu.Unlock()
+	if isCached {
+		return filter, nil
+	}
+
+	opened, err := block.Open(ctx, c.bucket, object)
+	if err != nil {
+		return nil, err
+	}
+	defer opened.Close()
+	filter, err = opened.ConversationFilter(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if generation == c.generation && !c.filters.Contains(object) {
+		c.filters.Add(object, filter)
+		c.filterBytes += filter.SizeBytes()
+		for c.filterBytes > c.maxFilterBytes {
+			c.filters.RemoveOldest()
+		}
+	}
+	return filter, nil
+}
+
+// evict closes the block of an object that was replaced or deleted. Running queries keep it open until they end.
+func (c *blockCache) evict(object objstore.Object) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.generation++
+	c.blocks.Remove(object)
+	c.filters.Remove(object)
+}
+
+// objects returns all objects of which something is cached.
+func (c *blockCache) objects() []objstore.Object {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return append(c.blocks.Keys(), c.filters.Keys()...)
+}
+
+func (c *blockCache) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isClosed = true
+	c.blocks.Purge()
+	c.filters.Purge()
+}

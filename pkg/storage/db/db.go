@@ -1,0 +1,335 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	headDirName = "head"
+	// closeTimeout bounds the last flush. It must fit in terminationGracePeriodSeconds of config/table.
+	closeTimeout = 20 * time.Second
+)
+
+var (
+	// ErrOwned means that the bucket belongs to another table.
+	ErrOwned = errors.New("the files are owned by another table server")
+	// ErrReadOnly is returned by the methods that a DB from [OpenReadOnly] does not support.
+	ErrReadOnly = errors.New("the table is open read-only: this needs a running table server")
+)
+
+// DB is an inference table. It is safe for concurrent use.
+type DB struct {
+	table.Querier
+
+	options Options
+	engine  *query.Engine
+	files   *fileStore
+	models  *modelRegistry
+	clock   *clockGuard
+
+	// The remaining fields are not set if the DB is read-only.
+
+	head       *head.Head
+	state      *stateFile
+	flusher    *flusher
+	purger     *purger
+	sealer     *sealer
+	retention  *retention
+	tombstones *tombstoneStore
+
+	// resumedSegment was the newest segment at Open.
+	resumedSegment uuid.UUID
+	// hasResumedRows is true if the head had unflushed rows when it was opened.
+	hasResumedRows bool
+	// writeLock is held while the bucket is changed.
+	writeLock *semaphore.Weighted
+	// segmentClosed tells Run that a segment is waiting for its flush.
+	segmentClosed chan struct{}
+	openedAt      time.Time
+	// cleanedDay is the last day on which cleanUp has succeeded. Only cleanUpDue uses it.
+	cleanedDay time.Time
+	// erasures counts the finished calls of Erase.
+	erasures      atomic.Uint64
+	flushFailures atomic.Uint64
+	isClosed      atomic.Bool
+}
+
+var (
+	_ table.Store       = (*DB)(nil)
+	_ table.Appender    = (*DB)(nil)
+	_ table.ReplayStore = (*DB)(nil)
+)
+
+// Open opens or creates a table, and recovers its head. It does not contact the bucket. Call [DB.Run] next.
+func Open(options Options) (*DB, error) {
+	if err := options.validate(); err != nil {
+		return nil, err
+	}
+	options.applyDefaults()
+	// A directory in another format is refused before anything is created in it.
+	if _, err := loadState(options.Dir, options.Syncer); err != nil {
+		return nil, err
+	}
+	var key *seal.PrivateKey
+	var err error
+	if options.SigningKeyFile != "" {
+		if key, err = readSigningKey(options.SigningKeyFile); err != nil {
+			return nil, err
+		}
+	}
+
+	db := &DB{options: options, writeLock: semaphore.NewWeighted(1), segmentClosed: make(chan struct{}, 1)}
+	db.openedAt = options.Now()
+	db.tombstones = newTombstoneStore(options.Dir, options.Syncer)
+	db.head, err = head.Open(head.Options{
+		Dir:          filepath.Join(options.Dir, headDirName),
+		Syncer:       options.Syncer,
+		SegmentBytes: options.SegmentBytes,
+		FinalizeRow:  withSalt(options.FinalizeRow),
+		IsErased:     db.tombstones.matches,
+		TeamBy:       options.TeamBy,
+		OnCommit:     options.OnCommit,
+		OnCut:        db.requestFlush,
+		Now:          options.Now,
+		Logger:       options.Logger,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := db.assemble(key); err != nil {
+		return nil, errors.Join(err, db.head.Close())
+	}
+	return db, nil
+}
+
+// assemble runs once the head has locked the directory. key may be nil.
+func (db *DB) assemble(key *seal.PrivateKey) (err error) {
+	if db.state, err = loadState(db.options.Dir, db.options.Syncer); err != nil {
+		return err
+	}
+	if err := db.state.ensureOwner(db.options.Now()); err != nil {
+		return err
+	}
+	if db.resumedSegment, err = lastSegment(db.head); err != nil {
+		return err
+	}
+	db.hasResumedRows = db.head.Stats().UnflushedRows > 0
+	if key, err = ensureKeys(db.options.Dir, db.options.Syncer, key); err != nil {
+		return err
+	}
+
+	if err := db.tombstones.load(); err != nil {
+		return err
+	}
+
+	maxListingAge := maxSoleListingAge
+	if db.options.Servers > 1 {
+		maxListingAge = maxSharedListingAge
+	}
+	db.files = newFileStore(db.options.Bucket, maxListingAge, maxOpenBlocks)
+	db.models = &modelRegistry{state: db.state}
+	db.clock = newClockGuard(db.state.get().ClockReading)
+	db.purger = &purger{bucket: db.options.Bucket, state: db.state}
+	db.sealer = newSealer(key, db.head, db.state, &db.options)
+	db.flusher = newFlusher(db.head, db.files, db.purger, db.sealer, &db.options)
+	db.retention = &retention{
+		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, sealer: db.sealer,
+		logger: db.options.Logger,
+	}
+	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
+	db.Querier = db.engine
+	return db.registerMetrics()
+}
+
+// Close flushes all rows and seals the shutdown, for at most 20 seconds, and closes the files. Pending events, and the
+// rows that could not be flushed, stay in the head for the next start. Run must have returned. Further calls do nothing.
+func (db *DB) Close() error {
+	if db.isClosed.Swap(true) {
+		return nil
+	}
+	defer db.files.cache.close()
+	if db.isReadOnly() {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	err := db.Flush(ctx)
+	if err != nil {
+		err = fmt.Errorf("unflushed rows stay in %s until the next start: %w", db.options.Dir, err)
+	} else {
+		db.sealShutdown(ctx)
+	}
+	return errors.Join(err, db.head.Close())
+}
+
+// Append implements [table.Appender].
+func (db *DB) Append(ctx context.Context, event *table.Event) error {
+	if db.isReadOnly() {
+		return ErrReadOnly
+	}
+	return db.head.Append(ctx, event)
+}
+
+// ExpirePending makes a row of every pending event. It is for the end, when no more events will arrive.
+func (db *DB) ExpirePending() error {
+	if db.isReadOnly() {
+		return ErrReadOnly
+	}
+	now := db.options.Now()
+	return db.head.ExpirePending(now, now)
+}
+
+// Flush writes all rows of the head to blocks. Pending events are not rows yet. After an error, the rows that were not
+// flushed stay in the head.
+func (db *DB) Flush(ctx context.Context) error {
+	if db.isReadOnly() {
+		return ErrReadOnly
+	}
+	// If a full disk prevents the cut, flushing the closed segments is what makes room.
+	return db.countFailure(errors.Join(db.head.CutSegment(), db.flushClosed(ctx)))
+}
+
+func (db *DB) flushClosed(ctx context.Context) error {
+	if len(db.head.ClosedSegments()) == 0 {
+		return nil
+	}
+	if err := checkPlausible(db.options.Now()); err != nil {
+		return err
+	}
+	return db.changeBucket(ctx, func() error { return db.flusher.flushClosed(ctx) })
+}
+
+func (db *DB) countFailure(flushErr error) error {
+	if flushErr != nil && !errors.Is(flushErr, context.Canceled) {
+		db.flushFailures.Add(1)
+	}
+	return flushErr
+}
+
+// Erase implements [table.Store]. The events of an erased exchange are still known as duplicates, so a redelivery does
+// not restore it. After an error, the result counts what is known to be erased.
+func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Erasure, error) {
+	if db.isReadOnly() {
+		return table.Erasure{}, ErrReadOnly
+	}
+	if err := request.Validate(); err != nil {
+		return table.Erasure{}, err
+	}
+	matcher, err := table.Compile(request.Filter)
+	if err != nil {
+		return table.Erasure{}, err
+	}
+
+	e := &eraser{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, querier: db, matcher: matcher}
+	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
+	err = db.changeBucket(ctx, func() error {
+		defer db.erasures.Add(1)
+		defer db.engine.Purge()
+
+		if request.OnlyReplays {
+			return e.eraseReplays(ctx)
+		}
+		isCovered, remains, err := db.coverLateEvents(matcher)
+		if err != nil {
+			return err
+		}
+		err = e.run(ctx)
+		e.result.CoversLateEvents = isCovered
+		e.result.Remains = append(e.result.Remains, remains...)
+		return err
+	})
+	if e.result.Exchanges > 0 {
+		db.rememberAttributes(matcher.Filter())
+	}
+	e.result.KnowsAttributes = db.knowsAttributes(matcher.Filter())
+	if others := db.options.Servers - 1; others > 0 && !request.AllServers {
+		e.result.Remains = append(e.result.Remains,
+			fmt.Sprintf("the unflushed exchanges of the other table servers (%d): run erase against each", others))
+	}
+	if err != nil {
+		return e.result, fmt.Errorf("erase: %w", err)
+	}
+	return e.result, nil
+}
+
+// ServerInfo implements [table.Store].
+func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
+	if db.isReadOnly() {
+		return table.ServerInfo{}, ErrReadOnly
+	}
+	return table.ServerInfo{ID: db.state.get().Owner, Shard: db.options.Shard, Servers: db.options.Servers}, nil
+}
+
+// Completeness implements [table.Store].
+func (db *DB) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
+	if db.isReadOnly() {
+		return nil, ErrReadOnly
+	}
+	return db.head.Completeness(since, db.options.Now())
+}
+
+// LatestTime returns the latest time that the clock has shown, also before a restart. It is zero for a new table. If
+// the clock goes back, so does this time after an hour.
+func (db *DB) LatestTime() time.Time {
+	return db.clock.latestTime()
+}
+
+// AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table is. Of two
+// owners, one would flush what the other has erased.
+func (db *DB) AcquireOwnership(ctx context.Context) error {
+	if db.isReadOnly() {
+		return ErrReadOnly
+	}
+	candidate := db.state.get().Owner
+	owner, err := db.options.Bucket.AcquireOwnership(ctx, candidate)
+	if err != nil {
+		return fmt.Errorf("acquire ownership of the bucket: %w", err)
+	}
+	if owner != candidate {
+		return fmt.Errorf("%w (%.200s): give each table server its own bucket or prefix. "+
+			"If the other one no longer exists, delete the object %s", ErrOwned, owner, objstore.OwnerName)
+	}
+	return nil
+}
+
+// changeBucket calls change with the write lock, if this table owns the bucket.
+func (db *DB) changeBucket(ctx context.Context, change func() error) error {
+	if err := db.writeLock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer db.writeLock.Release(1)
+	if err := db.AcquireOwnership(ctx); err != nil {
+		return err
+	}
+	return change()
+}
+
+func (db *DB) isReadOnly() bool {
+	return db.head == nil
+}
+
+// Erasures returns a number that changes whenever an erasure ends. Whoever keeps something that derives from rows must
+// drop it then.
+func (db *DB) Erasures() uint64 {
+	return db.erasures.Load()
+}

@@ -1,0 +1,234 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// flushEach writes one block for each exchange from 1 to count. Each is a conversation of its own.
+func flushEach(t *testing.T, db *DB, count int) {
+	for number := 1; number <= count; number++ {
+		spec := userExchange(number)
+		spec.conversation = fmt.Sprint("conversation-", number)
+		check(t, spec.appendTo(t.Context(), db))
+		check(t, db.Flush(t.Context()))
+	}
+}
+
+// copyBlock fills a directory with hourly blocks, going back from noon. Only their names differ.
+func copyBlock(t testing.TB, dir string, count int) {
+	var content bytes.Buffer
+	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon), CorrelationID: "copy"}})(&content))
+	for hours := range count {
+		x := &table.Exchange{Time: table.NewTimestamp(noon.Add(-time.Duration(hours) * time.Hour))}
+		name := block.NewName(block.NewPartition(x, ""), table.TimeRange{Min: x.Time, Max: x.Time}, uuid.New())
+		path := filepath.Join(dir, name.String())
+		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		check(t, os.WriteFile(path, content.Bytes(), 0o600))
+	}
+}
+
+func TestLargeListingIsReused(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		copyBlock(t, dir, minCachedFiles)
+		bucket := faultyDirectory(dir)
+		db := openTable(t, Options{Dir: dir, Bucket: bucket, Servers: 2, Now: atNoon})
+		checkCount := func(when string, wantRows, wantListings int) {
+			t.Helper()
+			count, err := db.Count(t.Context(), table.Filter{Since: noon})
+			check(t, err)
+			rows, listings := count.Exchanges, bucket.Calls(objstoretest.OpList)
+			if rows != wantRows || listings != wantListings {
+				t.Errorf("%s: got %d rows and %d listings, want %d and %d", when, rows, listings, wantRows, wantListings)
+			}
+		}
+
+		checkCount("first", 1, 1)
+		checkCount("again", 1, 1)
+		if opened := bucket.Calls(objstoretest.OpOpen); opened != 1 {
+			t.Errorf("opened %d blocks, want only the one whose name matches", opened)
+		}
+		flushEach(t, db, 1) // The first flush also lists the seals.
+		checkCount("after a flush", 2, 3)
+		copyBlock(t, dir, 1)
+		time.Sleep(maxSharedListingAge)
+		checkCount("after another server's flush", 3, 4)
+	})
+}
+
+func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket})
+	check(t, userExchange(4).appendTo(t.Context(), db))
+	flushEach(t, db, 3)
+	checkOpen := func(when string, want int) {
+		t.Helper()
+		if got := bucket.OpenReaders(); got != want {
+			t.Errorf("%s: got %d open files, want %d", when, got, want)
+		}
+	}
+
+	selectAll(t, db)
+	checkOpen("after a query", 3)
+	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+	check(t, err)
+	checkOpen("after an erasure", 1)
+	compact(t, dir, "")
+	check(t, db.files.refreshCaches(t.Context()))
+	checkOpen("after a compaction", 0)
+}
+
+func TestErasurePurgesCachedResults(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket})
+	flushEach(t, db, 1)
+	// No block stays open, so a query opens one unless its result is cached, under a key that contains the phrase.
+	db.files.cache.close()
+	search := table.Filter{Text: "Erika"}
+	isCached := func() bool {
+		before := bucket.Calls(objstoretest.OpOpen)
+		_, err := db.Count(t.Context(), search)
+		check(t, err)
+		return bucket.Calls(objstoretest.OpOpen) == before
+	}
+
+	if isCached() || !isCached() {
+		t.Fatal("the first query did not cache its result")
+	}
+	_, err := db.Erase(t.Context(), table.EraseRequest{Filter: search})
+	check(t, err)
+	if isCached() {
+		t.Error("the phrase is still cached after the erasure")
+	}
+}
+
+func TestBlockThatIsErasedWhileItOpensIsNotCached(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket})
+	flushEach(t, db, 1)
+
+	bucket.After(onCall(objstoretest.OpOpen, 1, func() {
+		_, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+		check(t, err)
+	}))
+	selectAll(t, db)
+	if got := bucket.OpenReaders(); got != 0 {
+		t.Errorf("got %d open files, want none", got)
+	}
+}
+
+func TestStaleBlockIsOpenedAgain(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket})
+	// The body is incompressible, so it is not in the tail of the file, which an open block keeps in memory.
+	spec := numberedExchange(1)
+	for range 3000 {
+		spec.request += uuid.NewString()
+	}
+	check(t, spec.appendTo(t.Context(), db))
+	check(t, db.Flush(t.Context()))
+	selectAll(t, db)
+
+	// The readers of a cloud bucket fail once their version is gone.
+	var isStale atomic.Bool
+	isStale.Store(true)
+	bucket.Before(func(op objstoretest.Op, _ string) error {
+		if op == objstoretest.OpOpen {
+			isStale.Store(false)
+		}
+		if op == objstoretest.OpRead && isStale.Load() {
+			return table.ErrNotFound
+		}
+		return nil
+	})
+	if rows := selectAll(t, db); len(rows) != 1 || isStale.Load() {
+		t.Errorf("got %d rows and stale %t, want one row from a new reader", len(rows), isStale.Load())
+	}
+}
+
+func TestCachesAreBounded(t *testing.T) {
+	const maxBlocks, maxBytes = 2, 300
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	flushEach(t, openTable(t, Options{Dir: dir}), 5)
+	objects, err := bucket.List(t.Context(), block.DayPrefix)
+	if err != nil || len(objects) != 5 {
+		t.Fatalf("got %v, %v, want 5 blocks", objects, err)
+	}
+
+	cache := newBlockCache(bucket, maxBlocks, maxBytes)
+	defer cache.close()
+	inUse, err := cache.acquire(t.Context(), objects[0])
+	check(t, err)
+	for _, object := range objects {
+		opened, err := cache.acquire(t.Context(), object)
+		check(t, err)
+		opened.Release()
+		_, err = cache.conversationFilter(t.Context(), object)
+		check(t, err)
+	}
+
+	_, err = inUse.Read(t.Context(), table.AllRows(inUse), table.AllColumns)
+	check(t, err)
+	inUse.Release()
+	if got := bucket.OpenReaders(); got != maxBlocks {
+		t.Errorf("got %d open files, want %d", got, maxBlocks)
+	}
+	if got := cache.filters.Len(); got == 0 || got == len(objects) || cache.filterBytes > maxBytes {
+		t.Errorf("got %d filters of %d bytes, want some, within %d bytes", got, cache.filterBytes, maxBytes)
+	}
+}
+
+func TestRunWarmsConversationFilters(t *testing.T) {
+	withSimulatedTime(t, func(t *testing.T) {
+		dir := t.TempDir()
+		bucket := faultyDirectory(dir)
+		db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+		flushEach(t, db, 5)
+		stop := runInBackground(t, db)
+		defer stop()
+		synctest.Wait()
+
+		before := bucket.Calls(objstoretest.OpOpen)
+		filter := table.Filter{Where: map[string]string{"conversation_id": "conversation-2"}}
+		rows, err := collect(db.Select(t.Context(), table.Query{Filter: filter}))
+		check(t, err)
+		checkRows(t, rows, "x000002: question / answer")
+		if opened := bucket.Calls(objstoretest.OpOpen) - before; opened != 1 {
+			t.Errorf("opened %d blocks, want only that of the conversation", opened)
+		}
+	})
+}
+
+func BenchmarkRecentRowsOfManyBlocks(b *testing.B) {
+	dir := b.TempDir()
+	copyBlock(b, dir, 5000)
+	db := openTable(b, Options{Dir: dir})
+	for b.Loop() {
+		if rows, err := collect(db.Select(b.Context(), table.Query{Limit: 1})); err != nil || len(rows) != 1 {
+			b.Fatalf("got %d rows, %v", len(rows), err)
+		}
+	}
+}

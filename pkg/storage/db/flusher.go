@@ -1,0 +1,278 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/google/uuid"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// flusher moves rows from the head to the bucket, and gives queries a consistent view while it does.
+type flusher struct {
+	head   *head.Head
+	files  *fileStore
+	purger *purger
+	sealer *sealer
+	teamBy string
+	logger *zap.Logger
+
+	// attempts has an entry for each segment that may have blocks already. It lists those that are known to be durable,
+	// which a retry must skip: another engine may have compacted them since. DB.writeLock guards it.
+	attempts map[uuid.UUID]map[block.Name]bool
+	// recovered has the segments whose blocks, if there are any, come from after a backup. The write lock guards it.
+	recovered map[uuid.UUID]bool
+	// flushes counts the flushed segments.
+	flushes atomic.Uint64
+
+	// mu guards openViews, and their laterSegments.
+	mu sync.Mutex
+	// openViews are the views that have their head snapshot, and wait for their list of blocks.
+	openViews map[*view]bool
+}
+
+func newFlusher(h *head.Head, files *fileStore, purger *purger, sealer *sealer, options *Options) *flusher {
+	f := &flusher{
+		head:      h,
+		files:     files,
+		purger:    purger,
+		sealer:    sealer,
+		teamBy:    options.TeamBy,
+		logger:    options.Logger,
+		recovered: make(map[uuid.UUID]bool),
+		attempts:  make(map[uuid.UUID]map[block.Name]bool),
+		openViews: make(map[*view]bool),
+	}
+	// The previous process may have been flushing these.
+	for _, id := range h.ClosedSegments() {
+		f.attempts[id] = make(map[block.Name]bool)
+	}
+	for _, id := range h.RecoveredSegments() {
+		f.recovered[id] = true
+	}
+	return f
+}
+
+// flushClosed flushes the segments that are closed now. One that fails does not stop the others. It needs DB.writeLock.
+func (f *flusher) flushClosed(ctx context.Context) error {
+	var errs []error
+	for _, id := range f.head.ClosedSegments() {
+		if err := f.flushSegment(ctx, id); err != nil {
+			errs = append(errs, fmt.Errorf("flush segment %s: %w", id, err))
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	if len(errs) == 0 && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return summarize(errs)
+}
+
+func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
+	if f.recovered[id] {
+		blocks, err := f.files.listBlocks(ctx)
+		if err != nil {
+			return err
+		}
+		if blocks.hasSegment(id) {
+			return f.dropRestored(id)
+		}
+		if err := f.head.AdoptSegment(id); err != nil {
+			return err
+		}
+		delete(f.recovered, id)
+	}
+	// This follows the adoption, so that no view takes the new blocks as a sign of a restore.
+	f.hideFromOpenViews(id)
+
+	// The head has quarantined the corrupt row when it reports one, so each attempt gets further.
+	err := f.writeBlocks(ctx, id)
+	for errors.Is(err, errCorruptRow) {
+		err = f.writeBlocks(ctx, id)
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := f.head.RemoveSegment(id); err != nil {
+		return err
+	}
+	delete(f.attempts, id)
+	f.sealer.finish(ofSegment(id))
+	f.flushes.Add(1)
+	return nil
+}
+
+// dropRestored removes a segment that was flushed after the head's backup. Its blocks have the rows that were added
+// since, and lack those that were erased.
+func (f *flusher) dropRestored(id uuid.UUID) error {
+	if err := f.head.RemoveSegment(id); err != nil {
+		return err
+	}
+	delete(f.recovered, id)
+	delete(f.attempts, id)
+	f.sealer.finish(ofSegment(id))
+	f.logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
+		zap.Stringer("segment", id))
+	return nil
+}
+
+var errCorruptRow = errors.New("the segment has a corrupt row")
+
+// writeBlocks makes the bucket hold exactly the blocks of a segment's current rows.
+func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
+	snapshot, err := f.head.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer snapshot.Release()
+	rows := snapshot.Segment(id)
+	if rows == nil {
+		return nil // All its rows were corrupt.
+	}
+
+	plans, err := block.PlanFlush(ctx, rows, f.teamBy, id)
+	if err == nil {
+		err = f.sealer.sealFlush(ctx, rows, plans)
+	}
+	if err == nil {
+		err = f.writePlans(ctx, rows, plans)
+	}
+	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && f.hasLostRows(rows) {
+		return errCorruptRow
+	}
+	return err
+}
+
+// hasLostRows reports whether the head has quarantined a row of a segment since its snapshot.
+func (f *flusher) hasLostRows(before *head.RowSet) bool {
+	snapshot, err := f.head.Snapshot()
+	if err != nil {
+		return false
+	}
+	defer snapshot.Release()
+	after := snapshot.Segment(before.ID)
+	return after == nil || after.NumRows() < before.NumRows()
+}
+
+func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
+	var errs []error
+	written, isRetry := f.attempts[rows.ID]
+	if !isRetry {
+		written = make(map[block.Name]bool)
+		f.attempts[rows.ID] = written
+	} else if err := f.deleteUnplanned(ctx, rows.ID, plans); err != nil {
+		errs = append(errs, fmt.Errorf("delete the blocks of an earlier attempt: %w", err))
+	}
+
+	for _, plan := range plans {
+		if written[plan.Name] {
+			continue
+		}
+		err := f.files.create(ctx, plan.Name, func(w io.Writer) error {
+			return block.Write(ctx, w, rows, plan.Rows, nil)
+		})
+		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
+		if err == nil || errors.Is(err, table.ErrConflict) {
+			written[plan.Name] = true
+			continue
+		}
+		errs = append(errs, fmt.Errorf("write %s: %w", plan.Name, err))
+		if _, isUnreadable := table.AsUnreadable(err); isUnreadable || ctx.Err() != nil {
+			return errs[len(errs)-1]
+		}
+	}
+	return summarize(errs)
+}
+
+// deleteUnplanned deletes the blocks that an earlier attempt has written under other names, which would duplicate rows.
+// Names change with the team attribute, and if a row has become corrupt.
+func (f *flusher) deleteUnplanned(ctx context.Context, id uuid.UUID, plans []block.Plan) error {
+	blocks, err := f.files.listBlocks(ctx)
+	if err != nil {
+		return err
+	}
+	var unplanned []file
+	for _, existing := range blocks {
+		hasName := func(plan block.Plan) bool { return plan.Name == existing.name }
+		if existing.name.Segment() == id && !slices.ContainsFunc(plans, hasName) {
+			unplanned = append(unplanned, existing)
+		}
+	}
+
+	if err := f.purger.schedule(unplanned); err != nil {
+		return err
+	}
+	for _, existing := range unplanned {
+		if err := f.files.delete(ctx, existing); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeView returns the table as it is now. The order matters: a segment that is flushed between the two steps is then
+// in both, rather than in neither.
+func (f *flusher) takeView(ctx context.Context) (*view, error) {
+	v, err := f.openView()
+	if err != nil {
+		return nil, err
+	}
+	v.blocks, err = f.files.recentBlocks(ctx)
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.openViews, v)
+	if err != nil {
+		v.head.Release()
+		return nil, err
+	}
+	v.findRestored(v.blocks, func(rows *head.RowSet) bool { return rows.IsRecovered && !v.laterSegments[rows.ID] })
+	return v, nil
+}
+
+func (f *flusher) openView() (*view, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	snapshot, err := f.head.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	v := &view{head: snapshot, laterSegments: make(map[uuid.UUID]bool)}
+	f.openViews[v] = true
+	return v, nil
+}
+
+func (f *flusher) hideFromOpenViews(id uuid.UUID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for v := range f.openViews {
+		v.laterSegments[id] = true
+	}
+}
+
+// summarize joins errors. An outage causes one for each file, so it keeps only the first few.
+func summarize(errs []error) error {
+	const maxErrors = 3
+
+	if len(errs) > maxErrors {
+		errs = append(errs[:maxErrors:maxErrors], fmt.Errorf("and %d more errors", len(errs)-maxErrors))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,136 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+// sample is what the metrics are computed from.
+type sample struct {
+	head.Stats
+	oldestUnflushedSeconds float64
+	flushIntervalSeconds   float64
+	lastSealSeconds        float64
+	flushes, flushFailures uint64
+	divertedBlocks         uint64
+}
+
+type metric struct {
+	desc      *prometheus.Desc
+	valueType prometheus.ValueType
+	value     func(*sample) float64
+}
+
+func gauge(name, help string, value func(*sample) float64) metric {
+	return metric{desc: prometheus.NewDesc(name, help, nil, nil), valueType: prometheus.GaugeValue, value: value}
+}
+
+func counter(name, help string, value func(*sample) uint64) metric {
+	return metric{
+		desc:      prometheus.NewDesc(name, help, nil, nil),
+		valueType: prometheus.CounterValue,
+		value:     func(s *sample) float64 { return float64(value(s)) },
+	}
+}
+
+var metrics = []metric{
+	gauge("sidenote_table_head_bytes",
+		"Size of the head on disk, in bytes.",
+		func(s *sample) float64 { return float64(s.DiskBytes) }),
+	gauge("sidenote_table_head_rows",
+		"Number of rows that are not flushed yet.",
+		func(s *sample) float64 { return float64(s.UnflushedRows) }),
+	gauge("sidenote_table_pending_events",
+		"Number of events that wait for the other event of their exchange.",
+		func(s *sample) float64 { return float64(s.PendingEvents) }),
+	gauge("sidenote_table_oldest_unflushed_row_age_seconds",
+		"Time since the oldest unflushed row was created, in seconds. It is 0 if all rows are flushed.",
+		func(s *sample) float64 { return s.oldestUnflushedSeconds }),
+	gauge("sidenote_table_flush_interval_seconds",
+		"The configured flush interval, in seconds.",
+		func(s *sample) float64 { return s.flushIntervalSeconds }),
+	gauge("sidenote_table_last_seal_timestamp_seconds",
+		"Time of the last seal, in seconds since the Unix epoch. A seal is written about every hour, or more often. "+
+			"It is 0 before the first.",
+		func(s *sample) float64 { return s.lastSealSeconds }),
+	counter("sidenote_table_flushes_total",
+		"Total number of head segments that were flushed to Parquet files.",
+		func(s *sample) uint64 { return s.flushes }),
+	counter("sidenote_table_flush_failures_total",
+		"Total number of flushes that failed. Their rows stay in the head, and the flush is retried.",
+		func(s *sample) uint64 { return s.flushFailures }),
+	counter("sidenote_table_diverted_blocks_total",
+		"Total number of Parquet files that were stored outside the catalog, because their Iceberg table kept failing.",
+		func(s *sample) uint64 { return s.divertedBlocks }),
+	counter("sidenote_table_duplicate_events_total",
+		"Total number of accepted events that had been stored before.",
+		func(s *sample) uint64 { return s.Duplicates }),
+	counter("sidenote_table_late_bodies_discarded_total",
+		"Total number of bodies that were discarded because the event was already stored without its body, "+
+			"and its row had been flushed or erased.",
+		func(s *sample) uint64 { return s.LateBodies }),
+	counter("sidenote_table_erased_events_total",
+		"Total number of accepted events that were dropped because they arrived after the erasure of their exchange.",
+		func(s *sample) uint64 { return s.ErasedEvents }),
+	counter("sidenote_table_early_expiries_total",
+		"Total number of events that became a row by themselves before the join window was over, "+
+			"because too many events were pending.",
+		func(s *sample) uint64 { return s.EarlyExpiries }),
+	counter("sidenote_table_quarantined_records_total",
+		"Total number of runs of corrupt bytes that were moved from the head to its quarantine directory.",
+		func(s *sample) uint64 { return s.Quarantined }),
+}
+
+// collector implements [prometheus.Collector] with one sample for each scrape.
+type collector func() *sample
+
+func (c collector) Describe(descs chan<- *prometheus.Desc) {
+	for _, m := range metrics {
+		descs <- m.desc
+	}
+}
+
+func (c collector) Collect(values chan<- prometheus.Metric) {
+	s := c()
+	for _, m := range metrics {
+		values <- prometheus.MustNewConstMetric(m.desc, m.valueType, m.value(s))
+	}
+}
+
+func (db *DB) registerMetrics() error {
+	if db.options.Registerer == nil {
+		return nil
+	}
+	if err := db.options.Registerer.Register(collector(db.takeSample)); err != nil {
+		return fmt.Errorf("register metrics: %w", err)
+	}
+	return nil
+}
+
+func (db *DB) takeSample() *sample {
+	s := &sample{
+		Stats:                db.head.Stats(),
+		flushIntervalSeconds: db.options.FlushInterval.Seconds(),
+		flushes:              db.flusher.flushes.Load(),
+		flushFailures:        db.flushFailures.Load(),
+	}
+	if bucket, canDivert := db.options.Bucket.(objstore.Diverter); canDivert {
+		s.divertedBlocks = bucket.Diverted()
+	}
+	if last := db.sealer.current().LastTime; !last.IsZero() {
+		s.lastSealSeconds = float64(last.Unix())
+	}
+	if !s.OldestUnflushed.IsZero() {
+		s.oldestUnflushedSeconds = max(db.options.Now().Sub(s.OldestUnflushed).Seconds(), 0)
+	}
+	return s
+}

@@ -1,0 +1,403 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+var modelSeeds = flag.Int("model-seeds", 6, "number of random histories that TestModel tries")
+
+// TestModel compares the table with a slice in memory, under random operations. Any operation can meet a failing
+// bucket, a failing fsync or a power failure. It is then repeated, as a sender or an operator would.
+func TestModel(t *testing.T) {
+	const steps = 100
+	for seed := range *modelSeeds {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			s := &simulation{machine: newMachine(t), random: rand.New(rand.NewPCG(uint64(seed), 0))}
+			defer func() {
+				if t.Failed() {
+					t.Log("history:\n" + strings.Join(s.history, "\n"))
+				}
+			}()
+			s.restart()
+			for range steps {
+				s.step()
+			}
+		})
+	}
+}
+
+// model is the specification of the table.
+type model struct {
+	exchanges []modelExchange
+	seen      []table.Digest
+	// erasedUsers lose their events from before noon. orphaned has the IDs of exchanges that were erased while pending.
+	erasedUsers, orphaned []string
+}
+
+type modelExchange struct {
+	table.Exchange
+	isPending bool
+}
+
+func (m model) append(event *table.Event) model {
+	if slices.Contains(m.seen, event.ID) {
+		return m
+	}
+	next := m
+	next.exchanges, next.seen = slices.Clone(m.exchanges), append(slices.Clone(m.seen), event.ID)
+	isLate := event.Time.Before(noon) && slices.Contains(m.erasedUsers, event.Exchange.UserID)
+	if isLate || slices.Contains(m.orphaned, event.Exchange.CorrelationID) {
+		return next
+	}
+	for i, other := range next.exchanges {
+		if other.isPending && other.CorrelationID == event.Exchange.CorrelationID {
+			other.Request += event.Exchange.Request
+			other.Response += event.Exchange.Response
+			if event.Kind != table.KindRequest {
+				other.Status, other.DurationMS = event.Exchange.Status, event.Exchange.DurationMS
+			}
+			next.exchanges[i] = modelExchange{Exchange: other.Exchange}
+			return next
+		}
+	}
+	next.exchanges = append(next.exchanges, modelExchange{Exchange: event.Exchange, isPending: true})
+	return next
+}
+
+func (m model) expire() model {
+	m.exchanges = slices.Clone(m.exchanges)
+	for i := range m.exchanges {
+		m.exchanges[i].isPending = false
+	}
+	return m
+}
+
+func (m model) erase(isErased func(modelExchange) bool) model {
+	for _, x := range m.exchanges {
+		if isErased(x) && x.isPending {
+			m.orphaned = append(slices.Clone(m.orphaned), x.CorrelationID)
+		}
+	}
+	m.exchanges = slices.DeleteFunc(slices.Clone(m.exchanges), isErased)
+	return m
+}
+
+// duration returns -1 for NULL.
+func (x modelExchange) duration() int64 {
+	if x.DurationMS == nil {
+		return -1
+	}
+	return *x.DurationMS
+}
+
+// slowestFirst returns the IDs of the exchanges that match.
+func (m model) slowestFirst(matches func(modelExchange) bool) []string {
+	exchanges := slices.Clone(m.exchanges)
+	slices.SortFunc(exchanges, func(a, b modelExchange) int { return b.Key().Compare(a.Key()) })
+	slices.SortStableFunc(exchanges, func(a, b modelExchange) int { return int(b.duration() - a.duration()) })
+	var lines []string
+	for _, x := range exchanges {
+		if matches(x) {
+			lines = append(lines, x.CorrelationID)
+		}
+	}
+	return lines
+}
+
+func (m model) describe(withPending bool) []string {
+	var exchanges []*table.Exchange
+	for _, x := range m.exchanges {
+		if withPending || !x.isPending {
+			exchanges = append(exchanges, &x.Exchange)
+		}
+	}
+	return describeAll(exchanges)
+}
+
+type simulation struct {
+	*machine
+	random  *rand.Rand
+	model   model
+	specs   []exchangeSpec
+	history []string
+
+	teamBy string
+	// firstSpec is the first exchange since teamBy has changed, and isAppending keeps it from changing. The team is part
+	// of an event's identity, so the events from before a change are neither joined nor recognized after it.
+	firstSpec   int
+	isAppending bool
+}
+
+// operation is a call to the table, with the model after it.
+type operation struct {
+	name string
+	call func() error
+	want model
+	// verify checks more than the result of a query, after a success. It may be nil.
+	verify func()
+}
+
+func (s *simulation) step() {
+	s.isAppending = false
+	op := s.chooseOperation()
+	s.history = append(s.history, op.name)
+	for {
+		s.injectFault()
+		err := op.call()
+		isCrashed := s.syncer.Crashed()
+		s.heal()
+		if err != nil {
+			s.history = append(s.history, "  failed: "+err.Error())
+			s.checkInjected(err)
+		}
+		// What was reported as done must also survive a power failure right after it.
+		if isCrashed || s.random.IntN(8) == 0 {
+			s.history = append(s.history, "  power failure")
+			s.cutPower(s.crashRandom())
+		}
+		if s.db == nil {
+			s.restart()
+		}
+		if err == nil {
+			break
+		}
+		s.checkBetween(s.model, op.want)
+		// The seals must also come true if nobody repeats the operation.
+		if s.random.IntN(4) == 0 {
+			s.history = append(s.history, "  background work")
+			check(s.t, errors.Join(s.db.Flush(s.t.Context()), s.db.sealDue(s.t.Context())))
+			s.checkSeals()
+		}
+	}
+
+	s.model = op.want
+	s.checkEqual("rows and pending events", s.model.describe(true), selectAll(s.t, s.db))
+	rows, err := collect(s.db.Select(s.t.Context(), table.Query{SkipPending: true}))
+	check(s.t, err)
+	s.checkEqual("rows", s.model.describe(false), rows)
+	s.checkComparison()
+	if op.verify != nil {
+		op.verify()
+		s.checkSeals()
+	}
+}
+
+// checkComparison checks one random comparison, with its result sorted.
+func (s *simulation) checkComparison() {
+	conditions := map[string]func(modelExchange) bool{
+		"status!=200":       func(x modelExchange) bool { return x.Status != 200 },
+		"status<5xx":        func(x modelExchange) bool { return x.Status == 200 || x.Status == 404 },
+		"duration_ms>=1000": func(x modelExchange) bool { return x.duration() >= 1000 },
+		"user_id!=ada":      func(x modelExchange) bool { return x.UserID != "ada" },
+	}
+	text := s.choose(slices.Sorted(maps.Keys(conditions))...)
+	comparison, err := table.ParseComparison(text)
+	check(s.t, err)
+	rows, err := collect(s.db.Select(s.t.Context(), table.Query{
+		Filter: table.Filter{Comparisons: []table.Comparison{comparison}},
+		Sort:   table.Sort{By: "duration_ms", IsDescending: true},
+		Limit:  10,
+	}))
+	check(s.t, err)
+
+	var got []string
+	for _, x := range rows {
+		got = append(got, x.CorrelationID)
+	}
+	want := s.model.slowestFirst(conditions[text])
+	if diff := cmp.Diff(want[:min(len(want), 10)], got); diff != "" {
+		s.t.Fatalf("%s, slowest first (-want +got):\n%s", text, diff)
+	}
+}
+
+func (s *simulation) checkSeals() {
+	if findings := audit(s.t, s.dir); len(findings) > 0 {
+		s.t.Fatalf("the seals do not account for the files: %q", findings)
+	}
+}
+
+func (s *simulation) chooseOperation() operation {
+	verifyFlushed := func() { s.checkEqual("files", s.model.describe(false), flushedRows(s.t, s.dir)) }
+	switch choice := s.random.IntN(100); {
+	case choice < 72:
+		return s.appendOperation()
+	case choice < 82:
+		flush := func() error { return s.db.Flush(s.t.Context()) }
+		return operation{name: "flush", call: flush, want: s.model, verify: verifyFlushed}
+	case choice < 86:
+		return operation{name: "shut down", call: s.shutDown, want: s.model, verify: verifyFlushed}
+	case choice < 90:
+		return operation{name: "expire", call: func() error { return s.db.ExpirePending() }, want: s.model.expire()}
+	default:
+		return s.eraseOperation()
+	}
+}
+
+// appendOperation sends an event of a recent exchange, so that some are joined and some are duplicates.
+func (s *simulation) appendOperation() operation {
+	s.isAppending = true
+	if len(s.specs) == s.firstSpec || s.random.IntN(3) == 0 {
+		spec := numberedExchange(len(s.specs) + 1)
+		spec.time = spec.time.AddDate(0, 0, -s.random.IntN(2))
+		spec.team = s.choose("risk", "search")
+		spec.user = s.choose("ada", "bob", "eve")
+		spec.request = "question-of-" + spec.user
+		spec.response = "answer-for-" + spec.user
+		spec.status = []int64{0, 200, 404, 503}[s.random.IntN(4)]
+		spec.durationMS = new(1000 * s.random.Int64N(4))
+		s.specs = append(s.specs, spec)
+	}
+	spec := s.specs[max(len(s.specs)-1-int(2*s.random.ExpFloat64()), s.firstSpec)]
+	kind := bothKinds[s.random.IntN(2)]
+	return operation{
+		name: fmt.Sprint("append ", kind, " ", spec.id, " of ", spec.user),
+		call: func() error { return s.db.Append(s.t.Context(), spec.event(kind, noon)) },
+		want: s.model.append(spec.event(kind, noon)),
+	}
+}
+
+func (s *simulation) eraseOperation() operation {
+	user := s.choose("ada", "bob", "eve")
+	name, filter := "erase "+user, table.Filter{Where: map[string]string{"user_id": user}}
+	// An erasure with a comparison has no tombstone, so late events are stored.
+	isPartial := s.random.IntN(3) == 0
+	want := s.model.erase(func(x modelExchange) bool { return x.UserID == user && (!isPartial || x.duration() > 1000) })
+	if isPartial {
+		name += " if slow"
+		filter.Comparisons = []table.Comparison{{Field: "duration_ms", Operator: table.Greater, Value: "1000"}}
+	} else {
+		want.erasedUsers = append(slices.Clone(want.erasedUsers), user)
+	}
+	wantCount := len(s.model.exchanges) - len(want.exchanges)
+	var counts []int
+
+	call := func() error {
+		erasure, err := s.db.Erase(s.t.Context(), table.EraseRequest{Filter: filter})
+		counts = append(counts, erasure.Exchanges)
+		if err == nil && len(erasure.Remains) > 0 {
+			return fmt.Errorf("%w: %s remains", table.ErrUnavailable, erasure.Remains[0])
+		}
+		if len(erasure.Unreadable) > 0 {
+			return erasure.Unreadable[0]
+		}
+		return err
+	}
+	verify := func() {
+		if len(counts) == 1 && counts[0] != wantCount {
+			s.t.Fatalf("erased %d exchanges, want %d", counts[0], wantCount)
+		}
+		// A shorter text, such as "-ada", can occur in a UUID.
+		paths := append(findOnDisk(s.t, s.dir, "question-of-"+user), findOnDisk(s.t, s.dir, "answer-for-"+user)...)
+		if len(paths) > 0 && !isPartial {
+			s.t.Fatalf("erased data remains in %s", paths)
+		}
+		if names := s.versions.list(); len(names) > 0 {
+			s.t.Fatalf("old versions remain of %s", names)
+		}
+	}
+	return operation{name: name, call: call, want: want, verify: verify}
+}
+
+func (s *simulation) injectFault() {
+	// Most operations have few syncs and calls, but an erasure has dozens.
+	nth := 1 + s.random.IntN(1<<s.random.IntN(6))
+	failNth := func(objstoretest.Op, string) error {
+		if nth--; nth == 0 {
+			return table.ErrUnavailable
+		}
+		return nil
+	}
+	switch s.random.IntN(7) {
+	case 0, 1:
+		s.syncer.CrashAt(nth, s.crashRandom())
+	case 2:
+		s.syncer.FailAt(nth)
+	case 3:
+		s.bucket.Before(failNth)
+	case 4:
+		s.bucket.After(failNth)
+	}
+}
+
+func (s *simulation) heal() {
+	s.syncer.CrashAt(0, nil)
+	s.syncer.FailAt(0)
+	s.bucket.Before(nil)
+	s.bucket.After(nil)
+}
+
+// crashRandom decides whether a power failure loses all unsynced changes, or a random part of them.
+func (s *simulation) crashRandom() *rand.Rand {
+	if s.random.IntN(2) == 0 {
+		return nil
+	}
+	return rand.New(rand.NewPCG(s.random.Uint64(), 0))
+}
+
+func (s *simulation) restart() {
+	if teamBy := s.choose("", "team"); teamBy != s.teamBy && !s.isAppending {
+		s.teamBy = teamBy
+		s.firstSpec = len(s.specs)
+	}
+	options := Options{
+		TeamBy:       s.teamBy,
+		SegmentBytes: int64(200 << s.random.IntN(5)),
+		Now:          atNoon,
+	}
+	s.history = append(s.history, fmt.Sprintf("  open team-by=%s segment-bytes=%d", options.TeamBy, options.SegmentBytes))
+	check(s.t, s.start(options))
+}
+
+func (s *simulation) choose(values ...string) string {
+	return values[s.random.IntN(len(values))]
+}
+
+func (s *simulation) checkInjected(err error) {
+	for _, injected := range []error{table.ErrUnavailable, fsynctest.ErrInjected, fsynctest.ErrPowerFailure} {
+		if errors.Is(err, injected) {
+			return
+		}
+	}
+	s.t.Fatalf("unexpected error: %v", err)
+}
+
+func (s *simulation) checkEqual(what string, want []string, got []*table.Exchange) {
+	if diff := cmp.Diff(want, describeAll(got)); diff != "" {
+		s.t.Fatalf("%s (-want +got):\n%s", what, diff)
+	}
+}
+
+// checkBetween checks that an operation that failed has changed nothing that it would not have changed anyway.
+func (s *simulation) checkBetween(before, after model) {
+	got := describeAll(selectAll(s.t, s.db))
+	rowsBefore, rowsAfter := before.describe(true), after.describe(true)
+	for i, row := range got {
+		isDuplicate := i > 0 && got[i-1] == row
+		if isDuplicate || !slices.Contains(rowsBefore, row) && !slices.Contains(rowsAfter, row) {
+			s.t.Fatalf("got %q, which is a duplicate or was never stored", row)
+		}
+	}
+	for _, row := range rowsBefore {
+		if slices.Contains(rowsAfter, row) && !slices.Contains(got, row) {
+			s.t.Fatalf("lost %q", row)
+		}
+	}
+}

@@ -1,0 +1,114 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Defaults of [Options].
+const (
+	DefaultFlushInterval = time.Hour
+	DefaultJoinWindow    = time.Hour
+	DefaultSegmentBytes  = head.DefaultSegmentBytes
+)
+
+// maxRetentionDays keeps the cutoff within the range of a timestamp.
+const maxRetentionDays = 100_000
+
+// Options configures a [DB]. Only Dir is required.
+type Options struct {
+	// Dir holds the head and the state. Only one process at a time can open it for writing.
+	Dir string
+	// Bucket holds the blocks and the replays. It defaults to the directory Dir.
+	Bucket objstore.Bucket
+	// Syncer defaults to fsync.Disk.
+	Syncer fsync.Syncer
+
+	// TeamBy is the metadata attribute whose values are teams, each of which gets its own blocks. If it is empty, each
+	// namespace is a team.
+	TeamBy string
+	// FlushInterval is the longest time for which [DB.Run] leaves a row in the head.
+	FlushInterval time.Duration
+	// JoinWindow is how long an event waits for the other event of its exchange, before it becomes a row by itself.
+	JoinWindow time.Duration
+	// SegmentBytes is the uncompressed size of rows at which a segment is flushed before the interval is over.
+	SegmentBytes int64
+	// RetentionDays is how many UTC days before the current one are retained. Zero retains everything.
+	RetentionDays int
+	// Servers is the number of table servers that share the bucket through a catalog. Zero means one.
+	Servers int
+	// Shard is the index of this server among them, from 0.
+	Shard int
+	// SigningKeyFile has the private key that signs the seals. By default a key is created in Dir.
+	SigningKeyFile string
+
+	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill.
+	FinalizeRow func(*table.Exchange)
+	// PrepareReplayResult may modify each result of a replay before it is written.
+	PrepareReplayResult func(*table.Exchange)
+	// OnCommit is called once for each new row after it is durable. Calls can be concurrent.
+	OnCommit func(*table.Exchange)
+
+	// Now is the wall clock, which may jump. Intervals are measured with the monotonic clock of package time.
+	Now    func() time.Time
+	Logger *zap.Logger
+	// Registerer receives the metrics. It may be nil.
+	Registerer prometheus.Registerer
+}
+
+func (o *Options) validate() error {
+	switch {
+	case o.Dir == "":
+		return table.Invalidf("the directory of the table must be set")
+	case o.FlushInterval < 0:
+		return table.Invalidf("invalid flush interval %s: must be positive", o.FlushInterval)
+	case o.JoinWindow < 0:
+		return table.Invalidf("invalid join window %s: must be positive", o.JoinWindow)
+	case o.SegmentBytes < 0:
+		return table.Invalidf("invalid segment size %d: must be positive", o.SegmentBytes)
+	case o.RetentionDays < 0 || o.RetentionDays > maxRetentionDays:
+		return table.Invalidf("invalid retention of %d days: must be from 1 to %d, or 0 to retain everything",
+			o.RetentionDays, maxRetentionDays)
+	case o.Servers < 0:
+		return table.Invalidf("invalid number of table servers %d: must be positive", o.Servers)
+	case o.Shard < 0 || o.Shard >= max(o.Servers, 1):
+		return table.Invalidf("invalid shard %d: must be from 0 to %d", o.Shard, max(o.Servers, 1)-1)
+	default:
+		return nil
+	}
+}
+
+func (o *Options) applyDefaults() {
+	o.FlushInterval = cmp.Or(o.FlushInterval, DefaultFlushInterval)
+	o.JoinWindow = cmp.Or(o.JoinWindow, DefaultJoinWindow)
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, DefaultSegmentBytes)
+	o.Servers = cmp.Or(o.Servers, 1)
+	if o.Syncer == nil {
+		o.Syncer = fsync.Disk{}
+	}
+	if o.Bucket == nil {
+		o.Bucket = objstore.NewDirectory(o.Dir, o.Syncer)
+	}
+	if o.PrepareReplayResult == nil {
+		o.PrepareReplayResult = func(*table.Exchange) {}
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Logger == nil {
+		o.Logger = zap.NewNop()
+	}
+}

@@ -1,0 +1,134 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// OpenReadOnly opens a table for queries and for reading replays. It modifies and locks nothing, so a table server can
+// be running on it. If dir is empty, only the bucket is read. If bucket is nil, it is the directory dir.
+//
+// The error matches [table.ErrNotFound] if there is neither a head nor a file. Methods that write, and Completeness,
+// return [ErrReadOnly].
+func OpenReadOnly(dir string, bucket objstore.Bucket) (*DB, error) {
+	if dir == "" && bucket == nil {
+		return nil, table.Invalidf("the directory or the bucket of the table must be set")
+	}
+	options := Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}}
+	options.applyDefaults()
+
+	r := &reader{files: newFileStore(options.Bucket, maxSharedListingAge, maxReadOnlyBlocks)}
+	saved := new(stateFile)
+	if dir != "" {
+		var err error
+		if saved, err = loadState(dir, options.Syncer); err != nil {
+			return nil, err
+		}
+		headDir := filepath.Join(dir, headDirName)
+		if _, err := os.Stat(headDir); err == nil {
+			r.headDir = headDir
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	if err := r.checkExists(dir); err != nil {
+		return nil, err
+	}
+
+	engine := query.NewEngine(&source{files: r.files, takeView: r.takeView})
+	return &DB{
+		Querier: engine,
+		engine:  engine,
+		options: options,
+		files:   r.files,
+		models:  &modelRegistry{state: saved},
+		clock:   newClockGuard(saved.get().ClockReading),
+	}, nil
+}
+
+// reader takes views of a table that another process may be writing.
+type reader struct {
+	files *fileStore
+	// headDir is empty if there is no head.
+	headDir string
+}
+
+func (r *reader) checkExists(dir string) error {
+	if r.headDir != "" {
+		return nil
+	}
+	// A bucket sets its own deadlines.
+	blocks, err := r.files.listBlocks(context.Background())
+	if err != nil || len(blocks) > 0 {
+		return err
+	}
+	if dir == "" {
+		return fmt.Errorf("inference table %w: the bucket has no day=DATE/*.parquet files", table.ErrNotFound)
+	}
+	return fmt.Errorf("inference table %w: %s has neither a head nor day=DATE/*.parquet files", table.ErrNotFound, dir)
+}
+
+// takeView is like flusher.takeView, but cannot be told which segments are flushed meanwhile. Those are the ones that
+// are younger than the snapshot's, and had no blocks just before it.
+func (r *reader) takeView(ctx context.Context) (*view, error) {
+	if r.headDir == "" {
+		blocks, err := r.files.recentBlocks(ctx)
+		return &view{blocks: blocks}, err
+	}
+
+	earlierBlocks, err := r.files.listBlocks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v := &view{laterSegments: make(map[uuid.UUID]bool)}
+	if v.head, err = r.readHead(); err != nil {
+		return nil, err
+	}
+	if v.blocks, err = r.files.listBlocks(ctx); err != nil {
+		v.head.Release()
+		return nil, err
+	}
+	if len(v.head.Segments) == 0 {
+		return v, nil
+	}
+
+	v.findRestored(earlierBlocks, func(rows *head.RowSet) bool { return rows.IsRecovered || !rows.IsClosed })
+
+	lastID := v.head.Segments[len(v.head.Segments)-1].ID
+	for _, f := range v.blocks {
+		if id := f.name.Segment(); bytes.Compare(id[:], lastID[:]) > 0 {
+			v.laterSegments[id] = true
+		}
+	}
+	for _, f := range earlierBlocks {
+		delete(v.laterSegments, f.name.Segment())
+	}
+	return v, nil
+}
+
+func (r *reader) readHead() (*head.Snapshot, error) {
+	h, err := head.Open(head.Options{Dir: r.headDir, ReadOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	defer h.Close()
+	return h.Snapshot()
+}

@@ -1,0 +1,150 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// retention deletes whole days. Its methods need the write lock.
+type retention struct {
+	head    *head.Head
+	flusher *flusher
+	files   *fileStore
+	purger  *purger
+	sealer  *sealer
+	logger  *zap.Logger
+}
+
+// deleteBefore deletes all data from before a midnight. Every step runs even if an earlier one fails, because a full
+// disk makes most of them fail until the files are deleted.
+func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
+	isExpired, err := table.Compile(table.Filter{Until: cutoff})
+	if err != nil {
+		return err
+	}
+	err = errors.Join(
+		r.flushExpired(ctx, isExpired),
+		r.deleteFiles(ctx, block.DayPrefix, isExpired, cutoff),
+		r.deleteFiles(ctx, block.ReplayPrefix, isExpired, cutoff),
+		r.head.ExpireQuarantine(cutoff),
+		r.head.ExpireAgents(cutoff),
+	)
+	if err != nil {
+		return err
+	}
+	return r.sealer.expire(ctx, cutoff)
+}
+
+// flushExpired drops the expired pending events of the head, and turns its expired rows into blocks. It seldom has any,
+// and is then left alone: each retry would otherwise cut a small segment.
+func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) error {
+	snapshot, err := r.head.Snapshot()
+	if err != nil {
+		return err
+	}
+	hasExpired := func(rows *head.RowSet) bool {
+		return rows.NumRows() > 0 && rows.TimeRange.Overlaps(isExpired.TimeRange())
+	}
+	isAffected := hasExpired(snapshot.Pending) || slices.ContainsFunc(snapshot.Segments, hasExpired)
+	snapshot.Release()
+	if !isAffected {
+		return nil
+	}
+
+	_, err = r.head.ErasePending(isExpired)
+	return errors.Join(err, r.flusher.flushClosed(ctx))
+}
+
+func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *table.Matcher, cutoff time.Time) error {
+	files, _, err := r.files.list(ctx, prefix)
+	if err != nil {
+		return err
+	}
+
+	var errs []error
+	var expired []file
+	var removals []removal
+	for _, f := range files {
+		if _, hasDay := f.name.Day(); hasDay {
+			if f.name.MayMatch(isExpired) {
+				expired = append(expired, f)
+			}
+			continue
+		}
+
+		rows, err := selectInFile(ctx, r.files, f, func(ctx context.Context, set table.RowSet) (table.Selection, error) {
+			return isExpired.Select(ctx, set, table.AllRows(set))
+		})
+		switch {
+		case err != nil:
+			errs = r.appendError(errs, err)
+		case len(rows) == 0:
+		case f.name.Kind() == block.KindReplay:
+			// Its report describes all its results, so it goes as a whole.
+			expired = append(expired, f)
+		default:
+			removals = append(removals, removal{file: f, rows: rows})
+		}
+	}
+
+	seals := &removalSealer{sealer: r.sealer, files: r.files, kind: seal.KindRetention, cutoff: seal.NewDay(cutoff)}
+	if err := r.seal(ctx, seals, expired, removals); err != nil {
+		return err
+	}
+	errs = r.appendError(errs, r.purger.schedule(append(affectedFiles(removals), expired...)))
+	for _, f := range expired {
+		if err := r.files.delete(ctx, f); err != nil {
+			errs = append(errs, fmt.Errorf("delete %s: %w", f.name, err))
+		}
+	}
+	for _, removal := range removals {
+		errs = r.appendError(errs, removal.apply(ctx, r.files))
+	}
+	if len(errs) == 0 {
+		seals.finish()
+	}
+	return summarize(errs)
+}
+
+// seal lists the rows that go, unless there is no room for that. Only deleting them then makes room, and the checkpoint
+// that follows accounts for their days.
+func (r *retention) seal(ctx context.Context, seals *removalSealer, expired []file, removals []removal) error {
+	removals = slices.Clone(removals)
+	for _, f := range expired {
+		removals = append(removals, removal{file: f})
+	}
+	err := seals.seal(ctx, removals)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		r.logger.Warn("the volume is full; deleting expired rows without listing them in a seal", zap.Error(err))
+		return nil
+	}
+	return err
+}
+
+// appendError only logs an unreadable file, because a retry cannot help.
+func (r *retention) appendError(errs []error, err error) []error {
+	if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+		r.logger.Warn("cannot apply retention to a file; restore or delete it", zap.Error(err))
+		return errs
+	}
+	if err != nil {
+		return append(errs, err)
+	}
+	return errs
+}

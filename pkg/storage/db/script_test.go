@@ -1,0 +1,504 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// TestScripts runs the scripts in testdata. Time is simulated, and starts on 2026-12-21 at 12:00 UTC. A row is printed
+// as "ID: REQUEST / RESPONSE", and the IDs of segments as S1, S2 and so on. These commands control the table:
+//
+//	open [run] [team-by=team] [flush-interval=1h] [join-window=1h] [segment-bytes=2000] [retention-days=2] [servers=4]
+//	    Open the table. With run, start its background work.
+//	close, crash
+//	    Shut down cleanly, or cut the power.
+//	append
+//	    Each line is "request|response|exchange ID [user=] [team=] [namespace=] [agent=] [time=] [request=] [response=]".
+//	    A line with a known ID is a redelivery, or the other event of that exchange. With user-in-body=true, only the
+//	    body of the request names the user. The kind request-without-body has a body that was omitted for its size.
+//	flush, expire
+//	    Call Flush or ExpirePending.
+//	erase FILTER [reason=TEXT]
+//	save-replay [erase=TEXT]
+//	    Save the result "replayed" for each row. With erase, that text is erased while the replay runs.
+//
+// These control its surroundings:
+//
+//	advance duration=1h
+//	    Let time pass.
+//	tick duration=1h
+//	    Let time pass, and call Tick every minute. Unlike run, this does the background work in a fixed order.
+//	set-clock (time=2027-01-01T00:00 | right)
+//	    Make the wall clock jump, or undo all jumps.
+//	fail op=Create [name=PART] [times=1] [after] [unsupported]
+//	    Fail the calls to the bucket from now on. With after, they take effect, but their response is lost.
+//	heal
+//	write-file name=PATH
+//	    Write the input to a file.
+//	compact [name=PART]
+//	    Merge blocks into one file without a day, as another engine would.
+//	back-up, restore
+//	    Copy the head and state.json, or replace them with that copy while the table is closed. The blocks stay.
+//	corrupt text=TEXT
+//	    Damage the last record of the head that contains a text.
+//	tamper text=TEXT
+//	    Replace a text in the responses in the files.
+//	drop-seal number=1, forge-seal number=1
+//	    Delete a seal, or put junk in its place.
+//	backup-state, restore-state
+//	    Copy state.json, or put the copy back.
+//
+// These print something:
+//
+//	select [FILTER] [read-only], select-replay
+//	files, old-versions, completeness, latest-time
+//	seals
+//	    List the seals, and after "!" how they differ from the files.
+//	grep text=TEXT
+//	    List the files that contain a text.
+//	metrics names=(head_rows,flushes_total)
+func TestScripts(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		withSimulatedTime(t, func(t *testing.T) {
+			s := &script{machine: newMachine(t), start: time.Now(), exchanges: make(map[string]exchangeSpec)}
+			defer s.stopRun()
+
+			datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+				s.output.Reset()
+				if err := s.runCommand(t, d); err != nil {
+					s.println("error:", err)
+				}
+				synctest.Wait()
+				return s.normalize(s.output.String())
+			})
+		})
+	})
+}
+
+type script struct {
+	*machine
+	start time.Time
+	// clockError is how far the wall clock is ahead, as a time.Duration.
+	clockError atomic.Int64
+	registry   *prometheus.Registry
+	// cancelRun is nil unless the background work is running.
+	cancelRun func()
+
+	exchanges   map[string]exchangeSpec
+	segments    []string
+	replay      string
+	backup      string
+	stateBackup []byte
+	output      strings.Builder
+}
+
+func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
+	ctx := t.Context()
+	switch d.Cmd {
+	case "open":
+		return s.open(t, d)
+	case "close":
+		s.stopRun()
+		return s.shutDown()
+	case "crash":
+		s.stopRun()
+		s.cutPower(nil)
+	case "append":
+		return s.append(t, d)
+	case "flush":
+		return s.db.Flush(ctx)
+	case "expire":
+		return s.db.ExpirePending()
+	case "erase":
+		return s.erase(ctx, table.EraseRequest{Filter: s.scanFilter(t, d), Reason: scanString(t, d, "reason")})
+	case "save-replay":
+		return s.saveReplay(t, d)
+	case "advance":
+		time.Sleep(scanDuration(t, d, "duration"))
+	case "tick":
+		for range scanDuration(t, d, "duration") / time.Minute {
+			time.Sleep(time.Minute)
+			check(t, s.db.Tick(ctx, time.Since(s.start)))
+		}
+	case "set-clock":
+		s.clockError.Store(0)
+		if !d.HasArg("right") {
+			s.clockError.Store(int64(parseTime(t, scanString(t, d, "time")).Sub(s.now())))
+		}
+	case "fail":
+		s.injectFailure(t, d)
+	case "heal":
+		s.bucket.Before(nil)
+		s.bucket.After(nil)
+	case "write-file":
+		path := filepath.Join(s.dir, scanString(t, d, "name"))
+		check(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		check(t, os.WriteFile(path, []byte(d.Input), 0o600))
+	case "compact":
+		compact(t, s.dir, scanString(t, d, "name"))
+	case "back-up":
+		s.backup = t.TempDir()
+		copyVolume(t, s.dir, s.backup)
+	case "restore":
+		copyVolume(t, s.backup, s.dir)
+		s.mount(s.dir)
+	case "corrupt":
+		s.corrupt(t, scanString(t, d, "text"))
+	case "tamper":
+		tamper(t, s.dir, scanString(t, d, "text"))
+	case "drop-seal":
+		return os.Remove(s.sealPath(t, d))
+	case "forge-seal":
+		return os.WriteFile(s.sealPath(t, d), []byte("junk"), 0o600)
+	case "backup-state":
+		s.stateBackup = readTree(t, s.dir)[stateName]
+	case "restore-state":
+		return os.WriteFile(filepath.Join(s.dir, stateName), s.stateBackup, 0o600)
+	default:
+		return s.print(t, d)
+	}
+	return nil
+}
+
+func (s *script) print(t *testing.T, d *datadriven.TestData) error {
+	ctx := t.Context()
+	switch d.Cmd {
+	case "select":
+		db := s.db
+		if d.HasArg("read-only") {
+			var err error
+			if db, err = OpenReadOnly(s.dir, nil); err != nil {
+				return err
+			}
+			defer db.Close()
+		}
+		s.printRows(db.Select(ctx, table.Query{Filter: s.scanFilter(t, d), OldestFirst: true}))
+	case "select-replay":
+		s.printRows(s.db.SelectReplay(ctx, s.replay, table.Query{OldestFirst: true}))
+		report, err := s.db.ReplayReport(ctx, s.replay)
+		if err != nil {
+			return err
+		}
+		s.println("report:", string(report))
+	case "files":
+		files := readFiles(t, s.dir, "")
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			s.println(name)
+			s.printLines("  ", describeAll(files[name]))
+		}
+	case "seals":
+		s.printSeals(t)
+	case "old-versions":
+		s.printLines("", s.versions.list())
+	case "grep":
+		s.printLines("", findOnDisk(t, s.dir, scanString(t, d, "text")))
+	case "completeness":
+		verdicts, err := s.db.Completeness(ctx, time.Time{})
+		for _, verdict := range verdicts {
+			s.println(verdict.Day.Format(time.DateOnly), "missing:", verdict.Missing)
+		}
+		return err
+	case "latest-time":
+		s.println(s.db.LatestTime().UTC().Format(time.DateOnly))
+	case "metrics":
+		s.printMetrics(t, d)
+	default:
+		t.Fatalf("%s: unknown command %s", d.Pos, d.Cmd)
+	}
+	return nil
+}
+
+func (s *script) now() time.Time {
+	return noon.Add(time.Since(s.start) + time.Duration(s.clockError.Load()))
+}
+
+func (s *script) open(t *testing.T, d *datadriven.TestData) error {
+	s.registry = prometheus.NewPedanticRegistry()
+	options := Options{
+		TeamBy:        scanString(t, d, "team-by"),
+		FlushInterval: scanDuration(t, d, "flush-interval"),
+		JoinWindow:    scanDuration(t, d, "join-window"),
+		Now:           s.now,
+		Registerer:    s.registry,
+	}
+	d.MaybeScanArgs(t, "segment-bytes", &options.SegmentBytes)
+	d.MaybeScanArgs(t, "retention-days", &options.RetentionDays)
+	d.MaybeScanArgs(t, "servers", &options.Servers)
+	if err := s.machine.start(options); err != nil || !d.HasArg("run") {
+		return err
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.db.Run(ctx)
+	}()
+	s.cancelRun = func() {
+		cancel()
+		<-done
+	}
+	return nil
+}
+
+func (s *script) stopRun() {
+	if s.cancelRun != nil {
+		s.cancelRun()
+		s.cancelRun = nil
+	}
+}
+
+func (s *script) append(t *testing.T, d *datadriven.TestData) error {
+	for line := range strings.Lines(d.Input) {
+		fields := strings.Fields(line)
+		spec, isKnown := s.exchanges[fields[1]]
+		if !isKnown {
+			spec = s.newExchange(t, fields[1], fields[2:])
+			s.exchanges[spec.id] = spec
+		}
+		kinds := bothKinds
+		if fields[0] != "exchange" {
+			kinds = []table.EventKind{table.EventKind(fields[0])}
+		}
+		for _, kind := range kinds {
+			event := spec.event(kind, s.now())
+			event.IsUnpaired = slices.Contains(fields[2:], "unpaired=true")
+			if event.Kind == table.KindRequest {
+				event.Exchange.RequestSequence = int64(event.Sequence)
+			} else {
+				event.Exchange.ResponseSequence = int64(event.Sequence)
+			}
+			if err := s.db.Append(t.Context(), event); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (s *script) newExchange(t *testing.T, id string, attributes []string) exchangeSpec {
+	values, err := url.ParseQuery(strings.Join(attributes, "&"))
+	check(t, err)
+	spec := numberedExchange(len(s.exchanges) + 1)
+	spec.id = id
+	spec.user = values.Get("user")
+	spec.isUserInBody = values.Has("user-in-body")
+	spec.team = values.Get("team")
+	spec.namespace = cmp.Or(values.Get("namespace"), spec.namespace)
+	spec.agent = cmp.Or(values.Get("agent"), spec.agent)
+	spec.request = cmp.Or(values.Get("request"), spec.request)
+	spec.response = cmp.Or(values.Get("response"), spec.response)
+	spec.time = s.now()
+	if values.Has("time") {
+		spec.time = parseTime(t, values.Get("time"))
+	}
+	return spec
+}
+
+func (s *script) erase(ctx context.Context, request table.EraseRequest) error {
+	erasure, err := s.db.Erase(ctx, request)
+	s.println("exchanges:", erasure.Exchanges, "files:", erasure.Files)
+	s.printLines("remains: ", erasure.Remains)
+	for _, unreadable := range erasure.Unreadable {
+		s.println(unreadable)
+	}
+	return err
+}
+
+func (s *script) saveReplay(t *testing.T, d *datadriven.TestData) error {
+	results := func(yield func(*table.Exchange, error) bool) {
+		for x, err := range s.db.Select(t.Context(), table.Query{SkipPending: true}) {
+			check(t, err)
+			x.Response = "replayed"
+			yield(x, nil)
+		}
+		if d.HasArg("erase") {
+			check(t, s.erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: scanString(t, d, "erase")}}))
+		}
+	}
+	name, err := s.db.SaveReplay(t.Context(), "new-model", results, func() []byte { return []byte("{}") })
+	if err == nil {
+		s.replay = name
+	}
+	return err
+}
+
+func (s *script) injectFailure(t *testing.T, d *datadriven.TestData) {
+	failingOp := objstoretest.Op(scanString(t, d, "op"))
+	part := scanString(t, d, "name")
+	var remaining atomic.Int64
+	times := int64(1 << 30)
+	d.MaybeScanArgs(t, "times", &times)
+	remaining.Store(times)
+	failure := table.ErrUnavailable
+	if d.HasArg("unsupported") {
+		failure = errors.ErrUnsupported
+	}
+
+	hook := func(op objstoretest.Op, name string) error {
+		if op == failingOp && strings.Contains(name, part) && remaining.Add(-1) >= 0 {
+			return failure
+		}
+		return nil
+	}
+	if d.HasArg("after") {
+		s.bucket.After(hook)
+	} else {
+		s.bucket.Before(hook)
+	}
+}
+
+// copyVolume replaces the files of a table that are not in its bucket.
+func copyVolume(t *testing.T, from, to string) {
+	check(t, os.RemoveAll(filepath.Join(to, headDirName)))
+	check(t, os.CopyFS(filepath.Join(to, headDirName), os.DirFS(filepath.Join(from, headDirName))))
+	content, err := os.ReadFile(filepath.Join(from, stateName))
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(to, stateName), content, 0o600))
+}
+
+// compact merges the blocks whose names contain part.
+func compact(t *testing.T, dir, part string) {
+	bucket := objstore.NewDirectory(dir, fsync.None{})
+	var rows table.Rows
+	var location string
+	for name, exchanges := range readFiles(t, dir, block.DayPrefix) {
+		if strings.Contains(name, part) {
+			rows = append(rows, exchanges...)
+			location = name
+			check(t, bucket.Delete(t.Context(), objstoretest.MustFind(t, bucket, name)))
+		}
+	}
+	check(t, bucket.Create(t.Context(), block.NewCompactedName("models", location).String(), writeRows(rows)))
+}
+
+func (s *script) corrupt(t *testing.T, text string) {
+	paths := findOnDisk(t, filepath.Join(s.dir, headDirName), text)
+	if len(paths) == 0 {
+		t.Fatalf("the head does not contain %q", text)
+	}
+	path := filepath.Join(s.dir, headDirName, paths[len(paths)-1])
+	content, err := os.ReadFile(path)
+	check(t, err)
+	// The byte before a value is its length.
+	content[bytes.LastIndex(content, []byte(text))-1] = 0x7f
+	check(t, os.WriteFile(path, content, 0o600))
+}
+
+func (s *script) printRows(rows iter.Seq2[*table.Exchange, error]) {
+	for x, err := range rows {
+		if err != nil {
+			s.println(err)
+		} else {
+			s.println(describe(x))
+		}
+	}
+}
+
+func (s *script) printMetrics(t *testing.T, d *datadriven.TestData) {
+	families, err := s.registry.Gather()
+	check(t, err)
+	values := make(map[string]float64)
+	for _, family := range families {
+		metric := family.GetMetric()[0]
+		values[family.GetName()] = metric.GetGauge().GetValue() + metric.GetCounter().GetValue()
+	}
+
+	var names []string
+	d.ScanArgs(t, "names", &names)
+	for _, name := range names {
+		value, exists := values["sidenote_table_"+name]
+		if !exists {
+			t.Fatalf("%s: unknown metric %s", d.Pos, name)
+		}
+		s.println(name, value)
+	}
+}
+
+func (s *script) println(values ...any) {
+	fmt.Fprintln(&s.output, values...)
+}
+
+func (s *script) printLines(prefix string, lines []string) {
+	for _, line := range lines {
+		s.println(prefix + line)
+	}
+}
+
+var (
+	segmentPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	// randomPattern matches the hash of a compacted file, the suffix of a replay, the offset of a corrupt record, and
+	// the ID of a key.
+	randomPattern = regexp.MustCompile(
+		`((?:models|\*)\.)[0-9a-f]{32}|(new-model-)\w{6}|(quarantine.S\d+-)\d+|(seals/)[0-9a-f]{8}`)
+)
+
+func (s *script) normalize(output string) string {
+	output = filepath.ToSlash(strings.ReplaceAll(output, s.dir, "DIR"))
+	output = segmentPattern.ReplaceAllStringFunc(output, func(id string) string {
+		if !slices.Contains(s.segments, id) {
+			s.segments = append(s.segments, id)
+		}
+		return fmt.Sprint("S", slices.Index(s.segments, id)+1)
+	})
+	return randomPattern.ReplaceAllString(output, "${1}${2}${3}${4}X")
+}
+
+func (s *script) scanFilter(t *testing.T, d *datadriven.TestData) table.Filter {
+	values := make(url.Values)
+	for _, arg := range d.CmdArgs {
+		values[arg.Key] = arg.Vals
+	}
+	values.Del("reason")
+	filter, err := table.ParseFilter(values, s.now())
+	check(t, err)
+	return filter
+}
+
+// scanString returns the empty string if the argument is absent.
+func scanString(t *testing.T, d *datadriven.TestData, key string) (value string) {
+	d.MaybeScanArgs(t, key, &value)
+	return value
+}
+
+// scanDuration returns zero if the argument is absent.
+func scanDuration(t *testing.T, d *datadriven.TestData, key string) time.Duration {
+	duration, err := time.ParseDuration(cmp.Or(scanString(t, d, key), "0"))
+	check(t, err)
+	return duration
+}
+
+func parseTime(t *testing.T, text string) time.Time {
+	parsed, err := time.Parse("2006-01-02T15:04", text)
+	check(t, err)
+	return parsed
+}

@@ -1,0 +1,158 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/google/uuid"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// A removal continues in another seal after the file with which it reaches one of these.
+const (
+	maxSealRows   = 250_000
+	maxSealGroups = 10_000
+)
+
+// withSalt returns a function for head.Options.FinalizeRow. The head stores the salt with the row, so a repeated flush
+// finds the same hashes.
+func withSalt(finalize func(*table.Exchange)) func(*table.Exchange) {
+	return func(x *table.Exchange) {
+		if finalize != nil {
+			finalize(x)
+		}
+		if x.Salt == "" {
+			x.Salt = seal.NewSalt()
+		}
+	}
+}
+
+func ofSegment(id uuid.UUID) func(unfinishedSeal) bool {
+	return func(u unfinishedSeal) bool { return u.Segment == id }
+}
+
+// sealFlush seals the rows of a segment, unless an earlier attempt has.
+func (s *sealer) sealFlush(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
+	return s.extend(ctx, func() error {
+		sealed, err := s.readUnfinished(ctx, ofSegment(rows.ID))
+		if err != nil {
+			return err
+		}
+		draft := &seal.Draft{Header: seal.Header{Kind: seal.KindFlush, Segment: rows.ID}}
+		for _, plan := range plans {
+			if err := addRows(ctx, draft, plan.Name, rows, plan.Rows, sealed, ""); err != nil {
+				return err
+			}
+		}
+		if len(draft.Groups) == 0 && slices.ContainsFunc(s.current().Unfinished, ofSegment(rows.ID)) {
+			return nil
+		}
+		return s.append(ctx, draft)
+	})
+}
+
+// addRows adds rows of one file to a draft, and takes those that are sealed already off that list instead. It skips
+// the rows from the day cutoff on, unless that is empty.
+func addRows(
+	ctx context.Context, draft *seal.Draft, name block.Name, set table.RowSet, rows table.Selection, sealed *listedRows,
+	cutoff seal.Day,
+) error {
+	byDay := make(map[seal.Day][]seal.Entry)
+	err := seal.HashRows(ctx, set, rows, func(row seal.Row) {
+		switch {
+		case cutoff != "" && row.Day >= cutoff:
+		case !row.HasSalt:
+			draft.Unsalted++
+		case sealed.counts[row.Entry] > 0:
+			sealed.counts[row.Entry]--
+		default:
+			byDay[row.Day] = append(byDay[row.Day], row.Entry)
+		}
+	})
+	for _, day := range slices.Sorted(maps.Keys(byDay)) {
+		draft.Add(day, name.Pattern(), byDay[day])
+	}
+	return err
+}
+
+// removalSealer writes the seals of one erasure, or of one run of retention.
+type removalSealer struct {
+	sealer *sealer
+	files  *fileStore
+	kind   seal.Kind
+	reason string
+	// cutoff is the first day that retention keeps, and empty for an erasure. Later rows are in an expired file only if
+	// someone has moved them there. A seal that listed them would hide their loss from a verification.
+	cutoff seal.Day
+
+	// written has the sequence numbers of the seals so far.
+	written []uint64
+}
+
+// seal lists the rows that are about to go, unless an earlier attempt has. A removal without rows stands for its whole
+// file. Rows are hashed as they are found, so that a row which was altered or added is still known as such.
+func (r *removalSealer) seal(ctx context.Context, removals []removal) error {
+	isReplay := func(candidate removal) bool { return candidate.file.name.Kind() == block.KindReplay }
+	if removals = slices.DeleteFunc(slices.Clone(removals), isReplay); len(removals) == 0 {
+		return nil
+	}
+	return r.sealer.extend(ctx, func() error {
+		sealed, err := r.sealer.readUnfinished(ctx, unfinishedSeal.isRemoval)
+		for rest := removals; err == nil && len(rest) > 0; {
+			rest, err = r.sealBatch(ctx, rest, sealed)
+		}
+		return err
+	})
+}
+
+// sealBatch writes at most one seal, and returns the removals that did not fit.
+func (r *removalSealer) sealBatch(ctx context.Context, removals []removal, sealed *listedRows) ([]removal, error) {
+	draft := &seal.Draft{Header: seal.Header{Kind: r.kind, Reason: r.reason}}
+	for len(removals) > 0 && draft.NumRows() < maxSealRows && len(draft.Groups) < maxSealGroups {
+		err := r.addFile(ctx, draft, removals[0], sealed)
+		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			// They have to go regardless. A verification reports them as missing, as it would have before.
+			r.sealer.logger.Warn("cannot list the rows of a corrupt file in a seal", zap.Error(err))
+		} else if err != nil {
+			return nil, err
+		}
+		removals = removals[1:]
+	}
+	if draft.NumRows() == 0 {
+		return removals, nil
+	}
+	if err := r.sealer.append(ctx, draft); err != nil {
+		return nil, err
+	}
+	r.written = append(r.written, draft.Sequence)
+	return removals, nil
+}
+
+func (r *removalSealer) addFile(ctx context.Context, draft *seal.Draft, next removal, sealed *listedRows) error {
+	opened, err := block.Open(ctx, r.files.bucket, next.file.object)
+	if err != nil {
+		return err
+	}
+	defer opened.Close()
+	rows := next.rows
+	if rows == nil {
+		rows = opened.LiveRows()
+	}
+	return addRows(ctx, draft, next.file.name, opened, rows, sealed, r.cutoff)
+}
+
+// finish records that the rows are gone. Without this call, DB.completeRemovals removes them.
+func (r *removalSealer) finish() {
+	r.sealer.finish(func(u unfinishedSeal) bool { return slices.Contains(r.written, u.Sequence) })
+}

@@ -1,0 +1,259 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// idleInterval is the time without a seal after which one is written anyway.
+	idleInterval = time.Hour
+	// shutdownSealTimeout is short, because no data depends on that seal.
+	shutdownSealTimeout = 5 * time.Second
+)
+
+// PublicKey returns the key that checks the table's seals. It is nil if the DB is read-only.
+func (db *DB) PublicKey() *seal.PublicKey {
+	if db.isReadOnly() {
+		return nil
+	}
+	return db.sealer.key.Public()
+}
+
+// LastSeal returns the last seal that this table is known to have written. It is zero if there is none, or if the DB
+// is read-only.
+func (db *DB) LastSeal() seal.Link {
+	if db.isReadOnly() {
+		return seal.Link{}
+	}
+	return db.sealer.current().Last
+}
+
+// IsUnfinished reports whether this table has yet to write or remove the rows of a seal, or may have.
+func (db *DB) IsUnfinished(key *seal.PublicKey, sequence uint64) bool {
+	if db.isReadOnly() || key.String() != db.PublicKey().String() {
+		return false
+	}
+	chain := db.sealer.current()
+	return sequence > chain.Last.Sequence ||
+		slices.ContainsFunc(chain.Unfinished, func(u unfinishedSeal) bool { return u.Sequence == sequence })
+}
+
+// Bucket returns the bucket that has the table's files and seals. The caller must not change them.
+func (db *DB) Bucket() objstore.Bucket {
+	return db.options.Bucket
+}
+
+// sealDue completes the removals that a crash or an error has interrupted, and seals an idle hour.
+func (db *DB) sealDue(ctx context.Context) error {
+	if err := db.writeLock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	isUnfinished := db.sealer.next == 0 || slices.ContainsFunc(db.sealer.current().Unfinished, unfinishedSeal.isRemoval)
+	db.writeLock.Release(1)
+	if !isUnfinished && !db.isIdle() {
+		return nil
+	}
+	if err := checkPlausible(db.options.Now()); err != nil {
+		return err
+	}
+
+	return db.changeBucket(ctx, func() error {
+		if err := db.sealer.catchUp(ctx); err != nil {
+			return err
+		}
+		err := db.completeRemovals(ctx)
+		if db.isIdle() {
+			err = errors.Join(err, db.sealer.mark(ctx, seal.Header{Kind: seal.KindIdle}))
+		}
+		return err
+	})
+}
+
+func (db *DB) isIdle() bool {
+	last := db.sealer.current().LastTime
+	if last.IsZero() {
+		last = db.openedAt
+	}
+	return db.options.Now().Sub(last).Abs() >= idleInterval
+}
+
+// sealShutdown only logs a failure. The chain then ends as it does after a crash.
+func (db *DB) sealShutdown(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, shutdownSealTimeout)
+	defer cancel()
+	err := checkPlausible(db.options.Now())
+	if err == nil {
+		err = db.changeBucket(ctx, func() error { return db.sealer.mark(ctx, seal.Header{Kind: seal.KindShutdown}) })
+	}
+	if err != nil {
+		db.options.Logger.Warn("failed to seal the shutdown", zap.Error(err))
+	}
+}
+
+// completeRemovals removes the rows that unfinished seals list. It needs the write lock.
+func (db *DB) completeRemovals(ctx context.Context) error {
+	isFlush := func(u unfinishedSeal) bool { return !u.isRemoval() }
+	unfinished := slices.DeleteFunc(slices.Clone(db.sealer.current().Unfinished), isFlush)
+	if len(unfinished) == 0 {
+		return nil
+	}
+	// A head that was restored from a backup can have those rows.
+	if oldest := db.head.Stats().OldestOpen; !oldest.IsZero() && !oldest.After(db.openedAt) {
+		if err := db.head.CutSegment(); err != nil {
+			return err
+		}
+	}
+	// If the flush fails, the rows in the files still go, but no seal is finished.
+	flushErr := db.flusher.flushClosed(ctx)
+
+	defer db.erasures.Add(1)
+	defer db.engine.Purge()
+	for _, next := range unfinished {
+		isNext := func(u unfinishedSeal) bool { return u == next }
+		listed, err := db.sealer.readUnfinished(ctx, isNext)
+		if err == nil {
+			err = db.removeListed(ctx, listed)
+		}
+		if err != nil {
+			return fmt.Errorf("remove the rows of seal %d: %w", next.Sequence, err)
+		}
+		if flushErr == nil {
+			db.sealer.finish(isNext)
+		}
+	}
+	return errors.Join(flushErr, db.purgeAll(ctx))
+}
+
+func (db *DB) removeListed(ctx context.Context, listed *listedRows) error {
+	blocks, err := db.files.listBlocks(ctx)
+	if err != nil {
+		return err
+	}
+	isListed := make(map[seal.RowID]bool, len(listed.counts))
+	for entry := range listed.counts {
+		isListed[entry.ID] = true
+	}
+	selectListed := func(ctx context.Context, set table.RowSet) (selected table.Selection, err error) {
+		candidates, err := set.Match(ctx, table.SaltColumn, table.AllRows(set), func(salt table.Value) bool {
+			return isListed[seal.NewRowID(salt.Text)]
+		})
+		if err != nil {
+			return nil, err
+		}
+		err = seal.HashRows(ctx, set, candidates, func(row seal.Row) {
+			if listed.counts[row.Entry] > 0 {
+				selected = append(selected, row.Number)
+			}
+		})
+		return selected, err
+	}
+
+	for _, f := range blocks {
+		if !listed.mayBeIn(f.name) {
+			continue
+		}
+		err := db.removeSelected(ctx, f, selectListed)
+		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			db.options.Logger.Warn("cannot remove erased rows from a file; restore or delete it", zap.Error(err))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (db *DB) removeSelected(ctx context.Context, f file, selectRows rowSelector) error {
+	rows, err := selectInFile(ctx, db.files, f, selectRows)
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	if err := db.purger.schedule([]file{f}); err != nil {
+		return err
+	}
+	return removal{file: f, rows: rows}.apply(ctx, db.files)
+}
+
+// mayBeIn is true for every file that another engine has written, because rows can have moved there.
+func (l *listedRows) mayBeIn(name block.Name) bool {
+	return name.Kind() != block.KindFlushed || slices.ContainsFunc(l.patterns, func(pattern string) bool {
+		isMatch, _ := path.Match(pattern, name.String()) // Name.Pattern is always valid.
+		return isMatch
+	})
+}
+
+// expire writes a checkpoint for the days before a midnight, whose files must be gone, and deletes the seals that are
+// no longer needed.
+func (s *sealer) expire(ctx context.Context, cutoff time.Time) error {
+	if err := s.catchUp(ctx); err != nil {
+		return err
+	}
+	files, err := s.chain.List(ctx)
+	if err != nil {
+		return err
+	}
+	previous := s.current().Checkpoint
+	// A longer retention does not bring days back.
+	checkpoint := seal.Checkpoint{Cutoff: max(previous.Cutoff, seal.NewDay(cutoff))}
+	if checkpoint.Expired, err = s.lastExpired(ctx, files, previous.Expired, seal.NewDay(cutoff)); err != nil {
+		return err
+	}
+	if checkpoint != previous {
+		if err := s.mark(ctx, seal.Header{Kind: seal.KindCheckpoint, Checkpoint: &checkpoint}); err != nil {
+			return err
+		}
+	}
+
+	for _, file := range files {
+		if file.Sequence == 0 || file.Sequence > checkpoint.Expired.Sequence {
+			continue
+		}
+		if err := s.bucket.Delete(ctx, file.Object); err != nil {
+			// Under object lock this is expected, and the later seals are locked for longer.
+			s.logger.Warn("cannot delete an expired seal; will retry tomorrow", zap.Error(err))
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// lastExpired returns the end of the run of seals after last that are older than cutoff, and list only older rows. A
+// gap or an invalid seal therefore stays visible until a seal after it expires.
+func (s *sealer) lastExpired(
+	ctx context.Context, files []seal.File, last seal.Link, cutoff seal.Day,
+) (seal.Link, error) {
+	isRetained := func(group seal.Group) bool { return group.Day >= cutoff }
+	for _, file := range files {
+		if file.Sequence <= last.Sequence {
+			continue
+		}
+		found, err := s.chain.Read(ctx, file)
+		if errors.Is(err, seal.ErrAltered) {
+			continue
+		}
+		if err != nil {
+			return seal.Link{}, err
+		}
+		if seal.NewDay(found.Time) >= cutoff || slices.ContainsFunc(found.Groups, isRetained) {
+			break
+		}
+		last = found.Link()
+	}
+	return last, nil
+}

@@ -1,0 +1,214 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// view is the table at one moment. Each row is either in the head or in a block that is not hidden.
+type view struct {
+	// head is nil for a bucket without a head.
+	head   *head.Snapshot
+	blocks fileList
+	// laterSegments were flushed after the head's snapshot. Their rows include events that are still pending in it.
+	laterSegments map[uuid.UUID]bool
+	// restoredSegments were flushed after the head's backup. Their blocks are visible instead of their rows.
+	restoredSegments []uuid.UUID
+}
+
+// findRestored notes the segments that have blocks, although this head cannot have begun to flush them.
+func (v *view) findRestored(blocks fileList, isUnflushed func(*head.RowSet) bool) {
+	for _, rows := range v.head.Segments {
+		if isUnflushed(rows) && blocks.hasSegment(rows.ID) {
+			v.restoredSegments = append(v.restoredSegments, rows.ID)
+		}
+	}
+}
+
+func (v *view) hides(f file) bool {
+	segment := f.name.Segment()
+	if v.head == nil || slices.Contains(v.restoredSegments, segment) {
+		return false
+	}
+	return v.laterSegments[segment] || v.head.Segment(segment) != nil
+}
+
+// source implements [query.Source].
+type source struct {
+	files    *fileStore
+	takeView func(context.Context) (*view, error)
+	teamBy   string
+}
+
+// Snapshot implements [query.Source].
+func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error) {
+	v, err := s.takeView(ctx)
+	if err != nil {
+		return query.Snapshot{}, err
+	}
+
+	conversationID := matcher.Filter().Where[table.ConversationIDColumn.Name]
+	var snapshot query.Snapshot
+	for _, f := range v.blocks {
+		if !f.name.MayMatch(matcher) || v.hides(f) {
+			continue
+		}
+		partition := s.blockPartition(f, v.blocks, conversationID)
+		if f.name.IsOfOtherTeam(matcher.Filter(), s.teamBy) {
+			partition = isolate(partition, matcher)
+		}
+		snapshot.Partitions = append(snapshot.Partitions, partition)
+	}
+	if v.head == nil {
+		return snapshot, nil
+	}
+
+	snapshot.Unreadable = v.head.Unreadable
+	snapshot.Release = v.head.Release
+	for _, rows := range append(slices.Clone(v.head.Segments), v.head.Pending) {
+		if rows.NumRows() == 0 || slices.Contains(v.restoredSegments, rows.ID) {
+			continue
+		}
+		snapshot.Partitions = append(snapshot.Partitions, query.Partition{
+			Name:      "the head",
+			Times:     rows.TimeRange,
+			IsPending: rows == v.head.Pending,
+			Open:      func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil },
+		})
+	}
+	return snapshot, nil
+}
+
+// blockPartition describes a listed block. conversationID is empty unless the query is for one conversation.
+func (s *source) blockPartition(f file, listed fileList, conversationID string) query.Partition {
+	return query.Partition{
+		Name:     f.object.Name,
+		Times:    f.name.TimeRange(),
+		CacheKey: f.object.Name + "@" + f.object.Version,
+		Open: func(ctx context.Context) (table.RowSet, func(), error) {
+			if conversationID != "" {
+				if mayContain, err := s.mayContain(ctx, f, []string{conversationID}); !mayContain {
+					return table.Rows{}, nil, err
+				}
+			}
+			return s.openBlock(ctx, f, listed)
+		},
+		MayContainConversations: func(ctx context.Context, ids []string) (bool, error) {
+			return s.mayContain(ctx, f, ids)
+		},
+	}
+}
+
+// isolate keeps the faults of another team's file from a query. The file is still searched, because it can have rows of
+// this team from before the team attribute was changed.
+func isolate(partition query.Partition, matcher *table.Matcher) query.Partition {
+	open := func(ctx context.Context) (table.RowSet, func(), error) {
+		rows, release, err := partition.Open(ctx)
+		if err != nil {
+			return table.Rows{}, nil, ctx.Err()
+		}
+		if matched, err := matcher.Select(ctx, rows, table.AllRows(rows)); err != nil || len(matched) == 0 {
+			return table.Rows{}, release, nil
+		}
+		return rows, release, nil
+	}
+	// Without a cache key, no other query gets the empty result.
+	return query.Partition{Name: partition.Name, Times: partition.Times, Open: open}
+}
+
+func (s *source) mayContain(ctx context.Context, f file, conversationIDs []string) (bool, error) {
+	filter, err := s.files.cache.conversationFilter(ctx, f.object)
+	if errors.Is(err, table.ErrNotFound) {
+		return true, nil // openBlock finds out what became of it.
+	}
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(conversationIDs, filter.MayContain), nil
+}
+
+// openBlock opens a listed block, or what has become of it since.
+func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.RowSet, func(), error) {
+	rows, release, err := s.files.openRows(ctx, f)
+	if !errors.Is(err, table.ErrNotFound) {
+		return rows, release, err
+	}
+
+	blocks, err := s.files.listBlocks(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if current, exists := blocks.find(f.object.Name); exists {
+		return s.files.openRows(ctx, current)
+	}
+	wasCompacted := slices.ContainsFunc(blocks, func(other file) bool {
+		_, wasListed := listed.find(other.object.Name)
+		return other.name.Kind() == block.KindCompacted && !wasListed
+	})
+	if wasCompacted {
+		// Its rows may have moved to a file that this query does not know.
+		return nil, nil, fmt.Errorf("compacted during the query: %w", table.ErrConflict)
+	}
+	return table.Rows{}, nil, nil
+}
+
+// openRows opens a file for a query.
+func (s *fileStore) openRows(ctx context.Context, f file) (table.RowSet, func(), error) {
+	opened, err := s.cache.acquire(ctx, f.object)
+	if err != nil {
+		return nil, nil, err
+	}
+	return evictingRows{block: opened.Live(), evict: func() { s.forget(f) }}, opened.Release, nil
+}
+
+// evictingRows evicts a cached block once a read shows that another process has replaced it. The query then retries,
+// and must not get the same block again.
+type evictingRows struct {
+	block table.RowSet
+	evict func()
+}
+
+func (r evictingRows) NumRows() int {
+	return r.block.NumRows()
+}
+
+func (r evictingRows) Match(
+	ctx context.Context, column *table.Column, rows table.Selection, predicate func(table.Value) bool,
+) (table.Selection, error) {
+	matched, err := r.block.Match(ctx, column, rows, predicate)
+	return matched, r.check(err)
+}
+
+func (r evictingRows) Scan(
+	ctx context.Context, column *table.Column, rows table.Selection, visit func(int, table.Value),
+) error {
+	return r.check(r.block.Scan(ctx, column, rows, visit))
+}
+
+func (r evictingRows) Read(
+	ctx context.Context, rows table.Selection, projection table.Projection,
+) ([]*table.Exchange, error) {
+	exchanges, err := r.block.Read(ctx, rows, projection)
+	return exchanges, r.check(err)
+}
+
+func (r evictingRows) check(err error) error {
+	if errors.Is(err, table.ErrNotFound) {
+		r.evict()
+	}
+	return err
+}

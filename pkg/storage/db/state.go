@@ -1,0 +1,130 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	stateName          = "state.json"
+	stateFormatVersion = 1
+	// legacyStoreName is the local store of a table from before the format had a version.
+	legacyStoreName = "sidenote.db"
+)
+
+// state is what a table remembers across restarts, apart from its events. It holds no payloads.
+type state struct {
+	FormatVersion int `json:"format_version"`
+	// Owner is the name under which this table owns its bucket.
+	Owner string `json:"owner"`
+	// ClockReading is a recent reading of the wall clock.
+	ClockReading time.Time `json:"clock_reading,omitzero"`
+	// Purges has the sorted names of the files whose old versions may still be in the bucket.
+	Purges []string `json:"purges,omitempty"`
+	// UnsupportedPurges has one such name for each reason why the bucket cannot purge at all.
+	UnsupportedPurges []string      `json:"unsupported_purges,omitempty"`
+	Models            []table.Model `json:"models,omitempty"`
+	Chain             chainState    `json:"chain,omitzero"`
+	// ErasedAttributes has the sorted names of the metadata attributes by which exchanges were erased, and no values.
+	ErasedAttributes []string `json:"erased_attributes,omitempty"`
+}
+
+// stateFile keeps the state in memory and on disk. It is safe for concurrent use.
+type stateFile struct {
+	path   string
+	syncer fsync.Syncer
+
+	mu      sync.Mutex
+	current state
+}
+
+// loadState reads the state of a directory. It is empty for a new table.
+func loadState(dir string, syncer fsync.Syncer) (*stateFile, error) {
+	if _, err := os.Stat(filepath.Join(dir, legacyStoreName)); err == nil {
+		return nil, fmt.Errorf("%s has a table in an earlier format (%s), which cannot be migrated: use another directory",
+			dir, legacyStoreName)
+	}
+
+	file := &stateFile{path: filepath.Join(dir, stateName), syncer: syncer}
+	content, err := os.ReadFile(file.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return file, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// A newer format may have other types, so its version is reported even after an error.
+	err = json.Unmarshal(content, &file.current)
+	if version := file.current.FormatVersion; version > stateFormatVersion {
+		return nil, fmt.Errorf("%s has format version %d, but this program reads only up to %d: upgrade Sidenote",
+			file.path, version, stateFormatVersion)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s is corrupt, restore it from a backup: %w", file.path, err)
+	}
+	return file, nil
+}
+
+// get returns the state, whose slices must not be modified.
+func (f *stateFile) get() state {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.current
+}
+
+// update changes the state, which is durable if the error is nil. After an error the change stays in memory, and is
+// written by the next update. change must replace slices instead of modifying them.
+func (f *stateFile) update(change func(*state)) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change(&f.current)
+	f.current.FormatVersion = stateFormatVersion
+
+	err := fsync.WriteFile(f.syncer, f.path, f.path+".tmp", func(w io.Writer) error {
+		encoder := json.NewEncoder(w)
+		encoder.SetIndent("", "  ")
+		return encoder.Encode(f.current)
+	})
+	if err != nil {
+		return fmt.Errorf("save %s: %w", f.path, err)
+	}
+	return nil
+}
+
+// ensureOwner gives a new table its name. The host and the time tell an operator who owns a bucket.
+func (f *stateFile) ensureOwner(now time.Time) error {
+	if f.get().Owner != "" {
+		// The previous process may have died before the file's name was durable.
+		return f.syncer.SyncDir(filepath.Dir(f.path))
+	}
+	host, _ := os.Hostname() // The name is unique without it.
+	return f.update(func(s *state) {
+		s.Owner = fmt.Sprintf("%s, since %s, %s", host, now.UTC().Format(time.DateTime), uuid.NewString())
+	})
+}
+
+// sortedUnion returns a new slice with each of the strings once.
+func sortedUnion(a, b []string) []string {
+	union := slices.Concat(a, b)
+	slices.Sort(union)
+	return slices.Compact(union)
+}

@@ -1,0 +1,288 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// The unexported methods in this file need both locks, and a durable state.
+
+const (
+	// tempName is where a file is written before it gets its name.
+	tempName = "temp"
+	// maxSizeFactor bounds the file of a segment that has few rows, as a multiple of Options.SegmentBytes.
+	maxSizeFactor = 4
+
+	// reserveName is a file of zeros that exists while flushes lag behind. It has a fraction of a segment's size.
+	reserveName    = "reserve"
+	reserveDivisor = 8
+)
+
+// CutSegment closes the open segment, unless it is empty, and starts a new one. A closed segment without rows needs no
+// flush, and is deleted as soon as possible.
+func (h *Head) CutSegment() error {
+	return h.update(func() error {
+		if err := h.cut(); err != nil {
+			return err
+		}
+		return h.compact()
+	})
+}
+
+// ClosedSegments returns the IDs of the segments that wait for a flush, oldest first. [Head.Snapshot] has their rows.
+func (h *Head) ClosedSegments() []uuid.UUID {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	var ids []uuid.UUID
+	for _, s := range h.closedSegments() {
+		if s.needsFlush() {
+			ids = append(ids, s.id)
+		}
+	}
+	return ids
+}
+
+// RemoveSegment durably removes the rows of a closed segment from the head. Call it once they are durable elsewhere.
+// It does not fail for a segment that was removed before.
+func (h *Head) RemoveSegment(id uuid.UUID) error {
+	err := h.update(func() error {
+		index := slices.IndexFunc(h.segments, func(s *segment) bool { return s.id == id })
+		if index == len(h.segments)-1 {
+			return table.Invalidf("it is still open")
+		}
+		if index >= 0 {
+			if err := h.markFlushed(h.segments[index]); err != nil {
+				return err
+			}
+		}
+		return h.compact()
+	})
+	if err != nil {
+		return fmt.Errorf("remove segment %s: %w", id, err)
+	}
+	return nil
+}
+
+func (h *Head) closedSegments() []*segment {
+	return h.segments[:max(len(h.segments)-1, 0)]
+}
+
+func (h *Head) isSegmentFull() bool {
+	s := h.openSegment()
+	limit := h.options.SegmentBytes
+	return s.rowBytes >= limit || s.size/maxSizeFactor >= limit || h.ledger.isOverlayFull()
+}
+
+func (h *Head) cutIfFull() error {
+	if !h.isSegmentFull() {
+		return nil
+	}
+	if err := h.cut(); err != nil {
+		return err
+	}
+	return h.deleteUnused()
+}
+
+// cut closes the open segment unless it is empty, and brings the checkpoint up to date.
+func (h *Head) cut() error {
+	if s := h.openSegment(); !s.isEmpty() {
+		if slices.ContainsFunc(h.closedSegments(), (*segment).needsFlush) {
+			h.holdReserve()
+		}
+		if err := h.createSegment(); err != nil {
+			return err
+		}
+		if s.needsFlush() {
+			h.options.OnCut()
+		}
+	}
+	// The open segment is empty, so the overlay has exactly the receipts of the segments before it.
+	return h.ledger.checkpoint(h.openSegment().number - 1)
+}
+
+func (h *Head) createSegment() error {
+	id, err := uuid.NewV7()
+	if err != nil {
+		return fmt.Errorf("create segment: %w", err)
+	}
+	h.lastNumber++
+	name := segmentName{number: h.lastNumber, id: id, extension: logExtension}
+
+	var s *segment
+	err = h.writeFile(name.fileName(), func(w io.Writer) error {
+		_, err := w.Write(name.header())
+		return err
+	})
+	if err == nil {
+		s, err = openSegment(h.dir, name, os.O_RDWR)
+	}
+	if err != nil {
+		// If the file stays, the open segment looks closed after a restart, which loses nothing.
+		_ = h.dir.Remove(name.fileName())
+		return fmt.Errorf("create segment: %w", err)
+	}
+
+	if previous := h.openSegment(); previous != nil {
+		previous.backfillable = nil
+	}
+	h.segments = append(h.segments, s)
+	return nil
+}
+
+func (h *Head) writeFile(name string, write func(io.Writer) error) error {
+	dir := h.options.Dir
+	return fsync.WriteFile(h.options.Syncer, filepath.Join(dir, name), filepath.Join(dir, tempName), write)
+}
+
+// renameSegment durably changes the extension of a segment's file.
+func (h *Head) renameSegment(s *segment, extension string) error {
+	if s.extension != extension {
+		renamed := s.segmentName
+		renamed.extension = extension
+		if err := h.dir.Rename(s.fileName(), renamed.fileName()); err != nil {
+			return err
+		}
+		s.extension = extension
+	}
+	return h.options.Syncer.SyncDir(h.options.Dir)
+}
+
+func (h *Head) markFlushed(s *segment) error {
+	if err := h.renameSegment(s, flushedExtension); err != nil {
+		return err
+	}
+	s.isFlushed = true
+	s.rows = nil
+	h.cache.evict(s)
+	return nil
+}
+
+// compact deletes flushed segments, and copies their pending events forward where that is worthwhile.
+func (h *Head) compact() error {
+	// This comes first, because a full disk has no room for copies.
+	if err := h.deleteUnused(); err != nil {
+		return err
+	}
+
+	sparse := sparsePrefix(h.closedSegments())
+	if len(sparse) > 0 || !slices.ContainsFunc(h.closedSegments(), (*segment).needsFlush) {
+		h.releaseReserve()
+	}
+	for _, s := range sparse {
+		if s.number > h.ledger.lastSegment {
+			// An earlier checkpoint has failed.
+			if err := h.cut(); err != nil {
+				return err
+			}
+		}
+		if err := h.copyPending(s); err != nil {
+			return fmt.Errorf("copy pending events: %w", err)
+		}
+		// Each deletion makes room for the next copies.
+		if err := h.deleteUnused(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sparsePrefix returns the flushed segments at the start of the log that should be deleted: those for which copying
+// their pending events frees at least as much as it writes, or as many as an erasure demands.
+func sparsePrefix(closed []*segment) []*segment {
+	var size, pendingBytes int64
+	length := 0
+	for i, s := range closed {
+		if s.needsFlush() {
+			break
+		}
+		size += s.size
+		pendingBytes += s.pendingBytes
+		if s.hasErasure || 2*pendingBytes <= size {
+			length = i + 1
+		}
+	}
+	return slices.Clone(closed[:length])
+}
+
+// copyPending durably moves the pending events of a segment to the open one.
+func (h *Head) copyPending(s *segment) error {
+	for _, event := range h.selectPending(func(event pendingEvent) bool { return event.segment() == s }) {
+		x, err := h.readPending(event.key)
+		if err == nil && x != nil {
+			err = h.write(pendingEntry(event.key, x, event.receivedAt))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return h.commitWrites()
+}
+
+// holdReserve sets disk space aside. If a backlog fills the volume, a flushed segment can be deleted only after its
+// pending events were copied, and the copies need room. A failure is ignored, because it leaves things no worse.
+func (h *Head) holdReserve() {
+	if h.reserveBytes > 0 {
+		return
+	}
+	size := min(h.options.SegmentBytes, DefaultSegmentBytes) / reserveDivisor
+	if err := h.dir.WriteFile(reserveName, make([]byte, size), 0o600); err != nil {
+		h.releaseReserve()
+		return
+	}
+	h.reserveBytes = size
+}
+
+func (h *Head) releaseReserve() {
+	_ = h.dir.Remove(reserveName) // It usually does not exist.
+	h.reserveBytes = 0
+}
+
+// deleteUnused deletes the closed segments that a replay does not need.
+func (h *Head) deleteUnused() error {
+	for _, s := range slices.Clone(h.closedSegments()) {
+		isUsed := s.needsFlush() || s.pendingBytes > 0 || s.number > h.ledger.lastSegment
+		// Without its row or its erasure, an event in an earlier segment would be pending again.
+		supersedesEarlier := s != h.segments[0] && (s.rowBytes > 0 || s.hasErasure)
+		if isUsed || supersedesEarlier {
+			continue
+		}
+		if err := h.deleteSegment(s); err != nil {
+			return fmt.Errorf("delete segment: %w", err)
+		}
+	}
+	return nil
+}
+
+func (h *Head) deleteSegment(s *segment) error {
+	if err := h.quarantine(s); err != nil {
+		return err
+	}
+	if err := h.dir.Remove(s.fileName()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s.isDeleted = true
+	// Each deletion is synced by itself, so that they cannot reach the disk out of order.
+	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
+		return err
+	}
+	h.segments = slices.DeleteFunc(h.segments, func(other *segment) bool { return other == s })
+	h.cache.evict(s)
+	s.release()
+	return nil
+}

@@ -1,0 +1,257 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Defaults of [Options].
+const (
+	DefaultSegmentBytes = 64 << 20
+	DefaultMaxPending   = 250_000
+)
+
+var (
+	// ErrLocked means that another process has opened the directory for writing.
+	ErrLocked = errors.New("in use by another process")
+	// ErrReadOnly is returned by the methods that a read-only head does not support.
+	ErrReadOnly = errors.New("the head is open read-only")
+	// ErrClosed is returned after [Head.Close].
+	ErrClosed = errors.New("the head is closed")
+)
+
+// Options configures a [Head]. Only Dir is required.
+type Options struct {
+	// Dir is the directory of the head's files. A writer creates it.
+	Dir string
+	// ReadOnly reads the log as it is now, without modifying or locking anything, even if a writer is running. Only
+	// Snapshot, ClosedSegments, Stats and Close work. If Dir does not exist, the error matches fs.ErrNotExist.
+	ReadOnly bool
+	// Syncer defaults to fsync.Disk. The file checkpoint.db syncs itself, unless Syncer is fsync.None.
+	Syncer fsync.Syncer
+	// SegmentBytes is the uncompressed size of rows at which a segment is closed.
+	SegmentBytes int64
+	// MaxPending bounds the number of pending events, of which each takes about 150 bytes of memory. When it is
+	// exceeded, the oldest sixteenth of them expires early.
+	MaxPending int
+	// TeamBy is the metadata attribute that names the team of an event. See table.Exchange.Team. Events of different
+	// teams or namespaces are never joined, and are never duplicates of each other.
+	TeamBy string
+	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill. It must not call
+	// the head.
+	FinalizeRow func(*table.Exchange)
+	// IsErased reports whether a new event or row belongs to an earlier erasure. If so, its exchange is dropped, but its
+	// events count as received. It must not call the head.
+	IsErased func(*table.Exchange) bool
+	// OnCommit is called once for each new row after it is durable, but not for a backfill. Calls can be concurrent.
+	OnCommit func(*table.Exchange)
+	// OnCut is called when a segment with rows has been closed. It must not block or call the head.
+	OnCut func()
+	// Now supplies the creation times of rows for [Stats]. The head bases no decision on it.
+	Now    func() time.Time
+	Logger *zap.Logger
+}
+
+func (o *Options) applyDefaults() {
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, DefaultSegmentBytes)
+	o.MaxPending = cmp.Or(o.MaxPending, DefaultMaxPending)
+	if o.Syncer == nil {
+		o.Syncer = fsync.Disk{}
+	}
+	if o.FinalizeRow == nil {
+		o.FinalizeRow = func(*table.Exchange) {}
+	}
+	if o.IsErased == nil {
+		o.IsErased = func(*table.Exchange) bool { return false }
+	}
+	if o.OnCommit == nil {
+		o.OnCommit = func(*table.Exchange) {}
+	}
+	if o.OnCut == nil {
+		o.OnCut = func() {}
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.Logger == nil {
+		o.Logger = zap.NewNop()
+	}
+}
+
+func (o *Options) validate() error {
+	switch {
+	case o.Dir == "":
+		return table.Invalidf("the directory of the head must be set")
+	case o.SegmentBytes < 0:
+		return table.Invalidf("invalid segment size %d: must be positive", o.SegmentBytes)
+	case o.MaxPending < 0:
+		return table.Invalidf("invalid limit of pending events %d: must be positive", o.MaxPending)
+	default:
+		return nil
+	}
+}
+
+// Head is the write-ahead log of the inference table. It is safe for concurrent use, and starts no goroutines.
+type Head struct {
+	options Options
+	dir     *os.Root
+	cache   chunkCache
+
+	// syncToken is a lock that is held during an fsync, and taken before mu. It is a channel so that an append can stop
+	// waiting for it when another has synced its record.
+	syncToken chan struct{}
+
+	// mu guards the remaining fields, and the segments. Appends go on during an fsync, because it is not held then.
+	mu sync.Mutex
+	// segments is the log, oldest first. Only a read-only head can have none.
+	segments   []*segment
+	lastNumber uint64
+	// reserveBytes is the size of the file reserveName.
+	reserveBytes int64
+	pending      map[table.Digest]pendingEvent
+	// ledger is nil if the head is read-only.
+	ledger *ledger
+	// lastCommit covers the most recent write, or is nil.
+	lastCommit *commit
+	// failure is set while memory may disagree with the log, until a rollback succeeds.
+	failure  error
+	isClosed bool
+	// buffer is reused to encode records.
+	buffer   []byte
+	counters Counters
+}
+
+// pendingEvent is an event that waits for the other event of its exchange.
+type pendingEvent struct {
+	location
+	time       table.Timestamp
+	receivedAt table.Timestamp
+}
+
+// Open replays the log in a directory. If another process writes to it, the error matches [ErrLocked].
+func Open(options Options) (*Head, error) {
+	if err := options.validate(); err != nil {
+		return nil, err
+	}
+	options.applyDefaults()
+
+	h := &Head{options: options, cache: newChunkCache(), syncToken: make(chan struct{}, 1)}
+	if err := h.open(); err != nil {
+		return nil, fmt.Errorf("open %s: %w", options.Dir, errors.Join(err, h.closeFiles()))
+	}
+	return h, nil
+}
+
+// Close closes the files. Unflushed rows and pending events stay in the directory, and snapshots stay valid. Further
+// calls do nothing.
+func (h *Head) Close() error {
+	h.lock()
+	defer h.unlock()
+	if h.isClosed {
+		return nil
+	}
+
+	err := h.makeDurable()
+	if err == nil && !h.options.ReadOnly && !h.openSegment().isEmpty() {
+		// With an empty record after it, a corrupt last event is not mistaken for a torn write. Nothing else depends on
+		// this record, so it needs neither success nor a sync.
+		_ = h.write(entry{record: record{kind: recordReceipt}})
+	}
+	h.isClosed = true
+	return errors.Join(err, h.closeFiles())
+}
+
+func (h *Head) closeFiles() (err error) {
+	releaseAll(h.segments)
+	h.segments = nil
+	h.pending = nil
+	if h.ledger != nil {
+		err = h.ledger.close()
+	}
+	if h.dir != nil {
+		err = errors.Join(err, h.dir.Close())
+	}
+	return err
+}
+
+func releaseAll(segments []*segment) {
+	for _, s := range segments {
+		s.release()
+	}
+}
+
+func (h *Head) openSegment() *segment {
+	if len(h.segments) == 0 {
+		return nil
+	}
+	return h.segments[len(h.segments)-1]
+}
+
+// Stats describes the content of the head.
+type Stats struct {
+	// DiskBytes is the size of all files, except those in quarantine.
+	DiskBytes      int64
+	UnflushedRows  int
+	PendingEvents  int
+	ClosedSegments int
+	// OldestUnflushed is when the oldest unflushed row was created, by a join or an expiry. It is zero without one.
+	OldestUnflushed time.Time
+	// OldestOpen is like OldestUnflushed, for the open segment only.
+	OldestOpen time.Time
+	Counters
+}
+
+// Counters count since [Open].
+type Counters struct {
+	// Duplicates counts the events that had been stored before.
+	Duplicates uint64
+	// LateBodies counts the bodies that could not be backfilled, because their row was closed or erased.
+	LateBodies uint64
+	// ErasedEvents counts the events that were dropped because their exchange had been erased.
+	ErasedEvents uint64
+	// EarlyExpiries counts the pending events that became rows because of Options.MaxPending.
+	EarlyExpiries uint64
+	// Quarantined counts the runs of corrupt bytes that were quarantined.
+	Quarantined uint64
+}
+
+// Stats returns the current statistics. It does no I/O.
+func (h *Head) Stats() Stats {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	stats := Stats{PendingEvents: len(h.pending), Counters: h.counters}
+	if h.ledger != nil {
+		stats.DiskBytes = h.ledger.fileBytes + h.reserveBytes
+	}
+	for _, s := range h.segments {
+		stats.DiskBytes += s.size
+		if !s.needsFlush() {
+			continue
+		}
+		if stats.UnflushedRows == 0 {
+			stats.OldestUnflushed = s.firstRowAt.Time()
+		}
+		stats.UnflushedRows += len(s.rows)
+		if s == h.openSegment() {
+			stats.OldestOpen = s.firstRowAt.Time()
+		} else {
+			stats.ClosedSegments++
+		}
+	}
+	return stats
+}

@@ -1,0 +1,227 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package head
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func (h *Head) open() (err error) {
+	if !h.options.ReadOnly {
+		if err := fsync.MkdirAll(h.options.Syncer, h.options.Dir); err != nil {
+			return err
+		}
+	}
+	if h.dir, err = os.OpenRoot(h.options.Dir); err != nil {
+		return err
+	}
+	if h.options.ReadOnly {
+		return h.openReadOnly()
+	}
+
+	if h.ledger, err = openLedger(h.options.Dir, h.options.Syncer); err != nil {
+		return err
+	}
+	if info, err := h.dir.Stat(reserveName); err == nil {
+		h.reserveBytes = info.Size()
+	}
+	names, err := h.listSegments()
+	if err != nil {
+		return err
+	}
+	if err := h.replay(names); err != nil {
+		return err
+	}
+	return h.resumeLog()
+}
+
+// openReadOnly tries again if a writer changes the list of segments while they are being opened.
+func (h *Head) openReadOnly() error {
+	const maxAttempts = 20
+
+	for range maxAttempts {
+		names, err := h.listSegments()
+		if err != nil {
+			return err
+		}
+		// A listing can miss a file that is renamed meanwhile.
+		confirmed, err := h.listSegments()
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(names, confirmed) {
+			continue
+		}
+		if err := h.replay(names); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return table.ErrConflict
+}
+
+// listSegments returns the segments in the directory, oldest first.
+func (h *Head) listSegments() ([]segmentName, error) {
+	entries, err := os.ReadDir(h.options.Dir)
+	if err != nil {
+		return nil, err
+	}
+	var names []segmentName
+	for _, entry := range entries {
+		if name, isSegment := parseSegmentName(entry.Name()); isSegment {
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}
+
+// replay replaces the state in memory with that of the given segments.
+func (h *Head) replay(names []segmentName) error {
+	flag := os.O_RDWR
+	if h.options.ReadOnly {
+		flag = os.O_RDONLY
+	}
+	// All files are opened before any is read, so that a reader is not overtaken by a writer that deletes them.
+	var segments []*segment
+	for _, name := range names {
+		s, err := openSegment(h.dir, name, flag)
+		if err != nil {
+			releaseAll(segments)
+			return err
+		}
+		segments = append(segments, s)
+	}
+
+	releaseAll(h.segments)
+	h.segments = segments
+	h.pending = make(map[table.Digest]pendingEvent)
+	if h.ledger != nil {
+		h.ledger.resetOverlay()
+	}
+	for _, s := range segments {
+		err := s.replay(func(r *record, offset int64, sizes sectionSizes) error {
+			if r.receipt != nil {
+				// The ledger keeps these strings, which must not keep the record's columns in memory.
+				r.receipt.namespace = strings.Clone(r.receipt.namespace)
+				r.receipt.service = strings.Clone(r.receipt.service)
+			}
+			return h.apply(s, r, offset, sizes)
+		})
+		if err != nil {
+			return fmt.Errorf("replay %s: %w", s.fileName(), err)
+		}
+		if s != h.openSegment() {
+			s.backfillable = nil
+		} else if size := s.dropTornTail(); size > 0 && !h.options.ReadOnly {
+			h.options.Logger.Warn("dropping an interrupted write",
+				zap.String("file", s.fileName()), zap.Int64("bytes", size))
+		}
+		s.durableSize = s.size
+		if s.isFlushed {
+			s.rows = nil
+		}
+		h.quarantineOrLog(s)
+	}
+	return nil
+}
+
+// resumeLog prepares a replayed log for appending.
+func (h *Head) resumeLog() error {
+	h.lastNumber = h.ledger.lastSegment
+	last := h.openSegment()
+	if last == nil {
+		return h.createSegment()
+	}
+	h.lastNumber = max(h.lastNumber, last.number)
+
+	// The previous process may have died before it synced what was just replayed. A duplicate of that is acknowledged
+	// without another write.
+	if err := last.file.Truncate(last.size); err != nil {
+		return err
+	}
+	if err := h.options.Syncer.SyncFile(last.file); err != nil {
+		return err
+	}
+
+	wasOpen := !last.isFlushed && last.size >= segmentHeaderBytes && last.number > h.ledger.lastSegment
+	if wasOpen {
+		// The next segment is created only by the first write, so that a head on a full disk can be opened and flushed.
+		return h.renameSegment(last, recoveredExtension)
+	}
+	if err := h.options.Syncer.SyncDir(h.options.Dir); err != nil {
+		return err
+	}
+	return h.createSegment()
+}
+
+// RecoveredSegments returns the IDs of the segments with rows that were open when this or an earlier process opened
+// the head, and have not been adopted. No flush of this head has written their rows. If one has blocks all the same,
+// the head was restored from a backup, and the blocks are newer.
+func (h *Head) RecoveredSegments() []uuid.UUID {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	var ids []uuid.UUID
+	for _, s := range h.segments {
+		if s.isRecovered() && s.needsFlush() {
+			ids = append(ids, s.id)
+		}
+	}
+	return ids
+}
+
+// AdoptSegment durably makes a closed, recovered segment an ordinary one. It must succeed before the segment's first
+// block is written.
+func (h *Head) AdoptSegment(id uuid.UUID) error {
+	err := h.update(func() error {
+		for _, s := range h.closedSegments() {
+			if s.id == id && s.needsFlush() {
+				return h.renameSegment(s, logExtension)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("adopt segment %s: %w", id, err)
+	}
+	return nil
+}
+
+// rollBack discards everything that was written after the last successful fsync. It needs both locks.
+func (h *Head) rollBack() error {
+	if c := h.lastCommit; c != nil && !c.isStarted {
+		c.finish(h.failure)
+	}
+	h.lastCommit = nil
+
+	open := h.openSegment()
+	if err := open.file.Truncate(open.durableSize); err != nil {
+		return fmt.Errorf("roll back the log: %w", err)
+	}
+	var names []segmentName
+	for _, s := range h.segments {
+		if !s.isDeleted {
+			names = append(names, s.segmentName)
+		}
+	}
+	durableSize := open.durableSize
+	if err := h.replay(names); err != nil {
+		h.openSegment().durableSize = durableSize // For the next attempt.
+		return fmt.Errorf("roll back the log: %w", err)
+	}
+	h.failure = nil
+	return nil
+}

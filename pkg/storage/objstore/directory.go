@@ -1,0 +1,361 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package objstore
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// headDir is where the head lives if it shares the directory. It contains no objects.
+	headDir = "head"
+	// tempPrefix begins with a dot, so that Parquet readers that are given the whole directory skip these files.
+	tempPrefix = ".tmp-"
+	// coarsestModTime is the resolution of modification times on FAT.
+	coarsestModTime = 2 * time.Second
+)
+
+// Directory is a [Bucket] in a local directory. Only the owner of its files can read them, because they contain
+// payloads. Any number of processes may read it, but only one Directory at a time may write to it.
+type Directory struct {
+	root   string
+	syncer fsync.Syncer
+
+	// mu makes checking a version and changing a name one step. It is not held while content is written.
+	mu sync.RWMutex
+	// writing holds the names of the temporary files that are in use.
+	writing map[string]bool
+	// recovered is set once the temporary files of earlier processes have been removed.
+	recovered bool
+}
+
+var _ Bucket = (*Directory)(nil)
+
+// NewDirectory returns the bucket at path. Nothing is created or modified before the first write.
+func NewDirectory(path string, syncer fsync.Syncer) *Directory {
+	return &Directory{root: filepath.Clean(path), syncer: syncer, writing: map[string]bool{}}
+}
+
+// List implements [Bucket]. A directory that does not exist is empty.
+func (d *Directory) List(_ context.Context, prefix string) ([]Object, error) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	objects, err := d.appendObjects(nil, "", prefix)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(objects, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+	return objects, nil
+}
+
+// appendObjects appends the objects under dir, which is empty or ends in a slash. It skips what another process deletes
+// meanwhile.
+func (d *Directory) appendObjects(objects []Object, dir, prefix string) ([]Object, error) {
+	entries, err := os.ReadDir(d.path(dir))
+	if ignoreNotExist(err) != nil {
+		return nil, err
+	}
+	for _, entry := range entries {
+		name := dir + entry.Name()
+		matches := strings.HasPrefix(name, prefix)
+		switch {
+		case name == headDir:
+		case entry.IsDir() && (matches || strings.HasPrefix(prefix, name+"/")):
+			if objects, err = d.appendObjects(objects, name+"/", prefix); err != nil {
+				return nil, err
+			}
+		case !entry.IsDir() && matches && HasExtension(name):
+			info, err := os.Stat(d.path(name))
+			if ignoreNotExist(err) != nil {
+				return nil, err
+			}
+			if err == nil {
+				objects = append(objects, Object{Name: name, Version: fileVersion(info)})
+			}
+		}
+	}
+	return objects, nil
+}
+
+// Open implements [Bucket]. The reader keeps returning the old bytes after the object is replaced or deleted.
+func (d *Directory) Open(_ context.Context, object Object) (Reader, error) {
+	if err := ValidateName(object.Name); err != nil {
+		return nil, err
+	}
+	file, err := os.Open(d.path(object.Name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("open %s: %w", object.Name, table.ErrNotFound)
+	}
+	if err != nil {
+		return nil, err
+	}
+	info, err := file.Stat()
+	if err == nil && fileVersion(info) != object.Version {
+		err = fmt.Errorf("open a replaced version of %s: %w", object.Name, table.ErrNotFound)
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return fileReader{File: file, size: info.Size()}, nil
+}
+
+// Create implements [Bucket].
+func (d *Directory) Create(_ context.Context, name string, write func(io.Writer) error) error {
+	if err := ValidateName(name); err != nil {
+		return err
+	}
+	return d.put(Object{Name: name}, write)
+}
+
+// Replace implements [Bucket].
+func (d *Directory) Replace(_ context.Context, object Object, write func(io.Writer) error) error {
+	if err := ValidateName(object.Name); err != nil {
+		return err
+	}
+	if object.Version == "" {
+		return fmt.Errorf("replace %s without a version: %w", object.Name, table.ErrConflict)
+	}
+	return d.put(object, write)
+}
+
+// Delete implements [Bucket]. It also removes the directories that become empty.
+func (d *Directory) Delete(_ context.Context, object Object) error {
+	if err := ValidateName(object.Name); err != nil {
+		return err
+	}
+	if err := d.unlink(object); err != nil {
+		return err
+	}
+	return d.syncParents(object.Name)
+}
+
+// PurgeVersions implements [Bucket]. It removes all temporary files that a crash has left, whichever name they were
+// for.
+func (d *Directory) PurgeVersions(_ context.Context, name string) error {
+	if err := ValidateName(name); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	err := d.removeTempFiles()
+	d.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return d.syncParents(name)
+}
+
+// AcquireOwnership implements [Bucket].
+func (d *Directory) AcquireOwnership(_ context.Context, candidate string) (string, error) {
+	owner, err := os.ReadFile(d.path(OwnerName))
+	if !errors.Is(err, fs.ErrNotExist) {
+		return string(owner), err
+	}
+	err = d.put(Object{Name: OwnerName}, func(w io.Writer) error {
+		_, err := io.WriteString(w, candidate)
+		return err
+	})
+	if err != nil && !errors.Is(err, table.ErrConflict) {
+		return "", err
+	}
+	owner, err = os.ReadFile(d.path(OwnerName))
+	return string(owner), err
+}
+
+// put stores a file in place of the expected one. An empty version expects that there is none.
+func (d *Directory) put(expected Object, write func(io.Writer) error) error {
+	temp, err := d.createTemp()
+	if err != nil {
+		return err
+	}
+	defer d.releaseTemp(temp)
+
+	err = write(temp)
+	if err == nil {
+		err = d.advanceModTime(temp.Name(), expected.Name)
+	}
+	if err == nil {
+		err = d.syncer.SyncFile(temp)
+	}
+	if err := errors.Join(err, temp.Close()); err != nil {
+		return fmt.Errorf("write %s: %w", expected.Name, err)
+	}
+
+	err = d.rename(temp.Name(), expected)
+	if err != nil && !errors.Is(err, table.ErrConflict) {
+		return err
+	}
+	// A conflict tells the caller that an earlier attempt stored the file, which may have ended before this sync.
+	if err := d.syncParents(expected.Name); err != nil {
+		return err
+	}
+	return err
+}
+
+func (d *Directory) createTemp() (*os.File, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err := fsync.MkdirAll(d.syncer, d.root); err != nil {
+		return nil, err
+	}
+	if err := d.recoverOnce(); err != nil {
+		return nil, err
+	}
+	name := tempPrefix + rand.Text()
+	temp, err := os.OpenFile(d.path(name), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	d.writing[name] = true
+	return temp, nil
+}
+
+// releaseTemp removes a temporary file unless it was renamed. If that fails, PurgeVersions tries again and reports it.
+func (d *Directory) releaseTemp(temp *os.File) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	os.Remove(temp.Name())
+	delete(d.writing, filepath.Base(temp.Name()))
+}
+
+// recoverOnce keeps repeated crashes from filling the volume with temporary files. The caller holds mu.
+func (d *Directory) recoverOnce() error {
+	if d.recovered {
+		return nil
+	}
+	err := d.removeTempFiles()
+	d.recovered = err == nil
+	return err
+}
+
+// removeTempFiles removes the temporary files that are not in use. The caller holds mu.
+func (d *Directory) removeTempFiles() error {
+	entries, err := os.ReadDir(d.root)
+	if err != nil {
+		return ignoreNotExist(err)
+	}
+	for _, entry := range entries {
+		if !strings.HasPrefix(entry.Name(), tempPrefix) || d.writing[entry.Name()] {
+			continue
+		}
+		if err := os.Remove(d.path(entry.Name())); ignoreNotExist(err) != nil {
+			return fmt.Errorf("remove an interrupted write: %w", err)
+		}
+	}
+	return nil
+}
+
+// advanceModTime gives a temporary file another version than the file that it will replace. The kernel's timestamps
+// alone advance only every few milliseconds.
+func (d *Directory) advanceModTime(tempPath, name string) error {
+	modTime := time.Now()
+	if old, err := os.Stat(d.path(name)); err == nil && modTime.Sub(old.ModTime()) < coarsestModTime {
+		modTime = old.ModTime().Add(coarsestModTime)
+	}
+	err := os.Chtimes(tempPath, time.Time{}, modTime)
+	if errors.Is(err, fs.ErrPermission) {
+		// Some network volumes do not let their users set times.
+		return nil
+	}
+	return err
+}
+
+func (d *Directory) rename(tempPath string, expected Object) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	version, err := d.currentVersion(expected.Name)
+	if err != nil {
+		return err
+	}
+	if version != expected.Version {
+		return fmt.Errorf("write %s: %w", expected.Name, table.ErrConflict)
+	}
+	if err := os.MkdirAll(d.path(path.Dir(expected.Name)), 0o700); err != nil {
+		return err
+	}
+	return os.Rename(tempPath, d.path(expected.Name))
+}
+
+func (d *Directory) unlink(object Object) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err := d.recoverOnce(); err != nil {
+		return err
+	}
+	version, err := d.currentVersion(object.Name)
+	if err != nil {
+		return err
+	}
+	if version != "" && version != object.Version {
+		return fmt.Errorf("delete %s: %w", object.Name, table.ErrConflict)
+	}
+	if err := os.Remove(d.path(object.Name)); ignoreNotExist(err) != nil {
+		return err
+	}
+	for dir := path.Dir(object.Name); dir != "."; dir = path.Dir(dir) {
+		// This fails if the directory is not empty. A symbolic link would be removed regardless.
+		if info, err := os.Lstat(d.path(dir)); err == nil && info.IsDir() {
+			os.Remove(d.path(dir))
+		}
+	}
+	return nil
+}
+
+// syncParents syncs the directories that exist between a name and the root, including the root.
+func (d *Directory) syncParents(name string) error {
+	for dir := name; dir != "."; {
+		dir = path.Dir(dir)
+		if err := d.syncer.SyncDir(d.path(dir)); ignoreNotExist(err) != nil {
+			return fmt.Errorf("sync the directory of %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// currentVersion returns the empty string if the name does not exist.
+func (d *Directory) currentVersion(name string) (string, error) {
+	info, err := os.Stat(d.path(name))
+	if err != nil {
+		return "", ignoreNotExist(err)
+	}
+	return fileVersion(info), nil
+}
+
+func (d *Directory) path(name string) string {
+	return filepath.Join(d.root, filepath.FromSlash(name))
+}
+
+func fileVersion(info fs.FileInfo) string {
+	return fmt.Sprintf("%x-%x", info.ModTime().UnixNano(), info.Size())
+}
+
+func ignoreNotExist(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+type fileReader struct {
+	*os.File
+	size int64
+}
+
+func (r fileReader) Size() int64 { return r.size }

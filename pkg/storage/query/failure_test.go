@@ -1,0 +1,207 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// outcome is what all kinds of results have in common.
+type outcome struct {
+	Exchanges  int
+	Unreadable []string
+}
+
+func newOutcome(exchanges int, unreadable []*table.UnreadableError) outcome {
+	result := outcome{Exchanges: exchanges}
+	for _, file := range unreadable {
+		result.Unreadable = append(result.Unreadable, file.File)
+	}
+	return result
+}
+
+var methods = map[string]func(context.Context, *query.Engine, table.Filter) (outcome, error){
+	"Select": func(ctx context.Context, e *query.Engine, filter table.Filter) (result outcome, err error) {
+		ids, err := selectIDs(ctx, e, table.Query{Filter: filter}, nil)
+		for id := range strings.FieldsSeq(ids) {
+			if name, isUnreadable := strings.CutPrefix(id, "!"); isUnreadable {
+				result.Unreadable = append(result.Unreadable, name)
+			} else {
+				result.Exchanges++
+			}
+		}
+		return result, err
+	},
+	"Count": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		count, err := e.Count(ctx, filter)
+		return newOutcome(count.Exchanges, count.Unreadable), err
+	},
+	"Conversations": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		page, err := e.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 10})
+		result := newOutcome(0, page.Unreadable)
+		for _, conversation := range page.Conversations {
+			result.Exchanges += conversation.Turns
+		}
+		return result, err
+	},
+	"Values": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		counts, err := e.Values(ctx, filter, "correlation_id")
+		return newOutcome(len(counts.Values), counts.Unreadable), err
+	},
+	"Series": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		filter.Since, filter.Until = noon, noon.Add(time.Hour)
+		series, err := e.Series(ctx, filter, "")
+		result := newOutcome(0, series.Unreadable)
+		for _, step := range series.Steps {
+			result.Exchanges += step.Requests
+		}
+		return result, err
+	},
+}
+
+// threeFiles has two exchanges in each file. File 1 has the latest turn of a conversation that is in all of them.
+func threeFiles(t *testing.T) (*storage, *query.Engine) {
+	return newStorage(t,
+		table.Rows{turn("long", "a", 1), turn("", "b", 2)},
+		table.Rows{turn("short", "c", 2), turn("long", "d", 9)},
+		table.Rows{turn("long", "e", 3), turn("other", "f", 4)})
+}
+
+// failAtEachStep runs each method once for each of its operations on file 1. From that operation on, fail is called.
+func failAtEachStep(t *testing.T, fail func(f *file, isFirst bool) error, check func(*testing.T, outcome, error)) {
+	for name, method := range methods {
+		for step, hasFailed := 0, true; hasFailed; step++ {
+			t.Run(fmt.Sprint(name, "/", step), func(t *testing.T) {
+				s, engine := threeFiles(t)
+				done := 0
+				s.fail = func(f *file, _ string) error {
+					if f.name != "1" {
+						return nil
+					}
+					done++
+					if done <= step {
+						return nil
+					}
+					return fail(f, done == step+1)
+				}
+				got, err := method(t.Context(), engine, table.Filter{})
+				hasFailed = done > step
+				if hasFailed {
+					check(t, got, err)
+				} else if step == 0 {
+					t.Error("the file was not read")
+				}
+			})
+		}
+	}
+}
+
+func TestUnreadableFileIsSkippedAndNamedOnce(t *testing.T) {
+	fail := func(f *file, _ bool) error {
+		return fmt.Errorf("wrapped: %w", &table.UnreadableError{File: f.name, Reason: "corrupt"})
+	}
+	failAtEachStep(t, fail, func(t *testing.T, got outcome, err error) {
+		want := outcome{Exchanges: 4, Unreadable: []string{"1"}}
+		if strings.Contains(t.Name(), "/Select/") && got.Exchanges == 5 {
+			// The newest row was returned before the rest of its file turned out to be corrupt.
+			want.Exchanges++
+		}
+		expectEqual(t, "result", must(got, err), want)
+	})
+}
+
+func TestErasureDuringAQueryLosesNoOtherRow(t *testing.T) {
+	fail := func(f *file, isFirst bool) error {
+		if !isFirst {
+			return nil
+		}
+		f.erase("c")
+		return table.ErrConflict
+	}
+	failAtEachStep(t, fail, func(t *testing.T, got outcome, err error) {
+		expectEqual(t, "result", must(got, err), outcome{Exchanges: 5})
+	})
+}
+
+func TestCompactionDuringAQueryLosesNoRow(t *testing.T) {
+	for name, method := range methods {
+		s, engine := threeFiles(t)
+		s.fail = func(f *file, _ string) error {
+			if f.name != "1" {
+				return nil
+			}
+			s.files[1] = &file{name: "compacted", rows: f.rows}
+			return table.ErrConflict
+		}
+		expectEqual(t, name, must(method(t.Context(), engine, table.Filter{})), outcome{Exchanges: 6})
+	}
+}
+
+func TestFileThatKeepsDisappearingIsAConflict(t *testing.T) {
+	failAtEachStep(t, func(*file, bool) error { return table.ErrNotFound }, func(t *testing.T, _ outcome, err error) {
+		if !errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound) {
+			t.Errorf("got %v, want only a conflict", err)
+		}
+	})
+}
+
+func TestUnavailableStorageEndsAQuery(t *testing.T) {
+	failAtEachStep(t, func(*file, bool) error { return table.ErrUnavailable }, func(t *testing.T, _ outcome, err error) {
+		if !errors.Is(err, table.ErrUnavailable) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestEveryMethod(t *testing.T) {
+	for name, method := range methods {
+		t.Run(name, func(t *testing.T) {
+			s, engine := threeFiles(t)
+			s.corrupt = []*table.UnreadableError{{File: "known"}, {File: "known"}}
+			expectEqual(t, "result with an unreadable file in the snapshot",
+				must(method(t.Context(), engine, table.Filter{})), outcome{Exchanges: 6, Unreadable: []string{"known"}})
+
+			_, err := method(t.Context(), engine, table.Filter{Where: map[string]string{"status": "ok"}})
+			if !errors.Is(err, table.ErrInvalid) {
+				t.Errorf("invalid filter: got %v", err)
+			}
+
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			s.fail = func(*file, string) error {
+				cancel()
+				return nil
+			}
+			if _, err := method(ctx, engine, table.Filter{Text: "a"}); !errors.Is(err, context.Canceled) {
+				t.Errorf("canceled query: got %v", err)
+			}
+		})
+	}
+}
+
+func TestInvalidArguments(t *testing.T) {
+	engine, ctx := query.NewEngine(query.RowsSource()), t.Context()
+	errs := make(map[string]error)
+	_, errs["negative limit"] = selectIDs(ctx, engine, table.Query{Limit: -1}, nil)
+	_, errs["empty page"] = engine.Conversations(ctx, table.ConversationQuery{})
+	_, errs["long page"] = engine.Conversations(ctx, table.ConversationQuery{Limit: table.MaxConversationsPerPage + 1})
+	_, errs["no field"] = engine.Values(ctx, table.Filter{}, "")
+	_, errs["no since"] = engine.Series(ctx, table.Filter{Until: noon}, "")
+	_, errs["no until"] = engine.Series(ctx, table.Filter{Since: noon}, "")
+	for name, err := range errs {
+		if !errors.Is(err, table.ErrInvalid) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
