@@ -171,15 +171,15 @@ linters:
         # package, and of its siblings only those that its rule allows.
         table:
           list-mode: lax
-          files: ["**/pkg/table/**", "**/pkg/replay/**", "!$test"]
+          files: ["**/pkg/table/**", "**/pkg/analysis/replay/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/network/connlimit$
-            - github.com/sidenote-dev/sidenote/pkg/drift$
-            - github.com/sidenote-dev/sidenote/pkg/drift/monitor$
+            - github.com/sidenote-dev/sidenote/pkg/analysis/drift$
+            - github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor$
             - github.com/sidenote-dev/sidenote/pkg/network/egress$
             - github.com/sidenote-dev/sidenote/pkg/logger/metadata$
             - github.com/sidenote-dev/sidenote/pkg/payload$
-            - github.com/sidenote-dev/sidenote/pkg/replay$
+            - github.com/sidenote-dev/sidenote/pkg/analysis/replay$
             - github.com/sidenote-dev/sidenote/pkg/table
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: the table imports only the shared packages of this repository}
@@ -193,11 +193,11 @@ linters:
             - "**/pkg/table/otlp/**"
             - "**/pkg/storage/query/**"
             - "**/pkg/table/transcript/**"
-            - "**/pkg/replay/**"
+            - "**/pkg/analysis/replay/**"
             - "!$test"
           deny: &table-packages
             - {pkg: github.com/sidenote-dev/sidenote/pkg/table/, desc: see the order of packages in docs/architecture/inference-table.md}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/replay, desc: see the order of packages in docs/architecture/inference-table.md}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/analysis/replay, desc: see the order of packages in docs/architecture/inference-table.md}
         table-storage:
           list-mode: lax
           files: ["**/pkg/storage/internal/head/**", "**/pkg/storage/objstore/*.go", "!$test"]
@@ -245,8 +245,8 @@ linters:
           list-mode: lax
           files: ["**/pkg/table/web/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/drift$
-            - github.com/sidenote-dev/sidenote/pkg/replay$
+            - github.com/sidenote-dev/sidenote/pkg/analysis/drift$
+            - github.com/sidenote-dev/sidenote/pkg/analysis/replay$
             - github.com/sidenote-dev/sidenote/pkg/table/access$
             - github.com/sidenote-dev/sidenote/pkg/table/transcript$
           deny: *table-packages
@@ -266,9 +266,9 @@ linters:
           deny: *table-packages
         export:
           list-mode: lax
-          files: ["**/pkg/export/**", "!$test"]
+          files: ["**/pkg/analysis/export/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/flatparquet$
+            - github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet$
             - github.com/sidenote-dev/sidenote/pkg/payload$
             - github.com/sidenote-dev/sidenote/pkg/table$
             - github.com/sidenote-dev/sidenote/pkg/terminal$
@@ -276,12 +276,12 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: an export reads a table.Querier}
         flatparquet:
           list-mode: lax
-          files: ["**/pkg/flatparquet/**", "!$test"]
+          files: ["**/pkg/analysis/flatparquet/**", "!$test"]
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: package flatparquet knows nothing about the table}
         drift:
           list-mode: lax
-          files: ["**/pkg/drift/*.go", "!$test"]
+          files: ["**/pkg/analysis/drift/*.go", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/payload$
             - github.com/sidenote-dev/sidenote/pkg/table$
@@ -289,9 +289,9 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: drift detection reads a table.Querier}
         drift-monitor:
           list-mode: lax
-          files: ["**/pkg/drift/monitor/**", "!$test"]
+          files: ["**/pkg/analysis/drift/monitor/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/drift$
+            - github.com/sidenote-dev/sidenote/pkg/analysis/drift$
             - github.com/sidenote-dev/sidenote/pkg/network/egress$
             - github.com/sidenote-dev/sidenote/pkg/logger/metadata$
             - github.com/sidenote-dev/sidenote/pkg/table$
@@ -320,7 +320,7 @@ linters:
         # One package owns each dependency.
         owner-parquet:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/block/**", "!**/pkg/flatparquet/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/storage/block/**", "!**/pkg/analysis/flatparquet/**", "!$test"]
           deny:
             - {pkg: github.com/parquet-go/, desc: only packages block and flatparquet know Parquet}
         owner-bbolt:
@@ -338,7 +338,7 @@ linters:
           list-mode: lax
           files:
             - "**/pkg/table/**"
-            - "**/pkg/replay/**"
+            - "**/pkg/analysis/replay/**"
             - "**/pkg/cli/tablecmd/**"
             - "!**/pkg/table/ingest/**"
             - "!$test"
@@ -348,7 +348,7 @@ linters:
           list-mode: lax
           files:
             - "**/pkg/table/**"
-            - "**/pkg/replay/**"
+            - "**/pkg/analysis/replay/**"
             - "**/pkg/cli/tablecmd/**"
             - "!**/pkg/table/otlp/**"
             - "!$test"

@@ -26,8 +26,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/drift"
 )
 
 // options holds the command-line flags.

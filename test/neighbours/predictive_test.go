@@ -23,7 +23,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
 	"github.com/sidenote-dev/sidenote/test/freeport"
 )

@@ -22,7 +22,7 @@ import (
 	"github.com/chromedp/chromedp"
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
-	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

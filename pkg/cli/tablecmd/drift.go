@@ -19,9 +19,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
-	"github.com/sidenote-dev/sidenote/pkg/drift"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )

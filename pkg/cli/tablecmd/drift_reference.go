@@ -12,8 +12,8 @@ import (
 	"iter"
 	"math"
 
-	"github.com/sidenote-dev/sidenote/pkg/drift"
-	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )

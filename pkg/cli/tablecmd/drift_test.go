@@ -19,9 +19,9 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/drift"
-	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/export"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/export"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )

@@ -19,7 +19,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
 )
 
 // addPredictions stores one exchange per line, a second apart. A line has a request, a response, and attributes as

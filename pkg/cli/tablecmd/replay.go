@@ -21,8 +21,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/time/rate"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

@@ -20,9 +20,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
-	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

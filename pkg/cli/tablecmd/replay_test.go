@@ -28,7 +28,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"

@@ -16,7 +16,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 )
 
 const (

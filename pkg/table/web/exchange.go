@@ -13,9 +13,9 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
-	"github.com/sidenote-dev/sidenote/pkg/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

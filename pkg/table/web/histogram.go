@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sidenote-dev/sidenote/pkg/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 )
 
 // The geometry of a histogram, in the units of the viewBox in features.html.

@@ -15,7 +15,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/replay"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 

@@ -13,7 +13,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 )
