@@ -187,12 +187,12 @@ linters:
           list-mode: lax
           files:
             - "**/pkg/table/*.go"
-            - "**/pkg/table/access/**"
+            - "**/pkg/server/access/**"
             - "**/pkg/storage/fsync/**"
-            - "**/pkg/table/ingest/**"
-            - "**/pkg/table/otlp/**"
+            - "**/pkg/server/ingest/**"
+            - "**/pkg/server/otlp/**"
             - "**/pkg/storage/query/**"
-            - "**/pkg/table/transcript/**"
+            - "**/pkg/server/internal/transcript/**"
             - "**/pkg/analysis/replay/**"
             - "!$test"
           deny: &table-packages
@@ -237,32 +237,32 @@ linters:
           deny: *table-packages
         table-api:
           list-mode: lax
-          files: ["**/pkg/table/api/**", "!$test"]
+          files: ["**/pkg/server/api/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/table/access$
+            - github.com/sidenote-dev/sidenote/pkg/server/access$
           deny: *table-packages
         table-web:
           list-mode: lax
-          files: ["**/pkg/table/web/**", "!$test"]
+          files: ["**/pkg/server/internal/web/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/analysis/drift$
             - github.com/sidenote-dev/sidenote/pkg/analysis/replay$
-            - github.com/sidenote-dev/sidenote/pkg/table/access$
-            - github.com/sidenote-dev/sidenote/pkg/table/transcript$
+            - github.com/sidenote-dev/sidenote/pkg/server/access$
+            - github.com/sidenote-dev/sidenote/pkg/server/internal/transcript$
           deny: *table-packages
         table-server:
           list-mode: lax
-          files: ["**/pkg/table/server/**", "!$test"]
+          files: ["**/pkg/server/**", "!$test"]
           allow:
-            - github.com/sidenote-dev/sidenote/pkg/table/access$
-            - github.com/sidenote-dev/sidenote/pkg/table/api$
+            - github.com/sidenote-dev/sidenote/pkg/server/access$
+            - github.com/sidenote-dev/sidenote/pkg/server/api$
             - github.com/sidenote-dev/sidenote/pkg/storage/audit$
             - github.com/sidenote-dev/sidenote/pkg/storage/db$
-            - github.com/sidenote-dev/sidenote/pkg/table/ingest$
+            - github.com/sidenote-dev/sidenote/pkg/server/ingest$
             - github.com/sidenote-dev/sidenote/pkg/storage/objstore$
-            - github.com/sidenote-dev/sidenote/pkg/table/otlp$
+            - github.com/sidenote-dev/sidenote/pkg/server/otlp$
             - github.com/sidenote-dev/sidenote/pkg/storage/seal$
-            - github.com/sidenote-dev/sidenote/pkg/table/web$
+            - github.com/sidenote-dev/sidenote/pkg/server/internal/web$
           deny: *table-packages
         export:
           list-mode: lax
@@ -305,7 +305,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/query, desc: the commands query a table.Querier}
         table-without-io:
           list-mode: lax
-          files: ["**/pkg/table/*.go", "**/pkg/storage/query/**", "**/pkg/table/transcript/**", "!$test"]
+          files: ["**/pkg/table/*.go", "**/pkg/storage/query/**", "**/pkg/server/internal/transcript/**", "!$test"]
           deny:
             - {pkg: database/, desc: the root package and query do no I/O}
             - {pkg: io/fs, desc: the root package and query do no I/O}
@@ -330,7 +330,7 @@ linters:
             - {pkg: go.etcd.io/bbolt, desc: only package head knows bbolt}
         owner-html:
           list-mode: lax
-          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/table/web/**", "!$test"]
+          files: ["**/cmd/**", "**/pkg/**", "!**/pkg/server/internal/web/**", "!$test"]
           deny:
             - {pkg: html/template, desc: only package web writes HTML}
             - {pkg: github.com/yuin/goldmark, desc: only package web writes HTML}
@@ -340,7 +340,7 @@ linters:
             - "**/pkg/table/**"
             - "**/pkg/analysis/replay/**"
             - "**/pkg/cli/tablecmd/**"
-            - "!**/pkg/table/ingest/**"
+            - "!**/pkg/server/ingest/**"
             - "!$test"
           deny:
             - {pkg: github.com/cloudevents/, desc: only package ingest knows CloudEvents}
@@ -350,7 +350,7 @@ linters:
             - "**/pkg/table/**"
             - "**/pkg/analysis/replay/**"
             - "**/pkg/cli/tablecmd/**"
-            - "!**/pkg/table/otlp/**"
+            - "!**/pkg/server/otlp/**"
             - "!$test"
           deny:
             - {pkg: go.opentelemetry.io/, desc: only package otlp knows OpenTelemetry}

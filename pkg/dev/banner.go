@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
-	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
 // modelPollInterval is the delay between attempts to connect to a model server that is not up yet.

@@ -20,7 +20,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/sidenote-dev/sidenote/pkg/table/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
 // tableSelector selects the pods of config/table and of charts/sidenote-table. It excludes those of models: their

@@ -23,8 +23,8 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/api"
 )
 
 // exchangeLinkPattern matches a link from the web UI's list to the page of one exchange.

@@ -21,9 +21,9 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
+	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 
 // noTelemetry is the environment variable that switches off Daft's usage reports.

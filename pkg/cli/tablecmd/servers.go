@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/api"
 )
 
 const (

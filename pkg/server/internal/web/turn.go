@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/transcript"
 )
 
 // turnLimits bound a view of a conversation. After totalBytes of text, each further turn gets only minTurnBytes.

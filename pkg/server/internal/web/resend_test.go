@@ -20,8 +20,8 @@ import (
 	"unicode"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/web"
 )
 
 const curlPattern = `<pre id="curl"[^>]*>(.*?)</pre>`

@@ -13,10 +13,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/table/server"
 )
 
 // The tests in this file follow "Backup and restore" in docs/reference/table-format.md.

@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/web"
 )
 
 // newReplayStore has the replay "my replay", in which the first output changed and 60 are the same.

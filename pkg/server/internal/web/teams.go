@@ -15,8 +15,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/access"
 )
 
 // groupsHeader lists the user's groups, separated by commas. OAuth2 Proxy does not escape them, so the group "a,b"

@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/transcript"
 )
 
 func (s *Server) registerConversationRoutes() {

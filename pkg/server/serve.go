@@ -18,8 +18,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/network/connlimit"
-	"github.com/sidenote-dev/sidenote/pkg/table/access"
-	"github.com/sidenote-dev/sidenote/pkg/table/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
 )
 
 const (

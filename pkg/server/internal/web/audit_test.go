@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
-	"github.com/sidenote-dev/sidenote/pkg/table/web"
 )
 
 type fakeVerifier struct {
