@@ -45,7 +45,7 @@ linters:
           list-mode: lax
           files:
             - "**/pkg/logger/agentconfig/**"
-            - "**/pkg/triggerfilter/**"
+            - "**/pkg/cli/internal/triggerfilter/**"
             - "**/pkg/logger/loggerspec/**"
             - "**/pkg/network/egress/**"
             - "**/pkg/network/connlimit/**"
@@ -67,7 +67,7 @@ linters:
             - "**/cmd/agent/**"
             - "**/pkg/agent/**"
             - "**/pkg/logger/agentconfig/**"
-            - "**/pkg/triggerfilter/**"
+            - "**/pkg/cli/internal/triggerfilter/**"
             - "**/pkg/logger/loggerspec/**"
             - "**/pkg/network/egress/**"
             - "**/pkg/network/connlimit/**"
@@ -81,14 +81,14 @@ linters:
             - {pkg: knative.dev/, desc: the agent must not link a Kubernetes client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/apis, desc: the agent must not import API types}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/client, desc: the agent must not link a Kubernetes client}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/kube, desc: the agent must not link a Kubernetes client}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/kube, desc: the agent must not link a Kubernetes client}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/inject/knativeconfig, desc: the agent must not import the control plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/reconciler, desc: the agent must not import the control plane}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/webhook, desc: the agent must not import the control plane}
         # The API types and the typed clients would more than double the build time of make quickstart.
         cli:
           list-mode: lax
-          files: ["**/cmd/sidenote/**", "**/pkg/cli/**", "**/pkg/dev/**", "**/pkg/check/**", "**/pkg/kube/**", "!$test"]
+          files: ["**/cmd/sidenote/**", "**/pkg/cli/**", "**/pkg/cli/dev/**", "**/pkg/cli/check/**", "**/pkg/cli/internal/kube/**", "!$test"]
           allow:
             - github.com/sidenote-dev/sidenote/pkg/apis/bindings$ # Only constants.
             - k8s.io/apimachinery/
@@ -106,7 +106,7 @@ linters:
           files: ["**/pkg/cli/tablecmd/**", "!$test"]
           deny:
             - {pkg: k8s.io/, desc: the table server must not link a Kubernetes client}
-            - {pkg: github.com/sidenote-dev/sidenote/pkg/kube, desc: the table server must not link a Kubernetes client}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/kube, desc: the table server must not link a Kubernetes client}
         control-plane:
           list-mode: lax
           files:
@@ -271,7 +271,7 @@ linters:
             - github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet$
             - github.com/sidenote-dev/sidenote/pkg/payload$
             - github.com/sidenote-dev/sidenote/pkg/table$
-            - github.com/sidenote-dev/sidenote/pkg/terminal$
+            - github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal$
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: an export reads a table.Querier}
         flatparquet:
@@ -299,7 +299,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/, desc: the drift monitor reads a table.Querier}
         table-commands:
           list-mode: lax
-          files: ["**/pkg/cli/**", "**/pkg/dev/**", "!$test"]
+          files: ["**/pkg/cli/**", "**/pkg/cli/dev/**", "!$test"]
           deny:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/internal/head, desc: the commands reach the head through package db}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/query, desc: the commands query a table.Querier}

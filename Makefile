@@ -47,7 +47,7 @@ test: ## Run the unit and conformance tests of the shipped modules. Needs only G
 	go -C cmd/sidenote-table $(GO_TEST) ./...
 
 # The race detector needs cgo, and finds nothing in packages that start no goroutine.
-CONCURRENT_PACKAGES := ./cmd/... $(foreach name,agent connlimit dev drift/monitor kube queueproxy reconciler replay table webhook,./pkg/$(name)/...)
+CONCURRENT_PACKAGES := ./cmd/... $(foreach name,agent analysis cli network reconciler server storage table webhook,./pkg/$(name)/...)
 
 .PHONY: race
 race: ## Run the tests of concurrent packages under the race detector. Needs a C compiler.

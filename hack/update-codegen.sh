@@ -42,7 +42,7 @@ for file in inferenceservice/300-inferenceservice 300-loggerbinding 300-clusterl
 done
 
 echo "Copying the Trigger CRD for sidenote dev"
-install -m 644 "$(go list -m -f '{{.Dir}}' knative.dev/eventing)/config/core/resources/trigger.yaml" pkg/dev/manifest/trigger.yaml
+install -m 644 "$(go list -m -f '{{.Dir}}' knative.dev/eventing)/config/core/resources/trigger.yaml" pkg/cli/dev/internal/manifest/trigger.yaml
 
 echo "Generating the dashboard ConfigMap"
 {

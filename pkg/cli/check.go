@@ -19,10 +19,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sidenote-dev/sidenote/pkg/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
-	"github.com/sidenote-dev/sidenote/pkg/kube"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 )
 
 // maxPodResponseBytes bounds the status or the metrics of a pod.

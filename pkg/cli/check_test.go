@@ -18,7 +18,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/kube"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 )
 
 // serveEmptyCluster is an API server with the namespace team-a and nothing else.

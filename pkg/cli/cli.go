@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
 )
 
 // NewCommand returns the root command with all its subcommands. version is what "version" and --version print.

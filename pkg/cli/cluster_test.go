@@ -15,7 +15,7 @@ import (
 
 	"k8s.io/client-go/rest"
 
-	"github.com/sidenote-dev/sidenote/pkg/kube"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 )
 
 func TestFindTables(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
 )
 
 const (

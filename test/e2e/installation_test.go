@@ -36,7 +36,7 @@ var buildCLI = sync.OnceValues(func() (string, error) {
 	return path, err
 })
 
-// checkReport is the outcome of "sidenote check -o json". The types of pkg/check are not used, so that a renamed field
+// checkReport is the outcome of "sidenote check -o json". The types of pkg/cli/check are not used, so that a renamed field
 // or step fails the tests.
 type checkReport struct {
 	Status   string

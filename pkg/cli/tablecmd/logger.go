@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/sidenote-dev/sidenote/pkg/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 )
 
 // newLogger returns a logger that writes lines for people to a terminal, and otherwise JSON to the process's stderr.

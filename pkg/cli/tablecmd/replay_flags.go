@@ -21,7 +21,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
-	"github.com/sidenote-dev/sidenote/pkg/cli/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/sidenote-dev/sidenote/pkg/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
 )
 
 // Request headers that control the response. The package comment describes them.

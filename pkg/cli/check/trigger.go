@@ -1,0 +1,460 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package check
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
+	"github.com/sidenote-dev/sidenote/pkg/agent/event"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+)
+
+// maxDetailedModels is the number of models up to which a Trigger that does not match is explained for each. With more
+// models, its lines omit their values, so that they merge into one.
+const maxDetailedModels = 3
+
+// triggerGrace is how long a Trigger may take to become ready after a change. Eventing's controllers limit their rate,
+// so many changes at once delay it.
+const triggerGrace = 2 * time.Minute
+
+// Trigger is a Trigger of Knative Eventing.
+type Trigger struct {
+	Object
+	Spec struct {
+		Broker    string     `json:"broker"`
+		BrokerRef *Reference `json:"brokerRef"`
+		// Filter applies only if Filters is empty.
+		Filter struct {
+			Attributes map[string]string `json:"attributes"`
+		} `json:"filter"`
+		Filters    []json.RawMessage `json:"filters"`
+		Subscriber Destination       `json:"subscriber"`
+	} `json:"spec"`
+	Status struct {
+		ObjectStatus
+		SubscriberURI string `json:"subscriberUri"`
+	} `json:"status"`
+
+	// compiled and compileErr cache the result of filter.
+	compiled   *triggerfilter.Filter
+	compileErr error
+}
+
+func (t *Trigger) filter() (*triggerfilter.Filter, error) {
+	if t.compiled == nil && t.compileErr == nil {
+		filters := t.Spec.Filters
+		if len(filters) == 0 {
+			filters = triggerfilter.FromAttributes(t.Spec.Filter.Attributes)
+		}
+		t.compiled, t.compileErr = triggerfilter.CompileAll(filters)
+	}
+	return t.compiled, t.compileErr
+}
+
+func (t *Trigger) broker() destination {
+	if ref := t.Spec.BrokerRef; ref != nil {
+		return destination{kind: kindBroker, namespace: cmp.Or(ref.Namespace, t.Namespace), name: ref.Name}
+	}
+	return destination{kind: kindBroker, namespace: t.Namespace, name: t.Spec.Broker}
+}
+
+func (t *Trigger) subscribesTo(broker destination) bool {
+	own := t.broker()
+	return broker.kind == kindBroker && own.namespace == broker.namespace && own.name == broker.name
+}
+
+func (t *Trigger) subscriber() destination {
+	subscriber := t.Spec.Subscriber
+	if subscriber.Ref == nil {
+		// The Broker's own pods resolve a host without a namespace, so it is not a Service of the Trigger's.
+		d := parseDestination(subscriber.URI, "")
+		if d.namespace == "" {
+			return destination{origin: d.origin}
+		}
+		d.isAmbiguous = d.isAmbiguous && d.namespace != t.Namespace
+		return d
+	}
+	return newDestination(subscriber.Ref, t.Status.SubscriberURI, t.Namespace)
+}
+
+// visibleTriggers returns the Triggers in the namespace of a Broker, and those in the models' own, of any Broker.
+func (s *Snapshot) visibleTriggers(broker destination) []*Trigger {
+	var triggers []*Trigger
+	for _, namespace := range slices.Compact([]string{broker.namespace, s.Namespace}) {
+		items := s.objectsIn(namespace).Triggers.Items
+		for i := range items {
+			triggers = append(triggers, &items[i])
+		}
+	}
+	return triggers
+}
+
+// triggersFor returns the Triggers of a sink. There are none unless it is a Broker.
+func (s *Snapshot) triggersFor(sink destination) []*Trigger {
+	return slices.DeleteFunc(s.visibleTriggers(sink), func(t *Trigger) bool { return !t.subscribesTo(sink) })
+}
+
+// eventSet is the events of one type.
+type eventSet struct {
+	// kind is the last part of the type, such as "request".
+	kind string
+	triggerfilter.Events
+}
+
+// eventSets returns the events that a model causes with the given settings: those of exchanges, and the others.
+func (s *Snapshot) eventSets(m *Model, settings agentconfig.Settings) (exchanges, others []eventSet) {
+	// An agent can have attributes that no readable object tells of, such as from a settings file.
+	var unknown []string
+	for _, agent := range m.Agents {
+		if agent.Status != nil {
+			unknown = slices.Concat(unknown, agent.Status.Settings.Metadata, agent.Status.Settings.Headers)
+		}
+	}
+	unknown = slices.DeleteFunc(unknown, func(name string) bool { return settings.Metadata[name] != "" })
+	settings.Metadata = maps.Clone(settings.Metadata)
+	maps.DeleteFunc(settings.Metadata, func(name, _ string) bool { return m.omits(name) })
+	isInMemory := s.findBroker(s.sinkDestination(m)).isInMemory()
+
+	builder := event.NewBuilder(settings, "", "")
+	for _, template := range builder.ExchangeTemplates() {
+		if isInMemory {
+			// This Broker filters an event after it has passed as HTTP headers.
+			for name, value := range template.Fixed {
+				template.Fixed[name] = strings.Trim(value, " ")
+			}
+		}
+		events := triggerfilter.Events{Fixed: template.Fixed, Varying: slices.Concat(template.Varying, unknown)}
+		exchanges = append(exchanges, eventSet{template.Kind, events})
+	}
+
+	report, hasReports := builder.ReportTemplate()
+	if hasReports {
+		others = append(others, eventSet{report.Kind, triggerfilter.Events{Fixed: report.Fixed, Varying: report.Varying}})
+	}
+	// A drift event identifies the model as a report does, and also has its metadata.
+	drift := triggerfilter.Events{Fixed: maps.Clone(report.Fixed), Varying: []string{"id", "time", "revision"}}
+	maps.Copy(drift.Fixed, settings.Metadata)
+	drift.Fixed["type"] = monitor.EventType
+	return exchanges, append(others, eventSet{"drift", drift})
+}
+
+// omits reports whether the running agents say that they do not send an attribute. The logger can list more than they
+// send, because of the cluster's deny lists, or because its latest change has not reached them.
+func (m *Model) omits(attribute string) bool {
+	reported := m.reportedSettings()
+	sends := func(settings admin.SettingsStatus) bool { return slices.Contains(settings.Metadata, attribute) }
+	return len(reported) > 0 && !slices.ContainsFunc(reported, sends)
+}
+
+// triggerMatch is what one Trigger receives from one model.
+type triggerMatch struct {
+	*Trigger
+	// err is why the filter cannot be evaluated.
+	err error
+	// verdict is the best one among the events of exchanges, and kinds are those that have it.
+	verdict triggerfilter.Verdict
+	kinds   []string
+	// sets are the events of exchanges, and explanations has an element for each.
+	sets         []eventSet
+	explanations []triggerfilter.Explanation
+	// otherKinds are those of "report" and "drift" that the Trigger receives, if it excludes exchanges by their type.
+	otherKinds []string
+}
+
+func matchTrigger(trigger *Trigger, exchanges, others []eventSet) *triggerMatch {
+	filter, err := trigger.filter()
+	if err != nil {
+		return &triggerMatch{Trigger: trigger, err: err, verdict: triggerfilter.Depends}
+	}
+
+	match := &triggerMatch{Trigger: trigger, sets: exchanges}
+	for _, set := range exchanges {
+		explanation := filter.Explain(set.Events)
+		match.explanations = append(match.explanations, explanation)
+		match.verdict = max(match.verdict, explanation.Verdict)
+	}
+	for i, set := range exchanges {
+		if match.explanations[i].Verdict == match.verdict {
+			match.kinds = append(match.kinds, set.kind)
+		}
+	}
+	if match.getsExchanges() {
+		return match
+	}
+
+	// A filter that excludes an attribute also passes reports, which lack it, but it was not written for them.
+	if _, conditions := match.closestSet(); !slices.ContainsFunc(conditions, isAboutType) {
+		return match
+	}
+	for _, set := range others {
+		if filter.Explain(set.Events).Verdict != triggerfilter.Never {
+			match.otherKinds = append(match.otherKinds, set.kind)
+		}
+	}
+	return match
+}
+
+func (t *triggerMatch) getsExchanges() bool { return t.verdict != triggerfilter.Never }
+
+func (t *triggerMatch) getsEvents() bool { return t.getsExchanges() || len(t.otherKinds) > 0 }
+
+// matchTriggers evaluates the Triggers of the model's Broker. Several steps need the result, so the model keeps it.
+func (s *Snapshot) matchTriggers(m *Model) []*triggerMatch {
+	if m.matches == nil {
+		exchanges, others := s.eventSets(m, m.Settings)
+		for _, trigger := range s.triggersFor(s.sinkDestination(m)) {
+			m.matches = append(m.matches, matchTrigger(trigger, exchanges, others))
+		}
+	}
+	return m.matches
+}
+
+// checkTriggers decides for each Trigger whether it receives the model's events.
+func checkTriggers(s *Snapshot, m *Model) []Result {
+	sink := s.sinkDestination(m)
+	if sink.kind != kindBroker {
+		if len(s.Triggers) == 0 {
+			return nil
+		}
+		return []Result{failuref("no Trigger gets these events: the sink is not a Broker").
+			withRemedy("Set the sink in %s to the Broker of Trigger %s.", m.Logger, s.Triggers[0])}
+	}
+	if err := s.objectsIn(sink.namespace).Triggers.Err; err != nil {
+		return []Result{unread(err)}
+	}
+
+	matches := s.matchTriggers(m)
+	var results []Result
+	for _, match := range matches {
+		results = append(results, checkTrigger(s, m, match, slices.Contains(s.Triggers, match.Name)))
+	}
+	results = append(results, checkOtherTriggers(s, sink, matches)...)
+
+	if !hasFailure(results) && !slices.ContainsFunc(matches, (*triggerMatch).getsExchanges) {
+		results = failUnmatched(s, m, matches, results)
+	}
+	// With many Triggers, the one that needs attention would be hard to find.
+	slices.SortStableFunc(results, compareSeverity)
+	return results
+}
+
+// checkRequiredTriggers fails for each of Options.Triggers that was not decided for every logged model, whose results
+// it gets. Otherwise a script would take a skipped step for a match.
+func checkRequiredTriggers(s *Snapshot, logged [][]Result) []Result {
+	var results []Result
+	for _, name := range s.Triggers {
+		decides := func(r Result) bool {
+			return r.Step == StepTrigger && r.Status != Skipped && path.Base(r.Subject) == name
+		}
+		isUndecided := func(found []Result) bool { return !slices.ContainsFunc(found, decides) }
+
+		var result Result
+		switch {
+		case len(logged) == 0:
+			result = failuref("Trigger %s is not known to match: no model was found", name).
+				withRemedy("Choose the model's namespace with -n.")
+		case slices.ContainsFunc(logged, isUndecided):
+			result = failuref("Trigger %s is not known to match: a step was skipped", name).
+				withRemedy("Resolve what the skipped steps say, and run the check again.")
+		default:
+			continue
+		}
+		result.Step = StepTrigger
+		results = append(results, result.about(name))
+	}
+	return results
+}
+
+// checkTrigger describes one match. isRequired is true if the user expects it to match.
+func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) Result {
+	subject := s.qualify(match.Namespace, match.Name)
+	ready := match.Status.Condition("Ready")
+	// The subscriber's step has more to say about a subscriber that is missing.
+	isUnready := !ready.IsTrue() && !match.Status.Condition("SubscriberResolved").IsFalse()
+
+	var result Result
+	switch {
+	case match.err != nil:
+		result = skippedf("the filter of Trigger %s was not evaluated: %v", subject, match.err)
+	case !match.getsEvents():
+		result = describeMismatch(s, m, match, isRequired)
+	case isUnready:
+		result = failuref("Trigger %s matches, but is not ready%s", subject, describeUnready(&match.Status.ObjectStatus)).
+			withRemedy("See why:\nkubectl -n %s describe trigger %s", match.Namespace, match.Name)
+		if !ready.IsFalse() && s.Time.Sub(lastChange(&match.Object)) < triggerGrace {
+			result = warningf("Trigger %s matches, but is not ready yet", subject).withRemedy("Run the check again.")
+		}
+	case !match.getsExchanges():
+		result = infof("Trigger %s matches only %s events", subject, joinWords(match.otherKinds, "and"))
+	case match.verdict == triggerfilter.Depends:
+		result = infof("Trigger %s depends on the request: %s", subject, joinNames(match.varyingNames(), maxListedNames))
+	case len(match.kinds) < len(match.sets):
+		result = okf("Trigger %s matches %s events", subject, joinWords(match.kinds, "and"))
+	default:
+		result = okf("Trigger %s matches", subject)
+	}
+	if len(match.Spec.Filters) > 0 && len(match.Spec.Filter.Attributes) > 0 {
+		result.Message += "; its spec.filters override its spec.filter"
+	}
+	return result.about(subject)
+}
+
+// varyingNames returns the attributes on which the match depends.
+func (t *triggerMatch) varyingNames() []string {
+	var names []string
+	for _, explanation := range t.explanations {
+		for _, condition := range explanation.Conditions {
+			if explanation.Verdict == triggerfilter.Depends && condition.Varies {
+				names = append(names, condition.Attribute)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// checkOtherTriggers reports the Triggers that the user may take for those of the Broker.
+func checkOtherTriggers(s *Snapshot, sink destination, matches []*triggerMatch) []Result {
+	visible := s.visibleTriggers(sink)
+	var names []string
+	for _, trigger := range visible {
+		names = append(names, trigger.Name)
+	}
+
+	var results []Result
+	for _, name := range s.Triggers {
+		if slices.Contains(names, name) {
+			continue
+		}
+		remedy := "List the Triggers:\nkubectl -n " + sink.namespace + " get triggers"
+		if similar := findSimilar(name, names); similar != "" {
+			remedy = "Did you mean " + similar + "?"
+		}
+		results = append(results, failuref("Trigger %s does not exist", name).withRemedy("%s", remedy).about(name))
+	}
+
+	isUnmatched := !slices.ContainsFunc(matches, (*triggerMatch).getsExchanges)
+	for _, trigger := range visible {
+		if trigger.subscribesTo(sink) {
+			continue
+		}
+		broker := trigger.broker()
+		subject := s.qualify(trigger.Namespace, trigger.Name)
+		result := infof("Trigger %s belongs to %s", subject, s.describe(broker)).about(subject)
+		isOrphan := s.findBroker(broker) == nil && s.objectsIn(broker.namespace).Brokers.Err == nil
+		if isOrphan {
+			result.Message += ", which does not exist"
+		}
+
+		hasNamesake := slices.ContainsFunc(matches, func(match *triggerMatch) bool { return match.Name == trigger.Name })
+		switch {
+		case slices.Contains(s.Triggers, trigger.Name) && !hasNamesake:
+			result.Status = Failure
+			results = append(results, result.withRemedy("The events go to %s. Create the Trigger for that Broker, in the "+
+				"namespace %s, or change the logger's sink.", s.describe(sink), sink.namespace))
+		case isOrphan || isUnmatched:
+			results = append(results, result)
+		}
+	}
+	return results
+}
+
+// failUnmatched adds the failure that no Trigger matches. It takes the place of the line of the Trigger that comes
+// closest, because that is most likely the one that was meant.
+func failUnmatched(s *Snapshot, m *Model, matches []*triggerMatch, results []Result) []Result {
+	sink := s.sinkDestination(m)
+	if len(matches) == 0 && len(results) == 1 {
+		// The only Trigger belongs to another Broker.
+		return []Result{failuref("%s has no Trigger: %s", s.describe(sink), results[0].Message).
+			withRemedy("Recreate the Trigger in the namespace %s, with spec.broker: %s, or change the sink in %s.",
+				sink.namespace, sink.name, m.Logger).about(results[0].Subject)}
+	}
+
+	candidates := slices.DeleteFunc(slices.Clone(matches), (*triggerMatch).getsEvents)
+	if len(candidates) == 0 {
+		failure := failuref("%s has no Trigger", s.describe(sink))
+		if len(matches) > 0 {
+			failure.Message += " for requests or responses"
+		}
+		return append(results, failure.withRemedy("Create one in the namespace %s, with spec.broker: %s. "+
+			"A Broker drops the events that no Trigger matches.", sink.namespace, sink.name))
+	}
+
+	closest := slices.MinFunc(candidates, func(a, b *triggerMatch) int {
+		return cmp.Compare(findMismatch(s, m, a).distance, findMismatch(s, m, b).distance)
+	})
+	mismatch := findMismatch(s, m, closest)
+	subject := s.qualify(closest.Namespace, closest.Name)
+	results[slices.Index(matches, closest)] = failuref("no Trigger matches: Trigger %s %s", subject, mismatch.description).
+		withRemedy("%s", mismatch.remedy(closest)).about(subject)
+	return results
+}
+
+// checkSubscribers decides whether the subscriber of each Trigger that gets the model's events is up.
+func checkSubscribers(s *Snapshot, m *Model) []Result {
+	sink := s.sinkDestination(m)
+	if sink.kind != kindBroker {
+		return nil
+	}
+	if err := s.objectsIn(sink.namespace).Triggers.Err; err != nil {
+		return []Result{unread(err)}
+	}
+	matches := s.matchTriggers(m)
+	if !slices.ContainsFunc(matches, (*triggerMatch).getsExchanges) {
+		return []Result{blockedBy(StepTrigger)}
+	}
+
+	var results []Result
+	for _, match := range matches {
+		if !match.getsEvents() {
+			continue
+		}
+		subscriber := s.refine(match.subscriber())
+		name := s.describe(subscriber)
+		trigger := s.qualify(match.Namespace, match.Name)
+		if subscriber.name != match.Name {
+			name += " (Trigger " + trigger + ")"
+		}
+
+		result := checkReceiver(s, subscriber, name)
+		if result.Status != Failure && match.Status.Condition("SubscriberResolved").IsFalse() {
+			result = failuref("Knative cannot resolve %s", name).
+				withRemedy("See why:\nkubectl -n %s describe trigger %s", match.Namespace, match.Name)
+		}
+		if result.Status == Failure || s.findTable(subscriber) == nil {
+			results = append(results, result.about(trigger))
+		}
+	}
+
+	// A subscriber that is ready can still answer with errors.
+	if suspectsSubscriber(s, m) && !hasFailure(results) && !hasFailure(checkTables(s, m)) {
+		for i := range results {
+			if result := &results[i]; result.Status == OK {
+				result.Status = Info
+				result.Message += ", but may not accept the events"
+			}
+		}
+	}
+	return results
+}
+
+// joinWords returns "a", "a and b" or "a, b and c".
+func joinWords(words []string, conjunction string) string {
+	last := len(words) - 1
+	if last < 1 {
+		return strings.Join(words, "")
+	}
+	return strings.Join(words[:last], ", ") + " " + conjunction + " " + words[last]
+}

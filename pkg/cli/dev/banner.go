@@ -1,0 +1,139 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
+)
+
+// modelPollInterval is the delay between attempts to connect to a model server that is not up yet.
+const modelPollInterval = 500 * time.Millisecond
+
+// printBanner prints the URL of the web UI, and how the manifests were interpreted.
+func printBanner(w io.Writer, topology *topology, uiURL string) {
+	var banner strings.Builder
+	fmt.Fprintf(&banner, "Web UI: %s\n", uiURL)
+	if parsed, err := url.Parse(uiURL); err == nil && parsed.Port() != strconv.Itoa(access.DefaultPort) {
+		fmt.Fprintf(&banner, "To use sidenote find, tail or another command, add --from http://%s\n", parsed.Host)
+	}
+
+	for _, trigger := range topology.triggers {
+		if subscriber, err := url.Parse(reachableURL(trigger.Subscriber)); err == nil && subscriber.Host != "" {
+			fmt.Fprintf(&banner, "Trigger %s delivers to %s\n", trigger.Name, subscriber.Redacted())
+		} else {
+			fmt.Fprintf(&banner, "Trigger %s has an in-cluster subscriber, so delivery is simulated\n", trigger.Name)
+		}
+		if !slices.Contains(topology.brokerPaths(), triggerBrokerPath(trigger)) {
+			fmt.Fprintf(&banner, "  Warning: no model sends events to its Broker %s/%s\n",
+				trigger.Namespace, trigger.Broker)
+		}
+	}
+	for _, m := range topology.models {
+		for _, warning := range m.Warnings {
+			fmt.Fprintf(&banner, "Warning for the logger of %s: %s\n", m.Name, warning)
+		}
+	}
+	if len(topology.ignoredObjects) > 0 {
+		fmt.Fprintf(&banner, "Ignored without a cluster: %s\n", strings.Join(topology.ignoredObjects, ", "))
+	}
+	_, _ = io.WriteString(w, banner.String())
+}
+
+// printClientInstructions waits for a model server, detects its API, and prints how to call it through the agent. It
+// prints no instructions if ctx is done first.
+func printClientInstructions(ctx context.Context, w io.Writer, m *model) {
+	server := serverInfo{name: "sample model", examplePath: v1PredictPath(m.Name), exampleBody: samplemodel.Request}
+	if !m.isSample {
+		if !waitForModelServer(ctx, w, m.targetURL) {
+			return
+		}
+		server = detectServer(ctx, m.targetURL)
+	}
+	if ctx.Err() != nil {
+		return
+	}
+
+	var instructions strings.Builder
+	fmt.Fprintf(&instructions, "\n%s: %s", m.Name, server.name)
+	if !m.isSample {
+		fmt.Fprintf(&instructions, " at %s", m.targetURL)
+	}
+	fmt.Fprintf(&instructions, "\n  Send requests to this URL instead: %s\n", m.agentURL)
+	switch {
+	case server.examplePath != "":
+		fmt.Fprintf(&instructions, "  %s\n", curlCommand(m.agentURL+escapePath(server.examplePath), server.exampleBody))
+	case server.isGRPC:
+		fmt.Fprintf(&instructions, "  grpcurl -plaintext %s list\n", strings.TrimPrefix(m.agentURL, "http://"))
+	}
+	for _, variable := range server.clientEnv {
+		fmt.Fprintf(&instructions, "  %s\n", exportCommand(variable.name, m.agentURL+variable.path))
+	}
+	_, _ = io.WriteString(w, instructions.String())
+}
+
+// waitForModelServer blocks until a model server accepts connections, and prints a hint after the second failed
+// attempt. It returns false if ctx is done first.
+func waitForModelServer(ctx context.Context, w io.Writer, targetURL string) bool {
+	for attempt := 1; !isListening(ctx, targetURL); attempt++ {
+		if attempt == 2 {
+			fmt.Fprintf(w, "\nWaiting for the model server at %s. Check that it is running on that port.\n", targetURL)
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(modelPollInterval):
+		}
+	}
+	return true
+}
+
+// unsafePathChar matches the characters that may have a special meaning in a URL or in a shell.
+var unsafePathChar = regexp.MustCompile(`[^A-Za-z0-9/:._~-]`)
+
+// escapePath percent-encodes a URL path so that it is safe to paste into a shell. The path contains names that the
+// model server chose, and url.PathEscape keeps characters such as "$" and "&".
+func escapePath(path string) string {
+	return unsafePathChar.ReplaceAllStringFunc(path, func(char string) string {
+		var escaped strings.Builder
+		for _, b := range []byte(char) {
+			fmt.Fprintf(&escaped, "%%%02X", b)
+		}
+		return escaped.String()
+	})
+}
+
+// curlCommand returns a command that posts a JSON body, quoted for the shell of this operating system.
+func curlCommand(requestURL, body string) string {
+	header := shellQuote("Content-Type: application/json")
+	return fmt.Sprintf("curl %s -H %s -d %s", requestURL, header, shellQuote(body))
+}
+
+func shellQuote(s string) string {
+	if runtime.GOOS == "windows" {
+		return `"` + strings.ReplaceAll(s, `"`, `\"`) + `"`
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// exportCommand returns a command that sets an environment variable in the shell of this operating system.
+func exportCommand(name, value string) string {
+	if runtime.GOOS == "windows" {
+		return "set " + name + "=" + value
+	}
+	return "export " + name + "=" + value
+}

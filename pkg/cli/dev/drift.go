@@ -1,0 +1,72 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+// driftInterval is shorter than a table server's, because someone is watching.
+const driftInterval = time.Minute
+
+// driftSink sends each drift event to the Broker of its model.
+type driftSink struct{ *pipeline }
+
+// Send implements [monitor.Sink].
+func (s driftSink) Send(ctx context.Context, event *cloudevents.Event) error {
+	m := s.topology.findModel(extension(event, "namespace"), event.Source())
+	if m == nil {
+		// The table of --save has it from an earlier run, so it has no Broker.
+		return s.printer.add(event)
+	}
+	sink, err := monitor.NewHTTPSink(s.brokerURL + m.brokerPath)
+	if err != nil {
+		return fmt.Errorf("invalid URL of the Broker: %w", err)
+	}
+	return sink.Send(ctx, event)
+}
+
+// printDrift prints a summary such as:
+//
+//	14:03:07  drift in my-model
+//	  feature   income
+//	  reason    missing
+//	  metadata  team=risk
+//	  triggers  risk-drift
+func (p *eventPrinter) printDrift(event *cloudevents.Event) {
+	var data monitor.EventData
+	_ = json.Unmarshal(event.Data(), &data) // A subscriber's reply can have this type with any data.
+
+	label := "feature"
+	if data.Output {
+		label = "output"
+	}
+	reason := strings.ReplaceAll(string(data.Reason), "_", " ")
+	if reason != "" && !data.VariationKnown {
+		reason += " (too few days of history to know the ordinary variation)"
+	}
+	service := cmp.Or(extension(event, "inferenceservicename"), event.Source())
+
+	var summary strings.Builder
+	writeRow(&summary, label, strutil.Preview(data.Feature))
+	writeRow(&summary, "reason", reason)
+	writeRow(&summary, "metadata", formatMetadata(event))
+	if m := p.topology.findModel(extension(event, "namespace"), event.Source()); m != nil {
+		writeRow(&summary, "triggers", strings.Join(p.topology.matchingTriggers(m, event), ", "))
+	}
+	p.printSummary(terminal.Red, event.Time().Local().Format(time.TimeOnly)+"  drift in "+service, summary.String())
+}

@@ -1,0 +1,158 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/samplemodel"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+// eventLineWidth is the column at which formatEvent wraps the attributes.
+const eventLineWidth = 100
+
+// sendSamplePredictions implements --once. It sends one prediction to each sample model, through its agent.
+func (p *pipeline) sendSamplePredictions(ctx context.Context) error {
+	hasSampleModel := false
+	for _, m := range p.topology.models {
+		if !m.isSample {
+			continue
+		}
+		hasSampleModel = true
+		if err := sendPrediction(ctx, p.options.infoWriter(), m); err != nil {
+			return fmt.Errorf("send a prediction to %s: %w", m.Name, err)
+		}
+	}
+	if !hasSampleModel {
+		return errors.New("--once requires the sample model: remove --target")
+	}
+	return nil
+}
+
+// sendPrediction calls a sample model, and prints the equivalent curl command and the response.
+func sendPrediction(ctx context.Context, w io.Writer, m *model) error {
+	predictURL := m.agentURL + v1PredictPath(m.Name)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, predictURL, strings.NewReader(samplemodel.Request))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprintf(w, "%s\n%s\n", curlCommand(predictURL, samplemodel.Request), bytes.TrimSpace(body))
+	return nil
+}
+
+// deliveryLog records the events that were delivered for each Trigger. The zero value is ready to use, and it is safe
+// for concurrent use.
+type deliveryLog struct {
+	mu              sync.Mutex
+	eventsByTrigger map[string][]*cloudevents.Event
+}
+
+func (l *deliveryLog) record(triggerName string, event *cloudevents.Event) {
+	// The agent's final report arrives during the shutdown, and is not part of the prediction.
+	if eventKind(event) == kindReport {
+		return
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.eventsByTrigger == nil {
+		l.eventsByTrigger = make(map[string][]*cloudevents.Event)
+	}
+	l.eventsByTrigger[triggerName] = append(l.eventsByTrigger[triggerName], event)
+}
+
+// print writes the events that each Trigger received. For a Trigger that received none, it writes the filters.
+func (l *deliveryLog) print(w io.Writer, triggers []manifest.Trigger) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, trigger := range triggers {
+		events := l.eventsByTrigger[trigger.Name]
+		if len(events) == 0 {
+			fmt.Fprintf(w, "\nTrigger %s received no events. Its filters: %s\n", trigger.Name, trigger.FiltersJSON)
+			continue
+		}
+
+		// Delivery is unordered, but readers expect the request before the response.
+		slices.SortStableFunc(events, func(a, b *cloudevents.Event) int { return a.Time().Compare(b.Time()) })
+		fmt.Fprintf(w, "\nTrigger %s received %s:\n", trigger.Name, strutil.Count(len(events), "event"))
+		for _, event := range events {
+			fmt.Fprintln(w, formatEvent(event))
+		}
+	}
+}
+
+// formatEvent returns an event as JSON, with the attributes wrapped at eventLineWidth and the data on the last line.
+func formatEvent(event *cloudevents.Event) string {
+	attributes, data := splitEventJSON(event)
+
+	var lines []string
+	line := "{"
+	for _, attribute := range attributes {
+		if len(line)+len(attribute) > eventLineWidth {
+			lines = append(lines, strings.TrimSuffix(line, " "))
+			line = " "
+		}
+		line += attribute + ", "
+	}
+
+	if data == "" {
+		lines = append(lines, strings.TrimSuffix(line, ", ")+"}")
+	} else {
+		lines = append(lines, strings.TrimSuffix(line, " "), " "+data+"}")
+	}
+	return strings.Join(lines, "\n")
+}
+
+// splitEventJSON returns the fields of an event's JSON form as `"name": value` strings. The attributes keep the order
+// in which the SDK writes them. data is empty for an event without data.
+func splitEventJSON(event *cloudevents.Event) (attributes []string, data string) {
+	encoded, _ := marshalReadable(event)
+	decoder := json.NewDecoder(bytes.NewReader(encoded))
+	_, _ = decoder.Token() // The opening brace.
+	for decoder.More() {
+		name, err := decoder.Token()
+		if err != nil {
+			break
+		}
+		var value json.RawMessage
+		if err := decoder.Decode(&value); err != nil {
+			break
+		}
+
+		field := fmt.Sprintf("%q: %s", name, value)
+		if name == "data" || name == "data_base64" {
+			data = field
+		} else {
+			attributes = append(attributes, field)
+		}
+	}
+	return attributes, data
+}

@@ -1,0 +1,317 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	"github.com/cloudevents/sdk-go/v2/types"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// maxIncompleteExchanges limits the exchanges that wait for their second event. When the limit is exceeded, the oldest
+// exchange is printed without its second event.
+const maxIncompleteExchanges = 1000
+
+// The last segment of Sidenote's event types. See eventKind.
+const (
+	kindRequest  = "request"
+	kindResponse = "response"
+	kindFailure  = "failure"
+	kindReport   = "report"
+	kindDrift    = "drift"
+)
+
+// eventPrinter prints the events that arrive at the Brokers: either each event as a line of JSON, or a summary of each
+// exchange once both of its events have arrived, in either order. It is safe for concurrent use.
+type eventPrinter struct {
+	topology *topology
+	options  Options
+
+	// mu guards incomplete, and keeps the output of different exchanges from interleaving.
+	mu sync.Mutex
+	// incomplete holds the exchanges that wait for their second event, by correlation ID.
+	incomplete map[string]exchange
+}
+
+// exchange is the pair of events for a request and its response or failure. One of them may be nil.
+type exchange struct {
+	model    *model
+	request  *cloudevents.Event
+	response *cloudevents.Event
+}
+
+// lastEvent returns the response event, or the request event if there is none.
+func (x exchange) lastEvent() *cloudevents.Event {
+	return cmp.Or(x.response, x.request)
+}
+
+// isComplete reports whether the exchange has all the events that the logger's mode selects.
+func (x exchange) isComplete() bool {
+	mode := x.model.Settings.Mode
+	awaitsRequest := x.request == nil && mode != agentconfig.ModeResponse
+	awaitsResponse := x.response == nil && mode != agentconfig.ModeRequest
+	return !awaitsRequest && !awaitsResponse
+}
+
+func compareByTime(a, b exchange) int {
+	return a.lastEvent().Time().Compare(b.lastEvent().Time())
+}
+
+func newEventPrinter(topology *topology, options Options) *eventPrinter {
+	return &eventPrinter{topology: topology, options: options, incomplete: make(map[string]exchange)}
+}
+
+// add handles an event from a Broker. It returns an error if the event cannot be written as JSON.
+func (p *eventPrinter) add(event *cloudevents.Event) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if p.options.JSON {
+		line, err := marshalReadable(event)
+		if err != nil {
+			return fmt.Errorf("encode event: %w", err)
+		}
+		_, err = fmt.Fprintf(p.options.Stdout, "%s\n", line)
+		return err
+	}
+	switch {
+	case p.options.Once:
+	case eventKind(event) == kindDrift:
+		p.printDrift(event)
+	default:
+		p.joinLocked(event)
+	}
+	return nil
+}
+
+// marshalReadable encodes an event as JSON for people and jq. Whichever content mode the event arrived in, text and
+// JSON are in the data field. Only binary data and malformed JSON are in data_base64.
+// Python's NaN and Infinity are malformed JSON, and so is JSON that is nested too deeply for the encoder.
+func marshalReadable(event *cloudevents.Event) ([]byte, error) {
+	mediaType, _, _ := strings.Cut(strings.ToLower(event.DataContentType()), ";")
+	mediaType = strings.TrimSpace(mediaType)
+	isLabeledJSON := mediaType == "" || strings.HasSuffix(mediaType, "/json") || strings.HasSuffix(mediaType, "+json")
+	isReadable := utf8.Valid(event.Data()) && (!isLabeledJSON || json.Valid(event.Data()))
+
+	readable := *event
+	if isReadable {
+		readable.DataBase64 = false
+		if encoded, err := json.Marshal(readable); err == nil {
+			return encoded, nil
+		}
+	}
+	readable.DataBase64 = true
+	return json.Marshal(readable)
+}
+
+// joinLocked adds an event to its exchange, and prints the exchange if it is now complete.
+func (p *eventPrinter) joinLocked(event *cloudevents.Event) {
+	correlationID := extension(event, "correlationid")
+	x := p.incomplete[correlationID]
+	x.model = p.topology.findModel(extension(event, "namespace"), event.Source())
+	if correlationID == "" || x.model == nil {
+		return
+	}
+	switch eventKind(event) {
+	case kindRequest:
+		x.request = event
+	case kindResponse, kindFailure:
+		x.response = event
+	default:
+		return // A report, or a subscriber's reply.
+	}
+	p.incomplete[correlationID] = x
+
+	switch {
+	case x.isComplete() || extension(event, metadata.Unpaired) == "true":
+		p.printAndRemoveLocked(correlationID)
+	case len(p.incomplete) > maxIncompleteExchanges:
+		oldest := slices.MinFunc(slices.Collect(maps.Values(p.incomplete)), compareByTime)
+		p.printAndRemoveLocked(extension(oldest.lastEvent(), "correlationid"))
+	}
+}
+
+// printAndRemoveLocked prints an exchange unless it has been printed already.
+func (p *eventPrinter) printAndRemoveLocked(correlationID string) {
+	if x, found := p.incomplete[correlationID]; found {
+		delete(p.incomplete, correlationID)
+		p.printExchange(x)
+	}
+}
+
+// flush prints the exchanges that are still waiting for their second event.
+func (p *eventPrinter) flush() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, x := range slices.SortedFunc(maps.Values(p.incomplete), compareByTime) {
+		p.printExchange(x)
+	}
+	clear(p.incomplete)
+}
+
+// printExchange prints a summary such as:
+//
+//	14:03:07  /v1/chat/completions  200 in 412 ms
+//	  input     Capital of France?
+//	  output    Paris.
+//	  model     tiny-1, 5 tokens in, 2 out
+//	  metadata  team=risk
+//	  triggers  audit
+func (p *eventPrinter) printExchange(x exchange) {
+	var summary strings.Builder
+	addRow := func(label, value string) { writeRow(&summary, label, value) }
+
+	decoder := payload.ForPath(x.lastEvent().Subject())
+	if x.request != nil {
+		decoder = payload.Detect(payload.Request{Path: x.request.Subject(), Body: eventBody(x.request)})
+		addRow("input", p.formatBody(x.request, decoder.DecodeRequest, payload.Payload.Input))
+	}
+	if x.response != nil {
+		addRow("output", p.formatBody(x.response, decoder.DecodeResponse, payload.Payload.Output))
+		addRow("model", formatTokenUsage(x.response))
+	}
+	addRow("metadata", formatMetadata(x.lastEvent()))
+	addRow("triggers", strings.Join(p.topology.matchingTriggers(x.model, x.lastEvent()), ", "))
+
+	style := terminal.Bold
+	if eventKind(x.lastEvent()) == kindFailure {
+		style = terminal.Red
+	}
+	p.printSummary(style, p.formatHeading(x), summary.String())
+}
+
+func (p *eventPrinter) printSummary(style terminal.Style, heading, rows string) {
+	_ = terminal.WriteSection(p.options.Stdout, style, "\n"+heading, rows)
+}
+
+// writeRow writes one line of a summary, unless its value is empty.
+func writeRow(summary *strings.Builder, label, value string) {
+	if value != "" {
+		fmt.Fprintf(summary, "  %-9s %s\n", label, value)
+	}
+}
+
+// formatHeading returns the time, path, status and duration of an exchange, and its model if there are several.
+func (p *eventPrinter) formatHeading(x exchange) string {
+	event := x.lastEvent()
+	heading := event.Time().Local().Format(time.TimeOnly) + "  " + event.Subject()
+	if status := extension(event, "statuscode"); status != "" {
+		// A stream can be interrupted, or can contain an error, after a successful status.
+		if strings.HasPrefix(status, "2") && eventKind(event) == kindFailure {
+			status += " (failed)"
+		}
+		heading += fmt.Sprintf("  %s in %s ms", status, extension(event, "durationms"))
+	}
+	if len(p.topology.models) > 1 {
+		heading += "  (" + x.model.Name + ")"
+	}
+	return heading
+}
+
+// formatBody returns a preview of an event's body, or the whole body if Options.Full is set. For a binary body that
+// cannot be decoded, it returns the size and content type.
+func (p *eventPrinter) formatBody(
+	event *cloudevents.Event, decode func(payload.Body) payload.Payload, readableText func(payload.Payload) string,
+) string {
+	if reason := extension(event, "omitted"); reason != "" {
+		return "(omitted: " + reason + ")"
+	}
+	body := event.Data()
+	if len(body) == 0 {
+		return ""
+	}
+
+	formatted := string(body)
+	if !p.options.Full {
+		decoded := decode(eventBody(event))
+		text := readableText(decoded)
+		if len(decoded.Messages) == 0 {
+			text = compactJSON([]byte(text))
+		}
+		formatted = strutil.Preview(cmp.Or(text, compactJSON(body)))
+	}
+	if formatted == "" || !utf8.ValidString(formatted) {
+		return fmt.Sprintf("(%s, %s)", strutil.Count(len(body), "byte"), event.DataContentType())
+	}
+	return formatted
+}
+
+// eventBody returns the body in an event without copying it.
+func eventBody(event *cloudevents.Event) payload.Body {
+	jsonBytes, _ := strconv.ParseInt(extension(event, "inferenceheaderlen"), 10, 64) // It is 0 if absent.
+	return payload.Body{ContentType: event.DataContentType(), JSONBytes: jsonBytes, Data: event.Data()}
+}
+
+// formatTokenUsage returns the model name and token counts of an LLM response, and "" for any other response.
+func formatTokenUsage(response *cloudevents.Event) string {
+	modelName := extension(response, "genairesponsemodel")
+	if modelName == "" {
+		return ""
+	}
+	inputTokens := cmp.Or(extension(response, "genaiinputtokens"), "?")
+	outputTokens := cmp.Or(extension(response, "genaioutputtokens"), "?")
+	return fmt.Sprintf("%s, %s tokens in, %s out", modelName, inputTokens, outputTokens)
+}
+
+// formatMetadata returns the user-defined attributes of an event as NAME=VALUE pairs, sorted by name.
+func formatMetadata(event *cloudevents.Event) string {
+	// The kserve profile percent-encodes the attributes themselves.
+	decoded := metadata.DecodeAttributes(extension(event, metadata.EncodedAttributes))
+
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(event.Extensions())) {
+		if metadata.IsReserved(name) {
+			continue
+		}
+		value := cmp.Or(decoded[name], extension(event, name))
+		if name == table.FeatureNamesAttribute {
+			// The list is long, and the same for every request.
+			value = "(" + strutil.Count(strings.Count(value, ",")+1, "name") + ")"
+		}
+		pairs = append(pairs, name+"="+value)
+	}
+	return strings.Join(pairs, ", ")
+}
+
+// compactJSON removes insignificant whitespace from a JSON body. It returns any other body unchanged.
+func compactJSON(body []byte) string {
+	var compacted bytes.Buffer
+	if err := json.Compact(&compacted, body); err != nil {
+		return string(body)
+	}
+	return compacted.String()
+}
+
+// eventKind returns the last segment of one of the agent's event types, which start with "io." or, in the KServe
+// profile, with "org.". It returns "" for any other type.
+func eventKind(event *cloudevents.Event) string {
+	_, kind, _ := strings.Cut(event.Type(), ".kubeflow.serving.inference.")
+	return kind
+}
+
+// extension returns an extension attribute as a string, or "" if the event does not have it.
+func extension(event *cloudevents.Event, name string) string {
+	value, _ := types.Format(event.Extensions()[name])
+	return value
+}

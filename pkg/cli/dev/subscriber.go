@@ -1,0 +1,199 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/cloudevents/sdk-go/v2/binding"
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+	cehttp "github.com/cloudevents/sdk-go/v2/protocol/http"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+)
+
+const (
+	// subscriberTimeout is long enough for a developer to pause a subscriber in a debugger.
+	subscriberTimeout = 10 * time.Minute
+	// maxReplyBytes limits the response body of a subscriber.
+	maxReplyBytes = 64 << 20
+)
+
+// errSubscriberStalled is returned for every event of a subscriber that has stopped responding during the shutdown.
+var errSubscriberStalled = fmt.Errorf("no response within %s during shutdown", stallTimeout)
+
+// subscriberTriggers returns the Broker subscriptions for the user's Triggers, and for sinks that are not Brokers.
+// Events are posted to subscribers with a reachable URL. Deliveries to other subscribers are simulated.
+func (p *pipeline) subscriberTriggers() []broker.Trigger {
+	var triggers []broker.Trigger
+	for _, trigger := range p.topology.triggers {
+		name := "Trigger " + trigger.Name
+		subscriber := p.newHTTPSubscriber(name, trigger.Subscriber)
+		deliver := func(ctx context.Context, event *cloudevents.Event) (reply *cloudevents.Event, err error) {
+			if subscriber != nil {
+				reply, err = subscriber.deliver(ctx, event)
+			}
+			if err == nil && p.options.Once {
+				p.deliveries.record(trigger.Name, event)
+			}
+			return reply, err
+		}
+		triggers = append(triggers, broker.Trigger{
+			Name:       name,
+			BrokerPath: triggerBrokerPath(trigger),
+			Filter:     trigger.Matches,
+			Deliver:    deliver,
+		})
+	}
+
+	for _, m := range p.topology.models {
+		if m.nonBrokerSink == nil {
+			continue
+		}
+		name := "the sink of " + m.Name
+		subscriber := p.newHTTPSubscriber(name, *m.nonBrokerSink)
+		if subscriber == nil {
+			continue
+		}
+		subscriber.actAsSink()
+		triggers = append(triggers, broker.Trigger{
+			Name:       name,
+			BrokerPath: m.brokerPath,
+			// On a cluster, only the agent sends to this sink.
+			Filter:  func(event *cloudevents.Event) bool { return eventKind(event) != kindDrift },
+			Deliver: subscriber.deliver,
+		})
+	}
+	return triggers
+}
+
+// reachableURL returns the URL of a destination, or "" if it can only be reached from inside a cluster.
+func reachableURL(destination loggerspec.Destination) string {
+	parsed, err := url.Parse(destination.URI)
+	if err != nil || destination.Ref != nil || parsed.Host == "" {
+		return ""
+	}
+	if host := parsed.Hostname(); strings.HasSuffix(host, ".svc") || strings.HasSuffix(host, ".svc.cluster.local") {
+		return ""
+	}
+	return destination.URI
+}
+
+// httpSubscriber posts events to a subscriber outside this process. It is not safe for concurrent use.
+type httpSubscriber struct {
+	name   string
+	url    string
+	client *http.Client
+	stderr io.Writer
+	// shuttingDown is closed when the shutdown begins. From then on, the subscriber must respond within stallTimeout.
+	shuttingDown <-chan struct{}
+	// stalled is set once the subscriber has exceeded stallTimeout. Its remaining events are dropped, which unblocks
+	// the Broker for the other subscribers.
+	stalled bool
+	// isSink is set if the agent sends to the URL directly on a cluster, without a Broker.
+	isSink bool
+}
+
+// newHTTPSubscriber returns nil if the destination is only reachable inside a cluster.
+func (p *pipeline) newHTTPSubscriber(name string, destination loggerspec.Destination) *httpSubscriber {
+	subscriberURL := reachableURL(destination)
+	if subscriberURL == "" {
+		return nil
+	}
+	return &httpSubscriber{
+		name:         name,
+		url:          subscriberURL,
+		client:       &http.Client{Timeout: subscriberTimeout},
+		stderr:       p.options.Stderr,
+		shuttingDown: p.shuttingDown,
+	}
+}
+
+// actAsSink judges responses as the agent does: it follows no redirect, and takes any 2xx without reading a reply.
+func (s *httpSubscriber) actAsSink() {
+	s.isSink = true
+	s.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+}
+
+// deliver posts an event and returns the subscriber's reply, if any. A failure is printed, and is not retried.
+func (s *httpSubscriber) deliver(ctx context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+	if s.stalled {
+		return nil, errSubscriberStalled
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go s.cancelIfStalled(ctx, cancel)
+
+	reply, err := s.post(ctx, event)
+	if err == nil {
+		return reply, nil
+	}
+	if errors.Is(context.Cause(ctx), errSubscriberStalled) {
+		s.stalled = true
+		fmt.Fprintf(s.stderr, "Dropping the remaining events for %s: %v\n", s.name, errSubscriberStalled)
+	} else if ctx.Err() == nil { // An aborted shutdown only reports the totals.
+		fmt.Fprintf(s.stderr, "Failed to deliver event %s to %s: %v\n", event.ID(), s.name, err)
+	}
+	return nil, err
+}
+
+// cancelIfStalled cancels a delivery that has lasted for stallTimeout while shutting down.
+func (s *httpSubscriber) cancelIfStalled(ctx context.Context, cancel context.CancelCauseFunc) {
+	select {
+	case <-s.shuttingDown:
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case <-time.After(stallTimeout):
+		cancel(errSubscriberStalled)
+	case <-ctx.Done():
+	}
+}
+
+// post sends an event in binary mode and returns the reply event, if the response contains one.
+func (s *httpSubscriber) post(ctx context.Context, event *cloudevents.Event) (*cloudevents.Event, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, nil)
+	if err != nil {
+		return nil, err
+	}
+	if err := cehttp.WriteRequest(ctx, binding.ToMessage(event), request); err != nil {
+		return nil, fmt.Errorf("encode event: %w", err)
+	}
+
+	response, err := s.client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
+	if err != nil {
+		return nil, fmt.Errorf("read response: %w", err)
+	}
+	if response.StatusCode/100 != 2 {
+		return nil, fmt.Errorf("%s: %s", response.Status, strutil.Preview(string(body)))
+	}
+
+	hasReply := len(body) > 0 || response.Header.Get("Ce-Specversion") != ""
+	if !hasReply || s.isSink {
+		return nil, nil
+	}
+	reply, err := binding.ToEvent(ctx, cehttp.NewMessage(response.Header, io.NopCloser(bytes.NewReader(body))))
+	if err != nil {
+		return nil, fmt.Errorf("invalid response: must be empty or a CloudEvent: %w", err)
+	}
+	return reply, nil
+}

@@ -1,0 +1,239 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/broker"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev/internal/manifest"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
+	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
+)
+
+// unnamedTarget is the key of a --target flag that has no NAME= prefix.
+const unnamedTarget = ""
+
+// topology describes the models and Triggers to run. It is derived from the flags and the manifests.
+type topology struct {
+	models   []*model
+	triggers []manifest.Trigger
+	// ignoredObjects names the objects in the manifests that have no effect without a cluster.
+	ignoredObjects []string
+}
+
+// model is a model server together with the configuration of its agent.
+type model struct {
+	manifest.Model
+	// isSample is true if the model has no --target and is served by the built-in sample model.
+	isSample bool
+	// targetURL is the URL of the model server. For a sample model it is set at startup.
+	targetURL string
+	// agentURL is the URL that clients call. It is set at startup.
+	agentURL string
+	// brokerPath selects the Broker that receives the events.
+	brokerPath string
+	// nonBrokerSink is the logger's sink, or nil if the sink is a Broker. The agent always sends to the in-memory
+	// Broker, so this sink is made the only subscriber at a brokerPath that is generated for the model.
+	nonBrokerSink *loggerspec.Destination
+}
+
+// newTopology validates the options and reads the manifests.
+func newTopology(options Options) (*topology, error) {
+	targets, err := parseTargets(options.Targets)
+	if err != nil {
+		return nil, err
+	}
+	manifests, err := readManifests(options.Files)
+	if err != nil {
+		return nil, err
+	}
+
+	t := &topology{triggers: manifests.Triggers, ignoredObjects: manifests.Ignored}
+	for _, manifestModel := range manifests.Models {
+		m := &model{Model: manifestModel}
+		m.brokerPath, m.nonBrokerSink = m.resolveSink()
+		if err := m.addMetadata(options.Metadata); err != nil {
+			return nil, err
+		}
+		t.models = append(t.models, m)
+	}
+	if err := t.assignTargets(targets); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// readManifests reads the manifests at paths. Without any paths it returns one default model.
+func readManifests(paths []string) (*manifest.Manifests, error) {
+	if len(paths) == 0 {
+		return &manifest.Manifests{Models: []manifest.Model{{
+			Name:             "model",
+			Namespace:        "default",
+			Service:          "model",
+			InferenceService: "model",
+			Component:        "predictor",
+		}}}, nil
+	}
+
+	manifests, err := manifest.Read(paths)
+	if err != nil {
+		return nil, err
+	}
+	if len(manifests.Models) == 0 {
+		return nil, errors.New("no model in the manifests has a logger: " +
+			"add spec.predictor.logger to an InferenceService, or add a LoggerBinding")
+	}
+	return manifests, nil
+}
+
+// parseTargets maps model names to the URLs in the --target flags.
+func parseTargets(flagValues []string) (map[string]string, error) {
+	targets := make(map[string]string)
+	for _, flagValue := range flagValues {
+		name, rawURL, hasName := strings.Cut(flagValue, "=")
+		// With a slash before it, the equals sign is part of the URL.
+		if !hasName || strings.Contains(name, "/") {
+			name, rawURL = unnamedTarget, flagValue
+		}
+
+		targetURL, err := normalizeTargetURL(rawURL)
+		if err != nil {
+			return nil, err
+		}
+		if _, isDuplicate := targets[name]; isDuplicate {
+			return nil, fmt.Errorf("invalid --target %s: the model already has a target", flagValue)
+		}
+		targets[name] = targetURL
+	}
+	return targets, nil
+}
+
+// normalizeTargetURL returns a model server's URL as http://HOST[:PORT]. Errors do not quote the input, because it
+// may contain credentials.
+func normalizeTargetURL(rawURL string) (string, error) {
+	if !strings.Contains(rawURL, "://") {
+		rawURL = "http://" + rawURL
+	}
+	target, err := url.Parse(rawURL)
+	if err != nil || target.Scheme != "http" || target.Host == "" || target.User != nil {
+		return "", errors.New("invalid --target: must be an http URL without credentials, " +
+			"such as http://localhost:8000")
+	}
+	// The base URL of an OpenAI-compatible server ends in /v1. Clients send that prefix, and the agent forwards it.
+	path := strings.Trim(target.Path, "/")
+	isBaseURL := path == "" || path == "v1"
+	if !isBaseURL || target.RawQuery != "" {
+		return "", fmt.Errorf("invalid --target: must not have a query, or a path other than /v1: use http://%s",
+			target.Host)
+	}
+	return "http://" + target.Host, nil
+}
+
+// assignTargets sets the targetURL of each model from targets, which is keyed by model name, and deletes the entries
+// that it uses. If two models share a name, only the first gets the target. An unnamed target is valid only if there is
+// exactly one model. Any unused entry is an error.
+func (t *topology) assignTargets(targets map[string]string) error {
+	var modelNames []string
+	for _, m := range t.models {
+		modelNames = append(modelNames, m.Name)
+
+		if targetURL, found := targets[m.Name]; found && m.Name != unnamedTarget {
+			m.targetURL = targetURL
+			delete(targets, m.Name)
+		}
+		if targetURL, found := targets[unnamedTarget]; found && len(t.models) == 1 {
+			m.targetURL = targetURL
+			delete(targets, unnamedTarget)
+		}
+		m.isSample = m.targetURL == ""
+	}
+
+	if len(targets) > 0 {
+		name := slices.Sorted(maps.Keys(targets))[0]
+		targetURL := targets[name]
+		return fmt.Errorf("invalid --target %s: no model named %q has a logger: use NAME=%s, where NAME is one of %s",
+			targetURL, name, targetURL, strings.Join(modelNames, ", "))
+	}
+	return nil
+}
+
+// addMetadata adds the attributes in the --metadata flags to the model's settings.
+func (m *model) addMetadata(flagValues []string) error {
+	if m.Settings.Metadata == nil {
+		m.Settings.Metadata = make(map[string]string)
+	}
+	for _, flagValue := range flagValues {
+		if err := metadata.Set(m.Settings.Metadata).AddArgument(flagValue); err != nil {
+			return fmt.Errorf("invalid --metadata %s: %w", flagValue, err)
+		}
+	}
+	return nil
+}
+
+// resolveSink returns the path of the Broker that receives the model's events. If the logger's sink is not a Broker, it
+// returns a generated path together with that sink.
+func (m *model) resolveSink() (brokerPath string, nonBrokerSink *loggerspec.Destination) {
+	sink := m.Logger.Sink
+	switch {
+	case sink == nil && m.Logger.URL == nil:
+		return broker.Path(m.Namespace, "default"), nil
+	case sink == nil:
+		sink = &loggerspec.Destination{URI: *m.Logger.URL}
+	case sink.Ref != nil && sink.Ref.Kind == "Broker":
+		return broker.Path(cmp.Or(sink.Ref.Namespace, m.Namespace), sink.Ref.Name), nil
+	}
+
+	// A Broker can also be addressed by URL: http://broker-ingress.knative-eventing.svc/NAMESPACE/NAME.
+	if sinkURL, err := url.Parse(sink.URI); err == nil && strings.HasPrefix(sinkURL.Host, "broker-ingress.") {
+		return strings.TrimSuffix(sinkURL.Path, "/"), nil
+	}
+	return broker.Path(m.Namespace, "sink-of-"+m.Service), sink
+}
+
+// brokerPaths returns the distinct Brokers that the models send events to.
+func (t *topology) brokerPaths() []string {
+	var paths []string
+	for _, m := range t.models {
+		if !slices.Contains(paths, m.brokerPath) {
+			paths = append(paths, m.brokerPath)
+		}
+	}
+	return paths
+}
+
+// findModel returns the model with the given namespace and Knative Service name, or nil.
+func (t *topology) findModel(namespace, service string) *model {
+	for _, m := range t.models {
+		if m.Namespace == namespace && m.Service == service {
+			return m
+		}
+	}
+	return nil
+}
+
+// matchingTriggers returns the names of the Triggers that receive an event from a model.
+func (t *topology) matchingTriggers(m *model, event *cloudevents.Event) []string {
+	var names []string
+	for _, trigger := range t.triggers {
+		if triggerBrokerPath(trigger) == m.brokerPath && trigger.Matches(event) {
+			names = append(names, trigger.Name)
+		}
+	}
+	return names
+}
+
+func triggerBrokerPath(trigger manifest.Trigger) string {
+	return broker.Path(trigger.Namespace, trigger.Broker)
+}
