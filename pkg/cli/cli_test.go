@@ -19,6 +19,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // hostileString contains ESC, CSI, DEL, a bidi override and BEL.
@@ -49,7 +50,7 @@ func startHostileServer(t *testing.T) (url string) {
 		case r.URL.Query().Has("team"):
 			http.Error(w, hostileString, http.StatusInternalServerError)
 		case r.Method == http.MethodGet && r.URL.Path == "/api/v1/search":
-			snippets := []table.Snippet{{Place: hostileString, Text: hostileString, Marks: []table.Range{{End: 9999}}}}
+			snippets := []table.Snippet{{Place: hostileString, Text: hostileString, Marks: []search.Range{{End: 9999}}}}
 			_ = cbor.NewEncoder(w).Encode(map[string]any{"exchange": row, "snippets": snippets})
 			_ = cbor.NewEncoder(w).Encode(map[string]any{"end": true})
 		default:

@@ -21,11 +21,11 @@ type Filter struct {
 	Where map[string]string
 	// Comparisons are the conditions with an operator other than [Equal]. A field can have several.
 	Comparisons []Comparison
-	// Text is a phrase of up to MaxPhraseLength characters that occurs in any string or body of the exchange. Case, JSON
+	// Text is a phrase of up to 1000 characters that occurs in any string or body of the exchange. Case, JSON
 	// escapes, and line breaks, punctuation or digits between its words are ignored. A body can be in UTF-8, UTF-16 or
 	// Latin-1.
 	Text string
-	// Search has up to MaxSearchTerms words and "quoted phrases". Each must occur as Text does, in any order and in any
+	// Search has up to 32 words and "quoted phrases". Each must occur as Text does, in any order and in any
 	// column. An erasure does not accept it.
 	Search string
 	// Since and Until bound the time of the exchange. Since is inclusive and Until exclusive. Zero means unbounded.

@@ -8,10 +8,12 @@ package table
 import (
 	"cmp"
 	"encoding/json"
+	"strings"
 	"unicode/utf8"
 	"unsafe"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // RedactedValue is the string that replaces a redacted value.
@@ -135,4 +137,22 @@ func (x *Exchange) fillIdentity(claimed payload.Identity) {
 	if x.TraceID == "" {
 		x.TraceID, x.SpanID = claimed.TraceID, claimed.SpanID
 	}
+}
+
+// addSearchText adds the strings of a body that a search could miss, unless its readable form has them. embedded has
+// those that the decoder found in binary data.
+func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
+	var lines []string
+	if x.SearchText != "" {
+		lines = append(lines, x.SearchText)
+	}
+	if embedded != "" && embedded != readable {
+		lines = append(lines, embedded)
+	}
+	if HasBinaryTensors(body) {
+		// The JSON before binary tensors can have parameters and other tensors.
+		lines = append(lines, string(body.Data[:body.JSONBytes]))
+	}
+	lines = append(lines, search.Supplement(body.Data, readable)...)
+	x.SearchText = strings.ToValidUTF8(strings.Join(lines, "\n"), "")
 }

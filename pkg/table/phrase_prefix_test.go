@@ -16,7 +16,7 @@ func TestSearchOfRowsThatShareAPrefix(t *testing.T) {
 	tests := []struct{ name, phrase, match string }{
 		{"word", "invoice", "invoice"},
 		{"only quotes", `"""`, `"\"\\\"`},
-		{"gap of quotes", "a b", "a" + strings.Repeat(`"`, maxGapLength) + "b"},
+		{"gap of quotes", "a b", "a" + strings.Repeat(`"`, 15) + "b"},
 		{"long white space", "erika mustermann", "Erika" + strings.Repeat(`\u0020`, 20) + "Mustermann"},
 		{"surrogate pair", "a😀", `a\\ud83d\\ude00`},
 		{"decomposed form", "\u00e4\u00e4", "a\u0308a\u0308"},
@@ -27,7 +27,7 @@ func TestSearchOfRowsThatShareAPrefix(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			history := strings.Repeat(`"x",`, compareBytes)
+			history := strings.Repeat(`"x",`, 1<<10)
 			for split := range len(test.match) {
 				prefix := history[split:] + test.match[:split]
 				hit := prefix + test.match[split:]

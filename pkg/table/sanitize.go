@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 const (
@@ -103,19 +105,10 @@ func Excerpt(text string) string {
 	const maxScannedBytes = 8 * maxRunes
 
 	text = strings.ToValidUTF8(text[:min(len(text), maxScannedBytes)], "")
-	text = strings.Map(dropBidiControl, text)
+	text = strings.Map(search.DropBidiControl, text)
 	text = strings.Join(strings.Fields(text), " ")
 	if runes := []rune(text); len(runes) > maxRunes {
 		return string(runes[:maxRunes]) + "…"
 	}
 	return text
-}
-
-func dropBidiControl(r rune) rune {
-	isEmbedding := r >= 0x202A && r <= 0x202E
-	isIsolate := r >= 0x2066 && r <= 0x2069
-	if isEmbedding || isIsolate {
-		return -1
-	}
-	return r
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 func mustSearch(t *testing.T, words string) *table.Search {
@@ -23,7 +24,7 @@ func mustSearch(t *testing.T, words string) *table.Search {
 	return search
 }
 
-func bracket(text string, ranges []table.Range) string {
+func bracket(text string, ranges []search.Range) string {
 	for _, r := range slices.Backward(ranges) {
 		text = text[:r.Start] + "«" + text[r.Start:r.End] + "»" + text[r.End:]
 	}
@@ -50,7 +51,7 @@ func TestSearchMatchesWordsInAnyOrderAndQuotesAsPhrases(t *testing.T) {
 		}
 	}
 
-	for _, words := range []string{`""`, " ", strings.Repeat("a ", table.MaxSearchTerms+1), strings.Repeat("a", 1001)} {
+	for _, words := range []string{`""`, " ", strings.Repeat("a ", 33), strings.Repeat("a", 1001)} {
 		if _, err := table.Compile(table.Filter{Search: words}); !errors.Is(err, table.ErrInvalid) {
 			t.Errorf("%q: got error %v, want ErrInvalid", words, err)
 		}

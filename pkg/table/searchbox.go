@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // conditionPattern matches a name, an operator with the spaces around it, and a value that may be in quotes.
@@ -18,7 +20,7 @@ var conditionPattern = regexp.MustCompile(
 
 // SplitSearch separates what a user typed into a search box into conditions, such as status!=200 or outcome="failed
 // before", and the rest, which is a [Filter.Search]. Nothing inside a quoted phrase is a condition.
-func SplitSearch(text string) (conditions []Comparison, search string) {
+func SplitSearch(text string) (conditions []Comparison, words string) {
 	var terms []string
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		if condition, rest, isFound := cutCondition(text); isFound {
@@ -26,15 +28,15 @@ func SplitSearch(text string) (conditions []Comparison, search string) {
 			text = rest
 			continue
 		}
-		end := termPattern.FindStringIndex(text)[1]
-		terms = append(terms, strings.TrimSpace(text[:end]))
-		text = text[end:]
+		term, rest := search.CutTerm(text)
+		terms = append(terms, term)
+		text = rest
 	}
 	return conditions, strings.Join(terms, " ")
 }
 
 // JoinSearch is the inverse of [SplitSearch].
-func JoinSearch(conditions []Comparison, search string) string {
+func JoinSearch(conditions []Comparison, words string) string {
 	var parts []string
 	for _, condition := range conditions {
 		needsQuotes := func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) || strings.ContainsRune(`"“„<=>`, r) }
@@ -43,8 +45,8 @@ func JoinSearch(conditions []Comparison, search string) string {
 		}
 		parts = append(parts, condition.String())
 	}
-	// The search comes last, because it can have a quote without an end.
-	return strings.TrimSpace(strings.Join(append(parts, search), " "))
+	// The words come last, because they can have a quote without an end.
+	return strings.TrimSpace(strings.Join(append(parts, words), " "))
 }
 
 // cutCondition is cautious with names that are not columns, because code and base64 look like conditions too.

@@ -9,21 +9,13 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
-const (
-	maxSnippets = 3
-	// A snippet has up to this many characters before and after its first match.
-	runesBefore, runesAfter = 40, 100
-	// windowBytes is how much of a text is decoded on each side of a match, and how much of the match itself.
-	windowBytes = 2 << 10
-)
+const maxSnippets = 3
 
 // The places of snippets that are not named after a column.
 const (
@@ -40,8 +32,8 @@ type Snippet struct {
 	Place string `json:"place"`
 	// Text is one line around the word, with JSON escapes decoded.
 	Text string `json:"text"`
-	// Marks are the words in Text, as [Search.Find] returns them.
-	Marks []Range `json:"marks,omitempty"`
+	// Marks are the words in Text, as [search.Terms.Find] returns them.
+	Marks []search.Range `json:"marks,omitempty"`
 }
 
 // Snippets returns up to three snippets, each of which shows a further word. It prefers what is new in the exchange to
@@ -50,20 +42,20 @@ func (s *Search) Snippets(x *Exchange) (snippets []Snippet, isComplete bool) {
 	if s == nil {
 		return nil, true
 	}
-	var found termSet
+	var found search.Set
 	for place, text := range s.searchedTexts(x) {
-		for i, term := range s.terms {
+		for i, term := range s.Terms {
 			if found&(1<<i) != 0 {
 				continue
 			}
-			match, isFound := term.phrase.first(text)
+			line, isFound := term.Snippet(text)
 			if !isFound {
 				continue
 			}
-			snippet := s.newSnippet(place, text, match, term.phrase)
-			found = s.addTerms(found|1<<i, snippet.Text)
+			snippet := s.newSnippet(place, line)
+			found = s.AddOccurring(found|1<<i, snippet.Text)
 			snippets = append(snippets, snippet)
-			if found == s.allTerms() || len(snippets) == maxSnippets {
+			if found == s.All() || len(snippets) == maxSnippets {
 				return snippets, true
 			}
 		}
@@ -82,9 +74,9 @@ func (s *Search) AddExcerpts(snippets []Snippet, x *Exchange) []Snippet {
 			continue
 		}
 		value, _ := column.Get(x)
-		for _, term := range s.terms {
-			if match, isFound := term.phrase.first(value.Text); isFound {
-				snippets = append(snippets, s.newSnippet(column.Name, value.Text, match, term.phrase))
+		for _, term := range s.Terms {
+			if line, isFound := term.Snippet(value.Text); isFound {
+				snippets = append(snippets, s.newSnippet(column.Name, line))
 				break
 			}
 		}
@@ -92,13 +84,8 @@ func (s *Search) AddExcerpts(snippets []Snippet, x *Exchange) []Snippet {
 	return snippets
 }
 
-func (p phrase) first(text string) (match Range, isFound bool) {
-	for _, form := range p {
-		if ranges := form.find(text, 1); len(ranges) > 0 {
-			return ranges[0], true
-		}
-	}
-	return Range{}, false
+func (s *Search) newSnippet(place, line string) Snippet {
+	return Snippet{Place: place, Text: line, Marks: s.Find(line)}
 }
 
 // searchedTexts yields the places and the texts of an exchange, in the order of preference.
@@ -179,10 +166,8 @@ func yieldColumns(x *Exchange, isShort bool, yield func(place, text string) bool
 		}
 		value, _ := column.Get(x)
 		texts := []string{value.Text}
-		if wide := detectUTF16(value.Text); wide != nil {
-			texts = append(texts, decode(wide, value.Text))
-		} else if !utf8.ValidString(value.Text) {
-			texts = append(texts, decode(singleByteEncoding, value.Text))
+		if decoded, isDecoded := search.Decode(value.Text); isDecoded {
+			texts = append(texts, decoded)
 		}
 		for _, text := range texts {
 			if !yield(column.Name, text) {
@@ -191,60 +176,4 @@ func yieldColumns(x *Exchange, isShort bool, yield func(place, text string) bool
 		}
 	}
 	return true
-}
-
-func (s *Search) newSnippet(place, text string, match Range, wanted phrase) Snippet {
-	start := max(match.Start-windowBytes, 0)
-	end := min(match.End+windowBytes, match.Start+2*windowBytes, len(text))
-	before, matched, after := text[start:match.Start], text[match.Start:min(match.End, end)], text[min(match.End, end):end]
-
-	// In prose and in code, a backslash stands for itself.
-	isJSON := strings.Contains(text, `":`) || strings.HasPrefix(text, `["`) || strings.Contains(matched, `\`)
-	for depth := 0; isJSON && depth < maxEscapeDepth && wanted.occursIn(unescape(matched)); depth++ {
-		before, matched, after = unescape(before), unescape(matched), unescape(after)
-	}
-
-	head, tail := []rune(singleLine(before)), []rune(singleLine(after))
-	if len(head) > runesBefore || start > 0 {
-		head = head[max(len(head)-runesBefore, 0):]
-		if space := slices.Index(head, ' '); space >= 0 && space < runesBefore/2 {
-			head = head[space+1:]
-		}
-		head = append([]rune("…"), head...)
-	}
-	if len(tail) > runesAfter || end < len(text) {
-		tail = append(tail[:min(len(tail), runesAfter)], '…')
-	}
-	line := strings.TrimSpace(string(head) + singleLine(matched) + string(tail))
-	return Snippet{Place: place, Text: line, Marks: s.Find(line)}
-}
-
-// unescape decodes one level of JSON escapes, and keeps a backslash that begins none.
-func unescape(text string) string {
-	var decoded []byte
-	for position := 0; position < len(text); {
-		r, next, isValid := readChar(text, position, 1)
-		if !isValid {
-			r, next = '\\', position+1
-		}
-		decoded = append(decoded, encodeChar(r)...)
-		position = next
-	}
-	return string(decoded)
-}
-
-// singleLine replaces each run of white space, control characters and invalid bytes with a space.
-func singleLine(text string) string {
-	var line strings.Builder
-	followsSpace := false
-	for _, r := range strings.Map(dropBidiControl, strings.ToValidUTF8(text, " ")) {
-		isSpace := unicode.IsSpace(r) || unicode.IsControl(r)
-		if !isSpace {
-			line.WriteRune(r)
-		} else if !followsSpace {
-			line.WriteByte(' ')
-		}
-		followsSpace = isSpace
-	}
-	return line.String()
 }

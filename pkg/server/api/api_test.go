@@ -23,6 +23,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 var (
@@ -87,7 +88,7 @@ func (f *fakeStore) Select(_ context.Context, query table.Query) iter.Seq2[*tabl
 }
 
 func (f *fakeStore) Search(_ context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
-	snippet := table.Snippet{Place: "tool result", Text: "In Zürich", Marks: []table.Range{{Start: 3, End: 10}}}
+	snippet := table.Snippet{Place: "tool result", Text: "In Zürich", Marks: []search.Range{{Start: 3, End: 10}}}
 	return func(yield func(table.Hit, error) bool) {
 		if err := f.record(query); err != nil {
 			yield(table.Hit{}, err)

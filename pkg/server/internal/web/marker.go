@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 const (
@@ -90,7 +91,7 @@ func (m *marker) markHTML(rendered template.HTML) template.HTML {
 }
 
 // markRanges escapes a text, and marks ascending ranges of it.
-func markRanges(text string, ranges []table.Range, hasAnchor bool) template.HTML {
+func markRanges(text string, ranges []search.Range, hasAnchor bool) template.HTML {
 	var marked strings.Builder
 	position := 0
 	for i, match := range ranges {

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package search
 
 import (
 	"encoding/json"
@@ -93,7 +93,7 @@ func TestPhrase(t *testing.T) {
 // With a backtracking search, each of these takes 10^9 steps or far more.
 func TestPhraseThatAlmostOccursEverywhere(t *testing.T) {
 	for _, test := range []struct{ unit, textUnit string }{{"a", "a"}, {"1 ", "1 "}, {`\`, `\\`}} {
-		prefix := strings.Repeat(test.unit, MaxPhraseLength/len(test.unit)-1)
+		prefix := strings.Repeat(test.unit, maxPhraseLength/len(test.unit)-1)
 		p := mustPhrase(t, prefix+"b")
 		text := strings.Repeat(test.textUnit, 20_000)
 		if p.occursIn(text) || !p.occursIn(text+"b") {

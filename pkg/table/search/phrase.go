@@ -3,9 +3,10 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package search
 
 import (
+	"fmt"
 	"math/bits"
 	"slices"
 	"strings"
@@ -16,15 +17,15 @@ import (
 )
 
 const (
-	// MaxPhraseLength bounds the characters of [Filter.Text], and with them the work for each byte of a search.
-	MaxPhraseLength = 1000
+	// maxPhraseLength bounds the characters of a phrase, and with them the work for each byte of a search.
+	maxPhraseLength = 1000
 	// maxGapLength bounds the characters between two words of a phrase. Further white space is free.
 	maxGapLength = 15
 	// minSelectiveBytes is the length from which a word is unlikely to occur in every line.
 	minSelectiveBytes = 4
 )
 
-// phrase finds [Filter.Text] in a string, in linear time and without decoding the string. It is safe for concurrent
+// phrase finds a [Term] in a string, in linear time and without decoding the string. It is safe for concurrent
 // use. A phrase occurs where its words do, in order, with these freedoms:
 //
 //   - Letters can have any case, and the whole phrase can be in Unicode's composed or decomposed form.
@@ -35,8 +36,8 @@ const (
 type phrase []*phraseAutomaton
 
 func newPhrase(text string) (phrase, error) {
-	if utf8.RuneCountInString(text) > MaxPhraseLength {
-		return nil, Invalidf("text is too long: must have at most %d characters", MaxPhraseLength)
+	if utf8.RuneCountInString(text) > maxPhraseLength {
+		return nil, fmt.Errorf("text is too long: must have at most %d characters", maxPhraseLength)
 	}
 	forms := []string{text, norm.NFC.String(text), norm.NFD.String(text)}
 	slices.Sort(forms)

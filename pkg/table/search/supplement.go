@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package table
+package search
 
 import (
 	"bytes"
@@ -13,25 +13,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 )
 
-// excerptMarginBytes is how much search_text has on each side of a spot across which a search of the raw body cannot
+// excerptMarginBytes is how much a supplement has on each side of a spot across which a search of the raw body cannot
 // match. A phrase of up to this length is always found. Whole texts would be a second copy of a chat's history.
 const excerptMarginBytes = 256
 
-// addSearchText adds the strings of a body that a search could miss, unless its readable form has them. embedded has
-// those that the decoder found in binary data.
-func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
+// Supplement returns the excerpts that must be stored beside a raw body, so that a search finds a phrase in a text that
+// is split into parts, or escaped more than twice. It omits a text that equals readable, which is stored anyway.
+func Supplement(body []byte, readable string) []string {
 	var lines []string
-	if x.SearchText != "" {
-		lines = append(lines, x.SearchText)
-	}
-	if embedded != "" && embedded != readable {
-		lines = append(lines, embedded)
-	}
-	if HasBinaryTensors(body) {
-		// The JSON before binary tensors can have parameters and other tensors.
-		lines = append(lines, string(body.Data[:body.JSONBytes]))
-	}
-	for _, split := range payload.SplitTexts(body.Data) {
+	for _, split := range payload.SplitTexts(body) {
 		if split.Text != readable {
 			lines = append(lines, excerptsAround(split.Text, split.Seams)...)
 		}
@@ -39,8 +29,7 @@ func (x *Exchange) addSearchText(body payload.Body, embedded, readable string) {
 			lines = append(lines, excerptsAround(separated, seams)...)
 		}
 	}
-	lines = append(lines, deepEscapeExcerpts(body.Data)...)
-	x.SearchText = strings.ToValidUTF8(strings.Join(lines, "\n"), "")
+	return append(lines, deepEscapeExcerpts(body)...)
 }
 
 // separateParts returns a split text with each part on its own line, because a part can end with a word as well as

@@ -1,0 +1,77 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package search
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	utf16 "golang.org/x/text/encoding/unicode"
+)
+
+// singleByteEncoding is assumed for text that is neither UTF-8 nor UTF-16. It has all letters of Latin-1.
+var singleByteEncoding = charmap.Windows1252
+
+func (t *Term) occursInDecoded(value string) bool {
+	if wide := detectUTF16(value); wide != nil && t.phrase.occursIn(decode(wide, value)) {
+		return true
+	}
+	needsDecoding := t.isLatin && !t.isASCII && !utf8.ValidString(value)
+	return needsDecoding && t.phrase.occursIn(decode(singleByteEncoding, value))
+}
+
+// CannotRead reports whether a body could contain the term in a form that a search does not find.
+func (t *Term) CannotRead(body string) bool {
+	if wide := detectUTF16(body); wide != nil {
+		text := decode(wide, body)
+		return strings.ContainsFunc(text, isBinaryControl) || strings.ContainsRune(text, unicode.ReplacementChar)
+	}
+	if utf8.ValidString(body) {
+		// UTF-32, and UTF-16 within other data, can be valid UTF-8.
+		return strings.Contains(body, "\x00")
+	}
+	return !t.isLatin || strings.ContainsFunc(body, isBinaryControl)
+}
+
+// Decode converts a value from UTF-16 or Latin-1. isDecoded is false for a value in UTF-8.
+func Decode(value string) (text string, isDecoded bool) {
+	if wide := detectUTF16(value); wide != nil {
+		return decode(wide, value), true
+	}
+	if !utf8.ValidString(value) {
+		return decode(singleByteEncoding, value), true
+	}
+	return "", false
+}
+
+// isBinaryControl reports whether a character is a control character of ASCII that texts do not have.
+func isBinaryControl(r rune) bool {
+	return r < ' ' && !unicode.IsSpace(r)
+}
+
+// detectUTF16 returns nil unless a value begins with a byte order mark, or with two Latin characters in UTF-16.
+func detectUTF16(value string) encoding.Encoding {
+	if len(value) < 4 {
+		return nil
+	}
+	isZero := [4]bool{value[0] == 0, value[1] == 0, value[2] == 0, value[3] == 0}
+	switch {
+	case value[:2] == "\xff\xfe" || isZero == [4]bool{false, true, false, true}:
+		return utf16.UTF16(utf16.LittleEndian, utf16.IgnoreBOM)
+	case value[:2] == "\xfe\xff" || isZero == [4]bool{true, false, true, false}:
+		return utf16.UTF16(utf16.BigEndian, utf16.IgnoreBOM)
+	default:
+		return nil
+	}
+}
+
+func decode(from encoding.Encoding, value string) string {
+	text, _ := from.NewDecoder().String(value) // These decoders replace what is invalid.
+	return text
+}

@@ -1,0 +1,138 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package search finds words and phrases in stored text, whatever its case, its JSON escapes and its encoding. Its
+// main type is [Terms]. It knows only strings: package table decides which columns are searched.
+package search
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+// maxTerms bounds the words and phrases of a search, each of which can take a pass over the bodies.
+const maxTerms = 32
+
+// termPattern matches a quoted phrase or a word. Quotes count only at the ends of words, so "a":"b" is one phrase.
+// Phones type curly quotes.
+var termPattern = regexp.MustCompile(`(?s)["“„](.*?)(?:["”“](?:[\s\pZ]|$)|$)|([^\s\pZ]+)`)
+
+// Terms are the words and phrases of a search. The longest comes first, because it is likely to be the rarest. They are
+// safe for concurrent use.
+type Terms []*Term
+
+// Parse returns the distinct terms among up to 32 words and "quoted phrases", and one further phrase without quotes.
+// Each argument has at most 1000 characters, and may be empty. The error is meant for the user who typed them.
+func Parse(words, phrase string) (Terms, error) {
+	texts, err := splitTerms(words)
+	if err != nil {
+		return nil, err
+	}
+	if phrase != "" {
+		texts = append(texts, phrase)
+	}
+	slices.SortFunc(texts, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) })
+
+	var terms Terms
+	for _, text := range slices.Compact(texts) {
+		term, err := newTerm(text)
+		if err != nil {
+			return nil, err
+		}
+		terms = append(terms, term)
+	}
+	return terms, nil
+}
+
+func splitTerms(search string) ([]string, error) {
+	if utf8.RuneCountInString(search) > maxPhraseLength {
+		return nil, fmt.Errorf("search is too long: must have at most %d characters", maxPhraseLength)
+	}
+	var terms []string
+	for _, match := range termPattern.FindAllStringSubmatch(search, -1) {
+		if term := strings.TrimSpace(match[1] + match[2]); term != "" {
+			terms = append(terms, term)
+		}
+	}
+	if len(terms) == 0 && search != "" {
+		return nil, fmt.Errorf("invalid search %q: must have a word", search)
+	}
+	if len(terms) > maxTerms {
+		return nil, fmt.Errorf("search has too many words: use at most %d, or put quotes around a phrase", maxTerms)
+	}
+	return terms, nil
+}
+
+// CutTerm splits a text after its first word or quoted phrase. The text must not be blank.
+func CutTerm(text string) (term, rest string) {
+	end := termPattern.FindStringIndex(text)[1]
+	return strings.TrimSpace(text[:end]), text[end:]
+}
+
+// OccursIn reports whether a text has any of the terms.
+func (ts Terms) OccursIn(text string) bool {
+	return slices.ContainsFunc(ts, func(term *Term) bool { return term.OccursIn(text) })
+}
+
+// Set has bit i set for the term at index i of a [Terms].
+type Set uint64
+
+// All returns the set of all terms.
+func (ts Terms) All() Set {
+	return 1<<len(ts) - 1
+}
+
+// AddOccurring returns a set with the terms that occur in a text added.
+func (ts Terms) AddOccurring(found Set, text string) Set {
+	for i, term := range ts {
+		if found&(1<<i) == 0 && term.OccursIn(text) {
+			found |= 1 << i
+		}
+	}
+	return found
+}
+
+// Term is one word or phrase. It is safe for concurrent use.
+type Term struct {
+	text   string
+	phrase phrase
+	// isASCII is true if the phrase has the same bytes in UTF-8 and in singleByteEncoding.
+	isASCII bool
+	// isLatin is true if singleByteEncoding can express the phrase.
+	isLatin bool
+}
+
+func newTerm(text string) (*Term, error) {
+	wanted, err := newPhrase(text)
+	if err != nil {
+		return nil, err
+	}
+	_, err = singleByteEncoding.NewEncoder().String(norm.NFC.String(text))
+	isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+	return &Term{text: text, phrase: wanted, isASCII: isASCII, isLatin: err == nil}, nil
+}
+
+// String returns the term as it was written, without quotes.
+func (t *Term) String() string {
+	return t.text
+}
+
+// OccursIn reports whether a text in UTF-8 has the term.
+func (t *Term) OccursIn(text string) bool {
+	return t.phrase.occursIn(text)
+}
+
+// NewScanner returns a function like OccursIn for the values of one column, which can also be in UTF-16 or Latin-1. The
+// function does not retain its argument, and is not safe for concurrent use.
+func (t *Term) NewScanner() func(value string) bool {
+	scanner := phraseScanner{phrase: t.phrase}
+	return func(value string) bool { return scanner.occursIn(value) || t.occursInDecoded(value) }
+}

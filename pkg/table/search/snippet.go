@@ -1,0 +1,91 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package search
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+)
+
+const (
+	// A snippet has up to this many characters before and after its first match.
+	runesBefore, runesAfter = 40, 100
+	// windowBytes is how much of a text is decoded on each side of a match, and how much of the match itself.
+	windowBytes = 2 << 10
+)
+
+// Snippet returns one line around the first occurrence of the term in a text, with JSON escapes decoded. It has up to
+// 40 characters before the match and 100 after it, and an ellipsis where it omits the rest.
+func (t *Term) Snippet(text string) (line string, isFound bool) {
+	match, isFound := t.phrase.first(text)
+	if !isFound {
+		return "", false
+	}
+	start := max(match.Start-windowBytes, 0)
+	end := min(match.End+windowBytes, match.Start+2*windowBytes, len(text))
+	before, matched, after := text[start:match.Start], text[match.Start:min(match.End, end)], text[min(match.End, end):end]
+
+	// In prose and in code, a backslash stands for itself.
+	isJSON := strings.Contains(text, `":`) || strings.HasPrefix(text, `["`) || strings.Contains(matched, `\`)
+	for depth := 0; isJSON && depth < maxEscapeDepth && t.OccursIn(unescape(matched)); depth++ {
+		before, matched, after = unescape(before), unescape(matched), unescape(after)
+	}
+
+	head, tail := []rune(singleLine(before)), []rune(singleLine(after))
+	if len(head) > runesBefore || start > 0 {
+		head = head[max(len(head)-runesBefore, 0):]
+		if space := slices.Index(head, ' '); space >= 0 && space < runesBefore/2 {
+			head = head[space+1:]
+		}
+		head = append([]rune("…"), head...)
+	}
+	if len(tail) > runesAfter || end < len(text) {
+		tail = append(tail[:min(len(tail), runesAfter)], '…')
+	}
+	return strings.TrimSpace(string(head) + singleLine(matched) + string(tail)), true
+}
+
+// unescape decodes one level of JSON escapes, and keeps a backslash that begins none.
+func unescape(text string) string {
+	var decoded []byte
+	for position := 0; position < len(text); {
+		r, next, isValid := readChar(text, position, 1)
+		if !isValid {
+			r, next = '\\', position+1
+		}
+		decoded = append(decoded, encodeChar(r)...)
+		position = next
+	}
+	return string(decoded)
+}
+
+// singleLine replaces each run of white space, control characters and invalid bytes with a space.
+func singleLine(text string) string {
+	var line strings.Builder
+	followsSpace := false
+	for _, r := range strings.Map(DropBidiControl, strings.ToValidUTF8(text, " ")) {
+		isSpace := unicode.IsSpace(r) || unicode.IsControl(r)
+		if !isSpace {
+			line.WriteRune(r)
+		} else if !followsSpace {
+			line.WriteByte(' ')
+		}
+		followsSpace = isSpace
+	}
+	return line.String()
+}
+
+// DropBidiControl is a mapping for [strings.Map] that removes Unicode's bidi embeddings, overrides and isolates. A part
+// of a text must not have them, because the character that ends their effect may be cut off.
+func DropBidiControl(r rune) rune {
+	isEmbedding := r >= 0x202A && r <= 0x202E
+	isIsolate := r >= 0x2066 && r <= 0x2069
+	if isEmbedding || isIsolate {
+		return -1
+	}
+	return r
+}
