@@ -7,9 +7,7 @@ package export
 
 import (
 	"container/list"
-	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -50,37 +48,19 @@ func digestHistory(d *dialogue) historyDigest {
 	return h
 }
 
-// next returns the digest of the history with one more message. It ignores what clients change when they resend an
-// answer: reasoning, white space, the IDs of calls, and the encoding of arguments.
+// next returns the digest of the history with one more message. It leaves out the IDs of calls, which clients replace,
+// and which differ between two equal answers.
 func (h *historyDigest) next(message payload.ChatMessage) table.Digest {
-	content := message.Content
-	if message.Role == payload.RoleAssistant {
-		if _, answer, hasThoughts := strings.Cut(content, "</think>"); hasThoughts {
-			content = answer
-		}
-		content = strings.Join(strings.Fields(content), "")
-	}
-	parts := []string{string(h.whole[:]), message.Role, content}
+	parts := []payload.Part{{Text: message.Content}}
 	for _, call := range message.Calls {
-		parts = append(parts, call.Name, normalizeArguments(call.Arguments))
+		parts = append(parts, payload.Part{Kind: payload.PartToolCall, ToolName: call.Name, Text: call.Arguments})
 	}
-	return table.NewDigest(parts...)
+	digest := payload.Message{Role: message.Role, Parts: parts}.Digest()
+	return table.NewDigest(string(h.whole[:]), message.Role, string(digest[:]))
 }
 
 func (h *historyDigest) withInstructions(digest table.Digest) table.Digest {
 	return table.NewDigest(string(digest[:]), string(h.instructions[:]))
-}
-
-func normalizeArguments(arguments string) string {
-	var value any
-	if json.Unmarshal([]byte(arguments), &value) != nil {
-		return arguments
-	}
-	normal, err := json.Marshal(value)
-	if err != nil {
-		return arguments
-	}
-	return string(normal)
 }
 
 // digestSet remembers at least the last limit digests, and at most twice as many.

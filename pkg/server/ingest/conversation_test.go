@@ -340,6 +340,10 @@ func TestConversationsAreKeptApart(t *testing.T) {
 			chat(question, toolCalls(toolCall("1", "f", `{"a":12}`))),
 			chat(question, toolCalls(toolCall("1", "f", `{"a":21}`))),
 		}},
+		"64-bit arguments": {"ab", []turn{
+			chat(question, toolCalls(toolCall("1", "f", `{"a":1234567890123456789}`))),
+			chat(question, toolCalls(toolCall("1", "f", `{"a":1234567890123456788}`))),
+		}},
 		"completion of a prefill": {"ab", []turn{
 			chat(question, assistant("An"), assistant(" animal.")),
 			chat(question, assistant("An"), assistant(" eel.")),

@@ -6,9 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
-	"crypto/sha256"
 	"encoding/json"
-	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -108,7 +106,7 @@ type opening struct {
 // findOpening ignores system prompts, which vary with the date or the client's state, and the assistant's greeting.
 func findOpening(request payload.Payload) opening {
 	var result opening
-	var question []byte
+	question := payload.Message{Role: payload.RoleUser}
 	for _, message := range request.Messages {
 		if message.Role == payload.RoleAssistant && result.hasQuestion {
 			result.answer = append(result.answer, answerParts(request.Protocol, message)...)
@@ -120,10 +118,11 @@ func findOpening(request payload.Payload) opening {
 		}
 		if message.Role == payload.RoleUser {
 			result.hasQuestion = true
-			question = appendSignificant(question, withoutElements(message.Text(), "system-reminder"))
+			text := withoutElements(message.Text(), "system-reminder")
+			question.Parts = append(question.Parts, payload.Part{Text: text})
 		}
 	}
-	result.question = digestBytes(question)
+	result.question = digestMessage(question)
 	return result
 }
 
@@ -131,13 +130,10 @@ func findOpening(request payload.Payload) opening {
 func answerParts(protocol payload.Protocol, message payload.Message) []payload.Part {
 	var parts []payload.Part
 	for _, part := range message.Parts {
-		if part.Kind == payload.PartText {
-			part.Text = withoutThinking(part.Text)
-		}
 		if !assignsCallIDs(protocol) {
 			part.ToolCallID = ""
 		}
-		isText := part.Kind == payload.PartText && strings.TrimSpace(part.Text) != ""
+		isText := part.Kind == payload.PartText && payload.NormalForm(payload.RoleAssistant, part) != ""
 		if isText || part.Kind == payload.PartToolCall {
 			parts = append(parts, part)
 		}
@@ -151,63 +147,16 @@ func assignsCallIDs(protocol payload.Protocol) bool {
 	return protocol != payload.ProtocolGemini && protocol != payload.ProtocolOllama
 }
 
-// digestAnswer ignores how the text is split, and the order of the tool calls. Their IDs count, because nothing else
-// tells apart two runs that begin with the same call. A client that replaces them only splits off its first turn, which
-// hides nothing, whereas joining two runs hides the answer of one.
+// digestAnswer includes the IDs of tool calls, because nothing else tells apart two runs that begin with the same call.
+// A client that replaces them only splits off its first turn, which hides nothing, whereas joining two runs hides the
+// answer of one.
 func digestAnswer(parts []payload.Part) table.Digest {
-	var content []byte
-	var calls []string
-	for _, part := range parts {
-		if part.Kind == payload.PartToolCall {
-			calls = append(calls, part.ToolName+"("+canonicalJSON(part.Text)+")"+part.ToolCallID)
-		} else {
-			content = appendSignificant(content, part.Text)
-		}
-	}
-	slices.Sort(calls)
-	for _, call := range calls {
-		content = appendSignificant(content, call)
-	}
-	return digestBytes(content)
+	return digestMessage(payload.Message{Role: payload.RoleAssistant, Parts: parts})
 }
 
-func digestBytes(data []byte) table.Digest {
-	checksum := sha256.Sum256(data)
-	return table.Digest(checksum[:])
-}
-
-// appendSignificant appends a text without white space, which clients trim and add, and without asterisks, whose number
-// in a redacted text depends on how it was split.
-func appendSignificant(target []byte, text string) []byte {
-	target = slices.Grow(target, len(text))
-	for i := range len(text) {
-		if c := text[i]; c > ' ' && c != '*' {
-			target = append(target, c)
-		}
-	}
-	return target
-}
-
-// canonicalJSON undoes the choices of an encoder: the order of keys, escapes, and the notation of numbers. It leaves
-// other text as it is.
-func canonicalJSON(text string) string {
-	var value any
-	if json.Unmarshal([]byte(text), &value) != nil {
-		return text
-	}
-	canonical, _ := json.Marshal(value) // It was JSON before.
-	return string(canonical)
-}
-
-// withoutThinking removes the reasoning that precedes an answer in the same text. The opening tag can be missing,
-// because some chat templates put it into the prompt.
-func withoutThinking(text string) string {
-	for _, endTag := range [...]string{"</think>", "</thinking>"} {
-		if _, after, found := strings.Cut(text, endTag); found {
-			return after
-		}
-	}
-	return text
+func digestMessage(message payload.Message) table.Digest {
+	digest := message.Digest()
+	return table.Digest(digest[:])
 }
 
 // withoutElements removes each <name>...</name> from a text.

@@ -176,6 +176,16 @@ func TestTurnsHaveOnlyWhatIsNew(t *testing.T) {
 			},
 			want: []string{"starts user:Q => assistant:<think>T</think> A f(a)=R", "continues 1 => assistant:Done"},
 		},
+		"the client changes the last digit of a 64-bit argument": {
+			exchanges: []exchange{
+				{chat(q), reply(`{"tool_calls":[{"function":{"name":"f","arguments":"1234567890123456789"}}]}`)},
+				{chat(q, `{"role":"assistant","tool_calls":[{"function":{"name":"f","arguments":"1234567890123456788"}}]}`,
+					user("R")), done},
+			},
+			want: []string{
+				"starts user:Q => f(1234567890123456789)", "continues 1 f(1234567890123456788) user:R => assistant:Done",
+			},
+		},
 		"the client changes the answer": {
 			exchanges: []exchange{{chat(q), reply(a)}, {chat(q, assistant("B"), user("R")), done}},
 			want:      []string{"starts user:Q => assistant:A", "continues 1 assistant:B user:R => assistant:Done"},

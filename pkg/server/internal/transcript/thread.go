@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package transcript
 
 import (
-	"encoding/json"
 	"slices"
 	"strings"
 
@@ -52,7 +51,7 @@ func (i item) equal(other item) bool {
 	return i.itemKey == other.itemKey
 }
 
-// answerPart is a part of a response in a normal form, which survives the way through a client.
+// answerPart is a part of a response in its [payload.NormalForm].
 type answerPart struct {
 	text string
 	// call is nil for a text.
@@ -105,17 +104,19 @@ func (t *thread) addAnswer(turn *Turn) {
 	t.lastTurn, t.responseID, t.hasFailed = turn.Number, turn.Exchange.ResponseID, turn.Exchange.HasFailed()
 	for _, message := range turn.Output {
 		for _, part := range message.Parts {
-			switch {
-			case part.Kind == Reasoning:
-			case part.Kind != ToolCall:
-				t.answer = append(t.answer, answerPart{text: withoutSpace(part.Text)})
-			case part.Result == nil:
-				t.answer = append(t.answer, answerPart{text: normalizeCall(part.ToolName, part.Text), call: part})
-				t.calls.add(turn, part)
-			default:
-				t.answer = append(t.answer,
-					answerPart{text: normalizeCall(part.ToolName, part.Text), call: part},
-					answerPart{text: withoutSpace(part.Result.Text)})
+			switch part.Kind {
+			case Text:
+				t.addAnswerPart(payload.Part{Kind: payload.PartText, Text: part.Text}, nil)
+			case ToolResult:
+				t.addAnswerPart(payload.Part{Kind: payload.PartToolResult, Text: part.Text}, nil)
+			case ToolCall:
+				t.addAnswerPart(payload.Part{Kind: payload.PartToolCall, ToolName: part.ToolName, Text: part.Text}, part)
+				if part.Result == nil {
+					t.calls.add(turn, part)
+				} else {
+					t.addAnswerPart(payload.Part{Kind: payload.PartToolResult, Text: part.Result.Text}, nil)
+				}
+			case Reasoning:
 			}
 		}
 	}
@@ -128,6 +129,10 @@ func (t *thread) addAnswer(turn *Turn) {
 			break
 		}
 	}
+}
+
+func (t *thread) addAnswerPart(part payload.Part, call *Part) {
+	t.answer = append(t.answer, answerPart{text: payload.NormalForm(payload.RoleAssistant, part), call: call})
 }
 
 func (t *thread) awaitsResults(turn *Turn) bool {
@@ -149,21 +154,6 @@ func (t *thread) question() []item {
 // forgetCalls keeps a turn from changing after it was returned.
 func (t *thread) forgetCalls(turn *Turn) {
 	t.calls = slices.DeleteFunc(t.calls, func(call pendingCall) bool { return call.turn == turn })
-}
-
-func withoutSpace(text string) string {
-	return strings.Join(strings.Fields(text), "")
-}
-
-// normalizeCall undoes the choices of a JSON encoder: the order of keys, escapes, and the notation of numbers.
-func normalizeCall(name, arguments string) string {
-	var value any
-	if json.Unmarshal([]byte(arguments), &value) == nil {
-		if normal, err := json.Marshal(value); err == nil {
-			arguments = string(normal)
-		}
-	}
-	return name + "(" + arguments + ")"
 }
 
 // difference is how the items of a request differ from a thread.
@@ -225,8 +215,7 @@ func (d *difference) findKept(old, items []item) {
 	d.dropped = len(old) - d.prefix - len(d.repeated)
 }
 
-// findAnswer finds the items that repeat the last response. A client may split a text, or cut off its beginning, which
-// is where some models have their reasoning.
+// findAnswer finds the items that repeat the last response. A client may split a text, or drop a piece of it.
 func (d *difference) findAnswer(answer []answerPart, items []item) {
 	// Each miss costs a search of the whole answer.
 	const maxMisses = 100
@@ -247,8 +236,9 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 		if _, isKept := d.repeated[i]; isKept || items[i].role != payload.RoleAssistant {
 			continue
 		}
+		form := payload.NormalForm(payload.RoleAssistant, part)
 		if part.Kind != payload.PartToolCall {
-			if _, rest, isFound := strings.Cut(unmatched, withoutSpace(part.Text)); isFound {
+			if _, rest, isFound := strings.Cut(unmatched, form); isFound {
 				unmatched = rest
 				d.repeated[i] = nil
 			} else {
@@ -256,9 +246,8 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 			}
 			continue
 		}
-		key := normalizeCall(part.ToolName, part.Text)
-		if candidates := calls[key]; len(candidates) > 0 {
-			d.repeated[i], calls[key] = candidates[0], candidates[1:]
+		if candidates := calls[form]; len(candidates) > 0 {
+			d.repeated[i], calls[form] = candidates[0], candidates[1:]
 		}
 	}
 }

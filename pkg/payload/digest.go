@@ -1,0 +1,129 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Digest decides whether two messages of one role are the same: they are if their digests are equal. It covers the
+// [NormalForm] of the parts, and ignores what else clients change when they send a message again: how its text is
+// split into parts, the order of its tool calls, and all parts of the assistant but texts and calls.
+//
+// The IDs of tool calls count. Clear them where clients may replace them.
+func (m Message) Digest() [sha256.Size]byte {
+	var text strings.Builder
+	var calls []string
+	for _, part := range m.Parts {
+		switch {
+		case part.Kind == PartToolCall:
+			calls = append(calls, NormalForm(m.Role, part)+part.ToolCallID)
+		case part.Kind == PartText, m.Role != RoleAssistant:
+			text.WriteString(NormalForm(m.Role, part))
+		}
+	}
+	slices.Sort(calls)
+	lines := append([]string{joinRedactions(text.String())}, calls...)
+	return sha256.Sum256([]byte(strings.Join(lines, "\n")))
+}
+
+// NormalForm returns a part in a form that survives the way through a client. It is for comparison only.
+//
+// A text loses its white space, and a text of the assistant also its thoughts: "<think>Easy.</think> An eel." becomes
+// "Aneel.". A tool call becomes name(arguments), without the choices of a JSON encoder: the order of keys, escapes, and
+// the notation of numbers. Numbers are exact, so 1.0 equals 1, and 1234567890123456789 differs from its neighbours.
+func NormalForm(role string, part Part) string {
+	switch {
+	case part.Kind == PartToolCall:
+		return part.ToolName + "(" + normalArguments(part.Text) + ")"
+	case part.Kind == PartText && role == RoleAssistant:
+		return withoutSpace(withoutThoughts(part.Text))
+	default:
+		return withoutSpace(part.Text)
+	}
+}
+
+func withoutSpace(text string) string {
+	var kept strings.Builder
+	kept.Grow(len(text))
+	for word := range strings.FieldsFuncSeq(text, unicode.IsSpace) {
+		kept.WriteString(word)
+	}
+	return kept.String()
+}
+
+// withoutThoughts removes the reasoning that precedes an answer in the same text. The opening tag can be missing,
+// because some chat templates put it into the prompt.
+func withoutThoughts(text string) string {
+	for _, endTag := range [...]string{"</think>", "</thinking>"} {
+		if _, answer, found := strings.Cut(text, endTag); found {
+			return answer
+		}
+	}
+	return text
+}
+
+var adjacentRedactions = regexp.MustCompile(`\*{4,}`)
+
+// joinRedactions makes a redacted text independent of its parts. Redaction replaces each of them with ***.
+func joinRedactions(text string) string {
+	return adjacentRedactions.ReplaceAllLiteralString(text, "***")
+}
+
+func normalArguments(arguments string) string {
+	var value any
+	decoder := json.NewDecoder(strings.NewReader(arguments))
+	decoder.UseNumber()
+	if !json.Valid([]byte(arguments)) || decoder.Decode(&value) != nil {
+		return withoutSpace(arguments)
+	}
+	normal, _ := json.Marshal(withNormalNumbers(value)) // It was JSON before.
+	return string(normal)
+}
+
+// withNormalNumbers modifies decoded JSON in place, and returns it.
+func withNormalNumbers(value any) any {
+	switch value := value.(type) {
+	case json.Number:
+		return json.Number(normalNumber(string(value)))
+	case []any:
+		for i, element := range value {
+			value[i] = withNormalNumbers(element)
+		}
+	case map[string]any:
+		for name, field := range value {
+			value[name] = withNormalNumbers(field)
+		}
+	}
+	return value
+}
+
+// normalNumber writes a JSON number as its significant digits and an exponent: 1.50 and 0.15E1 both become 15e-1.
+func normalNumber(number string) string {
+	mantissa, exponentText, hasExponent := strings.Cut(strings.ToLower(number), "e")
+	exponent, err := strconv.ParseInt(exponentText, 10, 32)
+	if hasExponent && err != nil {
+		return number
+	}
+	mantissa, isNegative := strings.CutPrefix(mantissa, "-")
+	whole, fraction, _ := strings.Cut(mantissa, ".")
+	digits := strings.TrimLeft(whole+fraction, "0")
+	significant := strings.TrimRight(digits, "0")
+	if significant == "" {
+		return "0"
+	}
+	exponent += int64(len(digits) - len(significant) - len(fraction))
+	if isNegative {
+		significant = "-" + significant
+	}
+	return significant + "e" + strconv.FormatInt(exponent, 10)
+}
