@@ -258,13 +258,13 @@ func TestCheckTrigger(t *testing.T) {
 		inject: func(in *installation) {
 			in.setFilter("{exact: {team: rsik}}")
 		},
-		want: cause{step: "trigger", message: []string{"team", "rsik", "risk"}},
+		want: cause{step: "trigger", message: []string{`{"team":"rsik"}`, `team is "risk"`}},
 	}, fault{
 		name: "typo in a filter's attribute",
 		inject: func(in *installation) {
 			in.setFilter("{exact: {taem: risk}}")
 		},
-		want: cause{step: "trigger", message: []string{"taem"}},
+		want: cause{step: "trigger", message: []string{`{"taem":"risk"}`, "the events have no taem"}},
 	}, fault{
 		name: "annotation that is not listed",
 		inject: func(in *installation) {
@@ -273,7 +273,11 @@ func TestCheckTrigger(t *testing.T) {
 				"spec: {logger: {metadataAnnotations: [team]}}")
 			in.model.waitForAgent("no attribute", func(s admin.Status) bool { return len(s.Settings.Metadata) == 0 })
 		},
-		want: cause{step: "trigger", message: []string{"team"}, remedy: []string{"metadataAnnotations"}},
+		want: cause{
+			step:    "trigger",
+			message: []string{"the events have no team"},
+			remedy:  []string{"LoggerBinding payloads"},
+		},
 	}, fault{
 		name: "Trigger on another Broker",
 		inject: func(in *installation) {

@@ -16,7 +16,6 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
 const (
@@ -218,7 +217,6 @@ func (m *kserveModel) resolve(s *Snapshot) {
 	m.Agents = slices.DeleteFunc(m.Agents, func(agent *Agent) bool { return isKServeImage(agentImage(agent.Pod)) })
 
 	m.Settings = m.config.SettingsFor("", nil)
-	m.Metadata = metadata.Object{Annotations: m.running.Annotations} // KServe's logger cannot list labels.
 	m.Logger = "the InferenceService"
 	m.rules = []rule{
 		{step: StepLogger, run: m.checkLogger},

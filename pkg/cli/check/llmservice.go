@@ -16,7 +16,6 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
 // The names in config/llminferenceservice.
@@ -101,11 +100,7 @@ type llmModel struct {
 func newLLMModel(s *Snapshot, name string, service *LLMService) *llmModel {
 	model := &Model{Name: name, Resource: "llmisvc", Workload: name}
 	model.Logger = "LLMInferenceServiceConfig " + llmConfigName
-	model.addAttribute = "Add it to the agent's --settings in " + model.Logger + "."
 	m := &llmModel{podModel: podModel{Model: model, container: sidecarContainer}, service: service}
-	if service != nil {
-		m.Metadata = metadata.Object{Annotations: service.Annotations, Labels: service.Labels}
-	}
 	m.findWorkload(s)
 	m.setSettings(s)
 	m.addAgents()

@@ -36,7 +36,7 @@ type Model struct {
 	SinkRef *Reference
 	// SinkResolved is the controller's condition of that name. It is nil if no controller reports one.
 	SinkResolved *Condition
-	// Metadata has the annotations and labels that a logger could list.
+	// Metadata has the annotations and labels that a logger could list. Only the control plane's models have it.
 	Metadata metadata.Object
 	// Logger names the object that lists the attributes, for remedies: "LoggerBinding payloads".
 	Logger string
@@ -51,8 +51,6 @@ type Model struct {
 	controller string
 	// truncated are the types of the controller's conditions that omit problems, which may be this model's.
 	truncated []string
-	// addAttribute says how to add an attribute, if the model has no logger with metadataAnnotations and metadata.
-	addAttribute string
 	// matches caches the result of Snapshot.matchTriggers.
 	matches []*triggerMatch
 	// isShared is true if a model of another Resource has the same Name.

@@ -13,11 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
-	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
-
-// plainLogger is the Model.Logger of a plainModel.
-const plainLogger = "the agent's arguments"
 
 // plainModel is a Deployment, a StatefulSet or a single pod to which the user has added the agent.
 type plainModel struct {
@@ -105,8 +101,7 @@ func newPlainModel(s *Snapshot, model *Model, owner *Deployment, template *PodTe
 	model.Settings = m.config.SettingsFor("", nil)
 	// An attribute without a value is not sent.
 	maps.DeleteFunc(model.Settings.Metadata, func(_, value string) bool { return value == "" })
-	model.Metadata = metadata.Object{Annotations: m.running.Annotations, Labels: m.running.Labels}
-	model.Logger = plainLogger
+	model.Logger = "the agent's arguments"
 	model.rules = []rule{
 		{step: StepLogger, run: m.checkArguments},
 		{step: StepAgent, run: m.checkAgent},

@@ -18,11 +18,10 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
-	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
-// maxDetailedModels is the number of models up to which a Trigger that does not match is explained for each. With more
-// models, its lines omit their values, so that they merge into one.
+// maxDetailedModels is the number of models up to which the line of a Trigger that does not match has each model's
+// attributes. With more models, it has only the filter, so that the lines merge into one.
 const maxDetailedModels = 3
 
 // triggerGrace is how long a Trigger may take to become ready after a change. Eventing's controllers limit their rate,
@@ -113,8 +112,9 @@ type eventSet struct {
 	triggerfilter.Events
 }
 
-// eventSets returns the events that a model causes with the given settings: those of exchanges, and the others.
-func (s *Snapshot) eventSets(m *Model, settings agentconfig.Settings) (exchanges, others []eventSet) {
+// eventSets returns the events that a model causes with its settings: for exchanges, and for reports and drift.
+func (s *Snapshot) eventSets(m *Model) (exchanges, others []eventSet) {
+	settings := m.Settings
 	// An agent can have attributes that no readable object tells of, such as from a settings file.
 	var unknown []string
 	for _, agent := range m.Agents {
@@ -158,6 +158,12 @@ func (m *Model) omits(attribute string) bool {
 	return len(reported) > 0 && !slices.ContainsFunc(reported, sends)
 }
 
+// filteredSet is an eventSet with the verdict of one filter.
+type filteredSet struct {
+	eventSet
+	explanation triggerfilter.Explanation
+}
+
 // triggerMatch is what one Trigger receives from one model.
 type triggerMatch struct {
 	*Trigger
@@ -166,10 +172,9 @@ type triggerMatch struct {
 	// verdict is the best one among the events of exchanges, and kinds are those that have it.
 	verdict triggerfilter.Verdict
 	kinds   []string
-	// sets are the events of exchanges, and explanations has an element for each.
-	sets         []eventSet
-	explanations []triggerfilter.Explanation
-	// otherKinds are those of "report" and "drift" that the Trigger receives, if it excludes exchanges by their type.
+	// sets are the events of exchanges.
+	sets []filteredSet
+	// otherKinds has "report" and "drift" if the Trigger receives such events, and excludes exchanges by their type.
 	otherKinds []string
 }
 
@@ -179,14 +184,14 @@ func matchTrigger(trigger *Trigger, exchanges, others []eventSet) *triggerMatch 
 		return &triggerMatch{Trigger: trigger, err: err, verdict: triggerfilter.Depends}
 	}
 
-	match := &triggerMatch{Trigger: trigger, sets: exchanges}
+	match := &triggerMatch{Trigger: trigger}
 	for _, set := range exchanges {
 		explanation := filter.Explain(set.Events)
-		match.explanations = append(match.explanations, explanation)
+		match.sets = append(match.sets, filteredSet{set, explanation})
 		match.verdict = max(match.verdict, explanation.Verdict)
 	}
-	for i, set := range exchanges {
-		if match.explanations[i].Verdict == match.verdict {
+	for _, set := range match.sets {
+		if set.explanation.Verdict == match.verdict {
 			match.kinds = append(match.kinds, set.kind)
 		}
 	}
@@ -195,7 +200,7 @@ func matchTrigger(trigger *Trigger, exchanges, others []eventSet) *triggerMatch 
 	}
 
 	// A filter that excludes an attribute also passes reports, which lack it, but it was not written for them.
-	if _, conditions := match.closestSet(); !slices.ContainsFunc(conditions, isAboutType) {
+	if len(match.setsOfWantedTypes()) > 0 {
 		return match
 	}
 	for _, set := range others {
@@ -206,6 +211,13 @@ func matchTrigger(trigger *Trigger, exchanges, others []eventSet) *triggerMatch 
 	return match
 }
 
+// setsOfWantedTypes returns the sets that fail the filter for another reason than their type. No set may match.
+func (t *triggerMatch) setsOfWantedTypes() []filteredSet {
+	return slices.DeleteFunc(slices.Clone(t.sets), func(set filteredSet) bool {
+		return slices.Contains(set.explanation.Attributes, "type")
+	})
+}
+
 func (t *triggerMatch) getsExchanges() bool { return t.verdict != triggerfilter.Never }
 
 func (t *triggerMatch) getsEvents() bool { return t.getsExchanges() || len(t.otherKinds) > 0 }
@@ -213,7 +225,7 @@ func (t *triggerMatch) getsEvents() bool { return t.getsExchanges() || len(t.oth
 // matchTriggers evaluates the Triggers of the model's Broker. Several steps need the result, so the model keeps it.
 func (s *Snapshot) matchTriggers(m *Model) []*triggerMatch {
 	if m.matches == nil {
-		exchanges, others := s.eventSets(m, m.Settings)
+		exchanges, others := s.eventSets(m)
 		for _, trigger := range s.triggersFor(s.sinkDestination(m)) {
 			m.matches = append(m.matches, matchTrigger(trigger, exchanges, others))
 		}
@@ -314,35 +326,25 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 // varyingNames returns the attributes on which the match depends.
 func (t *triggerMatch) varyingNames() []string {
 	var names []string
-	for _, explanation := range t.explanations {
-		for _, condition := range explanation.Conditions {
-			if explanation.Verdict == triggerfilter.Depends && condition.Varies {
-				names = append(names, condition.Attribute)
-			}
+	for _, set := range t.sets {
+		if set.explanation.Verdict == triggerfilter.Depends {
+			names = append(names, set.explanation.Attributes...)
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// checkOtherTriggers reports the Triggers that the user may take for those of the Broker.
+// checkOtherTriggers reports the Triggers that the user may expect to get the events, but that are missing or
+// belong to another Broker.
 func checkOtherTriggers(s *Snapshot, sink destination, matches []*triggerMatch) []Result {
 	visible := s.visibleTriggers(sink)
-	var names []string
-	for _, trigger := range visible {
-		names = append(names, trigger.Name)
-	}
-
 	var results []Result
 	for _, name := range s.Triggers {
-		if slices.Contains(names, name) {
-			continue
+		if !slices.ContainsFunc(visible, func(trigger *Trigger) bool { return trigger.Name == name }) {
+			results = append(results, failuref("Trigger %s does not exist", name).about(name).
+				withRemedy("List the Triggers:\nkubectl -n %s get triggers", sink.namespace))
 		}
-		remedy := "List the Triggers:\nkubectl -n " + sink.namespace + " get triggers"
-		if similar := findSimilar(name, names); similar != "" {
-			remedy = "Did you mean " + similar + "?"
-		}
-		results = append(results, failuref("Trigger %s does not exist", name).withRemedy("%s", remedy).about(name))
 	}
 
 	isUnmatched := !slices.ContainsFunc(matches, (*triggerMatch).getsExchanges)
@@ -371,8 +373,8 @@ func checkOtherTriggers(s *Snapshot, sink destination, matches []*triggerMatch) 
 	return results
 }
 
-// failUnmatched adds the failure that no Trigger matches. It takes the place of the line of the Trigger that comes
-// closest, because that is most likely the one that was meant.
+// failUnmatched adds the failure that no Trigger matches. If there is only one Trigger to blame, the failure takes the
+// place of its line.
 func failUnmatched(s *Snapshot, m *Model, matches []*triggerMatch, results []Result) []Result {
 	sink := s.sinkDestination(m)
 	if len(matches) == 0 && len(results) == 1 {
@@ -382,24 +384,24 @@ func failUnmatched(s *Snapshot, m *Model, matches []*triggerMatch, results []Res
 				sink.namespace, sink.name, m.Logger).about(results[0].Subject)}
 	}
 
-	candidates := slices.DeleteFunc(slices.Clone(matches), (*triggerMatch).getsEvents)
-	if len(candidates) == 0 {
+	mismatches := slices.DeleteFunc(slices.Clone(matches), (*triggerMatch).getsEvents)
+	switch len(mismatches) {
+	case 0:
 		failure := failuref("%s has no Trigger", s.describe(sink))
 		if len(matches) > 0 {
 			failure.Message += " for requests or responses"
 		}
 		return append(results, failure.withRemedy("Create one in the namespace %s, with spec.broker: %s. "+
 			"A Broker drops the events that no Trigger matches.", sink.namespace, sink.name))
+	case 1:
+		failure := failMismatch(s, m, mismatches[0])
+		failure.Message = "no Trigger matches: " + failure.Message
+		results[slices.Index(matches, mismatches[0])] = failure
+		return results
+	default:
+		return append(results, failuref("no Trigger matches").
+			withRemedy("Change one of the filters below, or the attributes that the model gets from %s.", m.Logger))
 	}
-
-	closest := slices.MinFunc(candidates, func(a, b *triggerMatch) int {
-		return cmp.Compare(findMismatch(s, m, a).distance, findMismatch(s, m, b).distance)
-	})
-	mismatch := findMismatch(s, m, closest)
-	subject := s.qualify(closest.Namespace, closest.Name)
-	results[slices.Index(matches, closest)] = failuref("no Trigger matches: Trigger %s %s", subject, mismatch.description).
-		withRemedy("%s", mismatch.remedy(closest)).about(subject)
-	return results
 }
 
 // checkSubscribers decides whether the subscriber of each Trigger that gets the model's events is up.

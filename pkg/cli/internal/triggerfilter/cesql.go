@@ -16,13 +16,13 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 )
 
-// The SDK's syntax tree is opaque. To explain an expression, this file splits its text at the logical operators, and
-// has the SDK evaluate each operand that has no varying attribute.
+// The SDK's syntax tree is opaque. To reach a verdict without a value for every attribute, this file splits the text of
+// an expression at the logical operators, and has the SDK evaluate each operand that has no varying attribute. So
+// statuscode >= 500 AND team = 'ads' is Never for another team, whatever the status code.
 
 var (
-	tokenPattern    = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|\S`)
-	wordPattern     = regexp.MustCompile(`^\w*[a-zA-Z]\w*$`)
-	equalityPattern = regexp.MustCompile(`^\w+\s*=\s*(?:'([^'\\]*)'|"([^"\\]*)")$`)
+	tokenPattern = regexp.MustCompile(`(?s)"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|\S`)
+	wordPattern  = regexp.MustCompile(`^\w*[a-zA-Z]\w*$`)
 
 	keywords = []string{"and", "or", "xor", "not", "like", "exists", "in", "true", "false"}
 )
@@ -39,10 +39,10 @@ type outcomes struct {
 // anyOutcome errs on the side of Depends: it assumes that every varying attribute can be missing.
 var anyOutcome = outcomes{canBeTrue: true, canBeFalse: true, canFail: true}
 
-// analysis is the outcomes of an expression, and the conditions that decide them.
+// analysis is the outcomes of an expression, and the attributes that decide them.
 type analysis struct {
 	outcomes
-	conditions []Condition
+	attributes []string
 }
 
 func (a analysis) explanation() Explanation {
@@ -50,7 +50,7 @@ func (a analysis) explanation() Explanation {
 	if a.canBeTrue && (a.canBeFalse || a.canFail) {
 		verdict = Depends
 	}
-	return Explanation{Verdict: verdict, Conditions: a.conditions}
+	return Explanation{Verdict: verdict, Attributes: a.attributes}
 }
 
 // analyzer analyzes one expression for a set of events.
@@ -89,7 +89,6 @@ func newAnalyzer(source string, depth int) analyzer {
 	return func(events Events) analysis {
 		result := operand(events)
 		result.canBeTrue, result.canBeFalse = result.canBeFalse, result.canBeTrue
-		result.conditions = result.explanation().negate().Conditions
 		return result
 	}
 }
@@ -130,39 +129,20 @@ func combine(operator string, left, right analysis) analysis {
 		result.canFail = result.canFail || right.canFail
 		operands = append(operands, right.explanation())
 	}
-	result.conditions = decidedBy(result.explanation().Verdict, operands).Conditions
+	result.attributes = decidedBy(result.explanation().Verdict, operands).Attributes
 	return result
 }
 
-// newOperandAnalyzer treats an expression as one condition.
+// newOperandAnalyzer treats an expression as a whole: it can have any outcome if one of its attributes varies.
 func newOperandAnalyzer(source string) analyzer {
-	unnamed := Condition{Operator: CESQL, Wanted: source}
-	if match := equalityPattern.FindStringSubmatch(source); match != nil {
-		unnamed = Condition{Operator: Exact, Wanted: match[1] + match[2]}
-	}
 	names := attributeNames(source)
 	// AND casts the operand to a boolean, as its own logical operator would.
 	expression, err := parseCESQL("(" + source + ") AND TRUE")
-	if err != nil {
-		return func(Events) analysis { return analysis{anyOutcome, []Condition{unnamed}} }
-	}
-
 	return func(events Events) analysis {
-		condition := unnamed
-		if i := slices.IndexFunc(names, events.varies); i >= 0 {
-			condition.Attribute = names[i]
-			condition.Varies = true
-			return analysis{anyOutcome, []Condition{condition}}
+		if err != nil || slices.ContainsFunc(names, events.varies) {
+			return analysis{anyOutcome, names}
 		}
-
-		// A missing attribute is the likeliest reason for a mismatch.
-		sample := events.sample()
-		if len(names) > 0 {
-			missing := slices.IndexFunc(names, func(name string) bool { return attributeValue(sample, name) == "" })
-			condition.Attribute = names[max(missing, 0)]
-			condition.Actual = attributeValue(sample, condition.Attribute)
-		}
-		return analysis{evaluate(expression, sample), []Condition{condition}}
+		return analysis{evaluate(expression, events.sample()), names}
 	}
 }
 

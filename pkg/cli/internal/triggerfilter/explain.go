@@ -25,7 +25,7 @@ const (
 	Always
 )
 
-// Events describes a set of events. They have no attributes other than these, and those that a Broker adds.
+// Events describes a set of events. Beyond these attributes, they have only what a Broker adds.
 type Events struct {
 	// Fixed holds the attributes that have the same value in every event. It must have type and source.
 	Fixed map[string]string
@@ -57,41 +57,22 @@ func (e Events) sample() cloudevents.Event {
 	return cloudevents.Event{Context: eventContext}
 }
 
-// Operator is the kind of a Condition.
-type Operator string
-
-// The values of Operator. A CESQL comparison of an attribute with a string is Exact.
-const (
-	Exact  Operator = "exact"
-	Prefix Operator = "prefix"
-	Suffix Operator = "suffix"
-	CESQL  Operator = "cesql"
-)
-
-// Condition is one comparison in a filter.
-type Condition struct {
-	// Attribute is the name of the attribute. It is empty for a CESQL expression that has none.
-	Attribute string
-	Operator  Operator
-	// Wanted is the value to compare with, or the text of a CESQL expression.
-	Wanted string
-	// IsNegated is true if the filter wants the comparison to be false.
-	IsNegated bool
-	// Varies is true if the attribute is one of Events.Varying.
-	Varies bool
-	// Actual is the attribute's value. It is empty if the events lack the attribute, or if it varies.
-	Actual string
+// Value returns the value that an attribute has in every event. It is empty if the events lack the attribute. The
+// attribute must not be one that varies.
+func (e Events) Value(name string) string {
+	return attributeValue(e.sample(), name)
 }
 
-// Explanation is a Verdict with its reasons.
+// Explanation is a Verdict with the attributes that decide it.
 type Explanation struct {
 	Verdict Verdict
-	// Conditions are those that decide the verdict: for Never those that fail, and for Depends those on varying
-	// attributes.
-	Conditions []Condition
+	// Attributes are the sorted names of the attributes that decide the verdict. They vary if the verdict is Depends,
+	// and are fixed or absent otherwise. For team = 'ads' AND statuscode >= 500, they are team if the events have
+	// another team (Never), and statuscode if they have this one (Depends).
+	Attributes []string
 }
 
-// Explain reports whether the filter matches all, none or some of a set of events, and why.
+// Explain reports whether the filter matches all, none or some of a set of events, and which attributes decide that.
 func (f *Filter) Explain(events Events) Explanation {
 	explanation := f.root.explain(events)
 	sample := events.sample()
@@ -99,6 +80,11 @@ func (f *Filter) Explain(events Events) Explanation {
 		// An expression panics, which "not" does not turn into a match.
 		explanation.Verdict = Never
 	}
+
+	names := slices.Compact(slices.Sorted(slices.Values(explanation.Attributes)))
+	explanation.Attributes = slices.DeleteFunc(names, func(name string) bool {
+		return events.varies(name) != (explanation.Verdict == Depends)
+	})
 	return explanation
 }
 
@@ -120,12 +106,12 @@ func explainAny(operands []Explanation) Explanation {
 	return decidedBy(verdict, operands)
 }
 
-// decidedBy returns a verdict with the conditions of the operands that share it.
+// decidedBy returns a verdict with the attributes of the operands that share it.
 func decidedBy(verdict Verdict, operands []Explanation) Explanation {
 	explanation := Explanation{Verdict: verdict}
 	for _, operand := range operands {
 		if operand.Verdict == verdict {
-			explanation.Conditions = append(explanation.Conditions, operand.Conditions...)
+			explanation.Attributes = append(explanation.Attributes, operand.Attributes...)
 		}
 	}
 	return explanation
@@ -133,11 +119,7 @@ func decidedBy(verdict Verdict, operands []Explanation) Explanation {
 
 // negate is the three-valued NOT.
 func (e Explanation) negate() Explanation {
-	negated := Explanation{Verdict: Always - e.Verdict, Conditions: slices.Clone(e.Conditions)}
-	for i := range negated.Conditions {
-		negated.Conditions[i].IsNegated = !negated.Conditions[i].IsNegated
-	}
-	return negated
+	return Explanation{Verdict: Always - e.Verdict, Attributes: e.Attributes}
 }
 
 func verdictFor(matches bool) Verdict {

@@ -23,45 +23,41 @@ var responses = triggerfilter.Events{
 }
 
 func describe(explanation triggerfilter.Explanation) string {
-	parts := []string{[]string{"never", "depends", "always"}[explanation.Verdict]}
+	verdict := []string{"never", "depends", "always"}[explanation.Verdict]
 	if explanation.Verdict == triggerfilter.Always {
-		return parts[0]
+		return verdict
 	}
-	for _, c := range explanation.Conditions {
-		negation := ""
-		if c.IsNegated {
-			negation = "not "
-		}
-		parts = append(parts, fmt.Sprintf("%s=%s: %s%s %s", c.Attribute, c.Actual, negation, c.Operator, c.Wanted))
-	}
-	return strings.Join(parts, "; ")
+	return verdict + ": " + strings.Join(explanation.Attributes, ", ")
 }
 
 func TestExplain(t *testing.T) {
 	tests := []struct{ filter, want string }{
 		{`{"exact":{"team":"risk","source":"m"}}`, "always"},
-		{`{"exact":{"team":"rsik","source":"m"}}`, "never; team=risk: exact rsik"},
-		{`{"exact":{"taem":"risk"}}`, "never; taem=: exact risk"},
-		{`{"exact":{"team":"risk","statuscode":"200"}}`, "depends; statuscode=: exact 200"},
-		{`{"exact":{"team":"ads","statuscode":"200"}}`, "never; team=risk: exact ads"},
-		{`{"prefix":{"datamediatype":"text/"}}`, "depends; datamediatype=: prefix text/"},
-		{`{"prefix":{"knativearrivaltime":"2026"}}`, "depends; knativearrivaltime=: prefix 2026"},
-		{`{"suffix":{"type":".request"}}`, "never; type=inference.response: suffix .request"},
-		{`{"not":{"exact":{"team":"risk"}}}`, "never; team=risk: not exact risk"},
+		{`{"exact":{"team":"rsik","source":"m"}}`, "never: team"},
+		{`{"exact":{"taem":"risk"}}`, "never: taem"},
+		{`{"exact":{"team":"risk","statuscode":"200"}}`, "depends: statuscode"},
+		{`{"exact":{"team":"ads","statuscode":"200"}}`, "never: team"},
+		{`{"prefix":{"datamediatype":"text/"}}`, "depends: datamediatype"},
+		{`{"prefix":{"knativearrivaltime":"2026"}}`, "depends: knativearrivaltime"},
+		{`{"suffix":{"type":".request"}}`, "never: type"},
+		{`{"not":{"exact":{"team":"risk"}}}`, "never: team"},
 		{`{"not":{"exact":{"missing":"x"}}}`, "always"},
-		{`{"any":[{"exact":{"team":"a"}},{"exact":{"team":"b"}}]}`, "never; team=risk: exact a; team=risk: exact b"},
-		{`{"any":[{"exact":{"team":"a"}},{"exact":{"statuscode":"500"}}]}`, "depends; statuscode=: exact 500"},
+		{`{"any":[{"exact":{"team":"a"}},{"exact":{"team":"b"}}]}`, "never: team"},
+		{`{"any":[{"exact":{"team":"a"}},{"exact":{"statuscode":"500"}}]}`, "depends: statuscode"},
 		{`{"any":[{"exact":{"statuscode":"500"}},{"exact":{"team":"risk"}}]}`, "always"},
-		{`{"cesql":"(TEAM = 'ads') AND (statuscode >= 500)"}`, "never; team=risk: exact ads"},
-		{`{"cesql":"statuscode >= 500 and team = 'ads'"}`, "never; team=risk: exact ads"},
-		{`{"cesql":"team = 'risk' AND statuscode >= 500"}`, "depends; statuscode=: cesql statuscode >= 500"},
+		{`{"cesql":"(TEAM = 'ads') AND (statuscode >= 500)"}`, "never: team"},
+		{`{"cesql":"statuscode >= 500 and team = 'ads'"}`, "never: team"},
+		{`{"cesql":"team = 'risk' AND statuscode >= 500"}`, "depends: statuscode"},
 		{`{"cesql":"team = 'risk' OR statuscode >= 500"}`, "always"},
-		{`{"cesql":"team = ') OR statuscode'"}`, "never; team=risk: exact ) OR statuscode"},
-		{`{"cesql":"NOT (team = 'risk')"}`, "never; team=risk: not exact risk"},
-		{`{"cesql":"UPPER(team) IN ('ADS', 'WEB')"}`, "never; team=risk: cesql UPPER(team) IN ('ADS', 'WEB')"},
+		{`{"cesql":"team = ') OR statuscode'"}`, "never: team"},
+		{`{"cesql":"NOT (team = 'risk')"}`, "never: team"},
+		{`{"cesql":"UPPER(team) IN ('ADS', 'WEB')"}`, "never: team"},
+		{`{"exact":{"team":"ads","source":"other"}}`, "never: source, team"},
+		{`{"cesql":"team = 'ads' XOR statuscode >= 500"}`, "depends: statuscode"},
+		{`{"cesql":"NOT (statuscode >= 500 OR TRUE)"}`, "never: "},
 		// A missing attribute is an error, which ends the evaluation.
-		{`{"cesql":"region = 'eu' OR team = 'risk'"}`, "never; region=: exact eu"},
-		{`{"cesql":"NOT (region = 'eu')"}`, "never; region=: not exact eu"},
+		{`{"cesql":"region = 'eu' OR team = 'risk'"}`, "never: region"},
+		{`{"cesql":"NOT (region = 'eu')"}`, "never: region"},
 		{`{"cesql":"NOT (EXISTS region)"}`, "always"},
 	}
 	for _, test := range tests {

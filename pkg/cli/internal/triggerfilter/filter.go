@@ -5,8 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package triggerfilter evaluates the filters of a Knative Trigger (spec.filters).
 //
-// Eventing's own implementation, knative.dev/eventing/pkg/eventfilter, depends on client-go, which would double the
-// size of the sidenote binary. The tests check that both implementations agree.
+// Eventing's own implementation, knative.dev/eventing/pkg/eventfilter, imports Knative's API types and the typed
+// Kubernetes clients, which would nearly double the source that the CLI is built from. The tests check that both
+// implementations agree.
 package triggerfilter
 
 import (
@@ -109,11 +110,11 @@ func compileFilter(raw json.RawMessage) (*node, error) {
 
 	switch dialect {
 	case "exact":
-		return compileComparisons(operand, Exact, func(actual, expected string) bool { return actual == expected })
+		return compileComparisons(operand, func(actual, expected string) bool { return actual == expected })
 	case "prefix":
-		return compileComparisons(operand, Prefix, strings.HasPrefix)
+		return compileComparisons(operand, strings.HasPrefix)
 	case "suffix":
-		return compileComparisons(operand, Suffix, strings.HasSuffix)
+		return compileComparisons(operand, strings.HasSuffix)
 	case "all":
 		return compileList(operand, allOf)
 	case "any":
@@ -128,7 +129,7 @@ func compileFilter(raw json.RawMessage) (*node, error) {
 }
 
 // compileComparisons compiles a map from attribute names to values. Every entry must match.
-func compileComparisons(raw json.RawMessage, operator Operator, compare comparator) (*node, error) {
+func compileComparisons(raw json.RawMessage, compare comparator) (*node, error) {
 	var attributes map[string]string
 	if err := json.Unmarshal(raw, &attributes); err != nil {
 		return nil, fmt.Errorf("parse filter attributes: %w", err)
@@ -142,26 +143,20 @@ func compileComparisons(raw json.RawMessage, operator Operator, compare comparat
 		if attributes[name] == "" {
 			return nil, fmt.Errorf("invalid value for attribute %q: must not be empty", name)
 		}
-		condition := Condition{Attribute: name, Operator: operator, Wanted: attributes[name]}
-		operands = append(operands, newComparison(condition, compare))
+		operands = append(operands, newComparison(name, attributes[name], compare))
 	}
 	return allOf(operands), nil
 }
 
-func newComparison(condition Condition, compare comparator) *node {
+func newComparison(name, expected string, compare comparator) *node {
 	return &node{
-		matches: func(event cloudevents.Event) bool {
-			return compare(attributeValue(event, condition.Attribute), condition.Wanted)
-		},
+		matches: func(event cloudevents.Event) bool { return compare(attributeValue(event, name), expected) },
 		explain: func(events Events) Explanation {
-			decided := condition
-			decided.Varies = events.varies(condition.Attribute)
-			if decided.Varies {
-				return Explanation{Verdict: Depends, Conditions: []Condition{decided}}
+			verdict := Depends
+			if !events.varies(name) {
+				verdict = verdictFor(compare(events.Value(name), expected))
 			}
-			decided.Actual = attributeValue(events.sample(), condition.Attribute)
-			verdict := verdictFor(compare(decided.Actual, decided.Wanted))
-			return Explanation{Verdict: verdict, Conditions: []Condition{decided}}
+			return Explanation{Verdict: verdict, Attributes: []string{name}}
 		},
 	}
 }
