@@ -20,13 +20,13 @@ SPDX-License-Identifier: Apache-2.0
 //	plain.go             a Deployment, StatefulSet or pod   podModel
 //
 // managedModel (knative.go) has what is common to the models of the control plane, and podModel (pods.go) what is
-// common to the others. The steps before those of a model are in installation.go. Those after them are routeRules,
+// common to the others. The steps up to "models" are in installation.go. The steps from "sink" on are routeRules,
 // which know only the Model: sink.go, delivery.go, broker.go, trigger.go and table.go.
 //
 // # Rules
 //
-// A rule is a function from a Snapshot and a Model to results. A failure skips the model's later rules, unless its rule
-// is a branch, so the first failure of a report is the cause. A rule follows these conventions:
+// A rule is a function from a Snapshot and a Model to results. A failure skips the model's later rules if they depend on
+// its step, so the first failure of a report is the cause. A rule follows these conventions:
 //
 //   - It returns ok only for what it has seen. If a [List] or an [Item] has an error, it returns unread(err).
 //   - A state that passes by itself, such as a rollout, is no failure and no warning while events arrive.
@@ -75,12 +75,16 @@ func Steps() []Step {
 	}
 }
 
+// isFatal reports whether a failure of the step skips the model's later steps. The agent's deliveries can fail because
+// of a later step, which must then be found. And one Trigger or subscriber that fails says nothing about the others.
+func (s Step) isFatal() bool {
+	return s != StepDelivery && s != StepTrigger && s != StepSubscriber
+}
+
 // A rule decides one step for one model. It returns no result if the step does not apply to the model.
 type rule struct {
 	step Step
 	run  func(*Snapshot, *Model) []Result
-	// isBranch is true if the later steps do not depend on this one, so they still run after it has failed.
-	isBranch bool
 }
 
 // always is a rule whose result is already known.
@@ -101,10 +105,10 @@ func firstFinding(s *Snapshot, checks ...func(*Snapshot) []Result) []Result {
 // routeRules follow the rules of a model's kind. They are the same for every kind.
 var routeRules = []rule{
 	{step: StepSink, run: checkSink},
-	{step: StepDelivery, run: checkDelivery, isBranch: true},
+	{step: StepDelivery, run: checkDelivery},
 	{step: StepBroker, run: needsSink(checkBroker)},
-	{step: StepTrigger, run: needsSink(checkTriggers), isBranch: true},
-	{step: StepSubscriber, run: needsSink(checkSubscribers), isBranch: true},
+	{step: StepTrigger, run: needsSink(checkTriggers)},
+	{step: StepSubscriber, run: needsSink(checkSubscribers)},
 	{step: StepTable, run: needsSink(checkTables)},
 }
 
@@ -115,19 +119,12 @@ func Run(s *Snapshot) *Report {
 	var logged [][]Result
 	for _, model := range s.Models {
 		found := checkModel(s, model)
-		if !slices.ContainsFunc(found, func(r Result) bool { return r.isNotLogged }) {
+		results = append(results, found...)
+		if !hasStatus(found, notLogged) {
 			logged = append(logged, found)
 		}
-		results = append(results, found...)
 	}
-	for i := range results {
-		switch result := &results[i]; {
-		case result.isNotLogged && len(logged) == 0:
-			result.Status = Failure
-		case result.isNotLogged:
-			result.Remedy = ""
-		}
-	}
+	rateNotLogged(results, len(logged))
 	if !hasFailure(results) {
 		results = append(results, checkRequiredTriggers(s, logged)...)
 	}
@@ -140,34 +137,58 @@ func Run(s *Snapshot) *Report {
 	return newReport(s, results)
 }
 
-// checkModel runs the rules of a model in order, and skips those that follow a failure.
+// checkModel runs the rules of a model in order, until one concludes the model's check or blocks the later ones.
 func checkModel(s *Snapshot, model *Model) []Result {
 	var results []Result
-	var failedStep Step
-	for _, rule := range slices.Concat(model.rules, routeRules) {
-		found := []Result{blockedBy(failedStep)}
-		if failedStep == "" {
-			found = rule.run(s, model)
-		}
-
-		isLast := false
+	rules := slices.Concat(model.rules, routeRules)
+	for i, rule := range rules {
+		found := rule.run(s, model)
 		for _, result := range found {
-			result.Step = rule.step
-			result.Models = []string{model.String()}
-			result.models = []*Model{model}
-			results = append(results, result)
-
-			isLast = isLast || result.isLast
-			if result.Status == Failure && !rule.isBranch {
-				failedStep = rule.step
-			}
-			failedStep = cmp.Or(failedStep, result.BlockedBy)
+			results = append(results, result.at(rule.step, model))
 		}
-		if isLast {
-			break
+
+		if slices.ContainsFunc(found, Result.concludesModel) {
+			return results
+		}
+		if failed, isBlocked := findBlockingStep(rule.step, found); isBlocked {
+			for _, later := range rules[i+1:] {
+				results = append(results, blockedBy(failed).at(later.step, model))
+			}
+			return results
 		}
 	}
 	return results
+}
+
+// findBlockingStep returns the failed step that keeps the steps after step from running, given the results of step.
+// That is step itself, or an earlier one that it depends on: "logger" is blocked by "controller", for example.
+func findBlockingStep(step Step, results []Result) (failed Step, isBlocked bool) {
+	if step.isFatal() && hasFailure(results) {
+		return step, true
+	}
+	for _, result := range results {
+		if result.BlockedBy != "" {
+			return result.BlockedBy, true
+		}
+	}
+	return "", false
+}
+
+// rateNotLogged gives the notLogged results their status in the report. A model that is not logged is a failure if no
+// model is. Beside a logged model it is probably meant to be so, and needs no remedy.
+func rateNotLogged(results []Result, loggedModels int) {
+	for i := range results {
+		result := &results[i]
+		if result.Status != notLogged {
+			continue
+		}
+		if loggedModels == 0 {
+			result.Status = Failure
+		} else {
+			result.Status = Info
+			result.Remedy = ""
+		}
+	}
 }
 
 // merge joins the results that differ only in their model.

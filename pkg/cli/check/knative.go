@@ -206,7 +206,7 @@ func (m *managedModel) checkObserved(s *Snapshot, object *Object, status *Object
 		return nil
 	}
 	if s.Time.Sub(lastChange(object)) < reconcileGrace {
-		return []Result{skippedf("%s has just changed: run the check again", m.Logger).last()}
+		return []Result{skippedf("%s has just changed: run the check again", m.Logger).conclude()}
 	}
 	return []Result{
 		failuref("the controller has not processed the latest change of %s", m.Logger).

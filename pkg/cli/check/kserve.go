@@ -190,7 +190,7 @@ func newUndeployedModel(s *Snapshot, isvc *KServeService) *Model {
 	result := notLoggedf("%s", message).
 		withRemedy("See why:\nkubectl -n %s describe %s %s", s.Namespace, kserveResource, workloadName)
 	if err := cmp.Or(s.KnativeServices.Err, s.Deployments.Err); err != nil {
-		result = unread(err).last()
+		result = unread(err).conclude()
 	}
 	return &Model{
 		Name:     isvc.Name,
@@ -295,7 +295,7 @@ func (m *kserveModel) checkLogger(s *Snapshot, _ *Model) []Result {
 	lacksPlaceholder := services.Err == nil && findNamed(services.Items, kservePlaceholderSink) == nil
 	switch {
 	case sinkURL == "" && !hasOwnURL && m.running == m.template && m.kserve.err != nil:
-		return []Result{unread(m.kserve.err).last()}
+		return []Result{unread(m.kserve.err).conclude()}
 	case sinkURL == "":
 		return []Result{failuref("%s has no http or https URL", field).withRemedy("%s", setURL)}
 	case sinkURL == "http://"+kservePlaceholderSink && !hasOwnURL && lacksPlaceholder:

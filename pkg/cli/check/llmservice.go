@@ -192,7 +192,7 @@ func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 	var result Result
 	switch {
 	case m.service == nil && !m.hasAgent():
-		result = unread(s.LLMServices.Err).last()
+		result = unread(s.LLMServices.Err).conclude()
 	case m.service == nil:
 		result = unread(s.LLMServices.Err)
 	case !isNamed && !m.hasAgent():
@@ -220,7 +220,7 @@ func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 
 func (m *llmModel) explainUnobserved(s *Snapshot) Result {
 	if s.Time.Sub(lastChange(&m.service.Object)) < reconcileGrace {
-		return skippedf("the LLMInferenceService has just changed: run the check again").last()
+		return skippedf("the LLMInferenceService has just changed: run the check again").conclude()
 	}
 	return failuref("KServe has not processed the latest change of the LLMInferenceService").
 		withRemedy("See whether its controller runs:\nkubectl get pods -A -l %s=%s", nameLabelKey, llmController)
@@ -229,7 +229,7 @@ func (m *llmModel) explainUnobserved(s *Snapshot) Result {
 // checkAgent decides whether every request passes an agent.
 func (m *llmModel) checkAgent(s *Snapshot, _ *Model) []Result {
 	if s.Pods.Err != nil {
-		return []Result{unread(s.Pods.Err).last()}
+		return []Result{unread(s.Pods.Err).conclude()}
 	}
 	if results := firstFinding(s, m.checkPort, m.checkPods, m.checkProxy); results != nil {
 		return results
@@ -283,11 +283,11 @@ func (m *llmModel) explainNoPods(s *Snapshot) Result {
 	workloads := m.condition("WorkloadsReady")
 	switch {
 	case s.Deployments.Err != nil:
-		return unread(s.Deployments.Err).last()
+		return unread(s.Deployments.Err).conclude()
 	case m.deployment != nil:
 		return explainNoPods(s, m.deployment, m.Resource, "the pod template has the agent")
 	case workloads.IsFalse() && workloads.Reason == "Stopped":
-		return infof("the model is stopped").last()
+		return infof("the model is stopped").conclude()
 	}
 
 	message := "no pod exists"
@@ -340,7 +340,7 @@ func (m *llmModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	configMap := m.configMap(s)
 	if configMap.Err != nil {
 		// The ConfigMap may name another sink, so the later steps cannot be decided.
-		return []Result{unread(configMap.Err).last()}
+		return []Result{unread(configMap.Err).conclude()}
 	}
 
 	reported := m.reportedSettings()
@@ -391,7 +391,7 @@ func (m *llmModel) checkFallback(s *Snapshot, reported []admin.SettingsStatus) [
 		// An agent does not tell its sink, so the later steps cannot be decided.
 		return []Result{
 			warningf("%s; the pods keep their last settings only until they restart", problem).withRemedy("%s", remedy),
-			skippedf("the sink of those settings is unknown").last(),
+			skippedf("the sink of those settings is unknown").conclude(),
 		}
 	case m.lacksBroker(s):
 		result = failuref("%s, and the default Broker needs Knative Eventing", problem)
@@ -416,7 +416,7 @@ func (m *llmModel) checkApplied(s *Snapshot, configMap *ConfigMap, reported []ad
 		switch {
 		case isRecent && (differs || settings.AppliedAt.Before(changedAt)):
 			return []Result{
-				skippedf("ConfigMap %s has just changed: run the check again in a minute", llmConfigName).last(),
+				skippedf("ConfigMap %s has just changed: run the check again in a minute", llmConfigName).conclude(),
 			}
 		case differs:
 			return []Result{

@@ -41,6 +41,9 @@ const (
 	Failure Status = "failure"
 	// Skipped means that the step was not decided, because it could not be read or follows a failure.
 	Skipped Status = "skipped"
+
+	// notLogged means that nobody has asked to log the model. It is in no report: rateNotLogged replaces it.
+	notLogged Status = "not logged"
 )
 
 // Result is one line of a report.
@@ -60,9 +63,9 @@ type Result struct {
 	// BlockedBy is the failed step because of which this one was skipped.
 	BlockedBy Step `json:"blockedBy,omitempty"`
 
-	models      []*Model
-	isLast      bool
-	isNotLogged bool
+	models []*Model
+	// isConclusion is set by conclude.
+	isConclusion bool
 }
 
 func okf(format string, args ...any) Result      { return newResult(OK, format, args...) }
@@ -75,12 +78,8 @@ func newResult(status Status, format string, args ...any) Result {
 	return Result{Status: status, Message: fmt.Sprintf(format, args...)}
 }
 
-// notLoggedf ends the steps of a model that nobody has asked to log. That is information beside a model that is logged,
-// and a failure if none is.
 func notLoggedf(format string, args ...any) Result {
-	result := infof("not logged: "+format, args...).last()
-	result.isNotLogged = true
-	return result
+	return newResult(notLogged, "not logged: "+format, args...)
 }
 
 // fromController splits a controller's message, which has the form "cause: remedy".
@@ -152,10 +151,32 @@ func (r Result) about(subject string) Result {
 	return r
 }
 
-// last ends the model's steps without skipping any, as for a model that is not meant to be logged.
-func (r Result) last() Result {
-	r.isLast = true
+// at returns the result as the outcome of a step for a model.
+func (r Result) at(step Step, model *Model) Result {
+	r.Step = step
+	r.Models = []string{model.String()}
+	r.models = []*Model{model}
 	return r
+}
+
+// conclude makes the result the last line about its model. It is for a state that is no failure, but leaves the later
+// steps nothing to decide, such as a model that is stopped or a logger that cannot be read.
+func (r Result) conclude() Result {
+	r.isConclusion = true
+	return r
+}
+
+// concludesModel reports whether the model's later steps are omitted from the report.
+func (r Result) concludesModel() bool {
+	return r.isConclusion || r.Status == notLogged
+}
+
+func hasStatus(results []Result, status Status) bool {
+	return slices.ContainsFunc(results, func(result Result) bool { return result.Status == status })
+}
+
+func hasFailure(results []Result) bool {
+	return hasStatus(results, Failure)
 }
 
 // Report is the outcome of all steps, and the JSON output of sidenote check.

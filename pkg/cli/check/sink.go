@@ -202,7 +202,3 @@ func checkKnativeService(objects *NamespaceObjects, d destination, name string) 
 		return failuref("%s is not ready", name).withRemedy("See why:\nkubectl -n %s describe ksvc %s", d.namespace, d.name)
 	}
 }
-
-func hasFailure(results []Result) bool {
-	return slices.ContainsFunc(results, func(result Result) bool { return result.Status == Failure })
-}
