@@ -9,9 +9,9 @@ SPDX-License-Identifier: Apache-2.0
 //
 //   - RequestMetadata and ResponseMetadata return what an event has as attributes. They build no messages or tensors.
 //   - NewStream does the same for a response that arrives in chunks, and merges its frames.
-//   - DecodeRequest and DecodeResponse also return messages, tensors and identity.
+//   - DecodeRequest and DecodeResponse also return messages and identity.
 //
-// A RowReader turns the exchange of a predictive model into Rows of named features and outputs.
+// Package rows turns the exchange of a predictive model into rows of named features and outputs.
 //
 // Everything is pure, and takes time and memory in proportion to the body. A body is untrusted and may be truncated.
 // What cannot be read is skipped, so decoding returns no errors. Results do not alias the body.
@@ -100,8 +100,8 @@ func (d Decoder) ForResponse(body Body) Decoder {
 	return d
 }
 
-// Brief returns a decoder that saves time on long histories and large tensors. Its payloads may lack Tools, Tensors,
-// and the Messages between the first few turns and the user's last words. The rest is the same, including Input.
+// Brief returns a decoder that saves time on long histories. Its payloads may lack Tools, and the Messages between
+// the first few turns and the user's last words. The rest is the same, including Input.
 func (d Decoder) Brief() Decoder {
 	d.isBrief = true
 	return d

@@ -35,29 +35,3 @@ func (kserveV1) matchResponse(frame gjson.Result) bool {
 func (kserveV1) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
 	metadata.RequestModel = modelFromPath(d.rawPath)
 }
-
-func (kserveV1) decodeRequest(d Decoder, body Body, p *Payload) {
-	decodeTensorFields(d, body, p, "instances", "inputs")
-}
-
-func (kserveV1) decodeResponse(d Decoder, body Body, p *Payload) {
-	decodeTensorFields(d, body, p, "predictions", "outputs")
-}
-
-// decodeTensorFields reads the tensors in the named top-level fields, or the columns of a CSV body.
-func decodeTensorFields(d Decoder, body Body, p *Payload, names ...string) {
-	if body.IsCSV() {
-		decodeCSV(body, p)
-		return
-	}
-	if d.isBrief {
-		return
-	}
-	document := parseCopy(body.Data)
-	if !document.IsObject() {
-		return
-	}
-	for _, name := range names {
-		p.addJSONTensors(name, document.Get(name))
-	}
-}

@@ -6,16 +6,16 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
-	"encoding/binary"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
 	"math"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
-	"github.com/x448/float16"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
@@ -61,48 +61,110 @@ func (openInference) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) 
 	metadata.RequestModel = modelFromPath(d.rawPath)
 }
 
-func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
-	message := inferenceMessage{payload: p, isRequest: true}
-	message.decode(d, body)
-	if message.Model != "" {
-		p.RequestModel = message.Model
+// modelFromPath returns the name in a path such as /v1/models/NAME:predict or /v2/models/NAME/infer.
+func modelFromPath(path string) string {
+	_, name, _ := strings.Cut(path, "/models/")
+	name = strings.ReplaceAll(name, "%3A", ":")
+	if end := strings.IndexAny(name, "/:"); end >= 0 {
+		name = name[:end]
 	}
+	return clipLabel(name)
+}
+
+func clipLabel(text string) string {
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxLabelBytes)], ""))
+}
+
+func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {
+	message := parseInferenceMessage(d, body, true)
+	p.RequestModel = cmp.Or(message.Model, p.RequestModel)
+	message.describe(body, p)
 }
 
 func (openInference) decodeResponse(d Decoder, body Body, p *Payload) {
-	message := inferenceMessage{payload: p}
-	message.decode(d, body)
+	message := parseInferenceMessage(d, body, false)
 	p.ResponseModel, p.ResponseID = message.Model, message.ID
+	message.describe(body, p)
 }
+
+// The limits of the readable form of binary tensors.
+const (
+	maxTensors        = 100
+	maxTensorElements = 1000
+)
 
 // inferenceMessage is a request or a response. Its exported fields are its readable form.
 type inferenceMessage struct {
-	Model   string   `json:"model_name,omitempty"`
-	ID      string   `json:"id,omitempty"`
-	Inputs  []Tensor `json:"inputs,omitempty"`
-	Outputs []Tensor `json:"outputs,omitempty"`
+	Model   string           `json:"model_name,omitempty"`
+	ID      string           `json:"id,omitempty"`
+	Inputs  []readableTensor `json:"inputs,omitempty"`
+	Outputs []readableTensor `json:"outputs,omitempty"`
 
-	payload   *Payload
 	isRequest bool
-	// searchText has every element of the binary BYTES tensors that is text.
-	searchText []byte
+	tensors   []tensor.Tensor
+	// isTruncated reports that the readable form lacks tensors or elements.
+	isTruncated bool
 }
 
-func (m *inferenceMessage) decode(d Decoder, body Body) {
-	p := m.payload
-	if d.IsGRPCInfer() {
-		m.decodeProtobuf(body.Data)
-	} else if hasBinary := m.decodeJSON(body); !hasBinary {
-		return
-	}
-	if len(p.Tensors) == 0 {
-		return
-	}
+// readableTensor is a tensor as the protocol writes it in JSON.
+type readableTensor struct {
+	Name     string  `json:"name"`
+	Datatype string  `json:"datatype"`
+	Shape    []int64 `json:"shape"`
+	Data     []any   `json:"data"`
+}
 
-	if m.isRequest {
-		m.Inputs = p.Tensors
+func parseInferenceMessage(d Decoder, body Body, isRequest bool) inferenceMessage {
+	m := inferenceMessage{isRequest: isRequest}
+	var tensors iter.Seq[tensor.Tensor]
+	if d.IsGRPCInfer() {
+		message := tensor.ParseProtobuf(body.Data, isRequest)
+		m.Model, m.ID = clipLabel(message.Model), clipLabel(message.ID)
+		tensors = message.Tensors()
 	} else {
-		m.Outputs = p.Tensors
+		header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
+		document := parseCopy(header)
+		if !document.IsObject() {
+			return m
+		}
+		m.Model, m.ID = label(document.Get("model_name")), label(document.Get("id"))
+		field := "outputs"
+		if isRequest {
+			field = "inputs"
+		}
+		tensors = tensor.FromJSON(document.Get(field), binary)
+	}
+	for t := range tensors {
+		if len(m.tensors) == maxTensors {
+			m.isTruncated = true
+			break
+		}
+		m.tensors = append(m.tensors, t)
+	}
+	return m
+}
+
+// describe sets the texts of a payload that has binary tensors. A body that is all JSON is readable as it is.
+func (m *inferenceMessage) describe(body Body, p *Payload) {
+	if !slices.ContainsFunc(m.tensors, func(t tensor.Tensor) bool { return t.IsBinary }) {
+		return
+	}
+	list := &m.Outputs
+	if m.isRequest {
+		list = &m.Inputs
+	}
+	for _, t := range m.tensors {
+		data := readableElements(t)
+		if len(data) > maxTensorElements {
+			data = data[:maxTensorElements]
+			m.isTruncated = true
+		}
+		*list = append(*list, readableTensor{
+			Name:     clipLabel(t.Name),
+			Datatype: clipLabel(t.Datatype),
+			Shape:    t.Shape,
+			Data:     data,
+		})
 	}
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
@@ -110,202 +172,83 @@ func (m *inferenceMessage) decode(d Decoder, body Body) {
 	if err := encoder.Encode(m); err == nil {
 		p.setText(strings.TrimSpace(text.String()))
 	}
-	p.SearchText = strings.TrimSuffix(string(m.searchText), "\n")
-	if len(p.Tensors) == maxTensors {
+	p.Truncated = p.Truncated || m.isTruncated
+	p.SearchText = tensorStrings(m.tensors)
+	if len(m.tensors) == maxTensors {
 		p.SearchText += "\n" + embeddedStrings(body.Data) // The body may have more tensors.
 	}
 }
 
-func (m *inferenceMessage) decodeJSON(body Body) (hasBinary bool) {
-	header, data := tensor.SplitBinary(body.Data, body.JSONBytes)
-	document := parseCopy(header)
-	if !document.IsObject() {
-		return false
+// readableElements returns the first elements of a tensor: one more than maxTensorElements if some are omitted.
+func readableElements(t tensor.Tensor) []any {
+	data := []any{}
+	if !t.IsBinary {
+		return appendJSONElements(data, t.JSON, maxDepth)
 	}
-	m.Model, m.ID = label(document.Get("model_name")), label(document.Get("id"))
-	tensors := document.Get("outputs")
-	if m.isRequest {
-		tensors = document.Get("inputs")
-	}
-	for _, tensor := range elements(tensors) {
-		t := m.payload.addTensor(tensor.Get("name").Str)
-		if t == nil {
+	for value := range t.Values() {
+		if len(data) > maxTensorElements {
 			break
 		}
-		t.Datatype = label(tensor.Get("datatype"))
-		for _, size := range elements(tensor.Get("shape")) {
-			if len(t.Shape) < maxDimensions {
-				t.Shape = append(t.Shape, size.Int())
-			}
+		if value.Kind == tensor.Bytes && !isText(value.Bytes) {
+			data = append(data, fmt.Sprintf("(%d bytes)", len(value.Bytes)))
+		} else {
+			data = append(data, encodable(value.Any(), value.Float))
 		}
-		size := tensor.Get("parameters.binary_data_size")
-		if !size.Exists() {
-			m.payload.addJSONElements(t, tensor.Get("data"), maxDimensions)
-			continue
-		}
-		hasBinary = true
-		n := min(max(size.Int(), 0), int64(len(data)))
-		m.addBinaryElements(t, t.Datatype, data[:n])
-		data = data[n:]
 	}
-	return hasBinary
+	return data
 }
 
-func (m *inferenceMessage) addBinaryElements(t *Tensor, datatype string, data []byte) {
-	if datatype == "BYTES" {
-		for element := range byteStrings(data) {
-			m.addBytes(t, element)
-		}
-		return
-	}
-	for element := range binaryNumbers(datatype, data) {
-		if !m.payload.addElement(t, element) {
-			return
-		}
-	}
-}
-
-// addBytes adds an element of a BYTES tensor. One that is not text, such as an image, is shown as its size.
-func (m *inferenceMessage) addBytes(t *Tensor, element []byte) {
-	isReadable := isText(element)
-	if isReadable {
-		m.searchText = append(append(m.searchText, validUTF8(view(element))...), '\n')
-	} else if embedded := embeddedStrings(element); embedded != "" {
-		m.searchText = append(append(m.searchText, embedded...), '\n')
-	}
+// appendJSONElements flattens nested lists, until data has more than maxTensorElements.
+func appendJSONElements(data []any, value gjson.Result, depth int) []any {
 	switch {
-	case len(t.Data) == maxTensorElements:
-		m.payload.Truncated = true
-	case isReadable:
-		m.payload.addElement(t, string(element))
-	default:
-		m.payload.addElement(t, fmt.Sprintf("(%d bytes)", len(element)))
-	}
-}
-
-// byteStrings yields the elements of a BYTES tensor, each of which is preceded by its length.
-func byteStrings(data []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		const prefixBytes = 4
-		for rest := data; len(rest) >= prefixBytes; {
-			size := min(int64(binary.LittleEndian.Uint32(rest)), int64(len(rest)-prefixBytes))
-			if !yield(rest[prefixBytes : prefixBytes+size]) {
-				return
+	case !value.Exists():
+		return data
+	case value.IsArray() && depth > 0:
+		for _, element := range elements(value) {
+			if len(data) > maxTensorElements {
+				break
 			}
-			rest = rest[prefixBytes+size:]
+			data = appendJSONElements(data, element, depth-1)
 		}
+		return data
+	case value.Type == gjson.JSON:
+		return append(data, validUTF8(value.Raw))
 	}
+	if integer, err := strconv.ParseInt(value.Raw, 10, 64); err == nil {
+		return append(data, integer)
+	}
+	return append(data, encodable(value.Value(), value.Num))
 }
 
-var littleEndian = binary.LittleEndian
-
-// numberFormats has the width in bytes and the decoder of each datatype except BYTES.
-var numberFormats = map[string]struct {
-	width  int
-	decode func([]byte) any
-}{
-	"BOOL":   {1, func(b []byte) any { return b[0] != 0 }},
-	"INT8":   {1, func(b []byte) any { return int64(int8(b[0])) }},
-	"UINT8":  {1, func(b []byte) any { return uint64(b[0]) }},
-	"INT16":  {2, func(b []byte) any { return int64(int16(littleEndian.Uint16(b))) }},
-	"UINT16": {2, func(b []byte) any { return uint64(littleEndian.Uint16(b)) }},
-	"INT32":  {4, func(b []byte) any { return int64(int32(littleEndian.Uint32(b))) }},
-	"UINT32": {4, func(b []byte) any { return uint64(littleEndian.Uint32(b)) }},
-	"INT64":  {8, func(b []byte) any { return int64(littleEndian.Uint64(b)) }},
-	"UINT64": {8, func(b []byte) any { return littleEndian.Uint64(b) }},
-	"FP16":   {2, func(b []byte) any { return float16.Frombits(littleEndian.Uint16(b)).Float32() }},
-	"BF16":   {2, func(b []byte) any { return math.Float32frombits(uint32(littleEndian.Uint16(b)) << 16) }},
-	"FP32":   {4, func(b []byte) any { return math.Float32frombits(littleEndian.Uint32(b)) }},
-	"FP64":   {8, func(b []byte) any { return math.Float64frombits(littleEndian.Uint64(b)) }},
+// encodable returns an element that encoding/json accepts. number is the element's value if it is a float. JSON lacks
+// NaN and the infinities, so they become strings.
+func encodable(element any, number float64) any {
+	if math.IsNaN(number) || math.IsInf(number, 0) {
+		return strconv.FormatFloat(number, 'g', -1, 64)
+	}
+	if text, isString := element.(string); isString {
+		return validUTF8(text)
+	}
+	return element
 }
 
-// binaryNumbers yields the elements of a binary tensor, and nothing for an unknown datatype.
-func binaryNumbers(datatype string, data []byte) iter.Seq[any] {
-	return func(yield func(any) bool) {
-		format, isKnown := numberFormats[datatype]
-		for rest := data; isKnown && len(rest) >= format.width; rest = rest[format.width:] {
-			if !yield(format.decode(rest)) {
-				return
+// tensorStrings returns the elements of the binary BYTES tensors, one per line. Of an element that is not text, such as
+// an image, it returns the strings within.
+func tensorStrings(tensors []tensor.Tensor) string {
+	var lines strings.Builder
+	for _, t := range tensors {
+		for value := range t.Values() {
+			if value.Kind != tensor.Bytes {
+				continue
+			}
+			if isText(value.Bytes) {
+				lines.WriteString(validUTF8(view(value.Bytes)) + "\n")
+			} else if embedded := embeddedStrings(value.Bytes); embedded != "" {
+				lines.WriteString(embedded + "\n")
 			}
 		}
 	}
-}
-
-// decodeProtobuf reads a ModelInferRequest or a ModelInferResponse, with or without its gRPC prefix.
-func (m *inferenceMessage) decodeProtobuf(message []byte) {
-	message = tensor.TrimGRPCPrefix(message)
-	rawField := protowire.Number(tensor.FieldRawOutputs)
-	if m.isRequest {
-		rawField = tensor.FieldRawInputs
-	}
-	// Raw contents are in the order of the tensors.
-	nextRaw := 0
-	for number, value := range tensor.ProtobufFields(message) {
-		switch number {
-		case tensor.FieldModelName:
-			m.Model = clipLabel(view(value))
-		case tensor.FieldID:
-			m.ID = clipLabel(view(value))
-		case tensor.FieldTensors:
-			m.decodeProtobufTensor(value)
-		case rawField:
-			if nextRaw < len(m.payload.Tensors) {
-				t := &m.payload.Tensors[nextRaw]
-				m.addBinaryElements(t, t.Datatype, value)
-			}
-			nextRaw++
-		}
-	}
-}
-
-func (m *inferenceMessage) decodeProtobufTensor(message []byte) {
-	t := m.payload.addTensor("")
-	if t == nil {
-		return
-	}
-	for number, value := range tensor.ProtobufFields(message) {
-		switch number {
-		case tensor.FieldTensorName:
-			t.Name = clipLabel(view(value))
-		case tensor.FieldTensorDatatype:
-			t.Datatype = clipLabel(view(value))
-		case tensor.FieldTensorShape:
-			for size := range tensor.Varints(value) {
-				if len(t.Shape) < maxDimensions {
-					t.Shape = append(t.Shape, int64(size))
-				}
-			}
-		case tensor.FieldTensorContents:
-			for contentsNumber, contents := range tensor.ProtobufFields(value) {
-				m.addContents(t, contentsNumber, contents)
-			}
-		}
-	}
-}
-
-// addContents adds the elements in a field of InferTensorContents.
-func (m *inferenceMessage) addContents(t *Tensor, number protowire.Number, data []byte) {
-	switch number {
-	case tensor.FieldFP32:
-		m.addBinaryElements(t, "FP32", data)
-	case tensor.FieldFP64:
-		m.addBinaryElements(t, "FP64", data)
-	case tensor.FieldBytes:
-		m.addBytes(t, data)
-	default:
-		for value := range tensor.Varints(data) {
-			var element any = value
-			switch number {
-			case tensor.FieldBools:
-				element = value != 0
-			case tensor.FieldInts, tensor.FieldLongs:
-				element = int64(value)
-			}
-			if !m.payload.addElement(t, element) {
-				return
-			}
-		}
-	}
+	return strings.TrimSuffix(lines.String(), "\n")
 }
 
 // binaryTensorsValue returns a response in the form of ResponseValue, with the binary tensors in their places.
@@ -315,19 +258,18 @@ func binaryTensorsValue(body Body) (value any, ok bool) {
 	document, _ := value.(map[string]any)
 	outputs, _ := document["outputs"].([]any)
 	for _, output := range outputs {
-		tensor, _ := output.(map[string]any)
-		parameters, _ := tensor["parameters"].(map[string]any)
+		object, _ := output.(map[string]any)
+		parameters, _ := object["parameters"].(map[string]any)
 		sizeText, isBinary := parameters["binary_data_size"].(json.Number)
 		if !isBinary {
 			continue
 		}
 		size, err := sizeText.Int64()
-		datatype, _ := tensor["datatype"].(string)
-		_, isNumeric := numberFormats[datatype]
-		if err != nil || size < 0 || size > int64(len(data)) || !isNumeric && datatype != "BYTES" {
+		datatype, _ := object["datatype"].(string)
+		if err != nil || size < 0 || size > int64(len(data)) || !tensor.IsDatatype(datatype) {
 			return nil, false
 		}
-		tensor["data"] = binaryValues(datatype, data[:size])
+		object["data"] = binaryValues(datatype, data[:size])
 		delete(parameters, "binary_data_size")
 		data = data[size:]
 	}
@@ -336,12 +278,8 @@ func binaryTensorsValue(body Body) (value any, ok bool) {
 
 func binaryValues(datatype string, data []byte) []any {
 	values := []any{}
-	if datatype == "BYTES" {
-		for element := range byteStrings(data) {
-			values = append(values, string(element))
-		}
-	}
-	for element := range binaryNumbers(datatype, data) {
+	for value := range tensor.Decode(datatype, data) {
+		element := value.Any()
 		switch number := element.(type) {
 		case float32:
 			element = float64(number)

@@ -190,15 +190,13 @@ type Payload struct {
 	Tools      []Tool
 	Parameters []Parameter
 
-	// Tensors are the inputs or outputs of a predictive model.
-	Tensors []Tensor
 	// Text is the readable form of a body without messages. Binary tensors are shown as JSON. Except for the joined
 	// frames of a stream, it has at most 64 KiB.
 	Text string
 	// SearchText has the strings that a search of the raw body can miss, in full, one per line: the elements of
 	// binary BYTES tensors, the fields of a form, and the strings within other binary data.
 	SearchText string
-	// Truncated reports whether messages, tensors, elements or Text were cut to a limit of this package.
+	// Truncated reports whether messages or Text were cut to a limit of this package.
 	Truncated bool
 }
 
@@ -310,15 +308,4 @@ type Tool struct {
 // Parameter is a setting of a request, such as the temperature. Value is a string as it is, or else compact JSON.
 type Parameter struct {
 	Name, Value string
-}
-
-// Tensor is a tensor, or a column of a table. A payload has at most 100.
-type Tensor struct {
-	Name string `json:"name"`
-	// Datatype is that of the Open Inference Protocol, or empty for a protocol without types.
-	Datatype string  `json:"datatype"`
-	Shape    []int64 `json:"shape"`
-	// Data has the first 1000 elements in row-major order. Each is nil, or a bool, int64, uint64, float32, float64 or
-	// string. NaN and the infinities are strings, because JSON lacks them.
-	Data []any `json:"data"`
 }

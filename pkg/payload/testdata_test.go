@@ -236,9 +236,6 @@ func (r *report) addPayload(p payload.Payload) {
 	for _, tool := range p.Tools {
 		r.add("tool", tool.Name)
 	}
-	for _, tensor := range p.Tensors {
-		r.add("tensor", fmt.Sprintf("%s:%s %v %v", tensor.Name, tensor.Datatype, tensor.Shape, tensor.Data))
-	}
 	r.add("text", p.Text)
 	r.add("search text", p.SearchText)
 }

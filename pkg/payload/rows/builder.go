@@ -63,12 +63,10 @@ type frameBuilder struct {
 	nextColumn int
 
 	// These only save allocations.
-	interned    map[string]string
-	cells       []Cell
-	shape       []int64
-	rawContents [][]byte
-	json        []byte
-	csv         *bufio.Reader
+	interned map[string]string
+	cells    []Cell
+	json     []byte
+	csv      *bufio.Reader
 }
 
 func (b *frameBuilder) reset(how reading) {

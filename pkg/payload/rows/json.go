@@ -35,7 +35,7 @@ func (b *frameBuilder) readJSON(body payload.Body) {
 		isTensors := b.isRequest && name == "inputs" || !b.isRequest && name == "outputs"
 		switch {
 		case isTensors && isOpenInference(value):
-			b.readJSONTensors(value, binary)
+			b.readTensors(tensor.FromJSON(value, binary))
 		case !b.isRequest && (isTensors || name == "predictions"):
 			b.readBatch(value)
 		case !b.isRequest:

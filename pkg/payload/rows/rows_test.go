@@ -187,14 +187,14 @@ func TestRowBounds(t *testing.T) {
 		instances string
 		wantCells int
 	}{
-		"beyond the elements of a Tensor": {repeatJSON("[1,2]", 3000), 6000},
-		"all columns":                     {repeatJSON(wideRow, 1), rows.MaxColumns},
-		"too many columns":                {repeatJSON(repeatJSON("1", rows.MaxColumns+1), 1), 0},
-		"too many fields":                 {`[{"a":1,"b":` + wideRow + `}]`, 0},
-		"too many cells":                  {repeatJSON("1", rows.MaxCells+1), 0},
-		"too many absent cells":           {`[{"a":` + wideRow + `}` + strings.Repeat(",{}", 256) + `]`, 0},
-		"long prefix":                     {`{"a":[1],"` + strings.Repeat("b", 1025) + `":{}}`, 0},
-		"long name":                       {`[{"` + strings.Repeat("a", 1025) + `":1}]`, 0},
+		"many rows":             {repeatJSON("[1,2]", 3000), 6000},
+		"all columns":           {repeatJSON(wideRow, 1), rows.MaxColumns},
+		"too many columns":      {repeatJSON(repeatJSON("1", rows.MaxColumns+1), 1), 0},
+		"too many fields":       {`[{"a":1,"b":` + wideRow + `}]`, 0},
+		"too many cells":        {repeatJSON("1", rows.MaxCells+1), 0},
+		"too many absent cells": {`[{"a":` + wideRow + `}` + strings.Repeat(",{}", 256) + `]`, 0},
+		"long prefix":           {`{"a":[1],"` + strings.Repeat("b", 1025) + `":{}}`, 0},
+		"long name":             {`[{"` + strings.Repeat("a", 1025) + `":1}]`, 0},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -3,16 +3,61 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package tensor reads the wire formats of the Open Inference Protocol (KServe V2).
+// Package tensor reads the tensors of the Open Inference Protocol (KServe V2): as JSON, as JSON followed by binary
+// data, and as protobuf. It reads what is there of a truncated body. Results alias the body.
+//
+// The formats are defined at https://github.com/kserve/open-inference-protocol, and the binary data in Triton's
+// extension_binary_data.md.
 package tensor
 
 import (
 	"iter"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
+
+// maxRank limits the dimensions that are kept of a shape.
+const maxRank = 16
+
+// Tensor is an input or an output of a model.
+type Tensor struct {
+	Name, Datatype string
+	// Shape has the first 16 dimensions.
+	Shape []int64
+	// IsBinary reports that Values yields the elements. Otherwise they are in JSON.
+	IsBinary bool
+	// JSON is the field "data": a list that is flat or nested by dimension.
+	JSON gjson.Result
+
+	// raw has the elements in the encoding of Datatype, and contents has them as the message InferTensorContents.
+	raw, contents []byte
+	// isTruncated reports that the body ends before binary_data_size.
+	isTruncated bool
+}
+
+func (t *Tensor) addDimension(size int64) {
+	if len(t.Shape) < maxRank {
+		t.Shape = append(t.Shape, size)
+	}
+}
+
+// Values yields the elements of a binary tensor in row-major order.
+func (t *Tensor) Values() iter.Seq[Value] {
+	if len(t.contents) > 0 {
+		return decodeContents(t.contents)
+	}
+	return Decode(t.Datatype, t.raw)
+}
+
+// IsMalformed reports whether the data is absent, ends within an element, or is binary with an unknown datatype.
+func (t *Tensor) IsMalformed() bool {
+	if !t.IsBinary {
+		return !t.JSON.Exists()
+	}
+	return t.isTruncated || !hasWholeElements(t.Datatype, t.raw)
+}
 
 // SplitBinary returns the JSON of a body and the binary data after it. KServe's logger does not pass the header
 // with the length on, so the end of the JSON is searched if necessary.
@@ -27,77 +72,43 @@ func SplitBinary(body []byte, jsonBytes int64) (header, data []byte) {
 	return body[:n], body[n:]
 }
 
-// The field numbers of KServe's open_inference_grpc.proto.
-const (
-	FieldModelName, FieldID, FieldTensors, FieldRawOutputs, FieldRawInputs = 1, 3, 5, 6, 7
-
-	FieldTensorName, FieldTensorDatatype, FieldTensorShape, FieldTensorContents = 1, 2, 3, 5
-
-	FieldBools, FieldInts, FieldLongs, FieldFP32, FieldFP64, FieldBytes = 1, 2, 3, 6, 7, 8
-)
-
-// TrimGRPCPrefix removes the length prefix of an uncompressed gRPC message, if there is one.
-func TrimGRPCPrefix(message []byte) []byte {
-	const grpcPrefixBytes = 5
-	if len(message) >= grpcPrefixBytes && message[0] == 0 { // No protobuf field begins with 0.
-		return message[grpcPrefixBytes:]
-	}
-	return message
-}
-
-// ProtobufFields yields the fields of a message. The value of a scalar is its encoding, so a repeated field reads the
-// same whether or not it is packed. Of a truncated field, the available bytes are yielded.
-func ProtobufFields(message []byte) iter.Seq2[protowire.Number, []byte] {
-	return func(yield func(protowire.Number, []byte) bool) {
-		for rest := message; len(rest) > 0; {
-			number, wireType, n := protowire.ConsumeTag(rest)
-			if n < 0 || wireType == protowire.StartGroupType {
+// FromJSON yields the tensors in the field "inputs" or "outputs". binary is the data after the JSON: see SplitBinary.
+func FromJSON(list gjson.Result, binary []byte) iter.Seq[Tensor] {
+	return func(yield func(Tensor) bool) {
+		rest := binary
+		for _, object := range rawjson.Elements(list) {
+			t := parseJSONTensor(object, rest)
+			rest = rest[len(t.raw):]
+			if !yield(t) {
 				return
 			}
-			rest = rest[n:]
-			if wireType == protowire.BytesType {
-				size, prefixBytes := protowire.ConsumeVarint(rest)
-				if prefixBytes < 0 {
-					return
-				}
-				rest = rest[prefixBytes:]
-				n = int(min(size, uint64(len(rest))))
-			} else {
-				n = protowire.ConsumeFieldValue(number, wireType, rest)
-			}
-			if n < 0 || !yield(number, rest[:n]) {
-				return
-			}
-			rest = rest[n:]
 		}
 	}
 }
 
-// Varints yields the values of a repeated integer field.
-func Varints(packed []byte) iter.Seq[uint64] {
-	return func(yield func(uint64) bool) {
-		for rest := packed; ; {
-			value, n := protowire.ConsumeVarint(rest)
-			if n < 0 || !yield(value) {
-				return
+// parseJSONTensor reads one tensor. If the tensor is binary, its data is at the start of binary.
+func parseJSONTensor(object gjson.Result, binary []byte) Tensor {
+	var t Tensor
+	for key, value := range rawjson.Fields(object) {
+		switch key {
+		case "name":
+			t.Name = value.Str
+		case "datatype":
+			t.Datatype = value.Str
+		case "shape":
+			for _, size := range rawjson.Elements(value) {
+				t.addDimension(size.Int())
 			}
-			rest = rest[n:]
+		case "data":
+			t.JSON = value
+		case "parameters":
+			if size := value.Get("binary_data_size"); size.Type == gjson.Number {
+				available := min(max(size.Int(), 0), int64(len(binary)))
+				t.IsBinary = true
+				t.raw = binary[:available]
+				t.isTruncated = available != size.Int()
+			}
 		}
 	}
-}
-
-// Width returns the bytes per element of a datatype, or 0 for BYTES and for an unknown datatype.
-func Width(datatype string) int {
-	switch datatype {
-	case "BOOL", "INT8", "UINT8":
-		return 1
-	case "INT16", "UINT16", "FP16", "BF16":
-		return 2
-	case "INT32", "UINT32", "FP32":
-		return 4
-	case "INT64", "UINT64", "FP64":
-		return 8
-	default:
-		return 0
-	}
+	return t
 }

@@ -1,0 +1,187 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tensor
+
+import (
+	"iter"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// The field numbers of KServe's open_inference_grpc.proto.
+const (
+	fieldModelName, fieldID, fieldTensors, fieldRawOutputs, fieldRawInputs = 1, 3, 5, 6, 7
+
+	fieldTensorName, fieldTensorDatatype, fieldTensorShape, fieldTensorContents = 1, 2, 3, 5
+
+	fieldBools, fieldInts, fieldLongs, fieldFP32, fieldFP64, fieldBytes = 1, 2, 3, 6, 7, 8
+)
+
+// Protobuf is a ModelInferRequest or a ModelInferResponse.
+type Protobuf struct {
+	Model, ID string
+	// IsMalformed reports that the message is truncated or is not protobuf.
+	IsMalformed bool
+
+	message []byte
+	// rawField has the raw contents of the tensors, in the order of the tensors.
+	rawField protowire.Number
+}
+
+// ParseProtobuf reads a message with or without its gRPC prefix.
+func ParseProtobuf(message []byte, isRequest bool) Protobuf {
+	const grpcPrefixBytes = 5
+	if len(message) >= grpcPrefixBytes && message[0] == 0 { // No protobuf field begins with 0.
+		message = message[grpcPrefixBytes:]
+	}
+	p := Protobuf{message: message, rawField: fieldRawOutputs}
+	if isRequest {
+		p.rawField = fieldRawInputs
+	}
+	fields := fieldScanner{rest: message}
+	for fields.scan() {
+		switch fields.number {
+		case fieldModelName:
+			p.Model = rawjson.View(fields.value)
+		case fieldID:
+			p.ID = rawjson.View(fields.value)
+		}
+	}
+	p.IsMalformed = fields.isMalformed
+	return p
+}
+
+// Tensors yields the inputs of a request, or the outputs of a response.
+func (p Protobuf) Tensors() iter.Seq[Tensor] {
+	return func(yield func(Tensor) bool) {
+		tensors := fieldScanner{rest: p.message}
+		rawContents := fieldScanner{rest: p.message}
+		for tensors.scanTo(fieldTensors) {
+			t := parseProtobufTensor(tensors.value)
+			if rawContents.scanTo(p.rawField) {
+				t.raw = rawContents.value
+			}
+			if !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+func parseProtobufTensor(message []byte) Tensor {
+	t := Tensor{IsBinary: true}
+	fields := fieldScanner{rest: message}
+	for fields.scan() {
+		switch fields.number {
+		case fieldTensorName:
+			t.Name = rawjson.View(fields.value)
+		case fieldTensorDatatype:
+			t.Datatype = rawjson.View(fields.value)
+		case fieldTensorShape:
+			for size := range decodeVarints(Int, fields.value) {
+				t.addDimension(int64(size.Integer))
+			}
+		case fieldTensorContents:
+			t.contents = fields.value
+		}
+	}
+	return t
+}
+
+// decodeContents yields the elements in an InferTensorContents.
+func decodeContents(contents []byte) iter.Seq[Value] {
+	return func(yield func(Value) bool) {
+		fields := fieldScanner{rest: contents}
+		for fields.scan() {
+			for value := range decodeContentsField(fields.number, fields.value) {
+				if !yield(value) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func decodeContentsField(number protowire.Number, data []byte) iter.Seq[Value] {
+	switch number {
+	case fieldFP32:
+		return Decode("FP32", data)
+	case fieldFP64:
+		return Decode("FP64", data)
+	case fieldBytes:
+		return func(yield func(Value) bool) { yield(Value{Kind: Bytes, Bytes: data}) }
+	case fieldBools:
+		return decodeVarints(Bool, data)
+	case fieldInts, fieldLongs:
+		return decodeVarints(Int, data)
+	default:
+		return decodeVarints(Uint, data)
+	}
+}
+
+func decodeVarints(kind Kind, packed []byte) iter.Seq[Value] {
+	return func(yield func(Value) bool) {
+		for rest := packed; ; {
+			integer, n := protowire.ConsumeVarint(rest)
+			if n < 0 || !yield(Value{Kind: kind, Integer: integer}) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
+}
+
+// fieldScanner reads the fields of a message. The value of a scalar is its encoding, so a repeated field reads the same
+// whether or not it is packed. The value of a truncated field is the available bytes.
+type fieldScanner struct {
+	rest        []byte
+	number      protowire.Number
+	value       []byte
+	isMalformed bool
+}
+
+// scan advances to the next field, and reports whether there is one.
+func (s *fieldScanner) scan() bool {
+	if len(s.rest) == 0 {
+		return false
+	}
+	number, wireType, tagBytes := protowire.ConsumeTag(s.rest)
+	if tagBytes < 0 || wireType == protowire.StartGroupType {
+		return s.fail()
+	}
+	rest := s.rest[tagBytes:]
+	start, end := 0, protowire.ConsumeFieldValue(number, wireType, rest)
+	if wireType == protowire.BytesType {
+		_, start = protowire.ConsumeVarint(rest)
+		if end < 0 {
+			s.isMalformed = true
+			end = len(rest)
+		}
+	}
+	if start < 0 || end < 0 {
+		return s.fail()
+	}
+	s.number, s.value, s.rest = number, rest[start:end], rest[end:]
+	return true
+}
+
+// scanTo advances to the next field with the given number, and reports whether there is one.
+func (s *fieldScanner) scanTo(number protowire.Number) bool {
+	for s.scan() {
+		if s.number == number {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *fieldScanner) fail() bool {
+	s.isMalformed = true
+	s.rest = nil
+	return false
+}

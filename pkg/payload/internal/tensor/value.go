@@ -1,0 +1,128 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tensor
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+
+	"github.com/x448/float16"
+)
+
+// Kind is the type of a Value.
+type Kind uint8
+
+// The kinds of values. FP16 and BF16 are widened to Float32.
+const (
+	Bool Kind = iota
+	Int
+	Uint
+	Float32
+	Float64
+	Bytes
+)
+
+// Value is an element of a binary tensor. Unlike an interface value, it needs no allocation.
+type Value struct {
+	Kind Kind
+	// Integer is the value of a Uint, the two's complement of an Int, and not 0 for a Bool that is true.
+	Integer uint64
+	// Float is the value of a Float32 or a Float64.
+	Float float64
+	Bytes []byte
+}
+
+// Any returns the value as a bool, int64, uint64, float32, float64 or string.
+func (v Value) Any() any {
+	switch v.Kind {
+	case Bool:
+		return v.Integer != 0
+	case Int:
+		return int64(v.Integer)
+	case Uint:
+		return v.Integer
+	case Float32:
+		return float32(v.Float)
+	case Float64:
+		return v.Float
+	default:
+		return string(v.Bytes)
+	}
+}
+
+func intValue(number int64) Value       { return Value{Kind: Int, Integer: uint64(number)} }
+func uintValue(number uint64) Value     { return Value{Kind: Uint, Integer: number} }
+func float32Value(number float32) Value { return Value{Kind: Float32, Float: float64(number)} }
+func float64Value(number float64) Value { return Value{Kind: Float64, Float: number} }
+
+var littleEndian = binary.LittleEndian
+
+// numberFormats has the width in bytes and the decoder of each datatype except BYTES.
+var numberFormats = map[string]struct {
+	width  int
+	decode func([]byte) Value
+}{
+	"BOOL":   {1, func(b []byte) Value { return Value{Kind: Bool, Integer: uint64(b[0])} }},
+	"INT8":   {1, func(b []byte) Value { return intValue(int64(int8(b[0]))) }},
+	"UINT8":  {1, func(b []byte) Value { return uintValue(uint64(b[0])) }},
+	"INT16":  {2, func(b []byte) Value { return intValue(int64(int16(littleEndian.Uint16(b)))) }},
+	"UINT16": {2, func(b []byte) Value { return uintValue(uint64(littleEndian.Uint16(b))) }},
+	"INT32":  {4, func(b []byte) Value { return intValue(int64(int32(littleEndian.Uint32(b)))) }},
+	"UINT32": {4, func(b []byte) Value { return uintValue(uint64(littleEndian.Uint32(b))) }},
+	"INT64":  {8, func(b []byte) Value { return intValue(int64(littleEndian.Uint64(b))) }},
+	"UINT64": {8, func(b []byte) Value { return uintValue(littleEndian.Uint64(b)) }},
+	"FP16":   {2, func(b []byte) Value { return float32Value(float16.Frombits(littleEndian.Uint16(b)).Float32()) }},
+	"BF16":   {2, func(b []byte) Value { return float32Value(math.Float32frombits(uint32(littleEndian.Uint16(b)) << 16)) }},
+	"FP32":   {4, func(b []byte) Value { return float32Value(math.Float32frombits(littleEndian.Uint32(b))) }},
+	"FP64":   {8, func(b []byte) Value { return float64Value(math.Float64frombits(littleEndian.Uint64(b))) }},
+}
+
+// IsDatatype reports whether the protocol defines a datatype.
+func IsDatatype(datatype string) bool {
+	_, isNumeric := numberFormats[datatype]
+	return isNumeric || datatype == "BYTES"
+}
+
+// Decode yields the elements of binary data, and nothing for an unknown datatype. Of a truncated BYTES element, it
+// yields the available bytes.
+func Decode(datatype string, data []byte) iter.Seq[Value] {
+	return func(yield func(Value) bool) {
+		rest := data
+		for datatype == "BYTES" && len(rest) >= lengthBytes {
+			end := min(bytesElementEnd(rest), int64(len(rest)))
+			if !yield(Value{Kind: Bytes, Bytes: rest[lengthBytes:end]}) {
+				return
+			}
+			rest = rest[end:]
+		}
+		format, isNumeric := numberFormats[datatype]
+		for isNumeric && len(rest) >= format.width {
+			if !yield(format.decode(rest)) {
+				return
+			}
+			rest = rest[format.width:]
+		}
+	}
+}
+
+// lengthBytes is the size of the length that precedes each element of a BYTES tensor.
+const lengthBytes = 4
+
+// bytesElementEnd returns where the first element of a BYTES tensor claims to end.
+func bytesElementEnd(data []byte) int64 {
+	return lengthBytes + int64(littleEndian.Uint32(data))
+}
+
+func hasWholeElements(datatype string, data []byte) bool {
+	if format, isNumeric := numberFormats[datatype]; isNumeric {
+		return len(data)%format.width == 0
+	}
+	for datatype == "BYTES" && len(data) >= lengthBytes && bytesElementEnd(data) <= int64(len(data)) {
+		data = data[bytesElementEnd(data):]
+	}
+	return len(data) == 0
+}
