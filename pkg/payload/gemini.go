@@ -95,7 +95,8 @@ func (gemini) decodeRequest(_ Decoder, body Body, p *Payload) {
 
 	tools := request.Get("tools")
 	for _, tool := range elements(tools) {
-		p.addTools(firstField(tool, "functionDeclarations", "function_declarations"))
+		functions := firstField(tool, "functionDeclarations", "function_declarations")
+		p.addTools(functions, "parameters", "parametersJsonSchema", "parameters_json_schema")
 	}
 	var toolTexts collector
 	toolTexts.read(position{}, tools)

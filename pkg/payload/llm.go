@@ -64,7 +64,7 @@ func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 			p.PreviousResponseID = label(value)
 		case "tools", "functions":
 			if !d.isBrief {
-				p.addTools(value)
+				p.addTools(value, "function.parameters", "parameters", "input_schema")
 			}
 		}
 		i := slices.IndexFunc(promptFields[:], func(field promptField) bool { return field.name == name })
@@ -189,33 +189,25 @@ func messageRole(message gjson.Result) string {
 	}
 }
 
-func (p *Payload) addTools(tools gjson.Result) {
-	for _, tool := range elements(tools) {
+// addTools adds the elements of a list of tools. The JSON schema of a tool is at the first of the paths that it has.
+func (p *Payload) addTools(tools gjson.Result, schemaPaths ...string) {
+	for _, definition := range elements(tools) {
 		if len(p.Tools) == maxTools {
 			p.Truncated = true
 			return
 		}
-		p.Tools = append(p.Tools, Tool{
-			Name:        label(firstField(tool, "function.name", "name", "type")),
-			Description: validUTF8(firstField(tool, "function.description", "description").Str),
-			Definition:  validUTF8(compact(tool.Raw)),
-		})
+		definition = gjson.Parse(validUTF8(compact(definition.Raw)))
+		tool := Tool{
+			Name:        label(firstField(definition, "function.name", "name", "type")),
+			Description: validUTF8(firstField(definition, "function.description", "description").Str),
+			Type:        cmp.Or(label(definition.Get("type")), "function"),
+			Definition:  definition.Raw,
+		}
+		if schema := firstField(definition, schemaPaths...); schema.IsObject() && isValidJSON(schema.Raw) {
+			tool.Schema = schema.Raw
+		}
+		p.Tools = append(p.Tools, tool)
 	}
-}
-
-// Type returns "function", or the type of a tool that is built into the API.
-func (t Tool) Type() string {
-	return cmp.Or(label(gjson.Get(t.Definition, "type")), "function")
-}
-
-// Schema returns the JSON schema of the arguments as a valid JSON object, or "".
-func (t Tool) Schema() string {
-	schema := firstField(gjson.Parse(t.Definition),
-		"function.parameters", "parameters", "input_schema", "parametersJsonSchema", "parameters_json_schema")
-	if !schema.IsObject() || !isValidJSON(schema.Raw) {
-		return ""
-	}
-	return schema.Raw
 }
 
 func (p *Payload) addParameter(name string, value gjson.Result) {

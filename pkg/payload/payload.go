@@ -301,6 +301,10 @@ func (p Part) String() string {
 // Tool is a tool that a model may call.
 type Tool struct {
 	Name, Description string
+	// Type is "function", or the type of a tool that is built into the API.
+	Type string
+	// Schema is the JSON schema of the arguments as a valid JSON object, or "".
+	Schema string
 	// Definition is the tool as JSON, in the form of its API.
 	Definition string
 }

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -101,8 +102,12 @@ func TestToolTypeAndSchema(t *testing.T) {
 		`{"parameters":"***"}`:                                         {"function", ""},
 		`{"parameters":{"default":NaN}}`:                               {"function", ""},
 	} {
-		tool := payload.Tool{Definition: definition}
-		if got := [2]string{tool.Type(), tool.Schema()}; got != want {
+		path, list := chatPath, `[`+definition+`]`
+		if strings.Contains(definition, "JsonSchema") {
+			path, list = "/v1beta/models/m:generateContent", `[{"functionDeclarations":`+list+`}]`
+		}
+		tool := payload.ForPath(path).DecodeRequest(textBody(`{"tools":` + list + `}`)).Tools[0]
+		if got := [2]string{tool.Type, tool.Schema}; got != want {
 			t.Errorf("%s: got %q, want %q", definition, got, want)
 		}
 	}

@@ -203,9 +203,9 @@ func (c *content) addToolDefinitions(tools []payload.Tool) {
 	names := jsonList{freeBytes: maxListBytes}
 	isWhole := true
 	for _, tool := range tools {
-		definition := toolDefinition{Type: tool.Type(), Name: tool.Name}
+		definition := toolDefinition{Type: tool.Type, Name: tool.Name}
 		names.add(definition)
-		definition.Description, definition.Parameters = tool.Description, json.RawMessage(tool.Schema())
+		definition.Description, definition.Parameters = tool.Description, json.RawMessage(tool.Schema)
 		isWhole = isWhole && whole.add(definition)
 	}
 	if isWhole {
