@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // a2a decodes the Agent2Agent protocol in versions 0.3 and 1.0, as JSON-RPC and as plain JSON.
@@ -126,7 +128,7 @@ func (a2a) decodeRequest(_ Decoder, body Body, p *Payload) {
 	p.Session = label(message.Get("contextId"))
 	c := collector{isStream: true}
 	collectA2AParts(&c, position{}, message)
-	c.flushMessage(RoleUser, p)
+	c.flushMessage(llm.RoleUser, p)
 }
 
 func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
@@ -155,7 +157,7 @@ func (a2a) decodeResponse(_ Decoder, body Body, p *Payload) {
 			collectArtifact(artifact)
 		}
 	}
-	c.flushMessage(RoleAssistant, p)
+	c.flushMessage(llm.RoleAssistant, p)
 }
 
 // collectA2AParts reads the parts of a message or an artifact. Its text parts form one text, because the SDK keeps

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // anthropic decodes Anthropic's Messages API.
@@ -118,7 +120,7 @@ func (anthropic) merge(frame gjson.Result, m *merger) {
 	case "message_start":
 		// Older versions of vLLM omit these two.
 		m.set(m.root, "type", nodeString, "message")
-		m.set(m.root, "role", nodeString, RoleAssistant)
+		m.set(m.root, "role", nodeString, llm.RoleAssistant)
 		m.mergeFrame(frame.Get("message"))
 	case "message_delta":
 		if frame.Get("usage.cache_read_input_tokens").Num > 0 {

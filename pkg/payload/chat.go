@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // Chat is a chat request in one form for all APIs. [Payload.Messages] has whatever can be read, for display and search.
@@ -115,7 +117,7 @@ func (d Decoder) DecodeChat(body Body) (Chat, ChatProblem) {
 	switch {
 	case len(chat.Messages) == 0:
 		r.fail(ChatUnreadable)
-	case chat.Messages[len(chat.Messages)-1].Role == RoleAssistant:
+	case chat.Messages[len(chat.Messages)-1].Role == llm.RoleAssistant:
 		// Whether the answer continues this message or follows it depends on the server.
 		r.fail(ChatPrefill)
 	}
@@ -157,9 +159,9 @@ func readAnswer(protocol Protocol, choice gjson.Result) ChatAnswer {
 	var r chatReader
 	switch protocol {
 	case ProtocolOpenAIChat, ProtocolOllama:
-		r.readMessage(choice.Get("message"), RoleAssistant)
+		r.readMessage(choice.Get("message"), llm.RoleAssistant)
 	case ProtocolAnthropic:
-		r.readMessage(choice, RoleAssistant)
+		r.readMessage(choice, llm.RoleAssistant)
 	case ProtocolOpenAIResponses:
 		r.readMessages(choice.Get("output"))
 	case ProtocolGemini:
@@ -170,7 +172,7 @@ func readAnswer(protocol Protocol, choice gjson.Result) ChatAnswer {
 
 	var answer ChatAnswer
 	switch messages := r.finish(); {
-	case len(messages) == 1 && messages[0].Role == RoleAssistant:
+	case len(messages) == 1 && messages[0].Role == llm.RoleAssistant:
 		answer.ChatMessage = messages[0]
 	case len(messages) > 0:
 		r.fail(ChatUnsupported)
@@ -218,7 +220,7 @@ func (r *chatReader) fail(problem ChatProblem) {
 
 // begin starts a message, or continues one of the assistant: the Responses API and Gemini spread it over several.
 func (r *chatReader) begin(role string) {
-	if role != RoleAssistant || r.current.Role != RoleAssistant {
+	if role != llm.RoleAssistant || r.current.Role != llm.RoleAssistant {
 		r.finish()
 		r.current.Role = role
 	}
@@ -272,12 +274,12 @@ func (r *chatReader) addCall(id, name string, arguments gjson.Result) {
 	if !isValid || name == "" {
 		r.fail(ChatArguments)
 	}
-	r.begin(RoleAssistant)
+	r.begin(llm.RoleAssistant)
 	r.current.Calls = append(r.current.Calls, ChatCall{ID: ownText(id), Name: ownText(name), Arguments: object})
 }
 
 func (r *chatReader) addResult(callID, name, text string) {
-	r.begin(RoleTool)
+	r.begin(llm.RoleTool)
 	r.current.CallID, r.current.Name = ownText(callID), ownText(name)
 	r.content.WriteString(text)
 }
@@ -315,7 +317,7 @@ func (r *chatReader) failOnType(partType string) {
 // readMessages reads the messages of OpenAI, Anthropic or Ollama, or the items of the Responses API.
 func (r *chatReader) readMessages(messages gjson.Result) {
 	if messages.Type == gjson.String {
-		r.addText(RoleUser, "", messages.Str)
+		r.addText(llm.RoleUser, "", messages.Str)
 	}
 	for _, item := range elements(messages) {
 		if role := item.Get("role").Str; role != "" {
@@ -328,7 +330,7 @@ func (r *chatReader) readMessages(messages gjson.Result) {
 		case "function_call_output":
 			r.addResult(item.Get("call_id").Str, "", r.readText(item.Get("output")))
 		case "reasoning":
-			r.begin(RoleAssistant)
+			r.begin(llm.RoleAssistant)
 			appendText(&r.reasoning, "\n", r.readText(firstField(item, "content", "summary")))
 		default:
 			r.failOnType(itemType)
@@ -364,18 +366,18 @@ func (r *chatReader) readMessage(message gjson.Result, role string) {
 	}
 
 	switch role {
-	case RoleTool, "function":
+	case llm.RoleTool, "function":
 		r.addResult(callID, name, r.readText(content))
 		return
 	case "developer":
-		role = RoleSystem
-	case RoleSystem, RoleUser, RoleAssistant:
+		role = llm.RoleSystem
+	case llm.RoleSystem, llm.RoleUser, llm.RoleAssistant:
 	default:
 		r.fail(ChatUnsupported)
 	}
 
 	// A user message of Anthropic's API that begins with results has no text of its own before them.
-	if role == RoleUser && content.IsArray() && content.Get("0.type").Str == "tool_result" {
+	if role == llm.RoleUser && content.IsArray() && content.Get("0.type").Str == "tool_result" {
 		r.finish()
 	} else {
 		r.begin(role)
@@ -406,7 +408,7 @@ func (r *chatReader) readContent(content gjson.Result, role string) {
 		switch partType := part.Get("type").Str; partType {
 		case "text", "input_text", "output_text", "refusal":
 			r.addText(role, separator, firstField(part, "text", "refusal").Str)
-			if role == RoleAssistant {
+			if role == llm.RoleAssistant {
 				separator = "" // A citation splits an answer inside a sentence.
 			}
 		case "thinking":
@@ -423,9 +425,9 @@ func (r *chatReader) readContent(content gjson.Result, role string) {
 }
 
 func (r *chatReader) readGeminiContent(content gjson.Result, isModel bool) {
-	role, separator := RoleAssistant, "" // The chunks of an answer may end inside a word.
+	role, separator := llm.RoleAssistant, "" // The chunks of an answer may end inside a word.
 	if !isModel {
-		role, separator = RoleUser, "\n"
+		role, separator = llm.RoleUser, "\n"
 		r.finish()
 	}
 	for _, part := range elements(content.Get("parts")) {

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 const (
@@ -292,27 +294,27 @@ func (c *collector) sortedFragments() []fragment {
 }
 
 // toPart converts a fragment of a message with the given role.
-func (f *fragment) toPart(role string) Part {
+func (f *fragment) toPart(role string) llm.Part {
 	if f.isCall {
 		call := newToolCall(f.id, f.name, string(f.text))
 		if f.isAside {
-			return Part{Kind: PartReasoning, Text: call.String()}
+			return llm.Part{Kind: llm.PartReasoning, Text: call.String()}
 		}
 		return call
 	}
-	part := Part{Kind: PartText, Text: readable(string(f.text))}
+	part := llm.Part{Kind: llm.PartText, Text: readable(string(f.text))}
 	switch {
-	case f.isResult, role == RoleTool:
-		part.Kind, part.ToolCallID, part.ToolName = PartToolResult, validUTF8(f.id), validUTF8(f.name)
-	case f.isAside, role == RoleAssistant && !f.isAnswer():
-		part.Kind = PartReasoning
+	case f.isResult, role == llm.RoleTool:
+		part.Kind, part.ToolCallID, part.ToolName = llm.PartToolResult, validUTF8(f.id), validUTF8(f.name)
+	case f.isAside, role == llm.RoleAssistant && !f.isAnswer():
+		part.Kind = llm.PartReasoning
 	}
 	return part
 }
 
-func newToolCall(id, name, arguments string) Part {
-	return Part{
-		Kind:       PartToolCall,
+func newToolCall(id, name, arguments string) llm.Part {
+	return llm.Part{
+		Kind:       llm.PartToolCall,
 		ToolName:   validUTF8(name),
 		ToolCallID: validUTF8(id),
 		Text:       cmp.Or(readable(compact(arguments)), "{}"),
@@ -322,43 +324,43 @@ func newToolCall(id, name, arguments string) Part {
 // flushMessage appends the fragments to p as a message of a request. Tool results and other asides that a user message
 // carries become a tool message before it.
 func (c *collector) flushMessage(role string, p *Payload) {
-	var parts, asides []Part
+	var parts, asides []llm.Part
 	for _, f := range c.sortedFragments() {
-		if role == RoleUser && f.isAside {
-			asides = append(asides, f.toPart(RoleTool))
+		if role == llm.RoleUser && f.isAside {
+			asides = append(asides, f.toPart(llm.RoleTool))
 		} else {
 			parts = append(parts, f.toPart(role))
 		}
 	}
-	p.addMessage(RoleTool, asides...)
+	p.addMessage(llm.RoleTool, asides...)
 	p.addMessage(role, parts...)
 	c.reset()
 }
 
 // flushResponse appends one message per choice to p, and sets its error message.
 func (c *collector) flushResponse(p *Payload) {
-	var parts []Part
+	var parts []llm.Part
 	var errorLines []string
 	choice := 0
 	for _, f := range c.sortedFragments() {
 		if f.choice != choice {
-			p.addMessage(RoleAssistant, parts...)
+			p.addMessage(llm.RoleAssistant, parts...)
 			parts, choice = nil, f.choice
 		}
-		if part := f.toPart(RoleAssistant); f.choice == errorChoice {
+		if part := f.toPart(llm.RoleAssistant); f.choice == errorChoice {
 			errorLines = append(errorLines, part.String())
 		} else {
 			parts = append(parts, part)
 		}
 	}
-	p.addMessage(RoleAssistant, parts...)
+	p.addMessage(llm.RoleAssistant, parts...)
 	p.ErrorMessage = strings.Join(errorLines, "\n")
 }
 
 // maxMessages limits a conversation. Of a longer one, the first messages and the latest ones are kept.
 const maxMessages = 1 << 14
 
-func (p *Payload) addMessage(role string, parts ...Part) {
+func (p *Payload) addMessage(role string, parts ...llm.Part) {
 	if len(parts) == 0 {
 		return
 	}
@@ -366,5 +368,5 @@ func (p *Payload) addMessage(role string, parts ...Part) {
 		p.Messages = slices.Delete(p.Messages, maxMessages/16, maxMessages/2)
 		p.Truncated = true
 	}
-	p.Messages = append(p.Messages, Message{Role: role, Parts: parts})
+	p.Messages = append(p.Messages, llm.Message{Role: role, Parts: parts})
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // gemini decodes Google's Gemini API. A stream is server-sent events or a JSON array. Requests may use snake case.
@@ -91,7 +93,7 @@ func (gemini) decodeRequest(_ Decoder, body Body, p *Payload) {
 	request := parseCopy(body.Data)
 	c := collector{isStream: true}
 	collectGeminiParts(&c, 0, firstField(request, "systemInstruction", "system_instruction"))
-	c.flushMessage(RoleSystem, p)
+	c.flushMessage(llm.RoleSystem, p)
 
 	tools := request.Get("tools")
 	for _, tool := range elements(tools) {
@@ -108,12 +110,12 @@ func (gemini) decodeRequest(_ Decoder, body Body, p *Payload) {
 			collectGeminiTurns(&c, value, p)
 		case "content":
 			collectGeminiParts(&c, 0, value)
-			c.flushMessage(RoleUser, p)
+			c.flushMessage(llm.RoleUser, p)
 		case "requests":
 			for i, embedding := range elements(value) {
 				collectGeminiParts(&c, i, embedding.Get("content"))
 			}
-			c.flushMessage(RoleUser, p)
+			c.flushMessage(llm.RoleUser, p)
 		case "model", "tools", "systemInstruction", "system_instruction":
 		default:
 			p.addParameter(name, value)
@@ -127,7 +129,7 @@ func collectGeminiTurns(c *collector, contents gjson.Result, p *Payload) {
 	for _, content := range elements(contents) {
 		collectGeminiTurn(c, content, p)
 	}
-	c.flushMessage(RoleAssistant, p)
+	c.flushMessage(llm.RoleAssistant, p)
 }
 
 // collectGeminiTurn leaves a turn of the model in the collector.
@@ -136,9 +138,9 @@ func collectGeminiTurn(c *collector, content gjson.Result, p *Payload) {
 		collectGeminiParts(c, 0, content)
 		return
 	}
-	c.flushMessage(RoleAssistant, p)
+	c.flushMessage(llm.RoleAssistant, p)
 	collectGeminiParts(c, 0, content)
-	c.flushMessage(RoleUser, p)
+	c.flushMessage(llm.RoleUser, p)
 }
 
 // collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.

@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // maxCachedRequests covers an agent whose requests alternate with those of a few sub-agents.
@@ -32,7 +33,7 @@ type cachedRequest struct {
 	head, elements, tail string
 	// envelope is the request without the elements, and messages is what they add to it.
 	envelope Payload
-	messages []Message
+	messages []llm.Message
 	// checkpoints are the places where decoding can resume, in ascending order.
 	checkpoints []checkpoint
 }
@@ -161,7 +162,7 @@ func (r *cachedRequest) decodeElements(text string) bool {
 			return false
 		}
 	}
-	c.flushMessage(RoleAssistant, &p)
+	c.flushMessage(llm.RoleAssistant, &p)
 
 	r.messages, r.elements, r.tail = p.Messages, text[:offset], text[offset:]
 	return strings.HasPrefix(r.tail, "]") && len(r.messages) > 0
@@ -176,7 +177,7 @@ func (r *cachedRequest) decodeEnvelope(base *cachedRequest) bool {
 	body := Body{Data: []byte(r.head + r.tail)}
 	r.envelope = Payload{Metadata: r.decoder.RequestMetadata(body)}
 	r.decoder.protocol.decodeRequest(r.decoder, body, &r.envelope)
-	return !slices.ContainsFunc(r.envelope.Messages, func(message Message) bool {
-		return message.Role != RoleSystem && message.Role != "tools"
+	return !slices.ContainsFunc(r.envelope.Messages, func(message llm.Message) bool {
+		return message.Role != llm.RoleSystem && message.Role != "tools"
 	})
 }

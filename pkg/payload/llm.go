@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 const (
@@ -39,12 +41,12 @@ type promptField struct{ name, role string }
 
 // promptFields are the request fields that a model reads, in its order.
 var promptFields = [...]promptField{
-	{"system", RoleSystem}, {"instructions", RoleSystem},
+	{"system", llm.RoleSystem}, {"instructions", llm.RoleSystem},
 	{"tools", "tools"}, {"functions", "tools"},
 	{"documents", "documents"}, {"texts", "documents"}, {"input_extra", "documents"},
 	{"prediction", "prediction"}, {"suffix", "suffix"}, {"input_suffix", "suffix"},
-	{"messages", RoleUser}, {"input_prefix", RoleUser}, {"prompt", RoleUser}, {"input", RoleUser},
-	{"content", RoleUser}, {"query", RoleUser},
+	{"messages", llm.RoleUser}, {"input_prefix", llm.RoleUser}, {"prompt", llm.RoleUser}, {"input", llm.RoleUser},
+	{"content", llm.RoleUser}, {"query", llm.RoleUser},
 }
 
 func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
@@ -81,7 +83,7 @@ func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 	for i, value := range values {
 		role := promptFields[i].role
 		switch {
-		case role != RoleUser || !value.IsArray() || !value.Get("0").IsObject():
+		case role != llm.RoleUser || !value.IsArray() || !value.Get("0").IsObject():
 			c.read(position{}, value)
 			c.flushMessage(role, p)
 		case d.isBrief:
@@ -102,7 +104,7 @@ func claimedUser(user, safetyIdentifier, metadata gjson.Result) string {
 func collectMessage(c *collector, message gjson.Result, p *Payload) {
 	c.resultID = label(message.Get("tool_call_id"))
 	role := messageRole(message)
-	if role == RoleTool && message.Get("role").Exists() {
+	if role == llm.RoleTool && message.Get("role").Exists() {
 		collectToolMessage(c, message)
 	} else {
 		c.read(position{}, message)
@@ -135,31 +137,31 @@ func collectBriefHistory(c *collector, messages gjson.Result, p *Payload) {
 
 	var later Payload
 	// lastWords has words of the user. lastInserted is a later message that has none.
-	var lastWords, lastInserted Message
+	var lastWords, lastInserted llm.Message
 	turns, wasAssistant := 0, false
 	for _, message := range elements(messages) {
 		role := messageRole(message)
 		switch {
 		case turns < briefTurns:
 			collectMessage(c, message, p)
-			if wasAssistant && role != RoleAssistant {
+			if wasAssistant && role != llm.RoleAssistant {
 				turns++
 			}
-			wasAssistant = role == RoleAssistant
-		case role == RoleUser && !hasOnlyToolResults(message):
+			wasAssistant = role == llm.RoleAssistant
+		case role == llm.RoleUser && !hasOnlyToolResults(message):
 			later.Messages = later.Messages[:0]
 			collectMessage(c, message, &later)
 			switch last := len(later.Messages) - 1; {
-			case last < 0 || later.Messages[last].Role != RoleUser:
+			case last < 0 || later.Messages[last].Role != llm.RoleUser:
 			case later.Messages[last].OwnWords() == "":
 				lastInserted = later.Messages[last]
 			default:
-				lastWords, lastInserted = later.Messages[last], Message{}
+				lastWords, lastInserted = later.Messages[last], llm.Message{}
 			}
 		}
 	}
-	p.addMessage(RoleUser, lastWords.Parts...)
-	p.addMessage(RoleUser, lastInserted.Parts...)
+	p.addMessage(llm.RoleUser, lastWords.Parts...)
+	p.addMessage(llm.RoleUser, lastInserted.Parts...)
 }
 
 // hasOnlyToolResults recognises the user messages in which Anthropic's API carries the results of tools.
@@ -181,11 +183,11 @@ func messageRole(message gjson.Result) string {
 	}
 	switch itemType := message.Get("type").Str; {
 	case itemType == "":
-		return RoleUser
+		return llm.RoleUser
 	case strings.HasSuffix(itemType, "_output"):
-		return RoleTool
+		return llm.RoleTool
 	default:
-		return RoleAssistant
+		return llm.RoleAssistant
 	}
 }
 
@@ -197,7 +199,7 @@ func (p *Payload) addTools(tools gjson.Result, schemaPaths ...string) {
 			return
 		}
 		definition = gjson.Parse(validUTF8(compact(definition.Raw)))
-		tool := Tool{
+		tool := llm.Tool{
 			Name:        label(firstField(definition, "function.name", "name", "type")),
 			Description: validUTF8(firstField(definition, "function.description", "description").Str),
 			Type:        cmp.Or(label(definition.Get("type")), "function"),
@@ -219,11 +221,11 @@ func (p *Payload) addParameter(name string, value gjson.Result) {
 	if value.Type != gjson.String {
 		text = compact(value.Raw)
 	}
-	p.Parameters = append(p.Parameters, Parameter{Name: validUTF8(name), Value: validUTF8(text)})
+	p.Parameters = append(p.Parameters, llm.Parameter{Name: validUTF8(name), Value: validUTF8(text)})
 }
 
 func (p *Payload) sortParameters() {
-	slices.SortStableFunc(p.Parameters, func(a, b Parameter) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(p.Parameters, func(a, b llm.Parameter) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 func (llmProtocol) decodeResponse(_ Decoder, body Body, p *Payload) {

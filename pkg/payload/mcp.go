@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // mcp decodes the Model Context Protocol over HTTP, with sessions (until 2025-11-25) and without (2026-07-28).
@@ -72,7 +74,7 @@ func (mcp) decodeRequest(_ Decoder, body Body, p *Payload) {
 	params := parseCopy(body.Data).Get("params")
 	p.TraceID, p.SpanID = parseTraceParent(params.Get("_meta.traceparent").Str)
 	if p.ToolName != "" {
-		p.addMessage(RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
+		p.addMessage(llm.RoleUser, newToolCall("", p.ToolName, params.Get("arguments").Raw))
 	}
 }
 
@@ -103,9 +105,9 @@ func (mcp) decodeResponse(_ Decoder, body Body, p *Payload) {
 			c.addText(position{}, compact(structured.Raw))
 		}
 	}
-	var parts []Part
+	var parts []llm.Part
 	for _, f := range c.fragments {
-		parts = append(parts, Part{Text: readable(string(f.text))})
+		parts = append(parts, llm.Part{Text: readable(string(f.text))})
 	}
-	p.addMessage(RoleTool, parts...)
+	p.addMessage(llm.RoleTool, parts...)
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // openAIAudio decodes OpenAI's transcriptions, translations and speech. OpenTelemetry has no operation for speech.
@@ -60,16 +62,16 @@ func (a openAIAudio) decodeRequest(d Decoder, body Body, p *Payload) {
 		a.llmProtocol.decodeRequest(d, body, p)
 		return
 	}
-	var parts []Part
+	var parts []llm.Part
 	for field := range formFields(body.Data) {
 		switch field.name {
 		case "file", "prompt", "keywords[]", "known_speaker_names[]":
 			if field.text != "" {
-				parts = append(parts, Part{Text: field.text})
+				parts = append(parts, llm.Part{Text: field.text})
 			}
 		}
 	}
-	p.addMessage(RoleUser, parts...)
+	p.addMessage(llm.RoleUser, parts...)
 	p.SearchText = formText(body.Data)
 }
 
@@ -87,6 +89,6 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 	// The formats text, srt and vtt.
 	isPlainText := !p.IsStream && len(body.Data) > 0 && isText(body.Data) && !isValidJSON(view(body.Data))
 	if isPlainText && len(p.Messages) == 0 && p.ErrorMessage == "" {
-		p.addMessage(RoleAssistant, Part{Text: validUTF8(string(body.Data))})
+		p.addMessage(llm.RoleAssistant, llm.Part{Text: validUTF8(string(body.Data))})
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // Protocol names a decoder, and its directory in testdata.
@@ -183,12 +185,12 @@ type Payload struct {
 	ResponseID, PreviousResponseID string
 
 	// Messages is what the model reads, in order, or one message per choice of a response.
-	Messages []Message
+	Messages []llm.Message
 	// ErrorMessage is the text of an error in a response of FamilyLLM or FamilyAgent.
 	ErrorMessage string
 	// Tools are the tools that a request offers, and Parameters its other settings, sorted by name.
-	Tools      []Tool
-	Parameters []Parameter
+	Tools      []llm.Tool
+	Parameters []llm.Parameter
 
 	// Text is the readable form of a body without messages. Binary tensors are shown as JSON. Except for the joined
 	// frames of a stream, it has at most 64 KiB.
@@ -200,12 +202,12 @@ type Payload struct {
 	Truncated bool
 }
 
-// Input returns the last words that the user wrote in a request: see [Message.OwnWords]. Without any, it returns the
+// Input returns the last words that the user wrote in a request: see [llm.Message.OwnWords]. Without any, it returns the
 // last user message, or Text if there is none.
 func (p Payload) Input() string {
 	var lastMessage string
 	for _, message := range slices.Backward(p.Messages) {
-		if message.Role != RoleUser {
+		if message.Role != llm.RoleUser {
 			continue
 		}
 		if words := message.OwnWords(); words != "" {
@@ -221,7 +223,7 @@ func (p Payload) Input() string {
 // Output returns the texts, the tool calls and the error message of a response, one per line, or Text if there are
 // no messages.
 func (p Payload) Output() string {
-	lines := p.partLines(PartText, PartToolCall)
+	lines := p.partLines(llm.PartText, llm.PartToolCall)
 	if p.ErrorMessage != "" {
 		lines = append(lines, p.ErrorMessage)
 	}
@@ -230,10 +232,10 @@ func (p Payload) Output() string {
 
 // Reasoning returns how the model arrived at a response: its thoughts, sources, and results of server-side tools.
 func (p Payload) Reasoning() string {
-	return strings.Join(p.partLines(PartReasoning, PartToolResult), "\n")
+	return strings.Join(p.partLines(llm.PartReasoning, llm.PartToolResult), "\n")
 }
 
-func (p Payload) partLines(kinds ...PartKind) []string {
+func (p Payload) partLines(kinds ...llm.PartKind) []string {
 	var lines []string
 	for _, message := range p.Messages {
 		for _, part := range message.Parts {
@@ -243,73 +245,4 @@ func (p Payload) partLines(kinds ...PartKind) []string {
 		}
 	}
 	return lines
-}
-
-// The common roles. A request may name any other. The texts of a request outside its messages have the roles "tools",
-// "documents", "prediction" and "suffix".
-const (
-	RoleSystem    = "system"
-	RoleUser      = "user"
-	RoleAssistant = "assistant"
-	RoleTool      = "tool"
-)
-
-// Message is one turn of a conversation. It has at least one part. Of a file it has the name or URL.
-type Message struct {
-	Role  string
-	Parts []Part
-}
-
-// Text returns all parts, one per line.
-func (m Message) Text() string {
-	lines := make([]string, len(m.Parts))
-	for i, part := range m.Parts {
-		lines[i] = part.String()
-	}
-	return strings.Join(lines, "\n")
-}
-
-// PartKind is the kind of a Part.
-type PartKind int
-
-// The kinds of parts.
-const (
-	PartText PartKind = iota
-	PartReasoning
-	PartToolCall
-	PartToolResult
-)
-
-// Part is a part of a message.
-type Part struct {
-	Kind PartKind
-	// Text is the content. For a tool call it is the arguments, without spaces if they are JSON.
-	Text string
-	// ToolName is set for a tool call, and for a result that names its tool. ToolCallID is set for both if the API has
-	// one.
-	ToolName, ToolCallID string
-}
-
-// String returns the text, or name(arguments) for a tool call.
-func (p Part) String() string {
-	if p.Kind == PartToolCall {
-		return p.ToolName + "(" + p.Text + ")"
-	}
-	return p.Text
-}
-
-// Tool is a tool that a model may call.
-type Tool struct {
-	Name, Description string
-	// Type is "function", or the type of a tool that is built into the API.
-	Type string
-	// Schema is the JSON schema of the arguments as a valid JSON object, or "".
-	Schema string
-	// Definition is the tool as JSON, in the form of its API.
-	Definition string
-}
-
-// Parameter is a setting of a request, such as the temperature. Value is a string as it is, or else compact JSON.
-type Parameter struct {
-	Name, Value string
 }

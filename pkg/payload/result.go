@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // llmVolatileFields are the patterns of the fields that differ between two equal answers of an LLM server. Servers mix
@@ -31,7 +33,7 @@ var llmVolatileFields = []string{
 
 // Generated returns the texts and the tool calls that an LLM has generated, without the IDs of the calls. It is empty
 // for any other response, and if the LLM generated neither.
-func (d Decoder) Generated(body Body) []Part {
+func (d Decoder) Generated(body Body) []llm.Part {
 	isUnknownAPI := d.Family() != FamilyLLM
 	if isUnknownAPI {
 		var exists bool
@@ -52,10 +54,10 @@ func (d Decoder) Generated(body Body) []Part {
 		return nil
 	}
 
-	var parts []Part
+	var parts []llm.Part
 	for _, message := range response.Messages {
 		for _, part := range message.Parts {
-			if part.Kind == PartText || part.Kind == PartToolCall {
+			if part.Kind == llm.PartText || part.Kind == llm.PartToolCall {
 				part.ToolCallID = ""
 				parts = append(parts, part)
 			}

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -91,7 +92,7 @@ func (s *Search) newSnippet(place, line string) Snippet {
 // searchedTexts yields the places and the texts of an exchange, in the order of preference.
 func (s *Search) searchedTexts(x *Exchange) iter.Seq2[string, string] {
 	return func(yield func(place, text string) bool) {
-		messages := sync.OnceValue(func() []payload.Message {
+		messages := sync.OnceValue(func() []llm.Message {
 			if body := x.RequestBody(); len(body.Data) > 0 {
 				return x.Decoder().DecodeRequest(body).Messages
 			}
@@ -126,26 +127,26 @@ func (s *Search) searchedTexts(x *Exchange) iter.Seq2[string, string] {
 }
 
 // latestMessages returns what the user and the tools have said since the model's last message.
-func latestMessages(messages []payload.Message) []payload.Message {
+func latestMessages(messages []llm.Message) []llm.Message {
 	first := len(messages)
-	for first > 0 && messages[first-1].Role != payload.RoleAssistant {
+	for first > 0 && messages[first-1].Role != llm.RoleAssistant {
 		first--
 	}
-	isPreamble := func(m payload.Message) bool { return m.Role != payload.RoleUser && m.Role != payload.RoleTool }
+	isPreamble := func(m llm.Message) bool { return m.Role != llm.RoleUser && m.Role != llm.RoleTool }
 	return slices.DeleteFunc(slices.Clone(messages[first:]), isPreamble)
 }
 
 // yieldMessages yields the parts of messages. textPlace is the place of what the user or the model wrote.
-func yieldMessages(messages []payload.Message, textPlace string, yield func(place, text string) bool) bool {
+func yieldMessages(messages []llm.Message, textPlace string, yield func(place, text string) bool) bool {
 	for _, message := range messages {
 		for _, part := range message.Parts {
 			place := textPlace
 			switch {
-			case part.Kind == payload.PartToolCall:
+			case part.Kind == llm.PartToolCall:
 				place = placeToolCall
-			case part.Kind == payload.PartToolResult || message.Role == payload.RoleTool:
+			case part.Kind == llm.PartToolResult || message.Role == llm.RoleTool:
 				place = placeToolResult
-			case message.Role == payload.RoleSystem || message.Role == "developer":
+			case message.Role == llm.RoleSystem || message.Role == "developer":
 				place = placeSystem
 			case message.Role == placeTools:
 				place = placeTools

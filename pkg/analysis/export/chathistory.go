@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -41,7 +42,7 @@ func digestHistory(d *dialogue) historyDigest {
 	h := historyDigest{whole: table.NewDigest(parts...), instructions: table.NewDigest(instructions)}
 	for _, message := range messages {
 		h.whole = h.next(message)
-		if message.Role == payload.RoleAssistant {
+		if message.Role == llm.RoleAssistant {
 			h.answers = append(h.answers, h.whole)
 		}
 	}
@@ -51,11 +52,11 @@ func digestHistory(d *dialogue) historyDigest {
 // next returns the digest of the history with one more message. It leaves out the IDs of calls, which clients replace,
 // and which differ between two equal answers.
 func (h *historyDigest) next(message payload.ChatMessage) table.Digest {
-	parts := []payload.Part{{Text: message.Content}}
+	parts := []llm.Part{{Text: message.Content}}
 	for _, call := range message.Calls {
-		parts = append(parts, payload.Part{Kind: payload.PartToolCall, ToolName: call.Name, Text: call.Arguments})
+		parts = append(parts, llm.Part{Kind: llm.PartToolCall, ToolName: call.Name, Text: call.Arguments})
 	}
-	digest := payload.Message{Role: message.Role, Parts: parts}.Digest()
+	digest := llm.Message{Role: message.Role, Parts: parts}.Digest()
 	return table.NewDigest(string(h.whole[:]), message.Role, string(digest[:]))
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -82,7 +83,7 @@ func newChatSource(x *table.Exchange) chatSource {
 // splitInstructions returns the system prompt as one text, which is all that most templates accept, and the rest.
 func (d *dialogue) splitInstructions() (instructions string, messages []payload.ChatMessage) {
 	texts := []string{d.Instructions}
-	for messages = d.Messages; len(messages) > 0 && messages[0].Role == payload.RoleSystem; messages = messages[1:] {
+	for messages = d.Messages; len(messages) > 0 && messages[0].Role == llm.RoleSystem; messages = messages[1:] {
 		texts = append(texts, messages[0].Content)
 	}
 	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), "\n\n"), messages
@@ -96,7 +97,7 @@ func writeChatLine(out io.Writer, d *dialogue, answer payload.ChatMessage) error
 	instructions, history := d.splitInstructions()
 	var system []payload.ChatMessage
 	if instructions != "" || len(history) == 0 {
-		system = []payload.ChatMessage{{Role: payload.RoleSystem, Content: instructions}}
+		system = []payload.ChatMessage{{Role: llm.RoleSystem, Content: instructions}}
 	}
 	messages := convertMessages(slices.Concat(system, history, []payload.ChatMessage{answer}))
 	messages[len(messages)-1].Weight = 1

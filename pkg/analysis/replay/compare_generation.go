@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -28,11 +29,11 @@ type toolCall struct {
 	line string
 }
 
-func newGeneration(parts []payload.Part) generation {
+func newGeneration(parts []llm.Part) generation {
 	var texts []string
 	var calls []toolCall
 	for _, part := range parts {
-		if part.Kind != payload.PartToolCall {
+		if part.Kind != llm.PartToolCall {
 			texts = append(texts, part.Text)
 			continue
 		}

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -118,8 +119,8 @@ func (j *Judge) ask(ctx context.Context, history, input, outputA, outputB string
 		"model":       j.options.Model,
 		"temperature": 0,
 		"messages": []map[string]string{
-			{"role": payload.RoleSystem, "content": judgeInstructions},
-			{"role": payload.RoleUser, "content": prompt},
+			{"role": llm.RoleSystem, "content": judgeInstructions},
+			{"role": llm.RoleUser, "content": prompt},
 		},
 	})
 	if err != nil {
@@ -158,11 +159,11 @@ func (j *Judge) call(ctx context.Context, method, path string, body []byte) ([]b
 }
 
 // formatHistory returns all messages except the last one of the user, which is the exchange's input.
-func formatHistory(messages []payload.Message, input string) string {
+func formatHistory(messages []llm.Message, input string) string {
 	var formatted []string
 	hasSeenInput := false
 	for _, message := range slices.Backward(messages) {
-		if message.Role == payload.RoleUser && !hasSeenInput && message.Text() == input {
+		if message.Role == llm.RoleUser && !hasSeenInput && message.Text() == input {
 			hasSeenInput = true
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -154,7 +155,7 @@ func (c *conversations) decodeAnswer(x *table.Exchange, link link) answer {
 	if x.Response == "" || x.HasFailed() {
 		return answer{}
 	}
-	var prefill []payload.Part
+	var prefill []llm.Part
 	if link.kind == linkPrefill {
 		prefill = findOpening(x.Decoder().DecodeRequest(x.RequestBody())).answer
 	} else if cached, isCached := c.answers.Get(c.bodyKey(x, x.Response)); isCached {

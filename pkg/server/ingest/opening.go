@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -72,7 +73,7 @@ type answer struct {
 }
 
 // newAnswer takes the first of several choices, because the response does not show which one the client will keep.
-func newAnswer(prefill []payload.Part, response payload.Payload) answer {
+func newAnswer(prefill []llm.Part, response payload.Payload) answer {
 	result := answer{isResponsesAPI: response.Protocol == payload.ProtocolOpenAIResponses}
 	if len(response.Messages) == 0 || response.ErrorType != "" {
 		return result
@@ -98,7 +99,7 @@ type opening struct {
 	question    table.Digest
 	hasQuestion bool
 	// answer has the texts and tool calls of the assistant's messages that follow.
-	answer []payload.Part
+	answer []llm.Part
 	// isAnswered is true if the history continues after the answer.
 	isAnswered bool
 }
@@ -106,20 +107,20 @@ type opening struct {
 // findOpening ignores system prompts, which vary with the date or the client's state, and the assistant's greeting.
 func findOpening(request payload.Payload) opening {
 	var result opening
-	question := payload.Message{Role: payload.RoleUser}
+	question := llm.Message{Role: llm.RoleUser}
 	for _, message := range request.Messages {
-		if message.Role == payload.RoleAssistant && result.hasQuestion {
+		if message.Role == llm.RoleAssistant && result.hasQuestion {
 			result.answer = append(result.answer, answerParts(request.Protocol, message)...)
 			continue
 		}
-		if message.Role != payload.RoleAssistant && len(result.answer) > 0 {
+		if message.Role != llm.RoleAssistant && len(result.answer) > 0 {
 			result.isAnswered = true
 			break
 		}
-		if message.Role == payload.RoleUser {
+		if message.Role == llm.RoleUser {
 			result.hasQuestion = true
 			text := withoutElements(message.Text(), "system-reminder")
-			question.Parts = append(question.Parts, payload.Part{Text: text})
+			question.Parts = append(question.Parts, llm.Part{Text: text})
 		}
 	}
 	result.question = digestMessage(question)
@@ -127,14 +128,14 @@ func findOpening(request payload.Payload) opening {
 }
 
 // answerParts returns the parts of a message that every client sends back: its texts and its tool calls.
-func answerParts(protocol payload.Protocol, message payload.Message) []payload.Part {
-	var parts []payload.Part
+func answerParts(protocol payload.Protocol, message llm.Message) []llm.Part {
+	var parts []llm.Part
 	for _, part := range message.Parts {
 		if !assignsCallIDs(protocol) {
 			part.ToolCallID = ""
 		}
-		isText := part.Kind == payload.PartText && payload.NormalForm(payload.RoleAssistant, part) != ""
-		if isText || part.Kind == payload.PartToolCall {
+		isText := part.Kind == llm.PartText && llm.NormalForm(llm.RoleAssistant, part) != ""
+		if isText || part.Kind == llm.PartToolCall {
 			parts = append(parts, part)
 		}
 	}
@@ -150,11 +151,11 @@ func assignsCallIDs(protocol payload.Protocol) bool {
 // digestAnswer includes the IDs of tool calls, because nothing else tells apart two runs that begin with the same call.
 // A client that replaces them only splits off its first turn, which hides nothing, whereas joining two runs hides the
 // answer of one.
-func digestAnswer(parts []payload.Part) table.Digest {
-	return digestMessage(payload.Message{Role: payload.RoleAssistant, Parts: parts})
+func digestAnswer(parts []llm.Part) table.Digest {
+	return digestMessage(llm.Message{Role: llm.RoleAssistant, Parts: parts})
 }
 
-func digestMessage(message payload.Message) table.Digest {
+func digestMessage(message llm.Message) table.Digest {
 	digest := message.Digest()
 	return table.Digest(digest[:])
 }

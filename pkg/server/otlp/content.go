@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -103,7 +104,7 @@ func (c *content) addToolCall(x *table.Exchange, request payload.Payload) {
 func (c *content) addInputMessages(request payload.Payload) {
 	const noteBytes = 128
 
-	var messages []payload.Message
+	var messages []llm.Message
 	for _, m := range request.Messages {
 		if m.Role != toolsRole {
 			messages = append(messages, separateResults(m)...)
@@ -128,7 +129,7 @@ func (c *content) addInputMessages(request payload.Payload) {
 	note := jsonList{freeBytes: noteBytes}
 	if omitted := len(messages) - len(latest.elements); omitted > 0 {
 		text := fmt.Sprintf("[messages omitted by Sidenote: %d]", omitted)
-		note.add(message{Role: payload.RoleSystem, Parts: []part{{Type: "text", Content: text}}})
+		note.add(message{Role: llm.RoleSystem, Parts: []part{{Type: "text", Content: text}}})
 	}
 	if len(note.elements) > 0 || request.Truncated {
 		c.markTruncated(inputMessagesName)
@@ -138,25 +139,25 @@ func (c *content) addInputMessages(request payload.Payload) {
 
 // separateResults gives each tool result a message of its own, because Phoenix shows nothing else of a message that has
 // one. The texts of one result are joined.
-func separateResults(m payload.Message) []payload.Message {
-	isResult := func(p payload.Part) bool { return p.Kind == payload.PartToolResult }
-	if m.Role == payload.RoleAssistant {
-		return []payload.Message{m}
+func separateResults(m llm.Message) []llm.Message {
+	isResult := func(p llm.Part) bool { return p.Kind == llm.PartToolResult }
+	if m.Role == llm.RoleAssistant {
+		return []llm.Message{m}
 	}
 
-	var messages []payload.Message
+	var messages []llm.Message
 	for rest := m.Parts; len(rest) > 0; {
 		first := rest[0]
-		end := slices.IndexFunc(rest, func(p payload.Part) bool {
+		end := slices.IndexFunc(rest, func(p llm.Part) bool {
 			return isResult(p) != isResult(first) || isResult(p) && p.ToolCallID != first.ToolCallID
 		})
 		if end < 0 {
 			end = len(rest)
 		}
-		next := payload.Message{Role: m.Role, Parts: rest[:end]}
+		next := llm.Message{Role: m.Role, Parts: rest[:end]}
 		if isResult(first) {
 			first.Text = next.Text()
-			next = payload.Message{Role: payload.RoleTool, Parts: []payload.Part{first}}
+			next = llm.Message{Role: llm.RoleTool, Parts: []llm.Part{first}}
 		}
 		messages = append(messages, next)
 		rest = rest[end:]
@@ -198,7 +199,7 @@ func standardFinishReason(reason string) string {
 }
 
 // addToolDefinitions exports only the names if the definitions are too long, since those say most.
-func (c *content) addToolDefinitions(tools []payload.Tool) {
+func (c *content) addToolDefinitions(tools []llm.Tool) {
 	whole := jsonList{freeBytes: maxListBytes}
 	names := jsonList{freeBytes: maxListBytes}
 	isWhole := true
@@ -242,7 +243,7 @@ type toolDefinition struct {
 }
 
 // newMessage converts a message for the named attribute.
-func (c *content) newMessage(attribute string, m payload.Message) message {
+func (c *content) newMessage(attribute string, m llm.Message) message {
 	converted := message{Role: m.Role}
 	freeBytes := maxTextBytes
 	for _, p := range m.Parts {
@@ -251,14 +252,14 @@ func (c *content) newMessage(attribute string, m payload.Message) message {
 
 		var next part
 		switch {
-		case p.Kind == payload.PartText:
+		case p.Kind == llm.PartText:
 			next = part{Type: "text", Content: text}
-		case p.Kind == payload.PartToolCall:
+		case p.Kind == llm.PartToolCall:
 			next = part{Type: "tool_call", ID: p.ToolCallID, Name: p.ToolName, Arguments: text}
 			if json.Valid([]byte(text)) {
 				next.Arguments = json.RawMessage(text)
 			}
-		case p.Kind == payload.PartToolResult && m.Role != payload.RoleAssistant:
+		case p.Kind == llm.PartToolResult && m.Role != llm.RoleAssistant:
 			next = part{Type: "tool_call_response", ID: p.ToolCallID, Response: text}
 		default:
 			// As in the column reasoning, this includes what the tools of the server returned.

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -139,7 +140,7 @@ func (b *Builder) addChat(turn *Turn, request payload.Payload) (resultBytes int)
 	input := inputBuilder{turn: turn, parent: parent, diff: diff}
 	input.build(next.items)
 	if len(request.Messages) == 0 && request.Text != "" && !next.isStateful {
-		turn.Input = textMessages(payload.RoleUser, request.Text)
+		turn.Input = textMessages(llm.RoleUser, request.Text)
 	}
 	next.addAnswer(turn)
 
@@ -187,7 +188,7 @@ func (t *Turn) setSettings(parent, next *thread) {
 	if next.isStateful && len(next.instructions) == 0 {
 		next.instructions = parent.instructions
 	}
-	t.HasNewInstructions = !slices.EqualFunc(parent.instructions, next.instructions, func(a, b payload.Message) bool {
+	t.HasNewInstructions = !slices.EqualFunc(parent.instructions, next.instructions, func(a, b llm.Message) bool {
 		return a.Role == b.Role && slices.Equal(a.Parts, b.Parts)
 	})
 	if t.HasNewInstructions {
@@ -216,7 +217,7 @@ func (t *Turn) setOutput(x *table.Exchange, decoder payload.Decoder) {
 	case x.HasFailed():
 		t.Error = cmp.Or(payload.ErrorMessage(body.Data), response.Text)
 	default:
-		t.Output = textMessages(payload.RoleAssistant, response.Text)
+		t.Output = textMessages(llm.RoleAssistant, response.Text)
 	}
 
 	// The results of tools that run on the server are in the response itself.
@@ -238,7 +239,7 @@ func (t *Turn) setStandaloneInput(request payload.Payload) {
 	t.IsTruncated = t.IsTruncated || request.Truncated
 	t.Input = convertMessages(request.Messages)
 	if len(t.Input) == 0 {
-		t.Input = textMessages(payload.RoleUser, request.Text)
+		t.Input = textMessages(llm.RoleUser, request.Text)
 		return
 	}
 
@@ -253,7 +254,7 @@ func (t *Turn) setStandaloneInput(request payload.Payload) {
 	}
 }
 
-func convertMessages(messages []payload.Message) []Message {
+func convertMessages(messages []llm.Message) []Message {
 	var converted []Message
 	for _, message := range messages {
 		parts := make([]*Part, len(message.Parts))

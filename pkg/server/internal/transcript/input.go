@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // inputBuilder distributes the new items of a request: results to their calls, and the rest to the input of its turn.
@@ -28,7 +28,7 @@ type inputBuilder struct {
 func (b *inputBuilder) build(items []item) {
 	for i := b.diff.prefix; i < len(items); i++ {
 		current := items[i]
-		if i > 0 && current.role == payload.RoleAssistant && items[i-1].role != payload.RoleAssistant {
+		if i > 0 && current.role == llm.RoleAssistant && items[i-1].role != llm.RoleAssistant {
 			b.ownCalls = nil
 		}
 		if call, isRepeated := b.diff.repeated[i]; isRepeated {
@@ -44,7 +44,7 @@ func (b *inputBuilder) build(items []item) {
 			b.ownCalls.add(b.turn, part)
 		}
 		for _, reasoning := range current.reasoning {
-			b.append(payload.RoleAssistant, current.message, newPart(reasoning))
+			b.append(llm.RoleAssistant, current.message, newPart(reasoning))
 		}
 		b.append(current.role, current.message, part)
 	}
@@ -84,7 +84,7 @@ func (b *inputBuilder) nameResults(items []item) {
 		if names == nil {
 			names = make(map[string]string)
 			for _, item := range items {
-				if item.part.Kind == payload.PartToolCall {
+				if item.part.Kind == llm.PartToolCall {
 					names[item.part.ToolCallID] = item.part.ToolName
 				}
 			}

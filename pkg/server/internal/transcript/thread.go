@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // maxAnswerParts bounds what a thread remembers of responses while its requests have no bodies.
@@ -17,8 +18,8 @@ const maxAnswerParts = 2000
 
 // thread is one history: its last known request, and what the model has answered since.
 type thread struct {
-	instructions []payload.Message
-	tools        []payload.Tool
+	instructions []llm.Message
+	tools        []llm.Tool
 	items        []item
 	// isStateful is true if the server has the earlier messages.
 	isStateful         bool
@@ -37,21 +38,21 @@ type thread struct {
 type item struct {
 	itemKey
 	// reasoning precedes the item.
-	reasoning []payload.Part
+	reasoning []llm.Part
 	// message is the index of the item's message in its request.
 	message int
 }
 
 type itemKey struct {
 	role string
-	part payload.Part
+	part llm.Part
 }
 
 func (i item) equal(other item) bool {
 	return i.itemKey == other.itemKey
 }
 
-// answerPart is a part of a response in its [payload.NormalForm].
+// answerPart is a part of a response in its [llm.NormalForm].
 type answerPart struct {
 	text string
 	// call is nil for a text.
@@ -63,7 +64,7 @@ func newThread(request payload.Payload) *thread {
 	t.isStateful = t.previousResponseID != "" || slices.ContainsFunc(request.Parameters, namesConversation)
 	t.items = make([]item, 0, 2*len(request.Messages))
 
-	var reasoning []payload.Part
+	var reasoning []llm.Part
 	for i, message := range request.Messages {
 		switch {
 		case message.Role == "tools":
@@ -73,7 +74,7 @@ func newThread(request payload.Payload) *thread {
 			continue
 		}
 		for _, part := range message.Parts {
-			if part.Kind == payload.PartReasoning {
+			if part.Kind == llm.PartReasoning {
 				reasoning = append(reasoning, part)
 				continue
 			}
@@ -82,18 +83,18 @@ func newThread(request payload.Payload) *thread {
 		}
 	}
 	for _, part := range reasoning {
-		t.items = append(t.items, item{itemKey: itemKey{payload.RoleAssistant, part}, message: len(request.Messages)})
+		t.items = append(t.items, item{itemKey: itemKey{llm.RoleAssistant, part}, message: len(request.Messages)})
 	}
 	return t
 }
 
-func namesConversation(parameter payload.Parameter) bool {
+func namesConversation(parameter llm.Parameter) bool {
 	return parameter.Name == "conversation" && parameter.Value != "null"
 }
 
 func isInstruction(role string) bool {
 	switch role {
-	case payload.RoleSystem, "developer", "documents", "prediction", "suffix":
+	case llm.RoleSystem, "developer", "documents", "prediction", "suffix":
 		return true
 	}
 	return false
@@ -106,15 +107,15 @@ func (t *thread) addAnswer(turn *Turn) {
 		for _, part := range message.Parts {
 			switch part.Kind {
 			case Text:
-				t.addAnswerPart(payload.Part{Kind: payload.PartText, Text: part.Text}, nil)
+				t.addAnswerPart(llm.Part{Kind: llm.PartText, Text: part.Text}, nil)
 			case ToolResult:
-				t.addAnswerPart(payload.Part{Kind: payload.PartToolResult, Text: part.Text}, nil)
+				t.addAnswerPart(llm.Part{Kind: llm.PartToolResult, Text: part.Text}, nil)
 			case ToolCall:
-				t.addAnswerPart(payload.Part{Kind: payload.PartToolCall, ToolName: part.ToolName, Text: part.Text}, part)
+				t.addAnswerPart(llm.Part{Kind: llm.PartToolCall, ToolName: part.ToolName, Text: part.Text}, part)
 				if part.Result == nil {
 					t.calls.add(turn, part)
 				} else {
-					t.addAnswerPart(payload.Part{Kind: payload.PartToolResult, Text: part.Result.Text}, nil)
+					t.addAnswerPart(llm.Part{Kind: llm.PartToolResult, Text: part.Result.Text}, nil)
 				}
 			case Reasoning:
 			}
@@ -131,8 +132,8 @@ func (t *thread) addAnswer(turn *Turn) {
 	}
 }
 
-func (t *thread) addAnswerPart(part payload.Part, call *Part) {
-	t.answer = append(t.answer, answerPart{text: payload.NormalForm(payload.RoleAssistant, part), call: call})
+func (t *thread) addAnswerPart(part llm.Part, call *Part) {
+	t.answer = append(t.answer, answerPart{text: llm.NormalForm(llm.RoleAssistant, part), call: call})
 }
 
 func (t *thread) awaitsResults(turn *Turn) bool {
@@ -144,7 +145,7 @@ func (t *thread) awaitsResults(turn *Turn) bool {
 // question returns the items before the first one of the assistant, or nil if there is no such item.
 func (t *thread) question() []item {
 	for i, current := range t.items {
-		if current.role == payload.RoleAssistant {
+		if current.role == llm.RoleAssistant {
 			return t.items[:i]
 		}
 	}
@@ -175,7 +176,7 @@ func compare(old *thread, items []item) difference {
 	for d.prefix < min(len(old.items), len(items)) && old.items[d.prefix].equal(items[d.prefix]) {
 		d.prefix++
 	}
-	for d.lastInput > 0 && items[d.lastInput-1].role != payload.RoleAssistant {
+	for d.lastInput > 0 && items[d.lastInput-1].role != llm.RoleAssistant {
 		d.lastInput--
 	}
 
@@ -233,11 +234,11 @@ func (d *difference) findAnswer(answer []answerPart, items []item) {
 
 	for i, misses := d.prefix, 0; i < d.lastInput && misses < maxMisses; i++ {
 		part := items[i].part
-		if _, isKept := d.repeated[i]; isKept || items[i].role != payload.RoleAssistant {
+		if _, isKept := d.repeated[i]; isKept || items[i].role != llm.RoleAssistant {
 			continue
 		}
-		form := payload.NormalForm(payload.RoleAssistant, part)
-		if part.Kind != payload.PartToolCall {
+		form := llm.NormalForm(llm.RoleAssistant, part)
+		if part.Kind != llm.PartToolCall {
 			if _, rest, isFound := strings.Cut(unmatched, form); isFound {
 				unmatched = rest
 				d.repeated[i] = nil

@@ -8,7 +8,7 @@ package transcript
 import (
 	"time"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -77,7 +77,7 @@ const (
 	Unknown Relation = "unknown"
 )
 
-// Message has at least one part. Its role is one of those in package payload, or any other that a request names.
+// Message has at least one part. Its role is a role of package llm, or any other that a request names.
 type Message struct {
 	Role  string  `json:"role"`
 	Parts []*Part `json:"parts"`
@@ -95,11 +95,11 @@ const (
 	ToolResult Kind = "tool_result"
 )
 
-var kinds = map[payload.PartKind]Kind{
-	payload.PartText:       Text,
-	payload.PartReasoning:  Reasoning,
-	payload.PartToolCall:   ToolCall,
-	payload.PartToolResult: ToolResult,
+var kinds = map[llm.PartKind]Kind{
+	llm.PartText:       Text,
+	llm.PartReasoning:  Reasoning,
+	llm.PartToolCall:   ToolCall,
+	llm.PartToolResult: ToolResult,
 }
 
 // Part is a part of a message.
@@ -114,7 +114,7 @@ type Part struct {
 	Result *Result `json:"result,omitempty"`
 }
 
-func newPart(part payload.Part) *Part {
+func newPart(part llm.Part) *Part {
 	return &Part{Kind: kinds[part.Kind], Text: part.Text, ToolName: part.ToolName, ToolCallID: part.ToolCallID}
 }
 
@@ -125,7 +125,7 @@ type Result struct {
 	Turn int `json:"turn"`
 }
 
-// Tool is a [payload.Tool].
+// Tool is a [llm.Tool].
 type Tool struct {
 	Name        string `json:"name"`
 	Description string `json:"description,omitempty"`

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -120,9 +121,9 @@ func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
 	for _, message := range response.Messages {
 		for _, part := range message.Parts {
 			switch part.Kind {
-			case payload.PartText:
+			case llm.PartText:
 				lines = append(lines, part.Text)
-			case payload.PartToolCall:
+			case llm.PartToolCall:
 				calls = append(calls, newToolCall(part))
 			default:
 			}
@@ -134,7 +135,7 @@ func splitOutput(x *table.Exchange) (text string, calls []*toolCall) {
 	return strings.TrimSpace(strings.Join(append(lines, response.ErrorMessage), "\n")), calls
 }
 
-func newToolCall(part payload.Part) *toolCall {
+func newToolCall(part llm.Part) *toolCall {
 	call := &toolCall{name: part.ToolName, arguments: map[string]string{"": part.Text}}
 	value, _ := payload.JSONValue(part.Text)
 	fields, isObject := value.(map[string]any)
@@ -208,7 +209,7 @@ func compareCalls(pair callPair, d *differ) (before, after comparedCall) {
 	return before, after
 }
 
-var stepLabels = map[payload.PartKind]string{payload.PartToolCall: "Tool call", payload.PartToolResult: "Result"}
+var stepLabels = map[llm.PartKind]string{llm.PartToolCall: "Tool call", llm.PartToolResult: "Result"}
 
 // newInputSteps returns the tool calls and results after the user's last message, the oldest first.
 func newInputSteps(x *table.Exchange, d *differ) []inputStep {
@@ -225,7 +226,7 @@ func newInputSteps(x *table.Exchange, d *differ) []inputStep {
 			}
 			steps = append(steps, inputStep{Label: label, Text: d.take(part.String(), maxStepBytes)})
 		}
-		if message.Role == payload.RoleUser && message.OwnWords() != "" {
+		if message.Role == llm.RoleUser && message.OwnWords() != "" {
 			break
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -60,8 +61,8 @@ type exchangeView struct {
 	ErrorMessage string
 
 	Metadata   []metadataEntry
-	Parameters []payload.Parameter
-	Tools      []payload.Tool
+	Parameters []llm.Parameter
+	Tools      []llm.Tool
 }
 
 // chatView is an exchange with a language model, as messages.
@@ -191,7 +192,7 @@ func newChatView(x *table.Exchange, request payload.Payload, formatter *messageF
 	return view
 }
 
-func truncateParameters(parameters []payload.Parameter) []payload.Parameter {
+func truncateParameters(parameters []llm.Parameter) []llm.Parameter {
 	const maxValueBytes = 100
 
 	truncated := slices.Clone(parameters)

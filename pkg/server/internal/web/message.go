@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // message is a text that a user, a model or a tool wrote.
@@ -86,7 +87,7 @@ func (f *messageFormatter) formatHistory(request payload.Payload, input string) 
 		earlier = earlier[:last]
 	}
 	end := len(earlier)
-	for end > 0 && earlier[end-1].Role == payload.RoleTool {
+	for end > 0 && earlier[end-1].Role == llm.RoleTool {
 		end--
 	}
 	results = f.formatMessages(earlier[end:])
@@ -106,11 +107,11 @@ func (f *messageFormatter) formatHistory(request payload.Payload, input string) 
 const maxResultTools = 20
 
 // toolNames maps the ID of each call to its tool. If an ID is reused, the latest call counts.
-func toolNames(history []payload.Message) map[string]string {
+func toolNames(history []llm.Message) map[string]string {
 	names := make(map[string]string)
 	for _, original := range history {
 		for _, part := range original.Parts {
-			if part.Kind == payload.PartToolCall && part.ToolCallID != "" {
+			if part.Kind == llm.PartToolCall && part.ToolCallID != "" {
 				names[part.ToolCallID] = part.ToolName
 			}
 		}
@@ -118,7 +119,7 @@ func toolNames(history []payload.Message) map[string]string {
 	return names
 }
 
-func (f *messageFormatter) formatMessages(originals []payload.Message) messages {
+func (f *messageFormatter) formatMessages(originals []llm.Message) messages {
 	var all messages
 	for _, original := range originals {
 		if original.Role == "tools" {

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -258,12 +258,12 @@ func (f *turnFormatter) formatPart(role string, part *transcript.Part) []partVie
 		return []partView{{Folded: f.fold("Reasoning", part.Text)}}
 	case part.Kind != transcript.Text:
 		return []partView{{Call: f.formatCall(part)}}
-	case role != payload.RoleUser:
+	case role != llm.RoleUser:
 		return []partView{{Role: truncate(role, partBytes), Text: f.formatMarkdown(part.Text)}}
 	}
 
 	var views []partView
-	own, inserted := payload.SplitInserted(part.Text)
+	own, inserted := llm.SplitInserted(part.Text)
 	if own != "" {
 		views = append(views, partView{IsUser: true, Text: f.formatMarkdown(own)})
 	}

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package payload
+package llm
 
 import "testing"
 
@@ -36,7 +36,7 @@ func TestDigest(t *testing.T) {
 		"spaces in value": {RoleAssistant, parts{call(`"rm a b"`)}, parts{call(`"rm ab"`)}, false},
 		"text after JSON": {RoleAssistant, parts{call(`{} a`)}, parts{call(`{} b`)}, false},
 		"call ID": {
-			RoleAssistant, parts{{Kind: PartToolCall, ToolCallID: "1"}}, parts{{Kind: PartToolCall, ToolCallID: "2"}}, false,
+			RoleAssistant, parts{{Kind: PartToolCall, ToolCallID: "1"}}, parts{{Kind: PartToolCall}}, false,
 		},
 	} {
 		a, b := Message{Role: test.role, Parts: test.a}, Message{Role: test.role, Parts: test.b}
