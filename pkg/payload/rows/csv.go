@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package rows
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/csv"
 	"errors"
@@ -21,116 +20,96 @@ import (
 // maxCSVCommas limits the separators of a body that is parsed, because each field takes about 50 bytes.
 const maxCSVCommas = 1 << 20
 
-// readCSV usually takes the first of several lines for a header if it has only text, or the numbers 0, 1, 2 and so on.
-func (b *frameBuilder) readCSV(data []byte) {
+func (p *parser) parseCSV(data []byte) layouts {
 	if bytes.Count(data, []byte(",")) > maxCSVCommas {
-		b.fail(ProblemTooLarge)
-		return
+		return noLayout(ProblemTooLarge)
 	}
-	if b.csv == nil {
-		b.csv = bufio.NewReader(nil)
-	}
-	b.csv.Reset(bytes.NewReader(bytes.TrimPrefix(data, []byte(rawjson.ByteOrderMark))))
-	defer b.csv.Reset(nil)
-	reader := csv.NewReader(b.csv)
+	reader := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(data, []byte(rawjson.ByteOrderMark))))
 	reader.ReuseRecord = true
 
 	var firstLine []string
-	for !b.hasFailed() {
+	for !p.hasFailed() {
 		line, err := reader.Read()
 		switch {
 		case errors.Is(err, io.EOF):
-			b.endCSV(firstLine)
-			return
+			return csvLayouts(firstLine, p.cells)
 		case errors.Is(err, csv.ErrFieldCount):
-			b.fail(ProblemRagged)
+			return noLayout(ProblemRagged)
 		case err != nil:
-			b.fail(ProblemMalformed)
+			return noLayout(ProblemMalformed)
 		case len(line) > MaxColumns:
-			b.fail(ProblemTooLarge)
-		default:
-			if firstLine == nil {
-				firstLine = slices.Clone(line)
-			}
-			for _, field := range line {
-				b.addElement(b.csvCell(field))
-			}
+			return noLayout(ProblemTooLarge)
+		case firstLine == nil:
+			firstLine = slices.Clone(line)
+		}
+		for _, field := range line {
+			p.addCell(p.csvCell(field))
 		}
 	}
+	return noLayout(p.problem)
 }
 
-// endCSV decides whether the first line, which was read like the others, is a header.
-func (b *frameBuilder) endCSV(firstLine []string) {
+// csvLayouts decides whether the first line is a header. cells has all lines, including the first. The first of several
+// lines is probably a header if it has only text, or the numbers 0, 1, 2 and so on.
+func csvLayouts(firstLine []string, cells []Cell) layouts {
 	width := len(firstLine)
-	if len(b.placed) <= width {
-		b.endTensor("", 0, width, false)
-		return
+	if width == 0 {
+		return noLayout(ProblemEmpty)
 	}
-	lines := len(b.placed) / width
-	first, rest := b.placed[:width], b.placed[width:]
+	withoutHeader := joinArrays([]array{{cells: cells, width: width}}, false)
+	first, rest := cells[:width], cells[width:]
+	if len(rest) == 0 {
+		return layouts{preferred: withoutHeader}
+	}
 	// The first name is empty if pandas wrote its index.
-	isText := !hasNumber(first) && isCategory(first[width-1]) && !slices.ContainsFunc(first[1:], isMissing)
-	isNumbered := isNumberedHeader(firstLine)
+	isText := !hasKind(first, CellNumber) && !hasKind(first[1:], CellMissing) && first[width-1].Kind == CellCategory
+	isNumbered := isDefaultHeader(firstLine)
 
-	// Names over numbers are a header for certain. A single 0 is more likely to be a value.
-	hasTwoReadings := isNumbered || isText && !hasNumber(rest) || !isText && hasTextOverNumber(first, rest)
-	hasHeader := isText || isNumbered && width > 1
-	if b.reading == otherReading {
-		hasHeader = !hasHeader
+	names := make([]string, width)
+	for i, name := range firstLine {
+		names[i] = strings.TrimSpace(name)
 	}
-	if hasHeader {
-		b.placed = slices.Delete(b.placed, 0, width)
-	}
-	b.endTensor("", 0, width, false)
-	if hasTwoReadings {
-		b.otherRows = lines - 1
-		b.isAmbiguous = isText
-	}
-	if !hasHeader || b.hasFailed() {
-		return
-	}
+	withHeader := table{columns: withoutHeader.columns, cells: rest}.withHeader(names)
 
-	if hasTwoReadings {
-		b.otherRows = lines
+	switch {
+	case isText && hasKind(rest, CellNumber): // Names over numbers are a header for certain.
+		return layouts{preferred: withHeader}
+	case isText:
+		return twoLayouts(withHeader, withoutHeader, true)
+	case isNumbered && width > 1:
+		return twoLayouts(withHeader, withoutHeader, false)
+	case isNumbered, hasTextOverNumber(first, rest): // A single 0 is more likely to be a value.
+		return twoLayouts(withoutHeader, withHeader, false)
+	default:
+		return layouts{preferred: withoutHeader}
 	}
-	b.columns = b.columns[:0]
-	for _, name := range firstLine {
-		b.addColumns(strings.TrimSpace(name), 1)
-	}
-	b.dropNumberedNames()
 }
 
-func hasNumber(cells []placedCell) bool {
-	return slices.ContainsFunc(cells, func(cell placedCell) bool { return cell.Kind == CellNumber })
+func twoLayouts(preferred, other table, isAsLikely bool) layouts {
+	return layouts{
+		preferred: preferred,
+		alternative: alternative{
+			rowCount:   other.rowCount(),
+			isAsLikely: isAsLikely,
+			arrange:    func() table { return other },
+		},
+	}
 }
 
-func hasTextOverNumber(line, nextLine []placedCell) bool {
+func hasKind(cells []Cell, kind CellKind) bool {
+	return slices.ContainsFunc(cells, func(cell Cell) bool { return cell.Kind == kind })
+}
+
+func hasTextOverNumber(line, nextLine []Cell) bool {
 	for i, cell := range line {
-		if isCategory(cell) && nextLine[i].Kind == CellNumber {
+		if cell.Kind == CellCategory && nextLine[i].Kind == CellNumber {
 			return true
 		}
 	}
 	return false
 }
 
-func isMissing(cell placedCell) bool {
-	return cell.Kind == CellMissing
-}
-
-func isCategory(cell placedCell) bool {
-	return cell.Kind == CellCategory
-}
-
-func isNumberedHeader(line []string) bool {
-	for i, field := range line {
-		if field != strconv.Itoa(i) {
-			return false
-		}
-	}
-	return true
-}
-
-func (b *frameBuilder) csvCell(field string) Cell {
+func (p *parser) csvCell(field string) Cell {
 	trimmed := strings.TrimSpace(field)
 	switch trimmed {
 	case "", "null", "NULL", "nan", "NaN", "inf", "-inf", "Infinity", "-Infinity":
@@ -143,10 +122,10 @@ func (b *frameBuilder) csvCell(field string) Cell {
 	// ParseFloat allocates each error, and accepts hexadecimal numbers.
 	if !strings.ContainsFunc(trimmed, isNotDecimal) {
 		if number, err := strconv.ParseFloat(trimmed, 64); err == nil {
-			return b.decimalCell(number, trimmed)
+			return p.decimalCell(trimmed, number)
 		}
 	}
-	return b.textCell(field)
+	return p.textCell(field)
 }
 
 func isNotDecimal(r rune) bool {

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package rows
 
 import (
+	"iter"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -15,340 +16,282 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
-// maxRecordDepth limits the objects within a record.
-const maxRecordDepth = 8
+// maxObjectDepth limits the objects within a record.
+const maxObjectDepth = 8
 
-// readJSON reads KServe V1, MLflow, and the Open Inference Protocol with or without binary tensors.
-func (b *frameBuilder) readJSON(body payload.Body) {
-	document, binary, ok := b.parseJSON(body)
-	if !ok {
-		b.fail(ProblemMalformed)
-		return
+// parseJSON parses KServe V1, MLflow, and the Open Inference Protocol with or without binary tensors.
+func (p *parser) parseJSON(body payload.Body, role bodyRole) layouts {
+	document, binary, ok := validDocument(body)
+	switch {
+	case !ok:
+		return noLayout(ProblemMalformed)
+	case role == roleRequest:
+		return p.parseRequest(document, binary)
+	default:
+		return p.parseResponse(document, binary)
 	}
-	if document.IsArray() && !b.isRequest {
-		b.readBatch(document)
-		return
-	}
+}
 
+func (p *parser) parseRequest(document gjson.Result, binary []byte) layouts {
 	problem := ProblemFormat
 	for name, value := range rawjson.Fields(document) {
-		isTensors := b.isRequest && name == "inputs" || !b.isRequest && name == "outputs"
 		switch {
-		case isTensors && isOpenInference(value):
-			b.readTensors(tensor.FromJSON(value, binary))
-		case !b.isRequest && (isTensors || name == "predictions"):
-			b.readBatch(value)
-		case !b.isRequest:
-			continue
 		case name == "messages", name == "prompt", name == "text_input":
 			problem = ProblemLLM
-			continue
 		case value.Type != gjson.JSON:
 			continue
+		case name == "inputs" && isTensorList(value):
+			return p.parseTensors(tensor.FromJSON(value, binary))
 		case name == "inputs":
-			b.readBatch(value)
+			return p.parseInputs(value)
 		case name == "instances":
-			b.readBatch(value)
-			// The protocol defines each element as an instance.
-			b.isAmbiguous = b.isAmbiguous && b.tensors == 0
-		case name == "dataframe_records":
-			b.readRecords(value)
-		case name == "dataframe_split":
-			b.readSplit(value)
-		default:
-			continue
-		}
-		return
-	}
-	b.fail(problem)
-}
-
-// parseJSON returns a valid document, and the binary data after it. gjson skips what it does not understand, which
-// would move values into other columns.
-func (b *frameBuilder) parseJSON(body payload.Body) (document gjson.Result, binary []byte, ok bool) {
-	if text := strings.TrimLeft(rawjson.View(body.Data), rawjson.LeadingSpace); rawjson.IsValid(text) {
-		return gjson.Parse(text), nil, true
-	}
-	header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
-	b.json = appendWithNulls(b.json[:0], strings.TrimLeft(rawjson.View(header), rawjson.LeadingSpace))
-	if !rawjson.IsValid(rawjson.View(b.json)) {
-		return gjson.Result{}, nil, false
-	}
-	return gjson.Parse(rawjson.View(b.json)), binary, true
-}
-
-// appendWithNulls appends JSON with null in place of the NaN and the infinities that Python writes.
-func appendWithNulls(target []byte, text string) []byte {
-	var scanner rawjson.StringScanner
-	copied := 0
-	for i := 0; i < len(text); i++ {
-		if c := text[i]; scanner.Step(c) || c != 'N' && c != 'I' && c != '-' {
-			continue
-		}
-		for _, word := range [...]string{"NaN", "Infinity", "-Infinity"} {
-			if strings.HasPrefix(text[i:], word) {
-				target = append(append(target, text[copied:i]...), "null"...)
-				copied = i + len(word)
-				i = copied - 1
-				break
+			result := p.parseInputs(value)
+			if !startsWith(value.Raw, "[{") {
+				// The protocol defines each element as an instance, so [1,2,3] is probably three rows.
+				result.alternative.isAsLikely = false
 			}
+			return result
+		case name == "dataframe_records":
+			return p.parseRecords(value)
+		case name == "dataframe_split":
+			return p.parseSplit(value)
 		}
 	}
-	return append(target, text[copied:]...)
+	return noLayout(problem)
 }
 
-// firstElement returns the text of an array from its first element on, without reading it, and "" for another value.
-func firstElement(array string) string {
-	rest, isArray := strings.CutPrefix(array, "[")
-	if !isArray {
-		return ""
+func (p *parser) parseResponse(document gjson.Result, binary []byte) layouts {
+	if document.IsArray() {
+		return p.parseBatch(document)
 	}
-	return strings.TrimLeft(rest, rawjson.LeadingSpace)
-}
-
-func isOpenInference(tensors gjson.Result) bool {
-	first := firstElement(tensors.Raw)
-	if !strings.HasPrefix(first, "{") {
-		return false
-	}
-	return gjson.Get(first, "datatype").Type == gjson.String && gjson.Get(first, "shape").IsArray()
-}
-
-// readBatch reads a list of scalars, of lists or of records, an object of columns, or a single value.
-func (b *frameBuilder) readBatch(batch gjson.Result) {
-	first := firstElement(batch.Raw)
-	switch {
-	case batch.IsObject():
-		b.readColumns("", batch, maxRecordDepth)
-		b.endTensors()
-	case b.isRequest && strings.HasPrefix(firstElement(first), "{"):
-		for _, records := range rawjson.Elements(batch) {
-			b.readRecords(records)
-		}
-	case !strings.HasPrefix(first, "{"):
-		b.readList("", batch)
-		b.endTensors()
-	case b.isRequest && b.reading == usualReading && hasOnlySeries(batch):
-		b.readFrames(batch)
-	default:
-		b.readRecords(batch)
-	}
-}
-
-func (b *frameBuilder) readColumns(prefix string, columns gjson.Result, depth int) {
-	for name, value := range rawjson.Fields(columns) {
+	for name, value := range rawjson.Fields(document) {
 		switch {
-		case b.hasFailed():
-			return
-		case name == "b64":
-			b.fail(ProblemBinary)
-		case !value.IsObject():
-			b.readList(prefix+name, value)
-		case depth == 0, len(prefix)+len(name) > maxNameBytes:
-			b.fail(ProblemTooLarge)
-		default:
-			b.readColumns(prefix+name+".", value, depth-1)
+		case name == "outputs" && isTensorList(value):
+			return p.parseTensors(tensor.FromJSON(value, binary))
+		case name == "outputs", name == "predictions":
+			return p.parseBatch(value)
 		}
+	}
+	return noLayout(ProblemFormat)
+}
+
+// parseInputs is parseBatch with the two forms that only requests have: lists of records, and data frames.
+func (p *parser) parseInputs(batch gjson.Result) layouts {
+	switch {
+	case startsWith(batch.Raw, "[[{"):
+		for _, records := range rawjson.Elements(batch) {
+			p.addRecords(records)
+		}
+		return layouts{preferred: p.records.table()}
+	case startsWith(batch.Raw, "[{") && isDataFrameList(batch):
+		return p.parseDataFrames(batch)
+	default:
+		return p.parseBatch(batch)
 	}
 }
 
-// readList reads a scalar, a list of scalars, or a list of lists as a tensor.
-func (b *frameBuilder) readList(name string, list gjson.Result) {
-	start := len(b.placed)
-	if !strings.HasPrefix(firstElement(list.Raw), "[") {
-		b.addScalars(list)
-		b.endTensor(name, start, 1, true)
-		return
+// parseBatch parses a list of records, an object of columns, a list of scalars or of lists, or a single value.
+func (p *parser) parseBatch(batch gjson.Result) layouts {
+	switch {
+	case startsWith(batch.Raw, "[{"):
+		return p.parseRecords(batch)
+	case batch.IsObject():
+		for name, list := range p.leaves(batch) {
+			p.addList(name, list)
+		}
+	default:
+		p.addList("", batch)
 	}
-	width := 0
-	for i, row := range rawjson.Elements(list) {
-		rowStart := len(b.placed)
-		b.addScalars(row)
-		if i == 0 {
-			width = len(b.placed) - rowStart
-		}
-		if !row.IsArray() || len(b.placed)-rowStart != width {
-			b.fail(ProblemRagged)
-		}
-		if b.hasFailed() {
-			return
-		}
-	}
-	b.endTensor(name, start, width, false)
+	return arrayLayouts(p.arrays, false)
 }
 
-// addScalars adds a scalar or a list of scalars.
-func (b *frameBuilder) addScalars(list gjson.Result) {
-	if !list.IsArray() {
-		b.addElement(b.jsonCell(&list))
-		return
+// parseSplit parses MLflow's dataframe_split, whose column names are optional.
+func (p *parser) parseSplit(split gjson.Result) layouts {
+	data := split.Get("data")
+	if !data.IsArray() {
+		return noLayout(ProblemMalformed)
 	}
-	list.ForEach(func(_, element gjson.Result) bool {
-		b.addElement(b.jsonCell(&element))
-		return !b.hasFailed()
-	})
-}
-
-func (b *frameBuilder) jsonCell(value *gjson.Result) Cell {
-	switch value.Type {
-	case gjson.Number:
-		return b.decimalCell(value.Num, value.Raw)
-	case gjson.String:
-		return b.textCell(value.Str)
-	case gjson.True, gjson.False:
-		return boolCell(value.Type == gjson.True)
-	case gjson.JSON:
-		if value.IsObject() && value.Get("b64").Exists() {
-			b.fail(ProblemBinary)
+	p.addList("", data)
+	result := joinArrays(p.arrays, false)
+	columns := split.Get("columns")
+	if !columns.IsArray() {
+		return layouts{preferred: result}
+	}
+	names := make([]string, 0, len(result.columns))
+	for _, name := range rawjson.Elements(columns) {
+		if len(names) == MaxColumns {
+			return noLayout(ProblemTooLarge)
 		}
-		b.fail(ProblemHighRank)
+		names = append(names, name.String())
 	}
-	return Cell{}
+	return layouts{preferred: result.withHeader(names)}
 }
 
-// readRecords appends one row per object.
-func (b *frameBuilder) readRecords(records gjson.Result) {
+func (p *parser) parseRecords(records gjson.Result) layouts {
+	p.addRecords(records)
+	return layouts{preferred: p.records.table()}
+}
+
+// addRecords adds one row per object.
+func (p *parser) addRecords(records gjson.Result) {
 	if !records.IsArray() {
-		b.fail(ProblemMalformed)
+		p.fail(ProblemMalformed)
 	}
 	for _, record := range rawjson.Elements(records) {
 		if !record.IsObject() {
-			b.fail(ProblemRagged)
+			p.fail(ProblemRagged)
 		}
-		b.rows++
-		b.nextColumn = 0
-		b.readRecord("", record, maxRecordDepth)
-		if b.rows*max(len(b.columns), 1) > MaxCells {
-			b.fail(ProblemTooLarge)
-		}
-		if b.hasFailed() {
+		if p.hasFailed() || p.records.isTooLarge {
 			return
+		}
+		p.records.startRow()
+		for name, value := range p.leaves(record) {
+			if value.IsArray() {
+				p.records.setList(name, p.addScalars(value))
+			} else {
+				p.records.set(column{name: name, index: noIndex}, p.jsonCell(&value))
+			}
+			if p.records.isTooLarge {
+				return
+			}
 		}
 	}
 }
 
-func (b *frameBuilder) readRecord(prefix string, record gjson.Result, depth int) {
-	row := b.rows - 1
-	for name, value := range rawjson.Fields(record) {
+// leaves yields the scalars and lists within an object, until the parser fails. {"a":{"b":1}} has the leaf a.b.
+func (p *parser) leaves(object gjson.Result) iter.Seq2[string, gjson.Result] {
+	return func(yield func(string, gjson.Result) bool) {
+		p.yieldLeaves("", object, maxObjectDepth, yield)
+	}
+}
+
+// yieldLeaves reports whether the iteration goes on.
+func (p *parser) yieldLeaves(
+	prefix string, object gjson.Result, depth int, yield func(string, gjson.Result) bool,
+) bool {
+	for name, value := range rawjson.Fields(object) {
+		wantsMore := true
 		switch {
-		case b.hasFailed():
-			return
-		case name == "b64":
-			b.fail(ProblemBinary)
-		case value.Type != gjson.JSON:
-			b.place(row, b.findColumn(prefix+name, wholeField), b.jsonCell(&value))
-		case value.IsArray():
-			b.readVector(row, prefix+name, value)
+		case name == "b64": // TensorFlow Serving wraps binary values in it.
+			p.fail(ProblemBinary)
+		case !value.IsObject():
+			wantsMore = yield(prefix+name, value)
 		case depth == 0, len(prefix)+len(name) > maxNameBytes:
-			b.fail(ProblemTooLarge)
+			p.fail(ProblemTooLarge)
 		default:
-			b.readRecord(prefix+name+".", value, depth-1)
+			wantsMore = p.yieldLeaves(prefix+name+".", value, depth-1, yield)
 		}
-	}
-}
-
-// readVector reads a list within a record. A list of one value is that value, as in a tensor of the shape [n,1].
-func (b *frameBuilder) readVector(row int, name string, vector gjson.Result) {
-	isSingle := countValues(vector) == 1
-	for index, element := range rawjson.Elements(vector) {
-		if isSingle {
-			index = wholeField
-		}
-		b.place(row, b.findColumn(name, index), b.jsonCell(&element))
-		if b.hasFailed() {
-			return
-		}
-	}
-}
-
-func countValues(container gjson.Result) int {
-	count := 0
-	container.ForEach(func(_, _ gjson.Result) bool {
-		count++
-		return true
-	})
-	return count
-}
-
-// hasOnlySeries reports whether each object of a list has fields of one length, which are lists or, as pandas writes
-// them, objects with row numbers as keys.
-func hasOnlySeries(frames gjson.Result) bool {
-	for _, frame := range rawjson.Elements(frames) {
-		length := 0
-		for _, series := range rawjson.Fields(frame) {
-			isNumbered := series.IsObject() && isRowNumber(rawjson.FirstKey([]byte(series.Raw[:min(len(series.Raw), 64)])))
-			if !series.IsArray() && !isNumbered {
-				return false
-			}
-			count := countValues(series)
-			if count == 0 || length > 0 && count != length {
-				return false
-			}
-			length = count
-		}
-		if length == 0 {
+		if !wantsMore || p.hasFailed() {
 			return false
 		}
 	}
 	return true
 }
 
-func isRowNumber(key string) bool {
-	return key != "" && strings.Trim(key, "0123456789") == ""
+// addList adds a scalar, a list of scalars, or a list of lists as an array.
+func (p *parser) addList(name string, list gjson.Result) {
+	if !startsWith(list.Raw, "[[") {
+		p.addArray(array{name: name, cells: p.addScalars(list), width: 1, isFlat: true})
+		return
+	}
+	start, width := len(p.cells), 0
+	for i, row := range rawjson.Elements(list) {
+		cells := p.addScalars(row)
+		if i == 0 {
+			width = len(cells)
+		}
+		if !row.IsArray() || len(cells) != width {
+			p.fail(ProblemRagged)
+		}
+		if p.hasFailed() {
+			return
+		}
+	}
+	p.addArray(array{name: name, cells: p.cells[start:], width: width})
 }
 
-// readFrames reads objects of columns, and puts one below the other. That is how KServe's own servers take named
-// features, whereas for TensorFlow Serving each object is one row with lists in it.
-func (b *frameBuilder) readFrames(frames gjson.Result) {
-	count := 0
-	for _, frame := range rawjson.Elements(frames) {
-		count++
-		firstRow := b.rows
-		b.nextColumn = 0
-		// pandas aligns columns by these keys, so positions are right only if all columns agree in them.
-		var rowKeys []string
-		for name, series := range rawjson.Fields(frame) {
-			row, position := firstRow, b.findColumn(name, wholeField)
-			series.ForEach(func(key, element gjson.Result) bool {
-				switch index := row - firstRow; {
-				case key.Type != gjson.String:
-				case index == len(rowKeys):
-					rowKeys = append(rowKeys, key.Str)
-				case rowKeys[index] != key.Str:
-					b.fail(ProblemAmbiguous)
-				}
-				b.place(row, position, b.jsonCell(&element))
-				row++
-				return !b.hasFailed()
-			})
-			if b.hasFailed() {
-				return
+// addScalars adds a scalar or a list of scalars to p.cells, and returns the new cells.
+func (p *parser) addScalars(list gjson.Result) []Cell {
+	start := len(p.cells)
+	if list.IsArray() {
+		list.ForEach(func(_, element gjson.Result) bool { return p.addCell(p.jsonCell(&element)) })
+	} else {
+		p.addCell(p.jsonCell(&list))
+	}
+	return p.cells[start:]
+}
+
+func (p *parser) jsonCell(value *gjson.Result) Cell {
+	switch value.Type {
+	case gjson.Number:
+		return p.decimalCell(value.Raw, value.Num)
+	case gjson.String:
+		return p.textCell(value.Str)
+	case gjson.True, gjson.False:
+		return boolCell(value.Type == gjson.True)
+	case gjson.JSON:
+		if value.IsObject() && value.Get("b64").Exists() {
+			p.fail(ProblemBinary)
+		}
+		p.fail(ProblemHighRank)
+	}
+	return Cell{}
+}
+
+// validDocument returns the JSON of a body if it is valid, and the binary data after it. gjson skips what it does not
+// understand, which would move values into other columns.
+func validDocument(body payload.Body) (document gjson.Result, binary []byte, ok bool) {
+	text := strings.TrimLeft(rawjson.View(body.Data), rawjson.LeadingSpace)
+	if rawjson.IsValid(text) {
+		return gjson.Parse(text), nil, true
+	}
+	header, binary := tensor.SplitBinary(body.Data, body.JSONBytes)
+	text = replaceNonFinite(strings.TrimLeft(rawjson.View(header), rawjson.LeadingSpace))
+	return gjson.Parse(text), binary, rawjson.IsValid(text)
+}
+
+// replaceNonFinite returns JSON with null in place of the NaN and the infinities that Python writes.
+func replaceNonFinite(text string) string {
+	target := make([]byte, 0, len(text))
+	var scanner rawjson.StringScanner
+	copied := 0
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		isInString := scanner.Step(c)
+		if isInString || c != 'N' && c != 'I' && c != '-' {
+			continue
+		}
+		for _, word := range [...]string{"NaN", "Infinity", "-Infinity"} {
+			if strings.HasPrefix(text[i:], word) {
+				target = append(target, text[copied:i]...)
+				target = append(target, "null"...)
+				copied = i + len(word)
+				i = copied - 1
+				break
 			}
 		}
 	}
-	b.otherRows = count
-	b.isAmbiguous = len(b.columns) == 1
+	return rawjson.View(append(target, text[copied:]...))
 }
 
-// readSplit reads MLflow's dataframe_split, whose column names are optional.
-func (b *frameBuilder) readSplit(split gjson.Result) {
-	data := split.Get("data")
-	if !data.IsArray() {
-		b.fail(ProblemMalformed)
-		return
+// startsWith reports whether JSON begins with the given brackets, with any white space between them. "[{" is a list
+// whose first element is an object.
+func startsWith(text, brackets string) bool {
+	for i := range len(brackets) {
+		rest, found := strings.CutPrefix(strings.TrimLeft(text, rawjson.LeadingSpace), brackets[i:i+1])
+		if !found {
+			return false
+		}
+		text = rest
 	}
-	b.readList("", data)
-	names := split.Get("columns")
-	if b.hasFailed() || !names.IsArray() {
-		return
+	return true
+}
+
+// isTensorList reports whether the first element of a list is a tensor of the Open Inference Protocol.
+func isTensorList(list gjson.Result) bool {
+	if !startsWith(list.Raw, "[{") {
+		return false
 	}
-	width := len(b.columns)
-	b.columns = b.columns[:0]
-	for _, name := range rawjson.Elements(names) {
-		b.addColumns(name.String(), 1)
-	}
-	if len(b.columns) != width {
-		b.fail(ProblemRagged)
-	}
-	b.dropNumberedNames()
+	first := list.Raw[len("["):] // gjson reads the first value, and ignores the rest.
+	return gjson.Get(first, "datatype").Type == gjson.String && gjson.Get(first, "shape").IsArray()
 }

@@ -19,42 +19,44 @@ type columnNames struct {
 
 // columnNamer remembers its last result, because most exchanges have the columns of the one before.
 type columnNamer struct {
-	features, outputs       []column
-	givenNames              string
-	takesNames, ignoresName bool
-	names                   columnNames
+	features, outputs []column
+	hasTensorNames    bool
+	featureNames      string
+	names             columnNames
 }
 
-func (n *columnNamer) name(features, outputs *frameBuilder, givenNames string) columnNames {
-	var outputColumns []column
-	if !outputs.hasFailed() {
-		outputColumns = outputs.columns
-	}
-	takesNames := features.takesNames()
-	// Clients name the only input of a model as they like, so that name would not be stable.
-	ignoresName := features.hasTensorNames && features.tensors == 1 && len(features.columns) > 1
-	hasSameColumns := slices.Equal(n.features, features.columns) && slices.Equal(n.outputs, outputColumns)
-	if hasSameColumns && n.givenNames == givenNames && n.takesNames == takesNames && n.ignoresName == ignoresName {
-		return n.names
-	}
-
-	n.features = append(n.features[:0], features.columns...)
-	n.outputs = append(n.outputs[:0], outputColumns...)
-	n.givenNames = strings.Clone(givenNames)
-	n.takesNames, n.ignoresName = takesNames, ignoresName
-
-	names := columnNames{features: spellNames(n.features, "feature", ignoresName)}
-	if takesNames && givenNames != "" {
-		var given []string
-		if given, names.problem = parseNames(n.givenNames, len(n.features)); names.problem == ProblemNone {
-			names.features = given
+func (n *columnNamer) name(features, outputs table, featureNames string) columnNames {
+	hasSameColumns := slices.Equal(n.features, features.columns) && slices.Equal(n.outputs, outputs.columns)
+	if !hasSameColumns || n.hasTensorNames != features.hasTensorNames || n.featureNames != featureNames {
+		*n = columnNamer{
+			features:       cloneColumns(features.columns),
+			outputs:        cloneColumns(outputs.columns),
+			hasTensorNames: features.hasTensorNames,
+			featureNames:   strings.Clone(featureNames),
+			names:          nameColumns(features, outputs, featureNames),
 		}
 	}
-	taken := make(map[string]bool, len(n.features)+len(n.outputs))
+	return n.names
+}
+
+// cloneColumns returns columns that do not alias the body.
+func cloneColumns(columns []column) []column {
+	clones := make([]column, len(columns))
+	for i, c := range columns {
+		clones[i] = column{name: strings.Clone(c.name), index: c.index}
+	}
+	return clones
+}
+
+// nameColumns applies the rules in the documentation of Batch.
+func nameColumns(features, outputs table, featureNames string) columnNames {
+	var names columnNames
+	names.features, names.problem = nameFeatures(features, featureNames)
+	taken := make(map[string]bool, len(features.columns)+len(outputs.columns))
 	makeUnique(names.features, taken)
 
-	names.outputs = spellNames(n.outputs, "prediction", false)
-	if len(n.outputs) == 1 && n.outputs[0].name == "" {
+	names.outputs = formatNames(outputs.columns, "prediction")
+	if len(outputs.columns) == 1 && outputs.columns[0].name == "" {
 		names.outputs[0] = "prediction"
 	}
 	for i, name := range names.outputs {
@@ -63,20 +65,41 @@ func (n *columnNamer) name(features, outputs *frameBuilder, givenNames string) c
 		}
 	}
 	makeUnique(names.outputs, taken)
-	n.names = names
 	return names
 }
 
-func spellNames(columns []column, defaultName string, ignoresName bool) []string {
+// nameFeatures returns the given names if they apply. Otherwise it returns the names in the request, with the reason if
+// the given names are at fault.
+func nameFeatures(features table, featureNames string) ([]string, Problem) {
+	columns := features.columns
+	if !features.acceptsFeatureNames() {
+		return formatNames(columns, "feature"), ProblemNone
+	}
+	if features.hasTensorNames && len(columns) > 1 {
+		// Clients name the only input of a model as they like, so that name would not be stable.
+		columns = make([]column, len(columns))
+	}
+	if featureNames == "" {
+		return formatNames(columns, "feature"), ProblemNone
+	}
+	names, problem := parseNames(featureNames, len(columns))
+	if problem != ProblemNone {
+		return formatNames(columns, "feature"), problem
+	}
+	return names, ProblemNone
+}
+
+// formatNames returns NAME or NAME_INDEX per column, and DEFAULT_POSITION for a column without a name.
+func formatNames(columns []column, defaultName string) []string {
 	names := make([]string, len(columns))
 	for i, c := range columns {
 		switch {
-		case c.name == "", ignoresName:
+		case c.name == "":
 			names[i] = defaultName + "_" + strconv.Itoa(i)
-		case c.index == wholeField:
-			names[i] = c.name
+		case c.index == noIndex:
+			names[i] = ownedString(c.name)
 		default:
-			names[i] = c.name + "_" + strconv.Itoa(c.index)
+			names[i] = ownedString(c.name) + "_" + strconv.Itoa(c.index)
 		}
 	}
 	return names
@@ -114,7 +137,7 @@ func parseNames(list string, count int) ([]string, Problem) {
 	if countNames(list) != count {
 		return nil, ProblemNameCount
 	}
-	names := strings.Split(strings.ToValidUTF8(list, "\uFFFD"), ",")
+	names := strings.Split(ownedString(list), ",")
 	seen := make(map[string]bool, count)
 	for i, name := range names {
 		name = strings.TrimSpace(name)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
-	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
 // Reader turns exchanges into batches. It reuses its memory, so use one for many exchanges, in one goroutine. It holds
@@ -19,7 +18,7 @@ type Reader struct {
 	// FeatureNames is a comma-separated list that takes the place of Source.FeatureNames, unless it is empty.
 	FeatureNames string
 
-	features, outputs frameBuilder
+	request, response parser
 	namer             columnNamer
 	batch             Batch
 }
@@ -38,43 +37,28 @@ type Source struct {
 // Read returns the rows of an exchange. They and their slices are valid until the next call. Their strings do not
 // alias the bodies, and may be kept.
 func (r *Reader) Read(source Source) *Batch {
-	givenNames := strings.TrimSpace(cmp.Or(r.FeatureNames, source.FeatureNames))
-	features, outputs := &r.features, &r.outputs
-	features.isRequest = true
+	featureNames := strings.TrimSpace(cmp.Or(r.FeatureNames, source.FeatureNames))
 
-	features.read(source.Decoder, source.Request, usualReading)
-	if features.problem != ProblemNone && features.otherRows == 0 {
-		return r.noRows(features.problem)
+	request := r.request.parse(source.Decoder, source.Request, roleRequest)
+	if request.preferred.problem != ProblemNone && request.alternative.rowCount == 0 {
+		return r.noRows(request.preferred.problem)
 	}
-	if source.HasFailed {
-		outputs.reset(usualReading)
-		outputs.fail(ProblemFailed)
-	} else {
-		outputs.read(source.Decoder, source.Response, usualReading)
+	response := noLayout(ProblemFailed)
+	if !source.HasFailed {
+		response = r.response.parse(source.Decoder, source.Response, roleResponse)
 	}
 
-	switch chooseReading(features, outputs, countNames(givenNames)) {
-	case otherReading:
-		features.read(source.Decoder, source.Request, otherReading)
-	case unknownReading:
-		features.fail(ProblemAmbiguous)
-	}
+	features := chooseFeatures(request, response, countNames(featureNames))
 	if features.problem != ProblemNone {
 		return r.noRows(features.problem)
 	}
+	outputs := chooseOutputs(response, features.rowCount())
 
-	if !outputs.hasRows(features.rows) && outputs.otherRows == features.rows {
-		outputs.read(source.Decoder, source.Response, otherReading)
-	}
-	if outputs.rows != features.rows {
-		outputs.fail(ProblemRowCount)
-	}
-
-	names := r.namer.name(features, outputs, givenNames)
+	names := r.namer.name(features, outputs, featureNames)
 	r.batch = Batch{
-		Count:        features.rows,
-		Features:     features.frame(names.features),
-		Outputs:      outputs.frame(names.outputs),
+		Count:        features.rowCount(),
+		Features:     Frame{Names: names.features, Cells: features.cells},
+		Outputs:      Frame{Names: names.outputs, Cells: outputs.cells, Problem: outputs.problem},
 		NamesProblem: names.problem,
 	}
 	return &r.batch
@@ -85,68 +69,47 @@ func (r *Reader) noRows(problem Problem) *Batch {
 	return &r.batch
 }
 
-// reading selects between the two ways in which some bodies can be read:
-//
-//	body                  usual reading               other reading
-//	flat lists            each is a column            together they are one row
-//	records of lists      each is a batch of columns  each is one row
-//	CSV                   by the look of line 1       with a header instead of without, or the reverse
-type reading int
-
-const (
-	usualReading reading = iota
-	otherReading
-	unknownReading
-)
-
-// chooseReading decides how to read a request, from the usual readings of both bodies and the number of given names.
-func chooseReading(features, outputs *frameBuilder, nameCount int) reading {
-	if features.otherRows == 0 || features.hasRows(features.otherRows) {
-		return usualReading
+// chooseFeatures chooses the layout of a request by the number of rows in the response, and by the number of given
+// feature names. The request [1,2,3] is three rows if it has three predictions or one name, and one row if it has one
+// prediction or three names.
+func chooseFeatures(request, response layouts, nameCount int) table {
+	preferred, other := request.preferred, request.alternative
+	preferredRows, responseRows := preferred.rowCount(), response.preferred.rowCount()
+	if other.rowCount == 0 || other.rowCount == preferredRows {
+		return preferred
 	}
-	isOneList := features.otherRows == 1 && len(features.columns) == 1 && features.takesNames()
-	hasNamePerValue := isOneList && nameCount == features.rows
-	// Two tables of text agree in their number of rows whether both have a header or neither.
-	mayBothLackHeader := features.otherRows > features.rows && outputs.otherRows == features.otherRows
+
+	isOneList := other.rowCount == 1 && len(preferred.columns) == 1 && preferred.acceptsFeatureNames()
+	hasNamePerValue := isOneList && nameCount == preferredRows
+	alternativesAgree := response.alternative.rowCount == other.rowCount
+	// Two CSV bodies of text agree in their number of rows whether both have a header or neither.
+	mayBothLackHeader := alternativesAgree && other.rowCount > preferredRows && response.alternative.isAsLikely
 	switch {
-	case features.isAmbiguous && hasNamePerValue:
-		return otherReading
-	case features.isAmbiguous && outputs.isAmbiguous && mayBothLackHeader:
-		return unknownReading
-	case features.problem == ProblemNone && outputs.hasRows(features.rows):
-		return usualReading
-	case outputs.hasRows(features.otherRows), hasNamePerValue:
-		return otherReading
-	case !features.isAmbiguous, isOneList && nameCount == 1:
-		return usualReading
-	case outputs.otherRows == features.otherRows:
-		return otherReading
+	case other.isAsLikely && hasNamePerValue:
+		return other.arrange()
+	case other.isAsLikely && mayBothLackHeader:
+		return table{problem: ProblemAmbiguous}
+	case preferred.problem == ProblemNone && responseRows == preferredRows:
+		return preferred
+	case responseRows == other.rowCount, hasNamePerValue:
+		return other.arrange()
+	case !other.isAsLikely, isOneList && nameCount == 1:
+		return preferred
+	case alternativesAgree:
+		return other.arrange()
 	default:
-		return unknownReading
+		return table{problem: ProblemAmbiguous}
 	}
 }
 
-// read replaces the contents of the builder with a body. The body's shape decides its format, because custom servers
-// accept the usual formats at any path.
-func (b *frameBuilder) read(d payload.Decoder, body payload.Body, how reading) {
-	b.reset(how)
+// chooseOutputs chooses the layout of a response that has as many rows as the request.
+func chooseOutputs(response layouts, rowCount int) table {
 	switch {
-	case d.Family() == payload.FamilyLLM, d.Family() == payload.FamilyAgent:
-		b.fail(ProblemLLM)
-	case len(body.Data) == 0:
-		b.fail(ProblemNoBody)
-	case d.IsGRPCInfer():
-		b.readProtobuf(body.Data)
-	case body.IsCSV():
-		b.readCSV(body.Data)
-	case rawjson.StartsWithContainer(rawjson.View(body.Data)):
-		b.readJSON(body)
-	case body.IsForm(), !rawjson.IsText(body.Data):
-		b.fail(ProblemBinary)
+	case response.preferred.rowCount() == rowCount:
+		return response.preferred
+	case response.alternative.rowCount == rowCount:
+		return response.alternative.arrange()
 	default:
-		b.fail(ProblemFormat)
-	}
-	if b.rows == 0 || len(b.columns) == 0 {
-		b.fail(ProblemEmpty)
+		return table{problem: cmp.Or(response.preferred.problem, ProblemRowCount)}
 	}
 }

@@ -48,11 +48,11 @@ type Problem string
 // The problems of a request, of a response, and of given names.
 const (
 	ProblemNone Problem = ""
-	// ProblemLLM is FamilyLLM or FamilyAgent.
+	// ProblemLLM is an exchange of payload.FamilyLLM or payload.FamilyAgent.
 	ProblemLLM Problem = "LLM or agent traffic"
 	// ProblemNoBody is a body that is empty, was omitted, or has not arrived.
 	ProblemNoBody Problem = "no body stored"
-	// ProblemFormat is a body in another format than those of FamilyPredictive.
+	// ProblemFormat is a body that is not KServe V1, the Open Inference Protocol, MLflow or CSV.
 	ProblemFormat Problem = "unknown format"
 	// ProblemMalformed is a body that is cut off, has bad syntax, or has other data than its shape says.
 	ProblemMalformed Problem = "malformed body"
@@ -66,7 +66,7 @@ const (
 	ProblemEmpty Problem = "empty batch"
 	// ProblemTooLarge is a body beyond MaxColumns or MaxCells, or with a name of more than 1 KiB.
 	ProblemTooLarge Problem = "too many values"
-	// ProblemAmbiguous is a body with two readings, such as a flat list that may be one row or one column, if neither
+	// ProblemAmbiguous is a body with two layouts, such as a flat list that may be one row or one column, if neither
 	// the response nor the given names decide.
 	ProblemAmbiguous Problem = "unclear number of rows"
 

@@ -7,7 +7,6 @@ package rows
 
 import (
 	"iter"
-	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -15,92 +14,90 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
-// readProtobuf reads a ModelInferRequest or a ModelInferResponse.
-func (b *frameBuilder) readProtobuf(data []byte) {
-	message := tensor.ParseProtobuf(data, b.isRequest)
+// parseProtobuf parses a ModelInferRequest or a ModelInferResponse.
+func (p *parser) parseProtobuf(data []byte, role bodyRole) layouts {
+	message := tensor.ParseProtobuf(data, role == roleRequest)
 	if message.IsMalformed {
-		b.fail(ProblemMalformed)
-		return
+		return noLayout(ProblemMalformed)
 	}
-	b.readTensors(message.Tensors())
+	return p.parseTensors(message.Tensors())
 }
 
-// readTensors reads the tensors of the Open Inference Protocol.
-func (b *frameBuilder) readTensors(tensors iter.Seq[tensor.Tensor]) {
+// parseTensors parses the inputs or outputs of the Open Inference Protocol.
+func (p *parser) parseTensors(tensors iter.Seq[tensor.Tensor]) layouts {
 	const maxRank = 2
-	b.hasTensorNames = true
 	for t := range tensors {
-		start := len(b.placed)
 		switch {
 		case len(t.Shape) > maxRank:
-			b.fail(ProblemHighRank)
+			p.fail(ProblemHighRank)
 		case t.IsMalformed():
-			b.fail(ProblemMalformed)
+			p.fail(ProblemMalformed)
 		case t.IsBinary:
-			b.addValues(t.Values())
+			p.addTensor(t.Name, t.Shape, p.binaryCells(t.Values()))
 		default:
-			b.addJSONData(t.Datatype, t.JSON)
+			p.addTensor(t.Name, t.Shape, p.tensorCells(t.Datatype, t.JSON))
 		}
-		b.endShapedTensor(t.Name, t.Shape, start)
-		if b.hasFailed() {
-			return
+		if p.hasFailed() {
+			break
 		}
 	}
-	b.endTensors()
+	return arrayLayouts(p.arrays, true)
 }
 
-// endShapedTensor checks the elements from start on against the shape. MLServer allows -1 for the number of rows.
-func (b *frameBuilder) endShapedTensor(name string, shape []int64, start int) {
-	count := int64(len(b.placed) - start)
-	rows, width := int64(1), int64(1)
+// addTensor adds the cells of a tensor as an array, if they have its shape. MLServer allows -1 for the number of rows.
+func (p *parser) addTensor(name string, shape []int64, cells []Cell) {
+	count := int64(len(cells))
+	height, width := int64(1), int64(1)
 	if len(shape) > 0 {
-		rows = shape[0]
+		height = shape[0]
 	}
 	if len(shape) > 1 {
 		width = shape[1]
 	}
 	switch {
-	case count == 0 && (rows == 0 || width == 0):
-		b.fail(ProblemEmpty)
-	case width <= 0, count%width != 0, rows != -1 && rows != count/width:
-		b.fail(ProblemMalformed)
+	case count == 0 && (height == 0 || width == 0):
+		p.fail(ProblemEmpty)
+	case width <= 0, count%width != 0, height != -1 && height != count/width:
+		p.fail(ProblemMalformed)
 	default:
-		b.endTensor(name, start, int(width), len(shape) <= 1)
+		p.addArray(array{name: name, cells: cells, width: int(width), isFlat: len(shape) <= 1})
 	}
 }
 
-// addJSONData adds the elements of a tensor, which are flat or nested by row.
-func (b *frameBuilder) addJSONData(datatype string, data gjson.Result) {
-	start := len(b.placed)
-	if strings.HasPrefix(firstElement(data.Raw), "[") {
+// tensorCells returns the elements of a tensor in JSON, which are flat or nested by row.
+func (p *parser) tensorCells(datatype string, data gjson.Result) []Cell {
+	start := len(p.cells)
+	if startsWith(data.Raw, "[[") {
 		for _, row := range rawjson.Elements(data) {
-			b.addScalars(row)
+			p.addScalars(row)
 		}
 	} else {
-		b.addScalars(data)
+		p.addScalars(data)
 	}
+	cells := p.cells[start:]
 	if datatype != "FP32" && datatype != "FP16" {
-		return
+		return cells
 	}
 	// NumPy's tolist writes the float32 5.1 as 5.099999904632568.
-	for i := start; i < len(b.placed); i++ {
-		cell := &b.placed[i].Cell
+	for i, cell := range cells {
 		if narrow := float32(cell.Number); cell.Kind == CellNumber && float64(narrow) == cell.Number {
-			*cell = float32Cell(narrow)
+			cells[i] = float32Cell(narrow)
 		}
 	}
+	return cells
 }
 
-func (b *frameBuilder) addValues(values iter.Seq[tensor.Value]) {
+func (p *parser) binaryCells(values iter.Seq[tensor.Value]) []Cell {
+	start := len(p.cells)
 	for value := range values {
-		b.addElement(b.binaryCell(value))
-		if b.hasFailed() {
-			return
+		if !p.addCell(p.binaryCell(value)) {
+			break
 		}
 	}
+	return p.cells[start:]
 }
 
-func (b *frameBuilder) binaryCell(value tensor.Value) Cell {
+func (p *parser) binaryCell(value tensor.Value) Cell {
 	switch value.Kind {
 	case tensor.Bool:
 		return boolCell(value.Integer != 0)
@@ -114,8 +111,8 @@ func (b *frameBuilder) binaryCell(value tensor.Value) Cell {
 		return numberCell(value.Float)
 	}
 	if !rawjson.IsText(value.Bytes) {
-		b.fail(ProblemBinary)
+		p.fail(ProblemBinary)
 		return Cell{}
 	}
-	return b.textCell(rawjson.View(value.Bytes))
+	return p.textCell(rawjson.View(value.Bytes))
 }

@@ -1,0 +1,111 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rows
+
+import (
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
+)
+
+// parser parses one body at a time.
+type parser struct {
+	// problem is the first problem with a value. It takes the place of whatever layouts the values would have had.
+	problem Problem
+
+	// The other fields are memory that is reused from one body to the next.
+	cells      []Cell
+	arrays     []array
+	records    recordBuilder
+	categories interner
+}
+
+// bodyRole says whether a body is the request or the response.
+type bodyRole int
+
+const (
+	roleRequest bodyRole = iota
+	roleResponse
+)
+
+// parse returns the layouts of a body, which are valid until the next call. The body's shape decides its format,
+// because custom servers accept the usual formats at any path.
+func (p *parser) parse(decoder payload.Decoder, body payload.Body, role bodyRole) layouts {
+	p.problem = ProblemNone
+	p.cells = p.cells[:0]
+	p.arrays = p.arrays[:0]
+	p.records.reset()
+
+	var result layouts
+	switch {
+	case decoder.Family() == payload.FamilyLLM, decoder.Family() == payload.FamilyAgent:
+		p.fail(ProblemLLM)
+	case len(body.Data) == 0:
+		p.fail(ProblemNoBody)
+	case decoder.IsGRPCInfer():
+		result = p.parseProtobuf(body.Data, role)
+	case body.IsCSV():
+		result = p.parseCSV(body.Data)
+	case rawjson.StartsWithContainer(rawjson.View(body.Data)):
+		result = p.parseJSON(body, role)
+	case body.IsForm(), !rawjson.IsText(body.Data):
+		p.fail(ProblemBinary)
+	default:
+		p.fail(ProblemFormat)
+	}
+	if p.hasFailed() {
+		return noLayout(p.problem)
+	}
+	return result
+}
+
+// fail records a problem, unless there is one already.
+func (p *parser) fail(problem Problem) {
+	if p.problem == ProblemNone {
+		p.problem = problem
+	}
+}
+
+func (p *parser) hasFailed() bool {
+	return p.problem != ProblemNone
+}
+
+// addCell appends to p.cells, and reports whether parsing may go on.
+func (p *parser) addCell(cell Cell) bool {
+	if len(p.cells) == MaxCells {
+		p.fail(ProblemTooLarge)
+		return false
+	}
+	p.cells = append(p.cells, cell)
+	return !p.hasFailed()
+}
+
+func (p *parser) addArray(a array) {
+	switch {
+	case len(a.cells) == 0:
+		p.fail(ProblemEmpty)
+	case len(p.arrays) == MaxColumns:
+		p.fail(ProblemTooLarge)
+	case !p.hasFailed():
+		p.arrays = append(p.arrays, a)
+	}
+}
+
+// textCell returns a category, and fails for an image in base64.
+func (p *parser) textCell(value string) Cell {
+	if isImage(value) {
+		p.fail(ProblemBinary)
+		return Cell{}
+	}
+	return Cell{Kind: CellCategory, Category: p.categories.intern(value)}
+}
+
+// decimalCell returns the cell for a number that was parsed from a decimal.
+func (p *parser) decimalCell(decimal string, number float64) Cell {
+	if isLargeInteger(decimal, number) {
+		return p.textCell(decimal)
+	}
+	return numberCell(number)
+}

@@ -1,0 +1,107 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package rows
+
+import "slices"
+
+// recordBuilder builds a table from records, which name their fields in any order and may omit some. The zero value is
+// ready to use.
+type recordBuilder struct {
+	columns   []column
+	positions map[column]int
+	// nextPosition follows the field that was set last. Most records have the same order, so it saves a lookup.
+	nextPosition int
+
+	// cells has the rows one after the other. A row ends with the last column that it sets.
+	cells     []Cell
+	rowStarts []int
+	// isTooLarge reports that a bound of Frame was exceeded. Nothing is added after that.
+	isTooLarge bool
+}
+
+// reset empties the builder and keeps its memory.
+func (b *recordBuilder) reset() {
+	clear(b.positions)
+	*b = recordBuilder{columns: b.columns[:0], positions: b.positions, cells: b.cells[:0], rowStarts: b.rowStarts[:0]}
+}
+
+func (b *recordBuilder) startRow() {
+	if b.grow(1, 0) {
+		b.rowStarts = append(b.rowStarts, len(b.cells))
+		b.nextPosition = 0
+	}
+}
+
+// grow reports whether the table may have that many more rows and columns. If not, the table is too large.
+func (b *recordBuilder) grow(moreRows, moreColumns int) bool {
+	height := len(b.rowStarts) + moreRows
+	width := len(b.columns) + moreColumns
+	if width > MaxColumns || height*max(width, 1) > MaxCells {
+		b.isTooLarge = true
+	}
+	return !b.isTooLarge
+}
+
+// set sets a cell of the current row. If it is set twice, the last value counts, as in the parsers of model servers.
+func (b *recordBuilder) set(c column, cell Cell) {
+	position := b.findOrAddColumn(c)
+	if b.isTooLarge {
+		return
+	}
+	b.nextPosition = position + 1
+	offset := b.rowStarts[len(b.rowStarts)-1] + position
+	for len(b.cells) <= offset {
+		b.cells = append(b.cells, Cell{})
+	}
+	b.cells[offset] = cell
+}
+
+// setList sets one cell of the current row per element of a list.
+func (b *recordBuilder) setList(name string, cells []Cell) {
+	for i, cell := range cells {
+		b.set(listColumn(name, i, len(cells)), cell)
+	}
+}
+
+// findOrAddColumn returns the position of a column, unless the table is too large.
+func (b *recordBuilder) findOrAddColumn(c column) int {
+	if b.nextPosition < len(b.columns) && b.columns[b.nextPosition] == c {
+		return b.nextPosition
+	}
+	if position, isKnown := b.positions[c]; isKnown {
+		return position
+	}
+	if len(c.name) > maxNameBytes || !b.grow(0, 1) {
+		b.isTooLarge = true
+		return 0
+	}
+	if b.positions == nil {
+		b.positions = make(map[column]int)
+	}
+	b.positions[c] = len(b.columns)
+	b.columns = append(b.columns, c)
+	return len(b.columns) - 1
+}
+
+// table returns the result, which is valid until reset. The fields that a record omits are missing cells.
+func (b *recordBuilder) table() table {
+	width := len(b.columns)
+	switch {
+	case b.isTooLarge:
+		return table{problem: ProblemTooLarge}
+	case width == 0:
+		return table{problem: ProblemEmpty}
+	case len(b.cells) == len(b.rowStarts)*width:
+		return table{columns: b.columns, cells: b.cells}
+	}
+	padded := make([]Cell, len(b.rowStarts)*width)
+	end := len(b.cells)
+	for row, start := range slices.Backward(b.rowStarts) {
+		copy(padded[row*width:], b.cells[start:end])
+		end = start
+	}
+	return table{columns: b.columns, cells: padded}
+}
