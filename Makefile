@@ -137,7 +137,7 @@ vulncheck: ## Run govulncheck on the shipped modules. VULNDB=latest uses the new
 ##@ Tests on a cluster
 
 .PHONY: e2e
-e2e: ## Run the end-to-end tests and the GitOps tests.
+e2e: ## Run the end-to-end tests.
 	@./hack/e2e.sh
 
 .PHONY: e2e-kserve

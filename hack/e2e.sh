@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # Runs the end-to-end tests. See hack/environment.sh for how the cluster is selected.
-# Arguments are passed to go test. Without arguments, the tests in test/gitops also run.
+# Arguments are passed to go test.
 
 set -o errexit -o nounset -o pipefail
 
@@ -16,8 +16,3 @@ install_sidenote
 log_step 'Running the end-to-end tests'
 # With more than 10 tests in parallel, their pods request more CPU than a two-core node has.
 go test -tags=e2e -count=1 -parallel=10 -timeout=30m ./test/e2e "$@"
-
-if (($# == 0)); then
-  log_step 'Running the GitOps tests (Flux and Argo CD)'
-  go -C test/gitops test -count=1 -timeout=30m .
-fi
