@@ -198,11 +198,6 @@ bench-check: ## Measure sidenote check for 100 models against five kubectl get c
 bench-drift: ## Measure false alarms and found faults of the drift rule on two real data sets, and Evidently's alarms.
 	@./test/driftrule/run.sh bin/driftrule
 
-.PHONY: bench-drift-cost
-bench-drift-cost: ## Measure the CPU time and memory of sidenote drift for a million rows against as many.
-	@go build -o bin/sidenote ./cmd/sidenote
-	@go run ./test/driftcost
-
 .PHONY: bench-phoenix
 bench-phoenix: ## Measure the time from a click to a readable conversation, here and in Phoenix. Needs make neighbours.
 	CGO_ENABLED=1 go -C test/table test -v -run='^$$' -bench=OpenConversation -benchtime=5x -timeout=0 . \
