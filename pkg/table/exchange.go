@@ -177,8 +177,6 @@ type Exchange struct {
 	// is erased. A text search ignores it. NULL while an event waits for the other one, and in the results of a replay.
 	Salt string `json:"salt,omitempty" column:"58,scalar"`
 
-	// Keep this field last: Telegraf misaligns the columns that follow a map.
-
 	// Metadata is a map of the user-defined event attributes, such as team. For MCP calls it also has mcpmethod and
 	// genaitool, and omittedattributes if the agent omitted any. Never NULL, but empty if there are no such attributes.
 	Metadata map[string]string `json:"metadata,omitempty" column:"55,label"`

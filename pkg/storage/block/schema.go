@@ -37,8 +37,8 @@ func newSchema() *parquet.Schema {
 	return parquet.NewSchema("exchange", root)
 }
 
-// orderedGroup keeps its fields in the order of table.Columns. A parquet.Group would sort them by name, and Telegraf
-// misaligns the columns that follow a map.
+// orderedGroup keeps its fields in the order of table.Columns, which SELECT * shows. A parquet.Group would sort them
+// by name.
 type orderedGroup struct {
 	parquet.Group
 	fields []parquet.Field

@@ -80,11 +80,7 @@ func TestSchema(t *testing.T) {
 		}
 	}
 
-	last := columns[len(columns)-1]
-	if last.Name() != "metadata" {
-		t.Fatalf("the last column is %s, but Telegraf misaligns the columns that follow a map", last.Name())
-	}
-	entry := last.Column("key_value")
+	entry := file.Root().Column("metadata").Column("key_value")
 	if key, value := entry.Column("key").ID(), entry.Column("value").ID(); key != 56 || value != 57 {
 		t.Errorf("got IDs %d and %d for the keys and values, want 56 and 57", key, value)
 	}
