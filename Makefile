@@ -183,7 +183,7 @@ bench: ## Measure throughput to a slow sink, and CPU, latency and memory against
 	@go run ./test/compare -throughput -cost
 
 .PHONY: bench-table
-bench-table: ## Measure the table server's disk, CPU, memory and queries against an earlier commit. Needs 7 GB.
+bench-table: ## Measure the table server's disk, CPU, memory and queries against the last commit. Needs 7 GB.
 	@go run ./test/tablebench
 
 .PHONY: bench-tail

@@ -31,9 +31,9 @@ const (
 	// minHistoryCount fills the first page of the last 24 hours.
 	minHistoryCount = 10_000
 
-	// maxFileBytes is the uncompressed size at which both builds close a file or a segment.
-	maxFileBytes = 64 << 20
-	rowsPerPage  = 50
+	// maxSegmentBytes is the uncompressed size at which the server closes a segment.
+	maxSegmentBytes = 64 << 20
+	rowsPerPage     = 50
 	// After chartsTimeout, the UI gives up. What it has cached until then helps the next attempt.
 	chartsTimeout = 20 * time.Second
 	maxAttempts   = 10
@@ -69,7 +69,7 @@ func (h history) countSince(since time.Time) int {
 
 func (h history) measure(ctx context.Context, b build, dir string) ([]figure, error) {
 	h.start = time.Now().Add(-historyPeriod)
-	if err := b.writeHistory(ctx, h, dir); err != nil {
+	if err := writeBlocks(ctx, h, dir); err != nil {
 		return nil, fmt.Errorf("write files: %w", err)
 	}
 	return h.measurePages(ctx, b, dir)
@@ -84,9 +84,9 @@ func (h history) measurePages(ctx context.Context, b build, dir string) ([]figur
 	// Each list of pages gets a new server, whose caches are cold. The kernel's page cache is not.
 	var peakMemoryBytes int64
 	for _, pages := range [][]page{
-		{listPage(b, "24 h", "since=24h", rowsPerPage), h.chartsPage(b, "24 h", day)},
-		{listPage(b, "30 d", "since=30d", rowsPerPage), h.chartsPage(b, "30 d", historyPeriod)},
-		{listPage(b, "text search in 30 d", "since=30d&text="+needle, 1)},
+		{listPage("24 h", "since=24h", rowsPerPage), h.chartsPage("24 h", day)},
+		{listPage("30 d", "since=30d", rowsPerPage), h.chartsPage("30 d", historyPeriod)},
+		{listPage("text search in 30 d", "since=30d&text="+needle, 1)},
 	} {
 		used, err := b.withServer(ctx, dir, func(s *server) error {
 			for _, p := range pages {
@@ -137,9 +137,9 @@ func (p page) load(ctx context.Context, s *server, state string) []figure {
 	}
 }
 
-func listPage(b build, name, query string, wantRows int) page {
+func listPage(name, query string, wantRows int) page {
 	return page{name: "first rows, " + name, path: "/?" + query, check: func(html string, _ time.Time) error {
-		if rows := strings.Count(html, b.rowMarker); rows != wantRows {
+		if rows := strings.Count(html, `class="row-input"`); rows != wantRows {
 			return fmt.Errorf("the list has %d rows, want %d", rows, wantRows)
 		}
 		return nil
@@ -148,8 +148,8 @@ func listPage(b build, name, query string, wantRows int) page {
 
 var chartTooltip = regexp.MustCompile(`(?m)^(\d+) requests?, \d+ failure`)
 
-func (h history) chartsPage(b build, name string, period time.Duration) page {
-	path := fmt.Sprintf("%s&since=%dh", b.chartsPath, period/time.Hour)
+func (h history) chartsPage(name string, period time.Duration) page {
+	path := fmt.Sprintf("/charts?_tokens_by=team&since=%dh", period/time.Hour)
 	return page{name: "charts, " + name, path: path, check: func(html string, requested time.Time) error {
 		total := 0
 		for _, match := range chartTooltip.FindAllStringSubmatch(html, -1) {
@@ -179,7 +179,7 @@ func writeBlocks(ctx context.Context, h history, dir string) error {
 		segmentBytes += x.SizeBytes()
 
 		isDue := x.Time.Time().Add(h.interval()).Sub(segment[0].Time.Time()) >= time.Hour
-		if isDue || segmentBytes >= maxFileBytes || i == h.count-1 {
+		if isDue || segmentBytes >= maxSegmentBytes || i == h.count-1 {
 			if err := flushSegment(ctx, segment, dir); err != nil {
 				return err
 			}

@@ -121,28 +121,20 @@ func ingest(
 	go func() { peakBytes <- watchSize(watchCtx, dir) }()
 
 	var sent int64
-	receiving, err := b.withServer(ctx, dir, func(s *server) (err error) {
+	// The server flushes when it shuts down.
+	used, err := b.withServer(ctx, dir, func(s *server) (err error) {
 		sent, err = send(ctx, s.eventsURL, eventTypePrefix, exchanges, senders)
 		return err
 	})
 	if err != nil {
 		return result, err
 	}
-
-	// The legacy build does not flush at shutdown, and a short interval from the start would make it rewrite its files.
-	flushing, err := b.withServer(ctx, dir, func(*server) error {
-		return poll(ctx, func() bool { return countRows(dir) >= sent })
-	}, b.flushIntervalFlag+"=1s")
-	if err != nil {
-		return result, fmt.Errorf("flush: %w", err)
-	}
 	if rows := countRows(dir); rows != sent {
 		return result, fmt.Errorf("the files have %d rows, want %d", rows, sent)
 	}
 
 	stopWatching()
-	result.cpu = receiving.cpu + flushing.cpu
-	result.peakMemoryBytes = max(receiving.peakMemoryBytes, flushing.peakMemoryBytes)
+	result.usage = used
 	result.parquetBytes = sumSizes(dir, ".parquet")
 	result.finalBytes = sumSizes(dir, "")
 	result.peakBytes = max(<-peakBytes, result.finalBytes)

@@ -56,7 +56,7 @@ type workload struct {
 func main() {
 	log.SetFlags(0)
 	var opts options
-	flag.StringVar(&opts.baselineRef, "baseline-ref", "c34bac59", "git `revision` from which to build the baseline")
+	flag.StringVar(&opts.baselineRef, "baseline-ref", "HEAD", "git `revision` from which to build the baseline")
 	flag.StringVar(&opts.baselineBinary, "baseline", "", "`path` of a sidenote binary to use instead of -baseline-ref")
 	flag.StringVar(&opts.currentBinary, "current", "", "`path` of a sidenote binary to use instead of the work tree")
 	flag.StringVar(&opts.only, "only", "", "run only this `workload`: sessions, chats or history")
@@ -138,9 +138,7 @@ func prepareBuilds(ctx context.Context, opts options, workDir string) ([]build, 
 		}
 	}
 
-	baseline, baselineErr := inspectBuild(ctx, "baseline", opts.baselineBinary)
-	current, currentErr := inspectBuild(ctx, "current", opts.currentBinary)
-	return []build{baseline, current}, errors.Join(baselineErr, currentErr)
+	return []build{{"baseline", opts.baselineBinary}, {"current", opts.currentBinary}}, nil
 }
 
 func goBuildCommand(moduleDir, output string) []string {

@@ -27,51 +27,9 @@ const (
 
 var client = &http.Client{Timeout: maxWait, Transport: &http.Transport{MaxIdleConnsPerHost: chatSenders}}
 
-// dialect is what differs between the builds.
-type dialect struct {
-	uiAddressFlag, uiTokenFlag, flushIntervalFlag string
-	// chartsPath ends in the first parameter of a query.
-	chartsPath string
-	// rowMarker occurs once in each row of the list page.
-	rowMarker    string
-	writeHistory func(ctx context.Context, h history, dir string) error
-}
-
-var (
-	currentDialect = dialect{
-		uiAddressFlag:     "--ui-address",
-		uiTokenFlag:       "--ui-token",
-		flushIntervalFlag: "--flush-interval",
-		chartsPath:        "/charts?_tokens_by=team",
-		rowMarker:         `class="row-input"`,
-		writeHistory:      writeBlocks,
-	}
-	// legacyDialect is that of commit c34bac59.
-	legacyDialect = dialect{
-		uiAddressFlag:     "--page",
-		uiTokenFlag:       "--page-token",
-		flushIntervalFlag: "--write-every",
-		chartsPath:        "/figures?_by=team",
-		rowMarker:         `class="question"`,
-		writeHistory:      writeLegacyFiles,
-	}
-)
-
 // build is a sidenote binary.
 type build struct {
 	name, binary string
-	dialect
-}
-
-func inspectBuild(ctx context.Context, name, binary string) (build, error) {
-	help, err := exec.CommandContext(ctx, binary, "table", "--help").Output()
-	if err != nil {
-		return build{}, fmt.Errorf("run the %s build: %w", name, err)
-	}
-	if bytes.Contains(help, []byte(legacyDialect.flushIntervalFlag)) {
-		return build{name, binary, legacyDialect}, nil
-	}
-	return build{name, binary, currentDialect}, nil
 }
 
 // usage is what a process has used in its life.
@@ -87,14 +45,13 @@ type server struct {
 }
 
 // withServer starts a table server, calls use once it is ready, and shuts it down cleanly.
-func (b build) withServer(ctx context.Context, dir string, use func(*server) error, flags ...string) (usage, error) {
+func (b build) withServer(ctx context.Context, dir string, use func(*server) error) (usage, error) {
 	addresses, err := freeAddresses(2)
 	if err != nil {
 		return usage{}, err
 	}
-	args := []string{"table", "--dir", dir, "--listen", addresses[0]}
-	args = append(args, b.uiAddressFlag, addresses[1], b.uiTokenFlag+"=false")
-	cmd := exec.CommandContext(ctx, b.binary, append(args, flags...)...)
+	args := []string{"table", "--dir", dir, "--listen", addresses[0], "--ui-address", addresses[1], "--ui-token=false"}
+	cmd := exec.CommandContext(ctx, b.binary, args...)
 	var logs bytes.Buffer
 	cmd.Stderr = &logs
 	if err := cmd.Start(); err != nil {
@@ -112,7 +69,7 @@ func (b build) withServer(ctx context.Context, dir string, use func(*server) err
 		return usage{}, fmt.Errorf("%w\n%s", err, &logs)
 	}
 
-	// The peak that wait(2) reports can be that of this process before the exec, so read it from /proc. The server
+	// wait(2) can report the peak memory of this process before the exec, so read the peak from /proc. The server
 	// flushes during its shutdown, which counts too.
 	var used usage
 	_ = cmd.Process.Signal(syscall.SIGTERM)
