@@ -275,7 +275,7 @@ func (a *Agent) Drain() {
 }
 
 // StopServing is like Drain, but closes the port and aborts in-flight requests immediately. Unlike canceling the
-// context of Run, it still lets the agent deliver the remaining events, including those of the aborted requests.
+// context of Run, it still lets the agent deliver the remaining events, including the aborted requests' events.
 func (a *Agent) StopServing() {
 	a.Drain()
 	a.stopServing()

@@ -38,7 +38,7 @@ func TestLongStreams(t *testing.T) {
 	tests := []struct {
 		name     string
 		stream   agenttest.LLMStream
-		body     string // Defaults to that of the stream.
+		body     string // Defaults to the stream's body.
 		encoding string
 		// isFlushed compresses frame by frame, as a server that streams does.
 		isFlushed bool

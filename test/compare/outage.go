@@ -35,7 +35,7 @@ const (
 	// drainTimeout limits the wait for outstanding events after the last request.
 	drainTimeout = 30 * time.Second
 
-	// largeRequestBytes is the payload size in the scenario with a hanging sink, roughly that of a photo.
+	// largeRequestBytes is the payload size in the scenario with a hanging sink, roughly the size of a photo.
 	largeRequestBytes = 500_000
 )
 

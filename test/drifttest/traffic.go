@@ -31,8 +31,8 @@ type Traffic struct {
 	Metadata func(daysAgo, request int) map[string]string
 }
 
-// Events returns request and response events. The requests of the last day take four microseconds from start, and those
-// of the other days have the same time of day.
+// Events returns request and response events. The requests of the last day take four microseconds from start. The
+// requests of the other days have the same time of day.
 func (t Traffic) Events(start time.Time) []*cloudevents.Event {
 	var events []*cloudevents.Event
 	for daysAgo := t.HistoryDays; daysAgo >= 0; daysAgo-- {

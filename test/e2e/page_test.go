@@ -45,7 +45,7 @@ type pageStep struct {
 // runPage follows the numbered steps of an installation page, given by its path from the repository root.
 //
 // It runs each "sh" block that is indented in a list item with bash, in the repository root. Exported variables carry
-// over. A "text" block is the output of the commands before it, and the last one must be that of "sidenote check".
+// over. A "text" block is the output of the commands before it, and the last one must come from "sidenote check".
 // The first step that shows output and all later ones are repeated until every output matches, so they must be
 // repeatable. Each earlier step must succeed at once.
 //

@@ -219,7 +219,7 @@ func (h *harness) observeAfterRequests() observations {
 // observations.
 func (h *harness) observeWhenIdle() observations {
 	h.t.Helper()
-	// The statistics must be those of the idle moment. A periodic report may be pending right after it.
+	// The statistics must come from the idle moment. A periodic report may be pending right after it.
 	var status admin.Status
 	agenttest.Eventually(h.t, "the agent is idle", func() bool {
 		status = h.fullStatus()

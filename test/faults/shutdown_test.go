@@ -103,7 +103,7 @@ func TestSecondSignalForcesShutdown(t *testing.T) {
 }
 
 // TestAbortedGRPCStream aborts a stream at each of the points at which a forced shutdown may find it, depending on the
-// speed of the machine. The events of a stream with one message have another format than those of a longer one.
+// speed of the machine. A stream with one message is logged in another format than a longer stream.
 func TestAbortedGRPCStream(t *testing.T) {
 	t.Parallel()
 	for messages := range 3 {

@@ -121,7 +121,7 @@ func hasValidData(event agenttest.Event, plan exchangePlan, dir direction) bool 
 	case event.Attribute("omitted") != "":
 		return len(data) == 0
 	case plan.pattern == patternEndlessGRPC && event.DataContentType() == "application/protobuf":
-		// The stream was closed after its first message, which is then logged like that of a unary call.
+		// The stream was closed after its first message, which is then logged like the message of a unary call.
 		return bytes.Equal(grpcFrame(data), plan.chunks(dir)[0])
 	case plan.pattern == patternEndlessGRPC:
 		// A stream that is closed between two messages might not be marked as partial.

@@ -193,7 +193,7 @@ func runCorruptFileScenario(h *tableHarness) {
 	if err := os.MkdirAll(partitionDir, 0o700); err != nil {
 		h.t.Fatal(err)
 	}
-	// The name is either that of a block which spans the day, or one that a user might choose.
+	// The file is named like a block that spans the day, or as a user might name it.
 	name := pickOne(h.rng, "models.000000-235959.", "copy-") + uuid.Must(uuid.NewV7()).String() + ".parquet"
 	if err := os.WriteFile(filepath.Join(partitionDir, name), []byte("not Parquet"), 0o600); err != nil {
 		h.t.Fatal(err)

@@ -60,7 +60,7 @@ func readLargePayloadRecipe(t *testing.T) largePayloadRecipe {
 }
 
 // TestLargestPayload sends a body of exactly maxPayloadBytes in both content modes, with the default settings and with
-// those of the sizing guide.
+// the sizing guide's settings.
 func TestLargestPayload(t *testing.T) {
 	launch := conformance.NewLocal(t, routeThroughKafka).Launch
 	recipes := map[string]largePayloadRecipe{

@@ -82,7 +82,7 @@ func churnEvents(now time.Time) []*cloudevents.Event {
 	const (
 		batches   = 40
 		batchRows = 25
-		// The numbers of the exchanges leave room for those of other tests.
+		// The numbers of the exchanges leave room for the exchanges of other tests.
 		firstNumber = 100
 	)
 	random := rand.New(rand.NewPCG(1, 2))

@@ -330,7 +330,7 @@ func TestOutputVisibleWithoutScrolling(t *testing.T) {
 	}
 }
 
-// TestTimesUseBrowserTimeZone verifies that times are shown in the browser's time zone, including those of rows that a
+// TestTimesUseBrowserTimeZone verifies that times are shown in the browser's time zone, also in the rows that a
 // live update adds. Without JavaScript they are shown in UTC.
 func TestTimesUseBrowserTimeZone(t *testing.T) {
 	// 20:00 UTC is 1:30 in India.

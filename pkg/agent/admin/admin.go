@@ -92,7 +92,7 @@ type SettingsStatus struct {
 	Source SettingsSource `json:"source"`
 	// AppliedAt is when these settings took effect.
 	AppliedAt time.Time `json:"appliedAt,omitzero"`
-	// Off, Mode, Payload and Profile are those of agentconfig.Settings, with defaults applied.
+	// Off, Mode, Payload and Profile repeat the fields of agentconfig.Settings, with defaults applied.
 	Off     bool                `json:"off"`
 	Mode    agentconfig.Mode    `json:"mode"`
 	Payload agentconfig.Payload `json:"payload"`

@@ -72,7 +72,7 @@ func (b *Body) IsCompressed() bool {
 	return b.ContentEncoding != "" && normalizeEncoding(b.ContentEncoding) != ""
 }
 
-// IsEventStream reports whether the content type is that of server-sent events.
+// IsEventStream reports whether the content type is text/event-stream, for server-sent events.
 func (b *Body) IsEventStream() bool {
 	return parseMediaType(b.ContentType) == contentTypeEventStream
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// These defaults match those of Knative Eventing for a Broker.
+	// These defaults match Knative Eventing's defaults for a Broker.
 	defaultMaxRetries   = 10
 	defaultBackoffDelay = 200 * time.Millisecond
 

@@ -27,7 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
-// The expected outcomes are those of the Knative Eventing data plane contract.
+// The expected outcomes come from the Knative Eventing data plane contract.
 func TestResponseStatusHandling(t *testing.T) {
 	type counters struct{ sent, rejected, retried uint64 }
 	tests := []struct {

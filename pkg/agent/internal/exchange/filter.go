@@ -117,7 +117,7 @@ func logIf(condition bool) filterDecision {
 	return skipRequest
 }
 
-// looksLikeHealthCheck reports whether the method, path and headers of a request are those of a health check.
+// looksLikeHealthCheck reports whether the method, path and headers of a request suggest a health check.
 // explicitPath is true if the user's filter includes the path. Only a probe then counts as a health check.
 func looksLikeHealthCheck(r *http.Request, explicitPath bool, probePath string) bool {
 	isGetOrHead := r.Method == http.MethodGet || r.Method == http.MethodHead

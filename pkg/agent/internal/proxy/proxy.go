@@ -29,7 +29,7 @@ const (
 	probeHeaderName  = "K-Network-Probe"
 	probeHeaderValue = "queue"
 
-	// readHeaderTimeout matches that of queue-proxy.
+	// readHeaderTimeout matches queue-proxy's timeout.
 	readHeaderTimeout = time.Minute
 
 	// closeIdleDelay is how long DisableKeepAlives waits before it closes idle connections. In that time, a busy client
