@@ -132,23 +132,30 @@ func TestClusterRolesAreAggregated(t *testing.T) {
 
 func TestAddressableRolesAreReadOnly(t *testing.T) {
 	want := []string{"get", "list", "watch"}
+	rules := 0
 	for _, role := range readObjects[rbacv1.ClusterRole](t, "ClusterRole") {
 		if role.Labels["duck.knative.dev/addressable"] != "true" {
 			continue
 		}
 		for _, rule := range role.Rules {
+			rules++
 			if !slices.Equal(rule.Verbs, want) {
 				t.Errorf("%s: got verbs %v, want %v", role.Name, rule.Verbs, want)
 			}
 		}
 	}
+	if rules == 0 {
+		t.Error("got no rule of an addressable role, want at least one")
+	}
 }
 
 func TestUserRolesCoverNamespacedKinds(t *testing.T) {
+	roles := 0
 	for _, role := range readObjects[rbacv1.ClusterRole](t, "ClusterRole") {
 		if !strings.HasPrefix(role.Name, "sidenote-namespaced-") {
 			continue
 		}
+		roles++
 
 		var resources []string
 		for _, rule := range role.Rules {
@@ -159,5 +166,8 @@ func TestUserRolesCoverNamespacedKinds(t *testing.T) {
 				t.Errorf("%s: got resources %v, want them to include %s", role.Name, resources, want)
 			}
 		}
+	}
+	if roles != 3 {
+		t.Errorf("got %d roles, want 3: admin, edit and view", roles)
 	}
 }

@@ -26,12 +26,14 @@ var (
 
 func TestLinksResolve(t *testing.T) {
 	pages := readMarkdownFiles(t)
+	links := 0
 	for path, content := range pages {
 		for _, match := range markdownLink.FindAllStringSubmatch(content, -1) {
 			link, anchor := match[1], match[2]
 			if strings.Contains(link, "://") {
 				continue
 			}
+			links++
 
 			target := path
 			if link != "" {
@@ -45,6 +47,9 @@ func TestLinksResolve(t *testing.T) {
 				t.Errorf("%s: %s has no heading #%s", path, target, anchor)
 			}
 		}
+	}
+	if links < len(pages) {
+		t.Errorf("got only %d links in %d pages", links, len(pages))
 	}
 }
 

@@ -156,12 +156,13 @@ func TestPodSpecDescriptionsAreReplaced(t *testing.T) {
 	_, root := readCRD(t, inferenceServiceCRDFile)
 	podFields := podSpecFields()
 
-	otherFieldCount := 0
+	podFieldCount, otherFieldCount := 0, 0
 	for name, property := range mustLookup(t, root, "spec", "predictor")["properties"].(schema) {
 		if !podFields[name] {
 			otherFieldCount++
 			continue
 		}
+		podFieldCount++
 
 		field := property.(schema)
 		if description, _ := field["description"].(string); !strings.Contains(description, "pod.spec."+name) {
@@ -172,6 +173,9 @@ func TestPodSpecDescriptionsAreReplaced(t *testing.T) {
 				t.Errorf("predictor.%s: got description %q, want none", path, node["description"])
 			}
 		})
+	}
+	if podFieldCount == 0 {
+		t.Error("got no predictor field from the PodSpec")
 	}
 	if otherFieldCount < 7 {
 		t.Errorf("got %d predictor fields that are not from the PodSpec, want at least 7", otherFieldCount)

@@ -319,7 +319,11 @@ spec:
 			return fmt.Errorf("ClusterLoggerBinding: got status %+v, want %d bound subjects", status, len(deployTools))
 		}
 
-		for _, subject := range tn.waitForBindingStatus().Status.Subjects {
+		subjects := tn.waitForBindingStatus().Status.Subjects
+		if len(subjects) != len(deployTools) {
+			return fmt.Errorf("LoggerBinding: got subjects %+v, want %d", subjects, len(deployTools))
+		}
+		for _, subject := range subjects {
 			if subject.State != v1alpha1.SubjectNotBound || !strings.Contains(subject.Message, clusterBindingName) {
 				return fmt.Errorf("LoggerBinding: got subject %+v, want NotBound because of %s",
 					subject, clusterBindingName)

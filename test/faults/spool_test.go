@@ -95,7 +95,7 @@ func TestSpoolDeliversNewestFirst(t *testing.T) {
 		index := slices.IndexFunc(obs.sinkEvents, func(event receivedEvent) bool {
 			return event.exchangeID == newestID
 		})
-		if total := len(obs.sinkEvents); index > total/2 {
+		if total := len(obs.sinkEvents); index < 0 || index > total/2 {
 			t.Errorf("got the newest event at position %d of %d, want it in the first half", index+1, total)
 		}
 	})

@@ -140,7 +140,11 @@ func TestLiveUpdates(t *testing.T) {
 	b.run(chromedp.Click(chromedp.ID("pause")))
 	b.waitVisible(`//a[text()="Are you there?"]`)
 
-	for _, url := range evaluate[[]string](b, `performance.getEntriesByType("resource").map(entry => entry.name)`) {
+	resources := evaluate[[]string](b, `performance.getEntriesByType("resource").map(entry => entry.name)`)
+	if len(resources) == 0 {
+		t.Error("the browser lists no request of the page")
+	}
+	for _, url := range resources {
 		if !strings.HasPrefix(url, server.url) {
 			t.Errorf("got a request for %s, want only same-origin resources", url)
 		}
@@ -325,8 +329,8 @@ func TestOutputVisibleWithoutScrolling(t *testing.T) {
 	outputBottom := evaluate[float64](b, `[...document.querySelectorAll("p")]
 		.find(p => p.textContent === "It is.")
 		.getBoundingClientRect().bottom`)
-	if outputBottom > viewportHeight {
-		t.Errorf("got the bottom of the output at %v px, want at most %d px", outputBottom, viewportHeight)
+	if outputBottom <= 0 || outputBottom > viewportHeight {
+		t.Errorf("got the bottom of the output at %v px, want 1 to %d px", outputBottom, viewportHeight)
 	}
 }
 

@@ -458,14 +458,26 @@ func TestEncodeHTTPDoesNotCopyLargeData(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := message.Write(io.Discard); err != nil {
+		var written byteCounter
+		if err := message.Write(&written); err != nil {
 			t.Fatal(err)
 		}
 		runtime.ReadMemStats(&after)
 
+		if int(written) < len(data) {
+			t.Errorf("%s: got a message of %d bytes for %d bytes of data", name, written, len(data))
+		}
 		const maxBytes = 128 << 10
 		if got := after.TotalAlloc - before.TotalAlloc; got > maxBytes {
 			t.Errorf("%s: got %d bytes allocated, want at most %d", name, got, maxBytes)
 		}
 	}
+}
+
+// byteCounter counts the bytes that are written to it, and discards them.
+type byteCounter int
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	*c += byteCounter(len(p))
+	return len(p), nil
 }

@@ -134,9 +134,9 @@ func TestEventOverheadCoversHeapUsage(t *testing.T) {
 				event.SetSequence(e, 1)
 				return e
 			})
-			if want := exchange.EventOverhead(); got > want {
-				t.Errorf("profile %s with %d metadata attributes: got %d bytes per event, want at most %d",
-					profile, count, got, want)
+			if want := exchange.EventOverhead(); got <= queueEntryBytes || got > want {
+				t.Errorf("profile %s with %d metadata attributes: got %d bytes per event, want %d to %d",
+					profile, count, got, queueEntryBytes+1, want)
 			}
 
 			settings.Metadata[fmt.Sprint("attribute", count)] = "value"

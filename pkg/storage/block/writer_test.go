@@ -104,7 +104,7 @@ func TestUnsetFieldsAreNull(t *testing.T) {
 
 func TestLongBodyIsStoredOnce(t *testing.T) {
 	body := randomText(newRandom(1), 1<<20)
-	if size := len(writeRows(t, table.Rows{{Request: body}})); size > len(body)*11/10 {
+	if size := len(writeRows(t, table.Rows{{Request: body}})); size < len(body)*3/4 || size > len(body)*11/10 {
 		t.Errorf("got %d bytes for a body of %d", size, len(body))
 	}
 }
@@ -315,7 +315,7 @@ func agentSessions(numSessions, numTurns, turnBytes int) (rows table.Rows, newBy
 
 func TestRepeatedHistoryCompressesAway(t *testing.T) {
 	rows, newBytes := agentSessions(3, 40, 8<<10)
-	if size := len(writeRows(t, rows)); size > 2*newBytes {
+	if size := len(writeRows(t, rows)); size < newBytes*3/4 || size > 2*newBytes {
 		t.Errorf("got %d bytes for %d bytes of new content", size, newBytes)
 	}
 }

@@ -133,6 +133,9 @@ func TestBlockThatIsErasedWhileItOpensIsNotCached(t *testing.T) {
 		check(t, err)
 	}))
 	selectAll(t, db)
+	if rows := flushedRows(t, dir); len(rows) > 0 {
+		t.Fatalf("got %d rows, want none: the query did not open the block", len(rows))
+	}
 	if got := bucket.OpenReaders(); got != 0 {
 		t.Errorf("got %d open files, want none", got)
 	}

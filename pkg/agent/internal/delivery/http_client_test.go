@@ -106,7 +106,9 @@ func TestTLSCertificateVerification(t *testing.T) {
 
 	config.Sink.CACerts = sink.certificatePEM()
 	sender.Configure(config)
-	sender.drainAndCheckMemory()
+	if got := sender.drainAndCheckMemory(); got.Sent != 1 {
+		t.Errorf("got %+v, want 1 event sent to the trusted sink", got)
+	}
 }
 
 func TestBearerToken(t *testing.T) {
@@ -203,8 +205,8 @@ func TestClosedIdleConnectionCausesNoRetry(t *testing.T) {
 		sink.CloseClientConnections()
 	}
 
-	if got := sender.Stats().Retried; got != 0 {
-		t.Errorf("got %d retries, want 0", got)
+	if got := sender.Stats(); got.Sent != 10 || got.Retried != 0 {
+		t.Errorf("got %+v, want 10 sent events and no retry", got)
 	}
 }
 
@@ -251,8 +253,8 @@ func TestTLSCloseNotifyCausesNoRetry(t *testing.T) {
 
 	for i := range 2 {
 		sender.enqueue(fmt.Sprint(i))
-		if got := sender.drainAndCheckMemory().Retried; got != 0 {
-			t.Errorf("got %d retries, want 0", got)
+		if got := sender.drainAndCheckMemory(); got.Sent != uint64(i+1) || got.Retried != 0 {
+			t.Errorf("got %+v, want %d sent events and no retry", got, i+1)
 		}
 	}
 }

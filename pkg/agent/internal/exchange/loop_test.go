@@ -60,13 +60,16 @@ func (a *loopAgent) call(t *testing.T, header http.Header) []http.Header {
 }
 
 // The services form a ring, and each event goes to a random replica of the next service.
+//
+// Each logged call causes two more. The first two hops are always logged, which makes 1+2+4+8 calls. So is every hop
+// until an agent receives its own token, which takes a full round after the first event.
 func TestLoopsEnd(t *testing.T) {
-	tests := []struct{ services, replicas, maxCalls int }{
-		{services: 1, replicas: 1, maxCalls: 15},
-		{services: 2, replicas: 1, maxCalls: 15},
-		{services: 5, replicas: 1, maxCalls: 127},
-		{services: 1, replicas: 100, maxCalls: 5000},
-		{services: 3, replicas: 20, maxCalls: 5000},
+	tests := []struct{ services, replicas, minCalls, maxCalls int }{
+		{services: 1, replicas: 1, minCalls: 15, maxCalls: 15},
+		{services: 2, replicas: 1, minCalls: 15, maxCalls: 15},
+		{services: 5, replicas: 1, minCalls: 127, maxCalls: 127},
+		{services: 1, replicas: 100, minCalls: 15, maxCalls: 5000},
+		{services: 3, replicas: 20, minCalls: 31, maxCalls: 5000},
 	}
 	for _, test := range tests {
 		t.Run(fmt.Sprintf("%d services with %d replicas", test.services, test.replicas), func(t *testing.T) {
@@ -89,7 +92,9 @@ func TestLoopsEnd(t *testing.T) {
 				}
 				requests = events
 			}
-			t.Logf("the loop ended after %d calls", calls)
+			if calls < test.minCalls {
+				t.Errorf("got %d calls, want at least %d", calls, test.minCalls)
+			}
 		})
 	}
 }

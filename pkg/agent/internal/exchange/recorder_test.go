@@ -162,17 +162,20 @@ func TestBodiesLeaveMemoryForEvents(t *testing.T) {
 	sender := new(fakeSender)
 	recorder := newRecorder(sender, memory.NewLimiter(16<<20), time.Now)
 
-	// The recorder is never run. The bodies get smaller in each round, to fill the memory that is still free.
+	// No event is built until the end. The bodies get smaller in each round, to fill the memory that is still free.
+	exchanges := 0
 	for size := 512 << 10; size >= 4<<10; size /= 2 {
 		for range 24 {
 			response := post(t, recorder, echo, predictPath, strings.NewReader(strings.Repeat("x", size)))
 			_, _ = io.Copy(io.Discard, response.Body)
 			response.Body.Close()
+			exchanges++
 		}
 	}
 
-	if sender.lostToMemory != 0 {
-		t.Errorf("got %d lost events, want 0", sender.lostToMemory)
+	buildQueuedEvents(recorder)
+	if sender.sent != 2*exchanges || sender.lostToMemory != 0 {
+		t.Errorf("got %d sent and %d lost events, want %d and 0", sender.sent, sender.lostToMemory, 2*exchanges)
 	}
 }
 

@@ -209,6 +209,9 @@ func TestSkippedExchangeReleasesItsDecoder(t *testing.T) {
 	if _, err := io.Copy(io.Discard, response.Body); err != nil {
 		t.Fatal(err)
 	}
+	if limiter.Used() == 0 {
+		t.Fatal("got no reserved bytes while the response is open, so there is nothing to release")
+	}
 	response.Body.Close()
 	buildQueuedEvents(recorder)
 
