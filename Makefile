@@ -38,25 +38,28 @@ quickstart-cluster: ## Run the same example on a cluster, such as kind.
 
 ##@ Tests that need no cluster
 
-# Many tests wait on I/O, so four packages run at a time. make lint runs go vet.
-GO_TEST := test -p=4 -vet=off
+# $(call go-test,DIRECTORY) runs go test there, and does not let a test go missing: see hack/stricttest.
+# go vet would type-check every dependency again, and make lint runs it. With GOGC=400, the compiler needs less
+# CPU time for the same output. -toolexec keeps that setting away from the tests.
+go-test = go run ./hack/stricttest -C=$(1) -vet=off -toolexec='env GOGC=400'
 
+# Many tests wait on I/O, so four packages run at a time.
 .PHONY: test
 test: ## Run the unit and conformance tests of the shipped modules. Needs only Go.
-	go $(GO_TEST) ./...
-	go -C cmd/sidenote-table $(GO_TEST) ./...
-
-# The race detector needs cgo, and finds nothing in packages that start no goroutine.
-CONCURRENT_PACKAGES := ./cmd/... $(foreach name,agent analysis cli network reconciler server storage table webhook,./pkg/$(name)/...)
+	$(call go-test,.) -p=4 ./...
+	$(call go-test,cmd/sidenote-table) -p=4 ./...
 
 .PHONY: race
-race: ## Run the tests of concurrent packages under the race detector. Needs a C compiler.
-	GORACE=atexit_sleep_ms=0 CGO_ENABLED=1 go $(GO_TEST) -race -short $(CONCURRENT_PACKAGES)
+race: export CGO_ENABLED := 1
+race: export GORACE := atexit_sleep_ms=0
+race: ## Run the unit tests of all shipped packages under the race detector. Needs a C compiler.
+	$(call go-test,.) -p=4 -race -short ./cmd/... ./pkg/...
+	$(call go-test,cmd/sidenote-table) -p=4 -race -short ./...
 
 .PHONY: faults
 faults: ## Inject faults into the agent's clients, model, sink and disk, and into the table server.
-	@# Running in the package directory shows the random seed. The scenarios mostly wait, so six run at a time.
-	cd test/faults && go test -tags=faults -count=1 -parallel=6 -timeout=20m
+	@# The scenarios mostly wait, so six run at a time.
+	$(call go-test,test/faults) -tags=faults -count=1 -parallel=6 -timeout=20m
 
 .PHONY: cross
 cross: ## Cross-compile the CLI for macOS and Windows.
@@ -65,15 +68,15 @@ cross: ## Cross-compile the CLI for macOS and Windows.
 
 .PHONY: chart
 chart: ## Check that the Helm charts render the objects of config.
-	go -C test/chart test -count=1 .
+	$(call go-test,test/chart) -count=1
 
 .PHONY: client
 client: ## Use the API types and the clientset from another Go module.
-	go -C test/client test -vet=off -count=1 .
+	$(call go-test,test/client) -count=1
 
 .PHONY: table
 table: ## Query the inference table with DuckDB, and test its web UI. Needs a C++ compiler, Chromium and npm.
-	CGO_ENABLED=1 go -C test/table test -count=1 .
+	CGO_ENABLED=1 $(call go-test,test/table) -count=1 -skip='^TestScreenshots$$'
 
 .PHONY: screenshots
 screenshots: ## Renew the screenshots of the web UI in docs/images. Needs what the target table needs, and the font Inter.
@@ -82,20 +85,20 @@ screenshots: ## Renew the screenshots of the web UI in docs/images. Needs what t
 .PHONY: control-plane
 control-plane: ## Test the webhook and controller on a real API server without nodes.
 	@[ -n "$(KUBEBUILDER_ASSETS)" ] || go -C hack/cluster run . build
-	go test -tags=e2e -count=1 ./test/controlplane
+	$(call go-test,test/controlplane) -tags=e2e -count=1
 
 .PHONY: kafka
 kafka: ## Test the event contract through Kafka and the CloudEvents Java SDK. Needs a JDK and Maven.
-	go test -vet=off -tags=kafka -count=1 -timeout=30m ./test/kafka
+	$(call go-test,test/kafka) -tags=kafka -count=1 -timeout=30m
 
 .PHONY: neighbours
-neighbours: kafka ## Test with real model servers, query engines and trace backends. Installs 10 GB.
+neighbours: ## Test with real model servers, query engines and trace backends. Installs 10 GB.
 	@./test/neighbours/install.sh bin/neighbours
-	go test -tags=neighbours -count=1 -timeout=1h ./test/neighbours -installed=$(CURDIR)/bin/neighbours
+	$(call go-test,test/neighbours) -tags=neighbours -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
 .PHONY: llminferenceservice
 llminferenceservice: ## Test the agent in pods that KServe's LLMInferenceService controller renders.
-	go -C test/llminferenceservice test -vet=off -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
+	$(call go-test,test/llminferenceservice) -count=1 -timeout=1h . -installed=$(CURDIR)/bin/neighbours
 
 .PHONY: fuzz
 fuzz: FUZZ_TIME ?= 20s
@@ -124,7 +127,7 @@ lint: ## Run golangci-lint and actionlint.
 	done
 	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
-# The database is pinned, so that CI cannot fail without a change in this repository.
+# The database is pinned, so that a run can be repeated. The nightly workflow uses the newest.
 .PHONY: vulncheck
 vulncheck: VULNDB ?= v0.0.0-20261105234957-e22db6528018
 vulncheck: ## Run govulncheck on the shipped modules. VULNDB=latest uses the newest database.
@@ -137,8 +140,12 @@ vulncheck: ## Run govulncheck on the shipped modules. VULNDB=latest uses the new
 ##@ Tests on a cluster
 
 .PHONY: e2e
-e2e: ## Run the end-to-end tests.
-	@./hack/e2e.sh
+e2e: ## Run the end-to-end tests, or only the ones in TESTS, such as TESTS='TestGRPC TestCanary'.
+	@./hack/e2e.sh -skip='^TestCheckSpeed$$' -run='$(subst $$ ^,$$|^,$(TESTS:%=^%$$))'
+
+.PHONY: e2e-kserve-page
+e2e-kserve-page: ## Follow the installation page for KServe, without Sidenote's control plane.
+	@./hack/e2e-kserve-page.sh
 
 .PHONY: e2e-kserve
 e2e-kserve: ## Run the end-to-end tests with KServe's controller.
@@ -216,7 +223,7 @@ bench-vllm: ## Measure the latency added to 8 vLLM streams over ROUNDS (default 
 .PHONY: scale
 scale: ## Measure the controller with 10,000 Knative Services on a real API server.
 	go -C hack/cluster run . build
-	go test -tags=scale -v -count=1 -timeout=20m ./test/scale
+	$(call go-test,test/scale) -tags=scale -v -count=1 -timeout=20m
 
 ##@ Code generation and releases
 

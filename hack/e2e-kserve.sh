@@ -15,4 +15,4 @@ install_sidenote
 run_quietly ko apply --sbom=none -f samples/kserve/100-runtime.yaml
 
 log_step 'Running the end-to-end tests with KServe'
-go test -tags=e2e,kserve -count=1 -timeout=30m -run='^TestKServe' ./test/e2e "$@"
+go_test -tags=e2e,kserve -count=1 -timeout=30m -run='^TestKServe' ./test/e2e "$@"

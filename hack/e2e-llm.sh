@@ -16,4 +16,4 @@ log_step "Installing KServe's LLMInferenceService controller (the first build ta
 run_quietly test/llminferenceservice/install-kserve.sh
 
 log_step 'Running the end-to-end tests with LLMInferenceService'
-go test -tags=e2e,llm -count=1 -timeout=30m -run='^TestLLM' ./test/e2e "$@"
+go_test -tags=e2e,llm -count=1 -timeout=30m -run='^TestLLM' ./test/e2e "$@"

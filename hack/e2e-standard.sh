@@ -13,4 +13,4 @@ source hack/environment.sh
 prepare_cluster --standard
 
 log_step 'Running the end-to-end tests without Knative'
-go test -tags=e2e,kserve,standard -count=1 -timeout=30m -run='^TestStandard' ./test/e2e "$@"
+go_test -tags=e2e,kserve,standard -count=1 -timeout=30m -run='^TestStandard' ./test/e2e "$@"

@@ -137,4 +137,4 @@ set_features strict enabled
 restart_eventing
 
 log_step 'Running the TLS and OIDC end-to-end tests'
-go test -tags=e2e,tls -count=1 -timeout=20m -run='^TestStrictTLS' ./test/e2e "$@"
+go_test -tags=e2e,tls -count=1 -timeout=20m -run='^TestStrictTLS' ./test/e2e "$@"

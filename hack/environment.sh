@@ -19,6 +19,11 @@ fail() {
   exit 1
 }
 
+# go_test ARGUMENT... runs go test, and fails if a test goes missing. make lint runs go vet.
+go_test() {
+  go run ./hack/stricttest -vet=off "$@"
+}
+
 # run_quietly COMMAND... runs a command and prints its stderr only if it fails.
 run_quietly() {
   local stderr_file status=0

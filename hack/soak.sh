@@ -46,7 +46,7 @@ log_step() {
 }
 
 run_fault_tests() {
-  (cd test/faults && go test -tags=faults -count=1 -timeout=2h "$@")
+  go run ./hack/stricttest -C=test/faults -vet=off -tags=faults -count=1 -timeout=2h "$@"
 }
 
 # A round of the spool tests takes about 20 s, so this step uses about a sixth of the total duration.

@@ -1,0 +1,106 @@
+# Copyright 2026 The Sidenote Authors
+# SPDX-License-Identifier: Apache-2.0
+
+# What .ci/run and .ci/nightly share. Source this file from the repository root.
+#
+# When the script exits, for whatever reason, it stops its jobs and its cluster, and then prints one
+# line for each stage that ended.
+
+# A skipped test now fails. See hack/stricttest.
+export CI=true
+# Never touch a cluster that the environment happens to point to.
+unset KUBECONFIG KO_DOCKER_REPO
+
+if ! command -v go >/dev/null && [[ -x /usr/local/go/bin/go ]]; then
+  export PATH="/usr/local/go/bin:$PATH"
+fi
+if ! command -v go >/dev/null; then
+  echo "ci: Go is not installed: install the version in go.mod from https://go.dev/dl" >&2
+  exit 1
+fi
+
+# Jobs are subshells, so the state that they share with the script is in files.
+state_dir=$(mktemp -d)
+touch "$state_dir/summary"
+
+# install_packages PACKAGE... installs Debian packages.
+install_packages() {
+  echo "ci: installing $*"
+  apt-get update --quiet &&
+    apt-get install --quiet --yes --no-install-recommends "$@" ca-certificates
+}
+
+# install_tools COMMAND[:PACKAGE]... installs the commands that are missing. The package has the
+# command's name by default.
+install_tools() {
+  local tool missing=()
+  for tool in "$@"; do
+    command -v "${tool%:*}" >/dev/null || missing+=("${tool#*:}")
+  done
+  ((${#missing[@]} == 0)) || install_packages "${missing[@]}"
+}
+
+# stage NAME COMMAND... runs a command, and records its outcome and its duration.
+stage() {
+  local name=$1 start=$SECONDS outcome=passed
+  shift
+  echo "==> $name"
+  "$@" || outcome=FAILED
+  local seconds=$((SECONDS - start))
+  printf '%-20s %s in %dm%02ds\n' "$name" "$outcome" $((seconds / 60)) $((seconds % 60)) |
+    tee -a "$state_dir/summary"
+  [[ $outcome == passed ]]
+}
+
+# start_job COMMAND... starts a command in a process group of its own, whose ID is then in $!.
+start_job() {
+  set -o monitor
+  "$@" </dev/null &
+  set +o monitor
+}
+
+# finish_job ID waits for a job, kills the processes that it left behind, and returns its status.
+finish_job() {
+  local status=0
+  wait "$1" || status=$?
+  kill -KILL -- "-$1" 2>/dev/null || true
+  return "$status"
+}
+
+# run_stage NAME COMMAND... runs a stage as a job. Bash would delay a signal until a foreground
+# command has ended.
+run_stage() {
+  start_job stage "$@"
+  finish_job $!
+}
+
+# start_cluster TARGET builds the cluster from source even where Docker runs, to test the versions
+# that third_party pins. TARGET is up, up-kserve or up-standard.
+start_cluster() {
+  touch "$state_dir/cluster"
+  make "$1"
+}
+
+# stop_cluster stops the cluster, if this script has started it.
+stop_cluster() {
+  if [[ -e $state_dir/cluster ]]; then
+    make down && rm "$state_dir/cluster"
+  fi
+}
+
+clean_up() {
+  local status=$? job
+  for job in $(jobs -p); do
+    kill -TERM -- "-$job" 2>/dev/null || true
+    finish_job "$job" 2>/dev/null || true
+  done
+  stop_cluster || status=1
+
+  printf '\n==> %s took %dm%02ds\n' "$0" $((SECONDS / 60)) $((SECONDS % 60))
+  cat "$state_dir/summary"
+  rm -r "$state_dir"
+  exit "$status"
+}
+trap clean_up EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
