@@ -41,7 +41,7 @@ const (
 // Bucket is an objstore.Bucket in a cloud.
 type Bucket struct {
 	client atomic.Pointer[blob.Bucket]
-	// name and prefix are those of the URL. The client adds the prefix to every key by itself.
+	// name and prefix come from the bucket's URL. The client adds the prefix to every key by itself.
 	name   string
 	prefix string
 	cache  *Cache

@@ -80,7 +80,7 @@ func TestSecondTableIsRefused(t *testing.T) {
 		}
 	}
 	if blocks := len(server.Objects(block.DayPrefix)); blocks != 1 {
-		t.Errorf("got %d blocks, want only that of the owner", blocks)
+		t.Errorf("got %d blocks, want only the owner's block", blocks)
 	}
 
 	_, err := server.Backend.DeleteObject(s3test.BucketName, objstore.OwnerName)

@@ -41,7 +41,7 @@ import (
 
 const (
 	defaultNamespace = "sidenote"
-	// versionPrefix tells the versions of the catalog from those of the fallback bucket.
+	// versionPrefix marks the versions of objects in the catalog. Versions in the fallback bucket lack it.
 	versionPrefix = "iceberg:"
 )
 

@@ -63,7 +63,7 @@ func TestCreateAfterFailedCommit(t *testing.T) {
 	var lateCommit func() error
 	tests := []struct {
 		name string
-		// first replaces the commit of the first attempt, and second, if set, that of the retry.
+		// first replaces the commit of the first attempt, and second, if set, the commit of the retry.
 		first, second    func(commit func() error) error
 		wantErr          error
 		wantRetryErr     error

@@ -19,7 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// minReservedFieldID begins the IDs that Iceberg keeps for itself, such as those of a position delete file.
+// minReservedFieldID is the lowest field ID that Iceberg reserves, as for the columns of a position delete file.
 const minReservedFieldID = 2147483447
 
 // inventory is what some snapshots of a table refer to.

@@ -32,7 +32,7 @@ import (
 // secret sorts before the other requests, so it is a lower bound. It is too short to be truncated there.
 const secret = "Erika-Muster"
 
-// decompress returns the bytes of a file, followed by those of its pages or records.
+// decompress returns the bytes of a file, followed by its decompressed pages or records.
 func decompress(t *testing.T, key string, content []byte) []byte {
 	t.Helper()
 	plain := bytes.Clone(content)

@@ -57,7 +57,7 @@ func DefaultComparer() Comparer {
 type Difference struct {
 	// Share is how much of the response changed, from 0 for equivalent responses to 1.
 	Share float64
-	// Severity is that of the most severe change.
+	// Severity is the kind of the most severe change.
 	Severity Severity
 	// Before and Now show the first such change, each in one line. They are empty for equivalent responses.
 	Before, Now string

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// maxHeaderBytes bounds the headers of a response, together with those of the 1xx responses before it.
+	// maxHeaderBytes bounds the headers of a response, together with the headers of the 1xx responses before it.
 	maxHeaderBytes = 256 << 10
 	// maxIdleTime is below the keep-alive timeouts of common model servers (2 s or more). A request that crosses the
 	// server's close fails, because it cannot be told from one that crashed the server.

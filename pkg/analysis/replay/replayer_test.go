@@ -96,8 +96,8 @@ func TestBaselineTellsARandomModelFromAnother(t *testing.T) {
 
 	baseline := serveModel("old", "again")
 	same, _ := runAll(t, newReplayer(t, Options{Target: serveModel("old", "now"), Baseline: baseline}), exchanges...)
-	if share := same.ChangedShare(); share > 0.1 || same.ByChance == 0 {
-		t.Errorf("the same model changed by %.2f, with %d by chance", share, same.ByChance)
+	if share := same.ChangedShare(); share > 0.1 || same.BaselineNoise == 0 {
+		t.Errorf("the same model changed by %.2f, with %d by chance", share, same.BaselineNoise)
 	}
 	other, _ := runAll(t, newReplayer(t, Options{Target: serveModel("new", "now"), Baseline: baseline}), exchanges...)
 	if share := other.ChangedShare(); share < 0.9 {

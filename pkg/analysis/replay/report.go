@@ -20,8 +20,8 @@ type Report struct {
 	// Requests is the number of results, and Outcomes counts them by outcome.
 	Requests int            `json:"requests"`
 	Outcomes map[string]int `json:"outcomes"`
-	// ByChance is how many of the changed responses are attributed to the baseline's sampling noise.
-	ByChance int `json:"byChance,omitempty"`
+	// BaselineNoise is how many of the changed responses the original model's own variation explains.
+	BaselineNoise int `json:"byChance,omitempty"`
 	// Failures and Skipped count the requests that failed, and those that were not sent, by reason.
 	Failures map[string]int `json:"failures,omitempty"`
 	Skipped  map[string]int `json:"skipped,omitempty"`
@@ -68,7 +68,7 @@ type Tokens struct {
 type Finding struct {
 	CorrelationID string `json:"id"`
 	Outcome       string `json:"outcome"`
-	// Severity and ChangedShare are those of the [Difference].
+	// Severity and ChangedShare are copies of Difference.Severity and Difference.Share.
 	Severity     Severity `json:"kind,omitempty"`
 	ChangedShare float64  `json:"changed,omitempty"`
 	// Input, Before and Now are excerpts of the request, the recorded response, and the new response or the failure.
@@ -98,7 +98,7 @@ func (r *Report) judged() int {
 
 // ChangedShare returns the share of the compared responses that changed other than by chance, from 0 to 1.
 func (r *Report) ChangedShare() float64 {
-	return float64(r.Changed()-r.ByChance) / float64(max(r.Compared(), 1))
+	return float64(r.Changed()-r.BaselineNoise) / float64(max(r.Compared(), 1))
 }
 
 // FailedShare returns the share of the requests that are new failures, from 0 to 1.
@@ -118,8 +118,8 @@ func (r *Report) Text() string {
 	text.reasons("skipped", r.Skipped)
 
 	noise := ""
-	if r.ByChance > 0 {
-		noise = fmt.Sprintf(", excluding %d attributed to baseline noise", r.ByChance)
+	if r.BaselineNoise > 0 {
+		noise = fmt.Sprintf(", excluding %d attributed to baseline noise", r.BaselineNoise)
 	}
 	text.line("outputs", "%d unchanged, %d changed (%s%s)",
 		r.Outcomes[OutcomeSame], r.Changed(), formatPercent(r.ChangedShare()), noise)

@@ -38,8 +38,8 @@ type ReportBuilder struct {
 	failureKinds  counter
 	// failureExamples has the first failure of each kind. Messages often differ only by an ID.
 	failureExamples map[string]string
-	// netChanges is the number of changed responses minus the number of baseline outliers.
-	netChanges map[noiseScope]int
+	// netChanges has, for each API, the number of changed responses minus the number of baseline outliers.
+	netChanges map[serviceAPI]int
 
 	relativeErrors []float64
 	latency        latencyBuilder
@@ -48,8 +48,9 @@ type ReportBuilder struct {
 	interrupted    string
 }
 
-// noiseScope is an API of a service. The noise in one scope does not excuse changes in another.
-type noiseScope struct {
+// serviceAPI is one API of one service. Baseline outliers are subtracted only from the changes of the same API. For
+// example, 5 outliers among a service's chats do not offset 3 changed embeddings.
+type serviceAPI struct {
 	namespace string
 	service   string
 	operation payload.Operation
@@ -116,14 +117,14 @@ func (b *ReportBuilder) addFailure(failure *Failure) {
 
 func (b *ReportBuilder) addNetChange(recorded *table.Exchange, delta int) {
 	if b.netChanges == nil {
-		b.netChanges = make(map[noiseScope]int)
+		b.netChanges = make(map[serviceAPI]int)
 	}
-	scope := noiseScope{
+	api := serviceAPI{
 		namespace: recorded.Namespace,
 		service:   recorded.Service,
 		operation: payload.ForPath(recorded.Path).Operation(),
 	}
-	b.netChanges[scope] += delta
+	b.netChanges[api] += delta
 }
 
 func (b *ReportBuilder) addFinding(result Result) {
@@ -169,7 +170,7 @@ func (b *ReportBuilder) Report() *Report {
 	return report
 }
 
-// Summary is like Report, but has nothing from any request or response. So an erasure never has to change it.
+// Summary is like Report, but has nothing from any request or response. So it needs no redaction.
 func (b *ReportBuilder) Summary() *Report {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -189,9 +190,10 @@ func (b *ReportBuilder) summary() *Report {
 		Tokens:         b.tokens,
 		Interrupted:    b.interrupted,
 	}
-	report.ByChance = report.Changed()
+	// The changes that remain after subtracting the outliers are real, and all others are noise.
+	report.BaselineNoise = report.Changed()
 	for _, changes := range b.netChanges {
-		report.ByChance -= max(changes, 0)
+		report.BaselineNoise -= max(changes, 0)
 	}
 	return report
 }

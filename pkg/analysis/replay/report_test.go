@@ -68,7 +68,7 @@ func newResult(outcome string, changedShare float64) Result {
 	}
 }
 
-// Scripts read the JSON of a report, and the table stores that of a summary.
+// Scripts read the JSON of a report, and the web UI reads the JSON of a summary.
 func TestReportFormats(t *testing.T) {
 	var builder ReportBuilder
 	builder.Add(Result{
@@ -151,8 +151,8 @@ func TestNoiseOfOneServiceDoesNotExcuseAnother(t *testing.T) {
 	add(4, "exact", newResult(OutcomeChanged, 1))
 	add(4, "exact", newResult(OutcomeSame, 0))
 
-	if report := builder.Report(); report.ByChance != 4 || report.ChangedShare() != 4.0/18 {
-		t.Errorf("got %d by chance and a share of %v, want 4 and 4/18", report.ByChance, report.ChangedShare())
+	if report := builder.Report(); report.BaselineNoise != 4 || report.ChangedShare() != 4.0/18 {
+		t.Errorf("got %d by chance and a share of %v, want 4 and 4/18", report.BaselineNoise, report.ChangedShare())
 	}
 }
 

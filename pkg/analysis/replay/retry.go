@@ -29,7 +29,7 @@ const (
 
 // Refusal is a response that asks for the request to be sent again later. It has no content of either.
 type Refusal struct {
-	// Host is that of the endpoint.
+	// Host is the host and port of the endpoint that refused.
 	Host   string
 	Status int
 	// Delay is the wait before the next attempt.

@@ -15,7 +15,7 @@ import (
 // Setup says when and how a replay was made. It has no credentials, and nothing from any request or response.
 type Setup struct {
 	Started time.Time `json:"started"`
-	// Host is that of the target's URL, with its port. The path is left out, because it can contain a key.
+	// Host is the host and port of the target's URL. The path is left out, because it can contain a key.
 	Host string `json:"host"`
 	// Model is the name that replaced the recorded one, if any.
 	Model string `json:"model,omitempty"`

@@ -52,7 +52,7 @@ func (s *Severity) UnmarshalText(name []byte) error {
 type Rank struct {
 	// Outcome is one of [Outcomes].
 	Outcome string
-	// Severity and Share are those of the [Difference].
+	// Severity and Share are copied from the result's [Difference].
 	Severity Severity
 	Share    float64
 }

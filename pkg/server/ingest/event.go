@@ -26,7 +26,7 @@ const (
 	maxDuration = 365 * 24 * time.Hour
 )
 
-// eventTypePrefixes are those of Sidenote's agent and of KServe's logger.
+// eventTypePrefixes begin the event types of Sidenote's agent and of KServe's logger.
 var eventTypePrefixes = []string{"io.kubeflow.serving.inference.", "org.kubeflow.serving.inference."}
 
 // parseKind returns false for a type of event that the table does not store.
@@ -230,8 +230,8 @@ func (a attributes) integer(name string) *int64 {
 	return new(number)
 }
 
-// metadata returns the user-defined attributes, those of a tool call, and the list of omitted attributes. Any attribute
-// whose name is not reserved counts as user-defined, even if it also fills a column.
+// metadata returns the user-defined attributes, the attributes of a tool call, and the list of omitted attributes. Any
+// attribute whose name is not reserved counts as user-defined, even if it also fills a column.
 func (a attributes) metadata() map[string]string {
 	var pairs map[string]string
 	if annotations := a.text("annotations"); annotations != "" {

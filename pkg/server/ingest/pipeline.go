@@ -69,8 +69,8 @@ func (p *Pipeline) FinalizeRow(x *table.Exchange) {
 	p.conversations.assign(x)
 }
 
-// PrepareReplayResult sanitizes, redacts and decodes the result of a replay. It keeps ConversationID, which is that of
-// the recorded exchange.
+// PrepareReplayResult sanitizes, redacts and decodes the result of a replay. It keeps ConversationID, which was copied
+// from the recorded exchange.
 func (p *Pipeline) PrepareReplayResult(x *table.Exchange) {
 	if x.SizeBytes() > largeExchangeBytes {
 		p.largeMu.Lock()

@@ -26,7 +26,7 @@ type refusalError struct {
 	// status is 401 or 403. Knative would retry a 404.
 	status int
 	reason string
-	// holder is that of the sender's grant, or empty if it has none.
+	// holder names the holder of the sender's grant. It is empty if the sender has no grant.
 	holder string
 	// message has the remedy, and no secret. The sender and the log both get it.
 	message string

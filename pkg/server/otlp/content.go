@@ -37,7 +37,7 @@ const (
 	// truncatedName lists the attributes that were cut. No metadata has this name, because of the underscore.
 	truncatedName = "sidenote.truncated_attributes"
 
-	// toolsRole is that of the message in which package payload has the texts of the tool definitions.
+	// toolsRole is the role of the synthetic message in which package payload lists the tool definitions.
 	toolsRole = "tools"
 )
 
@@ -185,7 +185,8 @@ func (c *content) addOutputMessages(x *table.Exchange, response payload.Payload)
 	c.addList(outputMessagesName, choices.elements)
 }
 
-// standardFinishReason returns the word of the conventions for that of an API, if they have one.
+// standardFinishReason maps an API's finish reason to OpenTelemetry's value, such as Anthropic's end_turn to stop. It
+// returns other reasons unchanged.
 func standardFinishReason(reason string) string {
 	switch strings.ToLower(reason) {
 	case "stop", "end_turn", "stop_sequence", "completed", "eos", "word":

@@ -184,7 +184,7 @@ func (e *Exporter) Close() {
 // batch is the content of one request.
 type batch struct {
 	spans []*tracepb.ResourceSpans
-	// weight is that of the rows from which the spans were made.
+	// weight is the total weight of the rows from which the spans were made.
 	weight int
 	// encodedBytes can exceed weight, because a span repeats its input and output.
 	encodedBytes int

@@ -58,7 +58,7 @@ func newChat() *table.Exchange {
 	return x
 }
 
-// receivedSpan is a span with its attributes and those of its resource as strings.
+// receivedSpan is a span with its attributes and its resource's attributes as strings.
 type receivedSpan struct {
 	*tracepb.Span
 	attributes map[string]string

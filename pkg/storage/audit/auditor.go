@@ -48,7 +48,7 @@ const (
 type Options struct {
 	// Buckets hold one table together, as the volumes of servers that share a catalog do. No file may be in two.
 	Buckets []objstore.Bucket
-	// Keys are those of all servers that have written the table.
+	// Keys are the public keys of all servers that have written the table.
 	Keys []*seal.PublicKey
 	// ExpectedSeals are hashes that were noted earlier. Each must still be in one of the chains.
 	ExpectedSeals []seal.Hash
@@ -85,7 +85,8 @@ type Auditor struct {
 	chains  []*chain
 	// files is the latest listing.
 	files []file
-	// spans remembers the times in the files without a day, so that a pass can skip those of other days.
+	// spans remembers the times in the files without a day, so that a pass can skip the files that have only other
+	// days.
 	spans map[objstore.Object]table.TimeRange
 
 	progress Progress

@@ -71,7 +71,7 @@ type sealedRow struct {
 }
 
 // tally matches the rows of one pass with the entries of the seals. It does no I/O. Add the entries of the flushes,
-// then those of the removals, then the rows, and call finish.
+// then the entries of the removals, then the rows, and call finish.
 type tally struct {
 	// cutoff is the first day that has not expired.
 	cutoff   seal.Day

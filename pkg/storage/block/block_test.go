@@ -229,7 +229,7 @@ func TestForeignValuesAreSanitized(t *testing.T) {
 
 	all := table.AllRows(b)
 	if got := scanAll(t, b, table.TimeColumn, all); !slices.Equal(got, scanAll(t, want, table.TimeColumn, all)) {
-		t.Errorf("Scan got the times %v, which differ from those of Read", got)
+		t.Errorf("Scan got the times %v, which differ from the times of Read", got)
 	}
 	if got := b.Meta().TimeRange; got != (table.TimeRange{Min: 0, Max: table.MaxTimestamp}) {
 		t.Errorf("got time range %v", got)

@@ -220,7 +220,7 @@ func TestRunWarmsConversationFilters(t *testing.T) {
 		check(t, err)
 		checkRows(t, rows, "x000002: question / answer")
 		if opened := bucket.Calls(objstoretest.OpOpen) - before; opened != 1 {
-			t.Errorf("opened %d blocks, want only that of the conversation", opened)
+			t.Errorf("opened %d blocks, want only the conversation's block", opened)
 		}
 	})
 }

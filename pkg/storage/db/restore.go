@@ -24,7 +24,7 @@ type eventKey struct {
 	sequence int64
 }
 
-// eventKeys returns the keys of the events in a row, or that of a pending event.
+// eventKeys returns the keys of the events in a row, or the key of a pending event.
 func eventKeys(x *table.Exchange) []eventKey {
 	var keys []eventKey
 	for _, sequence := range []int64{x.RequestSequence, x.ResponseSequence} {
@@ -71,7 +71,7 @@ func (db *DB) dropFlushedEvents(ctx context.Context) error {
 	for _, f := range blocks {
 		id := f.name.Segment()
 		isNewer := bytes.Compare(id[:], db.resumedSegment[:]) >= 0
-		// A row has the time of its request, which is not after that of either event.
+		// A row has the time of its request, so it is no later than either of its events.
 		if !isNewer || f.name.TimeRange().Min > snapshot.Pending.TimeRange.Max {
 			continue
 		}

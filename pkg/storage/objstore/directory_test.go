@@ -108,7 +108,7 @@ func TestDirectoryReplaceAdvancesModTime(t *testing.T) {
 	}
 }
 
-// The reader is a Directory of its own, like that of `sidenote find` next to a running server.
+// The reader is a Directory of its own, as when `sidenote find` runs next to a running server.
 func TestDirectoryListIsCompleteDuringDeletions(t *testing.T) {
 	const count = 60
 	root := t.TempDir()

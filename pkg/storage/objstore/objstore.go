@@ -31,8 +31,8 @@ const (
 // Any method can return an error that matches table.ErrUnavailable. No call blocks without a deadline.
 type Bucket interface {
 	// List returns the objects whose names begin with prefix and satisfy [HasExtension], sorted by name. It reflects all
-	// changes made through this Bucket. Those of other processes may show only after AcquireOwnership, or after a call has
-	// failed because of them, so list again after table.ErrNotFound and table.ErrConflict.
+	// changes made through this Bucket. The changes of other processes may show only after AcquireOwnership, or after
+	// they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
 	List(ctx context.Context, prefix string) ([]Object, error)
 	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. It is a
 	// table.UnreadableError if the object is listed but missing. The reader outlives ctx.

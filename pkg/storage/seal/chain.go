@@ -40,7 +40,7 @@ func NewChain(bucket objstore.Bucket, key *PublicKey) *Chain {
 // File is an object that should be a seal.
 type File struct {
 	Object objstore.Object
-	// Sequence is the number in its name, or 0 if the name is not that of a seal.
+	// Sequence is the number in its name, or 0 if the name does not have the form of a seal's name.
 	Sequence uint64
 }
 
@@ -149,7 +149,7 @@ type History struct {
 
 // Problem is a seal that is altered, misplaced or missing.
 type Problem struct {
-	// Name is the name of the seal's object. For a run of missing seals it is that of the first.
+	// Name is the name of the seal's object. For a run of missing seals it names the first.
 	Name   string
 	Reason string
 }

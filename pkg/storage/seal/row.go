@@ -22,7 +22,7 @@ import (
 
 const (
 	saltBytes = 16
-	// These keep the two hashes of a row apart from each other, and from those of entries and seals.
+	// These keep the two hashes of a row apart from each other, and from the hashes of entries and seals.
 	rowDomain = "sidenote row v1\n"
 	idDomain  = "sidenote row id v1\n"
 

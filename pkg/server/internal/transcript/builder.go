@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// maxThreads bounds the histories that can alternate in a conversation, such as those of sub-agents.
+	// maxThreads bounds the histories that can alternate in a conversation, as when each sub-agent has its own.
 	maxThreads = 8
 	// A turn waits for its results until this many turns or bytes have queued up. A later result becomes a part of
 	// the input of its own turn.

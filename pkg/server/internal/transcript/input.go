@@ -18,7 +18,7 @@ type inputBuilder struct {
 	parent *thread
 	diff   difference
 
-	// ownCalls are those of the latest assistant's message in the input.
+	// ownCalls are the tool calls of the latest assistant message in the input.
 	ownCalls pendingCalls
 	// resultBytes is the size of the results that went to earlier turns.
 	resultBytes int

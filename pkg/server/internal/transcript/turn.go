@@ -25,7 +25,7 @@ type Turn struct {
 	Dropped int `json:"dropped,omitempty"`
 
 	// Instructions are the system prompt and the documents before the first message. They are set only if
-	// HasNewInstructions, which means that they differ from those of the parent. The same holds for Tools.
+	// HasNewInstructions, which means that they differ from the parent's instructions. The same holds for Tools.
 	Instructions       []Message `json:"instructions,omitempty"`
 	HasNewInstructions bool      `json:"new_instructions,omitempty"`
 	Tools              []Tool    `json:"tools,omitempty"`
@@ -58,8 +58,8 @@ type Relation string
 
 // The values of Relation.
 const (
-	// Starts is a chat that has nothing in common with a recent turn: the first one, that of a sub-agent, or one whose
-	// whole history was replaced by a summary.
+	// Starts is a chat that has nothing in common with a recent turn: the first chat, a sub-agent's first chat, or one
+	// whose whole history was replaced by a summary.
 	Starts Relation = "starts"
 	// Continues is a request that adds to the history of its parent.
 	Continues Relation = "continues"

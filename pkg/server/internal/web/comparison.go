@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// maxComparedCalls bounds the tool calls of a response that a page shows, and maxComparedArguments those of a call.
+	// maxComparedCalls bounds the tool calls of a response that a page shows, and maxComparedArguments the arguments of
+	// each call.
 	maxComparedCalls     = 100
 	maxComparedArguments = 50
 	// maxInputSteps bounds the latest tool calls and results of a request that a page shows, and maxStepBytes each.

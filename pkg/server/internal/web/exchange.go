@@ -68,7 +68,7 @@ type exchangeView struct {
 // chatView is an exchange with a language model, as messages.
 type chatView struct {
 	Input, Output, Reasoning message
-	// Results are those of the tools that the previous response called.
+	// Results are the results of the tools that the previous response called.
 	History, Results messages
 	// OutputTitle is the heading of the output, and Warning says what is wrong with it despite its status.
 	OutputTitle, Warning string

@@ -63,7 +63,7 @@ type featureRequest struct {
 	// Exchange has only the time and the status.
 	Exchange           *table.Exchange
 	MatchingRows, Rows int
-	// Value is that of the first matching row, whose index is Row.
+	// Value is the feature's value in the first matching row, whose index is Row.
 	Value     string
 	IsMissing bool
 	Row       int

@@ -228,7 +228,7 @@ func TestHistogramShowsShares(t *testing.T) {
 	line := page{body: p.find(`(<li>\s*<p><a[^>]*>plan</a>.*?</li>)`)}
 	assertEqual(t, "labels", line.findAll(`<text[^>]*>(.*?)</text>`), []string{"50 %", "0", "<i>plus", "basic", "missing"})
 
-	// The last bar is that of the missing incomes, which reaches the top of the plot at 60 %.
+	// The last bar counts the missing incomes, which reaches the top of the plot at 60 %.
 	income := page{body: p.find(`(<svg class="histogram".*?</svg>)`)}
 	income.t = t
 	income.assertContains(">60 %<", `M290.5 54v-48.0h9.0V54z"`)

@@ -34,7 +34,7 @@ type urlFilter struct {
 }
 
 // parseURLFilter ignores the UI's own parameters, whose names begin with an underscore, except for the sort. The
-// conditions in the search box become parameters of their own, and override those of the menus.
+// conditions in the search box become parameters of their own, and override the menus' parameters.
 func parseURLFilter(query url.Values, now time.Time) (urlFilter, error) {
 	parameters, err := filterParameters(query)
 	if err != nil {
@@ -201,7 +201,7 @@ var timePresets = []struct{ label, since string }{
 	{"last 30 days", "30d"},
 }
 
-// newFilterForm has menus for the common fields, for those of the filter, and for the given metadata attributes.
+// newFilterForm has menus for the common fields, for the fields in the filter, and for the given metadata attributes.
 func newFilterForm(filter urlFilter, attributes []string) filterForm {
 	form := filterForm{Text: filter.searchBox(hasMenu), Time: newTimeMenu(filter), Sort: newSortMenu(filter)}
 	form.CanClear = !filter.isEmpty()

@@ -122,7 +122,7 @@ func (t denseTableTransformer) Transform(node *ast.Paragraph, reader text.Reader
 	}
 }
 
-// headingTransformer nests the headings of a text below those of the page, without skipping a level.
+// headingTransformer nests the headings of a text below the page's own headings, without skipping a level.
 type headingTransformer struct{}
 
 func (headingTransformer) Transform(document *ast.Document, _ text.Reader, _ parser.Context) {

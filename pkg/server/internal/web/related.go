@@ -60,7 +60,7 @@ func traceQuery(traceID string, first, last table.Timestamp) table.Query {
 	return table.Query{Filter: filter, OldestFirst: true, Projection: table.WithoutBodies}
 }
 
-// addRelated puts the requests that share a trace with a turn, such as those of sub-agents and to MCP servers, after
+// addRelated puts the requests that share a trace with a turn, such as sub-agents' requests and MCP calls, after
 // the turn during which they began.
 func (c *conversationReader) addRelated(ctx context.Context, view *conversationView, filter urlFilter) error {
 	const maxTraces, maxRelated = 25, 500

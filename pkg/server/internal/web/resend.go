@@ -35,7 +35,7 @@ type resendFormView struct {
 	IsTooLong bool
 }
 
-// handleResendForm has a page of its own, because that of the exchange would otherwise contain the request twice.
+// handleResendForm has a page of its own, because the exchange's page would otherwise contain the request twice.
 func (s *Server) handleResendForm(w http.ResponseWriter, r *request) error {
 	x, err := r.exchange()
 	if err != nil {

@@ -49,7 +49,7 @@ func countHitsAfter(r *request, key table.Key) (int, error) {
 
 // rowMatch says why a row of the list matches.
 type rowMatch struct {
-	// Input and Output replace those of the row, if they are set.
+	// Input and Output replace the row's input and output, if they are set.
 	Input, Output template.HTML
 	Snippets      []snippetView
 	// Resent counts the later turns that have no row.

@@ -20,7 +20,8 @@ import (
 )
 
 // groupsHeader lists the user's groups, separated by commas. OAuth2 Proxy does not escape them, so the group "a,b"
-// looks like the groups "a" and "b", and " b" like "b". Its only way to encode a value is that of basic authentication.
+// looks like the groups "a" and "b", and " b" like "b". It can encode a value only as a basic authentication header:
+// the group team-a becomes "Basic " + base64("team-a:x").
 const groupsHeader = "X-Forwarded-Groups"
 
 // TeamOptions configures the UI for teams.

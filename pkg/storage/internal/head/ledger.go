@@ -393,7 +393,7 @@ func (l *ledger) checkpoint(lastSegment uint64) error {
 
 func (l *ledger) storeSenders(tx *bolt.Tx) error {
 	pages := tx.Bucket(pagesBucket)
-	pages.FillPercent = 0.9 // Most pages are appended to those of their sender.
+	pages.FillPercent = 0.9 // A new page usually sorts after its sender's other pages.
 	for _, sender := range slices.SortedFunc(maps.Keys(l.senders), compareDigests) {
 		overlay := l.senders[sender]
 		history, err := json.Marshal(overlay.history)

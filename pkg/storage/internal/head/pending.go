@@ -80,7 +80,7 @@ func (h *Head) expireExcess() error {
 	return err
 }
 
-// expire makes rows of those of the events that are still pending. It takes the locks for one batch at a time.
+// expire makes a row of each due event that is still pending. It takes the locks for one batch at a time.
 func (h *Head) expire(due []keyedEvent) (expired int, err error) {
 	for len(due) > 0 && err == nil {
 		var committed []entry

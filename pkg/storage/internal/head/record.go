@@ -25,8 +25,8 @@ import (
 //	text     the text columns, and a checksum
 //	body     the body columns, and a checksum
 //
-// All checksums are CRC-32C. That of the header also covers the segment's ID and the record's offset, so that a search
-// for the next record after corrupt bytes is not fooled by a payload that looks like one.
+// All checksums are CRC-32C. The header's checksum also covers the segment's ID and the record's offset, so that a
+// search for the next record after corrupt bytes is not fooled by a payload that looks like one.
 //
 // A column is a varint tag, ID<<2 | wire type, and a value. NULL is not stored. Unknown IDs are skipped.
 const (

@@ -88,7 +88,7 @@ func (h *Head) listSegments() ([]segmentName, error) {
 	return names, nil
 }
 
-// replay replaces the state in memory with that of the given segments.
+// replay discards the state in memory, and rebuilds it from the given segments.
 func (h *Head) replay(names []segmentName) error {
 	flag := os.O_RDWR
 	if h.options.ReadOnly {

@@ -56,7 +56,7 @@ func (h *Head) ExpireAgents(before time.Time) error {
 	return nil
 }
 
-// expireRecent deletes the IDs of the hours before that of a time.
+// expireRecent deletes the IDs of all hours that have ended by a time. At 12:30, the IDs from 12:00 on stay.
 func (l *ledger) expireRecent(before time.Time) error {
 	limit := newRecentKey(before, table.Digest{})
 	isExpired := func(key []byte) bool { return bytes.Compare(key, limit[:]) < 0 }
