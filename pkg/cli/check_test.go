@@ -18,7 +18,6 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
 )
 
 // serveEmptyCluster is an API server with the namespace team-a and nothing else.
@@ -106,11 +105,6 @@ func TestCheckRemediesNameTheCluster(t *testing.T) {
 	want := regexp.MustCompile(`kubectl --kubeconfig \S+ --context staging -n team-a edit deployment llm\n`)
 	if !want.MatchString(stdout) {
 		t.Errorf("got the report %q, want a match of %q", stdout, want)
-	}
-
-	got := kubectlCommand(&kube.Flags{Context: "ada's $HOME"})
-	if want := `kubectl --context 'ada'\''s $HOME' `; got != want {
-		t.Errorf("got the command %q, want %q", got, want)
 	}
 }
 

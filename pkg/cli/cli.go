@@ -8,9 +8,15 @@ package cli
 
 import (
 	"io"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/check"
+	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 )
@@ -29,7 +35,23 @@ func NewCommand(version string, stdout, stderr io.Writer) *cobra.Command {
 	root.SetOut(terminal.NewWriter(stdout))
 	root.SetErr(terminal.NewWriter(stderr))
 
-	root.AddCommand(newCheckCommand(), newDevCommand(), tablecmd.NewVersionCommand())
-	root.AddCommand(tablecmd.NewCommands(tablecmd.Backends{Cluster: new(kubeTables)})...)
+	root.AddCommand(check.NewCommand(), dev.NewCommand())
+	root.AddCommand(tablecmd.NewCommands(tableclient.Backends{Cluster: new(kubeTables)})...)
 	return root
+}
+
+// SetArgs gives the root command a whole command line. If the program is installed as kubectl-sidenote or kn-sidenote,
+// the help and the messages name the commands as the user types them, such as "kubectl sidenote find".
+func SetArgs(root *cobra.Command, commandLine []string) {
+	program := strings.TrimSuffix(filepath.Base(commandLine[0]), ".exe")
+	args := commandLine[1:]
+	switch program {
+	case "kubectl-sidenote":
+		plugin.RenameCommands(root, "kubectl")
+	case "kn-sidenote":
+		plugin.RenameCommands(root, "kn")
+	case "kubectl_complete-sidenote": // kubectl runs this program to complete the arguments of the plugin.
+		args = append([]string{cobra.ShellCompRequestCmd}, args...)
+	}
+	root.SetArgs(args)
 }

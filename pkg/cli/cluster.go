@@ -19,28 +19,17 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
-	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// kubeTables implements [tablecmd.Cluster] with the kubeconfig.
+// kubeTables implements [tableclient.Cluster] with the kubeconfig.
 type kubeTables struct {
 	flags kube.Flags
 }
 
 func (c *kubeTables) AddFlags(command *cobra.Command) {
-	addKubeFlags(command, &c.flags)
-}
-
-// addKubeFlags defines kubectl's flags, with a completion that does not contact the cluster.
-func addKubeFlags(command *cobra.Command, flags *kube.Flags) {
-	flags.AddTo(command.Flags())
-	completeContext := func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return flags.Contexts(), cobra.ShellCompDirectiveNoFileComp
-	}
-	// They fail only for a flag that does not exist, or that has a completion.
-	_ = command.RegisterFlagCompletionFunc("context", completeContext)
-	_ = command.RegisterFlagCompletionFunc("namespace", cobra.NoFileCompletions)
+	kube.AddFlags(command, &c.flags)
 }
 
 func (c *kubeTables) IsConfigured() bool {
@@ -48,7 +37,7 @@ func (c *kubeTables) IsConfigured() bool {
 	return !errors.Is(err, kube.ErrNoCluster)
 }
 
-func (c *kubeTables) FindTables(ctx context.Context) (*tablecmd.ClusterTables, error) {
+func (c *kubeTables) FindTables(ctx context.Context) (*tableclient.ClusterTables, error) {
 	client, err := c.flags.NewClient()
 	if err != nil {
 		return nil, err
@@ -60,7 +49,7 @@ func (c *kubeTables) FindTables(ctx context.Context) (*tablecmd.ClusterTables, e
 	return found, nil
 }
 
-func findTables(ctx context.Context, client *kube.Client) (*tablecmd.ClusterTables, error) {
+func findTables(ctx context.Context, client *kube.Client) (*tableclient.ClusterTables, error) {
 	namespace := client.Namespace()
 	// This comes first, so that an unreachable cluster or an expired login fails once.
 	own := newClusterTable(ctx, client, namespace)
@@ -70,12 +59,12 @@ func findTables(ctx context.Context, client *kube.Client) (*tablecmd.ClusterTabl
 	if apierrors.IsUnauthorized(own.Err) {
 		return nil, own.Err
 	}
-	locations, err := check.LocateTables(ctx, kubeCluster{client}, namespace)
+	locations, err := check.LocateTables(ctx, check.NewCluster(client), namespace)
 	if err != nil {
 		return nil, err
 	}
 
-	found := &tablecmd.ClusterTables{Gap: locations.Gap}
+	found := &tableclient.ClusterTables{Gap: locations.Gap}
 	if !errors.Is(own.Err, kube.ErrNoTablePod) || slices.Contains(locations.Namespaces, namespace) {
 		found.Tables = append(found.Tables, own)
 	}
@@ -90,9 +79,9 @@ func findTables(ctx context.Context, client *kube.Client) (*tablecmd.ClusterTabl
 	return found, nil
 }
 
-func newClusterTable(ctx context.Context, client *kube.Client, serverNamespace string) *tablecmd.ClusterTable {
+func newClusterTable(ctx context.Context, client *kube.Client, serverNamespace string) *tableclient.ClusterTable {
 	names, err := client.TableServers(ctx, serverNamespace)
-	found := &tablecmd.ClusterTable{
+	found := &tableclient.ClusterTable{
 		Context:         client.Context(),
 		Namespace:       client.Namespace(),
 		ServerNamespace: serverNamespace,
@@ -100,7 +89,7 @@ func newClusterTable(ctx context.Context, client *kube.Client, serverNamespace s
 	}
 	for _, name := range names {
 		transport := forwardTransport{inner: client.TableTransport(serverNamespace, name)}
-		found.Servers = append(found.Servers, tablecmd.ClusterServer{Name: name, Transport: transport})
+		found.Servers = append(found.Servers, tableclient.ClusterServer{Name: name, Transport: transport})
 	}
 	return found
 }

@@ -3,33 +3,33 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package tablecmd defines the commands that work with an inference table. Both sidenote and sidenote-table have them,
-// so they are apart from package cli, which also links the agent.
+// Package tablecmd lists the commands that work with an inference table. Both sidenote and sidenote-table have them,
+// so the list is apart from package cli, which also links the agent and a Kubernetes client.
 package tablecmd
 
 import (
-	"context"
 	"io"
 
 	"github.com/spf13/cobra"
-	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/cli/drift"
+	"github.com/sidenote-dev/sidenote/pkg/cli/erase"
+	"github.com/sidenote-dev/sidenote/pkg/cli/export"
+	"github.com/sidenote-dev/sidenote/pkg/cli/find"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/completion"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/cli/replay"
+	"github.com/sidenote-dev/sidenote/pkg/cli/show"
+	"github.com/sidenote-dev/sidenote/pkg/cli/table"
+	"github.com/sidenote-dev/sidenote/pkg/cli/tail"
+	"github.com/sidenote-dev/sidenote/pkg/cli/ui"
+	"github.com/sidenote-dev/sidenote/pkg/cli/verify"
+	"github.com/sidenote-dev/sidenote/pkg/cli/version"
 )
 
-// Backends are the kinds of storage that a binary supports in addition to a directory. A nil field removes the flags
-// that would need it.
-type Backends struct {
-	// OpenBucket opens the bucket at a URL such as s3://my-bucket.
-	OpenBucket func(ctx context.Context, bucketURL string) (objstore.Bucket, error)
-	// OpenCatalog opens an Iceberg catalog. fallback holds the files that belong to no team, such as replays.
-	OpenCatalog func(
-		ctx context.Context, catalogURL string, fallback objstore.Bucket, logger *zap.Logger,
-	) (objstore.Bucket, error)
-	// Cluster reaches the table servers in Kubernetes.
-	Cluster Cluster
-}
+// Backends are the kinds of storage that a binary supports in addition to a directory.
+type Backends = tableclient.Backends
 
 // NewRootCommand returns the root command of sidenote-table. version is what "version" and --version print.
 //
@@ -45,28 +45,28 @@ func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer)
 	root.SetErr(terminal.NewWriter(stderr))
 
 	root.AddCommand(NewCommands(backends)...)
-	root.AddCommand(NewVersionCommand())
 	return root
 }
 
-// NewCommands returns all commands of this package.
+// NewCommands returns the commands that both binaries have.
 func NewCommands(backends Backends) []*cobra.Command {
 	commands := []*cobra.Command{
-		newTableCommand(backends),
-		newFindCommand(backends),
-		newShowCommand(backends),
-		newTailCommand(backends.Cluster),
-		newExportCommand(backends),
-		newDriftCommand(backends),
-		newReplayCommand(backends),
-		newEraseCommand(backends.Cluster),
-		newVerifyCommand(backends),
+		table.NewCommand(backends),
+		find.NewCommand(backends),
+		show.NewCommand(backends),
+		tail.NewCommand(backends),
+		export.NewCommand(backends),
+		drift.NewCommand(backends),
+		replay.NewCommand(backends),
+		erase.NewCommand(backends),
+		verify.NewCommand(backends),
+		version.NewCommand(),
 	}
 	if backends.Cluster != nil {
-		commands = append(commands, newUICommand(backends.Cluster))
+		commands = append(commands, ui.NewCommand(backends))
 	}
 	for _, command := range commands {
-		CompleteFlags(command)
+		completion.Register(command)
 	}
 	return commands
 }

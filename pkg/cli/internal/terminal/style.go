@@ -53,7 +53,8 @@ func writeStyled(out io.Writer, style Style, styled, plain string) error {
 	return err
 }
 
-func isTerminal(out io.Writer) bool {
+// IsTerminal reports whether out is a file that is a terminal.
+func IsTerminal(out io.Writer) bool {
 	file, isFile := out.(*os.File)
 	return isFile && term.IsTerminal(int(file.Fd()))
 }

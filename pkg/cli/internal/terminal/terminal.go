@@ -20,7 +20,7 @@ import (
 // and tab, and Unicode bidi control characters, with JSON escapes such as \u001b. This makes them visible, and does not
 // change the meaning of JSON output. Invalid UTF-8 becomes U+FFFD. The writer is safe for concurrent use.
 func NewWriter(out io.Writer) io.Writer {
-	return &escapingWriter{out: out, hasColor: isTerminal(out) && allowsColor(runtime.GOOS, os.Getenv)}
+	return &escapingWriter{out: out, hasColor: IsTerminal(out) && allowsColor(runtime.GOOS, os.Getenv)}
 }
 
 type escapingWriter struct {

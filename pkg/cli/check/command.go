@@ -1,0 +1,182 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package check
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/kube"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
+)
+
+// maxPodResponseBytes bounds the status or the metrics of a pod.
+const maxPodResponseBytes = 4 << 20
+
+const checkLong = `Follow the path of an event through a cluster, from the installation to the inference table, and
+print one line per step. The first failure is the cause, and has a remedy and a link.
+
+NAME is a model: an InferenceService, a Knative Service or a Deployment. Without it, all models of
+the namespace are checked. The command changes nothing, and never wakes a model that is scaled to
+zero. A step that needs a right that you lack is skipped.
+
+The exit status is 1 if a step failed, 2 if the cluster could not be read, and otherwise 0.`
+
+const checkExample = `  # Check all models of a namespace:
+  sidenote check -n team-a
+
+  # Find out why a Trigger gets no events of a model:
+  sidenote check -n team-a my-model --trigger fraud-detection`
+
+// NewCommand returns the command "check".
+func NewCommand() *cobra.Command {
+	var (
+		cluster kube.Flags
+		options Options
+		format  outputflag.Format
+	)
+	cmd := &cobra.Command{
+		Use:               "check [NAME]",
+		Short:             "Find out why events do not arrive",
+		Long:              checkLong,
+		Example:           checkExample,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if options.MaxPods < 1 {
+				return errors.New("--max-pods must be at least 1")
+			}
+			if len(args) > 0 {
+				options.Name = args[0]
+			}
+			report, err := runCheck(cmd.Context(), &cluster, options)
+			if err != nil {
+				return err
+			}
+			return printReport(cmd, report, format, kubectlCommand(&cluster))
+		},
+	}
+
+	kube.AddFlags(cmd, &cluster)
+	format.AddTo(cmd, "the report is printed as JSON")
+	cmd.Flags().StringArrayVar(&options.Triggers, "trigger", nil,
+		"`name` of a Trigger that must match. Can be repeated")
+	cmd.Flags().IntVar(&options.MaxPods, "max-pods", DefaultMaxPods,
+		"maximum `number` of pods whose agent is asked for its counts, each through a port forward")
+	return cmd
+}
+
+func runCheck(ctx context.Context, cluster *kube.Flags, options Options) (*Report, error) {
+	client, err := cluster.NewClient()
+	if err != nil {
+		return nil, err
+	}
+	options.Namespace = client.Namespace()
+
+	snapshot, err := Collect(ctx, NewCluster(client), options, time.Now())
+	switch {
+	case ctx.Err() != nil:
+		return nil, errors.New("interrupted")
+	case err != nil:
+		if request, isRequest := errors.AsType[*url.Error](err); isRequest {
+			err = request.Err // Which request failed first is of no interest.
+		}
+		return nil, fmt.Errorf("cannot read the cluster of context %s: %w", client.Context(), err)
+	}
+	return Run(snapshot), nil
+}
+
+var (
+	// kubectlLine matches the start of a command in a remedy.
+	kubectlLine = regexp.MustCompile(`(?m)^kubectl `)
+	// shellWord matches what needs no quotes in a shell.
+	shellWord = regexp.MustCompile(`^[\w@:./-]+$`)
+)
+
+// kubectlCommand returns the start of a kubectl command for the cluster that the flags select. Without them, a pasted
+// remedy would change another cluster.
+func kubectlCommand(cluster *kube.Flags) string {
+	command := "kubectl "
+	for _, flag := range [][2]string{{"--kubeconfig", cluster.Kubeconfig}, {"--context", cluster.Context}} {
+		switch name, value := flag[0], flag[1]; {
+		case value == "":
+		case shellWord.MatchString(value):
+			command += name + " " + value + " "
+		default:
+			command += name + " '" + strings.ReplaceAll(value, "'", `'\''`) + "' "
+		}
+	}
+	return command
+}
+
+func printReport(cmd *cobra.Command, report *Report, format outputflag.Format, kubectl string) error {
+	rename := plugin.NewRenamer(cmd.Root())
+	for i, result := range report.Results {
+		report.Results[i].Remedy = rename(kubectlLine.ReplaceAllLiteralString(result.Remedy, kubectl))
+	}
+
+	var err error
+	if format.IsJSON() {
+		encoder := json.NewEncoder(cmd.OutOrStdout())
+		encoder.SetIndent("", "  ")
+		encoder.SetEscapeHTML(false)
+		err = encoder.Encode(report)
+	} else {
+		err = report.WriteText(cmd.OutOrStdout())
+	}
+	if err != nil || report.Status != Failure {
+		return err
+	}
+
+	cmd.SilenceErrors = true // The report has said it.
+	return exitstatus.Found(errors.New(report.Summary()))
+}
+
+// NewCluster returns the cluster that a client reaches.
+func NewCluster(client *kube.Client) Cluster {
+	return kubeCluster{client}
+}
+
+// kubeCluster implements [Cluster].
+type kubeCluster struct {
+	client *kube.Client
+}
+
+func (c kubeCluster) Get(ctx context.Context, path string, query url.Values, into any) error {
+	return c.client.GetPath(ctx, path, query, into)
+}
+
+func (c kubeCluster) GetFromPod(ctx context.Context, namespace, pod string, port int, path string) ([]byte, error) {
+	transport := c.client.PodTransport(namespace, pod, port)
+	defer transport.CloseIdleConnections()
+
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("unexpected status %d", response.StatusCode)
+	}
+	return io.ReadAll(http.MaxBytesReader(nil, response.Body, maxPodResponseBytes))
+}

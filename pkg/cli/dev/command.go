@@ -1,0 +1,131 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package dev
+
+import (
+	"errors"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/completion"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
+)
+
+// defaultAgentPort is the port that "sidenote dev" tries first for its agents.
+const defaultAgentPort = 9081
+
+const devLong = `Run the agent in front of a model server, together with an in-memory Broker, your
+Triggers and an inference table, all in one process.
+
+Send requests to the URL that is printed at startup. Each exchange is printed to
+the terminal and can be searched in the web UI.
+
+Ctrl-C shuts down after all pending events have been delivered. An HTTP
+subscriber or OTLP endpoint that makes no progress for 30 seconds is skipped, and
+a second Ctrl-C discards the pending events. If any event was lost, the command
+prints how many and exits with status 1.`
+
+const devExample = `  # Log the traffic of a running model server:
+  sidenote dev --target http://localhost:11434 --metadata team=ai-platform
+
+  # Use your cluster manifests. Triggers with a subscriber URL receive events:
+  sidenote dev -f config/ --target my-model=http://localhost:8000
+
+  # Print the events as JSON lines:
+  sidenote dev --target http://localhost:8000 -o json | jq .data`
+
+// NewCommand returns the command "dev".
+func NewCommand() *cobra.Command {
+	var (
+		options      Options
+		outputFormat outputflag.Format
+		printYAML    bool
+	)
+	cmd := &cobra.Command{
+		Use:     "dev",
+		Short:   "Run the agent and a Broker locally, without a cluster",
+		Long:    devLong,
+		Example: devExample,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			options.JSON = outputFormat.IsJSON()
+			options.Stdout = cmd.OutOrStdout()
+			options.Stderr = cmd.ErrOrStderr()
+			if printYAML {
+				return PrintYAML(options)
+			}
+
+			abort, stop := notifyOnSecondSignal()
+			defer stop()
+			options.Abort = abort
+			err := Run(cmd.Context(), options)
+			if _, hasLost := errors.AsType[LossError](err); hasLost {
+				return exitstatus.Found(err)
+			}
+			return err
+		},
+	}
+
+	flags := cmd.Flags()
+	flags.StringArrayVar(&options.Targets, "target", nil,
+		"`URL` of the model server, or NAME=URL for a model in the manifests. Can be repeated. "+
+			"It can end in /v1: requests keep the path that the client sent. "+
+			"A model without a target is served by a built-in sample model")
+	flags.StringArrayVar(&options.Metadata, "metadata", nil,
+		"attribute to add to every event, as `NAME=VALUE`. Can be repeated")
+	flags.StringArrayVarP(&options.Files, "filename", "f", nil,
+		"`file` or directory with InferenceService, LoggerBinding and Trigger manifests. Can be repeated")
+	flags.IntVar(&options.Port, "port", defaultAgentPort,
+		"`port` that the agent listens on. If it is in use, the next free port is used")
+	flags.IntVar(&options.UIPort, "ui-port", access.DefaultPort,
+		"`port` of the web UI. If it is in use, the next free port is used")
+	flags.StringVar(&options.SaveDir, "save", "",
+		"`directory` in which to save the exchanges as Parquet files. By default they are deleted on exit")
+	flags.StringVar(&options.OTLP, "otlp", "", otlp.EndpointHelp)
+	flags.BoolVar(&options.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
+	flags.StringSliceVar(&options.Redact, "redact", nil, ingest.RedactHelp)
+	flags.BoolVar(&options.Full, "full", false,
+		"print complete request and response bodies instead of one-line previews")
+	outputFormat.AddTo(cmd,
+		"each event is printed as one line, and all other output goes to stderr")
+	flags.BoolVar(&options.Once, "once", false,
+		"send one prediction to the sample model, print the events that each Trigger receives, and exit")
+	flags.BoolVar(&printYAML, "print-yaml", false,
+		"print the equivalent LoggerBinding and Trigger for a cluster, and exit")
+	completion.Register(cmd)
+	return cmd
+}
+
+// notifyOnSecondSignal returns a channel that is closed at the second SIGINT or SIGTERM. The first signal cancels the
+// command's context. The second is handled here so that the command can still count the discarded events and remove its
+// temporary files. A third signal terminates the process.
+func notifyOnSecondSignal() (received <-chan struct{}, stop func()) {
+	const signalCount = 2
+	signals := make(chan os.Signal, signalCount)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+
+	secondSignal := make(chan struct{})
+	stopped := make(chan struct{})
+	go func() {
+		defer signal.Stop(signals)
+		for range signalCount {
+			select {
+			case <-signals:
+			case <-stopped:
+				return
+			}
+		}
+		close(secondSignal)
+	}()
+	return secondSignal, func() { close(stopped) }
+}

@@ -1,0 +1,269 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package drift implements "sidenote drift", which compares the features of models with their history.
+package drift
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// driftGCPercent lowers the peak memory. Most of the heap is pages and numbers, which are cheap to collect.
+const driftGCPercent = 40
+
+type driftOptions struct {
+	filter filterflag.Flags
+	from   tableclient.Flags
+	output outputflag.Format
+
+	reference                      string
+	referenceSince, referenceUntil string
+	featureNames                   string
+	teamBy                         string
+}
+
+// NewCommand returns the command "drift".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options driftOptions
+	command := &cobra.Command{
+		Use:   "drift [WORD...]",
+		Short: "Find the features and outputs of predictive models whose values are unusual",
+		Long: `Compare today's requests to each predictive model with the same hours of the 28
+days before, and print a line for each feature and output. Up to 10000 rows of
+each day are sampled, the same ones each time.
+
+--since and --until choose another period than today. --reference compares it
+with a file instead of the preceding days, and --reference-since with another
+time window. The other filters apply to all periods.
+
+The exit status is 0 if everything was compared and nothing drifted. It is 1 if
+something drifted, or if files of the table were unreadable. Otherwise it is 2,
+for example because a model has too few rows or no history.`,
+		Example: `  # Compare today with the 28 days before:
+  sidenote drift
+
+  # Compare the last five minutes with the hour before them:
+  sidenote drift --since 5m --reference-since 65m
+
+  # Compare one model with its training set:
+  sidenote drift --where service=my-model --reference train.parquet
+
+  # Print the names of the features that drifted:
+  sidenote drift -o json | jq -r '.findings[] | select(.verdict == "drifted") | .name'`,
+		RunE: func(command *cobra.Command, args []string) error {
+			if os.Getenv("GOGC") == "" {
+				defer debug.SetGCPercent(debug.SetGCPercent(driftGCPercent))
+			}
+			return tableclient.WithRemedy(options.run(command, args, backends))
+		},
+	}
+	options.filter.AddTo(command)
+	options.from.AddTo(command, backends.Cluster)
+	flags := command.Flags()
+	since, until := flags.Lookup("since"), flags.Lookup("until")
+	since.Usage = strings.Replace(since.Usage, "there is no lower bound", "the last local midnight before --until", 1)
+	until.Usage = strings.Replace(until.Usage, "there is no upper bound", "now", 1)
+	flags.StringVar(&options.reference, "reference", "",
+		"Parquet `file` to compare with, such as the training set. Its columns are matched with features by name")
+	flags.StringVar(&options.referenceSince, "reference-since", "",
+		"start `time` of a window to compare with, in the same formats as --since")
+	flags.StringVar(&options.referenceUntil, "reference-until", "",
+		"end `time` of the window to compare with. By default it ends at --since")
+	flags.StringVar(&options.featureNames, "feature-names", "",
+		"comma-separated `names` of the features that requests do not name. "+
+			"By default they come from the metadata attribute featurenames, or are positions")
+	flags.StringVar(&options.teamBy, "team-by", "",
+		"metadata `attribute` whose values are teams, as for sidenote table. Each team's traffic is judged on its own")
+	options.output.AddTo(command, "each model is printed as one line")
+	return command
+}
+
+// driftRun is one run of the command.
+type driftRun struct {
+	options  *driftOptions
+	args     []string
+	source   *tableclient.Table
+	detector *drift.Detector
+	filter   table.Filter
+	// query lacks the service.
+	query  drift.Query
+	stdout io.Writer
+}
+
+func (o *driftOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
+	r := &driftRun{options: o, args: args, stdout: command.OutOrStdout()}
+	var err error
+	if r.filter, err = o.filter.ParseSearch(args); err != nil {
+		return err
+	}
+	if r.query, err = o.parsePeriods(r.filter, time.Now()); err != nil {
+		return err
+	}
+	if o.filter.FlagSet.Changed("reference") {
+		reference, err := openReference(o.reference)
+		if err != nil {
+			return fmt.Errorf("invalid --reference: %w", err)
+		}
+		defer reference.close()
+		r.query.Reference = &reference.Dataset
+		for _, note := range reference.notes {
+			fmt.Fprintln(command.ErrOrStderr(), note)
+		}
+	}
+
+	ctx := command.Context()
+	if r.source, err = o.from.Open(ctx, backends, command.ErrOrStderr()); err != nil {
+		return err
+	}
+	defer r.source.Close()
+	r.detector = &drift.Detector{Querier: r.source, TeamBy: o.teamBy, FeatureNames: o.featureNames}
+	return r.compareAll(ctx)
+}
+
+// parsePeriods returns a query without a service and a data set.
+func (o *driftOptions) parsePeriods(filter table.Filter, now time.Time) (drift.Query, error) {
+	window, err := table.ParseFilter(url.Values{
+		table.SinceParameter: {o.referenceSince},
+		table.UntilParameter: {o.referenceUntil},
+	}, now)
+	hasWindow := !window.Since.IsZero()
+	switch {
+	case err != nil:
+		return drift.Query{}, fmt.Errorf("--reference-since or --reference-until: %w", err)
+	case !hasWindow && !window.Until.IsZero():
+		return drift.Query{}, errors.New("--reference-until needs --reference-since")
+	case hasWindow && o.reference != "":
+		return drift.Query{}, errors.New("set either --reference or --reference-since")
+	case hasWindow && filter.Since.IsZero() && window.Until.IsZero():
+		return drift.Query{}, errors.New("--reference-since needs --since, where the period to judge starts")
+	}
+
+	current := drift.Today(now)
+	if !filter.Until.IsZero() {
+		current = drift.Today(filter.Until.Add(-time.Microsecond))
+	}
+	switch {
+	case !filter.Since.IsZero():
+		current.Since = filter.Since
+	case hasWindow:
+		current.Since = window.Until
+	}
+	if !current.Since.Before(current.Until) {
+		return drift.Query{}, errors.New("invalid --since: must be in the past, and before --until")
+	}
+	if !hasWindow {
+		return drift.Query{Current: current}, nil
+	}
+
+	baseline := drift.Period{Since: window.Since, Until: window.Until}
+	if baseline.Until.IsZero() {
+		baseline.Until = current.Since
+	}
+	if !baseline.Since.Before(baseline.Until) {
+		return drift.Query{}, errors.New("invalid --reference-since: must be before --reference-until, or else before --since")
+	}
+	// Two durations that name the same moment are resolved a little apart.
+	const tolerance = time.Second
+	if baseline.Until.Sub(current.Since) > tolerance && current.Until.Sub(baseline.Since) > tolerance {
+		return drift.Query{}, errors.New("invalid --reference-until: the two windows must not overlap")
+	}
+	return drift.Query{Current: current, Baseline: []drift.Period{baseline}}, nil
+}
+
+func (r *driftRun) compareAll(ctx context.Context) error {
+	list, err := r.detector.Services(ctx, r.query.Current.Restrict(r.filter))
+	if err != nil {
+		return err
+	}
+	if len(list.Services) == 0 {
+		return errors.Join(r.explainNoService(ctx), tableclient.UnreadableFilesError(list.Unreadable))
+	}
+
+	var drifted int
+	var failures []error
+	unreadable := list.Unreadable
+	if list.IsTruncated {
+		failures = append(failures, errors.New("there are too many models to compare them all: choose some with --where"))
+	}
+	for _, service := range list.Services {
+		query := r.query
+		query.Service = service
+		result, err := r.detector.Compare(ctx, query)
+		if mismatch, isMismatch := errors.AsType[*drift.MismatchError](err); isMismatch {
+			failures = append(failures, fmt.Errorf("%s: %w. Name the features with --feature-names NAME,NAME,... "+
+				"in the order of the requests, rename the columns, or choose the model with --where", service, mismatch))
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", service, err)
+		}
+		if err := r.print(result); err != nil {
+			return fmt.Errorf("print report: %w", err)
+		}
+		drifted += len(result.Drifted())
+		unreadable = appendNewFiles(unreadable, result.Unreadable)
+		if result.Verdict == drift.TooFewRows {
+			failures = append(failures, r.explainUndecided(ctx, result))
+		}
+		if result.ColumnsOmitted {
+			failures = append(failures, fmt.Errorf("%s was compared only in part: some columns are beyond the limits. "+
+				"Compare those in another tool, with sidenote export", service))
+		}
+	}
+
+	err = errors.Join(append(failures, tableclient.UnreadableFilesError(unreadable))...)
+	if drifted > 0 {
+		// Whatever else went wrong, a script must learn of the drift.
+		return exitstatus.Found(errors.Join(fmt.Errorf("found drift in %s", countColumns(drifted)), err))
+	}
+	return err
+}
+
+func countColumns(count int) string {
+	if count == 1 {
+		return "1 feature or output"
+	}
+	return fmt.Sprintf("%d features or outputs", count)
+}
+
+func (r *driftRun) print(result *drift.Result) error {
+	if r.options.output.IsJSON() {
+		encoder := json.NewEncoder(r.stdout)
+		encoder.SetEscapeHTML(false)
+		return encoder.Encode(result)
+	}
+	_, err := io.WriteString(r.stdout, formatDrift(result, r.describeReference(result)))
+	return err
+}
+
+func (r *driftRun) describeReference(result *drift.Result) string {
+	switch {
+	case r.query.Reference != nil:
+		return "of " + r.options.reference
+	case r.query.Baseline != nil:
+		return formatPeriod(r.query.Baseline[0])
+	default:
+		return "of " + strutil.Count(result.ReferencePeriods, "earlier day")
+	}
+}

@@ -1,0 +1,162 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package drift
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/analysis/flatparquet"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// newDriftTable has ten minutes of traffic from start. In the second half, the second feature is stuck at 0.
+func newDriftTable(t *testing.T, start time.Time) *clitest.Table {
+	t.Helper()
+	const requests = 400
+	tt := clitest.NewTable(t)
+	for i := range requests {
+		income := i % 10
+		if i >= requests/2 {
+			income = 0
+		}
+		for kind, body := range map[string]string{
+			"request":  fmt.Sprintf(`{"instances":[[%d,%d]]}`, i%10, income),
+			"response": fmt.Sprintf(`{"predictions":[%d]}`, i%2),
+		} {
+			event := cloudevents.New()
+			event.SetID(fmt.Sprint(i, kind))
+			event.SetSource("churn")
+			event.SetSubject("/v1/models/churn:predict")
+			event.SetType("io.kubeflow.serving.inference." + kind)
+			event.SetTime(start.Add(time.Duration(i) * 10 * time.Minute / requests))
+			event.SetExtension("correlationid", fmt.Sprint(i))
+			event.SetDataContentType("application/json")
+			event.DataEncoded = []byte(body)
+			if err := tt.Handler.Ingest(t.Context(), &event); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return tt
+}
+
+func writeReference(t *testing.T, names ...string) string {
+	t.Helper()
+	var fields []flatparquet.Field
+	for _, name := range names {
+		fields = append(fields, flatparquet.Field{Name: name, Kind: flatparquet.Number})
+	}
+	var file bytes.Buffer
+	writer, err := flatparquet.NewWriter(&file, fields)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range 1000 {
+		value := flatparquet.Value{Kind: flatparquet.Number, Number: float64(i % 10)}
+		if err := writer.Write(slices.Repeat([]flatparquet.Value{value}, len(names))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := writer.Close(); err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "train.parquet")
+	if err := os.WriteFile(path, file.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestDrift(t *testing.T) {
+	// At noon two days ago, so that the traffic is neither today nor across midnight.
+	start := drift.Today(time.Now()).Since.AddDate(0, 0, -2).Add(12 * time.Hour)
+	at := func(minutes time.Duration) string { return start.Add(minutes * time.Minute).Format(time.RFC3339) }
+	tt := newDriftTable(t, start)
+	command := "drift --from " + tt.URL
+	named := command + " --feature-names age,income"
+	reference := writeReference(t, "age", "income", "label")
+
+	t.Run("the advice leads to the fault", func(t *testing.T) {
+		result := cli.Run(t, named)
+		for _, advice := range []string{"To judge the last day", "no earlier days to compare with"} {
+			next := regexp.MustCompile(`(?m)^  sidenote (drift .*)$`).FindStringSubmatch(result.Stderr)
+			if result.Status() != exitstatus.Failure || !strings.Contains(result.Stderr, advice) || next == nil {
+				t.Fatalf("want status 2, %q and a command, got %s", advice, result)
+			}
+			result = cli.Run(t, next[1])
+		}
+		marked := regexp.MustCompile(`(?m)^! \w+`).FindAllString(result.Stdout, -1)
+		if result.Status() != exitstatus.Finding || !slices.Equal(marked, []string{"! income"}) {
+			t.Errorf("want drift in income alone, got %s", result)
+		}
+	})
+
+	t.Run("no history is reported once", func(t *testing.T) {
+		result := cli.Run(t, named+" --since "+at(0)+" --until "+at(10))
+		if result.Status() != exitstatus.Failure || strings.Count(result.Stdout, "to compare with") != 1 {
+			t.Errorf("got %s", result)
+		}
+	})
+
+	t.Run("json", func(t *testing.T) {
+		result := cli.Run(t, named+" -o json --reference-since "+at(0)+" --reference-until "+at(5))
+		var report drift.Result
+		if err := json.Unmarshal([]byte(result.Stdout), &report); err != nil {
+			t.Fatalf("%v: %s", err, result)
+		}
+		if report.Service.Name != "churn" || report.Rows != 200 || report.ReferenceRows != 200 || len(report.Drifted()) != 1 {
+			t.Errorf("got %s", result)
+		}
+	})
+
+	for _, test := range []struct {
+		name, command string
+		status        int
+		want          string
+	}{
+		{"as trained", named + " --until " + at(5) + " --reference " + reference, 0, "match no feature: label."},
+		{"not as trained", named + " --since " + at(5) + " --reference " + reference, 1, "variation is unknown"},
+		{"omitted column", named + strings.Repeat("s", 300) + " --reference-since " + at(0) + " --since " + at(5), 2,
+			"no drift in the columns that were compared"},
+		{"no column matches", command + " --since " + at(0) + " --reference " + reference, 2, "with --feature-names"},
+		{"no file", command + " --reference " + reference + ".missing", 2, "invalid --reference"},
+		{"few rows", named + " --since " + at(0) + " --where id=7 --reference " + reference, 2, "too few rows"},
+		{"empty window", command + " --since " + at(0) + " --reference-since " + at(-5), 2, "another --reference-since"},
+		{"overlap", command + " --since 2h --reference-since 3h --reference-until 1h", 2, "must not overlap"},
+		{"half a window", command + " --reference-since 1h", 2, "needs --since"},
+		{"misspelled field", command + " --where servce=churn", 2, "use service"},
+		{"no model", command + " --where service=other", 2, "no request to a predictive model"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			result := cli.Run(t, test.command)
+			if result.Status() != test.status || !strings.Contains(result.Stdout+result.Stderr, test.want) {
+				t.Errorf("want status %d and %q, got %s", test.status, test.want, result)
+			}
+		})
+	}
+}
+
+func TestDriftDefaultsToToday(t *testing.T) {
+	now := time.Date(2026, time.March, 10, 9, 30, 0, 0, time.FixedZone("", 3600))
+	query, err := new(driftOptions).parsePeriods(table.Filter{}, now)
+	if err != nil || query.Current.Since.Format(time.RFC3339) != "2026-03-10T00:00:00+01:00" || query.Baseline != nil {
+		t.Errorf("parsePeriods() = %+v, %v, want the time since local midnight", query, err)
+	}
+}

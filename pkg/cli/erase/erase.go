@@ -1,0 +1,339 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package erase implements "sidenote erase", which deletes exchanges permanently.
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const outsideCopiesNote = `Note: copies outside the table are not erased. They can be in the Broker and its
+Kafka topics, the agents' spools, dead letter sinks, other subscribers, OTLP
+backends, the files of replay --save, and backups.`
+
+const lateEventsNote = `Note: matching events that are still on their way will be stored. Only an erasure
+by user_id or session_id, without a text or a comparison, also applies to those.`
+
+type eraseOptions struct {
+	filter       filterflag.Flags
+	from         []string
+	cluster      tableclient.ClusterFlags
+	skipsOthers  bool
+	reason       string
+	allowsOpaque bool
+	isConfirmed  bool
+}
+
+// NewCommand returns the command "erase".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options eraseOptions
+	command := &cobra.Command{
+		Use:   "erase [TEXT]",
+		Short: "Permanently delete exchanges from an inference table",
+		Long: `Permanently delete the exchanges that match the filters and contain TEXT, for
+example to fulfill a user's deletion request. The filters are the same as for
+find, and at least one is required. It needs a running sidenote dev or sidenote
+table.
+
+Unlike find, it takes all arguments as one phrase, and it also deletes the later
+turns that resend the phrase in their history. It shows where the phrase occurs
+and the number of all matches, and then asks for confirmation.
+
+An erasure by user_id or session_id, without TEXT or a comparison, also drops the
+matching events from before it that arrive within 14 days. A filter with != is
+refused, because it also matches the requests that are still being answered.
+
+Exit status 0 means that the exchanges are gone from the head, the files, the
+catalog and the bucket's object versions. With status 1, the command lists what
+remains or what it could not check, such as a version under Object Lock. Status
+2 means that it could not run or finish. It is safe to run it again.`,
+		Example: `  # Erase the exchanges of one user in one team:
+  sidenote erase --where user_id=42 --where team=risk --reason "Ticket 1234"
+
+  # Erase every exchange that contains an email address:
+  sidenote erase user@example.com
+
+  # Erase in two table servers that share a catalog:
+  sidenote erase --where user_id=42 --from http://localhost:9090 --from http://localhost:9091`,
+		RunE: options.run,
+	}
+	options.filter.AddTo(command)
+	flags := command.Flags()
+	flags.StringArrayVar(&options.from, "from", []string{tableclient.DefaultLocation},
+		"`URL` of the table server's web UI. Repeat it for each server that shares the catalog. "+
+			"For a web UI of another user or machine, use the URL with the token that it printed at startup")
+	options.cluster.AddTo(command, backends.Cluster)
+	if backends.Cluster != nil {
+		command.Long += "\n\n" + `The command uses a cluster only with -n or --context. It then erases in all servers
+of the namespace's own table, and erases the namespace's exchanges in every other
+table that its events reach. If a server cannot be used, it erases nothing.`
+		command.Example += "\n\n" + `  # Erase in the table of a Kubernetes namespace:
+  sidenote erase -n team-a --where user_id=42`
+		flags.BoolVar(&options.skipsOthers, "skip-other-tables", false,
+			"erase only in the table that find reads, even if the namespace's events may reach others")
+	}
+	flags.StringVar(&options.reason, "reason", "",
+		"`text` that says why, such as a ticket number. It is stored as written and cannot be erased, "+
+			"so it must not contain personal data")
+	flags.BoolVar(&options.allowsOpaque, "allow-opaque-bodies", false,
+		"exit with status 0 even if there are bodies that can be searched for TEXT only as bytes, "+
+			"such as images, tensors and compressed files")
+	flags.BoolVar(&options.isConfirmed, "yes", false, "do not ask for confirmation")
+	return command
+}
+
+func (o *eraseOptions) run(command *cobra.Command, args []string) error {
+	filter, err := o.filter.ParsePhrase(args)
+	if err != nil {
+		return err
+	}
+	if len(filter.Values()) == 0 {
+		return errors.New("a filter is required, such as --where user_id=42")
+	}
+	request := table.EraseRequest{Filter: filter, Reason: o.reason, AllServers: true}
+	if err := request.Validate(); err != nil {
+		return err
+	}
+
+	ctx := command.Context()
+	out := command.OutOrStdout()
+	targets, err := o.connect(ctx, filter, command.ErrOrStderr())
+	if err != nil {
+		return fmt.Errorf("nothing was erased: %w", err)
+	}
+	count, err := o.countMatches(ctx, out, targets)
+	if err != nil {
+		return fmt.Errorf("nothing was erased: %w", err)
+	}
+	// An unknown attribute is misspelled, or an earlier erasure has deleted its last rows and may have left remains.
+	var fieldErr error
+	if count == 0 {
+		fieldErr = table.CheckFields(ctx, tableclient.Merge(collectServers(targets)), filter)
+	}
+
+	printPeriod(out, filter)
+	for _, target := range targets {
+		fmt.Fprintln(out, target.summary())
+	}
+	if !o.isConfirmed && !confirm(ctx, command.InOrStdin(), out, erasureQuestion(targets[0].cluster, count)) {
+		return errors.Join(errors.New("nothing was erased: answer y, or add --yes"), fieldErr)
+	}
+	report := erasureReport{hasUnknownField: fieldErr != nil}
+	err = o.eraseAll(ctx, out, targets, request, &report)
+	if report.knowsAttributes {
+		return err
+	}
+	return errors.Join(err, fieldErr)
+}
+
+// countMatches sets the matches of each target, and returns their sum.
+func (o *eraseOptions) countMatches(ctx context.Context, out io.Writer, targets []*eraseTarget) (int, error) {
+	total := 0
+	for _, target := range targets {
+		querier := tableclient.Merge(target.servers)
+		count, err := querier.Count(ctx, target.filter)
+		if err != nil {
+			return 0, err
+		}
+		target.matches = count.Exchanges
+		total += target.matches
+
+		// The output of a script often ends up in a log, where nobody would erase the snippets.
+		if !o.isConfirmed && target.matches > 0 && target.filter.HasWords() {
+			if err := printPreview(ctx, out, querier, target.filter); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return total, nil
+}
+
+// erasureQuestion returns what the user has to confirm. cluster is nil outside one.
+func erasureQuestion(cluster *tableclient.ClusterTable, count int) string {
+	object := "them"
+	if count == 1 {
+		object = "it"
+	}
+	if cluster != nil {
+		object += " in " + cluster.String()
+	}
+	return fmt.Sprintf("Erase %s, including from previous file versions?", object)
+}
+
+// printPeriod shows what a time such as "yesterday" has become, which depends on this machine's clock and time zone.
+func printPeriod(out io.Writer, filter table.Filter) {
+	if !filter.Since.IsZero() {
+		fmt.Fprintf(out, "Since %s (inclusive).\n", filter.Since.Format(time.RFC3339Nano))
+	}
+	if !filter.Until.IsZero() {
+		fmt.Fprintf(out, "Until %s (exclusive).\n", filter.Until.Format(time.RFC3339Nano))
+	}
+}
+
+// printPreview shows where the latest matches have the phrase.
+func printPreview(ctx context.Context, out io.Writer, querier table.Querier, filter table.Filter) error {
+	const maxHits = 5
+
+	query := table.SearchQuery{Query: table.Query{Filter: filter, Projection: table.WithoutBodies, Limit: maxHits + 1}}
+	shown := 0
+	for hit, err := range querier.Search(ctx, query) {
+		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			continue // The erasure names the file.
+		}
+		if err != nil {
+			return err
+		}
+		if shown == maxHits {
+			fmt.Fprintln(out, "... and more")
+			return nil
+		}
+		shown++
+		fmt.Fprint(out, printer.FormatHit(hit, table.Sort{}))
+	}
+	return nil
+}
+
+// eraseAll takes one server at a time, so that they do not rewrite the same files. One that fails stops no other.
+func (o *eraseOptions) eraseAll(
+	ctx context.Context, out io.Writer, targets []*eraseTarget, request table.EraseRequest, report *erasureReport,
+) error {
+	if err := eraseSharedReplays(ctx, targets, request); err != nil {
+		return err
+	}
+
+	var errs []error
+	for _, target := range targets {
+		request.Filter = target.filter
+		for _, server := range target.servers {
+			erasure, err := server.Erase(ctx, request)
+			if err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", server.Name, err))
+				continue
+			}
+			report.add(server.Name, erasure)
+		}
+	}
+
+	if len(errs) < len(collectServers(targets)) {
+		report.print(out)
+	}
+	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
+}
+
+// eraseSharedReplays must precede the deletion of any exchange that another server may have replayed.
+func eraseSharedReplays(ctx context.Context, targets []*eraseTarget, request table.EraseRequest) error {
+	request.OnlyReplays = true
+	for _, target := range targets {
+		request.Filter = target.filter
+		for _, server := range target.servers[1:] { // The first server begins with its replays anyway.
+			if _, err := server.Erase(ctx, request); err != nil {
+				return fmt.Errorf("no exchange was erased: %s: %w", server.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// erasureReport sums up the erasures of several servers.
+type erasureReport struct {
+	exchanges, files int
+	remains          []string
+	unreadable       []*table.UnreadableError
+	// opaque has a line for each server with opaque bodies. A sum would count those in a shared catalog several times.
+	opaque          []string
+	keepsLateEvents bool
+	knowsAttributes bool
+	// hasUnknownField is true if no exchange had an attribute of the filter.
+	hasUnknownField bool
+}
+
+func (r *erasureReport) add(server string, erasure table.Erasure) {
+	r.exchanges += erasure.Exchanges
+	r.files += erasure.Files
+	r.keepsLateEvents = r.keepsLateEvents || !erasure.CoversLateEvents
+	r.knowsAttributes = r.knowsAttributes || erasure.KnowsAttributes
+	for _, place := range erasure.Remains {
+		r.remains = append(r.remains, server+": "+place)
+	}
+	for _, file := range erasure.Unreadable {
+		if !slices.ContainsFunc(r.unreadable, func(listed *table.UnreadableError) bool { return *listed == *file }) {
+			r.unreadable = append(r.unreadable, file)
+		}
+	}
+	if erasure.OpaqueBodies > 0 {
+		r.opaque = append(r.opaque, server+": "+strutil.Count(erasure.OpaqueBodies, "body"))
+	}
+}
+
+func (r *erasureReport) print(out io.Writer) {
+	// A misspelled name must not look like a finished erasure.
+	isMisspelled := r.hasUnknownField && !r.knowsAttributes && r.exchanges == 0
+	if !isMisspelled {
+		fmt.Fprintf(out, "Erased %s from %s.\n", strutil.Count(r.exchanges, "exchange"), strutil.Count(r.files, "file"))
+	}
+	if len(r.remains) > 0 {
+		fmt.Fprintf(out, "Copies may remain in:\n  %s\n", strings.Join(r.remains, "\n  "))
+	}
+	if len(r.opaque) > 0 {
+		fmt.Fprintf(out, "Could not be read as text, and were searched only as bytes:\n  %s\n",
+			strings.Join(r.opaque, "\n  "))
+	}
+	if isMisspelled {
+		return
+	}
+	if r.keepsLateEvents {
+		fmt.Fprintln(out, lateEventsNote)
+	}
+	fmt.Fprintln(out, outsideCopiesNote)
+}
+
+// check returns a finding unless the exchanges are known to be gone.
+func (r *erasureReport) check(allowsOpaque bool) error {
+	errs := []error{tableclient.UnreadableFilesError(r.unreadable)}
+	if len(r.remains) > 0 {
+		errs = append(errs, errors.New("the erasure is incomplete: copies may remain in the places listed above"))
+	}
+	if len(r.opaque) > 0 && !allowsOpaque {
+		errs = append(errs, errors.New("bodies that could not be read may still contain the text: "+
+			"erase their exchanges with --where, or accept this with --allow-opaque-bodies"))
+	}
+	return exitstatus.Found(errors.Join(errs...))
+}
+
+// confirm asks a question. Anything but yes, including the end of the input and the end of ctx, means no.
+func confirm(ctx context.Context, in io.Reader, out io.Writer, question string) bool {
+	fmt.Fprint(out, question+" [y/N] ")
+	replies := make(chan string, 1)
+	// A read from a terminal cannot be canceled. After Ctrl-C, it ends with the process.
+	go func() {
+		var reply string
+		_, _ = fmt.Fscanln(in, &reply)
+		replies <- reply
+	}()
+
+	select {
+	case reply := <-replies:
+		return strings.EqualFold(reply, "y") || strings.EqualFold(reply, "yes")
+	case <-ctx.Done():
+		fmt.Fprintln(out)
+		return false
+	}
+}

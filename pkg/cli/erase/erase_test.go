@@ -1,0 +1,279 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package erase
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestEraseDeletesWhatFindShows(t *testing.T) {
+	for _, filter := range []string{
+		"secret parcel",
+		"--where user_id=1",
+		"--where team=risk --where user_id=1",
+		"--where id=exchange-1 --since 1h",
+		"--where text=secret --until 2999-01-01",
+	} {
+		t.Run(filter, func(t *testing.T) {
+			source := clitest.NewTable(t)
+			source.AddChat(1, "What arrived?", "A SECRET PARCEL.")
+			source.AddChat(2, "What arrived?", "Nothing.")
+			from := " --from " + source.URL
+
+			found := cli.Run(t, "find "+filter+from)
+			if !strings.Contains(found.Stdout, "SECRET") || strings.Contains(found.Stdout, "Nothing") {
+				t.Errorf("find: want only the first exchange, got %s", found)
+			}
+			erased := cli.Run(t, "erase --yes "+filter+from)
+			if erased.Err != nil || !strings.Contains(erased.Stdout, "Erased 1 ") {
+				t.Errorf("erase: want one exchange, got %s", erased)
+			}
+			left := cli.Run(t, "find"+from)
+			if strings.Contains(left.Stdout, "SECRET") || !strings.Contains(left.Stdout, "Nothing") {
+				t.Errorf("find after erase: want only the second exchange, got %s", left)
+			}
+		})
+	}
+}
+
+func TestEraseNeedsAValidFilterAndConfirmation(t *testing.T) {
+	tests := []struct {
+		name, stdin string
+		args        []string
+		wantOutput  string
+		wantErased  bool
+	}{
+		{name: "confirmed", args: []string{"--where=team=risk"}, stdin: "y\n", wantErased: true,
+			wantOutput: "1 matching exchange.\nErase it, including from previous file versions? [y/N] " +
+				"Erased 1 exchange from 1 file."},
+		{name: "default answer", args: []string{"--where=team=risk"}, stdin: "\n", wantOutput: "nothing was erased"},
+		{name: "start", args: []string{"--since=2020-01-02T03:04:05"}, wantOutput: "Since 2020-01-02T03:04:05"},
+		{name: "end", args: []string{"--until=2020-01-02"}, wantOutput: "Until 2020-01-02T00:00:00"},
+		{name: "no terminal", args: []string{"--where=team=risk"}, wantOutput: "or add --yes"},
+		{name: "no filter", args: []string{"--yes"}, wantOutput: "a filter is required"},
+		{name: "blank text", args: []string{"--yes", "--where=team=risk", ""}, wantOutput: "must not be blank"},
+		{name: "blank value", args: []string{"--yes", "--where=team=risk", "--where=user_id="},
+			wantOutput: "invalid --where user_id=: must be NAME=VALUE"},
+		{name: "blank time", args: []string{"--yes", "--where=team=risk", "--until="}, wantOutput: "invalid --until"},
+		{name: "repeated name", args: []string{"--yes", "--where=user_id=1", "--where=user_id=2"},
+			wantOutput: "each name may appear only once"},
+		{name: "misspelled name", args: []string{"--yes", "--where=user=1"}, wantOutput: "use user_id"},
+		{name: "comparison", args: []string{"--yes", "--where=user_id>=0"}, wantErased: true,
+			wantOutput: "events that are still on their way will be stored"},
+		{name: "comparison without a value", args: []string{"--yes", "--where=team=risk", "--where=user_id>="},
+			wantOutput: "invalid --where user_id>="},
+		{name: "negation", args: []string{"--yes", "--where=status!=500"}, wantOutput: "refusing to erase by"},
+		{name: "misspelled negation", args: []string{"--yes", "--where=staus!=200"}, wantOutput: "refusing to erase by"},
+		{name: "limit", args: []string{"--yes", "--where=team=risk", "--limit=1"}, wantOutput: "unknown flag: --limit"},
+		{name: "invalid status", args: []string{"--yes", "--where=status=high"}, wantOutput: `invalid status "high"`},
+		{name: "reason", args: []string{"--yes", "--where=team=risk", "--reason=Ticket 7"}, wantErased: true},
+		{name: "reason of two lines", args: []string{"--yes", "--where=team=risk", "--reason=a\nb"},
+			wantOutput: "invalid reason"},
+		{name: "long reason", args: []string{"--yes", "--where=team=risk", "--reason=" + strings.Repeat("a", 1025)},
+			wantOutput: "invalid reason"},
+		{name: "directory", args: []string{"--yes", "--where=team=risk", "--from=my-table"},
+			wantOutput: "erase requires a running table server"},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			source := clitest.NewTable(t)
+			source.AddChat(1, "What arrived?", "A parcel.")
+
+			got := cli.RunWithInput(t, test.stdin, append([]string{"erase", "--from", source.URL}, test.args...)...)
+			if (got.Err == nil) != test.wantErased || !strings.Contains(got.Stdout+got.Stderr, test.wantOutput) {
+				t.Errorf("want %q, got %s", test.wantOutput, got)
+			}
+			left := cli.Run(t, "find --from "+source.URL)
+			if isErased := left.Stdout == ""; isErased != test.wantErased {
+				t.Errorf("got erased = %t, want %t", isErased, test.wantErased)
+			}
+		})
+	}
+}
+
+func TestEraseReportsRemainsUntilTheyAreGone(t *testing.T) {
+	for _, cause := range []error{errors.New("locked"), errors.ErrUnsupported} {
+		t.Run(cause.Error(), func(t *testing.T) {
+			var bucket *objstoretest.FaultyBucket
+			source := clitest.NewTableWith(t, func(options *db.Options) {
+				bucket = objstoretest.NewFaultyBucket(options.Bucket)
+				options.Bucket = bucket
+			})
+			source.AddChat(1, "What arrived?", "A parcel.")
+			bucket.Before(func(op objstoretest.Op, _ string) error {
+				if op == objstoretest.OpPurgeVersions {
+					return cause
+				}
+				return nil
+			})
+
+			erase := "erase --yes --where user_id=1 --from " + source.URL
+			clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 1 ", "Copies may remain", cause.Error())
+			clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 0 ", "Copies may remain", cause.Error())
+			// No row has this attribute any more.
+			clitest.CheckResult(t, cli.Run(t, erase+" --where team=risk"), 2, "unknown column or attribute", cause.Error())
+
+			bucket.Before(nil)
+			clitest.CheckResult(t, cli.Run(t, erase), 0, "Erased 0 ", "Kafka", "spools", "backups")
+		})
+	}
+}
+
+func TestEraseCanBeRepeatedAfterTheLastRowWithAnAttribute(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "What arrived?", "A parcel.")
+
+	erase := "erase --yes --from " + source.URL
+	clitest.CheckResult(t, cli.Run(t, erase+" --where team=risk"), 0, "Erased 1 ")
+	clitest.CheckResult(t, cli.Run(t, erase+" --where team=risk"), 0, "Erased 0 ")
+	// A misspelled name does not become known by being repeated.
+	for range 2 {
+		clitest.CheckResult(t, cli.Run(t, erase+" --where team=risk --where taem=risk"), 2, "unknown column or attribute")
+	}
+}
+
+func TestEraseByTextReadsOtherEncodings(t *testing.T) {
+	source := clitest.NewTable(t)
+	add := func(prefix string) {
+		source.AddRequest(prefix+"latin1", "text/plain; charset=iso-8859-1", "Frau M\xfcller")
+		source.AddRequest(prefix+"utf16", "text/plain", "\xff\xfeM\x00\xfc\x00l\x00l\x00e\x00r\x00")
+		source.AddRequest(prefix+"binary", "application/octet-stream", "\x00\xffMüller\x01")
+		source.AddRequest(prefix+"image", "image/png", "\x89PNG\r\n\x1a\n\x00")
+		source.AddRequest(prefix+"other", "text/plain", "Herr M\xf6ller")
+	}
+	add("flushed-")
+	if err := source.ExpirePending(); err != nil {
+		t.Fatal(err)
+	}
+	source.MustFlush()
+	add("pending-")
+
+	erase := "erase --yes Müller --from " + source.URL
+	clitest.CheckResult(t, cli.Run(t, erase), 1, "Erased 6 ", ": 2 bodies", "--allow-opaque-bodies")
+	clitest.CheckResult(t, cli.Run(t, erase+" --allow-opaque-bodies"), 0, "Erased 0 ", ": 2 bodies", lateEventsNote)
+	clitest.CheckResult(t, cli.Run(t, erase+" --where request_type=text/plain"), 0)
+	clitest.CheckResult(t, cli.Run(t, "erase --yes --where request_type=image/png --from "+source.URL), 0, "Erased 2 ")
+	clitest.CheckResult(t, cli.Run(t, erase), 0)
+	clitest.CheckResult(t, cli.Run(t, "find Möller --from "+source.URL), 0, "2 of 2 exchanges")
+}
+
+func TestEraseReachesAllServers(t *testing.T) {
+	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
+	var from []string
+	for shard := range 3 {
+		server := clitest.NewTableWith(t, func(options *db.Options) {
+			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Bucket: catalog}, 3, shard
+		})
+		server.AddChat(10+shard, "What arrived?", "A secret.")
+		server.AddChat(20+shard, "What arrived?", "Nothing.")
+		server.MustFlush()
+		server.AddChat(30+shard, "What arrived?", "A secret.")
+		from = append(from, " --from "+server.URL)
+	}
+	stranger := clitest.NewTableWith(t, func(options *db.Options) { options.Servers = 3 })
+	const erase = "erase --yes secret"
+	all := strings.Join(from, "")
+
+	for flags, want := range map[string]string{
+		from[1] + from[2]:                  "shard 0 of --tables=3 (the Helm chart's Deployment sidenote-table)",
+		from[0] + from[1] + from[1] + "/":  "shard 2 of --tables=3 (the Helm chart's Deployment sidenote-table-2)",
+		all + " --from " + stranger.URL:    "shard 1 of",
+		all + " --from http://127.0.0.1:1": "cannot connect to a table server at 127.0.0.1:1",
+	} {
+		clitest.CheckResult(t, cli.Run(t, erase+flags), 2, "nothing was erased", want)
+	}
+
+	clitest.CheckResult(t, cli.Run(t, erase+all+from[0]), 0, "The 3 table servers have 6 matching", "Erased 6 ")
+	for _, flag := range from {
+		clitest.CheckResult(t, cli.Run(t, "find secret"+flag), 0, "No exchange matches")
+		clitest.CheckResult(t, cli.Run(t, "find"+flag), 0, "3 of 3 exchanges")
+	}
+}
+
+func TestEraseNamesTheServerThatFails(t *testing.T) {
+	broken := clitest.NewTableWith(t, func(options *db.Options) {
+		bucket := objstoretest.NewFaultyBucket(options.Bucket)
+		bucket.Before(func(op objstoretest.Op, _ string) error {
+			if op == objstoretest.OpCreate {
+				return errors.New("out of space")
+			}
+			return nil
+		})
+		options.Bucket = bucket
+	})
+	healthy := clitest.NewTable(t)
+	broken.AddChat(1, "What arrived?", "A secret.")
+	healthy.AddChat(2, "What arrived?", "A secret.")
+
+	got := cli.Run(t, fmt.Sprintf("erase --yes secret --from %s --from %s", broken.URL, healthy.URL))
+	clitest.CheckResult(t, got, 2, "Erased 1 ", strings.TrimPrefix(broken.URL, "http://")+": the erasure is incomplete")
+}
+
+func TestEraseTakesOnePhraseAndDeletesResentHistory(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddToolLoop()
+	source.AddChat(1, "Is Müller a friend of Erika?", "No.")
+
+	got := cli.RunWithInput(t, "y\n", "erase", "--from", source.URL, "erika", "müller")
+	preview, result, _ := strings.Cut(got.Stdout, "[y/N]")
+	hasPreview := strings.Count(preview, "«Erika Müller»") == 1 && strings.Contains(preview, "has 3 matching exchanges")
+	if !hasPreview || !strings.Contains(result, "Erased 3 exchanges") {
+		t.Errorf("want one snippet and the full count before the question, and 3 erased exchanges, got %s", got)
+	}
+	clitest.CheckResult(t, cli.Run(t, "find müller --include-resent --from "+source.URL), 0, "friend", "1 of 1 exchange in")
+
+	// A log must not keep what was erased.
+	got = cli.Run(t, "erase --yes friend --from "+source.URL)
+	if got.Err != nil || strings.Contains(got.Stdout, "Erika") {
+		t.Errorf("want no snippet with --yes, got %s", got)
+	}
+}
+
+func TestEraseReportsNoErasureForAMisspelledAttribute(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "What arrived?", "A parcel.")
+
+	got := cli.Run(t, "erase --yes --where taem=risk --from "+source.URL)
+	clitest.CheckResult(t, got, 2, "use team")
+	if strings.Contains(got.Stdout, "Erased") || strings.Contains(got.Stdout, "Note:") {
+		t.Errorf("want only the error, got %s", got)
+	}
+}
+
+func TestEraseNeedsAnExplicitCluster(t *testing.T) {
+	server := clitest.NewTable(t)
+	server.AddChat(1, "What arrived?", "A secret.")
+	servers := []string{server.URL}
+	for flags, want := range map[string]string{
+		"--kubeconfig file":             "add -n or --context",
+		"--namespace=":                  "must not be blank",
+		"-n audit --from " + server.URL: "both select a table",
+	} {
+		clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "erase --yes secret "+flags), 2, "nothing was erased", want)
+	}
+
+	// The default location is replaced, because a developer's own table may be there.
+	options := eraseOptions{from: []string{"http://127.0.0.1:1"}}
+	options.cluster.AddTo(new(cobra.Command), &clitest.FakeCluster{ServerURLs: servers})
+	_, err := options.connect(t.Context(), table.Filter{}, io.Discard)
+	if !strings.Contains(fmt.Sprint(err), "add -n or --context") {
+		t.Errorf("without flags: got the error %v, want one that asks for -n", err)
+	}
+	clitest.CheckResult(t, cli.RunInCluster(t, servers, "", "find -n audit"), 0, "1 of 1 exchange")
+}

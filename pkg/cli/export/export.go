@@ -1,0 +1,242 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package export implements "sidenote export", which writes exchanges as rows or chats.
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/export"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// exportFormat is a value of --format.
+type exportFormat struct {
+	// noun is what the summary calls one record.
+	noun  string
+	write func(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error)
+}
+
+type exportOptions struct {
+	filter filterflag.Flags
+	from   tableclient.Flags
+	format string
+	output string
+
+	labelsPath   string
+	featureNames string
+}
+
+// NewCommand returns the command "export".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options exportOptions
+	command := &cobra.Command{
+		Use:   "export [WORD...] --output FILE",
+		Short: "Write the exchanges in an inference table to a file for other tools",
+		Long: `Write the exchanges that match the filters and contain all words to a file.
+The file appears only when it is complete, and only you can read it.
+It is a copy that sidenote erase does not reach.
+
+--format rows is for a predictive model: flat Parquet with one row per instance.
+Its columns are time, correlation_id, request_id, row, revision and sampled_rate,
+and then the features, the outputs and the labels. --format chats is for an LLM:
+JSON lines with one conversation each, which TRL and datasets load as they are.
+
+The exit status is 1 if files of the table were unreadable or no label matched,
+and 2 if no file was written.`,
+		Example: `  # Write the features and predictions of the last week:
+  sidenote export --where service=my-model --since 7d --output rows.parquet
+
+  # Add the ground truth from a file with the header request_id,row,label:
+  sidenote export --where service=my-model --labels labels.csv --output rows.parquet
+
+  # Write the conversations with an LLM as a training set:
+  sidenote export --format chats --where model=llama --output chats.jsonl`,
+		RunE: func(command *cobra.Command, args []string) error {
+			return tableclient.WithRemedy(options.run(command, args, backends))
+		},
+	}
+	options.filter.AddTo(command)
+	options.from.AddTo(command, backends.Cluster)
+	command.Flags().StringVar(&options.format, "format", "rows", "`format` of the file: rows or chats")
+	command.Flags().StringVarP(&options.output, "output", "o", "", "`file` to write. An existing file is replaced")
+	command.Flags().StringVar(&options.labelsPath, "labels", "",
+		"CSV `file` of ground truth to add to the rows. Its header names a key (request_id, response_id, correlation_id "+
+			"or a feature), for batches the column row, and one or more labels")
+	command.Flags().StringVar(&options.featureNames, "feature-names", "",
+		"comma-separated `names` for features that have only positions in the request. "+
+			"By default they come from the metadata attribute featurenames")
+	return command
+}
+
+func (o *exportOptions) formats() map[string]exportFormat {
+	return map[string]exportFormat{
+		"chats": {noun: "conversation", write: writeChats},
+		"rows":  {noun: "row", write: o.writeRows},
+	}
+}
+
+func writeChats(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
+	return exporter.WriteChats(ctx, out)
+}
+
+func (o *exportOptions) writeRows(
+	ctx context.Context, exporter *export.Exporter, out io.Writer,
+) (*export.Summary, error) {
+	// The system's temporary directory is often small, or in memory.
+	options := export.RowOptions{FeatureNames: o.featureNames, TempDir: filepath.Dir(o.output)}
+	if o.labelsPath != "" {
+		file, err := os.Open(o.labelsPath)
+		if err != nil {
+			return nil, fmt.Errorf("invalid --labels: %w", err)
+		}
+		defer file.Close()
+		if options.Labels, err = export.ReadLabels(file); err != nil {
+			return nil, fmt.Errorf("invalid --labels %s: %w", o.labelsPath, err)
+		}
+	}
+	return exporter.WriteRows(ctx, out, options)
+}
+
+func (o *exportOptions) validate(command *cobra.Command) error {
+	if o.output == "" || o.output == "-" {
+		return errors.New("set --output to the name of the file to write")
+	}
+	// In other commands, this flag selects a format.
+	if o.output == "json" {
+		return errors.New("invalid --output json: must be the name of a file. To choose a format, use --format")
+	}
+	for _, name := range []string{"labels", "feature-names"} {
+		switch flag := command.Flag(name); {
+		case flag.Changed && o.format != "rows":
+			return fmt.Errorf("--%s works only with --format rows", name)
+		case flag.Changed && flag.Value.String() == "":
+			return fmt.Errorf("invalid --%s: must not be blank", name)
+		}
+	}
+	if isSameFile(o.labelsPath, o.output) {
+		return errors.New("invalid --output: it would replace the file of --labels. Choose another name")
+	}
+	return nil
+}
+
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+func (o *exportOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
+	formats := o.formats()
+	format, isKnown := formats[o.format]
+	if !isKnown {
+		names := slices.Sorted(maps.Keys(formats))
+		return fmt.Errorf("invalid --format %q: must be %s", o.format, strings.Join(names, " or "))
+	}
+	if err := o.validate(command); err != nil {
+		return err
+	}
+	filter, err := o.filter.ParseSearch(args)
+	if err != nil {
+		return err
+	}
+
+	ctx, stderr := command.Context(), command.ErrOrStderr()
+	source, err := o.from.Open(ctx, backends, stderr)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	file, err := createAtomicFile(o.output)
+	if err != nil {
+		return fmt.Errorf("invalid --output: %w", err)
+	}
+	defer file.discard()
+
+	progress, stopProgress := progress.Start(ctx, source, filter, 0)
+	summary, err := format.write(ctx, &export.Exporter{
+		Querier:  source,
+		Filter:   filter,
+		Progress: func() { _ = progress.Add(1) }, // It fails only if the table has grown since it was counted.
+	}, file)
+	stopProgress()
+	if ctx.Err() != nil {
+		return fmt.Errorf("the export was interrupted, and %s was not written: %w", o.output, ctx.Err())
+	}
+	if err != nil {
+		return err
+	}
+
+	if summary.Records == 0 {
+		printExportDetails(stderr, summary)
+		return errors.Join(o.explainEmpty(ctx, source, filter, summary), tableclient.UnreadableFilesError(summary.Unreadable))
+	}
+	if err := file.commit(); err != nil {
+		return err
+	}
+	fmt.Fprintf(stderr, "Wrote %s from %s to %s\n",
+		strutil.Count(summary.Records, format.noun), strutil.Count(summary.Exchanges, "exchange"), o.output)
+	printExportDetails(stderr, summary)
+	return errors.Join(reportLabels(stderr, summary.Labels), tableclient.UnreadableFilesError(summary.Unreadable))
+}
+
+// explainEmpty returns the error of an export without records. An empty file would only fail later, in another tool.
+func (o *exportOptions) explainEmpty(
+	ctx context.Context, source *tableclient.Table, filter table.Filter, summary *export.Summary,
+) error {
+	if len(summary.Skipped) > 0 {
+		return fmt.Errorf("%s was not written: no matching exchange can be exported with --format %s", o.output, o.format)
+	}
+	if err := table.CheckFields(ctx, source, filter); err != nil {
+		return err
+	}
+	return fmt.Errorf("%s was not written: no exchange matches in %s. Check the filters", o.output, source.Name)
+}
+
+func printExportDetails(out io.Writer, summary *export.Summary) {
+	for _, reason := range slices.Sorted(maps.Keys(summary.Skipped)) {
+		fmt.Fprintf(out, "Skipped %s: %s\n", strutil.Count(summary.Skipped[reason], "exchange"), reason)
+	}
+	for _, note := range summary.Notes {
+		fmt.Fprintln(out, note)
+	}
+}
+
+// reportLabels prints what became of the labels, if there are any. It returns a finding if none matched.
+func reportLabels(out io.Writer, labels *export.LabelSummary) error {
+	if labels == nil {
+		return nil
+	}
+	fmt.Fprintf(out, "Labels by %s: %d matched, %d did not match, %d matched twice or more. %s without a label\n",
+		strutil.Preview(labels.Key), labels.Matched, labels.Unmatched, labels.MatchedTwice,
+		strutil.Count(labels.UnlabeledRows, "row"))
+	if labels.Replaced > 0 {
+		fmt.Fprintf(out, "Ignored %s: a later line has the same key\n", strutil.Count(labels.Replaced, "label"))
+	}
+	if labels.WithoutRow > 0 {
+		fmt.Fprintf(out, "%s did not match because the request is a batch: add the column row, which starts at 0\n",
+			strutil.Count(labels.WithoutRow, "label"))
+	}
+	if labels.Matched+labels.MatchedTwice == 0 {
+		return exitstatus.Found(errors.New("no label matched: check the key of --labels, and the filters"))
+	}
+	return nil
+}

@@ -1,0 +1,177 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package find implements "sidenote find", which searches a table.
+package find
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// countTimeout bounds the wait for the total in the summary line. Counting the matches of a text reads every body.
+const countTimeout = 5 * time.Second
+
+type findOptions struct {
+	filter filterflag.Flags
+	from   tableclient.Flags
+	limit  int
+	sort   string
+	output outputflag.Format
+
+	includesResent bool
+}
+
+// NewCommand returns the command "find".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options findOptions
+	command := &cobra.Command{
+		Use:   "find [WORD...]",
+		Short: "Search the exchanges in an inference table",
+		Long: `Print the exchanges that match the filters and contain all words, newest first,
+with the words marked. Case and the order of the words do not matter. Quotes make
+a phrase. Each exchange begins with an ID for sidenote show.
+
+A chat resends its history with each turn. A word is shown at the turn that
+introduced it, with the number of later turns that resent it. --limit counts the
+printed exchanges, and the total in the last line counts all.
+
+By default, the command queries a running sidenote dev or sidenote table. With
+--from, it can also read a table's directory, including the exchanges that have
+not been flushed yet.`,
+		Example: `  # Find requests and responses that mention an invoice:
+  sidenote find invoice
+
+  # Find a phrase and a word in one exchange:
+  sidenote find "out of stock" refund
+
+  # List a team's failures in the last 24 hours:
+  sidenote find --where team=risk --where failed=true --since 24h
+
+  # List the ten slowest requests that did not succeed:
+  sidenote find --where 'status!=200' --sort -duration_ms --limit 10
+
+  # Search a directory that sidenote dev --save has written:
+  sidenote find --from my-table invoice
+
+  # Print complete exchanges as JSON lines:
+  sidenote find --where service=my-model --limit 0 -o json | jq .output`,
+		RunE: func(command *cobra.Command, args []string) error {
+			return tableclient.WithRemedy(options.run(command, args, backends))
+		},
+	}
+	options.filter.AddTo(command)
+	options.from.AddTo(command, backends.Cluster)
+	command.Flags().IntVar(&options.limit, "limit", 50, "maximum `number` of exchanges to print, or 0 for all")
+	command.Flags().StringVar(&options.sort, "sort", "",
+		"`column` to sort by, or total_tokens. A minus sign puts the largest first: -duration_ms is the slowest first, "+
+			"and -total_tokens the most tokens first. Exchanges without a value come last")
+	command.Flags().BoolVar(&options.includesResent, "include-resent", false, filterflag.IncludeResentUsage)
+	options.output.AddTo(command,
+		"each exchange is printed as one line with all its columns, "+
+			"and for a search with the fields snippets and resent")
+	return command
+}
+
+func (o *findOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
+	if o.limit < 0 {
+		return fmt.Errorf("invalid --limit %d: must be a positive number, or 0 for all", o.limit)
+	}
+	filter, err := o.filter.ParseSearch(args)
+	if err != nil {
+		return err
+	}
+	sort, err := table.ParseSort(o.sort)
+	if err != nil {
+		return fmt.Errorf("invalid --sort: %w", err)
+	}
+
+	ctx := command.Context()
+	source, err := o.from.Open(ctx, backends, command.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+
+	query := table.Query{Filter: filter, Sort: sort, Limit: o.limit, Projection: table.WithoutBodies}
+	printHit := printer.NewText(command.OutOrStdout(), sort)
+	if o.output.IsJSON() {
+		query.Projection = table.AllColumns
+		printHit = printer.NewJSON(command.OutOrStdout())
+	}
+
+	printed, resent := 0, 0
+	var unreadableFiles []*table.UnreadableError
+	for hit, err := range source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: o.includesResent}) {
+		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			unreadableFiles = append(unreadableFiles, unreadable)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := printHit(hit); err != nil {
+			return fmt.Errorf("print exchange: %w", err)
+		}
+		printed++
+		resent += hit.Resent
+	}
+	if len(unreadableFiles) > 0 {
+		return tableclient.UnreadableFilesError(unreadableFiles)
+	}
+
+	summary, err := summarizeFind(ctx, source, query, printed, resent)
+	if err != nil {
+		return err
+	}
+	// On stderr, so that a pipe gets only the exchanges.
+	fmt.Fprintln(command.ErrOrStderr(), summary)
+	return nil
+}
+
+// summarizeFind says how many of the matching exchanges were printed, and how many resend the words of those. It fails
+// if a misspelled field matched nothing.
+func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Query, printed, resent int) (string, error) {
+	switch text := query.Filter.Search; {
+	case printed == 0 && strings.ContainsAny(text, "=<>"):
+		return "No exchange contains this text. To filter by a column or attribute, use --where " + quoteCondition(text), nil
+	case printed == 0:
+		return "No exchange matches in " + source.Name, table.CheckFields(ctx, source, query.Filter)
+	}
+
+	var note string
+	if resent > 0 {
+		note = fmt.Sprintf(". Add --include-resent to see %s too", strutil.Count(resent, "later turn"))
+	}
+	total := table.Count{Exchanges: printed + resent}
+	if printed == query.Limit {
+		ctx, cancel := context.WithTimeout(ctx, countTimeout)
+		defer cancel()
+		var err error
+		if total, err = source.Count(ctx, query.Filter); err != nil || len(total.Unreadable) > 0 {
+			return fmt.Sprintf("First %s in %s (total unknown)%s", strutil.Count(printed, "exchange"), source.Name, note), nil
+		}
+	}
+	return fmt.Sprintf("%d of %s in %s%s", printed, strutil.Count(total.Exchanges, "exchange"), source.Name, note), nil
+}
+
+// quoteCondition keeps a shell from taking an operator for a redirection or for its history.
+func quoteCondition(text string) string {
+	if strings.ContainsAny(text, "<>!") {
+		return "'" + text + "'"
+	}
+	return text
+}

@@ -1,0 +1,180 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package find
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+)
+
+func TestFindPrintsExchangesToStdoutAndSummaryToStderr(t *testing.T) {
+	source := clitest.NewTable(t)
+	for n := range 5 {
+		source.AddChat(n, "one\nor\ttwo", "yes\n\nno")
+	}
+
+	tests := []struct {
+		args       string
+		wantLines  int
+		wantStderr string
+		wantStatus int
+	}{
+		{args: "", wantLines: 15, wantStderr: "5 of 5"},
+		{args: "--limit 2", wantLines: 6, wantStderr: "2 of 5"},
+		{args: "--limit 2 -o json", wantLines: 2, wantStderr: "2 of 5"},
+		{args: "--limit 0 -o json", wantLines: 5, wantStderr: "5 of 5"},
+		{args: "--limit 1 --where user_id=3", wantLines: 3, wantStderr: "1 of 1"},
+		{args: "--where user_id=9", wantStderr: "No exchange matches"},
+		{args: "user_id=3", wantStderr: "use --where user_id=3"},
+		{args: "--where teem=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
+		{args: "--where user_id>0 --where user_id<=3 --where user_id!=2", wantLines: 6, wantStderr: "2 of 2"},
+		{args: "--where time<2020-01-01", wantStderr: "No exchange matches"},
+		{args: "user_id>3", wantStderr: "use --where 'user_id>3'"},
+		{args: "--where teem!=risk", wantStderr: `unknown column or attribute "teem": use team`, wantStatus: 2},
+		{args: "--where duration>5", wantStderr: "use duration_ms", wantStatus: 2},
+		{args: "--where duration_ms", wantStderr: "a comparison in quotes", wantStatus: 2},
+		{args: "--sort -duration", wantStderr: `--sort: cannot sort by "duration": use duration_ms`, wantStatus: 2},
+		{args: "--limit -1", wantStderr: "invalid --limit -1", wantStatus: 2},
+		{args: "-o yaml", wantStderr: "must be text or json\n", wantStatus: 2},
+	}
+	for _, from := range []string{source.URL, source.Dir} {
+		for _, test := range tests {
+			got := cli.Run(t, "find --from "+from+" "+test.args)
+			hasWantedOutput := strings.Count(got.Stdout, "\n") == test.wantLines && strings.Contains(got.Stderr, test.wantStderr)
+			if !hasWantedOutput || got.Status() != test.wantStatus {
+				t.Errorf("find --from %s %s: want %+v, got %s", from, test.args, test, got)
+			}
+		}
+	}
+}
+
+func TestFindShowsTheModelAndTheUsersOwnWords(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "<system-reminder>No tasks.</system-reminder>Why?", "Because.")
+	clitest.CheckResult(t, cli.Run(t, "find --from "+source.URL), 0, "  llama  /v1/chat/completions\n  input        Why?\n")
+}
+
+func TestFindSorts(t *testing.T) {
+	source := clitest.NewTable(t)
+	for _, n := range []int{2, 3, 1} {
+		source.AddChat(n, fmt.Sprint("question-", n), "")
+	}
+	for args, want := range map[string]string{"--sort user_id": "user_id 1", "--sort -user_id": "user_id 3"} {
+		clitest.CheckResult(t, cli.Run(t, "find --limit 1 --from "+source.URL+" "+args), 0, want)
+	}
+}
+
+func TestFindShowsTheSearchedWordsOfALongText(t *testing.T) {
+	source := clitest.NewTable(t)
+	padding := strings.Repeat("Zürich, 世界 ", 1000)
+	source.AddChat(1, padding+"INVOICE 17"+padding, padding+"The invoice 17"+padding)
+
+	got := cli.Run(t, "find invoice 17 --from "+source.URL)
+	if !strings.Contains(got.Stdout, "«INVOICE» «17»") || !strings.Contains(got.Stdout, "«invoice» «17»") ||
+		len(got.Stdout) > 1000 {
+		t.Errorf("want two short excerpts with the phrase, got %s", got)
+	}
+}
+
+func TestFindReadsBlocksAndHeadOfADirectory(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "Which parcel?", "The flushed parcel.")
+	source.MustFlush()
+	source.AddChat(2, "Which parcel?", "The unflushed parcel.")
+
+	checkFind := func(dir, wantSummary string) {
+		t.Helper()
+		before := clitest.ReadTree(t, dir)
+		if got := cli.Run(t, "find parcel --from "+dir); got.Err != nil || !strings.Contains(got.Stderr, wantSummary) {
+			t.Errorf("want %q, got %s", wantSummary, got)
+		}
+		if !maps.Equal(before, clitest.ReadTree(t, dir)) {
+			t.Error("find modified the directory")
+		}
+	}
+	checkFind(source.Dir, "2 of 2")
+
+	// A download of a bucket has only the partitions.
+	partitions, _ := filepath.Glob(filepath.Join(source.Dir, "day=*"))
+	if len(partitions) != 1 {
+		t.Fatalf("got partitions %q, want one", partitions)
+	}
+	download := t.TempDir()
+	if err := os.CopyFS(filepath.Join(download, filepath.Base(partitions[0])), os.DirFS(partitions[0])); err != nil {
+		t.Fatal(err)
+	}
+	checkFind(download, "1 of 1")
+
+	if err := source.Close(); err != nil {
+		t.Fatal(err)
+	}
+	checkFind(source.Dir, "2 of 2")
+}
+
+func TestFindExplainsAWrongLocation(t *testing.T) {
+	for from, wantMessage := range map[string]string{
+		t.TempDir():          "inference table not found",
+		"s3://my-bucket":     "run the same command with sidenote-table",
+		"http://":            "invalid --from",
+		"http://127.0.0.1:1": "Start sidenote dev or sidenote table",
+	} {
+		if got := cli.Run(t, "find --from "+from); got.Status() != 2 || !strings.Contains(got.Stderr, wantMessage) {
+			t.Errorf("--from %s: want an error with %q, got %s", from, wantMessage, got)
+		}
+	}
+}
+
+func TestUnreadableFilesFailACommandAfterItsWork(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddChat(1, "my prompt", "")
+
+	const corruptPrefix = "day=2026-12-21/corrupt-"
+	if err := os.Mkdir(filepath.Join(source.Dir, filepath.Dir(corruptPrefix)), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for n := range 25 {
+		path := filepath.Join(source.Dir, fmt.Sprint(corruptPrefix, n, ".parquet"))
+		if err := os.WriteFile(path, []byte("PAR1"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for args, wantStdout := range map[string]string{
+		"find":                            "my prompt",
+		"find -o json":                    "my prompt",
+		"erase --yes --where team=nobody": "Erased 0",
+	} {
+		got := cli.Run(t, args+" --from "+source.URL)
+		namesFiles := strings.Contains(got.Stderr, corruptPrefix) && strings.Contains(got.Stderr, "and 5 more")
+		if got.Status() != 1 || !namesFiles || !strings.Contains(got.Stdout, wantStdout) {
+			t.Errorf("%s: want %q and an error that names the files, got %s", args, wantStdout, got)
+		}
+	}
+}
+
+func TestFindShowsAWordAtTheTurnThatIntroducedIt(t *testing.T) {
+	source := clitest.NewTable(t)
+	source.AddToolLoop()
+	const snippet = `  tool result  {"name":"«Erika» «Müller»"}`
+
+	for _, from := range []string{source.URL, source.Dir} {
+		find := func(args ...string) clitest.Result {
+			return cli.RunWithInput(t, "", append([]string{"find", "--from", from}, args...)...)
+		}
+		clitest.CheckResult(t, find("müller", "erika"), 0, snippet, "(resent in 2 later turns)", "1 of 3 exchanges")
+		clitest.CheckResult(t, find("müller", "--limit=1"), 0, "(resent in 2 later turns)", "1 of 3 exchanges")
+		clitest.CheckResult(t, find("erika müller"), 0, "«Erika Müller»")
+		clitest.CheckResult(t, find("müller erika"), 0, "No exchange matches")
+		clitest.CheckResult(t, find("müller", "--include-resent"), 0, "3 of 3 exchanges")
+		clitest.CheckResult(t, find("müller", "-o", "json"), 0, `"correlation_id":"turn-1"`, `"place":"tool result"`, `"resent":2}`)
+	}
+}

@@ -1,0 +1,116 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package clitest runs commands against real tables, for the tests of the commands.
+package clitest
+
+import (
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+)
+
+// Result is what a user sees of a command. stderr includes the error.
+type Result struct {
+	Stdout, Stderr string
+	Err            error
+}
+
+// Status returns the exit status.
+func (r Result) Status() int {
+	return exitstatus.Of(r.Err)
+}
+
+// String describes the result in a test's failure.
+func (r Result) String() string {
+	return fmt.Sprintf("status %d\nstdout:\n%sstderr:\n%s", r.Status(), r.Stdout, r.Stderr)
+}
+
+// CLI is a program with the commands that these functions return.
+type CLI []func(tableclient.Backends) *cobra.Command
+
+func (c CLI) newRoot(backends tableclient.Backends) *cobra.Command {
+	root := &cobra.Command{SilenceUsage: true}
+	for _, newCommand := range c {
+		root.AddCommand(newCommand(backends))
+	}
+	return root
+}
+
+// Run runs a command line whose arguments contain no spaces.
+func (c CLI) Run(t *testing.T, commandLine string) Result {
+	return c.RunWithInput(t, "", strings.Fields(commandLine)...)
+}
+
+// RunWithInput runs a command that reads stdin.
+func (c CLI) RunWithInput(t *testing.T, stdin string, args ...string) Result {
+	return c.RunWithBackends(t, tableclient.Backends{}, stdin, args)
+}
+
+// RunInCluster runs a command line against a [FakeCluster] with the given servers.
+func (c CLI) RunInCluster(t *testing.T, serverURLs []string, stdin, commandLine string) Result {
+	backends := tableclient.Backends{Cluster: &FakeCluster{ServerURLs: serverURLs}}
+	return c.RunWithBackends(t, backends, stdin, strings.Fields(commandLine))
+}
+
+// RunWithBackends runs a command of a binary that has the given backends.
+func (c CLI) RunWithBackends(t *testing.T, backends tableclient.Backends, stdin string, args []string) Result {
+	var stdout, stderr strings.Builder
+	root := c.newRoot(backends)
+	root.SetArgs(args)
+	root.SetIn(strings.NewReader(stdin))
+	root.SetOut(&stdout)
+	root.SetErr(&stderr)
+	err := root.ExecuteContext(t.Context())
+	return Result{Stdout: stdout.String(), Stderr: stderr.String(), Err: err}
+}
+
+// ReadTree returns the content of each file in a directory and its subdirectories.
+func ReadTree(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := make(map[string]string)
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		files[path] = string(content)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+// CheckResult checks the exit status, and that stdout or stderr has each of wantOutput.
+func CheckResult(t *testing.T, got Result, wantStatus int, wantOutput ...string) {
+	t.Helper()
+	if got.Status() != wantStatus {
+		t.Errorf("want status %d, got %s", wantStatus, got)
+	}
+	for _, want := range wantOutput {
+		if !strings.Contains(got.Stdout+got.Stderr, want) {
+			t.Errorf("want %q, got %s", want, got)
+		}
+	}
+}
+
+// ServeHTTP serves a handler until the test ends, and returns its URL.
+func ServeHTTP(t *testing.T, handler http.HandlerFunc) string {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	return server.URL
+}

@@ -1,0 +1,134 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package printer prints exchanges for find, tail, show and erase.
+package printer
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// NewJSON returns a function that prints each hit as a line of JSON.
+func NewJSON(out io.Writer) func(table.Hit) error {
+	type line struct {
+		*table.Exchange
+		Snippets []table.Snippet `json:"snippets,omitempty"`
+		Resent   int             `json:"resent,omitempty"`
+	}
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	return func(hit table.Hit) error {
+		return encoder.Encode(line{Exchange: hit.Exchange, Snippets: hit.Snippets, Resent: hit.Resent})
+	}
+}
+
+// NewText returns a function that prints each hit as [FormatHit] formats it.
+func NewText(out io.Writer, sort table.Sort) func(table.Hit) error {
+	return func(hit table.Hit) error {
+		return PrintWithHeading(out, hit.Exchange, FormatHit(hit, sort))
+	}
+}
+
+// PrintWithHeading prints the description of an exchange.
+// On a terminal, its first line is bold, or red for a failure.
+func PrintWithHeading(out io.Writer, x *table.Exchange, text string) error {
+	style := terminal.Bold
+	if x.HasFailed() {
+		style = terminal.Red
+	}
+	heading, details, _ := strings.Cut(text, "\n")
+	return terminal.WriteSection(out, style, heading, details)
+}
+
+// FormatHit returns a heading, and a line each for the input, the snippets and the output.
+func FormatHit(hit table.Hit, sort table.Sort) string {
+	x := hit.Exchange
+	heading := FormatHeading(x)
+	if isInHeading := slices.Contains([]string{"", "time", "duration_ms", "status"}, sort.By); !isInHeading {
+		heading += "  " + strutil.Preview(sort.Describe(x))
+	}
+	if hit.Resent > 0 {
+		heading += "  (resent in " + strutil.Count(hit.Resent, "later turn") + ")"
+	}
+
+	var inputs, others, outputs []string
+	for _, snippet := range hit.Snippets {
+		line := formatField(snippet.Place, markSnippet(snippet))
+		switch snippet.Place {
+		case "input":
+			inputs = append(inputs, line)
+		case "output":
+			outputs = append(outputs, line)
+		default:
+			others = append(others, line)
+		}
+	}
+	if input := table.Excerpt(x.Input); input != "" && inputs == nil {
+		inputs = []string{formatField("input", strutil.Preview(input))}
+	}
+	if output := table.Excerpt(x.Output); output != "" && outputs == nil {
+		outputs = []string{formatField("output", strutil.Preview(output))}
+	}
+	return heading + "\n" + strings.Join(slices.Concat(inputs, others, outputs), "")
+}
+
+func formatField(name, text string) string {
+	return fmt.Sprintf("  %-11s  %s\n", name, text)
+}
+
+// markSnippet uses guillemets instead of colors, which a pipe or a log would lose.
+func markSnippet(snippet table.Snippet) string {
+	var marked strings.Builder
+	position := 0
+	for _, mark := range snippet.Marks {
+		// The marks come from a server.
+		if position <= mark.Start && mark.Start <= mark.End && mark.End <= len(snippet.Text) {
+			marked.WriteString(snippet.Text[position:mark.Start] + "«" + snippet.Text[mark.Start:mark.End] + "»")
+			position = mark.End
+		}
+	}
+	return marked.String() + snippet.Text[position:]
+}
+
+// FormatHeading returns one line with the short ID, time, outcome, service, model and path of an exchange.
+func FormatHeading(x *table.Exchange) string {
+	fields := []string{ShortID(x), x.Time.Time().Local().Format(time.DateTime), formatOutcome(x)}
+	for _, name := range slices.Compact([]string{x.Service, x.Model, x.Path}) {
+		if name != "" {
+			fields = append(fields, strutil.Preview(name))
+		}
+	}
+	return strings.Join(fields, "  ")
+}
+
+func formatOutcome(x *table.Exchange) string {
+	var outcome string
+	switch {
+	case x.Failed == nil:
+		outcome = "pending"
+	case *x.Failed && x.Status/100 == 2:
+		outcome = strconv.FormatInt(x.Status, 10) + " broken"
+	case x.Status != 0:
+		outcome = strconv.FormatInt(x.Status, 10)
+	case *x.Failed: // KServe's logger reports no status.
+		outcome = "failed"
+	default:
+		outcome = "ok"
+	}
+	if x.DurationMS != nil {
+		outcome += fmt.Sprintf(" in %d ms", *x.DurationMS)
+	}
+	return outcome
+}

@@ -1,0 +1,221 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tableclient
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"iter"
+	"maps"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// Cluster finds tables in Kubernetes. It is an interface so that sidenote-table does not link a Kubernetes client.
+type Cluster interface {
+	// AddFlags defines --namespace, --context and --kubeconfig.
+	AddFlags(command *cobra.Command)
+	// IsConfigured reports whether there is a kubeconfig. It does not contact the cluster.
+	IsConfigured() bool
+	// FindTables returns the tables of the namespace that the flags select.
+	FindTables(ctx context.Context) (*ClusterTables, error)
+}
+
+// ClusterTables are the tables that store the exchanges of a namespace.
+type ClusterTables struct {
+	// Tables has at least one element. The namespace's own table, if it has one, is the first.
+	Tables []*ClusterTable
+	// Gap is why there may be further tables, or nil.
+	Gap error
+}
+
+// ChooseOne returns the namespace's own table, or else its only shared one. It names the others on stderr.
+func (t *ClusterTables) ChooseOne(stderr io.Writer) (*ClusterTable, error) {
+	first, others := t.Tables[0], t.Tables[1:]
+	for _, other := range others {
+		if first.IsShared() {
+			return nil, fmt.Errorf("the events of namespace %s reach the tables in %s and %s: choose one with -n",
+				first.Namespace, first.ServerNamespace, other.ServerNamespace)
+		}
+		fmt.Fprintf(stderr, "Note: the events of namespace %s also reach the table in namespace %s. "+
+			"For that one, use -n %[2]s --where namespace=%[1]s\n", other.Namespace, other.ServerNamespace)
+	}
+	return first, first.CheckServers()
+}
+
+// ClusterTable is a table in a cluster.
+type ClusterTable struct {
+	// Context is the name of the kubeconfig context.
+	Context string
+	// Namespace is the one that the flags select. ServerNamespace is another if that namespace uses a shared table.
+	Namespace, ServerNamespace string
+	// Servers has at least one element, unless Err says why they cannot be used.
+	Servers []ClusterServer
+	Err     error
+}
+
+// ClusterServer is a table server in a cluster.
+type ClusterServer struct {
+	// Name is that of its Deployment.
+	Name string
+	// Transport sends any request to the server's web UI, even after a restart. Its error matches
+	// [table.ErrForbidden] if the user may not reach the server.
+	Transport http.RoundTripper
+}
+
+// Connect returns a client of one of the table's servers.
+func (t *ClusterTable) Connect(server ClusterServer) *Server {
+	name := server.Name
+	if t.IsShared() {
+		name = t.ServerNamespace + "/" + name
+	}
+	// The server accepts only local host names.
+	client := api.NewClient(&url.URL{Scheme: "http", Host: "localhost"}).WithTransport(name, server.Transport)
+	return &Server{Client: client, Name: name}
+}
+
+// String names the table in messages, after "in".
+func (t *ClusterTable) String() string {
+	return fmt.Sprintf("namespace %s of context %s", t.Namespace, t.Context)
+}
+
+// IsShared reports whether the table runs in another namespace than the selected one.
+func (t *ClusterTable) IsShared() bool {
+	return t.ServerNamespace != t.Namespace
+}
+
+// CheckServers returns t.Err with its context.
+func (t *ClusterTable) CheckServers() error {
+	if t.Err == nil {
+		return nil
+	}
+	return fmt.Errorf("use the table in namespace %s of context %s: %w", t.ServerNamespace, t.Context, t.Err)
+}
+
+// Announce says which table a command uses.
+func (t *ClusterTable) Announce(stderr io.Writer) {
+	fmt.Fprintf(stderr, "Using the table in namespace %s of context %s", t.ServerNamespace, t.Context)
+	if len(t.Servers) > 1 {
+		fmt.Fprintf(stderr, " (%d servers)", len(t.Servers))
+	}
+	if t.IsShared() {
+		fmt.Fprintf(stderr, ", and only its exchanges of namespace %s", t.Namespace)
+	}
+	fmt.Fprintln(stderr)
+}
+
+// ConnectAll returns all servers. It fails if one is unreachable, or if one that shares their catalog has no pod.
+func (t *ClusterTable) ConnectAll(ctx context.Context) ([]*Server, error) {
+	if err := t.CheckServers(); err != nil {
+		return nil, err
+	}
+	var servers []*Server
+	for _, server := range t.Servers {
+		servers = append(servers, t.Connect(server))
+	}
+	remedy := fmt.Sprintf("See kubectl -n %s get deployments", t.ServerNamespace)
+	return identifyAll(ctx, servers, remedy)
+}
+
+// Open returns all servers as one table. A shared table shows only the exchanges of the selected namespace.
+func (t *ClusterTable) Open(ctx context.Context) (*Table, error) {
+	servers, err := t.ConnectAll(ctx)
+	if err != nil {
+		return nil, err
+	}
+	querier := Merge(servers)
+	if t.IsShared() {
+		querier = namespaceQuerier{inner: querier, table: t}
+	}
+	return &Table{Querier: querier, ReplayStore: servers[0], Name: t.String(), Cluster: t, Close: func() {}}, nil
+}
+
+// Restrict confines a filter to the namespace, if the table is shared with others.
+func (t *ClusterTable) Restrict(filter table.Filter) (table.Filter, error) {
+	const column = "namespace"
+	if !t.IsShared() {
+		return filter, nil
+	}
+	if wanted, isSet := filter.Where[column]; isSet && wanted != t.Namespace {
+		return table.Filter{}, table.Invalidf("--where namespace=%s is outside namespace %s: for the whole table, use -n %s",
+			wanted, t.Namespace, t.ServerNamespace)
+	}
+	where := map[string]string{column: t.Namespace}
+	maps.Copy(where, filter.Where)
+	filter.Where = where
+	return filter, nil
+}
+
+// namespaceQuerier reads one namespace of a shared table. It must not embed inner: a new method of Querier has to be
+// written here before it compiles.
+type namespaceQuerier struct {
+	inner table.Querier
+	table *ClusterTable
+}
+
+func (q namespaceQuerier) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
+	var err error
+	if query.Filter, err = q.table.Restrict(query.Filter); err != nil {
+		return func(yield func(*table.Exchange, error) bool) { yield(nil, err) }
+	}
+	return q.inner.Select(ctx, query)
+}
+
+func (q namespaceQuerier) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
+	var err error
+	if query.Filter, err = q.table.Restrict(query.Filter); err != nil {
+		return func(yield func(table.Hit, error) bool) { yield(table.Hit{}, err) }
+	}
+	return q.inner.Search(ctx, query)
+}
+
+func (q namespaceQuerier) Count(ctx context.Context, filter table.Filter) (table.Count, error) {
+	filter, err := q.table.Restrict(filter)
+	if err != nil {
+		return table.Count{}, err
+	}
+	return q.inner.Count(ctx, filter)
+}
+
+func (q namespaceQuerier) Conversations(
+	ctx context.Context, query table.ConversationQuery,
+) (table.ConversationPage, error) {
+	var err error
+	if query.Filter, err = q.table.Restrict(query.Filter); err != nil {
+		return table.ConversationPage{}, err
+	}
+	return q.inner.Conversations(ctx, query)
+}
+
+func (q namespaceQuerier) Values(ctx context.Context, filter table.Filter, field string) (table.ValueCounts, error) {
+	filter, err := q.table.Restrict(filter)
+	if err != nil {
+		return table.ValueCounts{}, err
+	}
+	return q.inner.Values(ctx, filter, field)
+}
+
+func (q namespaceQuerier) Series(ctx context.Context, filter table.Filter, tokensBy string) (table.Series, error) {
+	filter, err := q.table.Restrict(filter)
+	if err != nil {
+		return table.Series{}, err
+	}
+	return q.inner.Series(ctx, filter, tokensBy)
+}
+
+func (q namespaceQuerier) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
+	filter, err := q.table.Restrict(filter)
+	if err != nil {
+		return nil, err
+	}
+	return q.inner.MetadataKeys(ctx, filter)
+}

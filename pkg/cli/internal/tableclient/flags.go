@@ -1,0 +1,143 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tableclient
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// ClusterFlags are the flags that [Cluster.AddFlags] defines, and the rules for when they apply.
+type ClusterFlags struct {
+	// Cluster is nil in a binary that cannot reach one.
+	Cluster Cluster
+	FlagSet *pflag.FlagSet
+}
+
+// AddTo defines the flags of cluster, which may be nil.
+func (f *ClusterFlags) AddTo(command *cobra.Command, cluster Cluster) {
+	f.Cluster = cluster
+	f.FlagSet = command.Flags()
+	if cluster != nil {
+		cluster.AddFlags(command)
+	}
+}
+
+// IsSelected reports whether a flag asks for a cluster. It fails if that contradicts --from.
+func (f *ClusterFlags) IsSelected() (bool, error) {
+	isSelected := false
+	for _, name := range []string{"namespace", "context", "kubeconfig"} {
+		if !f.FlagSet.Changed(name) {
+			continue
+		}
+		// An empty variable in a script must not select another table.
+		if strings.TrimSpace(f.FlagSet.Lookup(name).Value.String()) == "" {
+			return false, fmt.Errorf("invalid --%s: must not be blank", name)
+		}
+		if f.FlagSet.Changed("from") {
+			return false, fmt.Errorf("--from and --%s both select a table: remove one. "+
+				"To filter by namespace, use --where namespace=NAME", name)
+		}
+		isSelected = true
+	}
+	return isSelected, nil
+}
+
+// IsAvailable reports whether a cluster could serve a command that has no flag for a table.
+func (f *ClusterFlags) IsAvailable() bool {
+	return f.Cluster != nil && !f.FlagSet.Changed("from") && f.Cluster.IsConfigured()
+}
+
+// FindTable returns the one table of the cluster that a command reads.
+func (f *ClusterFlags) FindTable(ctx context.Context, stderr io.Writer) (*ClusterTable, error) {
+	found, err := f.Cluster.FindTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return found.ChooseOne(stderr)
+}
+
+// Flags select the table that a command reads. The first of these applies:
+//
+//  1. --from
+//  2. -n, --context or --kubeconfig
+//  3. a server on the default port of this machine
+//  4. the current context and namespace of the kubeconfig
+type Flags struct {
+	ClusterFlags
+	Location Location
+}
+
+// AddTo defines --from, and the flags of cluster unless it is nil.
+func (f *Flags) AddTo(command *cobra.Command, cluster Cluster) {
+	f.Location.AddTo(command)
+	f.ClusterFlags.AddTo(command, cluster)
+	if cluster != nil {
+		command.Long += "\n\n" + `With -n, --context or --kubeconfig, the command uses the table of a Kubernetes
+namespace. Without them and --from, it uses the server on this machine if one is
+running, and otherwise the table of kubectl's current namespace.`
+	}
+}
+
+// FindInCluster returns nil if the command is to use f.location. It says which table it chose, if it had a choice.
+func (f *Flags) FindInCluster(ctx context.Context, stderr io.Writer) (*ClusterTable, error) {
+	isSelected, err := f.IsSelected()
+	switch {
+	case err != nil:
+		return nil, err
+	case isSelected:
+	case !f.IsAvailable():
+		return nil, nil
+	case isListening(ctx, f.Location):
+		fmt.Fprintf(stderr, "Using the table at %s. For the one in a cluster, add -n NAMESPACE\n", f.Location)
+		return nil, nil
+	}
+
+	found, err := f.FindTable(ctx, stderr)
+	if err != nil && !isSelected {
+		return nil, fmt.Errorf("no table server runs at %s: start sidenote dev, or set --from or -n.\n"+
+			"The cluster was tried too: %w", f.Location, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	found.Announce(stderr)
+	return found, nil
+}
+
+// Open opens the selected table without modifying it. Notes for the user go to stderr.
+func (f *Flags) Open(ctx context.Context, backends Backends, stderr io.Writer) (*Table, error) {
+	found, err := f.FindInCluster(ctx, stderr)
+	switch {
+	case err != nil:
+		return nil, err
+	case found != nil:
+		return found.Open(ctx)
+	default:
+		return f.Location.Open(ctx, backends, stderr)
+	}
+}
+
+func isListening(ctx context.Context, server Location) bool {
+	serverURL, err := server.ParseURL()
+	if err != nil {
+		return false
+	}
+	dialer := net.Dialer{Timeout: 5 * time.Second}
+	conn, err := dialer.DialContext(ctx, "tcp", serverURL.Host)
+	if err != nil {
+		return false
+	}
+	conn.Close()
+	return true
+}

@@ -1,0 +1,161 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tableclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// DefaultLocation is the web UI of a table server on this machine.
+var DefaultLocation = fmt.Sprintf("http://localhost:%d", access.DefaultPort)
+
+// Location is the value of --from: the URL of a table server's web UI, the URL of a bucket, or a directory.
+type Location string
+
+// AddTo defines --from.
+func (l *Location) AddTo(command *cobra.Command) {
+	command.Flags().StringVar((*string)(l), "from", DefaultLocation,
+		"`location` of the inference table: the URL of its web UI, or a directory or bucket with "+
+			"its files. For a web UI of another user or machine, use the URL with the token that it printed at startup")
+}
+
+// IsServer reports whether the location is an HTTP or HTTPS URL.
+func (l Location) IsServer() bool {
+	return strings.HasPrefix(string(l), "http://") || strings.HasPrefix(string(l), "https://")
+}
+
+func (l Location) isBucket() bool {
+	return !l.IsServer() && strings.Contains(string(l), "://")
+}
+
+// Table is a table that a command has opened.
+type Table struct {
+	table.Querier
+	table.ReplayStore
+	// Name identifies the table in messages. It has no credentials.
+	Name string
+	// ServerURL is the URL of the web UI, with its token. It is nil unless --from names a server.
+	ServerURL *url.URL
+	// Cluster is nil unless the table is in one.
+	Cluster *ClusterTable
+	Close   func()
+}
+
+// Open connects to a server, or opens a directory or a bucket without modifying it. Notes for the user go to stderr.
+func (l Location) Open(ctx context.Context, backends Backends, stderr io.Writer) (*Table, error) {
+	// An empty variable in a script must not select the working directory.
+	if strings.TrimSpace(string(l)) == "" {
+		return nil, errors.New("invalid --from: must not be blank")
+	}
+	if l.IsServer() {
+		server, err := l.Connect()
+		if err != nil {
+			return nil, err
+		}
+		return &Table{Querier: server, ReplayStore: server, Name: server.Name, ServerURL: server.URL, Close: func() {}}, nil
+	}
+
+	database, err := l.openReadOnly(ctx, backends)
+	if err != nil {
+		return nil, fmt.Errorf("open --from %s: %w", l, err)
+	}
+	if l.isBucket() {
+		fmt.Fprintln(stderr, "Note: exchanges that have not been flushed yet (by default, up to an hour) are not in the bucket")
+	}
+	return &Table{Querier: database, ReplayStore: database, Name: string(l), Close: func() { database.Close() }}, nil
+}
+
+// ParseURL returns the URL of a location that is a server.
+func (l Location) ParseURL() (*url.URL, error) {
+	serverURL, err := url.Parse(string(l))
+	if err != nil || serverURL.Host == "" {
+		// The value is not quoted, because it may contain a token.
+		return nil, errors.New("invalid --from: must be the URL of the table's web UI, such as http://localhost:9080")
+	}
+	return serverURL, nil
+}
+
+// Connect returns a client of the server, with the token that a local server has published. It sends no request.
+func (l Location) Connect() (*Server, error) {
+	serverURL, err := l.ParseURL()
+	if err != nil {
+		return nil, err
+	}
+	name := serverURL.Host
+	serverURL = access.Lookup(serverURL)
+	return &Server{Client: api.NewClient(serverURL), Name: name, URL: serverURL}, nil
+}
+
+func (l Location) openReadOnly(ctx context.Context, backends Backends) (*db.DB, error) {
+	if !l.isBucket() {
+		return db.OpenReadOnly(string(l), objstore.NewDirectory(string(l), fsync.None{}))
+	}
+	if backends.OpenBucket == nil {
+		return nil, errors.New("this binary cannot read buckets: run the same command with sidenote-table")
+	}
+	bucket, err := backends.OpenBucket(ctx, string(l))
+	if err != nil {
+		return nil, err
+	}
+	return db.OpenReadOnly("", bucket)
+}
+
+// WithRemedy adds what to do if no server is running.
+func WithRemedy(err error) error {
+	if errors.Is(err, api.ErrUnreachable) {
+		return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI or to a directory", err)
+	}
+	return err
+}
+
+// UnreadableFilesError returns a finding that lists the files that a command had to skip, or nil if there are none.
+func UnreadableFilesError(files []*table.UnreadableError) error {
+	const maxListed = 20
+	if len(files) == 0 {
+		return nil
+	}
+
+	lines := []string{"the result may be incomplete. Restore or delete these unreadable files:"}
+	for _, file := range files[:min(len(files), maxListed)] {
+		lines = append(lines, file.File+": "+file.Reason)
+	}
+	if len(files) > maxListed {
+		lines = append(lines, fmt.Sprintf("and %d more", len(files)-maxListed))
+	}
+	return exitstatus.Found(errors.New(strings.Join(lines, "\n  ")))
+}
+
+// OpenFiles opens a bucket, or a directory that exists.
+func (l Location) OpenFiles(ctx context.Context, backends Backends) (objstore.Bucket, error) {
+	switch {
+	case l.IsServer():
+		return nil, errors.New("must be a directory or a bucket, because a server's own word would prove nothing")
+	case l.isBucket() && backends.OpenBucket == nil:
+		return nil, errors.New("this binary cannot read buckets: run the same command with sidenote-table")
+	case l.isBucket():
+		return backends.OpenBucket(ctx, string(l))
+	}
+	if _, err := os.ReadDir(string(l)); err != nil {
+		return nil, err
+	}
+	return objstore.NewDirectory(string(l), fsync.None{}), nil
+}

@@ -1,0 +1,29 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package tableclient connects a command to the table that its flags select: a server, a directory, a bucket, or the
+// servers of a cluster.
+package tableclient
+
+import (
+	"context"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+// Backends are the kinds of storage that a binary supports in addition to a directory. A nil field removes the flags
+// that would need it.
+type Backends struct {
+	// OpenBucket opens the bucket at a URL such as s3://my-bucket.
+	OpenBucket func(ctx context.Context, bucketURL string) (objstore.Bucket, error)
+	// OpenCatalog opens an Iceberg catalog. fallback holds the files that belong to no team, such as replays.
+	OpenCatalog func(
+		ctx context.Context, catalogURL string, fallback objstore.Bucket, logger *zap.Logger,
+	) (objstore.Bucket, error)
+	// Cluster reaches the table servers in Kubernetes.
+	Cluster Cluster
+}

@@ -1,0 +1,186 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package replay implements "sidenote replay", which sends recorded requests to a model again.
+package replay
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/time/rate"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// A replay can run in the pod of a table server, and share its memory. Below the limit, it collects garbage rarely.
+const (
+	replayMemoryLimit = 128 << 20
+	replayGCPercent   = 400
+)
+
+// NewCommand returns the command "replay".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var flags replayFlags
+	command := &cobra.Command{
+		Use:   "replay [WORD...]",
+		Short: "Replay recorded requests against another model and compare the responses",
+		Long: `Send the recorded requests that find shows for the same words and filters to
+another model, oldest first. Then report how its outputs, failures, latency and
+token usage differ from the recorded ones.
+
+The command exits with status 1 if --max-failed or --max-changed is exceeded. By
+default, that is when any output changed, or any request fails that succeeded
+before. It exits with status 2 if it could not run, or could not check a limit.`,
+		Example: `  # Compare a new model on a team's traffic of the last 24 hours:
+  sidenote replay --since 24h --where team=risk --to http://new-model
+
+  # In CI, fail only if more than 1% of the outputs changed:
+  sidenote replay --since 1h --to http://new-model --max-changed 1%
+
+  # Replay against an LLM with a different name, and have an LLM judge the changes:
+  sidenote replay --to http://new-model --as-model llama-70b --judge http://judge`,
+		RunE: func(command *cobra.Command, args []string) error {
+			config, err := flags.parse(command, args)
+			if err != nil {
+				return err
+			}
+			return tableclient.WithRemedy(runReplay(command, config, backends))
+		},
+	}
+	flags.addTo(command, backends.Cluster)
+	return command
+}
+
+func runReplay(command *cobra.Command, config *replayConfig, backends tableclient.Backends) error {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(replayMemoryLimit))
+	defer debug.SetGCPercent(debug.SetGCPercent(replayGCPercent))
+
+	ctx := command.Context()
+	replayer, err := newReplayer(ctx, config, command.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer replayer.Close()
+	source, err := config.from.Open(ctx, backends, command.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+
+	run := replayRun{config: config, source: source, replayer: replayer, stderr: command.ErrOrStderr()}
+	report, runErr := run.execute(ctx)
+	switch {
+	case report.Requests > 0:
+		printErr := printReport(command.OutOrStdout(), report, config.printsJSON)
+		return errors.Join(runErr, printErr, config.limits.check(report))
+	case runErr != nil:
+		return runErr
+	default:
+		return noRequestsError(ctx, source, config.filter, report.Skipped)
+	}
+}
+
+func newReplayer(ctx context.Context, config *replayConfig, stderr io.Writer) (*replay.Replayer, error) {
+	options := config.options
+	options.OnRefusal = newRefusalPrinter(stderr)
+	if config.judge.URL != nil {
+		ctx, cancel := context.WithTimeout(ctx, options.Timeout)
+		defer cancel()
+
+		var err error
+		if options.Judge, err = replay.NewJudge(ctx, config.judge); err != nil {
+			return nil, err
+		}
+	}
+	return replay.New(options), nil
+}
+
+// newRefusalPrinter prints the first refusals, and then one every few seconds. The report counts them all.
+func newRefusalPrinter(stderr io.Writer) func(replay.Refusal) {
+	sometimes := &rate.Sometimes{First: 20, Interval: 5 * time.Second}
+	return func(refusal replay.Refusal) {
+		sometimes.Do(func() {
+			if terminal.IsTerminal(os.Stderr) {
+				// This erases the progress bar. stderr would escape the control characters.
+				fmt.Fprint(os.Stderr, "\r\x1b[K")
+			}
+			fmt.Fprintln(stderr, refusal)
+		})
+	}
+}
+
+func printReport(out io.Writer, report *replay.Report, asJSON bool) error {
+	var err error
+	if asJSON {
+		encoder := json.NewEncoder(out)
+		encoder.SetIndent("", "  ")
+		err = encoder.Encode(report)
+	} else {
+		_, err = io.WriteString(out, report.Text())
+	}
+	if err != nil {
+		return fmt.Errorf("print the report: %w", err)
+	}
+	return nil
+}
+
+// noRequestsError explains why nothing was replayed. A replay of nothing must not pass in CI.
+func noRequestsError(ctx context.Context, source *tableclient.Table, filter table.Filter, skipped map[string]int) error {
+	if err := table.CheckFields(ctx, source, filter); err != nil {
+		return err
+	}
+	var reasons []string
+	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
+		reasons = append(reasons, fmt.Sprintf("%d × %s", skipped[reason], reason))
+	}
+	details := ""
+	if len(reasons) > 0 {
+		details = " (skipped: " + strings.Join(reasons, ", ") + ")"
+	}
+	return fmt.Errorf("no replayable requests in %s%s: check the filters with sidenote find", source.Name, details)
+}
+
+// replayLimits decide the exit status of a replay. The shares are from 0 to 1.
+type replayLimits struct {
+	maxChanged float64
+	maxFailed  float64
+	// requiresComparison is true if --max-changed was given.
+	requiresComparison bool
+}
+
+// check returns an error for each reason why the new model does not pass. Only an exceeded limit is a finding.
+func (l replayLimits) check(report *replay.Report) error {
+	var errs, exceeded []error
+	if l.requiresComparison && report.Compared() == 0 {
+		errs = append(errs, errors.New("cannot check --max-changed: no outputs could be compared"))
+	}
+	if len(report.Problems) > 0 {
+		errs = append(errs, errors.New("the baseline or the judge failed: see the problems in the report"))
+	}
+	if share := report.ChangedShare(); share > l.maxChanged {
+		exceeded = append(exceeded, fmt.Errorf("%.3g%% of the outputs changed, which exceeds --max-changed %.6g%%",
+			100*share, 100*l.maxChanged))
+	}
+	if share := report.FailedShare(); share > l.maxFailed {
+		exceeded = append(exceeded, fmt.Errorf("%.3g%% of the requests are new failures, which exceeds --max-failed %.6g%%",
+			100*share, 100*l.maxFailed))
+	}
+	return errors.Join(errors.Join(errs...), exitstatus.Found(errors.Join(exceeded...)))
+}

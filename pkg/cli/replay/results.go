@@ -1,0 +1,151 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package replay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// resultFileName is the file that --save writes.
+	resultFileName = "results.parquet"
+
+	// uploadStallTimeout is how long the server may take to accept one result.
+	uploadStallTimeout = time.Minute
+	// uploadCommitTimeout is how long it may take to store all results in its bucket.
+	uploadCommitTimeout = 10 * time.Minute
+)
+
+var errUploadTimeout = errors.New("the table server did not respond in time")
+
+// resultFile writes the results of a replay to a temporary file, which replaces the previous results on commit.
+type resultFile struct {
+	dir    string
+	temp   *os.File
+	writer *block.Writer
+}
+
+// createResultFile creates a file that only the current user can read.
+func createResultFile(dir string) (*resultFile, error) {
+	if err := fsync.MkdirAll(fsync.Disk{}, dir); err != nil {
+		return nil, fmt.Errorf("cannot use --save: %w", err)
+	}
+	temp, err := os.CreateTemp(dir, ".results-*.tmp")
+	if err != nil {
+		return nil, fmt.Errorf("cannot use --save: %w", err)
+	}
+	return &resultFile{dir: dir, temp: temp, writer: block.NewWriter(temp)}, nil
+}
+
+// add appends a result. After an error, the file can only be discarded.
+func (f *resultFile) add(result *table.Exchange) error {
+	if err := f.writer.Append(result); err != nil {
+		return fmt.Errorf("save the results: %w", err)
+	}
+	return nil
+}
+
+func (f *resultFile) commit(summary []byte) error {
+	f.writer.SetProperty(block.ReportProperty, string(summary))
+	if err := errors.Join(f.writer.Close(), f.temp.Sync(), f.temp.Close()); err != nil {
+		return fmt.Errorf("save the results: %w", err)
+	}
+	if err := os.Rename(f.temp.Name(), filepath.Join(f.dir, resultFileName)); err != nil {
+		return fmt.Errorf("save the results: %w", err)
+	}
+	if err := (fsync.Disk{}).SyncDir(f.dir); err != nil {
+		return fmt.Errorf("save the results: %w", err)
+	}
+	return nil
+}
+
+// discard removes the temporary file. It does nothing after a successful commit.
+func (f *resultFile) discard() {
+	f.temp.Close()
+	os.Remove(f.temp.Name())
+}
+
+// resultUpload streams the results of a replay to a table server. If that fails or stalls, it drops the remaining
+// results, so that the replay can go on.
+type resultUpload struct {
+	results chan *table.Exchange
+	// summary is set before results is closed.
+	summary []byte
+	cancel  context.CancelCauseFunc
+
+	// name and err are valid once done is closed.
+	done chan struct{}
+	name string
+	err  error
+}
+
+// startResultUpload starts an upload that outlives ctx, so that an interrupted replay is stored too.
+func startResultUpload(ctx context.Context, store table.ReplayStore, target string) *resultUpload {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	u := &resultUpload{results: make(chan *table.Exchange), cancel: cancel, done: make(chan struct{})}
+
+	results := func(yield func(*table.Exchange, error) bool) {
+		for {
+			select {
+			case result, isOpen := <-u.results:
+				if !isOpen || !yield(result, nil) {
+					return
+				}
+			case <-ctx.Done():
+				yield(nil, ctx.Err())
+				return
+			}
+		}
+	}
+	go func() {
+		defer close(u.done)
+		u.name, u.err = store.SaveReplay(ctx, target, results, func() []byte { return u.summary })
+		if u.err != nil && ctx.Err() != nil {
+			u.err = context.Cause(ctx)
+		}
+	}()
+	return u
+}
+
+func (u *resultUpload) add(result *table.Exchange) {
+	select {
+	case u.results <- result:
+	case <-u.done:
+	case <-time.After(uploadStallTimeout):
+		u.abort(errUploadTimeout)
+	}
+}
+
+// commit ends the upload, and returns the name of the replay or the error that ended the upload earlier.
+func (u *resultUpload) commit(summary []byte) (string, error) {
+	u.summary = summary
+	close(u.results)
+	select {
+	case <-u.done:
+	case <-time.After(uploadCommitTimeout):
+		u.abort(errUploadTimeout)
+	}
+	return u.name, u.err
+}
+
+// discard makes the server drop the results. It does nothing after a commit.
+func (u *resultUpload) discard() {
+	u.abort(context.Canceled)
+}
+
+func (u *resultUpload) abort(cause error) {
+	u.cancel(cause)
+	<-u.done
+}

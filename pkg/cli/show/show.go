@@ -1,0 +1,200 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package show implements "sidenote show", which prints one exchange.
+package show
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+type showOptions struct {
+	from   tableclient.Flags
+	output outputflag.Format
+}
+
+// NewCommand returns the command "show".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options showOptions
+	command := &cobra.Command{
+		Use:   "show ID",
+		Short: "Print one exchange in full",
+		Long: `Print the columns of one exchange, with its complete request and response.
+
+ID is the first word that find prints for an exchange. It can also be a
+correlation, request, response or trace ID, if only one exchange has it.`,
+		Example: `  # Print the exchange that has a client's request ID:
+  sidenote show my-request-17
+
+  # Print only its request body:
+  sidenote show my-request-17 -o json | jq -r .request`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(command *cobra.Command, args []string) error {
+			return tableclient.WithRemedy(options.run(command, strings.TrimSpace(args[0]), backends))
+		},
+	}
+	options.from.AddTo(command, backends.Cluster)
+	options.output.AddTo(command,
+		"the exchange is printed as one line with all its columns")
+	return command
+}
+
+func (o *showOptions) run(command *cobra.Command, id string, backends tableclient.Backends) error {
+	if id == "" {
+		return errors.New("invalid ID: must not be blank: copy one from sidenote find")
+	}
+
+	ctx := command.Context()
+	source, err := o.from.Open(ctx, backends, command.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+
+	lookup := exchangeLookup{source: source}
+	x, err := lookup.find(ctx, id)
+	if err != nil {
+		return err
+	}
+	if o.output.IsJSON() {
+		err = printer.NewJSON(command.OutOrStdout())(table.Hit{Exchange: x})
+	} else {
+		err = printExchange(command.OutOrStdout(), x)
+	}
+	if err != nil {
+		return fmt.Errorf("print exchange: %w", err)
+	}
+	return tableclient.UnreadableFilesError(lookup.unreadable)
+}
+
+// exchangeLookup finds an exchange by an ID, and collects the files that it had to skip.
+type exchangeLookup struct {
+	source     *tableclient.Table
+	unreadable []*table.UnreadableError
+}
+
+// find fails unless exactly one exchange has the ID.
+func (l *exchangeLookup) find(ctx context.Context, id string) (*table.Exchange, error) {
+	if timestamp, isShortID := printer.ShortIDTime(id); isShortID {
+		filter := table.Filter{Since: timestamp.Time(), Until: (timestamp + 1).Time()}
+		matches, err := l.firstTwo(ctx, table.Query{Filter: filter}, func(x *table.Exchange) bool {
+			return printer.ShortID(x) == id
+		})
+		switch {
+		case err != nil:
+			return nil, err
+		case len(matches) == 1:
+			return matches[0], nil
+		case len(matches) > 1:
+			return nil, fmt.Errorf("several exchanges have the ID %q: print them with sidenote find --where time=%s -o json",
+				id, timestamp.Time().Format(time.RFC3339Nano))
+		}
+	}
+
+	query := table.Query{Filter: table.Filter{Where: map[string]string{"id": id}}, Limit: 2}
+	matches, err := l.firstTwo(ctx, query, func(*table.Exchange) bool { return true })
+	switch {
+	case err != nil:
+		return nil, err
+	case len(matches) == 1:
+		return matches[0], nil
+	case len(matches) > 1:
+		return nil, fmt.Errorf("several exchanges have the ID %q: list their own IDs with sidenote find --where id=%s",
+			id, id)
+	case len(l.unreadable) > 0:
+		return nil, fmt.Errorf("no readable exchange has the ID %q: %w", id, tableclient.UnreadableFilesError(l.unreadable))
+	default:
+		return nil, fmt.Errorf("no exchange in %s has the ID %q: "+
+			"use the first word that sidenote find prints for an exchange, from the same table", l.source.Name, id)
+	}
+}
+
+// firstTwo returns up to two results, which is enough to tell whether an ID is ambiguous.
+func (l *exchangeLookup) firstTwo(
+	ctx context.Context, query table.Query, isWanted func(*table.Exchange) bool,
+) ([]*table.Exchange, error) {
+	query.Projection = table.AllColumns
+	l.unreadable = nil
+	var matches []*table.Exchange
+	for x, err := range l.source.Select(ctx, query) {
+		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			l.unreadable = append(l.unreadable, unreadable)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if isWanted(x) {
+			matches = append(matches, x)
+		}
+		if len(matches) == 2 {
+			break
+		}
+	}
+	return matches, nil
+}
+
+// printExchange prints a heading, a line for each short value, and then the texts and bodies.
+func printExchange(out io.Writer, x *table.Exchange) error {
+	var text strings.Builder
+	addValue := func(name, value string) {
+		fmt.Fprintf(&text, "  %-20s  %s\n", strutil.Preview(name), strings.ReplaceAll(value, "\n", `\n`))
+	}
+	addValue(table.TimeColumn.Name, x.Time.Time().Local().Format(time.RFC3339Nano))
+	for _, column := range table.Columns {
+		if column.IsShort() && column != table.MetadataColumn && column != table.TimeColumn {
+			column.Values(x, func(value table.Value) { addValue(column.Name, column.Format(value)) })
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(x.Metadata)) {
+		addValue(table.MetadataField(name), x.Metadata[name])
+	}
+
+	for _, section := range []struct{ name, content string }{
+		{"input", x.Input},
+		{"reasoning", x.Reasoning},
+		{"output", x.Output},
+		{"request", formatBody(x.Request, x.RequestBinary)},
+		{"response", formatBody(x.Response, x.ResponseBinary)},
+	} {
+		// The indentation keeps a payload from imitating a section.
+		if section.content != "" {
+			fmt.Fprintf(&text, "\n%s:\n  %s\n", section.name, strings.ReplaceAll(section.content, "\n", "\n  "))
+		}
+	}
+	return printer.PrintWithHeading(out, x, printer.FormatHeading(x)+"\n"+text.String())
+}
+
+func formatBody(text string, binary []byte) string {
+	// Indenting takes memory in proportion to the size times the depth of a body.
+	const maxIndentedBytes = 8 << 10
+
+	if len(binary) > 0 {
+		return fmt.Sprintf("(%s of binary data, which -o json prints as base64)", strutil.Count(len(binary), "byte"))
+	}
+	var indented bytes.Buffer
+	if len(text) <= maxIndentedBytes && json.Indent(&indented, []byte(text), "", "  ") == nil {
+		text = indented.String()
+	}
+	return strings.TrimRight(text, "\n")
+}

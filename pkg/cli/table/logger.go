@@ -1,0 +1,31 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"io"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+)
+
+// newLogger returns a logger that writes lines for people to a terminal, and otherwise JSON to the process's stderr.
+func newLogger(console io.Writer, isInteractive bool) (*zap.Logger, error) {
+	if !isInteractive {
+		return zap.NewProduction()
+	}
+	config := zap.NewDevelopmentEncoderConfig()
+	config.EncodeTime = zapcore.TimeEncoderOfLayout(time.TimeOnly)
+	config.ConsoleSeparator = "  "
+	core := zapcore.NewCore(zapcore.NewConsoleEncoder(config), zapcore.AddSync(terminal.NewWriter(console)), zap.InfoLevel)
+
+	// As in zap.NewProduction, so that a sender cannot flood the log.
+	const first, thereafter = 100, 100
+	return zap.New(zapcore.NewSamplerWithOptions(core, time.Second, first, thereafter)), nil
+}

@@ -1,0 +1,368 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package table implements "sidenote table", which runs the table server.
+package table
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/keyflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
+	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+)
+
+const (
+	// minFlushInterval keeps a mistake such as 1ms from writing a file for each exchange.
+	minFlushInterval = 100 * time.Millisecond
+	maxRetentionDays = 100 * 365
+	// minDriftInterval keeps a mistake from reading four weeks of files without a pause.
+	minDriftInterval = time.Second
+	// sinkVariable is set by a SinkBinding of Knative.
+	sinkVariable = "K_SINK"
+)
+
+type tableOptions struct {
+	server server.Options
+
+	bucketURL    string
+	catalogURL   string
+	retention    string
+	previousKeys []string
+	sinkURL      string
+
+	eventAddress string
+	routesPath   string
+	// hasRoutes is true even for an empty routesPath, which must not switch the routes off.
+	hasRoutes bool
+	senders   ingest.AuthenticatorOptions
+
+	uiAddress     string
+	uiHosts       []string
+	requiresToken bool
+	teamUIAddress string
+	teamProxy     string
+	plainGroups   bool
+}
+
+// NewCommand returns the command "table".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options tableOptions
+	command := &cobra.Command{
+		Use:   "table",
+		Short: "Run a table server, which stores events in an inference table and serves a web UI",
+		Long: `Receive CloudEvents from Sidenote agents or from KServe's logger, and store each
+exchange (a request with its response) as a row in Parquet files. A web UI lets
+you search the exchanges, and its port also serves an API under /api/v1.
+
+The port that receives events also serves /metrics and /healthz.`,
+		Example: `  # Run locally. Point a Trigger, or the url of KServe's logger, at port 8080:
+  sidenote table --dir my-table
+
+  # Also export each exchange as a span to Langfuse, Phoenix, Tempo or Jaeger:
+  sidenote table --otlp http://localhost:4318
+
+  # Query the files with DuckDB:
+  duckdb -c "FROM 'my-table/day=*/*.parquet'"`,
+		Args: cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error {
+			options.hasRoutes = command.Flags().Changed("routes")
+			if !command.Flags().Changed("sink") {
+				options.sinkURL = os.Getenv(sinkVariable)
+			}
+			return options.run(command.Context(), backends, command.OutOrStdout())
+		},
+	}
+	options.addStorageFlags(command, backends)
+	options.addEventFlags(command)
+	options.addDriftFlags(command)
+	options.addUIFlags(command)
+	return command
+}
+
+func (o *tableOptions) addStorageFlags(command *cobra.Command, backends tableclient.Backends) {
+	flags := command.Flags()
+	flags.StringVar(&o.server.DB.Dir, "dir", "sidenote-table",
+		"`directory` for the Parquet files, and for the head, which holds the rows that have not been flushed yet")
+	if backends.OpenBucket != nil {
+		flags.StringVar(&o.bucketURL, "bucket", "",
+			"`URL` of a bucket in which to store the Parquet files instead of --dir: "+
+				"s3://NAME?region=REGION, gs://NAME or azblob://NAME")
+	}
+	if backends.OpenCatalog != nil {
+		flags.StringVar(&o.catalogURL, "catalog", "",
+			"`URL` of an Apache Iceberg REST catalog, in which one table per team is created. "+
+				"Set ICEBERG_CREDENTIAL to ID:SECRET, or ICEBERG_TOKEN, to authenticate")
+	}
+	flags.IntVar(&o.server.DB.Servers, "tables", 1,
+		"`number` of table servers that share the catalog. An erasure has to reach all of them")
+	flags.IntVar(&o.server.DB.Shard, "shard", 0,
+		"`index` of this server among those of --tables, from 0. Each server must have its own")
+	flags.StringVar(&o.server.DB.TeamBy, "team-by", "",
+		"metadata `attribute` whose value is the team of an exchange. By default each namespace is a team")
+	flags.DurationVar(&o.server.DB.FlushInterval, "flush-interval", db.DefaultFlushInterval,
+		"how often new exchanges are written to Parquet files, such as 10m or 1h. Each flush writes new files. "+
+			"The web UI shows exchanges immediately")
+	flags.StringVar(&o.retention, "retention", "",
+		"number of `days` after which exchanges are deleted, such as 30d. By default they are retained forever")
+	flags.StringVar(&o.server.DB.SigningKeyFile, "signing-key", "",
+		"`file` with the Ed25519 key that signs the seals, as from 'openssl genpkey -algorithm ed25519'. "+
+			"By default a key is created in --dir. The public key is written to sidenote.pub there")
+	flags.StringArrayVar(&o.previousKeys, "previous-key", nil,
+		"public `key`, or a file that contains it, that has signed seals of this table before. "+
+			"Without it, the server's own verification reports them. Can be repeated")
+	flags.DurationVar(&o.server.VerifyInterval, "verify-interval", 24*time.Hour,
+		"how often the server reads all files to compare them with the seals. With 0, only when the web UI asks for it")
+}
+
+func (o *tableOptions) addEventFlags(command *cobra.Command) {
+	flags := command.Flags()
+	flags.StringVar(&o.eventAddress, "listen", ":8080", "`host:port` on which to receive events")
+	flags.StringVar(&o.routesPath, "routes", "",
+		"`file` with lines of the form NAME /SECRET NAMESPACES. Events are accepted only at these paths, and only for "+
+			"their namespaces: a list with commas, or *. "+
+			"Without --routes or --sender, any sender can claim any namespace")
+	flags.StringVar(&o.senders.Issuer, "issuer", "",
+		"https `URL` of the cluster's OIDC issuer, which is used to verify the tokens of senders. Requires --sender")
+	flags.StringArrayVar(&o.senders.Subjects, "sender", nil,
+		"OIDC `subject` that may send the events of its own namespace, such as system:serviceaccount:team-a:my-sender. "+
+			"SUBJECT=team-a,team-b allows those namespaces instead, and SUBJECT=* any. Can be repeated")
+	command.MarkFlagsRequiredTogether("issuer", "sender")
+	command.MarkFlagsMutuallyExclusive("routes", "sender")
+	flags.StringSliceVar(&o.server.Redact, "redact", nil, ingest.RedactHelp)
+	flags.StringVar(&o.server.OTLPEndpoint, "otlp", "", otlp.EndpointHelp)
+	flags.BoolVar(&o.server.OTLPContent, "otlp-content", false, otlp.IncludeContentHelp)
+}
+
+func (o *tableOptions) addDriftFlags(command *cobra.Command) {
+	flags := command.Flags()
+	flags.DurationVar(&o.server.DriftInterval, "drift-interval", time.Hour,
+		"how often the features of predictive models are checked for drift, for the metrics and for --sink. "+
+			"With 0, they are not")
+	flags.StringVar(&o.sinkURL, "sink", "",
+		"`URL` that receives a CloudEvent when a feature starts to drift, such as a Broker. "+
+			"{namespace} in it stands for the namespace of the model. Defaults to $"+sinkVariable)
+}
+
+func (o *tableOptions) addUIFlags(command *cobra.Command) {
+	flags := command.Flags()
+	flags.StringVar(&o.uiAddress, "ui-address", fmt.Sprintf("localhost:%d", access.DefaultPort),
+		"`host:port` of the web UI and the API")
+	flags.BoolVar(&o.requiresToken, "ui-token", true,
+		"require the access token in the URL that is printed at startup. "+
+			"With --ui-token=false, anyone who can reach the web UI can read and erase all data")
+	flags.StringSliceVar(&o.uiHosts, "ui-host", nil,
+		"`hostname` under which the web UIs may be accessed, in addition to localhost. Can be repeated")
+	flags.StringVar(&o.teamUIAddress, "team-ui-address", "",
+		"`host:port` of a second, read-only web UI that shows users only the exchanges of their teams. "+
+			"An authenticating proxy must pass the encoded teams in X-Forwarded-Groups. Requires --team-proxy")
+	flags.StringVar(&o.teamProxy, "team-proxy", "",
+		"IP `address` or CIDR range of the proxy for --team-ui-address. Requests from other addresses are rejected")
+	flags.BoolVar(&o.plainGroups, "team-plain-groups", false,
+		"expect plain names in X-Forwarded-Groups. "+
+			"Safe only if no group's name can contain a comma, or begin or end with white space")
+	command.MarkFlagsRequiredTogether("team-ui-address", "team-proxy")
+}
+
+func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, out io.Writer) error {
+	if err := o.validate(); err != nil {
+		return err
+	}
+	var err error
+	if o.server.DB.RetentionDays, err = parseRetention(o.retention); err != nil {
+		return err
+	}
+	if o.server.PreviousKeys, err = keyflag.Parse("--previous-key", o.previousKeys); err != nil {
+		return err
+	}
+	if o.sinkURL != "" {
+		if o.server.DriftSink, err = monitor.NewHTTPSink(o.sinkURL); err != nil {
+			return fmt.Errorf("invalid --sink or $%s: %w", sinkVariable, err)
+		}
+	}
+	if o.server.Logger, err = newLogger(os.Stderr, terminal.IsTerminal(os.Stderr)); err != nil {
+		return fmt.Errorf("create the logger: %w", err)
+	}
+	if o.server.DB.Bucket, err = o.openBucket(ctx, backends); err != nil {
+		return err
+	}
+	if err := o.restrictSenders(ctx); err != nil {
+		return err
+	}
+
+	// The ports come before the table, so that a mistake in them leaves no directory behind.
+	var listeners server.Listeners
+	defer closeListeners(&listeners)
+	if err := o.listen(&listeners); err != nil {
+		return err
+	}
+	tableServer, err := server.Open(o.server)
+	if err != nil {
+		return err
+	}
+
+	if o.requiresToken {
+		listeners.UIGuard.Token = rand.Text()
+		uiURL, withdraw := access.Publish(listeners.UI.Addr(), listeners.UIGuard.Token)
+		defer withdraw()
+		fmt.Fprintf(out, "Web UI: %s\n", uiURL)
+	}
+	serveErr := tableServer.Serve(ctx, listeners)
+	return errors.Join(serveErr, tableServer.Close())
+}
+
+func (o *tableOptions) validate() error {
+	storage := o.server.DB
+	switch {
+	case storage.Dir == "":
+		return errors.New("invalid --dir: must not be empty")
+	case storage.FlushInterval < minFlushInterval:
+		return fmt.Errorf("invalid --flush-interval %v: must be at least %v, such as 10m or 1h",
+			storage.FlushInterval, minFlushInterval)
+	case o.server.VerifyInterval < 0:
+		return fmt.Errorf("invalid --verify-interval %v: must be 0 or more, such as 24h", o.server.VerifyInterval)
+	case o.server.DriftInterval != 0 && o.server.DriftInterval < minDriftInterval:
+		return fmt.Errorf("invalid --drift-interval %v: must be 0, or at least %v, such as 1h",
+			o.server.DriftInterval, minDriftInterval)
+	case o.server.DriftInterval == 0 && o.sinkURL != "":
+		return fmt.Errorf("--sink or $%s would receive nothing with --drift-interval=0: remove one of them", sinkVariable)
+	case storage.Servers < 1:
+		return fmt.Errorf("invalid --tables %d: must be at least 1", storage.Servers)
+	case storage.Shard < 0 || storage.Shard >= storage.Servers:
+		return fmt.Errorf("invalid --shard %d: must be from 0 to %d, or set --tables", storage.Shard, storage.Servers-1)
+	case o.server.OTLPContent && o.server.OTLPEndpoint == "":
+		return errors.New("--otlp-content requires --otlp")
+	case (o.senders.Issuer == "") != (len(o.senders.Subjects) == 0):
+		// An empty variable in a manifest must not switch authentication off.
+		return errors.New("invalid --issuer or --sender: both must have a value, or neither")
+	default:
+		return nil
+	}
+}
+
+func (o *tableOptions) restrictSenders(ctx context.Context) (err error) {
+	switch {
+	case o.senders.Issuer != "":
+		o.server.Authenticator, err = ingest.NewAuthenticator(ctx, o.senders)
+	case o.hasRoutes:
+		o.server.Routes, err = readRoutes(o.routesPath)
+	case o.catalogURL != "" || o.teamUIAddress != "":
+		o.server.Logger.Warn("any sender can write to the table of any team; set --routes or --sender")
+	}
+	return err
+}
+
+func readRoutes(path string) (*ingest.Routes, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read --routes: %w", err)
+	}
+	routes, err := ingest.ParseRoutes(string(content))
+	if err != nil {
+		return nil, fmt.Errorf("invalid --routes %s: %w", path, err)
+	}
+	return routes, nil
+}
+
+// parseRetention returns 0 for an empty value, which retains everything.
+func parseRetention(value string) (days int, err error) {
+	if value == "" {
+		return 0, nil
+	}
+	number, hasUnit := strings.CutSuffix(value, "d")
+	days, err = strconv.Atoi(number)
+	if err != nil || !hasUnit || days < 1 || days > maxRetentionDays {
+		return 0, fmt.Errorf("invalid --retention %q: must be from 1d to %dd, such as 30d", value, maxRetentionDays)
+	}
+	return days, nil
+}
+
+func (o *tableOptions) openBucket(ctx context.Context, backends tableclient.Backends) (objstore.Bucket, error) {
+	var bucket objstore.Bucket = objstore.NewDirectory(o.server.DB.Dir, fsync.Disk{})
+	var err error
+	if o.bucketURL != "" {
+		if bucket, err = backends.OpenBucket(ctx, o.bucketURL); err != nil {
+			return nil, fmt.Errorf("open --bucket: %w", err)
+		}
+	}
+	if o.catalogURL != "" {
+		if bucket, err = backends.OpenCatalog(ctx, o.catalogURL, bucket, o.server.Logger); err != nil {
+			return nil, fmt.Errorf("open --catalog: %w", err)
+		}
+	}
+	return bucket, nil
+}
+
+// listen opens the ports. After an error, listeners has those that were opened.
+func (o *tableOptions) listen(listeners *server.Listeners) (err error) {
+	if listeners.Events, err = listenOn("--listen", o.eventAddress); err != nil {
+		return err
+	}
+	listeners.UIGuard.Hosts = o.uiHosts
+	if listeners.UI, err = listenOn("--ui-address", o.uiAddress); err != nil {
+		return err
+	}
+	if o.teamUIAddress == "" {
+		return nil
+	}
+	listeners.PlainGroups = o.plainGroups
+	if listeners.TeamProxy, err = parseTeamProxy(o.teamProxy); err != nil {
+		return err
+	}
+	listeners.TeamUI, err = listenOn("--team-ui-address", o.teamUIAddress)
+	return err
+}
+
+func listenOn(flag, address string) (net.Listener, error) {
+	// net.Listen takes an empty address for a random port on all interfaces.
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		return nil, fmt.Errorf("invalid %s %q: must be HOST:PORT or :PORT", flag, address)
+	}
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, fmt.Errorf("cannot use %s %s: %w", flag, address, err)
+	}
+	return listener, nil
+}
+
+func closeListeners(listeners *server.Listeners) {
+	for _, listener := range []net.Listener{listeners.Events, listeners.UI, listeners.TeamUI} {
+		if listener != nil {
+			listener.Close()
+		}
+	}
+}
+
+func parseTeamProxy(value string) (netip.Prefix, error) {
+	if address, err := netip.ParseAddr(value); err == nil {
+		return netip.PrefixFrom(address, address.BitLen()), nil
+	}
+	prefix, err := netip.ParsePrefix(value)
+	if err != nil {
+		return netip.Prefix{}, fmt.Errorf(
+			"invalid --team-proxy %q: must be an IP address or a CIDR range, such as 10.1.0.0/16", value)
+	}
+	return prefix, nil
+}

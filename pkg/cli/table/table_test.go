@@ -1,0 +1,74 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestTableRejectsInvalidFlags(t *testing.T) {
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+
+	for args, wantMessage := range map[string]string{
+		"--flush-interval=0":                   "invalid --flush-interval 0s: must be at least",
+		"--flush-interval=-1h":                 "invalid --flush-interval",
+		"--flush-interval=1ms":                 "invalid --flush-interval",
+		"--retention=30":                       "invalid --retention",
+		"--retention=0d":                       "invalid --retention",
+		"--retention=9999999999d":              "invalid --retention",
+		"--tables=0":                           "invalid --tables",
+		"--tables=2 --shard=2":                 "invalid --shard",
+		"--dir=":                               "invalid --dir",
+		"--listen=":                            "invalid --listen",
+		"--listen=8080":                        "invalid --listen",
+		"--ui-address=" + busy.Addr().String(): "cannot use --ui-address",
+		"--drift-interval=-1h":                 "invalid --drift-interval",
+		"--drift-interval=0 --sink=http://a":   "would receive nothing",
+		"--sink=broker":                        "invalid --sink",
+		"--sink=http://a:b@broker":             "without credentials",
+		"--sink=http://broker/{team}":          "invalid --sink",
+		"--otlp-content":                       "requires --otlp",
+		"--otlp=localhost":                     "--otlp",
+		"--redact=*":                           "--redact",
+		"--routes=":                            "read --routes",
+		"--routes=" + os.DevNull:               "there is no route",
+		"--issuer= --sender=":                  "both must have a value",
+		"--routes=a --issuer=b --sender=c":     "none of the others",
+		"--issuer= --sender=someone":           "both must have a value",
+		"--team-ui-address=127.0.0.1:0 --team-proxy=my-proxy": "invalid --team-proxy",
+	} {
+		dir := filepath.Join(t.TempDir(), "my-table")
+		got := cli.Run(t, "table --listen=127.0.0.1:0 --ui-address=127.0.0.1:0 --dir="+dir+" "+args)
+		if got.Status() != 2 || !strings.Contains(got.Stderr, wantMessage) {
+			t.Errorf("%s: want an error with %q, got %s", args, wantMessage, got)
+		}
+		if _, err := os.Stat(dir); err == nil {
+			t.Errorf("%s: the command created its directory", args)
+		}
+	}
+}
+
+func TestTableTakesSinkFromSinkBinding(t *testing.T) {
+	t.Setenv("K_SINK", "not-a-url")
+	for args, wantMessage := range map[string]string{
+		"":                     "invalid --sink or $K_SINK",
+		"--sink=http://broker": "invalid --listen",
+		"--sink=":              "invalid --listen",
+	} {
+		got := cli.Run(t, "table --listen= --dir="+t.TempDir()+" "+args)
+		if got.Status() != 2 || !strings.Contains(got.Stderr, wantMessage) {
+			t.Errorf("%q: want an error with %q, got %s", args, wantMessage, got)
+		}
+	}
+}

@@ -1,0 +1,161 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package tail
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxExchangeAge is how long before its completion an exchange is assumed to have begun. One that lacks an event
+	// completes at the end of the join window.
+	maxExchangeAge = 2 * db.DefaultJoinWindow
+	// maxMissedExchanges and catchUpTimeout bound the work after a reconnect, during which new exchanges wait.
+	maxMissedExchanges = 10_000
+	catchUpTimeout     = 30 * time.Second
+	// maxRemembered is far more than can be both in the result of a catch-up and waiting in the stream.
+	maxRemembered = 100_000
+)
+
+// printHistory remembers the exchanges that were printed last. It is safe for concurrent use, because table servers
+// that share a catalog return each other's exchanges.
+type printHistory struct {
+	limit int
+
+	mu      sync.Mutex
+	digests map[table.Digest]struct{}
+	// queue has the exchanges in the order in which they were printed.
+	queue []printedExchange
+	// since is later than the time of every exchange that has been forgotten, and not before the command started.
+	since time.Time
+}
+
+type printedExchange struct {
+	digest table.Digest
+	time   table.Timestamp
+}
+
+func newPrintHistory(start time.Time, limit int) *printHistory {
+	return &printHistory{limit: limit, digests: make(map[table.Digest]struct{}), since: start}
+}
+
+// rowDigest includes the salt, because a sender can give two exchanges the same ID.
+func rowDigest(x *table.Exchange) table.Digest {
+	return table.NewDigest(x.Salt, x.Key().String())
+}
+
+// add reports whether the exchange is new.
+func (h *printHistory) add(x *table.Exchange) bool {
+	digest := rowDigest(x)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, isKnown := h.digests[digest]; isKnown {
+		return false
+	}
+	h.digests[digest] = struct{}{}
+	h.queue = append(h.queue, printedExchange{digest: digest, time: x.Time})
+	if len(h.queue) > h.limit {
+		oldest := h.queue[0]
+		h.queue = h.queue[1:]
+		delete(h.digests, oldest.digest)
+		h.since = latest(h.since, (oldest.time + 1).Time())
+	}
+	return true
+}
+
+// lacks reports whether the exchange is known not to have been printed.
+func (h *printHistory) lacks(x *table.Exchange) bool {
+	digest := rowDigest(x)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_, isKnown := h.digests[digest]
+	return !isKnown && !x.Time.Time().Before(h.since)
+}
+
+// completeSince returns the time from which the history has every exchange that was printed.
+func (h *printHistory) completeSince() time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.since
+}
+
+func latest(times ...time.Time) time.Time {
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+// backlog is the result of findBacklog.
+type backlog struct {
+	// exchanges is the number of exchanges that were not printed. Their times are from first to last, inclusive.
+	exchanges   int
+	first, last table.Timestamp
+	// since is where the search ended. Nothing is known about earlier exchanges.
+	since time.Time
+}
+
+// findBacklog looks for the latest complete exchanges that match and were not printed, up to a limit. Most of what it
+// reads has been printed, so it reads no bodies.
+func findBacklog(
+	ctx context.Context, querier table.Querier, filter table.Filter, history *printHistory, limit int,
+) (backlog, error) {
+	found := backlog{since: filter.Since}
+	query := table.Query{Filter: filter, SkipPending: true, Projection: table.ShortColumns}
+	for x, err := range querier.Select(ctx, query) {
+		if err != nil {
+			return backlog{}, err
+		}
+		if !history.lacks(x) {
+			continue
+		}
+		if found.exchanges == limit {
+			found.since = (x.Time + 1).Time()
+			break
+		}
+		found.exchanges++
+		found.first = x.Time
+		found.last = max(found.last, x.Time)
+	}
+	return found, nil
+}
+
+// catchUp prints the stored exchanges that were not printed, oldest first. It returns their number, and the time
+// before which it has not looked. The caller must be subscribed already, so that no exchange falls between the two.
+func (f *follower) catchUp(ctx context.Context, querier table.Querier) (printed int, since time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+
+	filter := f.filter
+	filter.Since = latest(f.history.completeSince(), f.gapStart.Add(-maxExchangeAge))
+	missed, err := findBacklog(ctx, querier, filter, f.history, maxMissedExchanges)
+	if err != nil {
+		return 0, time.Time{}, err
+	}
+	filter.Since = latest(missed.since, missed.first.Time())
+	filter.Until = (missed.last + 1).Time()
+	if !filter.Since.Before(filter.Until) {
+		return 0, missed.since, nil
+	}
+
+	query := table.Query{Filter: filter, SkipPending: true, OldestFirst: true, Projection: f.projection}
+	for hit, err := range querier.Search(ctx, table.SearchQuery{Query: query, IncludeResent: true}) {
+		if err != nil {
+			return printed, time.Time{}, err
+		}
+		if !f.history.lacks(hit.Exchange) {
+			continue
+		}
+		if err := f.printOnce(hit); err != nil {
+			return printed, time.Time{}, err
+		}
+		printed++
+	}
+	return printed, latest(missed.since, f.history.completeSince()), nil
+}

@@ -1,0 +1,355 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package tail implements "sidenote tail", which prints exchanges as they complete.
+package tail
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/outputflag"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	reconnectInterval = 250 * time.Millisecond
+	// clusterReconnectInterval is longer because each attempt calls the API server.
+	clusterReconnectInterval = time.Second
+	// maxRefusals is more than one because a server can publish a new token between its lookup and its use.
+	maxRefusals = 4
+	// checkFieldsTimeout is short because new exchanges wait meanwhile, and only a warning depends on it.
+	checkFieldsTimeout = 5 * time.Second
+)
+
+var (
+	errPrint     = errors.New("print exchange")
+	errResharded = errors.New("the table has more servers than at the start: run the command again")
+)
+
+type tailOptions struct {
+	filter filterflag.Flags
+	from   tableclient.Flags
+	output outputflag.Format
+}
+
+// NewCommand returns the command "tail".
+func NewCommand(backends tableclient.Backends) *cobra.Command {
+	var options tailOptions
+	command := &cobra.Command{
+		Use:   "tail [WORD...]",
+		Short: "Print exchanges as they complete",
+		Long: `Print each exchange that matches the filters and contains all words, as soon as
+the table server has its request and its response. The filters and the output are
+those of sidenote find. Ctrl-C ends the command.
+
+If the connection is lost, the command reconnects. It then prints the exchanges
+that completed in between, up to 10000, and says on stderr how far back it looked.`,
+		Example: `  # Follow a running sidenote dev or sidenote table:
+  sidenote tail
+
+  # Follow a team's failures:
+  sidenote tail --where team=risk --where failed=true
+
+  # Print complete exchanges that mention an invoice as JSON lines:
+  sidenote tail invoice -o json`,
+		RunE: func(command *cobra.Command, args []string) error {
+			err := options.run(command, args)
+			if command.Context().Err() != nil {
+				return nil // Ctrl-C is the normal end, even while the command connects.
+			}
+			return err
+		},
+	}
+	options.filter.AddTo(command)
+	options.from.AddTo(command, backends.Cluster)
+	flags := command.Flags()
+	flags.Lookup("from").Usage = "`URL` of the table's web UI. For one of another user or machine, " +
+		"use the URL with the token that it printed at startup"
+	// They remain only to be refused with a remedy.
+	flags.Lookup("since").Hidden = true
+	flags.Lookup("until").Hidden = true
+	options.output.AddTo(command,
+		"each exchange is printed as one line with all its columns")
+	return command
+}
+
+func (o *tailOptions) run(command *cobra.Command, args []string) error {
+	filter, err := o.filter.ParseSearch(args)
+	if err != nil {
+		return err
+	}
+	if !filter.Since.IsZero() || !filter.Until.IsZero() {
+		return errors.New("tail prints only new exchanges: for --since and --until, use sidenote find")
+	}
+	if !o.from.Location.IsServer() {
+		return errors.New("invalid --from: a directory or a bucket cannot be followed. " +
+			"Use the URL of the table's web UI, such as http://localhost:9080, or search the files with sidenote find")
+	}
+	ctx := command.Context()
+	found, err := o.from.FindInCluster(ctx, command.ErrOrStderr())
+	if err != nil {
+		return err
+	}
+
+	f := &follower{
+		filter:     filter,
+		projection: table.WithoutBodies,
+		printHit:   printer.NewText(command.OutOrStdout(), table.Sort{}),
+		history:    newPrintHistory(time.Now(), maxRemembered),
+		stderr:     command.ErrOrStderr(),
+	}
+	if o.output.IsJSON() {
+		f.projection = table.AllColumns
+		f.printHit = printer.NewJSON(command.OutOrStdout())
+	}
+	if found != nil {
+		return followCluster(ctx, found, *f)
+	}
+	serverURL, err := o.from.Location.ParseURL()
+	if err != nil {
+		return err
+	}
+	f.name = serverURL.Host
+	f.source = localSource{url: serverURL}
+	return f.run(ctx)
+}
+
+// followCluster runs a copy of template for each server, until one fails.
+func followCluster(ctx context.Context, found *tableclient.ClusterTable, template follower) error {
+	filter, err := found.Restrict(template.filter)
+	if err != nil {
+		return err
+	}
+	servers, err := found.ConnectAll(ctx)
+	if err != nil {
+		return err
+	}
+
+	var output sync.Mutex
+	group, ctx := errgroup.WithContext(ctx)
+	for _, server := range servers {
+		f := template
+		f.name = server.Name
+		f.source = clusterSource{server: server, followed: len(servers)}
+		f.filter = filter
+		f.stderr = lockedWriter{mu: &output, out: template.stderr}
+		f.printHit = func(hit table.Hit) error {
+			output.Lock()
+			defer output.Unlock()
+			return template.printHit(hit)
+		}
+		group.Go(func() error { return f.run(ctx) })
+	}
+	return group.Wait()
+}
+
+type lockedWriter struct {
+	mu  *sync.Mutex
+	out io.Writer
+}
+
+func (w lockedWriter) Write(text []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.out.Write(text)
+}
+
+// tailSource is the way to one table server.
+type tailSource interface {
+	connect(ctx context.Context) (*api.Client, error)
+	// refused reacts to a refusal of the server, and adds the remedy to it.
+	refused(err error) error
+	retryInterval() time.Duration
+}
+
+// localSource is the server of --from.
+type localSource struct {
+	url *url.URL
+}
+
+func (s localSource) connect(context.Context) (*api.Client, error) {
+	return api.NewClient(access.Lookup(s.url)), nil
+}
+
+func (s localSource) refused(err error) error {
+	// The token of --from is out of date. Without it, the published one is used.
+	s.url.RawQuery = ""
+	return fmt.Errorf("%w. For a new token, set --from to the URL that it printed", err)
+}
+
+func (localSource) retryInterval() time.Duration { return reconnectInterval }
+
+// clusterSource is one of the servers of a [ClusterTable].
+type clusterSource struct {
+	server *tableclient.Server
+	// followed is the number of all servers that the command follows.
+	followed int
+}
+
+// connect notices a new shard, because adding one restarts the other servers.
+func (s clusterSource) connect(ctx context.Context) (*api.Client, error) {
+	info, err := tableclient.Identify(ctx, s.server)
+	if err != nil {
+		return nil, err
+	}
+	if info.Servers > s.followed {
+		return nil, errResharded
+	}
+	return s.server.Client, nil
+}
+
+func (clusterSource) refused(err error) error { return err }
+
+func (clusterSource) retryInterval() time.Duration { return clusterReconnectInterval }
+
+// follower prints the new exchanges of a table server, over as many connections as it takes.
+type follower struct {
+	name       string
+	source     tailSource
+	filter     table.Filter
+	projection table.Projection
+	printHit   func(table.Hit) error
+	history    *printHistory
+	stderr     io.Writer
+
+	// lastHeard is when the last update arrived. It is zero until the first connection.
+	lastHeard time.Time
+	// gapStart is the lastHeard of the first lost connection that has not been caught up on, or zero.
+	gapStart time.Time
+}
+
+// run returns nil once ctx is done. It does not retry the first connection, whose failure is probably a wrong --from.
+func (f *follower) run(ctx context.Context) error {
+	refusals := 0
+	hasExplained := false
+	for {
+		wasConnected, err := f.follow(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case f.lastHeard.IsZero() && errors.Is(err, api.ErrUnreachable):
+			return fmt.Errorf("%w. Start sidenote dev or sidenote table, or set --from to the URL of a web UI", err)
+		case f.lastHeard.IsZero(), errors.Is(err, errPrint), errors.Is(err, errResharded), errors.Is(err, table.ErrInvalid):
+			return err
+		case wasConnected:
+			refusals = 0
+			hasExplained = false
+			fmt.Fprintf(f.stderr, "Lost the connection to %s: %v. Reconnecting\n", f.name, err)
+		case errors.Is(err, table.ErrForbidden):
+			refusals++
+			err = f.source.refused(err)
+			if refusals == maxRefusals {
+				return fmt.Errorf("reconnect: %w", err)
+			}
+		case !hasExplained && !errors.Is(err, api.ErrUnreachable):
+			// A server that answers with an error may never accept, unlike one that is still starting.
+			hasExplained = true
+			fmt.Fprintf(f.stderr, "Cannot reconnect yet: %v\n", err)
+		}
+
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(f.source.retryInterval()):
+		}
+	}
+}
+
+// follow prints the exchanges of one connection, and returns why it ended.
+func (f *follower) follow(ctx context.Context) (wasConnected bool, err error) {
+	client, err := f.source.connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	for update, err := range client.Tail(ctx, f.filter, f.projection) {
+		if err != nil {
+			return wasConnected, err
+		}
+		if !wasConnected {
+			wasConnected = true
+			if f.lastHeard.IsZero() {
+				f.greet(ctx, client, f.name)
+			} else if err := f.resume(ctx, client, f.name); err != nil {
+				return true, err
+			}
+		}
+		f.lastHeard = time.Now()
+
+		if update.Dropped > 0 {
+			fmt.Fprintf(f.stderr, "Missed up to %s, which arrived faster than they were read. "+
+				"Use sidenote find to see them\n",
+				strutil.Count(int(update.Dropped), "exchange"))
+		}
+		if update.Hit.Exchange == nil {
+			continue
+		}
+		if err := f.printOnce(update.Hit); err != nil {
+			return true, err
+		}
+	}
+	return wasConnected, nil
+}
+
+func (f *follower) printOnce(hit table.Hit) error {
+	if !f.history.add(hit.Exchange) {
+		return nil
+	}
+	if err := f.printHit(hit); err != nil {
+		return fmt.Errorf("%w: %w", errPrint, err)
+	}
+	return nil
+}
+
+// greet begins the first connection. An unknown attribute is no error as in find, because a new exchange may have it.
+func (f *follower) greet(ctx context.Context, querier table.Querier, name string) {
+	ctx, cancel := context.WithTimeout(ctx, checkFieldsTimeout)
+	defer cancel()
+	if unknown, isUnknown := errors.AsType[*table.UnknownFieldError](table.CheckFields(ctx, querier, f.filter)); isUnknown {
+		warning := fmt.Sprintf("Warning: %q is not a column, and no exchange has that attribute yet", unknown.Name)
+		if unknown.Similar != "" {
+			warning += ". Did you mean " + unknown.Similar + "?"
+		}
+		fmt.Fprintln(f.stderr, warning)
+	}
+	fmt.Fprintf(f.stderr, "Waiting for exchanges in %s. Press Ctrl-C to stop\n", name)
+}
+
+// resume begins a later connection. It fails only if it cannot print, and otherwise says what may be missing.
+func (f *follower) resume(ctx context.Context, querier table.Querier, name string) error {
+	if f.gapStart.IsZero() {
+		f.gapStart = f.lastHeard
+	}
+	printed, since, err := f.catchUp(ctx, querier)
+	switch {
+	case errors.Is(err, errPrint), ctx.Err() != nil:
+		return err
+	case err != nil:
+		fmt.Fprintf(f.stderr, "Reconnected to %s, but cannot catch up: %v\n"+
+			"Exchanges that completed since about %s may be missing. Use sidenote find to see them\n",
+			name, err, f.gapStart.Format(time.DateTime))
+	default:
+		f.gapStart = time.Time{}
+		// The time is rounded up, so that the message claims no more than is known.
+		fmt.Fprintf(f.stderr, "Reconnected to %s, and caught up on %s\n"+
+			"Only exchanges that began before %s can have been lost with the connection\n",
+			name, strutil.Count(printed, "exchange"), since.Add(time.Second).Local().Format(time.DateTime))
+	}
+	return nil
+}

@@ -1,0 +1,70 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package verify
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func TestVerify(t *testing.T) {
+	tt := clitest.NewTable(t)
+	tt.AddChat(1, "May I?", "refused")
+	tt.AddChat(2, "May I?", "granted")
+	request := table.EraseRequest{Filter: table.Filter{Where: map[string]string{"user_id": "2"}}, Reason: "ticket 7"}
+	if _, err := tt.Erase(t.Context(), request); err != nil {
+		t.Fatal(err)
+	}
+	lastSeal := tt.LastSeal().Hash.String()
+	otherSeal := strings.Repeat("A", 43) + "="
+	replacer := strings.NewReplacer(
+		"DIR", tt.Dir, "EMPTY", t.TempDir(), "URL", tt.URL, "KEY", tt.PublicKey().String())
+
+	tests := []struct {
+		flags      string
+		wantStatus int
+		wantText   string
+	}{
+		{"--from DIR --key KEY", 0, "1 intact, 1 erased, 0 altered, 0 missing, 0 added\n"},
+		{"--from DIR --key KEY --key DIR/sidenote.pub", 0, `1 erased, reason "ticket 7"`},
+		{"--from DIR --key KEY --expect-seal " + lastSeal, 0, "--expect-seal " + lastSeal},
+		{"--from DIR --key KEY -o json", 0, `{"verdict":"intact",`},
+		{"--from DIR --key KEY --expect-seal " + otherSeal, 1, "no chain has the expected seal"},
+		{"--from EMPTY --key KEY", 1, "this key has no seals"},
+		{"--from DIR", 2, "--key is required"},
+		{"--key KEY", 2, "--from is required"},
+		{"--from DIR --key DIR/sidenote.key", 2, "invalid public key"},
+		{"--from DIR --key none", 2, "not a public key"},
+		{"--from DIR --key KEY --expect-seal 12", 2, "invalid --expect-seal"},
+		{"--from DIR/none --key KEY", 2, "invalid --from"},
+		{"--from URL --key KEY", 2, "must be a directory or a bucket"},
+	}
+	for _, tc := range tests {
+		args := []string{"verify"}
+		for _, arg := range strings.Fields(tc.flags) {
+			if arg != lastSeal {
+				arg = replacer.Replace(arg)
+			}
+			args = append(args, arg)
+		}
+		got := cli.RunWithInput(t, "", args...)
+		if got.Status() != tc.wantStatus || !strings.Contains(got.Stdout+got.Stderr, tc.wantText) {
+			t.Errorf("%s: got %s\nwant status %d and %q", tc.flags, got, tc.wantStatus, tc.wantText)
+		}
+	}
+
+	if err := os.WriteFile(filepath.Join(tt.Dir, "sidenote.pub"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := cli.RunWithInput(t, "", "verify", "--from", tt.Dir, "--key", tt.PublicKey().String()); got.Err != nil {
+		t.Errorf("the key beside the data matters: %s", got)
+	}
+}
