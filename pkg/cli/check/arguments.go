@@ -9,6 +9,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 var (
@@ -17,17 +20,6 @@ var (
 	// metadataField matches the field path of one annotation or label in the downward API.
 	metadataField = regexp.MustCompile(`^metadata\.(annotation|label)s\['(.+)'\]$`)
 )
-
-// EnvVar is an environment variable of a container.
-type EnvVar struct {
-	Name      string `json:"name"`
-	Value     string `json:"value"`
-	ValueFrom *struct {
-		FieldRef *struct {
-			FieldPath string `json:"fieldPath"`
-		} `json:"fieldRef"`
-	} `json:"valueFrom"`
-}
 
 // arguments are the arguments of a container as its process gets them.
 type arguments struct {
@@ -64,7 +56,7 @@ type environment struct {
 }
 
 // expandArguments replaces the references to variables in the arguments of a container, as the kubelet does.
-func expandArguments(namespace string, pod *Object, container *Container) arguments {
+func expandArguments(namespace string, pod *metav1.ObjectMeta, container *corev1.Container) arguments {
 	env := environment{variables: make(map[string]expansion), hasOthers: len(container.EnvFrom) > 0}
 	for _, variable := range container.Env {
 		switch source := variable.ValueFrom; {
@@ -131,7 +123,7 @@ func (e *environment) expand(text string) expansion {
 }
 
 // readField returns a field of the downward API.
-func readField(namespace string, pod *Object, fieldPath string) expansion {
+func readField(namespace string, pod *metav1.ObjectMeta, fieldPath string) expansion {
 	if match := metadataField.FindStringSubmatch(fieldPath); match != nil {
 		key := metadataKey{kind: match[1], key: match[2]}
 		if value := key.lookup(pod); value != "" {
@@ -149,7 +141,7 @@ func readField(namespace string, pod *Object, fieldPath string) expansion {
 	}
 }
 
-func (k metadataKey) lookup(object *Object) string {
+func (k metadataKey) lookup(object *metav1.ObjectMeta) string {
 	if k.kind == "label" {
 		return object.Labels[k.key]
 	}

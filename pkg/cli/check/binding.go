@@ -21,8 +21,8 @@ import (
 
 // Binding is a LoggerBinding, or a ClusterLoggerBinding if it has no namespace.
 type Binding struct {
-	Object
-	Spec struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
 		Subject struct {
 			Name     string                `json:"name"`
 			Selector *metav1.LabelSelector `json:"selector"`
@@ -298,7 +298,7 @@ func (m *boundModel) checkOptIn(s *Snapshot, _ *Model) []Result {
 }
 
 func (m *boundModel) checkBinding(s *Snapshot, _ *Model) []Result {
-	if results := m.checkObserved(s, &m.binding.Object, &m.binding.Status.ObjectStatus); results != nil {
+	if results := m.checkObserved(s, &m.binding.ObjectMeta, &m.binding.Status.ObjectStatus); results != nil {
 		return results
 	}
 	selected := m.binding.Status.Condition("SubjectsBound")

@@ -10,12 +10,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Broker is a Broker of Knative Eventing.
 type Broker struct {
-	Object
-	Status struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Status            struct {
 		ObjectStatus
 		Address struct {
 			Address

@@ -17,8 +17,10 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/version"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
@@ -112,9 +114,9 @@ func (c *collector) readKnownObjects(s *Snapshot) {
 func (c *collector) readInstallation(s *Snapshot) {
 	c.reads.Go(func() { s.Groups = c.groups() })
 	c.reads.Go(func() {
-		s.Version.Value = new(Version)
+		s.Version.Value = new(version.Info)
 		if err := c.read("/version", nil, s.Version.Value); err != nil {
-			s.Version = Item[Version]{Err: &readError{action: "get /version", err: err}}
+			s.Version = Item[version.Info]{Err: &readError{action: "get /version", err: err}}
 		}
 	})
 	listSelected(c, &s.System, resource{"apps", "v1", "deployments"}, allNamespaces, withLabels(systemSelector()))
@@ -252,7 +254,7 @@ func (c *collector) read(path string, query url.Values, into any) error {
 }
 
 // readPod gets a path from a port of a pod. Its error is for [unread].
-func (c *collector) readPod(pod *Pod, port int, path string) ([]byte, error) {
+func (c *collector) readPod(pod *corev1.Pod, port int, path string) ([]byte, error) {
 	c.forwards <- struct{}{}
 	defer func() { <-c.forwards }()
 	ctx, cancel := context.WithTimeout(c.ctx, podTimeout)

@@ -14,6 +14,10 @@ import (
 	"strconv"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
@@ -145,15 +149,15 @@ type NamespaceObjects struct {
 	Brokers  List[Broker]
 	Triggers List[Trigger]
 	// Services and EndpointSlices omit those that Knative Serving creates.
-	Services        List[Service]
-	EndpointSlices  List[EndpointSlice]
+	Services        List[corev1.Service]
+	EndpointSlices  List[discoveryv1.EndpointSlice]
 	KnativeServices List[KnativeService]
 
 	// Deployments and Pods include those of table servers.
-	Deployments     List[Deployment]
-	Pods            List[Pod]
-	Claims          List[Claim]
-	NetworkPolicies List[NetworkPolicy]
+	Deployments     List[appsv1.Deployment]
+	Pods            List[corev1.Pod]
+	Claims          List[corev1.PersistentVolumeClaim]
+	NetworkPolicies List[networkingv1.NetworkPolicy]
 	// TableMetrics has the samples of each ready table server, by the name of its Deployment.
 	TableMetrics map[string]*Item[tableMetrics]
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
@@ -18,7 +20,7 @@ const sidenoteGroup = "serving.kubeflow.org"
 
 // InferenceService is Sidenote's own InferenceService.
 type InferenceService struct {
-	Object
+	metav1.ObjectMeta `json:"metadata"`
 	// Spec has the components by name.
 	Spec map[string]struct {
 		Logger *loggerspec.Spec `json:"logger"`
@@ -90,7 +92,7 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 	}
 
 	checkLogger := func(s *Snapshot, _ *Model) []Result {
-		if results := m.checkObserved(s, &isvc.Object, &isvc.Status.ObjectStatus); results != nil {
+		if results := m.checkObserved(s, &isvc.ObjectMeta, &isvc.Status.ObjectStatus); results != nil {
 			return results
 		}
 		return []Result{okf("spec.%s.logger of the InferenceService", component)}

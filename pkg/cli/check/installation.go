@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/util/version"
 	"sigs.k8s.io/yaml"
 
@@ -122,7 +123,7 @@ func checkProject(s *Snapshot, p project) Result {
 		if deployment.Labels[nameLabelKey] != p.label {
 			continue
 		}
-		if deployment.Spec.Replicas > 0 && deployment.Status.ReadyReplicas == 0 {
+		if desiredReplicas(deployment.Spec.Replicas) > 0 && deployment.Status.ReadyReplicas == 0 {
 			return warningf("Deployment %s of %s has no ready pod", deployment.Name, p.title).
 				withRemedy("See why:\nkubectl -n %s describe deploy %s", deployment.Namespace, deployment.Name)
 		}
@@ -140,7 +141,7 @@ func checkProject(s *Snapshot, p project) Result {
 }
 
 // findVersion returns the version in the label of a Deployment or in the tag of an image, or "".
-func findVersion(deployment *Deployment) string {
+func findVersion(deployment *appsv1.Deployment) string {
 	candidates := []string{deployment.Labels[versionLabelKey]}
 	if containers := deployment.Spec.Template.Spec.Containers; len(containers) > 0 {
 		image, _, _ := strings.Cut(containers[0].Image, "@")
@@ -188,7 +189,7 @@ func checkComponent(s *Snapshot, name string) Result {
 	case deployment == nil:
 		result = failuref("Sidenote's Deployment %s does not exist", name).
 			withRemedy("Install the control plane again.")
-	case deployment.Spec.Replicas == 0:
+	case desiredReplicas(deployment.Spec.Replicas) == 0:
 		result = failuref("%s/%s is scaled to zero", deployment.Namespace, name).
 			withRemedy("kubectl -n %s scale deploy %s --replicas=%d", deployment.Namespace, name, defaultReplicas(name))
 	case deployment.Status.ReadyReplicas == 0:
@@ -197,7 +198,7 @@ func checkComponent(s *Snapshot, name string) Result {
 				deployment.Namespace, name)
 	default:
 		result = okf("%s/%s %s, %d of %s ready", deployment.Namespace, name, deployment.Labels[versionLabelKey],
-			deployment.Status.ReadyReplicas, strutil.Count(deployment.Spec.Replicas, "pod"))
+			deployment.Status.ReadyReplicas, strutil.Count(int(desiredReplicas(deployment.Spec.Replicas)), "pod"))
 	}
 
 	if result.Status == Failure && len(s.Models) > 0 && !s.isNeeded(name) {
@@ -267,12 +268,14 @@ func (s *Snapshot) serves(group string) bool {
 
 // runs reports whether the cluster is known to have a Deployment of a project.
 func (s *Snapshot) runs(p project) bool {
-	return slices.ContainsFunc(s.System.Items, func(d Deployment) bool { return d.Labels[nameLabelKey] == p.label })
+	return slices.ContainsFunc(s.System.Items, func(d appsv1.Deployment) bool {
+		return d.Labels[nameLabelKey] == p.label
+	})
 }
 
 // component returns a Deployment of the control plane, or nil.
-func (s *Snapshot) component(name string) *Deployment {
-	return findFunc(s.System.Items, func(d *Deployment) bool {
+func (s *Snapshot) component(name string) *appsv1.Deployment {
+	return findFunc(s.System.Items, func(d *appsv1.Deployment) bool {
 		return d.Labels[nameLabelKey] == "sidenote" && d.Name == name
 	})
 }
@@ -280,7 +283,7 @@ func (s *Snapshot) component(name string) *Deployment {
 // isDown reports whether a Deployment of the control plane is known not to run.
 func (s *Snapshot) isDown(name string) bool {
 	deployment := s.component(name)
-	isUp := deployment != nil && deployment.Spec.Replicas > 0 && deployment.Status.ReadyReplicas > 0
+	isUp := deployment != nil && desiredReplicas(deployment.Spec.Replicas) > 0 && deployment.Status.ReadyReplicas > 0
 	return s.System.Err == nil && !isUp
 }
 

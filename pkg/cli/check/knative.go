@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
@@ -38,9 +39,9 @@ const (
 
 // KnativeService is a Service of Knative Serving.
 type KnativeService struct {
-	Object
-	Spec struct {
-		Template PodTemplate `json:"template"`
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
+		Template corev1.PodTemplateSpec `json:"template"`
 	} `json:"spec"`
 	Status struct {
 		ObjectStatus
@@ -56,13 +57,13 @@ type TrafficTarget struct {
 	Tag          string `json:"tag"`
 }
 
-// Revision is a Revision of Knative Serving.
-type Revision = PodTemplate
+// Revision is a Revision of Knative Serving, whose spec inlines a PodSpec.
+type Revision = corev1.PodTemplateSpec
 
 // findAgent returns the container of a Revision or template in which the control plane has put the agent, and the
 // agent's arguments. The container is empty if there is no agent.
-func findAgent(template *PodTemplate) (container string, args []string) {
-	if sidecar := template.Spec.Container(sidecarContainer); sidecar != nil {
+func findAgent(template *corev1.PodTemplateSpec) (container string, args []string) {
+	if sidecar := findContainer(&template.Spec, sidecarContainer); sidecar != nil {
 		return sidecarContainer, sidecar.Args
 	}
 	if json.Unmarshal([]byte(template.Annotations[bindings.AgentAnnotationKey]), &args) == nil {
@@ -79,7 +80,7 @@ type managedModel struct {
 	// routes are the Revisions that get traffic, the largest share first.
 	routes []route
 	// pods are those of routes, except the ones that have ended or are terminating.
-	pods []*Pod
+	pods []*corev1.Pod
 
 	// agentProblem is the controller's reason why the agent cannot run.
 	agentProblem string
@@ -134,11 +135,11 @@ func newManagedModel(s *Snapshot, model *Model, service *KnativeService) *manage
 func (m *managedModel) addPods(s *Snapshot, r *route) {
 	for i := range s.Pods.Items {
 		pod := &s.Pods.Items[i]
-		if pod.Labels[revisionLabelKey] != r.RevisionName || pod.hasEnded() {
+		if pod.Labels[revisionLabelKey] != r.RevisionName || hasEnded(pod) {
 			continue
 		}
 		m.pods = append(m.pods, pod)
-		if r.container == "" || !pod.IsRunning() {
+		if r.container == "" || !isRunning(pod) {
 			continue
 		}
 		agent := &Agent{Pod: pod, Container: r.container, AdminPort: agentconfig.DefaultAdminPort}
@@ -150,12 +151,12 @@ func (m *managedModel) addPods(s *Snapshot, r *route) {
 }
 
 // queueProxyStatusPort returns the port of the agent in a pod's queue-proxy, or 0.
-func queueProxyStatusPort(pod *Pod) int {
-	container := pod.Spec.Container(queueProxyContainer)
+func queueProxyStatusPort(pod *corev1.Pod) int {
+	container := findContainer(&pod.Spec, queueProxyContainer)
 	if container == nil {
 		return 0
 	}
-	variable := findFunc(container.Env, func(v *EnvVar) bool { return v.Name == agentconfig.QueueProxyPortEnv })
+	variable := findFunc(container.Env, func(v *corev1.EnvVar) bool { return v.Name == agentconfig.QueueProxyPortEnv })
 	if variable == nil {
 		return 0
 	}
@@ -198,7 +199,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 }
 
 // checkObserved decides whether the status of a logger's object can be trusted. It returns nothing if it can.
-func (m *managedModel) checkObserved(s *Snapshot, object *Object, status *ObjectStatus) []Result {
+func (m *managedModel) checkObserved(s *Snapshot, object *metav1.ObjectMeta, status *ObjectStatus) []Result {
 	if s.isDown(m.controller) {
 		return []Result{blockedBy(StepController)}
 	}
@@ -216,7 +217,7 @@ func (m *managedModel) checkObserved(s *Snapshot, object *Object, status *Object
 }
 
 // lastChange returns when a client last wrote an object, other than its status.
-func lastChange(object *Object) time.Time {
+func lastChange(object *metav1.ObjectMeta) time.Time {
 	last := object.CreationTimestamp.Time
 	for _, entry := range object.ManagedFields {
 		if entry.Subresource == "" && entry.Time != nil && entry.Time.After(last) {
@@ -255,7 +256,7 @@ func (m *managedModel) checkAgent(s *Snapshot, _ *Model) []Result {
 // isStarting reports whether Knative still waits for a new Revision, and has seen no failure.
 func (m *managedModel) isStarting(s *Snapshot) bool {
 	return m.service != nil && findFunc(m.service.Status.Conditions, (*Condition).IsFalse) == nil &&
-		s.Time.Sub(lastChange(&m.service.Object)) < startGrace
+		s.Time.Sub(lastChange(&m.service.ObjectMeta)) < startGrace
 }
 
 // checkServing returns nothing if the model has routes, and each has its Revision.

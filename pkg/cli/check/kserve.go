@@ -15,6 +15,10 @@ import (
 	"strconv"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
@@ -40,8 +44,8 @@ const (
 
 // KServeService is an InferenceService of KServe.
 type KServeService struct {
-	Object
-	Status ObjectStatus `json:"status"`
+	metav1.ObjectMeta `json:"metadata"`
+	Status            ObjectStatus `json:"status"`
 }
 
 // kserveConfig is the part of KServe's ConfigMap that decides which agent a new pod gets.
@@ -62,14 +66,16 @@ func (c *collector) readKServe(s *Snapshot) {
 // readKServeConfig returns the configuration in the namespace of KServe's controller.
 func readKServeConfig(s *Snapshot) kserveConfig {
 	config := kserveConfig{namespace: "kserve", err: s.KServeConfigs.Err}
-	isController := func(d *Deployment) bool { return d.Labels[nameLabelKey] == kserveController }
+	isController := func(d *appsv1.Deployment) bool { return d.Labels[nameLabelKey] == kserveController }
 	if controller := findFunc(s.System.Items, isController); controller != nil {
 		config.namespace = controller.Namespace
 	} else if len(s.KServeConfigs.Items) == 1 {
 		config.namespace = s.KServeConfigs.Items[0].Namespace
 	}
 
-	configMap := findFunc(s.KServeConfigs.Items, func(c *ConfigMap) bool { return c.Namespace == config.namespace })
+	configMap := findFunc(s.KServeConfigs.Items, func(c *corev1.ConfigMap) bool {
+		return c.Namespace == config.namespace
+	})
 	if configMap == nil {
 		config.err = cmp.Or(config.err, fmt.Errorf("ConfigMap %s/%s was not found", config.namespace, kserveConfigName))
 		return config
@@ -106,11 +112,11 @@ type kserveModel struct {
 	kserve kserveConfig
 	// Either knative or deployment is set, for the deployment modes Knative and Standard.
 	knative    *managedModel
-	deployment *Deployment
+	deployment *appsv1.Deployment
 	// template is what the next pod is created from.
-	template *PodTemplate
+	template *corev1.PodTemplateSpec
 	// running is the pod that config is from, or the template if no pod has the agent.
-	running *PodTemplate
+	running *corev1.PodTemplateSpec
 	argErrs []error
 }
 
@@ -137,7 +143,7 @@ func findKServeModels(s *Snapshot, models []*Model) []*Model {
 	for i := range s.Deployments.Items {
 		deployment := &s.Deployments.Items[i]
 		// The workers of a multi-node model get no requests.
-		isWorker := deployment.Spec.Template.Spec.Container("worker-container") != nil
+		isWorker := hasContainer(&deployment.Spec.Template.Spec, "worker-container")
 		if deployment.Labels[kserveLabelKey] != "" && !isWorker {
 			models = append(models, newStandardModeModel(s, config, deployment))
 		}
@@ -164,7 +170,7 @@ func newKnativeModeModel(s *Snapshot, config kserveConfig, service *KnativeServi
 	return model
 }
 
-func newStandardModeModel(s *Snapshot, config kserveConfig, deployment *Deployment) *Model {
+func newStandardModeModel(s *Snapshot, config kserveConfig, deployment *appsv1.Deployment) *Model {
 	model := &Model{Name: deployment.Labels[kserveLabelKey], Resource: kserveResource, Workload: deployment.Name}
 	if component := deployment.Labels["component"]; component != "predictor" {
 		model.Component = component
@@ -200,7 +206,7 @@ func newUndeployedModel(s *Snapshot, isvc *KServeService) *Model {
 	}
 }
 
-func hasKServeLogger(template *PodTemplate) bool {
+func hasKServeLogger(template *corev1.PodTemplateSpec) bool {
 	return template != nil && template.Annotations[kserveLoggerKey] != ""
 }
 
@@ -209,8 +215,8 @@ func (m *kserveModel) resolve(s *Snapshot) {
 	m.running = m.template
 	args := m.predictArguments(s)
 	if pod := m.currentPod(); pod != nil {
-		m.running = pod.template()
-		args = pod.Spec.Container(kserveAgentContainer).Args
+		m.running = podAsTemplate(pod)
+		args = findContainer(&pod.Spec, kserveAgentContainer).Args
 	}
 	m.config, m.argErrs = loggerspec.ParseArguments(args)
 	m.addAgents()
@@ -236,8 +242,8 @@ func (m *kserveModel) predictArguments(s *Snapshot) []string {
 	}
 	port := 8080
 	for _, name := range []string{"kserve-container", "transformer-container"} {
-		if container := m.template.Spec.Container(name); container != nil && len(container.Ports) > 0 {
-			port = container.Ports[0].ContainerPort
+		if container := findContainer(&m.template.Spec, name); container != nil && len(container.Ports) > 0 {
+			port = int(container.Ports[0].ContainerPort)
 		}
 	}
 	return []string{
@@ -253,12 +259,12 @@ func (m *kserveModel) predictArguments(s *Snapshot) []string {
 }
 
 // listedAnnotations returns the logger's metadataAnnotations.
-func listedAnnotations(pod *PodTemplate) []string {
+func listedAnnotations(pod *corev1.PodTemplateSpec) []string {
 	return strings.FieldsFunc(pod.Annotations[kserveAnnotationsKey], func(r rune) bool { return r == ',' })
 }
 
-func agentImage(pod *Pod) string {
-	if agent := pod.Spec.Container(kserveAgentContainer); agent != nil {
+func agentImage(pod *corev1.Pod) string {
+	if agent := findContainer(&pod.Spec, kserveAgentContainer); agent != nil {
 		return agent.Image
 	}
 	return ""
@@ -399,7 +405,7 @@ func (m *kserveModel) checkRunning(s *Snapshot) []Result {
 	case len(m.pods) == 0 && m.kserve.err != nil:
 		return []Result{unread(m.kserve.err)}
 	case len(m.pods) == 0 && m.deployment != nil:
-		return []Result{explainNoPods(s, m.deployment, "deployment", nextPod)}
+		return []Result{explainNoPods(s, deploymentWorkload(m.deployment), "deployment", nextPod)}
 	case len(m.pods) == 0:
 		return []Result{infof("scaled to zero; %s", nextPod)}
 	}

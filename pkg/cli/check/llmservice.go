@@ -14,6 +14,10 @@ import (
 	"strings"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
@@ -38,8 +42,8 @@ const configMapGrace = 150 * time.Second
 
 // LLMService is an LLMInferenceService of KServe.
 type LLMService struct {
-	Object
-	Spec struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
 		BaseRefs []Reference `json:"baseRefs"`
 	} `json:"spec"`
 	Status ObjectStatus `json:"status"`
@@ -51,7 +55,7 @@ func (c *collector) readLLMServices(s *Snapshot) {
 }
 
 // owningLLMService returns the name of the LLMInferenceService that a pod or a Deployment belongs to, or "".
-func owningLLMService(object *Object) string {
+func owningLLMService(object *metav1.ObjectMeta) string {
 	if object.Labels["app.kubernetes.io/part-of"] != "llminferenceservice" {
 		return ""
 	}
@@ -60,7 +64,7 @@ func owningLLMService(object *Object) string {
 
 // receivesRequests reports whether a pod or a Deployment of an LLMInferenceService should have the agent. The
 // scheduler, the prefill pods and the workers of a multi-node model have none.
-func receivesRequests(object *Object) bool {
+func receivesRequests(object *metav1.ObjectMeta) bool {
 	return object.Labels["kserve.io/component"] == "workload" && object.Labels["llm-d.ai/role"] != "prefill"
 }
 
@@ -73,7 +77,7 @@ func findLLMServices(s *Snapshot, models []*Model) []*Model {
 	if s.LLMServices.Err != nil {
 		// The roles view and edit do not cover LLMInferenceServices, but their pods tell most.
 		for i := range s.Pods.Items {
-			if name := owningLLMService(&s.Pods.Items[i].Object); name != "" {
+			if name := owningLLMService(&s.Pods.Items[i].ObjectMeta); name != "" {
 				services[name] = nil
 			}
 		}
@@ -90,9 +94,9 @@ type llmModel struct {
 	// service is nil if it could not be read.
 	service *LLMService
 	// deployment is nil for a multi-node model, and if KServe has created none.
-	deployment *Deployment
+	deployment *appsv1.Deployment
 	// spec is what new pods get. It is nil if there is neither a Deployment nor a pod.
-	spec *PodSpec
+	spec *corev1.PodSpec
 	// settingsErr says why the agent rejects the namespace's ConfigMap.
 	settingsErr error
 }
@@ -113,12 +117,14 @@ func newLLMModel(s *Snapshot, name string, service *LLMService) *llmModel {
 }
 
 func (m *llmModel) findWorkload(s *Snapshot) {
-	isOwn := func(object *Object) bool { return owningLLMService(object) == m.Name && receivesRequests(object) }
+	isOwn := func(object *metav1.ObjectMeta) bool {
+		return owningLLMService(object) == m.Name && receivesRequests(object)
+	}
 
-	var newest *Pod
+	var newest *corev1.Pod
 	for i := range s.Pods.Items {
 		pod := &s.Pods.Items[i]
-		if !isOwn(&pod.Object) || pod.hasEnded() {
+		if !isOwn(&pod.ObjectMeta) || hasEnded(pod) {
 			continue
 		}
 		m.pods = append(m.pods, pod)
@@ -127,7 +133,7 @@ func (m *llmModel) findWorkload(s *Snapshot) {
 		}
 	}
 
-	m.deployment = findFunc(s.Deployments.Items, func(d *Deployment) bool { return isOwn(&d.Object) })
+	m.deployment = findFunc(s.Deployments.Items, func(d *appsv1.Deployment) bool { return isOwn(&d.ObjectMeta) })
 	if m.deployment != nil {
 		m.spec = &m.deployment.Spec.Template.Spec
 	} else if newest != nil {
@@ -136,7 +142,7 @@ func (m *llmModel) findWorkload(s *Snapshot) {
 }
 
 func (m *llmModel) hasAgent() bool {
-	return m.spec != nil && m.spec.Container(sidecarContainer) != nil
+	return m.spec != nil && hasContainer(m.spec, sidecarContainer)
 }
 
 // setSettings applies the namespace's ConfigMap to the agent's arguments, as a new pod would.
@@ -146,7 +152,7 @@ func (m *llmModel) setSettings(s *Snapshot) {
 		return
 	}
 	// The agent reports invalid arguments itself.
-	m.config, _ = agentconfig.Parse(m.spec.Container(sidecarContainer).Args)
+	m.config, _ = agentconfig.Parse(findContainer(m.spec, sidecarContainer).Args)
 	store, _ := agentconfig.NewSettingsStore(m.config, "", m.Name) // Only the control plane's URLs can be wrong.
 
 	if configMap := m.configMap(s).Value; configMap != nil {
@@ -165,9 +171,9 @@ func (m *llmModel) setSettings(s *Snapshot) {
 }
 
 // configMap returns the namespace's ConfigMap, unless the agent was told to read its settings elsewhere.
-func (m *llmModel) configMap(s *Snapshot) Item[ConfigMap] {
+func (m *llmModel) configMap(s *Snapshot) Item[corev1.ConfigMap] {
 	if m.config.SettingsURL != llmSettingsURL {
-		return Item[ConfigMap]{}
+		return Item[corev1.ConfigMap]{}
 	}
 	return s.LLMSettings
 }
@@ -219,7 +225,7 @@ func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 }
 
 func (m *llmModel) explainUnobserved(s *Snapshot) Result {
-	if s.Time.Sub(lastChange(&m.service.Object)) < reconcileGrace {
+	if s.Time.Sub(lastChange(&m.service.ObjectMeta)) < reconcileGrace {
 		return skippedf("the LLMInferenceService has just changed: run the check again").conclude()
 	}
 	return failuref("KServe has not processed the latest change of the LLMInferenceService").
@@ -250,7 +256,7 @@ func (m *llmModel) checkAgent(s *Snapshot, _ *Model) []Result {
 }
 
 func (m *llmModel) isDisaggregated() bool {
-	return m.spec != nil && m.spec.Container(routingContainer) != nil
+	return m.spec != nil && hasContainer(m.spec, routingContainer)
 }
 
 // checkPort finds a model that gets its prefill from another config. KServe evaluates the template actions of
@@ -285,7 +291,7 @@ func (m *llmModel) explainNoPods(s *Snapshot) Result {
 	case s.Deployments.Err != nil:
 		return unread(s.Deployments.Err).conclude()
 	case m.deployment != nil:
-		return explainNoPods(s, m.deployment, m.Resource, "the pod template has the agent")
+		return explainNoPods(s, deploymentWorkload(m.deployment), m.Resource, "the pod template has the agent")
 	case workloads.IsFalse() && workloads.Reason == "Stopped":
 		return infof("the model is stopped").conclude()
 	}
@@ -303,7 +309,7 @@ func (m *llmModel) checkProxy(*Snapshot) []Result {
 	var unasked error
 	isServing := false
 	for _, agent := range m.Agents {
-		vllm := agent.Pod.ContainerStatus(vllmContainer)
+		vllm := findContainerStatus(agent.Pod, vllmContainer)
 		switch {
 		case agent.Status != nil && agent.Status.LacksCertificate:
 			return []Result{
@@ -406,8 +412,8 @@ func (m *llmModel) checkFallback(s *Snapshot, reported []admin.SettingsStatus) [
 }
 
 // checkApplied decides whether the agents follow a valid ConfigMap. It returns nothing if they do.
-func (m *llmModel) checkApplied(s *Snapshot, configMap *ConfigMap, reported []admin.SettingsStatus) []Result {
-	changedAt := lastChange(&configMap.Object)
+func (m *llmModel) checkApplied(s *Snapshot, configMap *corev1.ConfigMap, reported []admin.SettingsStatus) []Result {
+	changedAt := lastChange(&configMap.ObjectMeta)
 	isRecent := s.Time.Sub(changedAt) < configMapGrace
 	for _, settings := range reported {
 		differs := settings.Source != admin.SourceDynamic || settings.Invalid ||

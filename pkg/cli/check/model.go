@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
@@ -94,7 +96,7 @@ func (m *Model) reportedSettings() []admin.SettingsStatus {
 
 // Agent is the agent in one running pod.
 type Agent struct {
-	Pod *Pod
+	Pod *corev1.Pod
 	// Container is the name of the container that runs the agent.
 	Container string
 	// AdminPort serves /status. It is 0 if the agent has no such port.
@@ -112,7 +114,7 @@ func (a *Agent) logCommand() string {
 
 // isReady reports whether the agent's container is ready.
 func (a *Agent) isReady() bool {
-	status := a.Pod.ContainerStatus(a.Container)
+	status := findContainerStatus(a.Pod, a.Container)
 	return status != nil && status.Ready
 }
 

@@ -8,38 +8,11 @@ package check
 import (
 	"slices"
 
+	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
-
-// NetworkPolicy is a Kubernetes NetworkPolicy.
-type NetworkPolicy struct {
-	Object
-	Spec struct {
-		PodSelector metav1.LabelSelector `json:"podSelector"`
-		PolicyTypes []string             `json:"policyTypes"`
-		Ingress     []IngressRule        `json:"ingress"`
-	} `json:"spec"`
-}
-
-// IngressRule admits the peers to the ports. An empty list stands for all.
-type IngressRule struct {
-	From  []PolicyPeer `json:"from"`
-	Ports []PolicyPort `json:"ports"`
-}
-
-// PolicyPeer selects pods. Both selectors are nil for a range of addresses.
-type PolicyPeer struct {
-	NamespaceSelector *metav1.LabelSelector `json:"namespaceSelector"`
-	PodSelector       *metav1.LabelSelector `json:"podSelector"`
-}
-
-// PolicyPort is a port, a range of ports, or all if Port is nil.
-type PolicyPort struct {
-	Port    *intstr.IntOrString `json:"port"`
-	EndPort int                 `json:"endPort"`
-}
 
 // peer is a pod that opens a connection. Labels that are nil are unknown, and could match any selector.
 type peer struct {
@@ -60,30 +33,37 @@ func (s *Snapshot) newPeer(m *Model) peer {
 
 // findBlockingPolicies returns the names of the policies that isolate a table server. It returns none unless it is
 // certain that all of them keep the sender out.
-func findBlockingPolicies(policies []NetworkPolicy, server *tableServer, sender peer) []string {
+func findBlockingPolicies(policies []networkingv1.NetworkPolicy, server *tableServer, sender peer) []string {
 	var names []string
 	for _, policy := range policies {
-		isForIngress := len(policy.Spec.PolicyTypes) == 0 || slices.Contains(policy.Spec.PolicyTypes, "Ingress")
+		types := policy.Spec.PolicyTypes
+		isForIngress := len(types) == 0 || slices.Contains(types, networkingv1.PolicyTypeIngress)
 		if !isForIngress || !maySelect(&policy.Spec.PodSelector, server.Spec.Template.Labels) {
 			continue
 		}
-		if slices.ContainsFunc(policy.Spec.Ingress, func(rule IngressRule) bool { return rule.mayAdmit(server, sender) }) {
-			return nil
+		for _, rule := range policy.Spec.Ingress {
+			if mayAdmit(rule, server, sender) {
+				return nil
+			}
 		}
 		names = append(names, policy.Name)
 	}
 	return names
 }
 
-func (r IngressRule) mayAdmit(server *tableServer, sender peer) bool {
-	hasPort := len(r.Ports) == 0 || slices.ContainsFunc(r.Ports, func(p PolicyPort) bool {
+// mayAdmit reports false only if a rule is known to keep the sender out. An empty list in a rule stands for all.
+func mayAdmit(r networkingv1.NetworkPolicyIngressRule, server *tableServer, sender peer) bool {
+	hasPort := len(r.Ports) == 0 || slices.ContainsFunc(r.Ports, func(p networkingv1.NetworkPolicyPort) bool {
 		if p.Port == nil || p.Port.Type == intstr.String {
 			return p.Port == nil || p.Port.StrVal == tablePortName
 		}
 		first := p.Port.IntValue()
-		return first <= server.port() && server.port() <= max(first, p.EndPort)
+		if p.EndPort == nil {
+			return server.port() == first
+		}
+		return first <= server.port() && server.port() <= int(*p.EndPort)
 	})
-	hasPeer := len(r.From) == 0 || slices.ContainsFunc(r.From, func(p PolicyPeer) bool {
+	hasPeer := len(r.From) == 0 || slices.ContainsFunc(r.From, func(p networkingv1.NetworkPolicyPeer) bool {
 		isOwnNamespaceOnly := p.NamespaceSelector == nil && p.PodSelector != nil
 		if isOwnNamespaceOnly && sender.namespace != server.Namespace {
 			return false

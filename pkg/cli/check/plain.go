@@ -6,11 +6,14 @@ SPDX-License-Identifier: Apache-2.0
 package check
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
@@ -18,13 +21,12 @@ import (
 // plainModel is a Deployment, a StatefulSet or a single pod to which the user has added the agent.
 type plainModel struct {
 	podModel
-	// owner is the Deployment or the StatefulSet, which have the same fields as far as they are read. It is nil for a
-	// single pod.
-	owner *Deployment
-	// template is that of the owner, or the pod itself.
-	template *PodTemplate
+	// owner is the Deployment or the StatefulSet. It is nil for a single pod.
+	owner *workload
+	// template is the owner's pod template, or the pod itself.
+	template *corev1.PodTemplateSpec
 	// running is the pod that args are from, or the template if no pod has the agent.
-	running *PodTemplate
+	running *corev1.PodTemplateSpec
 
 	args    arguments
 	argErrs []error
@@ -34,36 +36,34 @@ type plainModel struct {
 // nor KServe.
 func findPlainModels(s *Snapshot, models []*Model) []*Model {
 	isNameTaken := slices.ContainsFunc(models, func(m *Model) bool { return m.hasName(s.Name) })
-	owned := make(map[*Pod]bool)
+	owned := make(map[*corev1.Pod]bool)
 	var withoutAgent []*Model
 
-	owners := map[string][]Deployment{"deployment": s.Deployments.Items, "statefulset": s.StatefulSets.Items}
-	for resource, items := range owners {
-		for i := range items {
-			owner := &items[i]
-			model := &Model{Name: owner.Name, Resource: resource, Workload: owner.Name}
-			if isManagedPod(&owner.Spec.Template.Object) {
+	for resource, owners := range s.workloads() {
+		for _, owner := range owners {
+			model := &Model{Name: owner.meta.Name, Resource: resource, Workload: owner.meta.Name}
+			if isManagedPod(&owner.template.ObjectMeta) {
 				continue
 			}
-			if owner.Spec.Template.Spec.Container(sidecarContainer) == nil {
+			if !hasContainer(&owner.template.Spec, sidecarContainer) {
 				withoutAgent = append(withoutAgent, model)
 				continue
 			}
 
-			pods := selectPods(s, owner.Spec.Selector)
+			pods := selectPods(s, owner.selector)
 			for _, pod := range pods {
 				owned[pod] = true
 			}
-			models = append(models, newPlainModel(s, model, owner, &owner.Spec.Template, pods))
+			models = append(models, newPlainModel(s, model, owner, owner.template, pods))
 			isNameTaken = isNameTaken || model.hasName(s.Name)
 		}
 	}
 
 	for i := range s.Pods.Items {
 		pod := &s.Pods.Items[i]
-		if pod.Spec.Container(sidecarContainer) != nil && !owned[pod] && !pod.hasEnded() && !isManagedPod(&pod.Object) {
+		if hasContainer(&pod.Spec, sidecarContainer) && !owned[pod] && !hasEnded(pod) && !isManagedPod(&pod.ObjectMeta) {
 			model := &Model{Name: pod.Name, Resource: "pod", Workload: pod.Name}
-			models = append(models, newPlainModel(s, model, nil, pod.template(), []*Pod{pod}))
+			models = append(models, newPlainModel(s, model, nil, podAsTemplate(pod), []*corev1.Pod{pod}))
 		}
 	}
 
@@ -78,12 +78,30 @@ func findPlainModels(s *Snapshot, models []*Model) []*Model {
 	return models
 }
 
+// workloads returns the Deployments and the StatefulSets by their Model.Resource.
+func (s *Snapshot) workloads() map[string][]*workload {
+	workloads := make(map[string][]*workload)
+	for i := range s.Deployments.Items {
+		workloads["deployment"] = append(workloads["deployment"], deploymentWorkload(&s.Deployments.Items[i]))
+	}
+	for i := range s.StatefulSets.Items {
+		workloads["statefulset"] = append(workloads["statefulset"], statefulSetWorkload(&s.StatefulSets.Items[i]))
+	}
+	return workloads
+}
+
 // isManagedPod reports whether a pod or its template belongs to Knative or KServe.
-func isManagedPod(pod *Object) bool {
+func isManagedPod(pod *metav1.ObjectMeta) bool {
 	return pod.Labels[revisionLabelKey] != "" || pod.Labels[kserveLabelKey] != "" || owningLLMService(pod) != ""
 }
 
-func newPlainModel(s *Snapshot, model *Model, owner *Deployment, template *PodTemplate, pods []*Pod) *Model {
+func newPlainModel(
+	s *Snapshot,
+	model *Model,
+	owner *workload,
+	template *corev1.PodTemplateSpec,
+	pods []*corev1.Pod,
+) *Model {
 	m := &plainModel{
 		podModel: podModel{Model: model, container: sidecarContainer, pods: pods},
 		owner:    owner,
@@ -91,10 +109,10 @@ func newPlainModel(s *Snapshot, model *Model, owner *Deployment, template *PodTe
 		running:  template,
 	}
 	if pod := m.currentPod(); pod != nil {
-		m.running = pod.template()
+		m.running = podAsTemplate(pod)
 	}
 
-	m.args = expandArguments(s.Namespace, &m.running.Object, m.running.Spec.Container(sidecarContainer))
+	m.args = expandArguments(s.Namespace, &m.running.ObjectMeta, findContainer(&m.running.Spec, sidecarContainer))
 	m.config, m.argErrs = agentconfig.Parse(m.args.values)
 	m.addAgents()
 
@@ -173,11 +191,13 @@ func (m *plainModel) checkAgent(s *Snapshot, _ *Model) []Result {
 // checkStartOrder reports an init container that keeps the model server from starting. The agent waits for the model
 // server, and the kubelet starts that only after the agent.
 func (m *plainModel) checkStartOrder() []Result {
-	agent := findFunc(m.template.Spec.InitContainers, func(c *Container) bool { return c.Name == sidecarContainer })
+	agent := findFunc(m.template.Spec.InitContainers, func(c *corev1.Container) bool {
+		return c.Name == sidecarContainer
+	})
 	switch {
 	case agent == nil:
 		return nil
-	case agent.RestartPolicy != "Always":
+	case agent.RestartPolicy == nil || *agent.RestartPolicy != corev1.ContainerRestartPolicyAlways:
 		return []Result{
 			failuref("the model server never starts, because it waits for the agent to exit").
 				withRemedy("Set restartPolicy: Always on the init container %s.", sidecarContainer),
@@ -193,12 +213,16 @@ func (m *plainModel) checkStartOrder() []Result {
 }
 
 // needsModel reports whether a probe of the agent fails until the model server listens.
-func (m *plainModel) needsModel(probe *Probe) bool {
-	action := cmp.Or(probe.HTTPGet, probe.TCPSocket)
-	if action == nil || m.modelPort() < 0 {
+func (m *plainModel) needsModel(probe *corev1.Probe) bool {
+	isProxyPort := func(port intstr.IntOrString) bool { return resolvePort(&m.template.Spec, port) == m.config.Port }
+	switch {
+	case m.modelPort() < 0:
 		return false
+	case probe.HTTPGet != nil:
+		return probe.HTTPGet.Path == "/readyz" || isProxyPort(probe.HTTPGet.Port)
+	default:
+		return probe.TCPSocket != nil && isProxyPort(probe.TCPSocket.Port)
 	}
-	return action.Path == "/readyz" || m.template.Spec.resolvePort(action.Port) == m.config.Port
 }
 
 // checkSettings reports the settings that the agent follows, and the attributes that have no value.
@@ -209,7 +233,7 @@ func (m *plainModel) checkSettings(s *Snapshot, _ *Model) []Result {
 		switch {
 		case m.owner == nil:
 			result = result.withRemedy("Create the pod again, with that %s.", missing.kind)
-		case missing.lookup(&m.owner.Object) != "":
+		case missing.lookup(m.owner.meta) != "":
 			result = result.withRemedy("Move it from metadata to spec.template.metadata of the %s.", m.Resource)
 		default:
 			result = result.withRemedy("Add it to spec.template.metadata of the %s.", m.Resource)

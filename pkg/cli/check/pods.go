@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -30,18 +31,18 @@ type podModel struct {
 	// config is what the agent's arguments say.
 	config agentconfig.Config
 	// pods are the model's pods, except those that have ended or are terminating.
-	pods []*Pod
+	pods []*corev1.Pod
 }
 
 // selectPods returns the pods that a selector matches, except those that have ended or are terminating.
-func selectPods(s *Snapshot, labelSelector *metav1.LabelSelector) []*Pod {
+func selectPods(s *Snapshot, labelSelector *metav1.LabelSelector) []*corev1.Pod {
 	selector, err := metav1.LabelSelectorAsSelector(labelSelector)
 	if err != nil {
 		return nil // The API server rejects such a selector.
 	}
-	var pods []*Pod
+	var pods []*corev1.Pod
 	for i := range s.Pods.Items {
-		if pod := &s.Pods.Items[i]; !pod.hasEnded() && selector.Matches(labels.Set(pod.Labels)) {
+		if pod := &s.Pods.Items[i]; !hasEnded(pod) && selector.Matches(labels.Set(pod.Labels)) {
 			pods = append(pods, pod)
 		}
 	}
@@ -50,17 +51,17 @@ func selectPods(s *Snapshot, labelSelector *metav1.LabelSelector) []*Pod {
 
 // currentPod returns the pod whose agent stands for all: the newest one that is ready, or else the newest. It returns
 // nil if no pod has the agent.
-func (m *podModel) currentPod() *Pod {
-	var newest, newestReady *Pod
+func (m *podModel) currentPod() *corev1.Pod {
+	var newest, newestReady *corev1.Pod
 	for _, pod := range m.pods {
-		if pod.Spec.Container(m.container) == nil {
+		if !hasContainer(&pod.Spec, m.container) {
 			continue
 		}
 		if newest == nil || newest.CreationTimestamp.Before(&pod.CreationTimestamp) {
 			newest = pod
 		}
 		isNewer := newestReady == nil || newestReady.CreationTimestamp.Before(&pod.CreationTimestamp)
-		if isNewer && pod.isReady() {
+		if isNewer && isPodReady(pod) {
 			newestReady = pod
 		}
 	}
@@ -70,7 +71,7 @@ func (m *podModel) currentPod() *Pod {
 // addAgents sets Agents from the pods and the configuration.
 func (m *podModel) addAgents() {
 	for _, pod := range m.pods {
-		if pod.IsRunning() && pod.Spec.Container(m.container) != nil {
+		if isRunning(pod) && hasContainer(&pod.Spec, m.container) {
 			m.Agents = append(m.Agents, &Agent{Pod: pod, Container: m.container, AdminPort: m.config.AdminPort})
 		}
 	}
@@ -80,7 +81,7 @@ func (m *podModel) addAgents() {
 func (m *podModel) checkInjected(remedy string) []Result {
 	without := 0
 	for _, pod := range m.pods {
-		if pod.Spec.Container(m.container) == nil {
+		if !hasContainer(&pod.Spec, m.container) {
 			without++
 		}
 	}
@@ -99,23 +100,23 @@ func (m *podModel) countPods(count int) string {
 }
 
 // checkStuck reports a pod that does not start. That is a warning while another pod serves with the agent.
-func checkStuck(pods []*Pod, agents []*Agent) []Result {
+func checkStuck(pods []*corev1.Pod, agents []*Agent) []Result {
 	for _, pod := range pods {
 		statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
-		stuck := findFunc(statuses, (*ContainerStatus).isStuck)
-		scheduled := pod.Status.Condition("PodScheduled")
+		stuck := findFunc(statuses, isStuck)
+		unscheduled := findPodCondition(pod, corev1.PodScheduled, corev1.ConditionFalse)
 
 		var result Result
 		switch {
 		case stuck != nil:
 			result = failuref("container %s does not start: %s", stuck.Name, stuck.State.Waiting.Reason)
-		case scheduled.IsFalse() && !slices.ContainsFunc(pods, (*Pod).isReady):
+		case unscheduled != nil && !slices.ContainsFunc(pods, isPodReady):
 			// Beside a ready pod, it is normal to wait for a new node or for a GPU.
-			result = failuref("the pod is not scheduled: %s", scheduled.Reason)
+			result = failuref("the pod is not scheduled: %s", unscheduled.Reason)
 		default:
 			continue
 		}
-		if slices.ContainsFunc(agents, func(a *Agent) bool { return a.Pod != pod && a.Pod.isReady() }) {
+		if slices.ContainsFunc(agents, func(a *Agent) bool { return a.Pod != pod && isPodReady(a.Pod) }) {
 			result = warningf("%s; other pods serve", result.Message)
 		}
 		return []Result{result.withRemedy("See why:\nkubectl -n %s describe pod %s", pod.Namespace, pod.Name)}
@@ -173,14 +174,14 @@ func (m *podModel) targetRemedy() string {
 }
 
 // isModelReady reports whether the containers other than the agent are ready. queue-proxy waits for the agent.
-func (m *podModel) isModelReady(pod *Pod) bool {
-	return !slices.ContainsFunc(pod.Status.ContainerStatuses, func(status ContainerStatus) bool {
+func (m *podModel) isModelReady(pod *corev1.Pod) bool {
+	return !slices.ContainsFunc(pod.Status.ContainerStatuses, func(status corev1.ContainerStatus) bool {
 		return !status.Ready && status.Name != m.container && status.Name != queueProxyContainer
 	})
 }
 
 // checkServices decides whether the Services that select a pod send their requests to its agent.
-func (m *podModel) checkServices(s *Snapshot, pod *PodTemplate) []Result {
+func (m *podModel) checkServices(s *Snapshot, pod *corev1.PodTemplateSpec) []Result {
 	services := s.objectsIn(s.Namespace).Services
 	if services.Err != nil {
 		return []Result{unread(services.Err)}
@@ -195,7 +196,7 @@ func (m *podModel) checkServices(s *Snapshot, pod *PodTemplate) []Result {
 			continue
 		}
 		for _, port := range service.Spec.Ports {
-			switch target := pod.Spec.resolvePort(port.TargetPort); target {
+			switch target := resolvePort(&pod.Spec, port.TargetPort); target {
 			case m.config.Port:
 				served = append(served, service.Name)
 			case m.modelPort():
@@ -225,7 +226,7 @@ func (m *podModel) checkServices(s *Snapshot, pod *PodTemplate) []Result {
 	}
 }
 
-func (m *podModel) explainBypass(service *Service, targetPort intstr.IntOrString) Result {
+func (m *podModel) explainBypass(service *corev1.Service, targetPort intstr.IntOrString) Result {
 	result := failuref("Service %s bypasses the agent: it targets the model's port %d", service.Name, m.modelPort()).
 		about(service.Name)
 	if targetPort.Type == intstr.String {
@@ -251,15 +252,15 @@ func (m *podModel) modelPort() int {
 }
 
 // explainNoPods describes a workload that has no pod.
-func explainNoPods(s *Snapshot, deployment *Deployment, resource, scaledToZero string) Result {
-	if deployment.Spec.Replicas == 0 {
+func explainNoPods(s *Snapshot, owner *workload, resource, scaledToZero string) Result {
+	if owner.replicas == 0 {
 		return infof("scaled to zero; %s", scaledToZero)
 	}
 	message := "no pod exists"
-	if failure := deployment.Status.Condition("ReplicaFailure"); failure.IsTrue() {
+	if owner.createError != "" {
 		// The message starts with the random name of the pod.
-		_, reason, _ := strings.Cut(failure.Message, " is forbidden: ")
-		message += ": " + cmp.Or(reason, failure.Message)
+		_, reason, _ := strings.Cut(owner.createError, " is forbidden: ")
+		message += ": " + cmp.Or(reason, owner.createError)
 	}
 	return failuref("%s", message).
 		withRemedy("See why:\nkubectl -n %s describe %s %s", s.Namespace, resource, workloadName)

@@ -11,40 +11,13 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
-
-// Service is a Kubernetes Service.
-type Service struct {
-	Object
-	Spec struct {
-		Type      string            `json:"type"`
-		ClusterIP string            `json:"clusterIP"`
-		Selector  map[string]string `json:"selector"`
-		Ports     []ServicePort     `json:"ports"`
-	} `json:"spec"`
-}
-
-// ServicePort is a port of a Service.
-type ServicePort struct {
-	Port       int                `json:"port"`
-	TargetPort intstr.IntOrString `json:"targetPort"`
-}
-
-// EndpointSlice lists endpoints of a Service.
-type EndpointSlice struct {
-	Object
-	Endpoints []struct {
-		Conditions struct {
-			// Ready is nil if it is unknown, which Kubernetes treats as true.
-			Ready *bool `json:"ready"`
-		} `json:"conditions"`
-	} `json:"endpoints"`
-}
 
 var unknownSink = skippedf("no readable object names the sink")
 
@@ -122,17 +95,17 @@ func checkService(s *Snapshot, objects *NamespaceObjects, d destination, name st
 		return failuref("%s does not exist", name).
 			withRemedy("Create it, or correct the name:\nkubectl -n %s get services", d.namespace)
 	}
-	if service.Spec.Type == "ExternalName" {
+	if service.Spec.Type == corev1.ServiceTypeExternalName {
 		return infof("%s is an alias of another host, and was not checked", name)
 	}
 
 	// The name of a headless Service resolves to its pods, whose ports it need not list.
-	hasPort := d.port == 0 || service.Spec.ClusterIP == "None" ||
-		slices.ContainsFunc(service.Spec.Ports, func(port ServicePort) bool { return port.Port == d.port })
+	hasPort := d.port == 0 || service.Spec.ClusterIP == corev1.ClusterIPNone ||
+		slices.ContainsFunc(service.Spec.Ports, func(port corev1.ServicePort) bool { return int(port.Port) == d.port })
 	if !hasPort {
 		var ports []string
 		for _, port := range service.Spec.Ports {
-			ports = append(ports, strconv.Itoa(port.Port))
+			ports = append(ports, strconv.Itoa(int(port.Port)))
 		}
 		return failuref("%s has no port %d", name, d.port).
 			withRemedy("Use port %s in the URL, or add port %d to the Service.", joinWords(ports, "or"), d.port)
@@ -166,13 +139,14 @@ func isKnativeRoute(objects *NamespaceObjects, name string) bool {
 }
 
 // countReady counts the ready endpoints of a Service. A pod counts once for each IP family.
-func countReady(endpointSlices []EndpointSlice, service string) int {
+func countReady(endpointSlices []discoveryv1.EndpointSlice, service string) int {
 	count := 0
 	for _, slice := range endpointSlices {
-		if slice.Labels["kubernetes.io/service-name"] != service {
+		if slice.Labels[discoveryv1.LabelServiceName] != service {
 			continue
 		}
 		for _, endpoint := range slice.Endpoints {
+			// Kubernetes treats an unknown state as ready.
 			if ready := endpoint.Conditions.Ready; ready == nil || *ready {
 				count++
 			}

@@ -5,7 +5,13 @@ SPDX-License-Identifier: Apache-2.0
 
 package check
 
-import "time"
+import (
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/version"
+)
 
 // Options select what to check.
 type Options struct {
@@ -25,20 +31,20 @@ type Snapshot struct {
 	// Time is when the snapshot was taken.
 	Time time.Time
 
-	// Models are those that Options.Name selects.
+	// Models are the models that Options.Name selects.
 	Models []*Model
 	// otherNames are the names of all models, for a suggestion if Options.Name selects none.
 	otherNames []string
 
-	Version Item[Version]
+	Version Item[version.Info]
 	// Groups are the API groups of the cluster. It is nil if they could not be read.
 	Groups []string
 	// System has the Deployments of Sidenote, Knative and KServe.
-	System List[Deployment]
+	System List[appsv1.Deployment]
 	// LoggerConfigs has Sidenote's ConfigMap config-logger.
-	LoggerConfigs   List[ConfigMap]
+	LoggerConfigs   List[corev1.ConfigMap]
 	ClusterBindings List[Binding]
-	NamespaceObject Item[Object]
+	NamespaceObject Item[corev1.Namespace]
 	// The objects of Options.Namespace that the control plane reads or writes.
 	InferenceServices List[InferenceService]
 	Bindings          List[Binding]
@@ -48,15 +54,15 @@ type Snapshot struct {
 
 	// KServe's LLMInferenceServices of Options.Namespace, and the ConfigMap that their agents follow.
 	LLMServices List[LLMService]
-	LLMSettings Item[ConfigMap]
+	LLMSettings Item[corev1.ConfigMap]
 
-	// The other objects of Options.Namespace. Deployments omits those of Revisions.
-	Pods           List[Pod]
-	Deployments    List[Deployment]
-	StatefulSets   List[Deployment]
+	// The other objects of Options.Namespace. Deployments omits the ones that Knative creates for Revisions.
+	Pods           List[corev1.Pod]
+	Deployments    List[appsv1.Deployment]
+	StatefulSets   List[appsv1.StatefulSet]
 	KServeServices List[KServeService]
 	// KServeConfigs has the ConfigMaps inferenceservice-config of all namespaces.
-	KServeConfigs List[ConfigMap]
+	KServeConfigs List[corev1.ConfigMap]
 
 	// Destinations has the objects of Options.Namespace, and of the namespaces of sinks and subscribers, by namespace.
 	Destinations map[string]*NamespaceObjects

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
@@ -32,17 +34,9 @@ const (
 // tableLabels select the pods of table servers.
 var tableLabels = labels.Set{nameLabelKey: "sidenote", "app.kubernetes.io/component": "table"}
 
-// Claim is a PersistentVolumeClaim.
-type Claim struct {
-	Object
-	Status struct {
-		Phase string `json:"phase"`
-	} `json:"status"`
-}
-
 // tableServer is the Deployment of a table server, with the objects of its namespace.
 type tableServer struct {
-	*Deployment
+	*appsv1.Deployment
 	objects *NamespaceObjects
 }
 
@@ -90,17 +84,17 @@ func (t *tableServer) receiverStatus() Status {
 }
 
 // pod returns the table server's pod, a ready one if there are several, or nil.
-func (t *tableServer) pod() *Pod {
-	isOwn := func(pod *Pod) bool {
-		return !pod.hasEnded() && hasLabels(pod.Labels, t.Spec.Template.Labels)
+func (t *tableServer) pod() *corev1.Pod {
+	isOwn := func(pod *corev1.Pod) bool {
+		return !hasEnded(pod) && hasLabels(pod.Labels, t.Spec.Template.Labels)
 	}
-	isReady := func(pod *Pod) bool { return isOwn(pod) && pod.isReady() }
+	isReady := func(pod *corev1.Pod) bool { return isOwn(pod) && isPodReady(pod) }
 	return cmp.Or(findFunc(t.objects.Pods.Items, isReady), findFunc(t.objects.Pods.Items, isOwn))
 }
 
 // port returns the container port for events.
 func (t *tableServer) port() int {
-	return cmp.Or(t.Spec.Template.Spec.resolvePort(intstr.FromString(tablePortName)), defaultTablePort)
+	return cmp.Or(resolvePort(&t.Spec.Template.Spec, intstr.FromString(tablePortName)), defaultTablePort)
 }
 
 // tableMetrics maps a series to its value. A series is written as on /metrics, without the prefix sidenote_table_.
@@ -244,21 +238,21 @@ func checkTable(s *Snapshot, m *Model, server *tableServer) []Result {
 
 func describeTableDown(server *tableServer, name string) Result {
 	kubectl := "kubectl -n " + server.Namespace
-	if server.Spec.Replicas == 0 {
+	if desiredReplicas(server.Spec.Replicas) == 0 {
 		return failuref("%s is scaled to zero", name).withRemedy("%s scale deployment %s --replicas=1", kubectl, server.Name)
 	}
 
 	for _, volume := range server.Spec.Template.Spec.Volumes {
-		claimName := volume.PersistentVolumeClaim.ClaimName
-		if claimName == "" || server.objects.Claims.Err != nil {
+		if volume.PersistentVolumeClaim == nil || server.objects.Claims.Err != nil {
 			continue
 		}
+		claimName := volume.PersistentVolumeClaim.ClaimName
 		claim := findNamed(server.objects.Claims.Items, claimName)
 		if claim == nil {
 			return failuref("%s has no volume: PersistentVolumeClaim %s does not exist", name, claimName).
 				withRemedy("Apply the table server's manifest again.")
 		}
-		if claim.Status.Phase != "Bound" {
+		if claim.Status.Phase != corev1.ClaimBound {
 			return failuref("%s has no volume: PersistentVolumeClaim %s is %s", name, claimName, claim.Status.Phase).
 				withRemedy("See whether the cluster has a default StorageClass, and a node with room for the pod:\n"+
 					"%s describe pvc %s", kubectl, claimName)
@@ -269,9 +263,9 @@ func describeTableDown(server *tableServer, name string) Result {
 	if pod == nil {
 		return failuref("%s has no ready pod", name).withRemedy("See why:\n%s describe deployment %s", kubectl, server.Name)
 	}
-	reason := pod.Status.Phase
-	if scheduled := pod.Status.Condition("PodScheduled"); scheduled.IsFalse() {
-		reason = scheduled.Reason
+	reason := string(pod.Status.Phase)
+	if unscheduled := findPodCondition(pod, corev1.PodScheduled, corev1.ConditionFalse); unscheduled != nil {
+		reason = unscheduled.Reason
 	}
 	command := "describe pod"
 	for _, container := range pod.Status.ContainerStatuses {

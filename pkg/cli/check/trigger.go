@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
@@ -30,8 +32,8 @@ const triggerGrace = 2 * time.Minute
 
 // Trigger is a Trigger of Knative Eventing.
 type Trigger struct {
-	Object
-	Spec struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
 		Broker    string     `json:"broker"`
 		BrokerRef *Reference `json:"brokerRef"`
 		// Filter applies only if Filters is empty.
@@ -305,7 +307,7 @@ func checkTrigger(s *Snapshot, m *Model, match *triggerMatch, isRequired bool) R
 	case isUnready:
 		result = failuref("Trigger %s matches, but is not ready%s", subject, describeUnready(&match.Status.ObjectStatus)).
 			withRemedy("See why:\nkubectl -n %s describe trigger %s", match.Namespace, match.Name)
-		if !ready.IsFalse() && s.Time.Sub(lastChange(&match.Object)) < triggerGrace {
+		if !ready.IsFalse() && s.Time.Sub(lastChange(&match.ObjectMeta)) < triggerGrace {
 			result = warningf("Trigger %s matches, but is not ready yet", subject).withRemedy("Run the check again.")
 		}
 	case !match.getsExchanges():

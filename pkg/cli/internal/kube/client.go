@@ -5,8 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 
 // Package kube is the CLI's Kubernetes client. It reads objects and forwards ports, and changes nothing.
 //
-// Objects are decoded into the caller's own structs, because k8s.io/api and the typed clients would more than double
-// the build time of the CLI.
+// It decodes JSON into whichever type the caller names: one of k8s.io/api, or the caller's own for a custom resource.
+// client-go's typed clients would link every API group of Kubernetes.
 package kube
 
 import (

@@ -18,12 +18,12 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 )
 
-// tableSelector selects the pods of config/table and of charts/sidenote-table. It excludes those of models: their
+// tableSelector selects the pods of config/table and of charts/sidenote-table. It excludes the pods of models: their
 // authors choose their labels, and may have no right to the table. The controllers always set the last two labels.
 const tableSelector = "app.kubernetes.io/name=sidenote,app.kubernetes.io/component=table," +
 	"!serving.knative.dev/revision,!serving.kserve.io/inferenceservice"
@@ -70,36 +70,36 @@ func (c *Client) TableTransport(namespace, server string) *http.Transport {
 
 // TableNamespaces returns the sorted namespaces in which a table server has a pod.
 func (c *Client) TableNamespaces(ctx context.Context) ([]string, error) {
-	pods, err := List[tablePod](ctx, c, Pods, "", tableSelector)
+	pods, err := List[corev1.Pod](ctx, c, Pods, "", tableSelector)
 	var namespaces []string
 	for _, pod := range pods {
-		namespaces = append(namespaces, pod.Metadata.Namespace)
+		namespaces = append(namespaces, pod.Namespace)
 	}
 	slices.Sort(namespaces)
 	return slices.Compact(namespaces), err
 }
 
 // listTableServers returns the pods of each server.
-func (c *Client) listTableServers(ctx context.Context, namespace string) (map[string][]tablePod, error) {
-	pods, err := List[tablePod](ctx, c, Pods, namespace, tableSelector)
+func (c *Client) listTableServers(ctx context.Context, namespace string) (map[string][]corev1.Pod, error) {
+	pods, err := List[corev1.Pod](ctx, c, Pods, namespace, tableSelector)
 	if err != nil {
 		return nil, err
 	}
-	servers := make(map[string][]tablePod)
+	servers := make(map[string][]corev1.Pod)
 	for _, pod := range pods {
 		// An evicted pod can outlive its Deployment's shard.
-		if pod.Status.Phase == "Failed" || pod.Status.Phase == "Succeeded" {
+		if pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded {
 			continue
 		}
-		name := cmp.Or(pod.Metadata.Labels["app"], pod.Metadata.Name)
+		name := cmp.Or(pod.Labels["app"], pod.Name)
 		servers[name] = append(servers[name], pod)
 	}
 	return servers, nil
 }
 
 // chooseTablePod returns the one ready pod of a server, and the port of its API.
-func chooseTablePod(namespace, server string, pods []tablePod) (name string, port int, err error) {
-	ready := slices.DeleteFunc(slices.Clone(pods), func(pod tablePod) bool { return !pod.isReady() })
+func chooseTablePod(namespace, server string, pods []corev1.Pod) (name string, port int, err error) {
+	ready := slices.DeleteFunc(slices.Clone(pods), func(pod corev1.Pod) bool { return !isTableReady(pod) })
 	if len(ready) == 0 {
 		return "", 0, fmt.Errorf("the table server %s is not ready: see kubectl -n %s describe pods -l app=%[1]s",
 			server, namespace)
@@ -108,11 +108,11 @@ func chooseTablePod(namespace, server string, pods []tablePod) (name string, por
 		return "", 0, fmt.Errorf("the table server %s has %d ready pods, and each would have other rows: "+
 			"set its replicas to 1", server, len(ready))
 	}
-	port, err = parseUIPort(ready[0].container().Args)
+	port, err = parseUIPort(findTableContainer(ready[0]).Args)
 	if err != nil {
 		return "", 0, fmt.Errorf("the table server %s: %w", server, err)
 	}
-	return ready[0].Metadata.Name, port, nil
+	return ready[0].Name, port, nil
 }
 
 // parseUIPort returns the port of the web UI, given the arguments of a table server.
@@ -144,40 +144,21 @@ func parseUIPort(args []string) (int, error) {
 	return int(port), nil
 }
 
-type tableContainer struct {
-	Name string   `json:"name"`
-	Args []string `json:"args"`
-}
-
-type tablePod struct {
-	Metadata metav1.ObjectMeta `json:"metadata"`
-	Spec     struct {
-		Containers []tableContainer `json:"containers"`
-	} `json:"spec"`
-	Status struct {
-		Phase             string `json:"phase"`
-		ContainerStatuses []struct {
-			Name  string `json:"name"`
-			Ready bool   `json:"ready"`
-		} `json:"containerStatuses"`
-	} `json:"status"`
-}
-
-// container returns the table server's container. A mesh may have put its own first.
-func (p tablePod) container() tableContainer {
-	for _, container := range p.Spec.Containers {
+// findTableContainer returns the table server's container, or an empty one. A mesh may have put its own first.
+func findTableContainer(pod corev1.Pod) corev1.Container {
+	for _, container := range pod.Spec.Containers {
 		if slices.Contains(container.Args, "table") {
 			return container
 		}
 	}
-	return tableContainer{}
+	return corev1.Container{}
 }
 
-// isReady ignores the other containers, such as the proxy of the team UI.
-func (p tablePod) isReady() bool {
-	for _, status := range p.Status.ContainerStatuses {
-		if status.Name == p.container().Name {
-			return status.Ready && p.Metadata.DeletionTimestamp == nil
+// isTableReady ignores the pod's other containers, such as the proxy of the team UI.
+func isTableReady(pod corev1.Pod) bool {
+	for _, status := range pod.Status.ContainerStatuses {
+		if status.Name == findTableContainer(pod).Name {
+			return status.Ready && pod.DeletionTimestamp == nil
 		}
 	}
 	return false

@@ -9,7 +9,9 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
@@ -24,29 +26,17 @@ const (
 type loggerBinding struct {
 	manifest *object
 	Subject  struct {
-		Name     string         `json:"name"`
-		Selector *labelSelector `json:"selector"`
+		Name     string                `json:"name"`
+		Selector *metav1.LabelSelector `json:"selector"`
 	} `json:"subject"`
 	Logger loggerspec.Spec `json:"logger"`
-}
-
-// labelSelector mirrors metav1.LabelSelector, because the CLI does not depend on the Kubernetes libraries.
-type labelSelector struct {
-	MatchLabels      map[string]string  `json:"matchLabels"`
-	MatchExpressions []labelRequirement `json:"matchExpressions"`
-}
-
-type labelRequirement struct {
-	Key      string   `json:"key"`
-	Operator string   `json:"operator"`
-	Values   []string `json:"values"`
 }
 
 // knativeService is a Knative Service that a LoggerBinding can select.
 type knativeService struct {
 	// model describes the Service. Its Logger is unset until a binding selects it.
 	model  Model
-	labels map[string]string
+	labels labels.Set
 	// manifest is the Knative Service itself, or the InferenceService for which KServe would create the Service.
 	manifest *object
 }
@@ -96,37 +86,9 @@ func (b *loggerBinding) selects(service knativeService) bool {
 	if b.Subject.Name != "" {
 		return b.Subject.Name == service.model.Service
 	}
-	return b.Subject.Selector.matches(service.labels)
-}
-
-func (s *labelSelector) matches(labels map[string]string) bool {
-	for key, value := range s.MatchLabels {
-		if labels[key] != value {
-			return false
-		}
-	}
-	for _, requirement := range s.MatchExpressions {
-		if !requirement.matches(labels) {
-			return false
-		}
-	}
-	return true
-}
-
-func (r labelRequirement) matches(labels map[string]string) bool {
-	value, exists := labels[r.Key]
-	switch r.Operator {
-	case "In":
-		return exists && slices.Contains(r.Values, value)
-	case "NotIn":
-		return !exists || !slices.Contains(r.Values, value)
-	case "Exists":
-		return exists
-	case "DoesNotExist":
-		return !exists
-	default:
-		return false
-	}
+	// As in a cluster, an invalid selector matches nothing.
+	selector, err := metav1.LabelSelectorAsSelector(b.Subject.Selector)
+	return err == nil && selector.Matches(service.labels)
 }
 
 // newKnativeService converts the manifest of a Knative Service, which is treated as a predictor.
@@ -152,10 +114,10 @@ func kserveComponentServices(obj *object) []knativeService {
 		if _, found := spec[component]; !found {
 			continue
 		}
-		labels := map[string]string{inferenceServiceLabel: obj.Metadata.Name, componentLabel: component}
-		maps.Copy(labels, obj.Metadata.Labels)
+		serviceLabels := labels.Set{inferenceServiceLabel: obj.Metadata.Name, componentLabel: component}
+		maps.Copy(serviceLabels, obj.Metadata.Labels)
 		model := newComponentModel(obj, component)
-		services = append(services, knativeService{model: model, labels: labels, manifest: obj})
+		services = append(services, knativeService{model: model, labels: serviceLabels, manifest: obj})
 	}
 	return services
 }
