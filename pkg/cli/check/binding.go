@@ -81,7 +81,7 @@ func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 
 	for i := range s.KnativeServices.Items {
 		service := &s.KnativeServices.Items[i]
-		if isOwnedBySidenote(service) {
+		if selection.IsOwnedBySidenote(service) {
 			continue
 		}
 		m := boundModel{
@@ -317,7 +317,7 @@ func checkIdleBindings(s *Snapshot) []Result {
 	for i := range s.Bindings.Items {
 		binding := &s.Bindings.Items[i]
 		selected := findFunc(s.KnativeServices.Items, func(service *KnativeService) bool {
-			return !isOwnedBySidenote(service) && binding.selects(s, service)
+			return !selection.IsOwnedBySidenote(service) && binding.selects(s, service)
 		})
 		if selected == nil {
 			results = append(results, infof("%s selects no Knative Service", binding).about(binding.Name))

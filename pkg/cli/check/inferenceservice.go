@@ -12,6 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
@@ -78,7 +79,7 @@ func newComponentModel(s *Snapshot, isvc *InferenceService, component string) *M
 	}
 	model.controller = inferenceServiceController
 	service := findFunc(s.KnativeServices.Items, func(k *KnativeService) bool {
-		return k.Name == model.Workload && isOwnedBySidenote(k)
+		return k.Name == model.Workload && selection.IsOwnedBySidenote(k)
 	})
 
 	m := newManagedModel(s, model, service)
@@ -129,14 +130,4 @@ func (m *managedModel) readComponentStatus(isvc *InferenceService, component str
 	if ready := m.conditions.Condition("LoggerReady"); ready.IsFalse() && ready.Reason == "NoAgent" {
 		m.agentProblem = ready.Message
 	}
-}
-
-// isOwnedBySidenote reports whether a Knative Service is a component of one of Sidenote's InferenceServices.
-func isOwnedBySidenote(service *KnativeService) bool {
-	for _, owner := range service.OwnerReferences {
-		if owner.Kind == "InferenceService" && strings.HasPrefix(owner.APIVersion, sidenoteGroup+"/") {
-			return true
-		}
-	}
-	return false
 }

@@ -9,11 +9,9 @@ import (
 	"context"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	servingv1 "knative.dev/serving/pkg/apis/serving/v1"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
-	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
@@ -70,17 +68,6 @@ func (m *Match) perNamespaceAudiences(loggerConfig *config.Logger) (audience, de
 // IsOwnSink reports whether a Knative Service is its own sink. Logging it would cause an endless loop of events.
 func (m *Match) IsOwnSink(service *servingv1.Service) bool {
 	return m.Sink != nil && sidecar.URLTargetsService(m.Sink.URL, service.Name, service.Namespace, service.Status.URL)
-}
-
-// IsOwnedBySidenote reports whether one of Sidenote's InferenceServices controls a Knative Service. Such a Service has
-// its own logger and is never bound.
-func IsOwnedBySidenote(service *servingv1.Service) bool {
-	owner := metav1.GetControllerOfNoCopy(service)
-	if owner == nil {
-		return false
-	}
-	gvk := schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind)
-	return gvk.Group == serving.GroupName && gvk.Kind == "InferenceService"
 }
 
 // IsOwnedByKServe reports whether a Knative Service is a component of a KServe InferenceService.

@@ -170,7 +170,7 @@ type NamespaceResolver struct {
 // none, or if the Service belongs to one of Sidenote's InferenceServices.
 func (r NamespaceResolver) Resolve(service *servingv1.Service) *Match {
 	i := slices.IndexFunc(r.candidates, func(c candidate) bool { return c.selector.Selects(service) })
-	if i < 0 || IsOwnedBySidenote(service) {
+	if i < 0 || selection.IsOwnedBySidenote(service) {
 		return nil
 	}
 	winner := r.candidates[i]

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	v1beta1listers "github.com/sidenote-dev/sidenote/pkg/client/listers/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/knativeservice"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
@@ -33,7 +34,7 @@ func NewSettingsFunc(
 	return func(
 		ctx context.Context, builder *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems,
 	) (*agentconfig.Settings, error) {
-		if !binding.IsOwnedBySidenote(service) {
+		if !selection.IsOwnedBySidenote(service) {
 			return nil, nil
 		}
 

@@ -38,6 +38,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/conditions"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
@@ -63,7 +64,7 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Log
 		return fmt.Errorf("list Knative Services: %w", err)
 	}
 	services = slices.DeleteFunc(services, func(service *servingv1.Service) bool {
-		return !binding.LoggerBindingSelects(b, service) || binding.IsOwnedBySidenote(service)
+		return !binding.LoggerBindingSelects(b, service) || selection.IsOwnedBySidenote(service)
 	})
 
 	view := bindingView{object: b, meta: b.ObjectMeta, spec: &b.Spec.CommonSpec, status: &b.Status}
@@ -74,7 +75,7 @@ func (r NamespacedReconciler) ReconcileKind(ctx context.Context, b *v1alpha1.Log
 // nothing does. A selector that currently matches nothing is not a problem.
 func (r *Reconciler) describeSelectionProblem(b *v1alpha1.LoggerBinding, services []*servingv1.Service) string {
 	namespace, err := r.BindingResolver.Namespaces.Get(b.Namespace)
-	if err == nil && namespace.Labels[bindings.IncludeLabelKey] != "true" {
+	if err == nil && !selection.IsOptedIn(namespace) {
 		return "the namespace has not opted in to bindings: add the label " + bindings.IncludeLabelKey + "=true"
 	}
 	if b.Spec.Subject.Name != "" && len(services) == 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/apis/config"
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
 	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 	"github.com/sidenote-dev/sidenote/pkg/reconciler/internal/settingsserver"
@@ -26,7 +27,7 @@ func NewSettingsFunc(resolver binding.Resolver) settingsserver.SettingsFunc {
 	return func(
 		ctx context.Context, builder *settingsserver.Builder, service *servingv1.Service, problems v1beta1.Problems,
 	) (*agentconfig.Settings, error) {
-		if binding.IsOwnedBySidenote(service) {
+		if selection.IsOwnedBySidenote(service) {
 			return nil, nil
 		}
 

@@ -3,8 +3,8 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package selection decides which Knative Services a binding selects. It uses no API types, so that the CLI can share
-// these rules with the control plane.
+// Package selection decides which Knative Services a binding selects. It uses none of Knative's API types, so that the
+// CLI can share these rules with the control plane.
 package selection
 
 import (
@@ -12,8 +12,10 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/bindings"
+	"github.com/sidenote-dev/sidenote/pkg/apis/serving"
 )
 
 // ExcludeLabelKey opts an object out of LoggerBindings when set to "true", as it does for Knative's own bindings. It
@@ -57,6 +59,17 @@ func (s Selector) Selects(object metav1.Object) bool {
 // IsExcluded reports whether an object has opted out of LoggerBindings.
 func IsExcluded(object metav1.Object) bool {
 	return object.GetLabels()[ExcludeLabelKey] == "true"
+}
+
+// IsOwnedBySidenote reports whether one of Sidenote's InferenceServices controls a Knative Service. Such a Service has
+// its own logger and is never bound. An owner that is not the controller only takes part in garbage collection.
+func IsOwnedBySidenote(service metav1.Object) bool {
+	owner := metav1.GetControllerOfNoCopy(service)
+	if owner == nil {
+		return false
+	}
+	gvk := schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind)
+	return gvk.Group == serving.GroupName && gvk.Kind == "InferenceService"
 }
 
 // IsOptedIn reports whether a namespace has the label that enables bindings in it.

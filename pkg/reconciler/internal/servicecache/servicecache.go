@@ -18,7 +18,7 @@ import (
 	serviceinformer "knative.dev/serving/pkg/client/injection/informers/serving/v1/service"
 
 	"github.com/sidenote-dev/sidenote/pkg/apis/serving/v1beta1"
-	"github.com/sidenote-dev/sidenote/pkg/inject/binding"
+	"github.com/sidenote-dev/sidenote/pkg/inject/binding/selection"
 	"github.com/sidenote-dev/sidenote/pkg/inject/sidecar"
 )
 
@@ -63,7 +63,7 @@ func Trim(object any) (any, error) {
 	// use.
 	record := sidecar.GetInjectionRecord(&service.Spec.Template)
 	isInjected := record != nil && record.Agent != nil
-	if isInjected && !binding.IsOwnedBySidenote(service) {
+	if isInjected && !selection.IsOwnedBySidenote(service) {
 		service.Spec.Template.Spec = placeholderSpec
 	}
 	return service, nil
