@@ -41,8 +41,7 @@ type EventStats = delivery.Stats
 // It deliberately omits the instance ID (the agentinstance attribute), which would let any pod forge events from this
 // agent. For the same audience, it has no part of the sink's URL or responses, and no value of an attribute.
 type Status struct {
-	// Time is when the snapshot was taken, by the same clock as the other times. An agent that omits it is too old to
-	// report Sink and Settings.
+	// Time is when the snapshot was taken, by the same clock as the other times.
 	Time time.Time `json:"time,omitzero"`
 	// Revision is the Knative Revision of the pod, or empty.
 	Revision string `json:"revision"`

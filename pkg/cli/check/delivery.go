@@ -74,7 +74,7 @@ func describeUnasked(agent *Agent) Result {
 	result := unread(agent.Err)
 	wasAsked := !errors.Is(agent.Err, errNotAsked) && !apierrors.IsForbidden(agent.Err)
 	if wasAsked && agent.Container == queueProxyContainer {
-		return result.withRemedy("Set queue-sidecar-image to Sidenote's current image. If it is, read the log:\n%s",
+		return result.withRemedy("Set queue-sidecar-image to Sidenote's image. If it is, read the log:\n%s",
 			agent.logCommand())
 	}
 	return result
@@ -98,10 +98,9 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 		result = warningf("the sink has not answered for %s", formatAge(waiting)).
 			withRemedy("%s", deliveryRemedy(s, m, failure, readLog))
 	case status.Events.FailingSeconds > 0:
+		// The circuit breaker is open, although an attempt from before it opened has succeeded since.
 		result = failuref("the sink has been failing for %s", formatAge(seconds(status.Events.FailingSeconds))).
 			withRemedy("The agent's log has the status:\n%s", readLog)
-	case isOld(status) && status.Events.Sent == 0 && status.Events.Lost[event.LostRejected] > 0:
-		result = failuref("the sink has rejected every event").withRemedy("The agent's log has the status:\n%s", readLog)
 	case status.MemoryLimit > 0 && status.MemoryUsed*100 >= status.MemoryLimit*fullBufferPercent:
 		pending := strutil.Count(status.Events.Pending, "event")
 		return new(warningf("the agent's buffer is nearly full, with %s pending", pending).
@@ -127,11 +126,6 @@ func (a *Agent) deliveries() egress.History {
 		return sink.Exchanges
 	}
 	return sink.History
-}
-
-// isOld reports whether the agent predates the fields Time, Sink and Reports of its status.
-func isOld(status *admin.Status) bool {
-	return status.Time.IsZero()
 }
 
 // describeFailing describes an agent whose latest attempt has failed.
@@ -367,9 +361,6 @@ func describeCounts(m *Model, agents []*Agent) Result {
 	if len(errorAges) > 0 {
 		age := formatAge(slices.Min(errorAges))
 		details = append(details, fmt.Sprintf("last error %s ago: %s", age, describeFailure(lastError)))
-	}
-	if slices.ContainsFunc(agents, func(agent *Agent) bool { return isOld(agent.Status) }) {
-		details = append(details, "the agent is too old to report its last error")
 	}
 
 	if len(details) > present {

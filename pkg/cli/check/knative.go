@@ -374,7 +374,7 @@ func (m *Model) checkFollowed(s *Snapshot) Result {
 	result := infof("should log %s", m.describeExpected())
 
 	for _, agent := range m.Agents {
-		if agent.Status == nil || agent.Status.Settings.Source == "" {
+		if agent.Status == nil {
 			continue
 		}
 		settings := agent.Status.Settings

@@ -83,11 +83,11 @@ func (m *Model) hasName(name string) bool {
 	return name == m.Name || name == m.Workload
 }
 
-// reportedSettings returns the settings of the agents that have answered with them.
+// reportedSettings returns the settings of the agents that have answered.
 func (m *Model) reportedSettings() []admin.SettingsStatus {
 	var reported []admin.SettingsStatus
 	for _, agent := range m.Agents {
-		if agent.Status != nil && agent.Status.Settings.Source != "" {
+		if agent.Status != nil {
 			reported = append(reported, agent.Status.Settings)
 		}
 	}

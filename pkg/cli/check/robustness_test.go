@@ -33,8 +33,8 @@ kind: EndpointSlice
 metadata: {name: table, namespace: demo, labels: {kubernetes.io/service-name: sidenote-table}}
 endpoints: [{}]`)
 	for _, pod := range cluster.names("/pods/") {
-		cluster.responses[[3]string{pod, "9082", "/status"}] = `{"time": "2026-12-26T12:00:00Z", "ready": true}`
-		cluster.responses[[3]string{pod, "8080", "/metrics"}] = ""
+		cluster.serve(t, pod, "9082", "/status", `{"time": "2026-12-26T12:00:00Z", "ready": true}`)
+		cluster.serve(t, pod, "8080", "/metrics", "")
 	}
 	return cluster
 }

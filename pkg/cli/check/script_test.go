@@ -47,7 +47,8 @@ var scriptTime = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 //	uninstall GROUP...     remove API groups
 //	forbid RESOURCE...     deny reading resources, such as pods or pods/portforward
 //	role view|edit         give the user only this role in the namespace demo
-//	serve POD PORT PATH    answer with the input on the pods whose names start with POD
+//	serve POD PORT PATH    answer with the input on the pods whose names start with POD; a /status without settings
+//	                       gets the usual ones
 //	locate                 print the namespaces of the tables of demo, and why there may be more
 //	check [NAME]           print the report; n=NAMESPACE, trigger=NAME, max-pods=N and json are the command's flags,
 //	                       and from=STEP and to=STEP print only those steps, without the summary
@@ -85,7 +86,7 @@ func TestScripts(t *testing.T) {
 					cluster.forbidden = append(cluster.forbidden, "pods/portforward")
 				}
 			case "serve":
-				cluster.responses[[3]string(args)] = d.Input
+				cluster.serve(t, args[0], args[1], args[2], d.Input)
 			case "locate":
 				podReads := cluster.podReads.Load()
 				found, err := check.LocateTables(t.Context(), cluster, "demo")
@@ -222,6 +223,18 @@ func (c *scriptedCluster) copy(t *testing.T, name string, count int) {
 			c.apply(t, strings.ReplaceAll(string(object), name, name+strconv.Itoa(i)))
 		}
 	}
+}
+
+// serve sets the answer of the pods whose names start with pod. Every agent reports its settings, so a status that
+// has none gets the settings of the models in testdata/objects.
+func (c *scriptedCluster) serve(t *testing.T, pod, port, podPath, response string) {
+	if podPath == "/status" && !strings.Contains(response, `"settings"`) {
+		const settings = `{"settings": {"source": "dynamic", "mode": "all", "payload": "All", "metadata": ["team"]}}`
+		merged, err := jsonpatch.MergePatch([]byte(response), []byte(settings))
+		mustSucceed(t, err)
+		response = string(merged)
+	}
+	c.responses[[3]string{pod, port, podPath}] = response
 }
 
 func (c *scriptedCluster) Get(ctx context.Context, apiPath string, query url.Values, into any) error {
