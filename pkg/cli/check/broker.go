@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // Broker is a Broker of Knative Eventing.
@@ -26,7 +28,7 @@ type Broker struct {
 		} `json:"address"`
 		Annotations map[string]string `json:"annotations"`
 		// Policies are the EventPolicies that apply.
-		Policies []Reference `json:"policies"`
+		Policies []loggerspec.ObjectReference `json:"policies"`
 	} `json:"status"`
 }
 

@@ -19,6 +19,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // The kinds of destination that the steps look into.
@@ -52,7 +54,7 @@ type destination struct {
 
 // newDestination describes what a reference names, or else what a URL addresses. Either may be missing. namespace is
 // that of the sender.
-func newDestination(ref *Reference, rawURL, namespace string) destination {
+func newDestination(ref *loggerspec.ObjectReference, rawURL, namespace string) destination {
 	d := parseDestination(rawURL, namespace)
 	if ref == nil {
 		return d

@@ -302,33 +302,29 @@ func (s *Snapshot) systemNamespace() string {
 	return "sidenote-system"
 }
 
-// effectiveSink returns the sink that a logger names, or else the cluster's default. It is empty if that cannot be read.
-func (s *Snapshot) effectiveSink(logger *loggerspec.Spec) Destination {
+// findSinkRef returns the object that a logger names as its sink, or else the cluster's default. It returns nil for a
+// URL, and if the default cannot be read.
+func (s *Snapshot) findSinkRef(logger *loggerspec.Spec) *loggerspec.ObjectReference {
 	switch {
 	case logger.URL != nil:
-		return Destination{URI: *logger.URL}
-	case logger.Sink != nil && logger.Sink.Ref == nil:
-		return Destination{URI: logger.Sink.URI}
+		return nil
 	case logger.Sink != nil:
-		ref := logger.Sink.Ref
-		return Destination{Ref: &Reference{
-			APIVersion: ref.APIVersion, Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name,
-		}}
+		return logger.Sink.Ref
 	case len(s.LoggerConfigs.Items) == 0:
-		return Destination{}
+		return nil
 	}
 
 	value := cmp.Or(s.LoggerConfigs.Items[0].Data["default-sink"],
 		"ref: {apiVersion: eventing.knative.dev/v1, kind: Broker, name: default}")
-	var sink Destination
+	var sink loggerspec.Destination
 	if err := yaml.Unmarshal([]byte(value), &sink); err != nil {
-		return Destination{} // The webhook rejects such a value.
+		return nil // The webhook rejects such a value.
 	}
-	return sink
+	return sink.Ref
 }
 
 // hasSinkPerNamespace reports whether a logger's sink is a reference without a namespace.
 func (s *Snapshot) hasSinkPerNamespace(logger *loggerspec.Spec) bool {
-	ref := s.effectiveSink(logger).Ref
+	ref := s.findSinkRef(logger)
 	return ref != nil && ref.Namespace == ""
 }

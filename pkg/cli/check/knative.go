@@ -177,7 +177,7 @@ func (m *managedModel) setSettings(s *Snapshot, logger *loggerspec.Spec, sink *A
 		return
 	}
 
-	if ref := s.effectiveSink(logger).Ref; ref != nil {
+	if ref := s.findSinkRef(logger); ref != nil {
 		m.SinkRef = new(*ref)
 		m.SinkRef.Namespace = cmp.Or(ref.Namespace, s.Namespace)
 	}

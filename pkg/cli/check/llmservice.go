@@ -20,6 +20,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // The names in config/llminferenceservice.
@@ -44,7 +45,7 @@ const configMapGrace = 150 * time.Second
 type LLMService struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              struct {
-		BaseRefs []Reference `json:"baseRefs"`
+		BaseRefs []loggerspec.ObjectReference `json:"baseRefs"`
 	} `json:"spec"`
 	Status ObjectStatus `json:"status"`
 }
@@ -189,8 +190,8 @@ func (m *llmModel) condition(conditionType string) *Condition {
 // checkConfig decides whether the model names the config, and whether KServe has merged it.
 func (m *llmModel) checkConfig(s *Snapshot, _ *Model) []Result {
 	const applyConfig = "ko apply -f config/llminferenceservice"
-	isNamed := m.service != nil &&
-		slices.ContainsFunc(m.service.Spec.BaseRefs, func(ref Reference) bool { return ref.Name == llmConfigName })
+	isConfig := func(ref loggerspec.ObjectReference) bool { return ref.Name == llmConfigName }
+	isNamed := m.service != nil && slices.ContainsFunc(m.service.Spec.BaseRefs, isConfig)
 	merged := m.condition("PresetsCombined")
 	isMissing := merged.IsFalse() && merged.Reason == "ConfigNotFound" &&
 		strings.Contains(merged.Message, `"`+llmConfigName+`"`)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 )
 
@@ -35,7 +36,7 @@ type Model struct {
 	// They have the sink's URL and the attributes.
 	Settings agentconfig.Settings
 	// SinkRef is the object that the logger names as its sink, with its namespace. It is nil for a URL, and if unknown.
-	SinkRef *Reference
+	SinkRef *loggerspec.ObjectReference
 	// SinkResolved is the controller's condition of that name. It is nil if no controller reports one.
 	SinkResolved *Condition
 	// Metadata has the annotations and labels that a logger could list. Only the control plane's models have it.

@@ -8,21 +8,7 @@ package check
 // This file has the types that the objects of Knative, KServe and Sidenote share. Their own API packages would nearly
 // double the source that the CLI is built from, so the steps decode only the fields that they read.
 
-// Reference names another object.
-type Reference struct {
-	APIVersion string `json:"apiVersion"`
-	Kind       string `json:"kind"`
-	Namespace  string `json:"namespace"`
-	Name       string `json:"name"`
-}
-
-// Destination is a sink or a subscriber as the user wrote it.
-type Destination struct {
-	Ref *Reference `json:"ref"`
-	URI string     `json:"uri"`
-}
-
-// Address is a resolved Destination.
+// Address is the address that a sink resolves to.
 type Address struct {
 	URL string `json:"url"`
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
+	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
 // maxDetailedModels is the number of models up to which the line of a Trigger that does not match has each model's
@@ -34,14 +35,14 @@ const triggerGrace = 2 * time.Minute
 type Trigger struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              struct {
-		Broker    string     `json:"broker"`
-		BrokerRef *Reference `json:"brokerRef"`
+		Broker    string                      `json:"broker"`
+		BrokerRef *loggerspec.ObjectReference `json:"brokerRef"`
 		// Filter applies only if Filters is empty.
 		Filter struct {
 			Attributes map[string]string `json:"attributes"`
 		} `json:"filter"`
-		Filters    []json.RawMessage `json:"filters"`
-		Subscriber Destination       `json:"subscriber"`
+		Filters    []json.RawMessage      `json:"filters"`
+		Subscriber loggerspec.Destination `json:"subscriber"`
 	} `json:"spec"`
 	Status struct {
 		ObjectStatus
