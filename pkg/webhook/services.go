@@ -34,8 +34,8 @@ import (
 
 const (
 	// injectionWebhookName is the name of the MutatingWebhookConfiguration and of its webhook. The API server calls
-	// mutating webhooks in the order of their configuration names, so this name must sort after that of Knative
-	// Serving's defaulting webhook, webhook.serving.knative.dev.
+	// mutating webhooks in the order of their configuration names, so this name must sort after
+	// webhook.serving.knative.dev, Knative Serving's defaulting webhook.
 	injectionWebhookName = "webhook.sidenote.dev"
 	// injectionWebhookPath must match the path in the MutatingWebhookConfiguration.
 	injectionWebhookPath = "/services"
@@ -228,7 +228,7 @@ func (s *sidecarInjector) desiredAgent(
 // that the bindings specify now.
 //
 // The submitted template is discarded: service and rawSpec are both reset to the stored template. The only use of the
-// submitted template is to check that its injection record matches that of the result. The controller's credentials
+// submitted template is to check that it has the same injection record as the result. The controller's credentials
 // therefore cannot be used to change a model.
 func (s *sidecarInjector) rolloutTemplate(
 	request *admissionv1.AdmissionRequest, oldService, service *servingv1.Service, rawSpec map[string]any,

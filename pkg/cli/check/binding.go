@@ -70,7 +70,7 @@ func (b *Binding) selects(s *Snapshot, service *KnativeService) bool {
 	return applies && selector.Selects(service)
 }
 
-// findKnativeServices adds a model for each Knative Service that a binding could select, including those of KServe.
+// findKnativeServices adds a model for each Knative Service that a binding could select, even if KServe owns it.
 func findKnativeServices(s *Snapshot, models []*Model) []*Model {
 	candidates := slices.Concat(s.ClusterBindings.Items, s.Bindings.Items)
 	slices.SortFunc(candidates, func(a, b Binding) int { return selection.ComparePrecedence(&a, &b) })

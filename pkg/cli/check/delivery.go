@@ -119,7 +119,7 @@ func findDeliveryProblem(s *Snapshot, m *Model, agent *Agent) *Result {
 }
 
 // deliveries returns the attempts of an agent that has answered. A report that the sink accepts is no sign of recovery
-// if the last error was that of an exchange, because the sink may never have failed for reports.
+// if an exchange's event had the last error, because the sink may never have failed for reports.
 func (a *Agent) deliveries() egress.History {
 	sink := a.Status.Sink
 	if sink.Exchanges.IsFailing() && sink.Exchanges.LastError.Time.Equal(sink.LastError.Time) {

@@ -53,7 +53,7 @@ type destination struct {
 }
 
 // newDestination describes what a reference names, or else what a URL addresses. Either may be missing. namespace is
-// that of the sender.
+// the sender's, which a reference or a host name without a namespace means.
 func newDestination(ref *loggerspec.ObjectReference, rawURL, namespace string) destination {
 	d := parseDestination(rawURL, namespace)
 	if ref == nil {
@@ -155,7 +155,7 @@ type NamespaceObjects struct {
 	EndpointSlices  List[discoveryv1.EndpointSlice]
 	KnativeServices List[KnativeService]
 
-	// Deployments and Pods include those of table servers.
+	// Deployments and Pods include the table servers.
 	Deployments     List[appsv1.Deployment]
 	Pods            List[corev1.Pod]
 	Claims          List[corev1.PersistentVolumeClaim]
@@ -215,8 +215,8 @@ func (c *collector) readNamespace(s *Snapshot, namespace string) {
 	listSelected(c, &objects.Pods, resource{"", "v1", "pods"}, namespace, withLabels(tableLabels.String()))
 }
 
-// readDestinations reads the namespaces of the sinks, and then those of the subscribers. It returns both. The models'
-// own namespace must have been read.
+// readDestinations reads the sinks' namespaces, and then the subscribers' namespaces. It returns the sinks and the
+// subscribers. The models' own namespace must have been read.
 func (c *collector) readDestinations(s *Snapshot) []destination {
 	own := s.Destinations[s.Namespace]
 	own.KnativeServices = s.KnativeServices

@@ -79,7 +79,7 @@ type managedModel struct {
 	service *KnativeService
 	// routes are the Revisions that get traffic, the largest share first.
 	routes []route
-	// pods are those of routes, except the ones that have ended or are terminating.
+	// pods run the Revisions in routes. It omits the pods that have ended or are terminating.
 	pods []*corev1.Pod
 
 	// agentProblem is the controller's reason why the agent cannot run.
@@ -88,7 +88,7 @@ type managedModel struct {
 	agentDelay string
 	// isReported is true if the controller would have reported a problem with the template.
 	isReported bool
-	// readyCondition is that of the InferenceService's component, or nil.
+	// readyCondition is the InferenceService's condition for the component, such as PredictorReady, or nil.
 	readyCondition *Condition
 	// conditions are the controller's conditions that concern this model.
 	conditions ObjectStatus
@@ -99,7 +99,7 @@ type route struct {
 	TrafficTarget
 	// revision is nil if it was not found.
 	revision *Revision
-	// container and args are those of findAgent.
+	// container and args are what findAgent returns for the Revision.
 	container string
 	args      []string
 }
@@ -342,7 +342,7 @@ func (m *managedModel) checkPods(s *Snapshot) []Result {
 	return checkStuck(m.pods, m.Agents)
 }
 
-// checkSettings reports the settings that the agent follows, and why they may not be those of the logger.
+// checkSettings reports the settings that the agent follows, and why they may differ from the logger.
 func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	results := []Result{m.checkFollowed(s)}
 	for _, conditionType := range []string{"LoggerValid", "MetadataReady", "AgentCurrent", "SinkShareable"} {
@@ -352,7 +352,7 @@ func (m *managedModel) checkSettings(s *Snapshot, _ *Model) []Result {
 			results = append(results, m.explainTruncated(conditionType))
 		case !condition.IsFalse():
 		case condition.Reason == "Behind" && !strings.Contains(condition.Message, "the agents of "):
-			// The reason is that of the first problem, which may be another model's.
+			// A condition takes its reason from its first problem, which may be another model's.
 			results = append(results, infof("%s", condition.Message))
 		case conditionType == "MetadataReady":
 			results = append(results, warningf("%s", condition.Message).

@@ -342,7 +342,7 @@ func (m *llmModel) checkProxy(*Snapshot) []Result {
 	}
 }
 
-// checkSettings reports the settings that the agent follows, and why they may not be those of the ConfigMap.
+// checkSettings reports the settings that the agent follows, and why they may differ from the ConfigMap.
 func (m *llmModel) checkSettings(s *Snapshot, _ *Model) []Result {
 	configMap := m.configMap(s)
 	if configMap.Err != nil {

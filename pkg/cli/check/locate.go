@@ -18,7 +18,7 @@ var tableService = regexp.MustCompile(`^sidenote-table(-\d+)?$`)
 
 // TableLocations says where the exchanges of a namespace are stored.
 type TableLocations struct {
-	// Namespaces are those of the tables, in alphabetical order.
+	// Namespaces are the namespaces that have such a table, in alphabetical order.
 	Namespaces []string
 	// Gap is why there may be further tables, such as a missing right. It is nil if every event was followed.
 	Gap error
@@ -76,7 +76,7 @@ func locateTables(s *Snapshot) TableLocations {
 	return TableLocations{Namespaces: slices.Compact(namespaces), Gap: gap}
 }
 
-// ownSubscribers returns those of all Triggers in the namespace. They may hold the events of models that are gone.
+// ownSubscribers returns the subscriber of each Trigger in the namespace. It may hold the events of deleted models.
 func (s *Snapshot) ownSubscribers() []destination {
 	var subscribers []destination
 	for _, trigger := range s.objectsIn(s.Namespace).Triggers.Items {

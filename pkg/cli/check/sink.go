@@ -85,7 +85,7 @@ func checkReceiver(s *Snapshot, d destination, name string) Result {
 func checkService(s *Snapshot, objects *NamespaceObjects, d destination, name string) Result {
 	service := findNamed(objects.Services.Items, d.name)
 	if service == nil {
-		// The name could be that of a Knative Service.
+		// A Knative Service could have this name.
 		if err := cmp.Or(objects.Services.Err, objects.KnativeServices.Err); err != nil {
 			return unread(err)
 		}
@@ -128,7 +128,8 @@ func checkService(s *Snapshot, objects *NamespaceObjects, d destination, name st
 		d.namespace, labels.Set(service.Spec.Selector))
 }
 
-// isKnativeRoute reports whether a Service could be that of a Revision or of a traffic tag, which are not listed.
+// isKnativeRoute reports whether a Service could belong to a Revision or a traffic tag. The snapshot omits
+// such Services.
 func isKnativeRoute(objects *NamespaceObjects, name string) bool {
 	return slices.ContainsFunc(objects.KnativeServices.Items, func(service KnativeService) bool {
 		return slices.ContainsFunc(service.Status.Traffic, func(target TrafficTarget) bool {

@@ -313,7 +313,7 @@ func checkTableMetrics(s *Snapshot, m *Model, server *tableServer, metrics table
 	name := s.qualify(server.Namespace, server.Name)
 	readLog := fmt.Sprintf("kubectl -n %s logs deploy/%s", server.Namespace, server.Name)
 
-	// A table server that others share keeps accepting their events while it refuses those of this model.
+	// A table server that others share keeps accepting their events while it refuses this model's.
 	isRefusing := func(result string, directStatuses ...int) bool {
 		last := metrics.lastEvent(result)
 		isAgentRefused := hasAgent(m, func(h egress.History) bool {

@@ -83,7 +83,8 @@ func (c Component) translateErrors(serviceErrs *apis.FieldError) *apis.FieldErro
 	return errs
 }
 
-// newFieldPathReplacer maps field paths of the Knative Service to those of the InferenceService.
+// newFieldPathReplacer maps a field path in the Knative Service to the path in the InferenceService, such as
+// spec.template.spec.timeoutSeconds to spec.predictor.timeout.
 func (c Component) newFieldPathReplacer() *strings.Replacer {
 	componentPath := c.Type.Path()
 

@@ -126,7 +126,7 @@ func maxQuantity(a, b resource.Quantity) resource.Quantity {
 	return a
 }
 
-// checkCapacity returns an error if the namespace admits the pods of userTemplate but would reject those of
+// checkCapacity returns an error if the namespace admits the pods of userTemplate but would reject the pods of
 // injectedTemplate. The error goes into a status, so it omits usage figures, which change with every pod.
 func (l NamespaceLimits) checkCapacity(userTemplate, injectedTemplate *Template) error {
 	check := capacityCheck{

@@ -75,7 +75,7 @@ func (s *SettingsStore) Current() Settings { return s.current }
 // OmitPayloads turns off payloads until the next valid dynamic settings.
 func (s *SettingsStore) OmitPayloads() { s.current.Payload = PayloadNone }
 
-// Update applies polled dynamic settings and reports whether they differ from those of the previous call. Empty or
+// Update applies polled dynamic settings and reports whether they differ from the previous call's input. Empty or
 // invalid settings leave the current ones in effect, and "{}" selects the defaults. Repeating the previous input is a
 // no-op, so each error is returned once.
 func (s *SettingsStore) Update(settingsYAML []byte) (changed bool, err error) {

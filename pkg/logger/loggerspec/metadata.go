@@ -41,7 +41,7 @@ type metadataEntry struct {
 	isShorthand bool
 }
 
-// metadataEntries returns the elements of metadataAnnotations, followed by those of metadata.
+// metadataEntries returns the elements of metadataAnnotations, followed by the elements of metadata.
 func (s Spec) metadataEntries() []metadataEntry {
 	var entries []metadataEntry
 	for i, key := range s.MetadataAnnotations {

@@ -13,7 +13,7 @@ const gracePeriod = 10 * time.Second
 // chooseVictim returns the connection to close. conns includes the newcomer, which is the last resort. The order is:
 //
 //  1. connections that have been idle for the grace period;
-//  2. those of the source with the most connections;
+//  2. connections from the source with the most connections;
 //  3. idle ones before busy ones;
 //  4. the one that has been in its state the longest.
 func chooseVictim(conns []*conn, newcomer *conn, now time.Time) *conn {

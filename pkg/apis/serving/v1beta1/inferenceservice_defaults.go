@@ -43,7 +43,7 @@ func (s *PredictorSpec) SetDefaults(ctx context.Context) {
 	}
 }
 
-// SetDefaults defaults the mode to "all", and the namespace of each sink reference to that of the parent object.
+// SetDefaults defaults the mode to "all", and the namespace of each sink reference to the parent's namespace.
 func (s *LoggerSpec) SetDefaults(ctx context.Context) {
 	s.Sink.SetDefaults(ctx)
 	if s.Delivery != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/triggerfilter"
 )
 
-// newResponseEvent returns an event like those of the agent.
+// newResponseEvent returns a response event as the agent sends it.
 func newResponseEvent() *cloudevents.Event {
 	event := cloudevents.New()
 	event.SetType("io.kubeflow.serving.inference.response")

@@ -65,7 +65,7 @@ func (b *Builder) Build(
 	return settings, nil
 }
 
-// sinkCACerts returns the PEM certificates to trust for a sink: those of the trust bundles, followed by the sink's own.
+// sinkCACerts returns the PEM certificates to trust for a sink: the trust bundles, followed by the sink's CACerts.
 // It returns "" if the sink is nil or does not use HTTPS.
 func sinkCACerts(sink *duckv1.Addressable, bundleCerts string) string {
 	switch {

@@ -47,7 +47,7 @@ func newListFunc(config *rest.Config) (ListFunc, error) {
 	}
 
 	return func(ctx context.Context, query Query) ([]metav1.Object, error) {
-		// List even a single object. That needs no permission beyond those of the informers.
+		// List even a single object. The informers need the verb list anyway, so this needs no further permission.
 		options := metav1.ListOptions{LabelSelector: query.LabelSelector}
 		if query.Name != "" {
 			options.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, query.Name).String()

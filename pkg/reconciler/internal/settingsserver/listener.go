@@ -55,7 +55,7 @@ func (s *Server) serve(ctx context.Context, listener net.Listener) error {
 		SecureErrorLogMessage: true,
 		ReadTimeout:           ioTimeout,
 		WriteTimeout:          ioTimeout,
-		// At this limit fasthttp rejects every client alike, so it must be well above that of the listener.
+		// At this limit fasthttp rejects every client alike, so it must be well above maxConnections.
 		Concurrency: 4 * maxConnections,
 	}
 

@@ -20,7 +20,7 @@ import (
 	servingv1listers "knative.dev/serving/pkg/client/listers/serving/v1"
 )
 
-// The exporter derives the Prometheus names from those of the instruments. An alert on another name would never fire.
+// The exporter derives the Prometheus names from the instruments' names. An alert on another name would never fire.
 func TestAlertsUseExportedMetrics(t *testing.T) {
 	meterProvider, err := knativemetrics.NewMeterProvider(t.Context(), knativemetrics.Config{
 		Protocol: knativemetrics.ProtocolPrometheus,

@@ -25,8 +25,8 @@ func serveBroker(t *testing.T, triggers ...broker.Trigger) string {
 	return server.URL
 }
 
-// postEvent posts an event of the type "original" in binary mode and returns the status. The headers override those of
-// the event.
+// postEvent posts an event of the type "original" in binary mode and returns the status. The given headers replace
+// the event's own.
 func postEvent(t *testing.T, url string, headers map[string]string) int {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader("{}"))
