@@ -33,7 +33,7 @@ func TestEveryStepHasItsAnchor(t *testing.T) {
 	}
 }
 
-func TestVersionsAreThoseOfTheDocs(t *testing.T) {
+func TestVersionsMatchTheDocs(t *testing.T) {
 	page := readRepositoryFile(t, "docs/install/README.md")
 	wanted := []string{"versions before " + minKubernetes}
 	for _, p := range projects {

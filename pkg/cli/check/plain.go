@@ -61,7 +61,8 @@ func findPlainModels(s *Snapshot, models []*Model) []*Model {
 
 	for i := range s.Pods.Items {
 		pod := &s.Pods.Items[i]
-		if hasContainer(&pod.Spec, sidecarContainer) && !owned[pod] && !hasEnded(pod) && !isManagedPod(&pod.ObjectMeta) {
+		isStandalone := !owned[pod] && !isManagedPod(&pod.ObjectMeta)
+		if isStandalone && hasContainer(&pod.Spec, sidecarContainer) && !hasEnded(pod) {
 			model := &Model{Name: pod.Name, Resource: "pod", Workload: pod.Name}
 			models = append(models, newPlainModel(s, model, nil, podAsTemplate(pod), []*corev1.Pod{pod}))
 		}
