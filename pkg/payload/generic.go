@@ -19,6 +19,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
@@ -73,10 +74,7 @@ func decodeGeneric(body Body, isStream bool, p *Payload) {
 
 func (p *Payload) setText(text string) {
 	p.Truncated = p.Truncated || len(text) > maxTextBytes
-	p.Text = text[:min(len(text), maxTextBytes)]
-	if !utf8.ValidString(p.Text) {
-		p.Text = strings.ToValidUTF8(p.Text, "")
-	}
+	p.Text = strutil.Clip(text, maxTextBytes)
 }
 
 // letterEscapes also matches an escaped backslash, so that the letter after it is not taken for an escape.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
@@ -72,7 +73,7 @@ func modelFromPath(path string) string {
 }
 
 func clipLabel(text string) string {
-	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxLabelBytes)], ""))
+	return strings.Clone(strutil.Clip(text, maxLabelBytes))
 }
 
 func (openInference) decodeRequest(d Decoder, body Body, p *Payload) {

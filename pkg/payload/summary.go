@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 const (
@@ -237,7 +239,7 @@ func (s *summary) observeChoice(index int64, reason string) {
 	if reason == "" {
 		return
 	}
-	reason = strings.Clone(strings.ToValidUTF8(reason[:min(len(reason), maxFinishReasonBytes)], ""))
+	reason = strings.Clone(strutil.Clip(reason, maxFinishReasonBytes))
 	s.finishReasons[index] = reason
 	// The stream may still end regularly, as vLLM's does.
 	if s.errorType == "" && (reason == "abort" || reason == "error" || reason == "failed") {

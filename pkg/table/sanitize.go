@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
@@ -104,11 +105,7 @@ func Excerpt(text string) string {
 	// Runs of white space collapse, so this many bytes are usually enough.
 	const maxScannedBytes = 8 * maxRunes
 
-	text = strings.ToValidUTF8(text[:min(len(text), maxScannedBytes)], "")
+	text = strutil.Clip(text, maxScannedBytes)
 	text = strings.Map(search.DropBidiControl, text)
-	text = strings.Join(strings.Fields(text), " ")
-	if runes := []rune(text); len(runes) > maxRunes {
-		return string(runes[:maxRunes]) + "…"
-	}
-	return text
+	return strutil.TruncateRunes(strings.Join(strings.Fields(text), " "), maxRunes)
 }

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -114,7 +115,8 @@ func (j *Judge) rate(ctx context.Context, recorded, replayed *table.Exchange) (s
 
 // ask returns the last verdict in the judge's response. A response without one is a tie.
 func (j *Judge) ask(ctx context.Context, history, input, outputA, outputB string) (verdict, error) {
-	prompt := fmt.Sprintf(judgePromptFormat, truncate(history), truncate(input), truncate(outputA), truncate(outputB))
+	clip := func(text string) string { return strutil.Clip(text, maxJudgedBytes) }
+	prompt := fmt.Sprintf(judgePromptFormat, clip(history), clip(input), clip(outputA), clip(outputB))
 	request, err := json.Marshal(map[string]any{
 		"model":       j.options.Model,
 		"temperature": 0,
@@ -171,8 +173,4 @@ func formatHistory(messages []llm.Message, input string) string {
 	}
 	slices.Reverse(formatted)
 	return strings.Join(formatted, "\n\n")
-}
-
-func truncate(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), maxJudgedBytes)], "")
 }

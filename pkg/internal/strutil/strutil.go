@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package strutil shortens and formats strings for messages.
+// Package strutil shortens, repairs and formats strings.
 package strutil
 
 import (
@@ -17,11 +17,29 @@ const maxPreviewRunes = 100
 
 // Preview shortens s to a single line. It collapses whitespace, and truncates with an ellipsis after 100 characters.
 func Preview(s string) string {
-	line := strings.Join(strings.Fields(s), " ")
-	if utf8.RuneCountInString(line) <= maxPreviewRunes {
-		return line
+	return TruncateRunes(strings.Join(strings.Fields(s), " "), maxPreviewRunes)
+}
+
+// Clip returns the first maxBytes bytes of s as valid UTF-8. It drops a character that the limit splits, and any other
+// invalid bytes. The result may alias s.
+func Clip(s string, maxBytes int) string {
+	return replaceInvalid(s[:min(len(s), maxBytes)], "")
+}
+
+// Truncate returns s if it has at most maxBytes bytes. Otherwise it clips s and appends an ellipsis.
+func Truncate(s string, maxBytes int) string {
+	if len(s) <= maxBytes {
+		return s
 	}
-	return string([]rune(line)[:maxPreviewRunes]) + "…"
+	return Clip(s, maxBytes) + "…"
+}
+
+// TruncateRunes is like Truncate, with a limit in characters.
+func TruncateRunes(s string, maxRunes int) string {
+	if utf8.RuneCountInString(s) <= maxRunes {
+		return s
+	}
+	return string([]rune(s)[:maxRunes]) + "…"
 }
 
 // Count returns a number with a noun, such as "1 file" or "2 bodies". The noun must have a regular plural.
@@ -35,4 +53,12 @@ func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
 		noun = stem + "ie"
 	}
 	return fmt.Sprintf("%d %ss", number, noun)
+}
+
+func replaceInvalid(s, replacement string) string {
+	// ValidString is many times faster than ToValidUTF8, which matters for bodies.
+	if utf8.ValidString(s) {
+		return s
+	}
+	return strings.ToValidUTF8(s, replacement)
 }

@@ -26,3 +26,25 @@ func TestCount(t *testing.T) {
 		}
 	}
 }
+
+func TestShortening(t *testing.T) {
+	for _, test := range []struct {
+		s                                  string
+		limit                              int
+		clipped, truncated, truncatedRunes string
+	}{
+		{"Köln", 5, "Köln", "Köln", "Köln"},
+		{"Köln", 4, "Köl", "Köl…", "Köln"},
+		{"Köln", 2, "K", "K…", "Kö…"},
+		{"a\xffb", 3, "ab", "a\xffb", "a\xffb"},
+	} {
+		got := [...]string{
+			strutil.Clip(test.s, test.limit),
+			strutil.Truncate(test.s, test.limit),
+			strutil.TruncateRunes(test.s, test.limit),
+		}
+		if want := [...]string{test.clipped, test.truncated, test.truncatedRunes}; got != want {
+			t.Errorf("%q at %d: got %q, want %q", test.s, test.limit, got, want)
+		}
+	}
+}

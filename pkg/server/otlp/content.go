@@ -11,8 +11,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -286,11 +286,9 @@ func (c *content) truncate(attribute, text string, limit int) string {
 	if len(text) <= limit {
 		return text
 	}
-	for limit > 0 && !utf8.RuneStart(text[limit]) {
-		limit--
-	}
+	kept := strutil.Clip(text, limit)
 	c.markTruncated(attribute)
-	return fmt.Sprintf("%s… [bytes omitted by Sidenote: %d]", text[:limit], len(text)-limit)
+	return fmt.Sprintf("%s… [bytes omitted by Sidenote: %d]", kept, len(text)-len(kept))
 }
 
 func (c *content) markTruncated(attribute string) {

@@ -9,13 +9,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 	"github.com/cloudevents/sdk-go/v2/types"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -61,9 +61,9 @@ func newEvent(
 	result *drift.Result, finding drift.Finding, attributes map[string]string, now time.Time,
 ) (*cloudevents.Event, error) {
 	data, err := json.Marshal(EventData{
-		Feature:        shorten(finding.Name),
+		Feature:        strutil.Clip(finding.Name, maxNameBytes),
 		Output:         finding.Output,
-		Model:          shorten(result.Service.Model),
+		Model:          strutil.Clip(result.Service.Model, maxNameBytes),
 		Reason:         finding.Reason,
 		Day:            result.Period.Since.Format(time.DateOnly),
 		VariationKnown: result.VariationKnown,
@@ -101,8 +101,4 @@ func newEvent(
 		event.SetExtension(metadata.EncodedAttributes, metadata.EncodeAttributes(unsafeValues))
 	}
 	return &event, nil
-}
-
-func shorten(name string) string {
-	return strings.ToValidUTF8(name[:min(len(name), maxNameBytes)], "")
 }

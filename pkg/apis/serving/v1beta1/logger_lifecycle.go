@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"knative.dev/pkg/apis"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/loggerspec"
 )
 
@@ -138,10 +139,7 @@ func JoinTruncated(messages []string) string {
 			parts = append(parts, fmt.Sprintf("and %d more", len(messages)-i))
 			break
 		}
-		if len(message) > maxMessageBytes {
-			message = strings.ToValidUTF8(message[:maxMessageBytes], "") + "…"
-		}
-		parts = append(parts, message)
+		parts = append(parts, strutil.Truncate(message, maxMessageBytes))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -142,7 +143,7 @@ func newBodyView(b body, isFormatted bool) bodyView {
 		text = indentJSON(text)
 	}
 
-	view := bodyView{body: b, Text: truncate(text, maxTextBytes), IsTruncated: len(text) > maxTextBytes}
+	view := bodyView{body: b, Text: strutil.Truncate(text, maxTextBytes), IsTruncated: len(text) > maxTextBytes}
 	for range b.images() {
 		index := len(view.Images)
 		if index == maxImages {

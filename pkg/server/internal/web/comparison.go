@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -193,7 +194,8 @@ func pairCalls(before, after []*toolCall) []callPair {
 
 func compareCalls(pair callPair, d *differ) (before, after comparedCall) {
 	a, b := cmp.Or(pair.before, &toolCall{}), cmp.Or(pair.after, &toolCall{})
-	before.Name, after.Name = splitSpans(d.compare(truncate(a.name, maxNameBytes), truncate(b.name, maxNameBytes)))
+	nameA, nameB := strutil.Truncate(a.name, maxNameBytes), strutil.Truncate(b.name, maxNameBytes)
+	before.Name, after.Name = splitSpans(d.compare(nameA, nameB))
 
 	names := slices.AppendSeq(slices.Collect(maps.Keys(a.arguments)), maps.Keys(b.arguments))
 	slices.Sort(names)

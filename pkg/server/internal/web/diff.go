@@ -12,6 +12,8 @@ import (
 
 	"github.com/rivo/uniseg"
 	"github.com/sergi/go-diff/diffmatchpatch"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // diffSpan is a part of two texts. Only one of its fields is set.
@@ -36,7 +38,7 @@ func (d *differ) take(text string, maxBytes int) string {
 	maxBytes = min(maxBytes, d.remainingBytes)
 	d.isTruncated = d.isTruncated || len(text) > maxBytes
 	d.remainingBytes -= min(len(text), maxBytes)
-	return strings.Clone(truncate(text, maxBytes)) // The text may be part of a large body.
+	return strings.Clone(strutil.Truncate(text, maxBytes)) // The text may be part of a large body.
 }
 
 // compare compares two texts word by word. Each gets at most a third of the remaining bytes.

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
@@ -197,7 +198,7 @@ func truncateParameters(parameters []llm.Parameter) []llm.Parameter {
 
 	truncated := slices.Clone(parameters)
 	for i := range truncated {
-		truncated[i].Value = truncate(truncated[i].Value, maxValueBytes)
+		truncated[i].Value = strutil.Truncate(truncated[i].Value, maxValueBytes)
 	}
 	return truncated
 }
@@ -211,5 +212,5 @@ func errorMessage(x *table.Exchange) string {
 	if text == x.Response {
 		return ""
 	}
-	return truncate(text, maxTextBytes)
+	return strutil.Truncate(text, maxTextBytes)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -63,7 +64,7 @@ func writtenUsualPeriod(r *request) []string {
 
 	var pairs []string
 	for _, name := range []string{usualParameter, usualSinceParameter, usualUntilParameter} {
-		pairs = append(pairs, name, truncate(r.URL.Query().Get(name), maxTimeBytes))
+		pairs = append(pairs, name, strutil.Truncate(r.URL.Query().Get(name), maxTimeBytes))
 	}
 	return pairs
 }

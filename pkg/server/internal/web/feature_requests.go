@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -142,7 +143,7 @@ func loadFeatureView(ctx context.Context, r *request, page *driftPage) (featureV
 			Exchange:     &table.Exchange{Time: x.Time, Status: x.Status, Failed: x.Failed},
 			MatchingRows: match.MatchingRows,
 			Rows:         match.Rows,
-			Value:        truncate(match.FirstValue.String(), maxValueBytes),
+			Value:        strutil.Truncate(match.FirstValue.String(), maxValueBytes),
 			IsMissing:    match.FirstValue.Kind == rows.CellMissing,
 			Row:          match.FirstRow,
 		})
@@ -160,11 +161,11 @@ func describeCondition(condition drift.Condition) string {
 	case operator == drift.IsPresent:
 		return "any value"
 	case operator == drift.IsCategory:
-		return truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
+		return strutil.Truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
 	case operator == drift.IsOther && len(condition.Categories) == 0:
 		return "any text"
 	case operator == drift.IsOther:
-		return "other than " + truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
+		return "other than " + strutil.Truncate(strings.Join(condition.Categories, ", "), maxValueBytes)
 	case low == nil && high == nil:
 		return "any number"
 	case operator == drift.OutOfRange && low == nil:

@@ -20,14 +20,6 @@ import (
 // maxTextBytes bounds the text that a page shows of an exchange, or of a conversation. Users download the rest.
 const maxTextBytes = 1 << 20
 
-// truncate returns at most maxBytes of a text, followed by an ellipsis if there was more.
-func truncate(text string, maxBytes int) string {
-	if len(text) <= maxBytes {
-		return text
-	}
-	return strings.ToValidUTF8(text[:maxBytes], "") + "…"
-}
-
 // formatClock includes the date unless it is today. In a browser, app.js converts the time to the user's time zone.
 func formatClock(timestamp table.Timestamp, now time.Time) string {
 	t := timestamp.Time()

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -74,9 +75,9 @@ func (f *messageFormatter) format(text string) message {
 	f.textBytes += min(len(text), remaining)
 
 	if f.isPlain || remaining == 0 {
-		return newMessage(truncate(text, remaining), nil, f.marker)
+		return newMessage(strutil.Truncate(text, remaining), nil, f.marker)
 	}
-	return newMessage(truncate(text, remaining), &f.markdown, f.marker)
+	return newMessage(strutil.Truncate(text, remaining), &f.markdown, f.marker)
 }
 
 // formatHistory returns the messages of a request that a page does not show elsewhere, in two groups: the results of
@@ -94,7 +95,7 @@ func (f *messageFormatter) formatHistory(request payload.Payload, input string) 
 	names := toolNames(earlier[:end])
 	for i, original := range earlier[end:] {
 		for _, part := range original.Parts {
-			name := truncate(cmp.Or(part.ToolName, names[part.ToolCallID]), partBytes)
+			name := strutil.Truncate(cmp.Or(part.ToolName, names[part.ToolCallID]), partBytes)
 			if name != "" && len(results[i].Tools) < maxResultTools && !slices.Contains(results[i].Tools, name) {
 				results[i].Tools = append(results[i].Tools, name)
 			}

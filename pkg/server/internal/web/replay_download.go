@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -28,7 +29,7 @@ const (
 )
 
 func (s *savedReplay) fileName(extension string) string {
-	return "replay-" + truncate(s.From, 50) + "-to-" + truncate(s.To, 50) + extension
+	return "replay-" + strutil.Truncate(s.From, 50) + "-to-" + strutil.Truncate(s.To, 50) + extension
 }
 
 type replayDownloadView struct {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -81,7 +82,7 @@ func newRowsView(batch *rows.Batch) *rowsView {
 func nameViews(names []string, limit int) []cellView {
 	views := make([]cellView, min(len(names), limit))
 	for i := range views {
-		views[i].Text = truncate(names[i], maxCellBytes)
+		views[i].Text = strutil.Truncate(names[i], maxCellBytes)
 	}
 	return views
 }
@@ -89,7 +90,7 @@ func nameViews(names []string, limit int) []cellView {
 func cellViews(cells []rows.Cell, limit int) []cellView {
 	views := make([]cellView, min(len(cells), limit))
 	for i := range views {
-		views[i].Text = truncate(cells[i].String(), maxCellBytes)
+		views[i].Text = strutil.Truncate(cells[i].String(), maxCellBytes)
 		views[i].IsMissing = cells[i].Kind == rows.CellMissing
 	}
 	return views

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -183,10 +184,10 @@ func (f *turnFormatter) clip(text string) string {
 	if f.marker != nil {
 		if matches := f.marker.search.Find(text); len(matches) > 0 && matches[0].End > f.textBytes {
 			rest := text[max(matches[0].Start-f.textBytes/4, 0):]
-			return "…" + strings.ToValidUTF8(truncate(rest, f.textBytes), "")
+			return "…" + strings.ToValidUTF8(strutil.Truncate(rest, f.textBytes), "")
 		}
 	}
-	return truncate(text, f.textBytes)
+	return strutil.Truncate(text, f.textBytes)
 }
 
 func (f *turnFormatter) formatMarkdown(text string) message {
@@ -198,7 +199,7 @@ func (f *turnFormatter) fold(title, text string) *foldedText {
 
 	folded := &foldedText{Title: title}
 	if len(text) > maxShortBytes || strings.Count(text, "\n") >= maxShortLines {
-		folded.Preview = strings.Join(strings.Fields(truncate(text, previewBytes)), " ")
+		folded.Preview = strings.Join(strings.Fields(strutil.Truncate(text, previewBytes)), " ")
 		folded.Size = formatSize(new(int64(len(text))))
 	}
 	text = f.clip(text)
@@ -259,7 +260,7 @@ func (f *turnFormatter) formatPart(role string, part *transcript.Part) []partVie
 	case part.Kind != transcript.Text:
 		return []partView{{Call: f.formatCall(part)}}
 	case role != llm.RoleUser:
-		return []partView{{Role: truncate(role, partBytes), Text: f.formatMarkdown(part.Text)}}
+		return []partView{{Role: strutil.Truncate(role, partBytes), Text: f.formatMarkdown(part.Text)}}
 	}
 
 	var views []partView
@@ -275,8 +276,8 @@ func (f *turnFormatter) formatPart(role string, part *transcript.Part) []partVie
 
 func (f *turnFormatter) formatCall(part *transcript.Part) *callView {
 	call := &callView{
-		Name: truncate(cmp.Or(part.ToolName, "tool"), partBytes),
-		ID:   truncate(part.ToolCallID, partBytes),
+		Name: strutil.Truncate(cmp.Or(part.ToolName, "tool"), partBytes),
+		ID:   strutil.Truncate(part.ToolCallID, partBytes),
 	}
 	call.MarkedName = f.marker.markText(call.Name)
 	if part.Kind == transcript.ToolResult {
@@ -358,7 +359,8 @@ func (f *turnFormatter) formatTools(turn *transcript.Turn, view *turnView, maxTo
 		f.bytes += partBytes
 		// Without the copy, the description would retain the request.
 		description := strings.Clone(f.clip(tool.Description))
-		view.Tools = append(view.Tools, transcript.Tool{Name: truncate(tool.Name, partBytes), Description: description})
+		name := strutil.Truncate(tool.Name, partBytes)
+		view.Tools = append(view.Tools, transcript.Tool{Name: name, Description: description})
 	}
 }
 
