@@ -38,7 +38,7 @@ func (x *Exchange) Sanitize() (isTruncated bool) {
 			isTruncated = isTruncated || len(*field) > maxShortBytes
 			*field = toShortUTF8(*field)
 		} else {
-			*field = toValidUTF8(*field)
+			*field = strutil.ValidUTF8(*field)
 		}
 	}
 
@@ -82,20 +82,12 @@ func (x *Exchange) sanitizeMetadata() (isTruncated bool) {
 
 // toShortUTF8 returns a text that it would not change again, because a row must have the same hash at each reading.
 func toShortUTF8(text string) string {
-	text = toValidUTF8(text[:min(len(text), maxShortBytes)])
+	text = strutil.ValidUTF8(text[:min(len(text), maxShortBytes)])
 	if len(text) > maxShortBytes {
 		// A replacement character is longer than the byte that it replaces.
-		text = toValidUTF8(text[:maxShortBytes])
+		text = strutil.ValidUTF8(text[:maxShortBytes])
 	}
 	return text
-}
-
-func toValidUTF8(text string) string {
-	// ValidString is many times faster than ToValidUTF8, which matters for bodies.
-	if utf8.ValidString(text) {
-		return text
-	}
-	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
 // Excerpt returns the beginning of a text as one line of at most 300 characters and an ellipsis. Bidi control

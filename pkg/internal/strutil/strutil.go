@@ -55,6 +55,11 @@ func Count[N ~int | ~int64 | ~uint64](number N, noun string) string {
 	return fmt.Sprintf("%d %ss", number, noun)
 }
 
+// ValidUTF8 replaces each run of invalid bytes with U+FFFD. It returns a valid string as it is.
+func ValidUTF8(s string) string {
+	return replaceInvalid(s, "\uFFFD")
+}
+
 func replaceInvalid(s, replacement string) string {
 	// ValidString is many times faster than ToValidUTF8, which matters for bodies.
 	if utf8.ValidString(s) {

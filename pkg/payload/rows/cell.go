@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
@@ -99,5 +100,5 @@ func (n *interner) intern(value string) string {
 
 // ownedString returns a copy of a value as valid UTF-8.
 func ownedString(value string) string {
-	return strings.ToValidUTF8(strings.Clone(value), "\uFFFD")
+	return strutil.ValidUTF8(strings.Clone(value))
 }

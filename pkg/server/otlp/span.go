@@ -18,6 +18,7 @@ import (
 	resourcepb "go.opentelemetry.io/proto/slim/otlp/resource/v1"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -130,7 +131,7 @@ func spanName(r *record) string {
 	default:
 		name = cmp.Or(r.Path, r.Service)
 	}
-	return toValidUTF8(strings.TrimSpace(name))
+	return strutil.ValidUTF8(strings.TrimSpace(name))
 }
 
 func randomID(length int) []byte {
@@ -253,7 +254,7 @@ func errorType(x *table.Exchange) string {
 type attributes []*commonpb.KeyValue
 
 func (a *attributes) add(name string, value *commonpb.AnyValue) {
-	*a = append(*a, &commonpb.KeyValue{Key: toValidUTF8(name), Value: value})
+	*a = append(*a, &commonpb.KeyValue{Key: strutil.ValidUTF8(name), Value: value})
 }
 
 func (a *attributes) addString(name, value string) {
@@ -292,10 +293,6 @@ func (a *attributes) addFlag(name string, isSet bool) {
 }
 
 func stringValue(text string) *commonpb.AnyValue {
-	return &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: toValidUTF8(text)}}
-}
-
-// toValidUTF8 protects the batch: Protobuf refuses to encode a message that has one invalid string.
-func toValidUTF8(text string) string {
-	return strings.ToValidUTF8(text, "\uFFFD")
+	// Protobuf refuses to encode a batch that has one invalid string.
+	return &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: strutil.ValidUTF8(text)}}
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -244,7 +245,7 @@ func (c *valueCounter) merge(other *valueCounter) {
 	c.isTruncated = c.isTruncated || other.isTruncated
 	for value, otherCount := range other.counts {
 		// Only Read sanitizes what a foreign file holds.
-		if count := c.lookup(strings.ToValidUTF8(value, "\uFFFD")); count != nil {
+		if count := c.lookup(strutil.ValidUTF8(value)); count != nil {
 			*count += *otherCount
 		}
 	}

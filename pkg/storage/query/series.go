@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -170,7 +171,7 @@ func computeSteps(
 		group := ""
 		err := scanField(ctx, set, table.ParseField(tokensBy), rows, func(i int, value string) {
 			if value != group {
-				group = strings.Clone(strings.ToValidUTF8(value, "\uFFFD"))
+				group = strings.Clone(strutil.ValidUTF8(value))
 			}
 			stepByRow[i].addGroupTokens(group, tokens[i])
 			tokens[i] = 0
