@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
@@ -103,26 +104,13 @@ func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest
 		if cached.decoder != d {
 			continue
 		}
-		length := commonPrefixBytes(cached.elements, elements)
+		length := strutil.CommonPrefixLen(cached.elements, elements)
 		count := sort.Search(len(cached.checkpoints), func(i int) bool { return cached.checkpoints[i].bytes > length })
 		if count > shared {
 			base, shared = cached, count
 		}
 	}
 	return base, shared
-}
-
-func commonPrefixBytes(a, b string) int {
-	const blockBytes = 1 << 10
-
-	length, limit := 0, min(len(a), len(b))
-	for length+blockBytes <= limit && a[length:length+blockBytes] == b[length:length+blockBytes] {
-		length += blockBytes
-	}
-	for length < limit && a[length] == b[length] {
-		length++
-	}
-	return length
 }
 
 // decodeElements continues at the last checkpoint. It returns false unless the array is whole, and has only objects.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -31,21 +32,13 @@ func ExcerptDifference(before, now string) (beforeExcerpt, nowExcerpt string) {
 	now = strings.Join(strings.Fields(now), " ")
 	beforeOffset, nowOffset, isReplaced := findReplacedNumber(before, now)
 	if !isReplaced {
-		beforeOffset = commonPrefixLength(before, now)
+		beforeOffset = strutil.CommonPrefixLen(before, now)
 		nowOffset = beforeOffset
 	}
 	if before == now {
 		return table.Excerpt(before), table.Excerpt(now)
 	}
 	return excerptAt(before, beforeOffset), excerptAt(now, nowOffset)
-}
-
-func commonPrefixLength(a, b string) int {
-	length := 0
-	for length < min(len(a), len(b)) && a[length] == b[length] {
-		length++
-	}
-	return length
 }
 
 // excerptAt returns an excerpt that begins shortly before an offset, with a whole word if possible.

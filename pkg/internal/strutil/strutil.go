@@ -67,3 +67,18 @@ func replaceInvalid(s, replacement string) string {
 	}
 	return strings.ToValidUTF8(s, replacement)
 }
+
+// CommonPrefixLen returns the number of bytes with which a and b both begin. The prefix may end within a character.
+func CommonPrefixLen(a, b string) int {
+	// Comparing blocks is many times faster than comparing bytes.
+	const blockBytes = 1 << 10
+
+	length, limit := 0, min(len(a), len(b))
+	for length+blockBytes <= limit && a[length:length+blockBytes] == b[length:length+blockBytes] {
+		length += blockBytes
+	}
+	for length < limit && a[length] == b[length] {
+		length++
+	}
+	return length
+}

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package strutil_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
@@ -45,6 +46,17 @@ func TestShortening(t *testing.T) {
 		}
 		if want := [...]string{test.clipped, test.truncated, test.truncatedRunes}; got != want {
 			t.Errorf("%q at %d: got %q, want %q", test.s, test.limit, got, want)
+		}
+	}
+}
+
+func TestCommonPrefixLen(t *testing.T) {
+	for _, length := range []int{0, 1, 1023, 1024, 2500} {
+		prefix := strings.Repeat("x", length)
+		for _, ends := range [][2]string{{"", ""}, {"a", ""}, {"", "b"}, {"a" + prefix, "b" + prefix}} {
+			if got := strutil.CommonPrefixLen(prefix+ends[0], prefix+ends[1]); got != length {
+				t.Errorf("got %d, want %d", got, length)
+			}
 		}
 	}
 }

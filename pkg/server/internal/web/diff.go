@@ -65,10 +65,7 @@ func (d *differ) compare(before, after string) []diffSpan {
 // commonEnds returns the whole runes with which two texts both begin, and those with which their rests both end.
 func commonEnds(a, b string) (prefix, suffix string) {
 	shorter := min(len(a), len(b))
-	start := 0
-	for start < shorter && a[start] == b[start] {
-		start++
-	}
+	start := strutil.CommonPrefixLen(a, b)
 	for start > 0 && start < len(a) && !utf8.RuneStart(a[start]) {
 		start--
 	}
