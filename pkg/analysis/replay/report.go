@@ -11,6 +11,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 )
 
 // Report summarizes a replay. Its JSON is the output of "sidenote replay -o json".
@@ -110,7 +112,7 @@ func (r *Report) FailedShare() float64 {
 func (r *Report) Text() string {
 	var text reportText
 	text.line("requests", "%d, %s (%d also failed before)",
-		r.Requests, formatCount(r.Outcomes[OutcomeFailed], "new failure"), r.Outcomes[OutcomeFailedBefore])
+		r.Requests, strutil.Count(r.Outcomes[OutcomeFailed], "new failure"), r.Outcomes[OutcomeFailedBefore])
 	text.reasons("failures", r.Failures)
 	if r.Retries > 0 {
 		text.line("retries", "%d after status 429 or 503", r.Retries)
@@ -137,7 +139,7 @@ func (r *Report) Text() string {
 	}
 	if numbers := r.RelativeErrors; numbers != nil {
 		text.line("numbers", "median difference %s, maximum %s, in %s",
-			formatPercent(numbers.P50), formatPercent(numbers.Max), formatCount(numbers.Count, "output"))
+			formatPercent(numbers.P50), formatPercent(numbers.Max), strutil.Count(numbers.Count, "output"))
 	}
 	if before, now := r.LatencyMS.Before, r.LatencyMS.Now; before != nil && now != nil {
 		label := "latency"
@@ -189,14 +191,6 @@ func (t *reportText) findings(findings []Finding) {
 		t.line("", "before  %s", finding.Before)
 		t.line("", "now     %s", finding.Now)
 	}
-}
-
-// formatCount takes a noun with a regular plural.
-func formatCount(count int, noun string) string {
-	if count == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", count, noun)
 }
 
 func formatFields(counts map[string]int) string {

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/logger/metadata"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -161,13 +162,13 @@ func formatStepLength(length time.Duration) string {
 
 	switch {
 	case length >= day:
-		return formatCount(int(length/day), "day")
+		return strutil.Count(int(length/day), "day")
 	case length >= time.Hour:
-		return formatCount(int(length/time.Hour), "hour")
+		return strutil.Count(int(length/time.Hour), "hour")
 	case length >= time.Minute:
-		return formatCount(int(length/time.Minute), "minute")
+		return strutil.Count(int(length/time.Minute), "minute")
 	default:
-		return formatCount(int(length/time.Second), "second")
+		return strutil.Count(int(length/time.Second), "second")
 	}
 }
 
@@ -269,7 +270,7 @@ func newTokenChart(steps []table.Step, tokensBy string) chart {
 
 	view := chart{Name: "Tokens by " + tokensBy, Total: "Unknown"}
 	if missing > 0 {
-		view.Note = formatCount(missing, "LLM request") + " had no token counts"
+		view.Note = strutil.Count(missing, "LLM request") + " had no token counts"
 	}
 	if len(groups) == 0 {
 		return view

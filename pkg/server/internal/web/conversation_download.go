@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/transcript"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -77,7 +78,7 @@ func describeUnreadable(files []*table.UnreadableError) []string {
 		problems = append(problems, file.Error())
 	}
 	if view.Omitted > 0 {
-		problems = append(problems, formatCount(view.Omitted, "more file")+" cannot be read")
+		problems = append(problems, strutil.Count(view.Omitted, "more file")+" cannot be read")
 	}
 	return problems
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -242,10 +243,10 @@ func describeVerdict(result *drift.Result, hasUnreadableFiles bool) string {
 	}
 	var counts []string
 	if features > 0 {
-		counts = append(counts, formatCount(features, "feature"))
+		counts = append(counts, strutil.Count(features, "feature"))
 	}
 	if outputs > 0 {
-		counts = append(counts, formatCount(outputs, "output"))
+		counts = append(counts, strutil.Count(outputs, "output"))
 	}
 	columns := strings.Join(counts, " and ")
 

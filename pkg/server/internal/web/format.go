@@ -69,14 +69,6 @@ func formatCompact(number float64) string {
 	}
 }
 
-// formatCount returns a count with a noun that has a regular plural.
-func formatCount(count int, noun string) string {
-	if count == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", count, noun)
-}
-
 func formatExchangeTokens(x *table.Exchange) string {
 	var counts []string
 	if x.InputTokens != nil {

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -264,9 +265,9 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		row.Duration = formatDuration(new(elapsed.Milliseconds() + *latest.DurationMS))
 	}
 	row.Tokens = formatCompactTokens(conversation)
-	row.Summary = formatCount(conversation.Turns, "request")
+	row.Summary = strutil.Count(conversation.Turns, "request")
 	if !filter.isEmpty() {
-		row.Summary = formatCount(conversation.Turns, "matching request")
+		row.Summary = strutil.Count(conversation.Turns, "matching request")
 	}
 	if conversation.Failures > 0 {
 		row.Summary += fmt.Sprintf(", %d failed", conversation.Failures)

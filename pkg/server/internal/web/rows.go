@@ -50,7 +50,7 @@ type cellView struct {
 func newRowsView(batch *rows.Batch) *rowsView {
 	features, outputs := &batch.Features, &batch.Outputs
 	view := &rowsView{
-		Summary:        formatCount(batch.Count, "row") + " of " + formatCount(len(features.Names), "feature"),
+		Summary:        strutil.Count(batch.Count, "row") + " of " + strutil.Count(len(features.Names), "feature"),
 		Header:         rowView{nameViews(outputs.Names, maxTableOutputs), nameViews(features.Names, maxTableFeatures)},
 		OutputsProblem: outputs.Problem,
 		NamesProblem:   batch.NamesProblem,
@@ -65,13 +65,13 @@ func newRowsView(batch *rows.Batch) *rowsView {
 
 	var limits []string
 	if batch.Count > maxTableRows {
-		limits = append(limits, formatCount(maxTableRows, "row"))
+		limits = append(limits, strutil.Count(maxTableRows, "row"))
 	}
 	if len(features.Names) > maxTableFeatures {
-		limits = append(limits, formatCount(maxTableFeatures, "feature"))
+		limits = append(limits, strutil.Count(maxTableFeatures, "feature"))
 	}
 	if len(outputs.Names) > maxTableOutputs {
-		limits = append(limits, formatCount(maxTableOutputs, "output"))
+		limits = append(limits, strutil.Count(maxTableOutputs, "output"))
 	}
 	if len(limits) > 0 {
 		view.Summary += fmt.Sprintf(". Only the first %s are shown.", strings.Join(limits, " and "))

@@ -28,6 +28,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -175,7 +176,7 @@ func (s *Server) parseTemplates() *template.Template {
 		"duration":   formatDuration,
 		"size":       formatSize,
 		"tokens":     formatExchangeTokens,
-		"count":      formatCount,
+		"count":      strutil.Count[int],
 		"status":     newStatusBadge,
 
 		"isDownload":  func() bool { return false },

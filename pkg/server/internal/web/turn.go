@@ -350,7 +350,7 @@ func changedLines(older, text string) string {
 }
 
 func (f *turnFormatter) formatTools(turn *transcript.Turn, view *turnView, maxTools int) {
-	view.ToolsTitle = formatCount(len(turn.Tools), "available tool")
+	view.ToolsTitle = strutil.Count(len(turn.Tools), "available tool")
 	if turn.Parent != 0 {
 		view.ToolsTitle = "Changed to " + view.ToolsTitle
 	}
@@ -378,7 +378,7 @@ func describeRequest(turn *transcript.Turn) []string {
 		addNote("Starts over with the same question, without the history of turn %d.", turn.Parent)
 	case relation == transcript.Edited:
 		addNote("The history was edited or compacted: it lacks %s of turn %d.",
-			formatCount(turn.Dropped, "message part"), turn.Parent)
+			strutil.Count(turn.Dropped, "message part"), turn.Parent)
 	case relation == transcript.Resumes:
 		addNote("Continues a history that the server has stored, and that is not shown here.")
 	case relation == transcript.Unknown && turn.Exchange.RequestOmitted != "":
