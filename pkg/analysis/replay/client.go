@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -51,7 +52,7 @@ func (c *client) send(ctx context.Context, result *Result) {
 	replayed.Source = c.endpoint.URL.Host
 	result.Replayed = replayed
 	var waited time.Duration
-	for backoff := firstBackoff; ; backoff *= 2 {
+	for attempt := 1; ; attempt++ {
 		result.Sent = time.Now()
 		response, err := c.pool.roundTrip(newRequest(ctx, c.endpoint, result.Recorded), maxResponseBytes)
 		end := time.Now()
@@ -65,6 +66,7 @@ func (c *client) send(ctx context.Context, result *Result) {
 		if response.status/100 != 2 {
 			response.body = c.endpoint.hideCredentials(response.body)
 		}
+		backoff := retry.Backoff(firstBackoff, maxRetryAfter, attempt)
 		delay, isRefused := retryDelay(response.status, response.header, backoff, end)
 		if !isRefused {
 			c.retries.noteAccepted()

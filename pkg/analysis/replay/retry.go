@@ -6,12 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 )
 
 const (
@@ -87,15 +87,5 @@ func retryDelay(status int, header http.Header, backoff time.Duration, now time.
 	if !isThrottled && !isTemporary {
 		return 0, false
 	}
-
-	var delay time.Duration
-	// A number that is out of range becomes an infinity.
-	seconds, err := strconv.ParseFloat(retryAfter, 64)
-	isNumber := err == nil || errors.Is(err, strconv.ErrRange)
-	if isNumber && seconds > 0 {
-		delay = time.Duration(min(seconds, maxRetryAfter.Seconds()) * float64(time.Second))
-	} else if date, err := http.ParseTime(retryAfter); err == nil {
-		delay = min(date.Sub(now), maxRetryAfter)
-	}
-	return max(delay, backoff), true
+	return max(retry.ParseAfter(retryAfter, now, maxRetryAfter), backoff), true
 }

@@ -45,33 +45,15 @@ func TestClientImplementsProtocolSender(t *testing.T) {
 	}
 }
 
-func TestParseRetryAfter(t *testing.T) {
-	const maxDelay = 20 * time.Second
-	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-
-	tests := map[string]time.Duration{
-		"1":                             time.Second,
-		" 5 ":                           5 * time.Second,
-		"0":                             0,
-		"-1":                            0,
-		"soon":                          0,
-		"":                              0,
-		"1.5":                           0,
-		"99999999999999999999":          0,
-		"1000000000000000000":           maxDelay,
-		"100000":                        maxDelay,
-		"Thu, 01 Jan 2026 00:00:07 GMT": 7 * time.Second,
-		"Thu, 01 Jan 1970 00:00:00 GMT": 0,
-		"Fri, 31 Dec 9999 23:59:59 GMT": maxDelay,
-	}
-	for value, want := range tests {
-		if got := parseRetryAfter(http.StatusServiceUnavailable, value, now, maxDelay); got != want {
-			t.Errorf("Retry-After %q: got %s, want %s", value, got, want)
+func TestRequestedDelay(t *testing.T) {
+	for status, want := range map[int]time.Duration{
+		http.StatusTooManyRequests:     time.Minute,
+		http.StatusServiceUnavailable:  time.Minute,
+		http.StatusInternalServerError: 0,
+	} {
+		if got := requestedDelay(status, "100", time.Time{}, time.Minute); got != want {
+			t.Errorf("status %d: got %s, want %s", status, got, want)
 		}
-	}
-
-	if got := parseRetryAfter(http.StatusInternalServerError, "1", now, time.Minute); got != 0 {
-		t.Errorf("status 500: got %s, want 0", got)
 	}
 }
 

@@ -148,7 +148,7 @@ func (c *httpClient) post(ctx context.Context, e *event.Event) protocol.Result {
 	result := &sendResult{status: response.StatusCode()}
 	if result.outcome() != outcomeDelivered {
 		retryAfter := string(response.Header.Peek("Retry-After"))
-		result.retryAfter = parseRetryAfter(result.status, retryAfter, time.Now(), c.maxRetryAfter)
+		result.retryAfter = requestedDelay(result.status, retryAfter, time.Now(), c.maxRetryAfter)
 
 		body := response.Body()
 		result.body = bytes.Clone(body[:min(len(body), maxErrorDataBytes)])

@@ -9,11 +9,11 @@ import (
 	"cmp"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cloudevents/sdk-go/v2/protocol"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/network/egress"
 )
 
@@ -95,20 +95,11 @@ func (r *sendResult) Unwrap() error {
 	return protocol.ResultNACK
 }
 
-// parseRetryAfter parses a Retry-After header (RFC 9110, section 10.2.3) into a delay of at most maxDelay. It returns
-// 0 if the value is invalid, or if the status is neither 429 nor 503.
-func parseRetryAfter(status int, value string, now time.Time, maxDelay time.Duration) time.Duration {
+// requestedDelay returns the delay that a response asks for with Retry-After, which is at most maxDelay. It returns 0
+// if the status is neither 429 nor 503.
+func requestedDelay(status int, retryAfter string, now time.Time, maxDelay time.Duration) time.Duration {
 	if status != http.StatusTooManyRequests && status != http.StatusServiceUnavailable {
 		return 0
 	}
-
-	var delay time.Duration
-	if seconds, err := strconv.ParseUint(strings.TrimSpace(value), 10, 64); err == nil {
-		// Clamp before multiplying, to prevent an overflow.
-		maxSeconds := uint64(maxDelay/time.Second) + 1
-		delay = time.Duration(min(seconds, maxSeconds)) * time.Second
-	} else if date, err := http.ParseTime(value); err == nil {
-		delay = date.Sub(now)
-	}
-	return min(max(delay, 0), maxDelay)
+	return retry.ParseAfter(retryAfter, now, maxDelay)
 }

@@ -6,9 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package delivery
 
 import (
-	"math"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 	"github.com/sidenote-dev/sidenote/pkg/logger/agentconfig"
 )
 
@@ -67,12 +67,10 @@ func newRetryPolicy(delivery agentconfig.Delivery) retryPolicy {
 
 // backoff returns the delay after the given number of failures, which is at least 1.
 func (p retryPolicy) backoff(failureCount int) time.Duration {
-	factor := float64(failureCount)
-	if !p.isLinear {
-		const maxExponent = 63
-		factor = math.Exp2(float64(min(failureCount-1, maxExponent)))
+	if p.isLinear {
+		return time.Duration(min(float64(p.backoffDelay)*float64(failureCount), float64(maxBackoff)))
 	}
-	return time.Duration(min(float64(p.backoffDelay)*factor, float64(maxBackoff)))
+	return retry.Backoff(p.backoffDelay, maxBackoff, failureCount)
 }
 
 // totalBackoff returns the sum of the delays before all retries. It stops adding once the sum reaches maxBackoff.

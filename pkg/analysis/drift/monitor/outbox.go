@@ -11,6 +11,8 @@ import (
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/retry"
 )
 
 const (
@@ -37,7 +39,7 @@ type queue struct {
 	events []*cloudevents.Event
 	// known has the IDs of the day's events, whether they wait or were delivered.
 	known     map[string]bool
-	backoff   time.Duration
+	failures  int
 	notBefore time.Time
 }
 
@@ -97,12 +99,12 @@ func (o *outbox) finish(namespace string, event *cloudevents.Event, isDelivered 
 	q.events = slices.Delete(q.events, 0, 1)
 	if isDelivered {
 		o.pending--
-		q.backoff = 0
+		q.failures = 0
 		return
 	}
 	q.events = append(q.events, event)
-	q.backoff = min(max(2*q.backoff, minBackoff), maxBackoff)
-	q.notBefore = now.Add(q.backoff)
+	q.failures++
+	q.notBefore = now.Add(retry.Backoff(minBackoff, maxBackoff, q.failures))
 }
 
 // discard drops the events that wait, and returns their number. They become unknown again.
