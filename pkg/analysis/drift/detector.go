@@ -44,7 +44,7 @@ type Result struct {
 	Period  Period  `json:"period"`
 	// Report also has Notes for the Problems, and for the columns that do not match a reference.
 	Report
-	// Exchanges counts those of the period, and SampledExchanges those that were read.
+	// Exchanges counts the exchanges in the period, and SampledExchanges the exchanges that were read.
 	Exchanges        int `json:"exchanges"`
 	SampledExchanges int `json:"sampled_exchanges"`
 	// UnreadExchanges counts the SampledExchanges that gave no rows although they did not fail.
@@ -157,7 +157,7 @@ func listNames(names []string) string {
 type MatchQuery struct {
 	Service Service
 	Period  Period
-	// Column and Condition are those of a [Finding] or a [Bin].
+	// Column and Condition select the rows. Take them from a [Finding] or a [Bin].
 	Column    Column
 	Condition Condition
 	// Limit is the maximum number of matches to return, and must be positive.
@@ -177,9 +177,9 @@ type Matches struct {
 type Match struct {
 	// Exchange has neither bodies nor texts.
 	Exchange *table.Exchange
-	// MatchingRows counts those of its Rows that satisfy the condition.
+	// Rows counts the rows of the exchange, and MatchingRows the rows that satisfy the condition.
 	MatchingRows, Rows int
-	// FirstRow is the index of the first of them, from 0, and FirstValue its value.
+	// FirstRow is the index of the first matching row, from 0, and FirstValue its value.
 	FirstRow   int
 	FirstValue rows.Cell
 }

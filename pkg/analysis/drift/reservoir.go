@@ -20,7 +20,7 @@ import (
 // value is empty.
 type reservoir struct {
 	rows rowHeap
-	// featureNames and outputNames are those of the last exchange, which the next one probably shares.
+	// featureNames and outputNames are the column names of the last exchange. The next one probably has the same.
 	featureNames, outputNames []string
 	// knownNames has the one copy of each name, up to maxKnownNames.
 	knownNames map[string]string

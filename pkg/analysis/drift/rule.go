@@ -16,7 +16,8 @@ const (
 	minChange = 0.05
 	// falseAlarmRate bounds how often sampling noise alone makes a measure drift in any column.
 	falseAlarmRate = 0.01
-	// variationFactor is how many times the change must exceed that of the most unusual day of the history.
+	// variationFactor is how many times a change must exceed the largest change of a day in the history. If that day
+	// moved a share by 3 points, a period must move it by more than 6.
 	variationFactor = 2
 	// incidentFactor is how many times a day must exceed the weekly variation to be left out of the history.
 	incidentFactor = 3
@@ -30,7 +31,7 @@ type comparison struct {
 	reference pool
 	// columns is the number of columns that are judged, each of which is a chance for a false alarm.
 	columns int
-	// quantiles are those of the reference.
+	// quantiles are the reference's quantiles at 0, 1, ... 100 %.
 	quantiles []float64
 }
 
@@ -39,7 +40,8 @@ type measure struct {
 	reason Reason
 	// conditions apply to every period.
 	conditions []Condition
-	// ownConditions, if set, replaces conditions by those of the period. Only an increase counts for them.
+	// ownConditions, if set, replaces conditions: it derives them from a period's own values. Only an increase in
+	// their share counts.
 	ownConditions func(*distribution) []Condition
 }
 

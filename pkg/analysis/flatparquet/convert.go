@@ -142,7 +142,7 @@ func convertUnsigned(v parquet.Value) Value {
 	return newNumber(float64(v.Uint64()))
 }
 
-// convertDecimal goes through text, so that the result equals that of the same digits in JSON.
+// convertDecimal goes through text, so that the decimal 0.1 gives the same float64 as 0.1 in a JSON body.
 func convertDecimal(v parquet.Value, scale int32) Value {
 	var digits string
 	switch v.Kind() {

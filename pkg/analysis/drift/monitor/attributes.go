@@ -28,8 +28,8 @@ const (
 // personalAttributes describe a caller even if there is only one.
 var personalAttributes = []string{"userid", "sessionid"}
 
-// modelAttributes returns the identifying attributes of a model's latest exchange, and those of its metadata attributes
-// that belong to the model.
+// modelAttributes returns the identifying attributes of a model's latest exchange, and the metadata attributes that
+// describe the model and not a single request.
 func (m *Monitor) modelAttributes(
 	ctx context.Context, service drift.Service, today drift.Period,
 ) (map[string]string, error) {

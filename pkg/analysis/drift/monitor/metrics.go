@@ -32,7 +32,7 @@ type ServiceMetric struct {
 	Labels     []string
 }
 
-// Prometheus gives the label namespace to the table server's own, so that of the model has another name.
+// Prometheus sets the label namespace to the table server's namespace, so the model's namespace has another label.
 var (
 	featuresMetric = ServiceMetric{
 		Name: "sidenote_table_drift_features",

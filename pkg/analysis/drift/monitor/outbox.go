@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxNamespaceEvents bounds both the events of a namespace in a day, and those of it that wait.
+	// maxNamespaceEvents bounds both a namespace's events per day, and its events that wait to be sent.
 	maxNamespaceEvents = 1000
 	// maxPendingEvents bounds the events that wait in all namespaces.
 	maxPendingEvents = 10_000
