@@ -10,10 +10,10 @@ import (
 	"iter"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
@@ -34,6 +34,7 @@ func elements(value gjson.Result) iter.Seq2[int, gjson.Result]  { return rawjson
 func firstKey(data []byte) string                               { return rawjson.FirstKey(data) }
 func isValidJSON(text string) bool                              { return rawjson.IsValid(text) }
 func startsWithJSON(text string) bool                           { return rawjson.StartsWithContainer(text) }
+func validUTF8(text string) string                              { return strutil.ValidUTF8(text) }
 func isText(data []byte) bool                                   { return rawjson.IsText(data) }
 
 // parseView parses a view of data lazily.
@@ -97,13 +98,6 @@ func setLabel(target *string, value gjson.Result) {
 	if text := label(value); text != "" {
 		*target = text
 	}
-}
-
-func validUTF8(text string) string {
-	if utf8.ValidString(text) { // This is many times faster than ToValidUTF8.
-		return text
-	}
-	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
 // jsonFrames yields the objects of a whole body: a document, the elements of an array, JSON lines, or the data of

@@ -11,7 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// kserveV1 decodes KServe's V1 protocol, which is TensorFlow Serving's REST API.
+// kserveV1 recognises KServe's V1 protocol, which is TensorFlow Serving's REST API. Package rows reads its values.
 type kserveV1 struct {
 	baseProtocol
 }

@@ -7,7 +7,7 @@ package payload
 
 import "strings"
 
-// mlflow decodes MLflow's scoring protocol, whose JSON may contain a bare NaN.
+// mlflow recognises MLflow's scoring protocol. Package rows reads its values.
 type mlflow struct {
 	baseProtocol
 }
