@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,6 +30,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
 	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
@@ -37,6 +39,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+// maxReplayBytes is the memory for the results of all replays. The pod in config/table has a limit of 1 GiB.
+const maxReplayBytes = 64 << 20
 
 // Options configures a Server. Only DB.Dir is required.
 type Options struct {
@@ -75,6 +80,9 @@ type Server struct {
 
 	options Options
 	feed    api.Feed
+	replays *replaycache.Cache
+	// erasures counts the erasures that have ended.
+	erasures atomic.Uint64
 	// exporter is nil without an OTLP endpoint.
 	exporter *otlp.Exporter
 	// droppedConns has the label port.
@@ -94,9 +102,11 @@ func Open(options Options) (*Server, error) {
 		return nil, err
 	}
 
+	s.replays = replaycache.New(maxReplayBytes, pipeline.PrepareReplayResult)
+
 	storage := options.DB
 	storage.FinalizeRow = pipeline.FinalizeRow
-	storage.PrepareReplayResult = pipeline.PrepareReplayResult
+	storage.OnErase = s.dropDerivedData
 	storage.Logger = options.Logger
 	storage.Registerer = s.Metrics
 	storage.OnCommit = s.publishRow
@@ -144,11 +154,17 @@ func (s *Server) publishRow(x *table.Exchange) {
 	s.feed.Publish(x)
 }
 
+// dropDerivedData drops the replays and the undelivered drift events, which can quote erased rows.
+func (s *Server) dropDerivedData() {
+	s.replays.Clear()
+	s.erasures.Add(1)
+}
+
 func (s *Server) driftOptions() monitor.Options {
 	storage := s.options.DB
 	options := monitor.Options{
 		Querier:    s.DB,
-		Erasures:   s.DB.Erasures,
+		Erasures:   s.erasures.Load,
 		TeamBy:     storage.TeamBy,
 		Interval:   s.options.DriftInterval,
 		Sink:       s.options.DriftSink,
@@ -220,10 +236,10 @@ func (s *Server) EventHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle(api.Prefix+"/", api.NewServer(s.DB, s.DB, s.options.Logger).WithFeed(&s.feed))
+	mux.Handle(api.Prefix+"/", api.NewServer(s.DB, s.replays, s.options.Logger).WithFeed(&s.feed))
 	mux.Handle("/", web.New(web.Options{
 		Store:         s.DB,
-		Replays:       s.DB,
+		Replays:       s.replays,
 		Verifier:      s.Audit,
 		TeamBy:        s.options.DB.TeamBy,
 		AllowLoopback: guard.Token != "",

@@ -40,7 +40,7 @@ type runningServer struct {
 
 func startServer(t *testing.T, dir string) *runningServer {
 	t.Helper()
-	tableServer, err := server.Open(server.Options{DB: db.Options{Dir: dir, Syncer: fsync.None{}}})
+	tableServer, err := server.Open(server.Options{Redact: []string{"pin"}, DB: db.Options{Dir: dir, Syncer: fsync.None{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,9 +24,6 @@ type EraseRequest struct {
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Erasure.Remains.
 	AllServers bool
-	// OnlyReplays deletes nothing but the results in this server's replays. Only the recorded exchanges tell which
-	// results are theirs, so every server that shares a catalog needs this before the first deletes them.
-	OnlyReplays bool
 }
 
 // Validate checks what [Compile] does not. The error matches [ErrInvalid].

@@ -40,11 +40,13 @@ type Store interface {
 	Querier
 	// Completeness returns a verdict for each service and UTC day since a time, the latest day first.
 	Completeness(ctx context.Context, since time.Time) ([]Completeness, error)
-	// Erase permanently deletes the matching exchanges, and their results in replays. The filter must have a condition.
-	// After an error or a crash, the same call finishes the work.
+	// Erase permanently deletes the matching exchanges. The filter must have a condition. After an error or a crash,
+	// the same call finishes the work.
 	Erase(ctx context.Context, request EraseRequest) (Erasure, error)
 	// ServerInfo says which server this is, and how many an erasure has to reach.
 	ServerInfo(ctx context.Context) (ServerInfo, error)
+	// Models returns the models whose URLs the table knows. These are the ones that "sidenote dev" has run.
+	Models(ctx context.Context) ([]Model, error)
 }
 
 // Query is the argument of [Querier.Select].

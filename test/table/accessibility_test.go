@@ -23,6 +23,7 @@ import (
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -107,7 +108,11 @@ func saveReplay(t *testing.T, server *testServer, modelURL string) string {
 			}
 		}
 	}
-	name, err := server.table.SaveReplay(t.Context(), target.Host, results, func() []byte {
+	loginURL, err := url.Parse(server.loginURL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	name, err := api.NewClient(loginURL).SaveReplay(t.Context(), results, func() []byte {
 		report, _ := json.Marshal(builder.Summary())
 		return report
 	})

@@ -60,7 +60,7 @@ func TestSendAgainKeepsTheBytes(t *testing.T) {
 	}
 }
 
-// TestCompareFromTheList follows the form to the results, and then erases one of the requests.
+// TestCompareFromTheList follows the form to the results, which an erasure then drops.
 func TestCompareFromTheList(t *testing.T) {
 	modelURL, _ := newEchoModel(t)
 	server := newTestServer(t)
@@ -96,8 +96,8 @@ func TestCompareFromTheList(t *testing.T) {
 	for _, suffix := range []string{"", "/download.html", "/download.json"} {
 		script := `fetch(location.pathname + "` + suffix + `").then(response => response.text())`
 		text, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](script, chromedp.EvalAwaitPromise))
-		if err != nil || strings.Contains(text, "Erika") || !strings.Contains(text, "Max") {
-			t.Errorf("%q: got error %v, want only the result of Max:\n%s", suffix, err, text)
+		if err != nil || strings.Contains(text, "Erika") || !strings.Contains(text, "replay not found") {
+			t.Errorf("%q: got error %v, want a page that says that the replay is gone:\n%s", suffix, err, text)
 		}
 	}
 }

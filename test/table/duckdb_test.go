@@ -159,7 +159,7 @@ func writeReplayResults(t *testing.T, source table.Querier) string {
 	}
 
 	var content bytes.Buffer
-	if err := block.Write(t.Context(), &content, results, table.AllRows(results), nil); err != nil {
+	if err := block.Write(t.Context(), &content, results, table.AllRows(results)); err != nil {
 		t.Fatalf("encode replay results: %v", err)
 	}
 	dir := t.TempDir()

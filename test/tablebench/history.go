@@ -196,7 +196,7 @@ func flushSegment(ctx context.Context, segment table.Rows, dir string) error {
 	}
 	for _, plan := range plans {
 		err := writeFile(filepath.Join(dir, plan.Name.String()), func(output io.Writer) error {
-			return block.Write(ctx, output, segment, plan.Rows, nil)
+			return block.Write(ctx, output, segment, plan.Rows)
 		})
 		if err != nil {
 			return err

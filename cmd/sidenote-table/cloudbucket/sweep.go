@@ -30,26 +30,25 @@ func (b *Bucket) Sweep(ctx context.Context, search objstore.Search) []error {
 
 	var errs []error
 	mayMatch := func(key *string) bool { return search.MayMatch(b.trimKeyPrefix(key)) }
-	for _, prefix := range []string{b.prefix + block.DayPrefix, b.prefix + block.ReplayPrefix} {
-		input := &s3.ListObjectVersionsInput{Bucket: &b.name, Prefix: &prefix}
-		for pages := s3.NewListObjectVersionsPaginator(client, input); pages.HasMorePages(); {
-			page, err := pages.NextPage(ctx)
-			if err != nil {
-				return append(errs, fmt.Errorf("cannot list noncurrent versions: %w", shorten(err)))
+	prefix := b.prefix + block.DayPrefix
+	input := &s3.ListObjectVersionsInput{Bucket: &b.name, Prefix: &prefix}
+	for pages := s3.NewListObjectVersionsPaginator(client, input); pages.HasMorePages(); {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return append(errs, fmt.Errorf("cannot list noncurrent versions: %w", shorten(err)))
+		}
+		for _, version := range page.Versions {
+			if aws.ToBool(version.IsLatest) || !mayMatch(version.Key) {
+				continue
 			}
-			for _, version := range page.Versions {
-				if aws.ToBool(version.IsLatest) || !mayMatch(version.Key) {
-					continue
-				}
-				if err := b.sweepVersion(ctx, client, version, search); err != nil {
-					errs = append(errs, fmt.Errorf("%s: %w", b.trimKeyPrefix(version.Key), err))
-				}
+			if err := b.sweepVersion(ctx, client, version, search); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", b.trimKeyPrefix(version.Key), err))
 			}
 		}
-		purge := s3Purge{client: client, bucket: b.name}
-		if err := purge.abortUploads(ctx, prefix, mayMatch, b.now()); err != nil {
-			errs = append(errs, err)
-		}
+	}
+	purge := s3Purge{client: client, bucket: b.name}
+	if err := purge.abortUploads(ctx, prefix, mayMatch, b.now()); err != nil {
+		errs = append(errs, err)
 	}
 	return errs
 }

@@ -34,7 +34,7 @@ func TestQueryMakesFewRequests(t *testing.T) {
 	}}
 	for n := range files {
 		must(t, bucket.Create(t.Context(), fmt.Sprintf("day=2026-12-21/%d.parquet", n), func(w io.Writer) error {
-			return block.Write(t.Context(), w, rows, table.AllRows(rows), nil)
+			return block.Write(t.Context(), w, rows, table.AllRows(rows))
 		}))
 	}
 

@@ -11,7 +11,7 @@ SPDX-License-Identifier: Apache-2.0
 // commit a snapshot that refers to it. A commit succeeds only on the snapshot that it was prepared for, so several
 // table servers and other engines can share a table.
 //
-// Replays belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
+// Seals belong to no team. They are stored in a fallback bucket, where the blocks that were flushed before the
 // catalog was configured also stay. It also takes the blocks of a table that keeps failing while others work.
 package icebergbucket
 
@@ -49,7 +49,7 @@ const (
 type Options struct {
 	Catalog   catalog.Catalog
 	Namespace []string
-	// Fallback stores replays and the owner, and may have blocks from before the catalog was configured.
+	// Fallback stores the seals and the owner, and may have blocks from before the catalog was configured.
 	Fallback objstore.Bucket
 	// Logger is optional.
 	Logger *zap.Logger

@@ -23,7 +23,7 @@ var uploadPattern = regexp.MustCompile(`^.*/(` + block.DayPrefix + `.+)\.([0-9]{
 // parseBlockName returns false for the names that are not stored in the catalog.
 func parseBlockName(text string) (block.Name, bool) {
 	name, err := block.ParseName(text)
-	return name, err == nil && name.Kind() != block.KindReplay
+	return name, err == nil
 }
 
 // parseLocation returns the name of a data file in a table, and when Sidenote uploaded it. The time is zero for the

@@ -254,7 +254,7 @@ func blockContent(t *testing.T, requests ...string) []byte {
 		})
 	}
 	var content bytes.Buffer
-	must(t, block.Write(t.Context(), &content, rows, table.AllRows(rows), nil))
+	must(t, block.Write(t.Context(), &content, rows, table.AllRows(rows)))
 	return content.Bytes()
 }
 

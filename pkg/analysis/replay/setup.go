@@ -54,7 +54,7 @@ func StoredRank(replayed *table.Exchange) Rank {
 	return rank
 }
 
-// storeRank is the inverse of StoredRank. In its row, the rank is erased together with the result.
+// storeRank is the inverse of StoredRank.
 func storeRank(replayed *table.Exchange, difference Difference) {
 	if difference.Share > 0 {
 		replayed.ChangeKind = difference.Severity.String()

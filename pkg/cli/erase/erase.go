@@ -215,10 +215,6 @@ func printPreview(ctx context.Context, out io.Writer, querier table.Querier, fil
 func (o *eraseOptions) eraseAll(
 	ctx context.Context, out io.Writer, targets []*eraseTarget, request table.EraseRequest, report *erasureReport,
 ) error {
-	if err := eraseSharedReplays(ctx, targets, request); err != nil {
-		return err
-	}
-
 	var errs []error
 	for _, target := range targets {
 		request.Filter = target.filter
@@ -236,20 +232,6 @@ func (o *eraseOptions) eraseAll(
 		report.print(out)
 	}
 	return errors.Join(errors.Join(errs...), report.check(o.allowsOpaque))
-}
-
-// eraseSharedReplays must precede the deletion of any exchange that another server may have replayed.
-func eraseSharedReplays(ctx context.Context, targets []*eraseTarget, request table.EraseRequest) error {
-	request.OnlyReplays = true
-	for _, target := range targets {
-		request.Filter = target.filter
-		for _, server := range target.servers[1:] { // The first server begins with its replays anyway.
-			if _, err := server.Erase(ctx, request); err != nil {
-				return fmt.Errorf("no exchange was erased: %s: %w", server.Name, err)
-			}
-		}
-	}
-	return nil
 }
 
 // erasureReport sums up the erasures of several servers.

@@ -110,25 +110,41 @@ func replayJSON(t *testing.T, format string, args ...any) (replay.Report, clites
 	return report, got
 }
 
-// storedReplay returns the report and the results of the replay at a URL of the web UI.
-func storedReplay(tt *clitest.Table, pageURL string) (string, []*table.Exchange) {
-	tt.T.Helper()
-	name, isReplayPage := strings.CutPrefix(pageURL, tt.URL+"/replay/")
-	if !isReplayPage {
-		tt.T.Fatalf("the report links to %q, want a replay at %s", pageURL, tt.URL)
-	}
-	report, err := tt.ReplayReport(tt.T.Context(), name)
+// getPage returns the status and the body of a page of the web UI.
+func getPage(t *testing.T, pageURL string) (int, []byte) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, pageURL, nil)
 	if err != nil {
-		tt.T.Fatal(err)
+		t.Fatal(err)
 	}
-	var results []*table.Exchange
-	for x, err := range tt.SelectReplay(tt.T.Context(), name, table.Query{OldestFirst: true}) {
-		if err != nil {
-			tt.T.Fatal(err)
-		}
-		results = append(results, x)
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
 	}
-	return string(report), results
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return response.StatusCode, body
+}
+
+type downloadedResult struct {
+	Outcome string
+}
+
+// downloadReplay returns the report and the results of the replay at a URL of the web UI.
+func downloadReplay(t *testing.T, pageURL string) (string, []downloadedResult) {
+	t.Helper()
+	status, body := getPage(t, pageURL+"/download.json")
+	var file struct {
+		Report  json.RawMessage
+		Results []downloadedResult
+	}
+	if err := json.Unmarshal(body, &file); err != nil {
+		t.Fatalf("%s: got status %d and error %v, want JSON", pageURL, status, err)
+	}
+	return string(file.Report), file.Results
 }
 
 func TestReplayDecidesAboutAModel(t *testing.T) {
@@ -179,7 +195,7 @@ func TestReplayDecidesAboutAModel(t *testing.T) {
 				t.Errorf("got outcomes %v, want %v", report.Outcomes, want)
 			}
 
-			stored, results := storedReplay(source, report.WebURL)
+			stored, results := downloadReplay(t, report.WebURL)
 			if !strings.Contains(stored, test.wantStored) || strings.Contains(stored, "London") {
 				t.Errorf("got the stored report %s, want one with %q and without content", stored, test.wantStored)
 			}
@@ -198,23 +214,6 @@ func TestReplayHasAnAbsoluteTolerance(t *testing.T) {
 		if _, got := replayJSON(t, "--from %s --to %s %s", source.URL, model, flags); got.Status() != wantStatus {
 			t.Errorf("%q: want status %d, got %s", flags, wantStatus, got)
 		}
-	}
-}
-
-func TestEraseReachesReplayResults(t *testing.T) {
-	source := newReplayTable(t)
-	report, _ := replayJSON(t, "--from %s --to %s", source.URL, serveCases(t, differentResponse))
-	isLondon := func(x *table.Exchange) bool { return strings.Contains(x.Output, "London") }
-	if _, results := storedReplay(source, report.WebURL); !slices.ContainsFunc(results, isLondon) {
-		t.Fatal("the stored results lack the new response")
-	}
-
-	if got := cli.Run(t, "erase --yes London --from "+source.URL); got.Err != nil {
-		t.Fatal(got)
-	}
-	stored, results := storedReplay(source, report.WebURL)
-	if len(results) != len(replayCases)-1 || slices.ContainsFunc(results, isLondon) || stored == "" {
-		t.Errorf("got %d results and the report %q, want all but the erased one, and a report", len(results), stored)
 	}
 }
 
@@ -295,8 +294,8 @@ func TestReplayOfNothingFails(t *testing.T) {
 			t.Errorf("%s: want only the error %q, got %s", filter, want, got)
 		}
 	}
-	if names, err := source.ListReplays(t.Context()); err != nil || len(names) > 0 {
-		t.Errorf("ListReplays() = %v, %v, want none", names, err)
+	if _, page := getPage(t, source.URL+"/replays"); !strings.Contains(string(page), "No recent replays") {
+		t.Errorf("got a page with a replay: %s", page)
 	}
 }
 
@@ -398,7 +397,7 @@ func TestReplayNamesUnreadableFilesAfterItsWork(t *testing.T) {
 	if got.Status() != 1 || !namesFile {
 		t.Errorf("want an error and a report that name the file, got %s", got)
 	}
-	if _, results := storedReplay(source, report.WebURL); len(results) != len(replayCases) {
+	if _, results := downloadReplay(t, report.WebURL); len(results) != len(replayCases) {
 		t.Errorf("got %d results, want %d", len(results), len(replayCases))
 	}
 }
@@ -415,18 +414,22 @@ func TestInterruptedReplayKeepsItsResults(t *testing.T) {
 			<-r.Context().Done()
 		}
 	})
-	replays := hookedReplayStore{ReplayStore: source, onResult: func() error {
+	sourceURL, err := url.Parse(source.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	replays := hookedSaver{ReplaySaver: api.NewClient(sourceURL), onResult: func() error {
 		interrupt()
 		return nil
 	}}
-	source.URL = clitest.ServeHTTP(t, api.NewServer(source, replays, zap.NewNop()).ServeHTTP)
+	from := clitest.ServeHTTP(t, api.NewServer(source, replays, zap.NewNop()).ServeHTTP)
 
 	var stdout strings.Builder
 	saveDir := t.TempDir()
 	command := NewCommand(tableclient.Backends{})
 	command.SilenceUsage, command.SilenceErrors = true, true
 	command.SetOut(&stdout)
-	command.SetArgs([]string{"-o", "json", "--from", source.URL, "--to", model, "--save", saveDir})
+	command.SetArgs([]string{"-o", "json", "--from", from, "--to", model, "--save", saveDir})
 	if err := command.ExecuteContext(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("got error %v, want context.Canceled", err)
 	}
@@ -435,7 +438,7 @@ func TestInterruptedReplayKeepsItsResults(t *testing.T) {
 	if err := json.Unmarshal([]byte(stdout.String()), &report); err != nil {
 		t.Fatal(err)
 	}
-	stored, uploaded := storedReplay(source, report.WebURL)
+	stored, uploaded := downloadReplay(t, strings.Replace(report.WebURL, from, source.URL, 1))
 	saved, _ := readSavedResults(t, saveDir)
 	if report.Requests != 1 || len(uploaded) != 1 || len(saved) != 1 || !strings.Contains(stored, `"interrupted"`) {
 		t.Errorf("got %d requests, %d uploaded, %d saved, and the report %s",
@@ -443,14 +446,14 @@ func TestInterruptedReplayKeepsItsResults(t *testing.T) {
 	}
 }
 
-// hookedReplayStore calls onResult for each result that is being saved. Its error fails the upload.
-type hookedReplayStore struct {
-	table.ReplayStore
+// hookedSaver calls onResult for each result that is being saved. Its error fails the upload.
+type hookedSaver struct {
+	api.ReplaySaver
 	onResult func() error
 }
 
-func (s hookedReplayStore) SaveReplay(
-	ctx context.Context, target string, results iter.Seq2[*table.Exchange, error], report func() []byte,
+func (s hookedSaver) SaveReplay(
+	ctx context.Context, results iter.Seq2[*table.Exchange, error], report func() []byte,
 ) (string, error) {
 	hooked := func(yield func(*table.Exchange, error) bool) {
 		for x, err := range results {
@@ -459,12 +462,12 @@ func (s hookedReplayStore) SaveReplay(
 			}
 		}
 	}
-	return s.ReplayStore.SaveReplay(ctx, target, hooked, report)
+	return s.ReplaySaver.SaveReplay(ctx, hooked, report)
 }
 
 func TestFailedUploadDoesNotStopAReplay(t *testing.T) {
 	source := newReplayTable(t)
-	replays := hookedReplayStore{ReplayStore: source, onResult: func() error { return table.ErrUnavailable }}
+	replays := hookedSaver{ReplaySaver: stalledSaver{}, onResult: func() error { return table.ErrUnavailable }}
 	from := clitest.ServeHTTP(t, api.NewServer(source, replays, zap.NewNop()).ServeHTTP)
 
 	report, got := replayJSON(t, "--from %s --to %s", from, serveCases(t, recordedResponse))
@@ -474,14 +477,13 @@ func TestFailedUploadDoesNotStopAReplay(t *testing.T) {
 	}
 }
 
-// stalledReplayStore accepts a number of results, and then hangs.
-type stalledReplayStore struct {
-	table.ReplayStore
+// stalledSaver accepts a number of results, and then hangs.
+type stalledSaver struct {
 	accepts int
 }
 
-func (s stalledReplayStore) SaveReplay(
-	ctx context.Context, _ string, results iter.Seq2[*table.Exchange, error], _ func() []byte,
+func (s stalledSaver) SaveReplay(
+	ctx context.Context, results iter.Seq2[*table.Exchange, error], _ func() []byte,
 ) (string, error) {
 	for _, err := range results {
 		if err != nil {
@@ -496,15 +498,15 @@ func (s stalledReplayStore) SaveReplay(
 }
 
 func TestStalledUploadTimesOutOnce(t *testing.T) {
-	for accepts, wantDelay := range map[int]time.Duration{1: uploadStallTimeout, 10: uploadCommitTimeout} {
+	for _, accepts := range []int{1, 10} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			upload := startResultUpload(t.Context(), stalledReplayStore{accepts: accepts}, "new-model")
+			upload := startResultUpload(t.Context(), stalledSaver{accepts: accepts})
 			for range 5 {
 				upload.add(&table.Exchange{})
 			}
-			if _, err := upload.commit(nil); !errors.Is(err, errUploadTimeout) || time.Since(start) != wantDelay {
-				t.Errorf("got %v after %v, want a timeout after %v", err, time.Since(start), wantDelay)
+			if _, err := upload.commit(nil); !errors.Is(err, errUploadTimeout) || time.Since(start) != uploadTimeout {
+				t.Errorf("got %v after %v, want a timeout after %v", err, time.Since(start), uploadTimeout)
 			}
 		})
 	}
@@ -525,11 +527,11 @@ func TestReplayPageURLHidesCredentials(t *testing.T) {
 	}
 }
 
-func TestEraseReachesReplayResultsOfOtherServers(t *testing.T) {
+func TestEraseDropsTheReplaysOfAllServers(t *testing.T) {
 	catalog := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	newShard := func(shard int) *clitest.Table {
 		return clitest.NewTableWith(t, func(options *db.Options) {
-			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Bucket: catalog, HidesReplays: shard == 0}, 2, shard
+			options.Bucket, options.Servers, options.Shard = clitest.SharedBucket{Bucket: catalog}, 2, shard
 		})
 	}
 	first, second := newShard(0), newShard(1)
@@ -538,9 +540,12 @@ func TestEraseReachesReplayResultsOfOtherServers(t *testing.T) {
 	first.MustFlush()
 	model := clitest.ServeHTTP(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") })
 	report, _ := replayJSON(t, "--from %s --to %s", second.URL, model)
+	if _, results := downloadReplay(t, report.WebURL); len(results) != 2 {
+		t.Fatalf("got %d results before the erasure, want 2", len(results))
+	}
 
 	clitest.CheckResult(t, cli.Run(t, "erase --yes secret --from "+first.URL+" --from "+second.URL), 0, "Erased 1 ")
-	if _, results := storedReplay(second, report.WebURL); len(results) != 1 || results[0].CorrelationID != "exchange-2" {
-		t.Errorf("got %d results, want only that of the exchange that was kept", len(results))
+	if status, _ := getPage(t, report.WebURL); status != http.StatusNotFound {
+		t.Errorf("got status %d for the replay, want 404", status)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/api"
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -22,10 +23,8 @@ const (
 	// resultFileName is the file that --save writes.
 	resultFileName = "results.parquet"
 
-	// uploadStallTimeout is how long the server may take to accept one result.
-	uploadStallTimeout = time.Minute
-	// uploadCommitTimeout is how long it may take to store all results in its bucket.
-	uploadCommitTimeout = 10 * time.Minute
+	// uploadTimeout is how long the server may take to accept one result, or the report.
+	uploadTimeout = time.Minute
 )
 
 var errUploadTimeout = errors.New("the table server did not respond in time")
@@ -91,8 +90,8 @@ type resultUpload struct {
 	err  error
 }
 
-// startResultUpload starts an upload that outlives ctx, so that an interrupted replay is stored too.
-func startResultUpload(ctx context.Context, store table.ReplayStore, target string) *resultUpload {
+// startResultUpload starts an upload that outlives ctx, so that an interrupted replay is shown too.
+func startResultUpload(ctx context.Context, saver api.ReplaySaver) *resultUpload {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	u := &resultUpload{results: make(chan *table.Exchange), cancel: cancel, done: make(chan struct{})}
 
@@ -111,7 +110,7 @@ func startResultUpload(ctx context.Context, store table.ReplayStore, target stri
 	}
 	go func() {
 		defer close(u.done)
-		u.name, u.err = store.SaveReplay(ctx, target, results, func() []byte { return u.summary })
+		u.name, u.err = saver.SaveReplay(ctx, results, func() []byte { return u.summary })
 		if u.err != nil && ctx.Err() != nil {
 			u.err = context.Cause(ctx)
 		}
@@ -123,7 +122,7 @@ func (u *resultUpload) add(result *table.Exchange) {
 	select {
 	case u.results <- result:
 	case <-u.done:
-	case <-time.After(uploadStallTimeout):
+	case <-time.After(uploadTimeout):
 		u.abort(errUploadTimeout)
 	}
 }
@@ -134,7 +133,7 @@ func (u *resultUpload) commit(summary []byte) (string, error) {
 	close(u.results)
 	select {
 	case <-u.done:
-	case <-time.After(uploadCommitTimeout):
+	case <-time.After(uploadTimeout):
 		u.abort(errUploadTimeout)
 	}
 	return u.name, u.err

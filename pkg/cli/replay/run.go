@@ -25,7 +25,7 @@ import (
 
 const sameModelReason = "recorded from the same model (add --to-same-model to replay them)"
 
-// replayRun moves the exchanges of a table through a replayer, and the results into the report, a file and the table.
+// replayRun moves the exchanges of a table through a replayer, and the results into the report, a file and the web UI.
 type replayRun struct {
 	config   *replayConfig
 	source   *tableclient.Table
@@ -51,8 +51,8 @@ func (r *replayRun) execute(ctx context.Context) (*replay.Report, error) {
 		}
 		defer r.file.discard()
 	}
-	if r.source.ServerURL != nil || r.source.Cluster != nil {
-		r.upload = startResultUpload(ctx, r.source, r.config.options.Target.URL.Host)
+	if r.source.Replays != nil {
+		r.upload = startResultUpload(ctx, r.source.Replays)
 		defer r.upload.discard()
 	}
 

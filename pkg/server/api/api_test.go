@@ -145,26 +145,13 @@ func (f *fakeStore) ServerInfo(context.Context) (table.ServerInfo, error) {
 }
 
 func (f *fakeStore) SaveReplay(
-	_ context.Context, target string, results iter.Seq2[*table.Exchange, error], report func() []byte,
+	_ context.Context, results iter.Seq2[*table.Exchange, error], report func() []byte,
 ) (string, error) {
 	received, err := collect(results)
 	if err != nil {
 		return "", err
 	}
-	return "my-replay", f.record(target, received, string(report()))
-}
-
-func (f *fakeStore) ListReplays(context.Context) ([]string, error) {
-	return []string{"my-replay"}, f.record()
-}
-
-func (f *fakeStore) ReplayReport(_ context.Context, name string) ([]byte, error) {
-	return []byte(`{"requests":1}`), f.record(name)
-}
-
-func (f *fakeStore) SelectReplay(ctx context.Context, name string, query table.Query) iter.Seq2[*table.Exchange, error] {
-	_ = f.record(name)
-	return f.Select(ctx, query)
+	return "my-replay", f.record(received, string(report()))
 }
 
 func (f *fakeStore) Models(context.Context) ([]table.Model, error) {
@@ -189,7 +176,7 @@ func collect(stream iter.Seq2[*table.Exchange, error]) ([]any, error) {
 
 type fullStore interface {
 	table.Store
-	table.ReplayStore
+	ReplaySaver
 }
 
 func oneResult(yield func(*table.Exchange, error) bool) {
@@ -225,17 +212,12 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
 		return s.Erase(ctx, table.EraseRequest{
-			Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true, OnlyReplays: true,
+			Filter: sampleFilter, Reason: " Ticket #7 & Zürich", AllServers: true,
 		})
 	},
 	"ServerInfo": func(ctx context.Context, s fullStore) (any, error) { return s.ServerInfo(ctx) },
 	"SaveReplay": func(ctx context.Context, s fullStore) (any, error) {
-		return s.SaveReplay(ctx, "new-model:80", oneResult, sampleReport)
-	},
-	"ListReplays":  func(ctx context.Context, s fullStore) (any, error) { return s.ListReplays(ctx) },
-	"ReplayReport": func(ctx context.Context, s fullStore) (any, error) { return s.ReplayReport(ctx, "a/b c") },
-	"SelectReplay": func(ctx context.Context, s fullStore) (any, error) {
-		return collect(s.SelectReplay(ctx, "a/b c", table.Query{}))
+		return s.SaveReplay(ctx, oneResult, sampleReport)
 	},
 	"Models": func(ctx context.Context, s fullStore) (any, error) { return s.Models(ctx) },
 }
@@ -322,7 +304,7 @@ func TestInterruptedReplayIsNotSaved(t *testing.T) {
 	results := func(yield func(*table.Exchange, error) bool) {
 		_ = yield(sampleExchange, nil) && yield(nil, interruption)
 	}
-	_, err := NewClient(serverURL).SaveReplay(t.Context(), "new-model", results, sampleReport)
+	_, err := NewClient(serverURL).SaveReplay(t.Context(), results, sampleReport)
 	server.Close() // It waits for the handler.
 
 	if !errors.Is(err, interruption) || len(store.arguments) > 0 {
@@ -345,7 +327,7 @@ func TestMalformedRequestsNeverReachTheStore(t *testing.T) {
 		"GET /conversations?_before=1":            "invalid exchange key",
 		"GET /values":                             "_field is required",
 		"GET /completeness?since=1h&team=risk":    "no other is allowed",
-		"POST /replays?_target=new-model":         "Content-Type must be",
+		"POST /replays":                           "Content-Type must be",
 	} {
 		var store fakeStore
 		method, path, _ := strings.Cut(target, " ")

@@ -30,7 +30,7 @@ const maxResponseBytes = 64 << 20
 // ErrUnreachable means that no table server answered.
 var ErrUnreachable = errors.New("cannot connect to a table server")
 
-// Client is a [table.Store] and a [table.ReplayStore] that calls a [Server]. It is safe for concurrent use. An erasure or
+// Client is a [table.Store] and a [ReplaySaver] that calls a [Server]. It is safe for concurrent use. An erasure or
 // a search can take hours, so the caller's context is the only deadline of a call.
 type Client struct {
 	// baseURL has no credentials, because errors quote it.
@@ -42,8 +42,8 @@ type Client struct {
 }
 
 var (
-	_ table.Store       = (*Client)(nil)
-	_ table.ReplayStore = (*Client)(nil)
+	_ table.Store = (*Client)(nil)
+	_ ReplaySaver = (*Client)(nil)
 )
 
 // NewClient returns a client for the server whose web UI is at serverURL. The URL may have the token as a parameter, and
@@ -72,7 +72,8 @@ func (c *Client) WithTransport(name string, transport http.RoundTripper) *Client
 
 // Select implements [table.Querier].
 func (c *Client) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
-	return c.getExchanges(ctx, "/exchanges", query)
+	req := request{path: "/exchanges", filter: query.Filter, options: encodeQueryOptions(query)}
+	return table.Exchanges(c.getStream(ctx, req))
 }
 
 // Search implements [table.Querier].
@@ -134,7 +135,6 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Erasure, error) {
 	options := make(url.Values)
 	options.Set(allServersParameter, strconv.FormatBool(erase.AllServers))
-	options.Set(onlyReplaysParameter, strconv.FormatBool(erase.OnlyReplays))
 	if strings.TrimSpace(erase.Reason) != "" {
 		options.Set(reasonParameter, erase.Reason)
 	}
@@ -151,10 +151,10 @@ func (c *Client) ServerInfo(ctx context.Context) (table.ServerInfo, error) {
 	return callJSON[table.ServerInfo](ctx, c, request{path: "/server"})
 }
 
-// SaveReplay implements [table.ReplayStore]. It uploads the results as they are produced. If the upload fails, it stops
+// SaveReplay implements [ReplaySaver]. It uploads the results as they are produced. If the upload fails, it stops
 // consuming them. In any case it no longer uses results or report when it returns.
 func (c *Client) SaveReplay(
-	ctx context.Context, target string, results iter.Seq2[*table.Exchange, error], report func() []byte,
+	ctx context.Context, results iter.Seq2[*table.Exchange, error], report func() []byte,
 ) (string, error) {
 	body, upload := io.Pipe()
 	resultsErr := make(chan error, 1)
@@ -164,12 +164,7 @@ func (c *Client) SaveReplay(
 		resultsErr <- err
 	}()
 
-	response, err := callJSON[savedReplayResponse](ctx, c, request{
-		method:  http.MethodPost,
-		path:    "/replays",
-		options: url.Values{targetParameter: {target}},
-		body:    body,
-	})
+	response, err := callJSON[savedReplayResponse](ctx, c, request{method: http.MethodPost, path: "/replays", body: body})
 	body.Close()
 	if cause := <-resultsErr; cause != nil && !errors.Is(cause, io.ErrClosedPipe) {
 		return "", cause
@@ -190,23 +185,7 @@ func writeReplay(w io.Writer, results iter.Seq2[*table.Exchange, error], report 
 	return encoder.Encode(record{End: true, Report: string(report())})
 }
 
-// ListReplays implements [table.ReplayStore].
-func (c *Client) ListReplays(ctx context.Context) ([]string, error) {
-	response, err := callJSON[replaysResponse](ctx, c, request{path: "/replays"})
-	return response.Names, err
-}
-
-// ReplayReport implements [table.ReplayStore].
-func (c *Client) ReplayReport(ctx context.Context, name string) ([]byte, error) {
-	return callJSON[json.RawMessage](ctx, c, request{path: "/replays/" + url.PathEscape(name)})
-}
-
-// SelectReplay implements [table.ReplayStore].
-func (c *Client) SelectReplay(ctx context.Context, name string, query table.Query) iter.Seq2[*table.Exchange, error] {
-	return c.getExchanges(ctx, "/replays/"+url.PathEscape(name)+"/exchanges", query)
-}
-
-// Models implements [table.ReplayStore].
+// Models implements [table.Store].
 func (c *Client) Models(ctx context.Context) ([]table.Model, error) {
 	response, err := callJSON[modelsResponse](ctx, c, request{path: "/models"})
 	return response.Models, err
@@ -235,10 +214,6 @@ func callJSON[T any](ctx context.Context, c *Client, req request) (T, error) {
 		return response, fmt.Errorf("decode the response of %s: %w", c.host, err)
 	}
 	return response, nil
-}
-
-func (c *Client) getExchanges(ctx context.Context, path string, query table.Query) iter.Seq2[*table.Exchange, error] {
-	return table.Exchanges(c.getStream(ctx, request{path: path, filter: query.Filter, options: encodeQueryOptions(query)}))
 }
 
 func (c *Client) getStream(ctx context.Context, req request) iter.Seq2[table.Hit, error] {

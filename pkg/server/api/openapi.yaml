@@ -45,12 +45,6 @@ paths:
             Declares that the caller sends this request to all servers that share the catalog. Otherwise their
             unflushed exchanges are listed in `remains`.
           schema: {type: boolean}
-        - name: _only_replays
-          in: query
-          description: >-
-            Deletes only the results in this server's replays. Send this to all servers that share a catalog first,
-            because only the recorded exchanges tell which results are theirs.
-          schema: {type: boolean}
         - name: _reason
           in: query
           description: One line of up to 1024 bytes that says why. It is stored as written, and cannot be erased.
@@ -265,32 +259,14 @@ paths:
         default: {$ref: '#/components/responses/Error'}
 
   /replays:
-    get:
-      operationId: listReplays
-      summary: List the saved replays.
-      responses:
-        '200':
-          description: The names, the latest first.
-          content:
-            application/json:
-              schema:
-                type: object
-                additionalProperties: false
-                required: [names]
-                properties:
-                  names: {type: array, items: {type: string}}
-        default: {$ref: '#/components/responses/Error'}
     post:
       operationId: saveReplay
-      summary: Save the results of a replay, completely or not at all.
-      parameters:
-        - name: _target
-          in: query
-          required: true
-          description: The host of the model that answered. It becomes part of the replay's name.
-          schema: {type: string}
+      summary: Show the results of a replay in the web UI, at /replay/NAME.
+      description: >-
+        The server keeps the results in bounded memory, until it restarts or an erasure ends. An erasure also fails an
+        upload that is still running, with status 409.
       requestBody:
-        description: Up to 8 GiB of records with an `exchange`, followed by one with `end` and `report`.
+        description: Records with an `exchange`, followed by one with `end` and `report`.
         required: true
         content:
           application/cbor-seq:
@@ -306,38 +282,6 @@ paths:
                 required: [name]
                 properties:
                   name: {type: string}
-        default: {$ref: '#/components/responses/Error'}
-
-  /replays/{name}:
-    get:
-      operationId: getReplayReport
-      summary: Get the report of a replay.
-      parameters:
-        - $ref: '#/components/parameters/ReplayName'
-      responses:
-        '200':
-          description: The report as it was saved.
-          content:
-            application/json:
-              schema: {type: object}
-        default: {$ref: '#/components/responses/Error'}
-
-  /replays/{name}/exchanges:
-    get:
-      operationId: selectReplayResults
-      summary: Stream the matching results of a replay.
-      parameters:
-        - $ref: '#/components/parameters/ReplayName'
-        - $ref: '#/components/parameters/Filter'
-        - $ref: '#/components/parameters/Limit'
-        - $ref: '#/components/parameters/Sort'
-        - $ref: '#/components/parameters/After'
-        - $ref: '#/components/parameters/OldestFirst'
-        - $ref: '#/components/parameters/Projection'
-        - $ref: '#/components/parameters/SkipPending'
-        - $ref: '#/components/parameters/Sample'
-      responses:
-        '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
 
   /models:
@@ -461,11 +405,6 @@ components:
       in: query
       description: Omit the events that still wait for the other event of their exchange.
       schema: {type: boolean, default: false}
-    ReplayName:
-      name: name
-      in: path
-      required: true
-      schema: {type: string}
 
   responses:
     Stream:

@@ -143,15 +143,12 @@ func (p parameters) query() (table.Query, error) {
 var searchOptions = append([]string{includeResentParameter}, queryOptions...)
 
 // eraseOptions are the options of a table.EraseRequest.
-var eraseOptions = []string{allServersParameter, onlyReplaysParameter, reasonParameter}
+var eraseOptions = []string{allServersParameter, reasonParameter}
 
 func (p parameters) eraseRequest() (table.EraseRequest, error) {
 	request := table.EraseRequest{Filter: p.filter, Reason: p.options.Get(reasonParameter)}
 	var err error
 	if request.AllServers, err = p.flag(allServersParameter); err != nil {
-		return table.EraseRequest{}, err
-	}
-	if request.OnlyReplays, err = p.flag(onlyReplaysParameter); err != nil {
 		return table.EraseRequest{}, err
 	}
 	return request, nil

@@ -29,13 +29,11 @@ const (
 	includeResentParameter = "_include_resent"
 	limitParameter         = "_limit"
 	oldestFirstParameter   = "_oldest_first"
-	onlyReplaysParameter   = "_only_replays"
 	projectionParameter    = "_projection"
 	reasonParameter        = "_reason"
 	sampleParameter        = "_sample"
 	skipPendingParameter   = "_skip_pending"
 	sortParameter          = "_sort"
-	targetParameter        = "_target"
 	tokensByParameter      = "_tokens_by"
 )
 
@@ -53,9 +51,6 @@ type (
 	}
 	completenessResponse struct {
 		Verdicts []table.Completeness `json:"verdicts"`
-	}
-	replaysResponse struct {
-		Names []string `json:"names"`
 	}
 	savedReplayResponse struct {
 		Name string `json:"name"`

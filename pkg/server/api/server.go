@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
+	"context"
 	_ "embed" // openapi.yaml
 	"encoding/json"
 	"fmt"
@@ -27,14 +28,21 @@ const (
 	// recordTimeout bounds the wait for a client that reads or sends the next record of a stream. It is this long because
 	// a replay at the recorded pace is idle overnight.
 	recordTimeout = 24 * time.Hour
-	// maxReplayBytes bounds the upload of one replay.
-	maxReplayBytes = 8 << 30
 )
+
+// ReplaySaver takes the results of "sidenote replay", so that the web UI can show them. A result is an exchange with the
+// key, the service and the metadata of the recorded exchange, and with the new response.
+type ReplaySaver interface {
+	// SaveReplay returns the name of the replay, whose page is /replay/NAME. After an error it keeps no result. report is
+	// called after the last result, and returns a replay.Report as JSON. The error matches [table.ErrConflict] if
+	// exchanges were erased in the meantime.
+	SaveReplay(ctx context.Context, results iter.Seq2[*table.Exchange, error], report func() []byte) (string, error)
+}
 
 // Server is the HTTP handler of the API.
 type Server struct {
 	store   table.Store
-	replays table.ReplayStore
+	replays ReplaySaver
 	logger  *zap.Logger
 	mux     *http.ServeMux
 	// feed is nil unless WithFeed was called.
@@ -51,7 +59,7 @@ type route struct {
 }
 
 // NewServer returns a handler for all paths under [Prefix].
-func NewServer(store table.Store, replays table.ReplayStore, logger *zap.Logger) *Server {
+func NewServer(store table.Store, replays ReplaySaver, logger *zap.Logger) *Server {
 	s := &Server{store: store, replays: replays, logger: logger, mux: http.NewServeMux()}
 	for _, route := range s.routes() {
 		s.mux.HandleFunc(route.method+" "+Prefix+route.path, func(w http.ResponseWriter, r *http.Request) {
@@ -80,10 +88,7 @@ func (s *Server) routes() []route {
 		{http.MethodGet, "/series", []string{tokensByParameter}, s.series},
 		{http.MethodGet, "/metadata-keys", nil, s.metadataKeys},
 		{http.MethodGet, "/completeness", nil, s.completeness},
-		{http.MethodGet, "/replays", nil, s.listReplays},
-		{http.MethodPost, "/replays", []string{targetParameter}, s.saveReplay},
-		{http.MethodGet, "/replays/{name}", nil, s.replayReport},
-		{http.MethodGet, "/replays/{name}/exchanges", queryOptions, s.selectReplay},
+		{http.MethodPost, "/replays", nil, s.saveReplay},
 		{http.MethodGet, "/models", nil, s.models},
 		{http.MethodGet, "/server", nil, s.serverInfo},
 		{http.MethodGet, "/openapi.yaml", nil, serveOpenAPIDocument},
@@ -193,26 +198,14 @@ func (s *Server) completeness(w http.ResponseWriter, r *http.Request, params par
 	return writeJSON(w, http.StatusOK, completenessResponse{Verdicts: emptyIfNil(verdicts)})
 }
 
-func (s *Server) listReplays(w http.ResponseWriter, r *http.Request, _ parameters) error {
-	names, err := s.replays.ListReplays(r.Context())
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, replaysResponse{Names: emptyIfNil(names)})
-}
-
-func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, params parameters) error {
-	target, err := params.required(targetParameter)
-	if err != nil {
-		return err
-	}
+func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, _ parameters) error {
 	if r.Header.Get("Content-Type") != cborMediaType {
 		return table.Invalidf("the Content-Type must be %s", cborMediaType)
 	}
 
 	connection := http.NewResponseController(w)
 	extendDeadline := func() { _ = connection.SetReadDeadline(time.Now().Add(recordTimeout)) }
-	stream := newStreamReader(http.MaxBytesReader(w, r.Body, maxReplayBytes))
+	stream := newStreamReader(r.Body)
 	results := func(yield func(*table.Exchange, error) bool) {
 		extendDeadline()
 		for result, err := range stream.exchanges() {
@@ -223,31 +216,15 @@ func (s *Server) saveReplay(w http.ResponseWriter, r *http.Request, params param
 		}
 	}
 
-	name, err := s.replays.SaveReplay(r.Context(), target, results, func() []byte { return []byte(stream.report) })
+	name, err := s.replays.SaveReplay(r.Context(), results, func() []byte { return []byte(stream.report) })
 	if err != nil {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, savedReplayResponse{Name: name})
 }
 
-func (s *Server) replayReport(w http.ResponseWriter, r *http.Request, _ parameters) error {
-	report, err := s.replays.ReplayReport(r.Context(), r.PathValue("name"))
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, json.RawMessage(report))
-}
-
-func (s *Server) selectReplay(w http.ResponseWriter, r *http.Request, params parameters) error {
-	query, err := params.query()
-	if err != nil {
-		return err
-	}
-	return s.writeStream(w, r, table.Hits(s.replays.SelectReplay(r.Context(), r.PathValue("name"), query)))
-}
-
 func (s *Server) models(w http.ResponseWriter, r *http.Request, _ parameters) error {
-	models, err := s.replays.Models(r.Context())
+	models, err := s.store.Models(r.Context())
 	if err != nil {
 		return err
 	}

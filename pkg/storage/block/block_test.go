@@ -273,7 +273,7 @@ func TestOpenFromBucket(t *testing.T) {
 	bucket := objstore.NewDirectory(t.TempDir(), fsync.None{})
 	rows := table.Rows{{Time: noon, Request: randomText(newRandom(1), 4*tailBytes)}}
 	check(t, bucket.Create(t.Context(), testFile, func(output io.Writer) error {
-		return Write(t.Context(), output, rows, table.AllRows(rows), nil)
+		return Write(t.Context(), output, rows, table.AllRows(rows))
 	}))
 	objects, err := bucket.List(t.Context(), DayPrefix)
 	if err != nil || len(objects) != 1 {

@@ -73,7 +73,7 @@ func appendRows(t testing.TB, rows table.Rows, maxGroupBytes int64) []byte {
 func writeRows(t testing.TB, set table.RowSet) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	check(t, Write(t.Context(), &file, set, table.AllRows(set), nil))
+	check(t, Write(t.Context(), &file, set, table.AllRows(set)))
 	return file.Bytes()
 }
 

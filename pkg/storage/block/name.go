@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package block
 
 import (
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -21,19 +20,13 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// Prefixes for listing a bucket.
-const (
-	// DayPrefix begins the name of every file with recorded exchanges. It is Hive's notation, so DuckDB, Spark and
-	// Polars read only the days that a query asks for.
-	DayPrefix = "day="
-	// ReplayPrefix begins the name of every file with the results of a replay.
-	ReplayPrefix = "replay="
-)
+// DayPrefix begins the name of every file with recorded exchanges. It is Hive's notation, so DuckDB, Spark and Polars
+// read only the days that a query asks for.
+const DayPrefix = "day="
 
 const (
 	extension    = ".parquet"
 	anyDayPrefix = DayPrefix + "any/"
-	replaySuffix = "/results" + extension
 	clockLayout  = "150405"
 
 	second = table.Timestamp(time.Second / time.Microsecond)
@@ -46,7 +39,6 @@ var (
 	flushedPattern = regexp.MustCompile(
 		`^([a-z0-9-]+)(?:\.([a-z0-9-]+)_([a-z0-9-]+))?\.([0-9]{6})-([0-9]{6})\.([0-9a-f-]{36})\.parquet$`)
 	compactedPattern = regexp.MustCompile(`^([^/]+)\.[0-9a-f]{32}\.parquet$`)
-	replayPattern    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,199}$`)
 )
 
 // Kind says where a file comes from.
@@ -62,8 +54,6 @@ const (
 	KindCompacted
 	// KindForeign is any other Parquet file in a day= directory, such as one that a user copied there.
 	KindForeign
-	// KindReplay holds the results of one replay: replay=NAME/results.parquet.
-	KindReplay
 )
 
 // Name is the name of a file in a bucket, together with what it reveals about the rows. Names are comparable.
@@ -78,9 +68,8 @@ type Name struct {
 	teamBy    string
 	team      string
 
-	// catalogTable is set for KindCompacted, and replay for KindReplay.
+	// catalogTable is set for KindCompacted.
 	catalogTable string
-	replay       string
 }
 
 // NewName returns the name of the block that holds a segment's rows of one partition. times must be within the
@@ -114,37 +103,11 @@ func NewCompactedName(catalogTable, location string) Name {
 	}
 }
 
-// NewReplayName returns a unique name for the results of a replay against target. Such names sort by time.
-func NewReplayName(now time.Time, target string) Name {
-	const maxTargetBytes = 63
-	const randomBytes = 6
-
-	suffix := strings.ToLower(rand.Text()[:randomBytes])
-	return replayName(now.UTC().Format("2006-01-02T1504") + "-" + simplify(target, maxTargetBytes) + "-" + suffix)
-}
-
-// ParseReplayName is the inverse of [Name.Replay]. The error matches [table.ErrInvalid].
-func ParseReplayName(replay string) (Name, error) {
-	if !replayPattern.MatchString(replay) {
-		return Name{}, table.Invalidf(
-			"invalid replay name %.100q: must be up to 200 letters, digits, dots, dashes and underscores", replay)
-	}
-	return replayName(replay), nil
-}
-
-func replayName(replay string) Name {
-	return Name{text: ReplayPrefix + replay + replaySuffix, kind: KindReplay, times: allTimes, replay: replay}
-}
-
 // ParseName is the inverse of [Name.String]. It accepts every name that begins with [DayPrefix] and ends in ".parquet",
 // so that no such file is silently left out of a query or an erasure. The error matches [table.ErrInvalid].
 func ParseName(text string) (Name, error) {
-	if strings.HasPrefix(text, ReplayPrefix) && strings.HasSuffix(text, replaySuffix) {
-		return ParseReplayName(strings.TrimSuffix(strings.TrimPrefix(text, ReplayPrefix), replaySuffix))
-	}
 	if !strings.HasPrefix(text, DayPrefix) || !strings.HasSuffix(text, extension) {
-		return Name{}, table.Invalidf(
-			"invalid file name %.200q: must be day=DATE/FILE.parquet or replay=NAME/results.parquet", text)
+		return Name{}, table.Invalidf("invalid file name %.200q: must be day=DATE/FILE.parquet", text)
 	}
 
 	directory, file, _ := strings.Cut(text, "/")
@@ -208,8 +171,6 @@ func (n Name) Pattern() string {
 		return strings.Replace(n.text, "."+n.teamBy+"_"+n.team+".", "."+n.teamBy+"_*.", 1)
 	case n.kind == KindCompacted:
 		return anyDayPrefix + "*" + strings.TrimPrefix(n.text, anyDayPrefix+n.catalogTable)
-	case n.kind == KindReplay:
-		return ReplayPrefix + "*" + replaySuffix
 	}
 	if midnight, hasDay := n.Day(); hasDay {
 		return DayPrefix + midnight.Format(time.DateOnly) + "/*" + extension
@@ -239,11 +200,6 @@ func (n Name) Day() (time.Time, bool) {
 // Segment returns the ID of the head segment that the block was flushed from. It is [uuid.Nil] for other kinds.
 func (n Name) Segment() uuid.UUID {
 	return n.segment
-}
-
-// Replay returns the name of the replay whose results the file holds. It is empty for other kinds.
-func (n Name) Replay() string {
-	return n.replay
 }
 
 // CatalogTable returns the name of the Iceberg table that the file belongs in. Each team has its own, which consists of

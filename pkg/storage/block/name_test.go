@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -81,7 +80,6 @@ func TestParseName(t *testing.T) {
 		{"day=2026-12-21.parquet", KindForeign, allTimes},
 		{"day=any/mine.parquet", KindForeign, allTimes},
 		{"day=any/risk." + strings.Repeat("0", 32) + ".parquet", KindCompacted, allTimes},
-		{"replay=2026-12-21T1200-v2-abcdef/results.parquet", KindReplay, allTimes},
 	}
 	for _, test := range tests {
 		name := mustParseName(t, test.text)
@@ -94,34 +92,20 @@ func TestParseName(t *testing.T) {
 		}
 	}
 
-	for _, text := range []string{
-		"", "owner", "a.parquet", "day=2026-12-21/a.csv", "replay=a/answers.parquet", "replay=/results.parquet",
-		"replay=../a/results.parquet", "replay=a/b/results.parquet",
-	} {
+	for _, text := range []string{"", "owner", "a.parquet", "day=2026-12-21/a.csv", "other/a.parquet"} {
 		if name, err := ParseName(text); !errors.Is(err, table.ErrInvalid) {
 			t.Errorf("%q: got %+v, %v, want ErrInvalid", text, name, err)
 		}
 	}
 }
 
-func TestReplayAndCompactedNames(t *testing.T) {
-	now := noon.Time().In(time.FixedZone("east", 3600))
-	replay := NewReplayName(now, "Model.example:8080/ü")
-	if !regexp.MustCompile(`^2026-12-21T1200-model-example-8080---[a-z2-7]{6}$`).MatchString(replay.Replay()) {
-		t.Errorf("got replay %q", replay.Replay())
-	}
-	if parsed, err := ParseReplayName(replay.Replay()); err != nil || parsed != replay {
-		t.Errorf("got %+v, %v, want %+v", parsed, err, replay)
-	}
-
+func TestCompactedName(t *testing.T) {
 	compacted := NewCompactedName("risk_eu", "s3://bucket/1.parquet")
 	if compacted.CatalogTable() != "risk_eu" || compacted == NewCompactedName("risk_eu", "s3://bucket/2.parquet") {
 		t.Errorf("got %+v, want a name for this location in table risk_eu", compacted)
 	}
-	for _, name := range []Name{replay, compacted} {
-		if parsed := mustParseName(t, name.String()); parsed != name {
-			t.Errorf("got %+v, want %+v", parsed, name)
-		}
+	if parsed := mustParseName(t, compacted.String()); parsed != compacted {
+		t.Errorf("got %+v, want %+v", parsed, compacted)
 	}
 }
 
@@ -267,7 +251,6 @@ func FuzzParseName(f *testing.F) {
 	f.Add("day=2026-12-21/a.team_b.000000-235959." + segmentText + ".parquet")
 	f.Add("day=0000-01-01/a.parquet")
 	f.Add(NewCompactedName("risk", "location").String())
-	f.Add("replay=a/results.parquet")
 
 	f.Fuzz(func(t *testing.T, text string) {
 		name, err := ParseName(text)

@@ -19,7 +19,7 @@ const FormatVersion = 1
 
 // Keys in the key-value metadata of a file.
 const (
-	// ReportProperty holds the report of a replay.
+	// ReportProperty holds the report of a replay, in the file that "sidenote replay --save" writes.
 	ReportProperty = "sidenote.report"
 
 	versionProperty = "sidenote.format_version"

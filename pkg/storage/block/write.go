@@ -10,7 +10,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 
@@ -25,14 +24,12 @@ const (
 
 var bodySizeColumns = []*table.Column{table.MustColumn("request_bytes"), table.MustColumn("response_bytes")}
 
-// Write writes the given rows of a set as one file, with properties, which may be nil, as its key-value metadata.
+// Write writes the given rows of a set as one file.
 //
 // The file is in block order: conversations are contiguous and sorted by the time of their first row, and the rows of
 // each are sorted by time. A row without a conversation stands alone. Write reads whole rows in batches of a few MiB,
 // going by the columns request_bytes and response_bytes.
-func Write(
-	ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection, properties map[string]string,
-) error {
+func Write(ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection) error {
 	ordered, err := sortRows(ctx, set, rows)
 	if err != nil {
 		return err
@@ -45,9 +42,6 @@ func Write(
 			return err
 		}
 		ordered = ordered[length:]
-	}
-	for _, key := range slices.Sorted(maps.Keys(properties)) {
-		writer.SetProperty(key, properties[key])
 	}
 	return writer.Close()
 }

@@ -221,7 +221,7 @@ func TestWriteSortsByConversation(t *testing.T) {
 	// Without row 1, conversation a begins together with b.
 	selection := table.AllRows(rows).Without(table.Selection{1})
 	var file bytes.Buffer
-	check(t, Write(t.Context(), &file, rows, selection, map[string]string{ReportProperty: "report"}))
+	check(t, Write(t.Context(), &file, rows, selection))
 
 	b, _ := openBytes(t, file.Bytes())
 	assertRows(t, readAll(t, b), table.Rows{
@@ -229,8 +229,8 @@ func TestWriteSortsByConversation(t *testing.T) {
 	})
 	times := table.TimeRange{Min: noon + 1, Max: noon + 9}
 	want := Meta{FormatVersion: 1, NumRows: 8, TimeRange: times, SizeBytes: int64(file.Len())}
-	if report, _ := b.Property(ReportProperty); b.Meta() != want || report != "report" {
-		t.Errorf("got %+v with report %q, want %+v", b.Meta(), report, want)
+	if b.Meta() != want {
+		t.Errorf("got %+v, want %+v", b.Meta(), want)
 	}
 	// An erasure writes from a block.
 	rewritten, _ := openBytes(t, writeRows(t, b))
@@ -282,13 +282,13 @@ func TestWritePassesOnErrors(t *testing.T) {
 	rows := table.Rows{{Request: randomText(newRandom(1), 200<<10), ConversationID: "c"}}
 	size := len(writeRows(t, rows))
 	for _, limit := range []int{0, size / 2, size - 1} {
-		err := Write(t.Context(), &limitedWriter{remaining: limit, err: failure}, rows, table.AllRows(rows), nil)
+		err := Write(t.Context(), &limitedWriter{remaining: limit, err: failure}, rows, table.AllRows(rows))
 		if !errors.Is(err, failure) {
 			t.Errorf("after %d of %d bytes: got %v, want the output's error", limit, size, err)
 		}
 	}
 	set := &batchRecorder{Rows: rows, err: failure}
-	if err := Write(t.Context(), io.Discard, set, table.AllRows(set), nil); !errors.Is(err, failure) {
+	if err := Write(t.Context(), io.Discard, set, table.AllRows(set)); !errors.Is(err, failure) {
 		t.Errorf("got %v, want the set's error", err)
 	}
 }

@@ -325,7 +325,7 @@ func TestCompactionDuringErasure(t *testing.T) {
 }
 
 func TestRunningSelectReturnsNoErasedRow(t *testing.T) {
-	for _, place := range []string{"head", "block", "replay"} {
+	for _, place := range []string{"head", "block"} {
 		t.Run(place, func(t *testing.T) {
 			ctx := t.Context()
 			db := openTable(t, Options{Now: atNoon})
@@ -333,13 +333,8 @@ func TestRunningSelectReturnsNoErasedRow(t *testing.T) {
 				check(t, numberedExchange(number).appendTo(ctx, db))
 			}
 			rows := db.Select(ctx, table.Query{})
-			switch place {
-			case "block":
+			if place == "block" {
 				check(t, db.Flush(ctx))
-			case "replay":
-				name, err := db.SaveReplay(ctx, "new-model", rows, func() []byte { return []byte("{}") })
-				check(t, err)
-				rows = db.SelectReplay(ctx, name, table.Query{})
 			}
 
 			var got []string

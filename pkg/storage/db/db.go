@@ -66,17 +66,14 @@ type DB struct {
 	segmentClosed chan struct{}
 	openedAt      time.Time
 	// cleanedDay is the last day on which cleanUp has succeeded. Only cleanUpDue uses it.
-	cleanedDay time.Time
-	// erasures counts the finished calls of Erase.
-	erasures      atomic.Uint64
+	cleanedDay    time.Time
 	flushFailures atomic.Uint64
 	isClosed      atomic.Bool
 }
 
 var (
-	_ table.Store       = (*DB)(nil)
-	_ table.Appender    = (*DB)(nil)
-	_ table.ReplayStore = (*DB)(nil)
+	_ table.Store    = (*DB)(nil)
+	_ table.Appender = (*DB)(nil)
 )
 
 // Open opens or creates a table, and recovers its head. It does not contact the bucket. Call [DB.Run] next.
@@ -240,15 +237,12 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return table.Erasure{}, err
 	}
 
-	e := &eraser{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, querier: db, matcher: matcher}
+	e := &eraser{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, matcher: matcher}
 	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
 	err = db.changeBucket(ctx, func() error {
-		defer db.erasures.Add(1)
+		defer db.options.OnErase()
 		defer db.engine.Purge()
 
-		if request.OnlyReplays {
-			return e.eraseReplays(ctx)
-		}
 		isCovered, remains, err := db.coverLateEvents(matcher)
 		if err != nil {
 			return err
@@ -326,10 +320,4 @@ func (db *DB) changeBucket(ctx context.Context, change func() error) error {
 
 func (db *DB) isReadOnly() bool {
 	return db.head == nil
-}
-
-// Erasures returns a number that changes whenever an erasure ends. Whoever keeps something that derives from rows must
-// drop it then.
-func (db *DB) Erasures() uint64 {
-	return db.erasures.Load()
 }

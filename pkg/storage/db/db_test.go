@@ -129,10 +129,9 @@ func TestReadOnly(t *testing.T) {
 	checkRows(t, selectAll(t, openReadOnly(t, "", faultyDirectory(dir))), "x000001: question / answer")
 
 	_, eraseErr := db.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: "question"}})
-	_, replayErr := db.SaveReplay(ctx, "model", nil, nil)
 	_, completenessErr := db.Completeness(ctx, noon)
 	for i, err := range []error{
-		eraseErr, replayErr, completenessErr, numberedExchange(4).appendTo(ctx, db),
+		eraseErr, completenessErr, numberedExchange(4).appendTo(ctx, db),
 		db.Flush(ctx), db.ExpirePending(), db.AcquireOwnership(ctx), db.RegisterModel(table.Model{}),
 	} {
 		if !errors.Is(err, ErrReadOnly) {
@@ -197,54 +196,11 @@ func TestHooks(t *testing.T) {
 	ctx := t.Context()
 	var committed []*table.Exchange
 	db := openTable(t, Options{
-		FinalizeRow:         func(x *table.Exchange) { x.Request = "final" },
-		OnCommit:            func(x *table.Exchange) { committed = append(committed, x) },
-		PrepareReplayResult: func(x *table.Exchange) { x.Response = "redacted" },
+		FinalizeRow: func(x *table.Exchange) { x.Request = "final" },
+		OnCommit:    func(x *table.Exchange) { committed = append(committed, x) },
 	})
 	check(t, numberedExchange(1).appendTo(ctx, db))
 	checkRows(t, committed, "x000001: final / answer")
-
-	name, err := db.SaveReplay(ctx, "model", db.Select(ctx, table.Query{}), func() []byte { return nil })
-	check(t, err)
-	results, err := collect(db.SelectReplay(ctx, name, table.Query{}))
-	check(t, err)
-	checkRows(t, results, "x000001: final / redacted")
-}
-
-func TestReplaysAreListedLatestFirst(t *testing.T) {
-	ctx := t.Context()
-	dir := t.TempDir()
-	now := noon
-	db := openTable(t, Options{Dir: dir, Now: func() time.Time { return now }})
-	check(t, numberedExchange(1).appendTo(ctx, db))
-	noReport := func() []byte { return nil }
-
-	var want []string
-	for _, target := range []string{"b", "a"} {
-		name, err := db.SaveReplay(ctx, target, db.Select(ctx, table.Query{}), noReport)
-		check(t, err)
-		want = append([]string{name}, want...)
-		now = now.Add(time.Hour)
-	}
-	before := readTree(t, dir)
-	interrupted := func(yield func(*table.Exchange, error) bool) {
-		_ = yield(&table.Exchange{}, nil) && yield(nil, io.ErrUnexpectedEOF)
-	}
-	if _, err := db.SaveReplay(ctx, "c", interrupted, noReport); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("got error %v, want that of the results", err)
-	}
-	if !cmp.Equal(before, readTree(t, dir)) {
-		t.Error("the interrupted replay has left a file")
-	}
-
-	if got, err := db.ListReplays(ctx); err != nil || !cmp.Equal(got, want) {
-		t.Errorf("got %q, %v, want %q", got, err, want)
-	}
-	for _, name := range []string{"unknown", "../" + want[0]} {
-		if _, err := db.ReplayReport(ctx, name); !errors.Is(err, table.ErrNotFound) {
-			t.Errorf("%s: got error %v, want %v", name, err, table.ErrNotFound)
-		}
-	}
 }
 
 func TestRegisteredModelsKeepTheirServerURLs(t *testing.T) {

@@ -18,7 +18,6 @@ SPDX-License-Identifier: Apache-2.0
 //	DIR/sidenote.pub  the public key
 //	BUCKET/seals/     the seals: see package seal
 //	BUCKET/day=…/     the blocks: see package block
-//	BUCKET/replay=…/  the results of replays
 //
 // By default the bucket is DIR itself.
 //
@@ -50,6 +49,6 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Concurrency
 //
-// Flushes, erasures, retention and saving a replay exclude each other, and first check that this table owns the bucket.
+// Flushes, erasures and retention exclude each other, and first check that this table owns the bucket.
 // Appends and queries run concurrently with all of them.
 package db

@@ -29,7 +29,6 @@ type eraser struct {
 	flusher *flusher
 	files   *fileStore
 	purger  *purger
-	querier table.Querier
 	seals   *removalSealer
 
 	matcher *table.Matcher
@@ -48,11 +47,6 @@ type removal struct {
 
 // run takes the steps in an order in which a second run finds all that the first has left.
 func (e *eraser) run(ctx context.Context) error {
-	// Only the recorded exchanges tell which results of a replay are theirs, so those go first.
-	if err := e.eraseReplays(ctx); err != nil {
-		return err
-	}
-
 	// Pending events go before the flush. One that is joined meanwhile is then a row in a closed segment.
 	erased, err := e.head.ErasePending(e.matcher)
 	e.result.Exchanges += erased
@@ -63,7 +57,7 @@ func (e *eraser) run(ctx context.Context) error {
 		return err
 	}
 
-	if err := e.eraseFiles(ctx, block.DayPrefix, e.selectMatching); err != nil {
+	if err := e.eraseFiles(ctx); err != nil {
 		return err
 	}
 	e.seals.finish()
@@ -83,67 +77,11 @@ func (e *eraser) selectMatching(ctx context.Context, set table.RowSet) (table.Se
 	return e.matcher.Select(ctx, set, table.AllRows(set))
 }
 
-// eraseReplays erases the results that match, and those whose recorded exchange matches.
-func (e *eraser) eraseReplays(ctx context.Context) error {
-	replays, misnamed, err := e.files.list(ctx, block.ReplayPrefix)
-	if err != nil || len(replays)+len(misnamed) == 0 {
-		return err
-	}
-	keys, err := e.matchingKeys(ctx)
-	if err != nil {
-		return err
-	}
-
-	return e.eraseFiles(ctx, block.ReplayPrefix, func(ctx context.Context, set table.RowSet) (table.Selection, error) {
-		selected, err := e.selectMatching(ctx, set)
-		if err != nil {
-			return nil, err
-		}
-		const batchRows = 16 << 10
-		for batch := range slices.Chunk(table.AllRows(set).Without(selected), batchRows) {
-			results, err := set.Read(ctx, batch, table.ShortColumns)
-			if err != nil {
-				return nil, err
-			}
-			for i, result := range results {
-				if keys[keyDigest(result)] {
-					selected = append(selected, batch[i])
-				}
-			}
-		}
-		slices.Sort(selected)
-		return selected, nil
-	})
-}
-
-// matchingKeys returns digests, because there can be millions.
-func (e *eraser) matchingKeys(ctx context.Context) (map[table.Digest]bool, error) {
-	// A reused listing could lack the latest blocks of another server.
-	if _, err := e.files.listBlocks(ctx); err != nil {
-		return nil, err
-	}
-	keys := make(map[table.Digest]bool)
-	for x, err := range e.querier.Select(ctx, table.Query{Filter: e.matcher.Filter(), Projection: table.ShortColumns}) {
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue // A later step names the file.
-		}
-		if err != nil {
-			return nil, fmt.Errorf("find the exchanges to erase from replays: %w", err)
-		}
-		keys[keyDigest(x)] = true
-	}
-	return keys, nil
-}
-
-func keyDigest(x *table.Exchange) table.Digest {
-	return table.NewDigest(x.Key().String())
-}
-
-// eraseFiles removes the selected rows from all files with a prefix. It starts over if another server or engine has
+// eraseFiles removes the matching rows from all blocks. It starts over if another server or engine has
 // changed a file, whose rows may now be in another.
-func (e *eraser) eraseFiles(ctx context.Context, prefix string, selectRows rowSelector) error {
+func (e *eraser) eraseFiles(ctx context.Context) error {
 	for range maxEraseAttempts {
-		removals, err := e.findRemovals(ctx, prefix, selectRows)
+		removals, err := e.findRemovals(ctx, e.selectMatching)
 		if err == nil {
 			err = e.applyRemovals(ctx, removals)
 		}
@@ -154,12 +92,11 @@ func (e *eraser) eraseFiles(ctx context.Context, prefix string, selectRows rowSe
 	return errFilesChanging
 }
 
-func (e *eraser) findRemovals(ctx context.Context, prefix string, selectRows rowSelector) ([]removal, error) {
-	files, misnamed, err := e.files.list(ctx, prefix)
+func (e *eraser) findRemovals(ctx context.Context, selectRows rowSelector) ([]removal, error) {
+	files, err := e.files.listBlocks(ctx)
 	if err != nil {
 		return nil, err
 	}
-	e.reportUnreadable(misnamed...)
 
 	var removals []removal
 	for _, f := range files {
@@ -197,10 +134,8 @@ func (e *eraser) applyRemovals(ctx context.Context, removals []removal) error {
 		if err != nil {
 			return err
 		}
-		if r.file.name.Kind() != block.KindReplay {
-			e.result.Exchanges += len(r.rows)
-			e.result.Files++
-		}
+		e.result.Exchanges += len(r.rows)
+		e.result.Files++
 	}
 	return nil
 }
@@ -245,12 +180,8 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 	}
 	defer opened.Close()
 
-	properties := make(map[string]string)
-	if report, exists := opened.Property(block.ReportProperty); exists {
-		properties[block.ReportProperty] = report
-	}
 	if kept := opened.LiveRows().Without(r.rows); len(kept) > 0 {
-		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, opened, kept, properties) })
+		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, opened, kept) })
 	} else {
 		err = files.delete(ctx, r.file)
 	}

@@ -31,7 +31,7 @@ const (
 	maxSoleListingAge   = 2 * backgroundInterval
 )
 
-// file is a version of a block or a replay.
+// file is a version of a block.
 type file struct {
 	name   block.Name
 	object objstore.Object
@@ -84,30 +84,18 @@ func newFileStore(bucket objstore.Bucket, maxListingAge time.Duration, maxBlocks
 	}
 }
 
-// list returns the files with a prefix. Those with an invalid name, which only replays can have, are returned apart.
-func (s *fileStore) list(ctx context.Context, prefix string) (fileList, []*table.UnreadableError, error) {
-	objects, err := s.bucket.List(ctx, prefix)
-	if err != nil {
-		return nil, nil, fmt.Errorf("list the bucket: %w", err)
-	}
-	files := make(fileList, 0, len(objects))
-	var misnamed []*table.UnreadableError
-	for _, object := range objects {
-		if name, err := block.ParseName(object.Name); err == nil {
-			files = append(files, file{name: name, object: object})
-		} else {
-			misnamed = append(misnamed, &table.UnreadableError{File: object.Name, Reason: "invalid file name: rename or delete the file"})
-		}
-	}
-	return files, misnamed, nil
-}
-
 // listBlocks returns all blocks as they are now.
 func (s *fileStore) listBlocks(ctx context.Context) (fileList, error) {
 	fresh := &listing{startedAt: time.Now(), changes: s.changes.Load()}
-	var err error
-	if fresh.blocks, _, err = s.list(ctx, block.DayPrefix); err != nil {
-		return nil, err
+	objects, err := s.bucket.List(ctx, block.DayPrefix)
+	if err != nil {
+		return nil, fmt.Errorf("list the bucket: %w", err)
+	}
+	for _, object := range objects {
+		// ParseName accepts every Parquet file that has the prefix.
+		if name, err := block.ParseName(object.Name); err == nil {
+			fresh.blocks = append(fresh.blocks, file{name: name, object: object})
+		}
 	}
 	s.listing.Store(fresh)
 	return fresh.blocks, nil
@@ -146,8 +134,7 @@ func (s *fileStore) refreshCaches(ctx context.Context) error {
 		return err
 	}
 	for _, object := range cached {
-		current, _ := blocks.find(object.Name)
-		if current.object != object && strings.HasPrefix(object.Name, block.DayPrefix) {
+		if current, _ := blocks.find(object.Name); current.object != object {
 			s.cache.evict(object)
 		}
 	}

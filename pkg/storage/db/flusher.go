@@ -186,7 +186,7 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 			continue
 		}
 		err := f.files.create(ctx, plan.Name, func(w io.Writer) error {
-			return block.Write(ctx, w, rows, plan.Rows, nil)
+			return block.Write(ctx, w, rows, plan.Rows)
 		})
 		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
 		if err == nil || errors.Is(err, table.ErrConflict) {

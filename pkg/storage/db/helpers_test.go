@@ -246,7 +246,7 @@ func findOnDisk(t testing.TB, dir, text string) []string {
 
 func writeRows(rows table.Rows) func(io.Writer) error {
 	return func(w io.Writer) error {
-		return block.Write(context.Background(), w, rows, table.AllRows(rows), nil)
+		return block.Write(context.Background(), w, rows, table.AllRows(rows))
 	}
 }
 

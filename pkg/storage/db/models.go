@@ -37,7 +37,7 @@ func (db *DB) RegisterModel(model table.Model) error {
 	return db.models.register(model)
 }
 
-// Models implements [table.ReplayStore].
+// Models implements [table.Store].
 func (db *DB) Models(context.Context) ([]table.Model, error) {
 	return db.models.list(), nil
 }

@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -27,9 +26,8 @@ func (e *eraser) countOpaqueBodies(ctx context.Context) error {
 
 	for range maxEraseAttempts {
 		e.result.OpaqueBodies = 0
-		_, blocksErr := e.findRemovals(ctx, block.DayPrefix, count)
-		_, replaysErr := e.findRemovals(ctx, block.ReplayPrefix, count)
-		err := errors.Join(blocksErr, replaysErr, e.visitHead(ctx, count))
+		_, blocksErr := e.findRemovals(ctx, count)
+		err := errors.Join(blocksErr, e.visitHead(ctx, count))
 		if !errors.Is(err, table.ErrNotFound) {
 			return err
 		}

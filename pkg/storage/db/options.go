@@ -32,7 +32,7 @@ const maxRetentionDays = 100_000
 type Options struct {
 	// Dir holds the head and the state. Only one process at a time can open it for writing.
 	Dir string
-	// Bucket holds the blocks and the replays. It defaults to the directory Dir.
+	// Bucket holds the blocks and the seals. It defaults to the directory Dir.
 	Bucket objstore.Bucket
 	// Syncer defaults to fsync.Disk.
 	Syncer fsync.Syncer
@@ -57,10 +57,10 @@ type Options struct {
 
 	// FinalizeRow may modify a row before it is written: after a join, an expiry or a backfill.
 	FinalizeRow func(*table.Exchange)
-	// PrepareReplayResult may modify each result of a replay before it is written.
-	PrepareReplayResult func(*table.Exchange)
 	// OnCommit is called once for each new row after it is durable. Calls can be concurrent.
 	OnCommit func(*table.Exchange)
+	// OnErase is called whenever an erasure ends, also after a failure, and when [DB.Run] has resumed one.
+	OnErase func()
 
 	// Now is the wall clock, which may jump. Intervals are measured with the monotonic clock of package time.
 	Now    func() time.Time
@@ -102,8 +102,8 @@ func (o *Options) applyDefaults() {
 	if o.Bucket == nil {
 		o.Bucket = objstore.NewDirectory(o.Dir, o.Syncer)
 	}
-	if o.PrepareReplayResult == nil {
-		o.PrepareReplayResult = func(*table.Exchange) {}
+	if o.OnErase == nil {
+		o.OnErase = func() {}
 	}
 	if o.Now == nil {
 		o.Now = time.Now

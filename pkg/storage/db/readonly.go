@@ -23,8 +23,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// OpenReadOnly opens a table for queries and for reading replays. It modifies and locks nothing, so a table server can
-// be running on it. If dir is empty, only the bucket is read. If bucket is nil, it is the directory dir.
+// OpenReadOnly opens a table for queries. It modifies and locks nothing, so a table server can be running on it. If dir
+// is empty, only the bucket is read. If bucket is nil, it is the directory dir.
 //
 // The error matches [table.ErrNotFound] if there is neither a head nor a file. Methods that write, and Completeness,
 // return [ErrReadOnly].

@@ -15,7 +15,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -40,8 +39,7 @@ func (r *retention) deleteBefore(ctx context.Context, cutoff time.Time) error {
 	}
 	err = errors.Join(
 		r.flushExpired(ctx, isExpired),
-		r.deleteFiles(ctx, block.DayPrefix, isExpired, cutoff),
-		r.deleteFiles(ctx, block.ReplayPrefix, isExpired, cutoff),
+		r.deleteFiles(ctx, isExpired, cutoff),
 		r.head.ExpireQuarantine(cutoff),
 		r.head.ExpireAgents(cutoff),
 	)
@@ -71,8 +69,8 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) 
 	return errors.Join(err, r.flusher.flushClosed(ctx))
 }
 
-func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *table.Matcher, cutoff time.Time) error {
-	files, _, err := r.files.list(ctx, prefix)
+func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, cutoff time.Time) error {
+	files, err := r.files.listBlocks(ctx)
 	if err != nil {
 		return err
 	}
@@ -91,14 +89,9 @@ func (r *retention) deleteFiles(ctx context.Context, prefix string, isExpired *t
 		rows, err := selectInFile(ctx, r.files, f, func(ctx context.Context, set table.RowSet) (table.Selection, error) {
 			return isExpired.Select(ctx, set, table.AllRows(set))
 		})
-		switch {
-		case err != nil:
+		if err != nil {
 			errs = r.appendError(errs, err)
-		case len(rows) == 0:
-		case f.name.Kind() == block.KindReplay:
-			// Its report describes all its results, so it goes as a whole.
-			expired = append(expired, f)
-		default:
+		} else if len(rows) > 0 {
 			removals = append(removals, removal{file: f, rows: rows})
 		}
 	}

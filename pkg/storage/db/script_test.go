@@ -48,8 +48,6 @@ import (
 //	flush, expire
 //	    Call Flush or ExpirePending.
 //	erase FILTER [reason=TEXT]
-//	save-replay [erase=TEXT]
-//	    Save the result "replayed" for each row. With erase, that text is erased while the replay runs.
 //
 // These control its surroundings:
 //
@@ -79,7 +77,7 @@ import (
 //
 // These print something:
 //
-//	select [FILTER] [read-only], select-replay
+//	select [FILTER] [read-only]
 //	files, old-versions, completeness, latest-time
 //	seals
 //	    List the seals, and after "!" how they differ from the files.
@@ -115,7 +113,6 @@ type script struct {
 
 	exchanges   map[string]exchangeSpec
 	segments    []string
-	replay      string
 	backup      string
 	stateBackup []byte
 	output      strings.Builder
@@ -140,8 +137,6 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 		return s.db.ExpirePending()
 	case "erase":
 		return s.erase(ctx, table.EraseRequest{Filter: s.scanFilter(t, d), Reason: scanString(t, d, "reason")})
-	case "save-replay":
-		return s.saveReplay(t, d)
 	case "advance":
 		time.Sleep(scanDuration(t, d, "duration"))
 	case "tick":
@@ -202,13 +197,6 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 			defer db.Close()
 		}
 		s.printRows(db.Select(ctx, table.Query{Filter: s.scanFilter(t, d), OldestFirst: true}))
-	case "select-replay":
-		s.printRows(s.db.SelectReplay(ctx, s.replay, table.Query{OldestFirst: true}))
-		report, err := s.db.ReplayReport(ctx, s.replay)
-		if err != nil {
-			return err
-		}
-		s.println("report:", string(report))
 	case "files":
 		files := readFiles(t, s.dir, "")
 		for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -334,24 +322,6 @@ func (s *script) erase(ctx context.Context, request table.EraseRequest) error {
 	return err
 }
 
-func (s *script) saveReplay(t *testing.T, d *datadriven.TestData) error {
-	results := func(yield func(*table.Exchange, error) bool) {
-		for x, err := range s.db.Select(t.Context(), table.Query{SkipPending: true}) {
-			check(t, err)
-			x.Response = "replayed"
-			yield(x, nil)
-		}
-		if d.HasArg("erase") {
-			check(t, s.erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: scanString(t, d, "erase")}}))
-		}
-	}
-	name, err := s.db.SaveReplay(t.Context(), "new-model", results, func() []byte { return []byte("{}") })
-	if err == nil {
-		s.replay = name
-	}
-	return err
-}
-
 func (s *script) injectFailure(t *testing.T, d *datadriven.TestData) {
 	failingOp := objstoretest.Op(scanString(t, d, "op"))
 	part := scanString(t, d, "name")
@@ -456,10 +426,9 @@ func (s *script) printLines(prefix string, lines []string) {
 
 var (
 	segmentPattern = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	// randomPattern matches the hash of a compacted file, the suffix of a replay, the offset of a corrupt record, and
-	// the ID of a key.
+	// randomPattern matches the hash of a compacted file, the offset of a corrupt record, and the ID of a key.
 	randomPattern = regexp.MustCompile(
-		`((?:models|\*)\.)[0-9a-f]{32}|(new-model-)\w{6}|(quarantine.S\d+-)\d+|(seals/)[0-9a-f]{8}`)
+		`((?:models|\*)\.)[0-9a-f]{32}|(quarantine.S\d+-)\d+|(seals/)[0-9a-f]{8}`)
 )
 
 func (s *script) normalize(output string) string {
@@ -470,7 +439,7 @@ func (s *script) normalize(output string) string {
 		}
 		return fmt.Sprint("S", slices.Index(s.segments, id)+1)
 	})
-	return randomPattern.ReplaceAllString(output, "${1}${2}${3}${4}X")
+	return randomPattern.ReplaceAllString(output, "${1}${2}${3}X")
 }
 
 func (s *script) scanFilter(t *testing.T, d *datadriven.TestData) table.Filter {

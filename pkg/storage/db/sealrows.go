@@ -103,8 +103,7 @@ type removalSealer struct {
 // seal lists the rows that are about to go, unless an earlier attempt has. A removal without rows stands for its whole
 // file. Rows are hashed as they are found, so that a row which was altered or added is still known as such.
 func (r *removalSealer) seal(ctx context.Context, removals []removal) error {
-	isReplay := func(candidate removal) bool { return candidate.file.name.Kind() == block.KindReplay }
-	if removals = slices.DeleteFunc(slices.Clone(removals), isReplay); len(removals) == 0 {
+	if len(removals) == 0 {
 		return nil
 	}
 	return r.sealer.extend(ctx, func() error {

@@ -123,7 +123,7 @@ func (db *DB) completeRemovals(ctx context.Context) error {
 	// If the flush fails, the rows in the files still go, but no seal is finished.
 	flushErr := db.flusher.flushClosed(ctx)
 
-	defer db.erasures.Add(1)
+	defer db.options.OnErase()
 	defer db.engine.Purge()
 	for _, next := range unfinished {
 		isNext := func(u unfinishedSeal) bool { return u == next }

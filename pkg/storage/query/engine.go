@@ -44,11 +44,6 @@ func NewEngine(source Source) *Engine {
 	return &Engine{source: source, cache: newResultCache(maxCacheBytes), purges: new(purgeSignal)}
 }
 
-// WithSource returns an engine for another source. The two share their cache, and [Engine.Purge] applies to both.
-func (e *Engine) WithSource(source Source) *Engine {
-	return &Engine{source: source, cache: e.cache, purges: e.purges}
-}
-
 // Purge empties the cache, which holds search phrases, user IDs and other values of rows. Call it after an erasure.
 // Queries that are already running add nothing to the cache afterwards. A running Select releases its files, even if
 // its caller has stalled, and continues from a new snapshot.

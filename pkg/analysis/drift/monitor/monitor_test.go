@@ -55,25 +55,24 @@ type fixture struct {
 
 func newFixture(t *testing.T, teamBy string) *fixture {
 	f := &fixture{t: t, now: noon}
-	var err error
-	storage := db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, TeamBy: teamBy, Now: func() time.Time { return noon }}
-	if f.table, err = server.Open(server.Options{DB: storage}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { f.table.Close() })
-
 	broker := httptest.NewServer(http.HandlerFunc(f.receive))
 	t.Cleanup(broker.Close)
 	sink, err := monitor.NewHTTPSink(broker.URL + "/{namespace}/default")
 	if err != nil {
 		t.Fatal(err)
 	}
+	storage := db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, TeamBy: teamBy, Now: func() time.Time { return noon }}
+	f.table, err = server.Open(server.Options{DriftSink: sink, DB: storage})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.table.Close() })
+
 	f.options = monitor.Options{
-		Querier:  f.table.DB,
-		TeamBy:   teamBy,
-		Erasures: f.table.DB.Erasures,
-		Sink:     sink,
-		Now:      func() time.Time { return f.now },
+		Querier: f.table.DB,
+		TeamBy:  teamBy,
+		Sink:    sink,
+		Now:     func() time.Time { return f.now },
 	}
 	f.restart()
 	return f
@@ -357,6 +356,8 @@ func TestEventIsRetriedUntilDelivered(t *testing.T) {
 
 func TestErasureDropsUndeliveredEvents(t *testing.T) {
 	f := newFixture(t, "")
+	// Only the server's own monitor learns of erasures.
+	f.Monitor, f.registry = f.table.Drift, f.table.Metrics
 	f.store(model("a", "churn", true))
 	f.store(model("b", "churn", true))
 	f.Check(t.Context())

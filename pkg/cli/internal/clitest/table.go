@@ -14,17 +14,16 @@ import (
 	"time"
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
-	"go.uber.org/zap"
 
-	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
-	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 )
 
-// Table is a real database behind the API.
+// Table is a real database behind the API and the web UI.
 type Table struct {
 	*db.DB
 	T       *testing.T
@@ -42,29 +41,17 @@ func NewTable(t *testing.T) *Table {
 // NewTableWith is [NewTable] with other options.
 func NewTableWith(t *testing.T, configure func(*db.Options)) *Table {
 	t.Helper()
-	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
-	options := db.Options{
-		Dir:                 dir,
-		Bucket:              objstore.NewDirectory(dir, fsync.None{}),
-		Syncer:              fsync.None{},
-		FinalizeRow:         pipeline.FinalizeRow,
-		PrepareReplayResult: pipeline.PrepareReplayResult,
-	}
+	options := db.Options{Dir: dir, Bucket: objstore.NewDirectory(dir, fsync.None{}), Syncer: fsync.None{}}
 	configure(&options)
-	database, err := db.Open(options)
+	opened, err := server.Open(server.Options{DB: options})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { database.Close() })
-	server := httptest.NewServer(api.NewServer(database, database, zap.NewNop()))
-	t.Cleanup(server.Close)
-
-	handler := ingest.NewHandler(ingest.Options{Appender: database, Pipeline: pipeline})
-	return &Table{DB: database, T: t, Dir: dir, URL: server.URL, Handler: handler}
+	t.Cleanup(func() { opened.Close() })
+	uiServer := httptest.NewServer(opened.UIHandler(access.Guard{}))
+	t.Cleanup(uiServer.Close)
+	return &Table{DB: opened.DB, T: t, Dir: dir, URL: uiServer.URL, Handler: opened.Ingest}
 }
 
 // AddChat stores an exchange with an LLM. Its correlation ID is exchange-N, and its user is N.
@@ -114,18 +101,9 @@ func (tt *Table) MustFlush() {
 	}
 }
 
-// SharedBucket is like a catalog: it has no owner, and each server sees only its own replays.
+// SharedBucket is like a catalog: it has no owner.
 type SharedBucket struct {
 	objstore.Bucket
-	HidesReplays bool
-}
-
-// List implements [objstore.Bucket].
-func (b SharedBucket) List(ctx context.Context, prefix string) ([]objstore.Object, error) {
-	if b.HidesReplays && prefix == block.ReplayPrefix {
-		return nil, nil
-	}
-	return b.Bucket.List(ctx, prefix)
 }
 
 // AcquireOwnership accepts every server.

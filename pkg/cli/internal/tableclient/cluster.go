@@ -136,7 +136,14 @@ func (t *ClusterTable) Open(ctx context.Context) (*Table, error) {
 	if t.IsShared() {
 		querier = namespaceQuerier{inner: querier, table: t}
 	}
-	return &Table{Querier: querier, ReplayStore: servers[0], Name: t.String(), Cluster: t, Close: func() {}}, nil
+	return &Table{
+		Querier: querier,
+		Models:  servers[0].Models,
+		Replays: servers[0],
+		Name:    t.String(),
+		Cluster: t,
+		Close:   func() {},
+	}, nil
 }
 
 // Restrict confines a filter to the namespace, if the table is shared with others.

@@ -50,7 +50,10 @@ func (l Location) isBucket() bool {
 // Table is a table that a command has opened.
 type Table struct {
 	table.Querier
-	table.ReplayStore
+	// Models is [table.Store.Models].
+	Models func(context.Context) ([]table.Model, error)
+	// Replays is nil unless the table has a server.
+	Replays api.ReplaySaver
 	// Name identifies the table in messages. It has no credentials.
 	Name string
 	// ServerURL is the URL of the web UI, with its token. It is nil unless --from names a server.
@@ -71,7 +74,14 @@ func (l Location) Open(ctx context.Context, backends Backends, stderr io.Writer)
 		if err != nil {
 			return nil, err
 		}
-		return &Table{Querier: server, ReplayStore: server, Name: server.Name, ServerURL: server.URL, Close: func() {}}, nil
+		return &Table{
+			Querier:   server,
+			Models:    server.Models,
+			Replays:   server,
+			Name:      server.Name,
+			ServerURL: server.URL,
+			Close:     func() {},
+		}, nil
 	}
 
 	database, err := l.openReadOnly(ctx, backends)
@@ -81,7 +91,7 @@ func (l Location) Open(ctx context.Context, backends Backends, stderr io.Writer)
 	if l.isBucket() {
 		fmt.Fprintln(stderr, "Note: exchanges that have not been flushed yet (by default, up to an hour) are not in the bucket")
 	}
-	return &Table{Querier: database, ReplayStore: database, Name: string(l), Close: func() { database.Close() }}, nil
+	return &Table{Querier: database, Models: database.Models, Name: string(l), Close: func() { database.Close() }}, nil
 }
 
 // ParseURL returns the URL of a location that is a server.

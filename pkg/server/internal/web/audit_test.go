@@ -76,7 +76,7 @@ func TestAudit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			store := newStore()
 			store.verdicts = []table.Completeness{{Day: now, ProvenUntil: now, Limit: table.LimitRunning}}
-			options := web.Options{Store: store, Replays: store, Verifier: &fakeVerifier{tc.status}, Now: fixedClock}
+			options := web.Options{Store: store, Replays: store.replays, Verifier: &fakeVerifier{tc.status}, Now: fixedClock}
 			c := client{t: t, handler: web.New(options)}
 
 			assertEqual(t, "link", c.get("/").find(`id="completeness"[^>]*>([^<]*)`), tc.wantLink)

@@ -206,7 +206,7 @@ func TestFeaturesNeverMixTeams(t *testing.T) {
 		store.rows = append(store.rows, exchanges...)
 	}
 
-	options := web.Options{Store: store, Replays: store, TeamBy: "team", Now: fixedClock}
+	options := web.Options{Store: store, Replays: store.replays, TeamBy: "team", Now: fixedClock}
 	operator := client{t: t, handler: web.New(options)}
 	services := operator.get("/features").findAll(`<li><a href="([^"]*)"[^>]*>default/`)
 	if len(services) != 2 {
@@ -266,7 +266,7 @@ func (s *blockedStore) Count(context.Context, table.Filter) (table.Count, error)
 func TestFeatureViewersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &blockedStore{memoryStore: newStore(), released: make(chan struct{})}
-		handler := web.New(web.Options{Store: store, Replays: store, Now: fixedClock})
+		handler := web.New(web.Options{Store: store, Replays: store.replays, Now: fixedClock})
 		var viewers sync.WaitGroup
 		var refused atomic.Int32
 		for range 5 {

@@ -16,7 +16,6 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +23,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -45,18 +45,13 @@ type memoryStore struct {
 	err      error
 	verdicts []table.Completeness
 	models   []table.Model
-	replays  map[string]savedReplay
+	replays  *replaycache.Cache
 	// queries has the argument of each call to Select.
 	queries []table.Query
 }
 
-type savedReplay struct {
-	report  []byte
-	results table.Rows
-}
-
 func newStore(rows ...*table.Exchange) *memoryStore {
-	store := &memoryStore{rows: rows, replays: make(map[string]savedReplay)}
+	store := &memoryStore{rows: rows, replays: replaycache.New(64<<20, func(*table.Exchange) {})}
 	store.Engine = query.NewEngine(query.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
 		partitions := []query.Partition{query.NewPartition("rows", store.rows)}
 		return query.Snapshot{Partitions: partitions, Unreadable: store.unreadable}, store.err
@@ -79,40 +74,6 @@ func (s *memoryStore) Erase(context.Context, table.EraseRequest) (table.Erasure,
 
 func (s *memoryStore) ServerInfo(context.Context) (table.ServerInfo, error) {
 	return table.ServerInfo{Servers: 1}, s.err
-}
-
-func (s *memoryStore) SaveReplay(
-	_ context.Context, _ string, results iter.Seq2[*table.Exchange, error], report func() []byte,
-) (string, error) {
-	var saved savedReplay
-	for x, err := range results {
-		if err != nil {
-			return "", err
-		}
-		saved.results = append(saved.results, x)
-	}
-	saved.report = report()
-	name := fmt.Sprintf("saved-%03d", len(s.replays))
-	s.replays[name] = saved
-	return name, nil
-}
-
-func (s *memoryStore) ListReplays(context.Context) ([]string, error) {
-	names := slices.Sorted(maps.Keys(s.replays))
-	slices.Reverse(names)
-	return names, s.err
-}
-
-func (s *memoryStore) ReplayReport(_ context.Context, name string) ([]byte, error) {
-	saved, exists := s.replays[name]
-	if !exists {
-		return nil, fmt.Errorf("replay %w", table.ErrNotFound)
-	}
-	return saved.report, nil
-}
-
-func (s *memoryStore) SelectReplay(ctx context.Context, name string, q table.Query) iter.Seq2[*table.Exchange, error] {
-	return query.NewEngine(query.RowsSource(s.replays[name].results)).Select(ctx, q)
 }
 
 func (s *memoryStore) Models(context.Context) ([]table.Model, error) {
@@ -179,7 +140,7 @@ type client struct {
 }
 
 func newClient(t *testing.T, store *memoryStore) client {
-	options := web.Options{Store: store, Replays: store, AllowLoopback: true, Now: fixedClock}
+	options := web.Options{Store: store, Replays: store.replays, AllowLoopback: true, Now: fixedClock}
 	return client{t: t, handler: web.New(options)}
 }
 

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package web
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -32,7 +32,7 @@ const (
 	// afterResultParameter is the key of the last result on the previous page.
 	afterResultParameter = "_after"
 
-	// Each row of these pages takes several queries.
+	// Each row of these pages takes a query.
 	replaysPerPage = 25
 	resultsPerPage = 25
 
@@ -58,30 +58,25 @@ type replaysView struct {
 }
 
 func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
-	names, err := s.replays.ListReplays(r.Context())
-	if err != nil {
-		return fmt.Errorf("list replays: %w", err)
-	}
+	replays := s.replays.List()
 	if before := r.URL.Query().Get(beforeParameter); before != "" {
-		names = slices.DeleteFunc(names, func(name string) bool { return name >= before })
+		isCursor := func(cached *replaycache.Replay) bool { return cached.Name == before }
+		replays = replays[slices.IndexFunc(replays, isCursor)+1:] // If it was dropped, the list starts over.
 	}
 
 	view := replaysView{Command: replayCommand(r) + " --since 24h --to http://new-model"}
-	if len(names) > replaysPerPage {
-		names = names[:replaysPerPage]
-		view.OlderURL = "/replays?" + url.Values{beforeParameter: {names[replaysPerPage-1]}}.Encode()
+	if len(replays) > replaysPerPage {
+		replays = replays[:replaysPerPage]
+		view.OlderURL = "/replays?" + url.Values{beforeParameter: {replays[replaysPerPage-1].Name}}.Encode()
 	}
-	for _, name := range names {
-		saved, err := s.openReplay(r, name)
+	for _, cached := range replays {
+		saved, err := newSavedReplay(r, cached)
 		if err != nil {
-			view.Errors = append(view.Errors, fmt.Sprintf("Cannot read the replay %s: %v", name, err))
+			view.Errors = append(view.Errors, fmt.Sprintf("Cannot read the replay %s: %v", cached.Name, err))
 			continue
 		}
 		view.Replays = append(view.Replays, saved)
 	}
-	// Names have only the minute.
-	slices.SortStableFunc(view.Replays, func(a, b *savedReplay) int { return cmp.Compare(b.Started(), a.Started()) })
-
 	s.render(w, http.StatusOK, "replays.html", view)
 	return nil
 }
@@ -90,8 +85,6 @@ func (s *Server) handleReplays(w http.ResponseWriter, r *request) error {
 type reportView struct {
 	*savedReplay
 	Metrics []replayMetric
-	// Erased is the number of results that the report counts, and that are no longer there.
-	Erased int
 }
 
 type replayView struct {
@@ -100,7 +93,6 @@ type replayView struct {
 	// Rows has the worst result first.
 	Rows              []replayRow
 	FirstURL, NextURL string
-	Unreadable        unreadableView
 }
 
 // replayMetric compares one number of the recorded and the replayed exchanges.
@@ -123,16 +115,11 @@ type replayRow struct {
 
 // handleReplay shows the report, and a page of the results.
 func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
-	saved, err := s.openReplay(r, r.PathValue("name"))
+	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
 	}
-	cursor, err := resultCursor(r, saved)
-	if err != nil {
-		return err
-	}
-	outcome := r.filter.Where[outcomeField]
-	window, err := saved.window(r.Context(), outcome, cursor, resultsPerPage)
+	after, err := r.keyParameter(afterResultParameter)
 	if err != nil {
 		return err
 	}
@@ -140,17 +127,22 @@ func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
 	view := replayView{
 		reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(saved.Report)},
 		Outcomes:   newOutcomeLinks(saved, r.filter),
-		Unreadable: newUnreadableView(window.unreadable),
 	}
-	if cursor != nil {
+	entries := saved.cached.Entries(r.filter.Where[outcomeField])
+	if after != nil {
+		index, err := saved.find(entries, *after)
+		if err != nil {
+			return err
+		}
+		entries = entries[index+1:]
 		view.FirstURL = r.filter.url(saved.URL())
-	} else if outcome == "" && len(window.unreadable) == 0 {
-		view.Erased = max(saved.Report.Requests-window.after, 0)
 	}
-	if window.after > len(window.next) {
-		view.NextURL = r.filter.url(saved.URL(), afterResultParameter, window.next[len(window.next)-1].key.String())
+	if len(entries) > resultsPerPage {
+		entries = entries[:resultsPerPage]
+		view.NextURL = r.filter.url(saved.URL(), afterResultParameter, entries[resultsPerPage-1].Key.String())
 	}
-	for pair, err := range saved.results(r.Context(), window.next, false) {
+	for _, entry := range entries {
+		pair, err := saved.read(r.Context(), entry, false)
 		if err != nil {
 			return err
 		}
@@ -162,19 +154,6 @@ func (s *Server) handleReplay(w http.ResponseWriter, r *request) error {
 	}
 	s.render(w, http.StatusOK, "replay.html", view)
 	return nil
-}
-
-// resultCursor returns nil on the first page.
-func resultCursor(r *request, saved *savedReplay) (*rankedResult, error) {
-	key, err := r.keyParameter(afterResultParameter)
-	if err != nil || key == nil {
-		return nil, err
-	}
-	pair, err := saved.result(r.Context(), *key, table.ShortColumns)
-	if err != nil {
-		return nil, err
-	}
-	return new(newRankedResult(pair.replayed)), nil
 }
 
 func newOutcomeLinks(saved *savedReplay, filter urlFilter) []link {
@@ -239,15 +218,16 @@ func (s *Server) handleReplayResult(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return errNoResult
 	}
-	saved, err := s.openReplay(r, r.PathValue("name"))
+	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
 	}
-	pair, err := saved.result(r.Context(), key, table.AllColumns)
+	entries := saved.cached.Entries(r.filter.Where[outcomeField])
+	index, err := saved.find(entries, key)
 	if err != nil {
 		return err
 	}
-	window, err := saved.window(r.Context(), r.filter.Where[outcomeField], new(newRankedResult(pair.replayed)), 1)
+	pair, err := saved.read(r.Context(), entries[index], true)
 	if err != nil {
 		return err
 	}
@@ -255,16 +235,16 @@ func (s *Server) handleReplayResult(w http.ResponseWriter, r *request) error {
 	view := replayResultView{
 		Replay:     saved,
 		ReplayURL:  r.filter.url(saved.URL()),
-		Position:   window.before + 1,
-		Total:      window.before + 1 + window.after,
+		Position:   index + 1,
+		Total:      len(entries),
 		Summary:    saved.summarize(pair),
 		Comparison: newComparisonView(pair.recorded, pair.replayed, newDiffer(3*maxTextBytes, resultDiffTime)),
 	}
-	if window.previous != nil {
-		view.PreviousURL = r.filter.url(replayResultPath(saved.Name, window.previous.key))
+	if index > 0 {
+		view.PreviousURL = r.filter.url(replayResultPath(saved.Name, entries[index-1].Key))
 	}
-	if len(window.next) > 0 {
-		view.NextURL = r.filter.url(replayResultPath(saved.Name, window.next[0].key))
+	if index+1 < len(entries) {
+		view.NextURL = r.filter.url(replayResultPath(saved.Name, entries[index+1].Key))
 	}
 	if pair.recorded != nil {
 		view.ExchangeURL, view.ResendURL = exchangePath(key), resendPath(key)

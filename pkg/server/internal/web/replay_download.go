@@ -17,10 +17,11 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// An HTML file is for reading, and must fit into an email. The JSON has all results.
+// An HTML file is for reading, and must fit into an email. The JSON has all results that are in memory.
 const (
 	maxDownloadResults     = 200
 	maxDownloadBytes       = 8 << 20
@@ -46,25 +47,16 @@ type downloadedResult struct {
 }
 
 func (s *Server) handleReplayHTML(w http.ResponseWriter, r *request) error {
-	saved, err := s.openReplay(r, r.PathValue("name"))
+	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
 	}
-	window, err := saved.window(r.Context(), "", nil, maxDownloadResults)
-	if err != nil {
-		return err
-	}
-	if len(window.unreadable) > 0 {
-		return window.unreadable[0]
-	}
+	entries := saved.cached.Entries("")
 
-	view := replayDownloadView{reportView: reportView{
-		savedReplay: saved,
-		Metrics:     newReplayMetrics(saved.Report),
-		Erased:      max(saved.Report.Requests-window.after, 0),
-	}}
+	view := replayDownloadView{reportView: reportView{savedReplay: saved, Metrics: newReplayMetrics(saved.Report)}}
 	size := 0
-	for pair, err := range saved.results(r.Context(), window.next, true) {
+	for _, entry := range entries[:min(len(entries), maxDownloadResults)] {
+		pair, err := saved.read(r.Context(), entry, true)
 		if err != nil {
 			return err
 		}
@@ -78,7 +70,7 @@ func (s *Server) handleReplayHTML(w http.ResponseWriter, r *request) error {
 			break
 		}
 	}
-	view.Omitted = window.after - len(view.Results)
+	view.Omitted = len(entries) - len(view.Results)
 	s.renderDownload(w, saved.fileName(".html"), "replay_download.html", view)
 	return nil
 }
@@ -126,7 +118,7 @@ func newResultJSON(pair resultPair) resultJSON {
 
 // handleReplayJSON streams all results, in the order of their requests.
 func (s *Server) handleReplayJSON(w http.ResponseWriter, r *request) error {
-	saved, err := s.openReplay(r, r.PathValue("name"))
+	saved, err := s.openReplay(r)
 	if err != nil {
 		return err
 	}
@@ -162,9 +154,15 @@ func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error
 	if err := write(",\n\"report\":", report); err != nil {
 		return err
 	}
+	entries := saved.oldestFirst()
+	if dropped := saved.Report.Requests - len(entries); dropped > 0 {
+		if err := write(",\n\"dropped\":", dropped); err != nil {
+			return err
+		}
+	}
 	_, _ = output.WriteString(",\n\"results\":[")
 	separator := "\n"
-	for pair, err := range saved.allResults(ctx) {
+	for pair, err := range saved.readInOrder(ctx, entries) {
 		if err != nil {
 			return err
 		}
@@ -177,26 +175,22 @@ func writeReplayJSON(ctx context.Context, w io.Writer, saved *savedReplay) error
 	return output.Flush()
 }
 
-// allResults yields the results without their bodies, the oldest first. It reads the recorded exchanges alongside,
-// which takes one query instead of one for each.
-func (s *savedReplay) allResults(ctx context.Context) iter.Seq2[resultPair, error] {
-	query := table.Query{OldestFirst: true, Projection: table.WithoutBodies}
+// readInOrder yields results whose entries are in the order of their requests. It reads the recorded exchanges
+// alongside, without their bodies, which takes one query instead of one for each.
+func (s *savedReplay) readInOrder(ctx context.Context, entries []replaycache.Entry) iter.Seq2[resultPair, error] {
 	return func(yield func(resultPair, error) bool) {
-		oldest, err := first(s.store.SelectReplay(ctx, s.Name, query))
-		if err != nil {
-			yield(resultPair{}, err)
+		if len(entries) == 0 {
 			return
 		}
-		since := query
-		if oldest != nil {
-			since.Filter.Since = oldest.Time.Time()
-		}
+		since := table.Query{OldestFirst: true, Projection: table.WithoutBodies}
+		since.Filter.Since = entries[0].Key.Time.Time()
 		next, stop := iter.Pull2(s.recorded.Select(ctx, since))
 		defer stop()
 
 		var recorded *table.Exchange
 		hasMore := true
-		for replayed, err := range s.store.SelectReplay(ctx, s.Name, query) {
+		for _, entry := range entries {
+			replayed, err := s.cached.Read(entry)
 			for err == nil && hasMore && (recorded == nil || recorded.Key().Compare(replayed.Key()) < 0) {
 				recorded, err, hasMore = next()
 				if _, isUnreadable := table.AsUnreadable(err); isUnreadable {

@@ -16,11 +16,12 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// newReplayStore has the replay "my replay", in which the first output changed and 60 are the same.
+// newReplayStore has one replay, in which the first output changed and 60 are the same.
 func newReplayStore(t *testing.T) *memoryStore {
 	store := newStore()
 	var results table.Rows
@@ -49,12 +50,19 @@ func newReplayStore(t *testing.T) *memoryStore {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store.replays = map[string]savedReplay{"my replay": {report: report, results: results}}
+	yieldResults := func(yield func(*table.Exchange, error) bool) {
+		for _, x := range results {
+			yield(x, nil)
+		}
+	}
+	if _, err := store.replays.SaveReplay(t.Context(), yieldResults, func() []byte { return report }); err != nil {
+		t.Fatal(err)
+	}
 	return store
 }
 
 func TestReplayPages(t *testing.T) {
-	newClient(t, newStore()).get("/replays").assertContains("No replays yet")
+	newClient(t, newStore()).get("/replays").assertContains("No recent replays")
 	c := newClient(t, newReplayStore(t))
 
 	report := c.get(c.get("/replays").find(`href="(/replay/[^"]*)"`))
@@ -169,20 +177,55 @@ func TestReplayDownloads(t *testing.T) {
 	assertEqual(t, "expired", decoded.Results[4], result{"changed", nil, &response{"That is good by me"}})
 }
 
-// An erasure removes the rows of a replay, and keeps its report.
-func TestReportQuotesNoExchange(t *testing.T) {
+func TestPagesSayThatAReplayIsGone(t *testing.T) {
 	store, report := compareShops(t)
-	assertEqual(t, "replays", len(store.replays), 1)
-	for name, saved := range store.replays {
-		store.replays[name] = savedReplay{report: saved.report}
-	}
-	store.rows = nil
+	store.replays.Clear()
 
 	c := newClient(t, store)
-	c.get(report.url).assertContains("5 results erased since")
-	for _, path := range []string{"/replays", report.url, report.url + "/download.html", report.url + "/download.json"} {
-		c.get(path).assertLacks("shop-a", "reworded", "euros", "Greetings", "not valid", "id/0", "my-model")
+	c.get("/replays").assertContains("No recent replays")
+	paths := []string{report.url, report.rowURLs()[0], report.url + "/download.html", report.url + "/download.json"}
+	for _, path := range paths {
+		p := c.do(http.MethodGet, path, nil)
+		p.assertStatus(http.StatusNotFound)
+		p.assertContains("drops them at a restart or an erasure")
 	}
+}
+
+func TestPagesSayThatAResultDidNotFit(t *testing.T) {
+	const maxBytes = 10_000
+	large := newChat(2, strings.Repeat("x", maxBytes), "ok")
+	store := newStore(newChat(1, "small", "ok"), large)
+	store.replays = replaycache.New(maxBytes, func(*table.Exchange) {})
+	modelURL, _ := startRecorder(t, chatResponse("ok"))
+	form := url.Values{"url": {modelURL}}
+	c := newClient(t, store)
+
+	report := c.get(c.submit("/compare", form).find(`url=([^"]*)"`))
+	report.assertContains("2 requests sent", "1 result did not fit")
+	assertEqual(t, "rows", report.rowInputs(), []string{"small"})
+	c.get(report.url + "/download.html").assertContains("1 result did not fit")
+	c.get(report.url + "/download.json").assertContains(`"dropped":1,`)
+
+	resent := c.do(http.MethodPost, pathOf(large)+"/resend", form)
+	result := c.do(http.MethodGet, resent.header.Get("Location"), nil)
+	result.assertStatus(http.StatusNotFound)
+	result.assertContains("did not fit")
+}
+
+func TestReplaysArePaged(t *testing.T) {
+	x := newChat(1, "Why?", "So")
+	modelURL := startModel(t, func(http.ResponseWriter, *http.Request) {})
+	c := newClient(t, newStore(x))
+	var want []string
+	for range 27 {
+		location := c.do(http.MethodPost, pathOf(x)+"/resend", url.Values{"url": {modelURL}}).header.Get("Location")
+		want = slices.Insert(want, 0, strings.Split(location, "/")[2])
+	}
+
+	const namePattern = `href="/replay/([^"]*)"`
+	latest := c.get("/replays")
+	assertEqual(t, "first page", latest.findAll(namePattern), want[:25])
+	assertEqual(t, "second page", c.get(latest.nextURL()).findAll(namePattern), want[25:])
 }
 
 func TestCompareSendsOnlyTheLatestRequests(t *testing.T) {
@@ -245,9 +288,9 @@ func TestCompareSavesNothingWithoutAResult(t *testing.T) {
 
 	newClient(t, store).submit("/compare", form).assertContains("no response from 127.0.0.1")
 	newClient(t, store).submit("/compare?service=other", form).assertContains("none of the requests can be replayed")
-	inPod := client{t: t, handler: web.New(web.Options{Store: store, Replays: store})}
+	inPod := client{t: t, handler: web.New(web.Options{Store: store, Replays: store.replays})}
 	inPod.submit("/compare", form).assertStatus(http.StatusBadRequest)
-	assertEqual(t, "replays", len(store.replays), 0)
+	assertEqual(t, "replays", len(store.replays.List()), 0)
 }
 
 func TestReplayCommandHasTheFilter(t *testing.T) {
@@ -270,7 +313,7 @@ func TestExchangeThatWasNotReplayed(t *testing.T) {
 	x := newChat(100, "later", "ok")
 	store.rows = append(store.rows, x)
 
-	target := "/replay/my%20replay" + pathOf(x)[len("/exchange"):]
+	target := "/replay/" + store.replays.List()[0].Name + pathOf(x)[len("/exchange"):]
 	p := newClient(t, store).do(http.MethodGet, target, nil)
 	p.assertStatus(http.StatusNotFound)
 	p.assertContains("replay result not found")

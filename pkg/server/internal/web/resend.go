@@ -103,7 +103,7 @@ func (s *Server) handleResend(w http.ResponseWriter, r *request) error {
 		return err
 	}
 
-	// The exchange is read while the replay is being saved, so that the table notices an erasure in between.
+	// The exchange is read while the replay is being saved, so that the cache notices an erasure in between.
 	var key table.Key
 	exchanges := func(yield func(*table.Exchange, error) bool) {
 		x, err := submittedExchange(r)

@@ -135,7 +135,7 @@ func TestResendIsRefused(t *testing.T) {
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {
-			options := web.Options{Store: store, Replays: store, AllowLoopback: tc.allowLoopback}
+			options := web.Options{Store: store, Replays: store.replays, AllowLoopback: tc.allowLoopback}
 			c := client{t: t, handler: web.New(options)}
 			p := c.do(http.MethodPost, pathOf(tc.exchange)+"/resend", url.Values{"url": {tc.url}, "request": {"{}"}})
 			p.assertStatus(http.StatusBadRequest)

@@ -13,32 +13,38 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// savedReplay reads one replay. Its report has nothing from a payload, so all that a page quotes comes from the results
-// and the recorded exchanges, and disappears when those are erased.
+// savedReplay reads one replay: its results from memory, and the recorded exchanges from the table.
 type savedReplay struct {
 	Name   string
 	Report *replay.Report
 	// From and To name the recorded and the new model.
 	From, To string
 
-	store    table.ReplayStore
+	cached   *replaycache.Replay
 	recorded table.Querier
 }
 
-func (s *Server) openReplay(r *request, name string) (*savedReplay, error) {
-	data, err := s.replays.ReplayReport(r.Context(), name)
+// openReplay opens the replay that the path names.
+func (s *Server) openReplay(r *request) (*savedReplay, error) {
+	cached, err := s.replays.Get(r.PathValue("name"))
 	if err != nil {
 		return nil, err
 	}
-	saved := &savedReplay{Name: name, Report: new(replay.Report), store: s.replays, recorded: r.querier}
-	if err := json.Unmarshal(data, saved.Report); err != nil {
-		return nil, fmt.Errorf("decode the report of replay %s: %w", name, err)
+	return newSavedReplay(r, cached)
+}
+
+func newSavedReplay(r *request, cached *replaycache.Replay) (*savedReplay, error) {
+	saved := &savedReplay{Name: cached.Name, Report: new(replay.Report), cached: cached, recorded: r.querier}
+	if err := json.Unmarshal(cached.Report(), saved.Report); err != nil {
+		return nil, fmt.Errorf("decode the report of replay %s: %w", cached.Name, err)
 	}
 	return saved, saved.nameModels(r.Context())
 }
@@ -50,8 +56,12 @@ func (s *savedReplay) nameModels(ctx context.Context) error {
 	setup := cmp.Or(s.Report.Setup, &replay.Setup{})
 	var sample *table.Exchange
 	isMixed := false
-	query := table.Query{OldestFirst: true, Projection: table.ShortColumns, Limit: sampledResults}
-	for x, err := range s.store.SelectReplay(ctx, s.Name, query) {
+	entries := s.oldestFirst()
+	for _, entry := range entries[:min(len(entries), sampledResults)] {
+		x, err := s.cached.Read(entry)
+		if errors.Is(err, replaycache.ErrDropped) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -118,20 +128,21 @@ func (s *savedReplay) Started() table.Timestamp {
 	return table.NewTimestamp(s.Report.Setup.Started)
 }
 
-// URL is that of the replay's page.
+// URL returns the path of the replay's page.
 func (s *savedReplay) URL() string {
 	return replayPath(s.Name)
 }
 
-// window ranks the results that have an outcome, or all of them.
-func (s *savedReplay) window(
-	ctx context.Context, outcome string, cursor *rankedResult, maxNext int,
-) (rankWindow, error) {
-	query := table.Query{OldestFirst: true, Projection: table.ShortColumns}
-	if outcome != "" {
-		query.Filter.Where = map[string]string{outcomeField: outcome}
-	}
-	return readWindow(s.store.SelectReplay(ctx, s.Name, query), cursor, maxNext)
+// Dropped is the number of results that the report counts, and that did not fit in memory.
+func (s *savedReplay) Dropped() int {
+	return max(s.Report.Requests-len(s.cached.Entries("")), 0)
+}
+
+// oldestFirst returns all results in the order of their requests.
+func (s *savedReplay) oldestFirst() []replaycache.Entry {
+	entries := s.cached.Entries("")
+	slices.SortFunc(entries, func(a, b replaycache.Entry) int { return a.Key.Compare(b.Key) })
+	return entries
 }
 
 // resultPair is a result with its recorded exchange, which is nil if the table no longer has it.
@@ -141,33 +152,31 @@ type resultPair struct {
 
 var errNoResult = fmt.Errorf("replay result %w", table.ErrNotFound)
 
-// result returns errNoResult if the replay has no such result.
-func (s *savedReplay) result(ctx context.Context, key table.Key, projection table.Projection) (resultPair, error) {
-	replayed, err := first(s.store.SelectReplay(ctx, s.Name, keyQuery(key, projection)))
-	if err != nil || replayed == nil {
-		return resultPair{}, cmp.Or(err, errNoResult)
+// find returns the index of a result among entries.
+func (s *savedReplay) find(entries []replaycache.Entry, key table.Key) (int, error) {
+	index := slices.IndexFunc(entries, func(entry replaycache.Entry) bool { return entry.Key == key })
+	switch {
+	case index >= 0:
+		return index, nil
+	case s.Dropped() > 0:
+		return 0, fmt.Errorf("%w: it did not fit in the table server's memory. Use sidenote replay --save", errNoResult)
+	default:
+		return 0, errNoResult
 	}
-	recorded, err := first(s.recorded.Select(ctx, keyQuery(key, projection)))
-	return resultPair{recorded: recorded, replayed: replayed}, err
 }
 
-// results reads ranked results one at a time, and leaves out those that were erased meanwhile. Only a change needs its
-// bodies to be found.
-func (s *savedReplay) results(
-	ctx context.Context, ranked []rankedResult, needsBodies bool,
-) iter.Seq2[resultPair, error] {
-	return func(yield func(resultPair, error) bool) {
-		for _, result := range ranked {
-			projection := table.WithoutBodies
-			if needsBodies || result.rank.Share > 0 {
-				projection = table.AllColumns
-			}
-			pair, err := s.result(ctx, result.key, projection)
-			if !errors.Is(err, errNoResult) && !yield(pair, err) {
-				return
-			}
-		}
+// read returns a result with its recorded exchange, which has its bodies if needsBodies is true or the output changed.
+func (s *savedReplay) read(ctx context.Context, entry replaycache.Entry, needsBodies bool) (resultPair, error) {
+	replayed, err := s.cached.Read(entry)
+	if err != nil {
+		return resultPair{}, err
 	}
+	projection := table.WithoutBodies
+	if needsBodies || replayed.ChangePPM > 0 {
+		projection = table.AllColumns
+	}
+	recorded, err := first(s.recorded.Select(ctx, keyQuery(entry.Key, projection)))
+	return resultPair{recorded: recorded, replayed: replayed}, err
 }
 
 func keyQuery(key table.Key, projection table.Projection) table.Query {

@@ -30,6 +30,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -43,7 +44,7 @@ var assets embed.FS
 type Options struct {
 	// Store and Replays are required.
 	Store   table.Store
-	Replays table.ReplayStore
+	Replays *replaycache.Cache
 	// Verifier adds the Audit page.
 	Verifier table.Verifier
 	// TeamBy is the metadata attribute whose values are teams. The Features page never mixes their rows.
@@ -74,7 +75,7 @@ type Server struct {
 
 	// These are set only in the operator's UI.
 	store         table.Store
-	replays       table.ReplayStore
+	replays       *replaycache.Cache
 	verifier      table.Verifier
 	allowLoopback bool
 	// isComparing is true while a replay that was started from a filter runs.

@@ -26,7 +26,7 @@ const (
 	placeholderModel = "OTHER-MODEL"
 	// suggestionTimeout bounds the query for the names of models.
 	suggestionTimeout = time.Second
-	// maxConcurrency is lower than that of the command, because the responses share the memory of the table server.
+	// maxConcurrency is lower than the command's limit, because the responses share the memory of the table server.
 	maxConcurrency = 4
 )
 
@@ -45,7 +45,7 @@ type targetForm struct {
 
 // newTargetForm suggests the server that answered an exchange.
 func (s *Server) newTargetForm(r *request, x *table.Exchange) (targetForm, error) {
-	models, err := s.replays.Models(r.Context())
+	models, err := s.store.Models(r.Context())
 	if err != nil {
 		return targetForm{}, fmt.Errorf("list models: %w", err)
 	}
@@ -168,7 +168,7 @@ func (s *Server) runReplay(ctx context.Context, job *replayJob) (string, error) 
 			yield(nil, table.Invalidf("none of the requests can be replayed"))
 		}
 	}
-	return s.replays.SaveReplay(ctx, job.target.URL.Host, results, func() []byte {
+	return s.replays.SaveReplay(ctx, results, func() []byte {
 		summary, _ := json.Marshal(job.report.Summary()) // All of its numbers are finite.
 		return summary
 	})

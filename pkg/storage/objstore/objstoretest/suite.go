@@ -26,8 +26,9 @@ const (
 	firstName  = "day=2026-12-21/team-a.120000-120059.01900000-0000-7000-8000-000000000001.parquet"
 	secondName = "day=2026-12-21/team-b.120000-120059.01900000-0000-7000-8000-000000000001.parquet"
 	laterName  = "day=2026-12-22/team-a.120000-120059.01900000-0000-7000-8000-000000000002.parquet"
-	replayName = "replay=2026-12-22T1200-model-abcdef/results.parquet"
-	sealName   = "seals/0a1b2c3d/000000000001.seal"
+	// otherName is not the name of a block, which a catalog stores in another place.
+	otherName = "other/copy.parquet"
+	sealName  = "seals/0a1b2c3d/000000000001.seal"
 )
 
 var errWrite = errors.New("the writer gave up")
@@ -86,16 +87,16 @@ func testSeal(f *fixture) {
 
 func testList(f *fixture) {
 	f.wantNames("")
-	for _, name := range []string{laterName, replayName, secondName, firstName} {
+	for _, name := range []string{laterName, otherName, secondName, firstName} {
 		f.create(name, "old")
 	}
-	f.wantNames("", firstName, secondName, laterName, replayName)
+	f.wantNames("", firstName, secondName, laterName, otherName)
 	f.wantNames("d", firstName, secondName, laterName)
 	f.wantNames("day=", firstName, secondName, laterName)
 	f.wantNames("day=2026-12-21/", firstName, secondName)
 	f.wantNames("day=2026-12-21/team-b", secondName)
 	f.wantNames(laterName, laterName)
-	f.wantNames("replay=", replayName)
+	f.wantNames("other/", otherName)
 	f.wantNames("day=2027")
 }
 
@@ -133,7 +134,7 @@ func testReadAt(f *fixture) {
 }
 
 func testCreateKeepsExistingObject(f *fixture) {
-	for _, name := range []string{firstName, replayName} {
+	for _, name := range []string{firstName, otherName} {
 		object := f.create(name, "old")
 		f.wantError("second Create", f.bucket.Create(f.Context(), name, f.write("new")), table.ErrConflict)
 		f.wantContent(object, "old")
@@ -152,7 +153,7 @@ func testFailedWriteChangesNothing(f *fixture) {
 }
 
 func testReplace(f *fixture) {
-	for _, name := range []string{firstName, replayName} {
+	for _, name := range []string{firstName, otherName} {
 		old := f.create(name, "old")
 		err := f.bucket.Replace(f.Context(), old, func(w io.Writer) error {
 			err := f.write("new")(w)
