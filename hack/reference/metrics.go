@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/agent/admin"
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 )
 
@@ -86,9 +87,9 @@ func gatherTableMetrics() ([]*dto.MetricFamily, error) {
 	defer os.RemoveAll(directory)
 
 	// No event arrives, so the endpoint is not used.
-	tableServer, err := server.Open(server.Options{
-		DB:           db.Options{Dir: directory},
-		OTLPEndpoint: "http://localhost:4318",
+	tableServer, err := embedded.Open(embedded.Options{
+		DB:      db.Options{Dir: directory},
+		Options: server.Options{OTLPEndpoint: "http://localhost:4318"},
 	})
 	if err != nil {
 		return nil, err

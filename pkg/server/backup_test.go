@@ -13,7 +13,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -83,10 +83,10 @@ func TestNewVolumeTakesOverBucket(t *testing.T) {
 
 // openIdleServer opens a table without its background work, so that a copy of its directory is as atomic as a volume
 // snapshot. The sender can only send events.
-func openIdleServer(t *testing.T, options db.Options) (tableServer *server.Server, sender *runningServer) {
+func openIdleServer(t *testing.T, options db.Options) (tableServer *embedded.Server, sender *runningServer) {
 	t.Helper()
 	options.Syncer = fsync.None{}
-	tableServer, err := server.Open(server.Options{DB: options})
+	tableServer, err := embedded.Open(embedded.Options{DB: options})
 	mustSucceed(t, err)
 	eventPort := httptest.NewServer(tableServer.EventHandler())
 	t.Cleanup(func() {
@@ -118,7 +118,7 @@ func copyDirectories(t *testing.T, source, pattern string) string {
 }
 
 // describeRows says of each row, oldest first, whether it has both of its events.
-func describeRows(t *testing.T, tableServer *server.Server) []string {
+func describeRows(t *testing.T, tableServer *embedded.Server) []string {
 	t.Helper()
 	var rows []string
 	for _, x := range selectAll(t, tableServer.DB) {

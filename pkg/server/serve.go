@@ -32,7 +32,7 @@ const (
 
 	readHeaderTimeout = time.Minute
 	readTimeout       = 5 * time.Minute
-	// idleTimeout is longer than that of Go's clients, so that no connection is closed while they send on it.
+	// idleTimeout is longer than the idle timeout of Go's clients, so that no connection is closed while they send on it.
 	idleTimeout = 2 * time.Minute
 )
 
@@ -72,10 +72,6 @@ type Listeners struct {
 // Serve runs the table until ctx is done or a port fails. It returns once no request is in flight, and the caller then
 // calls [Server.Close].
 func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
-	if err := s.checkOwnership(ctx); err != nil {
-		return err
-	}
-
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
@@ -84,11 +80,7 @@ func (s *Server) Serve(ctx context.Context, listeners Listeners) error {
 	add := func(actor func() error) { group.Add(actor, func(error) { stop() }) }
 
 	add(func() error {
-		s.DB.Run(ctx)
-		return nil
-	})
-	add(func() error {
-		s.Audit.Run(ctx)
+		s.Engine.Run(ctx)
 		return nil
 	})
 	add(func() error {

@@ -3,20 +3,18 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package server assembles the table server from its parts, for "sidenote table" and "sidenote dev":
+// Package server is the table server, for "sidenote table" and "sidenote dev". It works with any [Engine], and package
+// embedded assembles it with the default one:
 //
-//	event port -> ingest -> db -> otlp
+//	event port -> ingest -> engine -> otlp
 //	                        ^
 //	UI port -> access -> api, web
 //
-// The monitors of the audit and of drift read the db in the background.
+// The drift monitor reads the engine in the background.
 package server
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -33,46 +31,66 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
-	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
-	"github.com/sidenote-dev/sidenote/pkg/storage/db"
-	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
-	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 // maxReplayBytes is the memory for the results of all replays. The pod in config/table has a limit of 1 GiB.
 const maxReplayBytes = 64 << 20
 
-// Options configures a Server. Only DB.Dir is required.
+// Engine stores, queries and verifies the rows of a [Server].
+type Engine interface {
+	table.Store
+	table.Appender
+	table.Verifier
+	// LatestTime returns the latest time that the clock has shown, also before a restart. It is zero for a new table.
+	LatestTime() time.Time
+	// Run does the engine's background work until ctx is done.
+	Run(ctx context.Context)
+	// Close flushes the rows, and releases the engine. Run must have returned.
+	Close() error
+}
+
+// EngineOptions is what a Server gives to its [Engine].
+type EngineOptions struct {
+	// FinalizeRow must be called for each row before it is written: after a join, an expiry or a backfill. It completes
+	// the row's redaction.
+	FinalizeRow func(*table.Exchange)
+	// OnCommit must be called once for each new row, after it is durable. Calls may be concurrent.
+	OnCommit func(*table.Exchange)
+	// OnErase must be called whenever an erasure ends, also after a failure. No query may return its rows afterwards.
+	OnErase    func()
+	Logger     *zap.Logger
+	Registerer prometheus.Registerer
+}
+
+// Options configures a Server. All fields are optional.
 type Options struct {
-	// DB configures the storage. Open sets its hooks, its logger and its registerer.
-	DB db.Options
+	// TeamBy is the metadata attribute whose values are teams. If it is empty, each namespace is a team.
+	TeamBy string
 	// Redact lists the JSON fields whose values are redacted before anything is written.
 	Redact []string
-	// Authenticator, or else Routes, restricts who may send the events of which namespaces. Both are optional.
+	// Authenticator, or else Routes, restricts who may send the events of which namespaces.
 	Authenticator *ingest.Authenticator
 	Routes        *ingest.Routes
-	// OTLPEndpoint is the URL that receives a span for each exchange, or empty.
+	// OTLPEndpoint is the URL that receives a span for each exchange.
 	OTLPEndpoint string
 	// OTLPContent adds inputs and outputs to the spans.
 	OTLPContent bool
-	// VerifyInterval is how often the files are compared with the seals. If it is 0, that happens only on request.
-	VerifyInterval time.Duration
-	// PreviousKeys have signed seals of this table before the current key.
-	PreviousKeys []*seal.PublicKey
 	// DriftInterval is how often the models are checked for drift. If it is 0, they are not.
 	DriftInterval time.Duration
-	// DriftSink optionally receives an event for each feature that starts to drift.
+	// DriftLag is how long it can take until the engine's queries see a row.
+	DriftLag time.Duration
+	// DriftSink receives an event for each feature that starts to drift.
 	DriftSink monitor.Sink
+	Now       func() time.Time
 	Logger    *zap.Logger
 }
 
 // Server is an open inference table with its HTTP handlers. Call [Server.Serve] to run it on ports of its own.
 type Server struct {
-	DB     *db.DB
+	// Engine needs a call of Run, which Serve makes.
+	Engine Engine
 	Ingest *ingest.Handler
-	// Audit verifies the table. Like DB, it needs a call of Run, which Serve makes.
-	Audit *audit.Monitor
 	// Drift checks the models for drift. It needs a call of Run too.
 	Drift *monitor.Monitor
 	// Metrics has the sidenote_table_* metrics of all parts.
@@ -89,27 +107,19 @@ type Server struct {
 	droppedConns *prometheus.CounterVec
 }
 
-// Open opens or creates a table. It does not contact the bucket.
-func Open(options Options) (*Server, error) {
+// Open returns a server for the engine that openEngine returns. It calls openEngine only if the options are valid.
+func Open(options Options, openEngine func(EngineOptions) (Engine, error)) (*Server, error) {
 	if options.Logger == nil {
 		options.Logger = zap.NewNop()
 	}
 	s := &Server{Metrics: prometheus.NewRegistry(), options: options}
 	s.droppedConns = newDroppedConns(s.Metrics)
 
-	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{Redact: options.Redact, TeamBy: options.DB.TeamBy})
+	pipeline, err := ingest.NewPipeline(ingest.PipelineOptions{Redact: options.Redact, TeamBy: options.TeamBy})
 	if err != nil {
 		return nil, err
 	}
-
 	s.replays = replaycache.New(maxReplayBytes, pipeline.PrepareReplayResult)
-
-	storage := options.DB
-	storage.FinalizeRow = pipeline.FinalizeRow
-	storage.OnErase = s.dropDerivedData
-	storage.Logger = options.Logger
-	storage.Registerer = s.Metrics
-	storage.OnCommit = s.publishRow
 	if options.OTLPEndpoint != "" {
 		s.exporter, err = otlp.New(otlp.Options{
 			Endpoint:       options.OTLPEndpoint,
@@ -122,28 +132,39 @@ func Open(options Options) (*Server, error) {
 		}
 	}
 
-	s.DB, err = db.Open(storage)
+	engine, err := openEngine(EngineOptions{
+		FinalizeRow: pipeline.FinalizeRow,
+		OnCommit:    s.publishRow,
+		OnErase:     s.dropDerivedData,
+		Logger:      options.Logger,
+		Registerer:  s.Metrics,
+	})
 	if err != nil {
 		s.closeExporter()
-		return nil, fmt.Errorf("open the table in %s: %w", storage.Dir, err)
+		return nil, err
 	}
+	s.Engine = engine
 	s.Ingest = ingest.NewHandler(ingest.Options{
-		Appender:      s.DB,
+		Appender:      engine,
 		Pipeline:      pipeline,
 		Authenticator: options.Authenticator,
 		Routes:        options.Routes,
-		Now:           storage.Now,
-		LatestTime:    s.DB.LatestTime,
+		Now:           options.Now,
+		LatestTime:    engine.LatestTime,
 		Logger:        options.Logger,
 		Registerer:    s.Metrics,
 	})
-	s.Audit = audit.NewMonitor(audit.MonitorOptions{
-		Prepare:    s.auditOptions,
-		Interval:   options.VerifyInterval,
+	s.Drift = monitor.New(monitor.Options{
+		Querier:    engine,
+		Erasures:   s.erasures.Load,
+		TeamBy:     options.TeamBy,
+		Interval:   options.DriftInterval,
+		Lag:        options.DriftLag,
+		Sink:       options.DriftSink,
+		Now:        options.Now,
 		Logger:     options.Logger,
 		Registerer: s.Metrics,
 	})
-	s.Drift = monitor.New(s.driftOptions())
 	return s, nil
 }
 
@@ -160,50 +181,10 @@ func (s *Server) dropDerivedData() {
 	s.erasures.Add(1)
 }
 
-func (s *Server) driftOptions() monitor.Options {
-	storage := s.options.DB
-	options := monitor.Options{
-		Querier:    s.DB,
-		Erasures:   s.erasures.Load,
-		TeamBy:     storage.TeamBy,
-		Interval:   s.options.DriftInterval,
-		Sink:       s.options.DriftSink,
-		Now:        storage.Now,
-		Logger:     s.options.Logger,
-		Registerer: s.Metrics,
-	}
-	// Servers that share a catalog read each other's files, but not each other's heads. So one of them checks all
-	// models, up to the time that all have flushed.
-	if storage.Servers > 1 {
-		options.Lag = cmp.Or(storage.FlushInterval, db.DefaultFlushInterval)
-	}
-	if storage.Shard > 0 {
-		options.Interval = 0
-	}
-	return options
-}
-
-// auditOptions adds what the volume knows to what the bucket says: the last seal, and which ones are unfinished.
-func (s *Server) auditOptions() audit.Options {
-	options := audit.Options{
-		Buckets:      []objstore.Bucket{s.DB.Bucket()},
-		Keys:         append([]*seal.PublicKey{s.DB.PublicKey()}, s.options.PreviousKeys...),
-		IsShared:     s.options.DB.Servers > 1,
-		IsUnfinished: s.DB.IsUnfinished,
-		Now:          s.options.DB.Now,
-	}
-	if last := s.DB.LastSeal(); last.Sequence > 0 {
-		options.ExpectedSeals = []seal.Hash{last.Hash}
-	} else {
-		options.AllowEmpty = true
-	}
-	return options
-}
-
-// Close flushes the head, and closes the table. No handler may be in use any more.
+// Close closes the engine. No handler may be in use any more.
 func (s *Server) Close() error {
 	defer s.closeExporter()
-	return s.DB.Close()
+	return s.Engine.Close()
 }
 
 func (s *Server) closeExporter() {
@@ -236,14 +217,14 @@ func (s *Server) EventHandler() http.Handler {
 // UIHandler serves the operator's web UI and the API behind a guard.
 func (s *Server) UIHandler(guard access.Guard) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle(api.Prefix+"/", api.NewServer(s.DB, s.replays, s.options.Logger).WithFeed(&s.feed))
+	mux.Handle(api.Prefix+"/", api.NewServer(s.Engine, s.replays, s.options.Logger).WithFeed(&s.feed))
 	mux.Handle("/", web.New(web.Options{
-		Store:         s.DB,
+		Store:         s.Engine,
 		Replays:       s.replays,
-		Verifier:      s.Audit,
-		TeamBy:        s.options.DB.TeamBy,
+		Verifier:      s.Engine,
+		TeamBy:        s.options.TeamBy,
 		AllowLoopback: guard.Token != "",
-		Now:           s.options.DB.Now,
+		Now:           s.options.Now,
 		Logger:        s.options.Logger,
 	}))
 	return guard.Wrap(mux)
@@ -251,25 +232,12 @@ func (s *Server) UIHandler(guard access.Guard) http.Handler {
 
 // teamUIHandler serves the read-only web UI for teams, to an authenticating proxy.
 func (s *Server) teamUIHandler(listeners Listeners) http.Handler {
-	return web.NewForTeams(s.DB, web.TeamOptions{
-		TeamBy:      s.options.DB.TeamBy,
+	return web.NewForTeams(s.Engine, web.TeamOptions{
+		TeamBy:      s.options.TeamBy,
 		Proxy:       listeners.TeamProxy,
 		Hosts:       listeners.UIGuard.Hosts,
 		PlainGroups: listeners.PlainGroups,
-		Now:         s.options.DB.Now,
+		Now:         s.options.Now,
 		Logger:      s.options.Logger,
 	})
-}
-
-// checkOwnership fails only if the bucket belongs to another table. One that is unavailable will come back, and until
-// then the head takes the events.
-func (s *Server) checkOwnership(ctx context.Context) error {
-	err := s.DB.AcquireOwnership(ctx)
-	if errors.Is(err, db.ErrOwned) {
-		return err
-	}
-	if err != nil && ctx.Err() == nil {
-		s.options.Logger.Warn("cannot reach the bucket; rows stay in the head until it is available", zap.Error(err))
-	}
-	return nil
 }

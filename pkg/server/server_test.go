@@ -21,6 +21,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -40,7 +41,10 @@ type runningServer struct {
 
 func startServer(t *testing.T, dir string) *runningServer {
 	t.Helper()
-	tableServer, err := server.Open(server.Options{Redact: []string{"pin"}, DB: db.Options{Dir: dir, Syncer: fsync.None{}}})
+	tableServer, err := embedded.Open(embedded.Options{
+		Options: server.Options{Redact: []string{"pin"}},
+		DB:      db.Options{Dir: dir, Syncer: fsync.None{}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/test/drifttest"
@@ -36,9 +37,9 @@ func TestDriftEventMatchesExample(t *testing.T) {
 	}
 
 	sink := new(recordingSink)
-	tableServer, err := server.Open(server.Options{
-		DB:        db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, Now: want.Time},
-		DriftSink: sink,
+	tableServer, err := embedded.Open(embedded.Options{
+		DB:      db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, Now: want.Time},
+		Options: server.Options{DriftSink: sink},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
 	"github.com/sidenote-dev/sidenote/pkg/server/api"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -40,7 +41,7 @@ const (
 // tableServer is the table server under test. Unlike `sidenote table`, it uses a single port, keeps its segments small,
 // and has no timers: it does background work only when the test asks for it.
 type tableServer struct {
-	*server.Server
+	*embedded.Server
 	clockSkew atomic.Int64
 	syncer    stallingSyncer
 
@@ -58,7 +59,7 @@ func runTableServer(dir string) {
 	}
 
 	s := &tableServer{syncer: stallingSyncer{stalled: make(chan struct{})}}
-	s.Server, err = server.Open(server.Options{
+	s.Server, err = embedded.Open(embedded.Options{
 		DB: db.Options{
 			Dir:           dir,
 			Syncer:        &s.syncer,
@@ -66,7 +67,7 @@ func runTableServer(dir string) {
 			RetentionDays: 30,
 			Now:           func() time.Time { return time.Now().Add(time.Duration(s.clockSkew.Load())) },
 		},
-		Logger: zap.Must(zap.NewProduction()),
+		Options: server.Options{Logger: zap.Must(zap.NewProduction())},
 	})
 	if err != nil {
 		panic(err)

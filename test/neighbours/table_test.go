@@ -21,7 +21,7 @@ import (
 
 	"github.com/parquet-go/parquet-go"
 
-	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -126,7 +126,7 @@ func TestQueryEngines(t *testing.T) {
 func TestQueryEnginesReadLargePages(t *testing.T) {
 	requireInstallDir(t)
 	tableDir := t.TempDir()
-	tableServer, err := server.Open(server.Options{DB: db.Options{Dir: tableDir}})
+	tableServer, err := embedded.Open(embedded.Options{DB: db.Options{Dir: tableDir}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,8 +15,8 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
-	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -45,7 +45,7 @@ type testServer struct {
 func newTestServer(t testing.TB) *testServer {
 	t.Helper()
 	dir := t.TempDir()
-	tableServer, err := server.Open(server.Options{DB: db.Options{Dir: dir}})
+	tableServer, err := embedded.Open(embedded.Options{DB: db.Options{Dir: dir}})
 	if err != nil {
 		t.Fatalf("open table: %v", err)
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
-	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/test/agenttest"
@@ -29,7 +29,7 @@ func utcMidnight() time.Time {
 func saveBrokenTraffic(t *testing.T, day time.Time) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	tableServer, err := server.Open(server.Options{DB: db.Options{Dir: dir, Syncer: fsync.None{}}})
+	tableServer, err := embedded.Open(embedded.Options{DB: db.Options{Dir: dir, Syncer: fsync.None{}}})
 	if err != nil {
 		t.Fatal(err)
 	}

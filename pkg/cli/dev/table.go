@@ -18,6 +18,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -25,7 +26,7 @@ import (
 
 // localTable is the inference table behind the web UI.
 type localTable struct {
-	*server.Server
+	*embedded.Server
 	dir string
 	// temporary is true if --save is not set. The table's directory is then removed by close.
 	temporary bool
@@ -42,15 +43,17 @@ func openTable(options Options, driftSink monitor.Sink) (*localTable, error) {
 		}
 	}
 
-	t.Server, err = server.Open(server.Options{
+	t.Server, err = embedded.Open(embedded.Options{
 		// The Broker delivers one event at a time, so an fsync for each would limit the throughput.
-		DB:            db.Options{Dir: t.dir, Syncer: fsync.None{}},
-		Redact:        options.Redact,
-		OTLPEndpoint:  options.OTLP,
-		OTLPContent:   options.OTLPContent,
-		DriftInterval: driftInterval,
-		DriftSink:     driftSink,
-		Logger:        newErrorLogger(options.Stderr),
+		DB: db.Options{Dir: t.dir, Syncer: fsync.None{}},
+		Options: server.Options{
+			Redact:        options.Redact,
+			OTLPEndpoint:  options.OTLP,
+			OTLPContent:   options.OTLPContent,
+			DriftInterval: driftInterval,
+			DriftSink:     driftSink,
+			Logger:        newErrorLogger(options.Stderr),
+		},
 	})
 	if err != nil {
 		if t.temporary {

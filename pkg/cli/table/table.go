@@ -27,6 +27,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/server/otlp"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
@@ -45,7 +46,7 @@ const (
 )
 
 type tableOptions struct {
-	server server.Options
+	server embedded.Options
 
 	bucketURL    string
 	catalogURL   string
@@ -218,7 +219,7 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	if err := o.listen(&listeners); err != nil {
 		return err
 	}
-	tableServer, err := server.Open(o.server)
+	tableServer, err := embedded.Open(o.server)
 	if err != nil {
 		return err
 	}

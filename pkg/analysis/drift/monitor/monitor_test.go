@@ -27,6 +27,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift/monitor"
 	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -39,7 +40,7 @@ var noon = time.Date(2026, 12, 26, 12, 0, 0, 0, time.UTC)
 type fixture struct {
 	*monitor.Monitor
 	t        *testing.T
-	table    *server.Server
+	table    *embedded.Server
 	registry *prometheus.Registry
 	options  monitor.Options
 	now      time.Time
@@ -62,7 +63,7 @@ func newFixture(t *testing.T, teamBy string) *fixture {
 		t.Fatal(err)
 	}
 	storage := db.Options{Dir: t.TempDir(), Syncer: fsync.None{}, TeamBy: teamBy, Now: func() time.Time { return noon }}
-	f.table, err = server.Open(server.Options{DriftSink: sink, DB: storage})
+	f.table, err = embedded.Open(embedded.Options{Options: server.Options{DriftSink: sink}, DB: storage})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 )
@@ -23,7 +23,7 @@ type RestartableTable struct {
 	*httptest.Server
 	T       testing.TB
 	Dir     string
-	Current *server.Server
+	Current *embedded.Server
 	ui      atomic.Pointer[http.Handler]
 	// Namespace is that of the events that send sends.
 	Namespace string
@@ -57,7 +57,7 @@ func (rt *RestartableTable) Reopen() {
 			rt.T.Fatal(err)
 		}
 	}
-	opened, err := server.Open(server.Options{DB: db.Options{Dir: rt.Dir, Syncer: fsync.None{}}})
+	opened, err := embedded.Open(embedded.Options{DB: db.Options{Dir: rt.Dir, Syncer: fsync.None{}}})
 	if err != nil {
 		rt.T.Fatal(err)
 	}

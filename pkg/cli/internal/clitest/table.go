@@ -15,8 +15,8 @@ import (
 
 	cloudevents "github.com/cloudevents/sdk-go/v2/event"
 
-	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/server/access"
+	"github.com/sidenote-dev/sidenote/pkg/server/embedded"
 	"github.com/sidenote-dev/sidenote/pkg/server/ingest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
@@ -44,14 +44,14 @@ func NewTableWith(t *testing.T, configure func(*db.Options)) *Table {
 	dir := t.TempDir()
 	options := db.Options{Dir: dir, Bucket: objstore.NewDirectory(dir, fsync.None{}), Syncer: fsync.None{}}
 	configure(&options)
-	opened, err := server.Open(server.Options{DB: options})
+	opened, err := embedded.Open(embedded.Options{DB: options})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { opened.Close() })
-	uiServer := httptest.NewServer(opened.UIHandler(access.Guard{}))
-	t.Cleanup(uiServer.Close)
-	return &Table{DB: opened.DB, T: t, Dir: dir, URL: uiServer.URL, Handler: opened.Ingest}
+	server := httptest.NewServer(opened.UIHandler(access.Guard{}))
+	t.Cleanup(server.Close)
+	return &Table{DB: opened.DB, T: t, Dir: dir, URL: server.URL, Handler: opened.Ingest}
 }
 
 // AddChat stores an exchange with an LLM. Its correlation ID is exchange-N, and its user is N.

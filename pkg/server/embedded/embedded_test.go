@@ -3,12 +3,13 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-package server
+package embedded
 
 import (
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/server"
 	"github.com/sidenote-dev/sidenote/pkg/storage/db"
 )
 
@@ -22,10 +23,10 @@ func TestOneOfSeveralServersChecksForDrift(t *testing.T) {
 		"second": {storage: db.Options{Servers: 2, Shard: 1}, wantLag: time.Hour},
 	}
 	for name, test := range tests {
-		s := &Server{options: Options{DB: test.storage, DriftInterval: time.Minute}}
-		if got := s.driftOptions(); got.Interval != test.wantInterval || got.Lag != test.wantLag {
+		options := Options{Options: server.Options{DriftInterval: time.Minute}, DB: test.storage}
+		if got := options.serverOptions(); got.DriftInterval != test.wantInterval || got.DriftLag != test.wantLag {
 			t.Errorf("%s: got the interval %v and the lag %v, want %v and %v",
-				name, got.Interval, got.Lag, test.wantInterval, test.wantLag)
+				name, got.DriftInterval, got.DriftLag, test.wantInterval, test.wantLag)
 		}
 	}
 }

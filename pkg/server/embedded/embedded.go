@@ -1,0 +1,142 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package embedded assembles a table server with the embedded engine of pkg/storage. No other package below pkg/server
+// knows that engine.
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/server"
+	"github.com/sidenote-dev/sidenote/pkg/storage/audit"
+	"github.com/sidenote-dev/sidenote/pkg/storage/db"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
+)
+
+// Options configures a Server. Only DB.Dir is required.
+type Options struct {
+	// Options configures the server. Open takes its TeamBy, DriftLag and Now from DB.
+	server.Options
+	// DB configures the storage. Open sets its hooks, its logger and its registerer.
+	DB db.Options
+	// VerifyInterval is how often the files are compared with the seals. If it is 0, that happens only on request.
+	VerifyInterval time.Duration
+	// PreviousKeys have signed seals of this table before the current key.
+	PreviousKeys []*seal.PublicKey
+}
+
+// Server is a table server together with its database.
+type Server struct {
+	*server.Server
+	// DB is for what only this engine can do, such as a flush.
+	DB *db.DB
+
+	logger *zap.Logger
+}
+
+// Open opens or creates a table. It does not contact the bucket.
+func Open(options Options) (*Server, error) {
+	s := new(Server)
+	var err error
+	s.Server, err = server.Open(options.serverOptions(), func(given server.EngineOptions) (server.Engine, error) {
+		opened, err := openEngine(options, given)
+		s.DB = opened.DB
+		s.logger = given.Logger
+		return opened, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (o Options) serverOptions() server.Options {
+	options := o.Options
+	options.TeamBy = o.DB.TeamBy
+	options.Now = o.DB.Now
+	// Servers that share a catalog read each other's files, but not each other's heads. So one of them checks all
+	// models, up to the time that all have flushed.
+	if o.DB.Servers > 1 {
+		options.DriftLag = cmp.Or(o.DB.FlushInterval, db.DefaultFlushInterval)
+	}
+	if o.DB.Shard > 0 {
+		options.DriftInterval = 0
+	}
+	return options
+}
+
+// Serve is [server.Server.Serve], but fails first if the bucket belongs to another table. A bucket that is unavailable
+// will come back, and until then the head takes the events.
+func (s *Server) Serve(ctx context.Context, listeners server.Listeners) error {
+	err := s.DB.AcquireOwnership(ctx)
+	if errors.Is(err, db.ErrOwned) {
+		return err
+	}
+	if err != nil && ctx.Err() == nil {
+		s.logger.Warn("cannot reach the bucket; rows stay in the head until it is available", zap.Error(err))
+	}
+	return s.Server.Serve(ctx, listeners)
+}
+
+// engine implements [server.Engine] with a database and the monitor that verifies it.
+type engine struct {
+	*db.DB
+	*audit.Monitor
+}
+
+func openEngine(options Options, given server.EngineOptions) (engine, error) {
+	storage := options.DB
+	storage.FinalizeRow = given.FinalizeRow
+	storage.OnCommit = given.OnCommit
+	storage.OnErase = given.OnErase
+	storage.Logger = given.Logger
+	storage.Registerer = given.Registerer
+	database, err := db.Open(storage)
+	if err != nil {
+		return engine{}, fmt.Errorf("open the table in %s: %w", storage.Dir, err)
+	}
+
+	monitor := audit.NewMonitor(audit.MonitorOptions{
+		Prepare:    func() audit.Options { return newAuditOptions(database, options) },
+		Interval:   options.VerifyInterval,
+		Logger:     given.Logger,
+		Registerer: given.Registerer,
+	})
+	return engine{DB: database, Monitor: monitor}, nil
+}
+
+// Run implements [server.Engine].
+func (e engine) Run(ctx context.Context) {
+	var loops sync.WaitGroup
+	loops.Go(func() { e.DB.Run(ctx) })
+	loops.Go(func() { e.Monitor.Run(ctx) })
+	loops.Wait()
+}
+
+// newAuditOptions adds what the volume knows to what the bucket says: the last seal, and which ones are unfinished.
+func newAuditOptions(database *db.DB, options Options) audit.Options {
+	verification := audit.Options{
+		Buckets:      []objstore.Bucket{database.Bucket()},
+		Keys:         append([]*seal.PublicKey{database.PublicKey()}, options.PreviousKeys...),
+		IsShared:     options.DB.Servers > 1,
+		IsUnfinished: database.IsUnfinished,
+		Now:          options.DB.Now,
+	}
+	if last := database.LastSeal(); last.Sequence > 0 {
+		verification.ExpectedSeals = []seal.Hash{last.Hash}
+	} else {
+		verification.AllowEmpty = true
+	}
+	return verification
+}
