@@ -6,7 +6,7 @@
 #
 # A request to /v1/completions may have several prompts, and gets a choice for each.
 # One expects the usage of all of them, as OpenAI's API gives it. Instead, the usage
-# is that of the first prompt. Who counts or bills tokens misses the others.
+# covers only the first prompt. Who counts or bills tokens misses the others.
 #
 # What to do: send one prompt in each request.
 #

@@ -15,7 +15,7 @@ import (
 )
 
 // The controller and the webhook call resource.Default at startup. It panics if Knative's semantic conventions schema
-// differs from that of the OpenTelemetry SDK version in go.mod.
+// differs from the schema of the OpenTelemetry SDK version in go.mod.
 func TestOpenTelemetrySchemaMatchesKnative(t *testing.T) {
 	t.Setenv(system.NamespaceEnvKey, "sidenote-system")
 	resource.Default("controller")

@@ -154,7 +154,7 @@ spec:
           A verification has found {{ $value }} discrepancies. Rows or seals were altered, dropped or added.
         runbook_url: https://github.com/sidenote-dev/sidenote/blob/main/docs/guides/monitoring.md#sidenotetableverificationfailed
     - alert: SidenoteTableVerificationNotRunning
-      # A verification is retried after 10 minutes, but that of a large table can run much longer before it fails.
+      # A verification is retried after 10 minutes, but verifying a large table can run much longer before it fails.
       expr: |
         sum by (namespace, server) (increase(sidenote_table_verification_errors_total[2h])) > 0
           unless

@@ -13,7 +13,7 @@ spec:
   template:
     metadata:
       labels: {app: my-model}
-      # The agent reads the annotations of its pod, not those of the Deployment.
+      # The agent reads the annotations of its pod, not the Deployment's annotations.
       annotations: {team: risk}
     spec:
       # The model's preStop sleep, plus the longest request, plus 30 s for the agent to flush its events.

@@ -25,7 +25,7 @@ type LabelSummary struct {
 	Matched, Unmatched, MatchedTwice int
 	// Replaced labels have the key and row of a later line, which is taken for a correction.
 	Replaced int
-	// WithoutRow counts the Unmatched labels whose ID is that of a batch, if the file has no column row.
+	// WithoutRow counts the Unmatched labels whose ID names a batch, if the file has no column row.
 	WithoutRow int
 	// UnlabeledRows counts the rows that no label matched.
 	UnlabeledRows int

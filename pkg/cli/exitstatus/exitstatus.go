@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package exitstatus maps the error of a command to the exit status of its process. The statuses are those of diff.
+// Package exitstatus maps the error of a command to the exit status of its process. The statuses follow diff.
 package exitstatus
 
 import "errors"

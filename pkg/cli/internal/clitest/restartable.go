@@ -25,7 +25,7 @@ type RestartableTable struct {
 	Dir     string
 	Current *embedded.Server
 	ui      atomic.Pointer[http.Handler]
-	// Namespace is that of the events that send sends.
+	// Namespace is the namespace of the events that Send sends.
 	Namespace string
 }
 

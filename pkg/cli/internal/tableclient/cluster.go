@@ -65,7 +65,7 @@ type ClusterTable struct {
 
 // ClusterServer is a table server in a cluster.
 type ClusterServer struct {
-	// Name is that of its Deployment.
+	// Name is the name of its Deployment.
 	Name string
 	// Transport sends any request to the server's web UI, even after a restart. Its error matches
 	// [table.ErrForbidden] if the user may not reach the server.

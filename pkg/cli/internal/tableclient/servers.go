@@ -32,7 +32,7 @@ type Server struct {
 	*api.Client
 	// Name identifies the server in messages. It has no credentials.
 	Name string
-	// URL is that of the web UI, with its token. It is nil for a server in a cluster.
+	// URL is the URL of the web UI, with its token. It is nil for a server in a cluster.
 	URL *url.URL
 }
 
