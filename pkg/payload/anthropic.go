@@ -6,6 +6,8 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"iter"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -171,3 +173,27 @@ func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	}
 	return ReplaySafe
 }
+
+func (anthropic) historyField() string { return "messages" }
+
+func (anthropic) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
+	collectMessageAs(c, llm.RoleAssistant, response, p)
+	return slices.Values([]string{response.Get("stop_reason").Str})
+}
+
+func (anthropic) contentTypes() map[string]contentType {
+	thinking := contentType{content: [][]string{{"thinking"}}}
+	return map[string]contentType{
+		"message": messageType,
+		"text":    textType, "text_delta": textType,
+		"thinking": thinking, "thinking_delta": thinking, "redacted_thinking": {},
+		"tool_use": {}, "input_json_delta": {}, "citations_delta": {},
+		"tool_result": {isResult: true, content: [][]string{{"content"}}},
+		"image":       mediaType, "document": mediaType,
+		"compaction": {inexact: llm.ServerState},
+	}
+}
+
+func (anthropic) hiddenInputs() map[string]llm.Inexactness { return nil }
+
+func (anthropic) naturalEnds() []string { return []string{"end_turn", "stop_sequence", "tool_use"} }

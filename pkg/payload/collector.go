@@ -39,6 +39,9 @@ type fragment struct {
 	position
 	id, name string
 	text     []byte
+	// result numbers the results of tools, each of which can have several fragments.
+	result  int
+	inexact llm.Inexactness
 	// isEmptyResult keeps a result without text, which still shows that its call has returned.
 	isEmptyResult bool
 }
@@ -53,15 +56,72 @@ func (f *fragment) isAnswer() bool {
 }
 
 // collector collects the readable texts of LLM requests and responses. It reads every string that is not known to be
-// for programs only, so a field that an API adds later can be searched too.
+// for programs only, so a field that an API adds later can be searched too. It records on each text whether that is
+// known to be content.
 type collector struct {
 	fragments []fragment
 	// indexes finds the fragment at a position that can be continued.
 	indexes map[position]int
 	// isStream makes texts at the same position one text.
 	isStream bool
-	// resultID is the ID of the tool call whose result is being read.
-	resultID string
+	// isVerbatim keeps what has no text, and leaves texts as they are. See [Decoder.DecodeChat].
+	isVerbatim bool
+
+	// These describe what is being read, and go into each new fragment or message.
+	resultID, participant string
+	result                int
+	inexact               llm.Inexactness
+	isOutsideHistory      bool
+}
+
+// contentType describes a message, or an object in one. All its lists have names of fields.
+type contentType struct {
+	// inexact is Exact if content has all that the model gets of the object.
+	inexact llm.Inexactness
+	// content has groups of alternatives, of which the first that is not empty counts. Other fields are annotations.
+	content [][]string
+	media   []string
+	// isItem marks what can be an element of a history without having a role.
+	isItem bool
+	// isResult marks the result of a tool that the client runs.
+	isResult bool
+	// action has the arguments of a built-in tool that the client runs. Such a call is named after its type.
+	action []string
+	// readable and opaque are the exceptions to opaqueFields.
+	readable, opaque []string
+}
+
+var (
+	textType    = contentType{content: [][]string{{"text", "refusal"}}, readable: []string{"data"}}
+	mediaType   = contentType{inexact: llm.Media}
+	messageType = contentType{
+		content: [][]string{{"content"}, {"refusal"}, {"reasoning_content", "reasoning", "thinking"}},
+		media:   []string{"images", "audio"},
+	}
+	toolMessageType = contentType{content: [][]string{{"content"}}, media: messageType.media}
+)
+
+func lookupContentType(name string) contentType {
+	if known, isKnown := contentTypes[name]; isKnown {
+		return known
+	}
+	return contentType{inexact: llm.Unsupported}
+}
+
+// typedObject is an object with the value of its field "type", and what is known about that.
+type typedObject struct {
+	value    gjson.Result
+	typeName string
+	contentType
+}
+
+func (o *typedObject) isContent(field string) bool {
+	for _, group := range o.content {
+		if i := slices.Index(group, field); i >= 0 {
+			return !firstField(o.value, group[:i]...).Exists()
+		}
+	}
+	return false
 }
 
 // opaqueFields are for programs only, or have a file in base64.
@@ -73,28 +133,45 @@ var opaqueFields = map[string]bool{
 	"signature": true, "thought_signature": true, "thoughtSignature": true,
 	"encrypted_content": true, "encrypted_index": true, "encrypted_stdout": true,
 	"file_data": true, "images": true, "b64_json": true, "blob": true, "multimodal_data": true,
+	"data": true, "code": true, // These are mostly base64, and the code of an error.
 }
 
-// isReadable reports whether a person reads a field of an object with the given type.
-func isReadable(objectType, name string, value gjson.Result) bool {
+// isReadable reports whether a person reads a field of the object.
+func (o *typedObject) isReadable(name string, value gjson.Result) bool {
 	switch {
 	case name == "logprobs", name == "headers", name == "authorization", name == "authorization_token":
 		return false
 	case value.IsObject():
 		return true // The parameters of a tool can have any name.
-	case name == "data":
-		return objectType == "text" // Elsewhere it is base64.
-	case name == "result":
-		return objectType != "image_generation_call"
-	case name == "code":
-		return objectType == "code_interpreter_call" || objectType == "program" // Elsewhere it is an error code.
+	case slices.Contains(o.readable, name):
+		return true
 	}
-	return !opaqueFields[name] && !strings.HasSuffix(name, "_id")
+	return !opaqueFields[name] && !slices.Contains(o.opaque, name) && !strings.HasSuffix(name, "_id")
 }
 
 func (c *collector) reset() {
 	c.fragments = c.fragments[:0]
 	clear(c.indexes)
+	c.participant = ""
+}
+
+// markInexact applies to all that is read until the caller restores c.inexact. The outermost reason counts, so an image
+// within an annotation is an annotation.
+func (c *collector) markInexact(at position, inexact llm.Inexactness) {
+	if c.inexact != llm.Exact || inexact == llm.Exact {
+		return
+	}
+	c.inexact = inexact
+	if inexact != llm.Annotation {
+		c.keepEmpty(position{item: at.item, part: -1})
+	}
+}
+
+// keepEmpty adds a fragment without text if the collector is verbatim.
+func (c *collector) keepEmpty(at position) {
+	if c.isVerbatim {
+		c.fragmentAt(at)
+	}
 }
 
 // read collects all texts of a value.
@@ -117,38 +194,63 @@ func (c *collector) readValue(at position, value gjson.Result, depth int) {
 			} else {
 				elementAt.item, elementAt.hasItem = i, true
 			}
+			outer := c.inexact
+			if !element.IsObject() {
+				c.markInexact(elementAt, llm.Unsupported)
+			}
 			c.readValue(elementAt, element, depth-1)
+			c.inexact = outer
 		}
 	default:
 		c.readObject(at, value, depth)
 	}
 }
 
-func (c *collector) readObject(at position, object gjson.Result, depth int) {
-	objectType := object.Get("type").Str
-	outerResultID := c.resultID
+func (c *collector) readObject(at position, value gjson.Result, depth int) {
+	object := typedObject{value: value, typeName: value.Get("type").Str}
+	isMessage := depth == maxDepth && (object.typeName == "" || value.Get("role").Exists())
 	switch {
-	case hasAnySuffix(objectType, "_result", "_output"):
+	case isMessage:
+		object.contentType = messageType
+	case !at.isCall: // The objects within a call have no type that matters.
+		object.contentType = lookupContentType(object.typeName)
+	}
+	outerResultID, outerInexact := c.resultID, c.inexact
+	c.markInexact(at, object.inexact)
+
+	switch {
+	case hasAnySuffix(object.typeName, "_result", "_output"):
 		at.isAside, at.isResult = true, true
-		c.resultID = cmp.Or(label(firstField(object, "tool_use_id", "call_id")), outerResultID)
-	case hasAnyPrefix(objectType, "reasoning", "thinking", "compaction"):
+		c.resultID = cmp.Or(label(firstField(value, "tool_use_id", "call_id")), outerResultID)
+		if c.inexact == llm.Exact {
+			c.result++
+		}
+	case hasAnyPrefix(object.typeName, "reasoning", "thinking", "compaction"):
 		at.isAside = true
-	case hasAnySuffix(objectType, "_use", "_call"), objectType == "input_json_delta":
+	case hasAnySuffix(object.typeName, "_use", "_call"), object.typeName == "input_json_delta":
 		at.isCall, at.field = true, ""
+		c.keepEmpty(at)
 	}
 	fragmentsBefore := len(c.fragments)
-	for name, value := range fields(object) {
-		c.readField(at, objectType, name, value, depth-1)
+	for name, field := range fields(value) {
+		if isMessage && name == "name" {
+			c.participant = label(field)
+		}
+		c.readField(at, &object, name, field, depth-1)
 	}
-	isClientResult := objectType == "tool_result" || objectType == "function_call_output"
-	if isClientResult && len(c.fragments) == fragmentsBefore {
+	if object.isResult && len(c.fragments) == fragmentsBefore {
 		c.fragmentAt(at).isEmptyResult = true
 	}
-	c.resultID = outerResultID
+	c.resultID, c.inexact = outerResultID, outerInexact
 }
 
-func (c *collector) readField(at position, objectType, name string, value gjson.Result, depth int) {
+func (c *collector) readField(at position, object *typedObject, name string, value gjson.Result, depth int) {
+	outer := c.inexact
+	if slices.Contains(object.media, name) && !isEmpty(value) {
+		c.markInexact(at, llm.Media)
+	}
 	switch {
+	case name == "tool_calls" && isEmpty(value):
 	case name == "tool_calls" && value.IsArray():
 		for _, call := range elements(value) {
 			c.readCall(at, call, depth)
@@ -168,10 +270,10 @@ func (c *collector) readField(at position, objectType, name string, value gjson.
 		call.id = cmp.Or(call.id, value.Str)
 	case at.isCall && (name == "arguments" || name == "input" || name == "partial_json"):
 		c.addArguments(at, value)
-	case at.isCall && isClientAction(objectType, name):
-		c.fragmentAt(at).name = strings.TrimSuffix(objectType, "_call")
+	case at.isCall && slices.Contains(object.action, name):
+		c.fragmentAt(at).name = strings.TrimSuffix(object.typeName, "_call")
 		c.addArguments(at, value)
-	case !isReadable(objectType, name, value):
+	case !object.isReadable(name, value):
 	case at.isCall && (name == "function" || name == "custom"):
 		c.readValue(at, value, depth)
 	default:
@@ -179,22 +281,29 @@ func (c *collector) readField(at position, objectType, name string, value gjson.
 			at.isAside, at.isResult = true, true // What a server-side tool returned.
 		}
 		at.isCall, at.field = false, name
-		c.readValue(at, value, depth)
+		c.readContent(at, object.isContent(name), value, depth)
 	}
+	c.inexact = outer
 }
 
-// isClientAction reports whether a field has the arguments of a tool that is built into the Responses API, and that the
-// client runs. Such a call has no name.
-func isClientAction(objectType, name string) bool {
-	switch objectType {
-	case "computer_call", "local_shell_call", "shell_call", "apply_patch_call":
-		return name == "action" || name == "actions" || name == "operation"
+// readContent reads the value of a field. Content is a string or a list of parts, but the result of a tool may be any
+// JSON. The model then reads that as a whole, and a person reads its strings.
+func (c *collector) readContent(at position, isContent bool, value gjson.Result, depth int) {
+	isJSON := value.Type != gjson.String && value.Type != gjson.Null && !value.IsArray()
+	if isContent && isJSON && c.isVerbatim && (at.isResult || at.field == "content") {
+		c.addText(at, compact(value.Raw))
 	}
-	return false
+	if !isContent || isJSON {
+		c.markInexact(at, llm.Annotation)
+	}
+	c.readValue(at, value, depth)
 }
 
 // readCall reads an element of tool_calls, or a fragment of one.
 func (c *collector) readCall(at position, call gjson.Result, depth int) {
+	if !c.isStream && !call.Get("function").IsObject() {
+		c.markInexact(at, llm.Unsupported)
+	}
 	if !call.IsObject() {
 		return
 	}
@@ -205,7 +314,7 @@ func (c *collector) readCall(at position, call gjson.Result, depth int) {
 		previousID := c.fragments[i].id
 		isUnnumbered := !index.Exists() && (!id.Exists() || id.Str != "")
 		isOtherID := id.Str != "" && previousID != "" && id.Str != previousID
-		if isUnnumbered || isOtherID {
+		if !c.isStream || isUnnumbered || isOtherID {
 			delete(c.indexes, at)
 		}
 	}
@@ -234,9 +343,14 @@ func (c *collector) fragmentAt(at position) *fragment {
 	if i, found := c.indexes[at]; found && canContinue {
 		return &c.fragments[i]
 	}
-	if len(c.fragments) == maxFragments {
-		last := &c.fragments[maxFragments-1]
+	limit := maxFragments
+	if c.isVerbatim {
+		limit = maxMessages
+	}
+	if len(c.fragments) == limit {
+		last := &c.fragments[limit-1]
 		last.text = append(last.text, '\n')
+		last.inexact = llm.Unreadable
 		return last
 	}
 	if canContinue {
@@ -245,13 +359,13 @@ func (c *collector) fragmentAt(at position) *fragment {
 		}
 		c.indexes[at] = len(c.fragments)
 	}
-	c.fragments = append(c.fragments, fragment{position: at, id: c.resultID})
+	c.fragments = append(c.fragments, fragment{position: at, id: c.resultID, result: c.result, inexact: c.inexact})
 	return &c.fragments[len(c.fragments)-1]
 }
 
 func (c *collector) addText(at position, text string) {
 	isDataURL := strings.HasPrefix(text, "data:") && strings.Contains(text[:min(len(text), 200)], ";base64,")
-	if text == "" || isDataURL {
+	if text == "" || isDataURL && !c.isVerbatim {
 		return
 	}
 	f := c.fragmentAt(at)
@@ -269,47 +383,71 @@ func (c *collector) addArguments(at position, arguments gjson.Result) {
 	}
 }
 
-// sortedFragments returns the fragments that are not empty, in order. Some servers send the reasoning in two fields, so
-// an immediate repetition of it is dropped.
+// sortedFragments returns the fragments in order, without the empty ones unless the collector is verbatim. Some servers
+// send the reasoning in two fields, so an immediate repetition of it is dropped.
 func (c *collector) sortedFragments() []fragment {
 	slices.SortStableFunc(c.fragments, func(a, b fragment) int {
 		return cmp.Or(cmp.Compare(a.choice, b.choice), cmp.Compare(a.item, b.item))
 	})
-	var previousReasoning []byte
+	var previousReasoning *fragment
 	kept := c.fragments[:0]
 	for _, f := range c.fragments {
-		if len(f.text) == 0 && f.name == "" && !f.isEmptyResult {
+		if len(f.text) == 0 && f.name == "" && !f.isEmptyResult && !c.isVerbatim {
 			continue
 		}
-		if !f.isAnswer() && !f.isResult && f.choice != errorChoice {
-			if bytes.Equal(f.text, previousReasoning) {
-				continue
+		isReasoning := !f.isAnswer() && !f.isResult && f.choice != errorChoice && len(f.text) > 0
+		if isReasoning && previousReasoning != nil && bytes.Equal(f.text, previousReasoning.text) {
+			if f.inexact == llm.Exact {
+				previousReasoning.inexact = llm.Exact
 			}
-			previousReasoning = f.text
+			continue
 		}
 		kept = append(kept, f)
+		if isReasoning {
+			previousReasoning = &kept[len(kept)-1]
+		}
 	}
 	c.fragments = kept
 	return kept
 }
 
 // toPart converts a fragment of a message with the given role.
-func (f *fragment) toPart(role string) llm.Part {
+func (c *collector) toPart(f fragment, role string) llm.Part {
 	if f.isCall {
-		call := newToolCall(f.id, f.name, string(f.text))
-		if f.isAside {
-			return llm.Part{Kind: llm.PartReasoning, Text: call.String()}
-		}
-		return call
+		return c.toCall(f)
 	}
-	part := llm.Part{Kind: llm.PartText, Text: readable(string(f.text))}
+	part := llm.Part{Kind: llm.PartText, Inexact: f.inexact, Text: validUTF8(string(f.text))}
+	if !c.isVerbatim {
+		part.Text = readable(part.Text)
+	}
 	switch {
 	case f.isResult, role == llm.RoleTool:
 		part.Kind, part.ToolCallID, part.ToolName = llm.PartToolResult, validUTF8(f.id), validUTF8(f.name)
 	case f.isAside, role == llm.RoleAssistant && !f.isAnswer():
 		part.Kind = llm.PartReasoning
 	}
+	isThought := !f.isResult && (f.isAside || f.field != "" && !f.isAnswer())
+	if isThought && role != llm.RoleAssistant {
+		part.Inexact = cmp.Or(part.Inexact, llm.Unsupported)
+	}
 	return part
+}
+
+func (c *collector) toCall(f fragment) llm.Part {
+	call := newToolCall(f.id, f.name, string(f.text))
+	call.Inexact = f.inexact
+	switch {
+	case f.isAside:
+		return llm.Part{Kind: llm.PartReasoning, Inexact: cmp.Or(f.inexact, llm.Unsupported), Text: call.String()}
+	case c.isVerbatim:
+		arguments, isValid := portableObject(cmp.Or(string(f.text), "{}"), false)
+		if isValid && f.name != "" {
+			call.Text = arguments
+		} else {
+			call.Inexact = cmp.Or(call.Inexact, llm.InvalidArguments)
+		}
+	}
+	return call
 }
 
 func newToolCall(id, name, arguments string) llm.Part {
@@ -325,15 +463,27 @@ func newToolCall(id, name, arguments string) llm.Part {
 // carries become a tool message before it.
 func (c *collector) flushMessage(role string, p *Payload) {
 	var parts, asides []llm.Part
+	result := 0
 	for _, f := range c.sortedFragments() {
-		if role == llm.RoleUser && f.isAside {
-			asides = append(asides, f.toPart(llm.RoleTool))
-		} else {
-			parts = append(parts, f.toPart(role))
+		if role != llm.RoleUser || !f.isAside {
+			parts = append(parts, c.toPart(f, role))
+			continue
 		}
+		if c.isVerbatim && f.result != result {
+			p.addMessage(llm.RoleTool, asides...)
+			asides, result = nil, f.result
+		}
+		asides = append(asides, c.toPart(f, llm.RoleTool))
 	}
 	p.addMessage(llm.RoleTool, asides...)
-	p.addMessage(role, parts...)
+
+	isContent := func(part llm.Part) bool { return part.Inexact != llm.Annotation }
+	hasOnlyResults := c.isVerbatim && len(asides) > 0 && !slices.ContainsFunc(parts, isContent)
+	if len(parts) > 0 && !hasOnlyResults {
+		p.addMessage(role, parts...)
+		added := &p.Messages[len(p.Messages)-1]
+		added.Name, added.IsOutsideHistory = c.participant, c.isOutsideHistory
+	}
 	c.reset()
 }
 
@@ -347,7 +497,7 @@ func (c *collector) flushResponse(p *Payload) {
 			p.addMessage(llm.RoleAssistant, parts...)
 			parts, choice = nil, f.choice
 		}
-		if part := f.toPart(llm.RoleAssistant); f.choice == errorChoice {
+		if part := c.toPart(f, llm.RoleAssistant); f.choice == errorChoice {
 			errorLines = append(errorLines, part.String())
 		} else {
 			parts = append(parts, part)

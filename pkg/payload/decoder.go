@@ -21,6 +21,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -54,7 +55,8 @@ type Decoder struct {
 	method    string
 	// path is rawPath without its escapes, which is what a server routes by.
 	path, rawPath string
-	isBrief       bool
+	// isBrief is set by Brief, and isVerbatim by DecodeChat.
+	isBrief, isVerbatim bool
 }
 
 // Detect recognises the protocol of a request: by its path, or else by its headers or the shape of its body. So a
@@ -249,6 +251,24 @@ func (baseProtocol) observe(frame gjson.Result, s *summary) {
 	if value := frame.Get("error"); value.Type != gjson.Number {
 		s.observeError(value)
 	}
+}
+
+// concatLists returns the lists of some protocols as one.
+func concatLists[P, E any](protocols []P, list func(P) []E) []E {
+	var all []E
+	for _, p := range protocols {
+		all = append(all, list(p)...)
+	}
+	return all
+}
+
+// mergeMaps returns the maps of some protocols as one. A key must mean the same in all that have it.
+func mergeMaps[P, V any](protocols []P, entries func(P) map[string]V) map[string]V {
+	all := map[string]V{}
+	for _, p := range protocols {
+		maps.Copy(all, entries(p))
+	}
+	return all
 }
 
 func hasAnySuffix(s string, suffixes ...string) bool {

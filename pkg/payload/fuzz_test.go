@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 func FuzzOpenAIChat(f *testing.F)       { fuzzDecoder(f, payload.ProtocolOpenAIChat) }
@@ -130,22 +131,23 @@ func TestAllocationFollowsTheBody(t *testing.T) {
 	}
 }
 
-// checkChat verifies that what a chat has as JSON can be written as JSON.
+// checkChat verifies that what a chat has as exact JSON can be written as JSON.
 func checkChat(t *testing.T, decoder payload.Decoder, body payload.Body) {
-	chat, problem := decoder.DecodeChat(body)
-	if problem != payload.ChatOK {
-		chat = payload.Chat{}
-	}
+	chat := decoder.DecodeChat(body)
 	for _, answer := range decoder.DecodeAnswers(body) {
-		chat.Messages = append(chat.Messages, answer.ChatMessage)
+		chat.Messages = append(chat.Messages, answer.Messages...)
 	}
 	var objects []string
 	for _, tool := range chat.Tools {
-		objects = append(objects, tool.Schema)
+		if tool.Inexact == llm.Exact {
+			objects = append(objects, tool.Schema)
+		}
 	}
 	for _, message := range chat.Messages {
-		for _, call := range message.Calls {
-			objects = append(objects, call.Arguments)
+		for _, part := range message.Parts {
+			if part.Kind == llm.PartToolCall && part.Inexact == llm.Exact {
+				objects = append(objects, part.Text)
+			}
 		}
 	}
 	for _, object := range objects {

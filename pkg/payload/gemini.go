@@ -7,6 +7,7 @@ package payload
 
 import (
 	"cmp"
+	"iter"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -89,10 +90,10 @@ func (gemini) finishMerge(m *merger, _ *summary) {
 	m.root.field("candidates").sortedObjects()
 }
 
-func (gemini) decodeRequest(_ Decoder, body Body, p *Payload) {
+func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 	request := parseCopy(body.Data)
-	c := collector{isStream: true}
-	collectGeminiParts(&c, 0, firstField(request, "systemInstruction", "system_instruction"))
+	c := collector{isStream: true, isVerbatim: d.isVerbatim, isOutsideHistory: true}
+	collectGeminiParts(&c, 0, firstField(request, "systemInstruction", "system_instruction"), llm.RoleSystem)
 	c.flushMessage(llm.RoleSystem, p)
 
 	tools := request.Get("tools")
@@ -100,20 +101,24 @@ func (gemini) decodeRequest(_ Decoder, body Body, p *Payload) {
 		functions := firstField(tool, "functionDeclarations", "function_declarations")
 		p.addTools(functions, "parameters", "parametersJsonSchema", "parameters_json_schema")
 	}
-	var toolTexts collector
+	toolTexts := collector{inexact: llm.Annotation, isOutsideHistory: true}
 	toolTexts.read(position{}, tools)
 	toolTexts.flushMessage("tools", p)
 
 	for name, value := range fields(request) {
+		c.isOutsideHistory = name != "contents"
 		switch name {
 		case "contents":
-			collectGeminiTurns(&c, value, p)
+			for _, turn := range elements(value) {
+				g.collectTurn(&c, turn, p)
+			}
+			c.flushMessage(llm.RoleAssistant, p)
 		case "content":
-			collectGeminiParts(&c, 0, value)
+			collectGeminiParts(&c, 0, value, llm.RoleUser)
 			c.flushMessage(llm.RoleUser, p)
 		case "requests":
 			for i, embedding := range elements(value) {
-				collectGeminiParts(&c, i, embedding.Get("content"))
+				collectGeminiParts(&c, i, embedding.Get("content"), llm.RoleUser)
 			}
 			c.flushMessage(llm.RoleUser, p)
 		case "model", "tools", "systemInstruction", "system_instruction":
@@ -124,59 +129,106 @@ func (gemini) decodeRequest(_ Decoder, body Body, p *Payload) {
 	p.sortParameters()
 }
 
-// collectGeminiTurns joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.
-func collectGeminiTurns(c *collector, contents gjson.Result, p *Payload) {
-	for _, content := range elements(contents) {
-		collectGeminiTurn(c, content, p)
-	}
-	c.flushMessage(llm.RoleAssistant, p)
-}
+func (gemini) historyField() string { return "contents" }
 
-// collectGeminiTurn leaves a turn of the model in the collector.
-func collectGeminiTurn(c *collector, content gjson.Result, p *Payload) {
-	if content.Get("role").Str == "model" {
-		collectGeminiParts(c, 0, content)
+// collectTurn joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.
+func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
+	c.isStream = true
+	if turn.Get("role").Str == "model" {
+		collectGeminiParts(c, 0, turn, llm.RoleAssistant)
 		return
 	}
 	c.flushMessage(llm.RoleAssistant, p)
-	collectGeminiParts(c, 0, content)
+	collectGeminiParts(c, 0, turn, llm.RoleUser)
 	c.flushMessage(llm.RoleUser, p)
 }
 
-// collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.
-func collectGeminiParts(c *collector, choice int, content gjson.Result) {
-	for _, part := range elements(content.Get("parts")) {
-		if part.Type == gjson.String { // Redaction replaces a part or a call with a string.
-			c.addText(position{choice: choice, field: "text"}, part.Str)
-			continue
-		}
-		if text := part.Get("text"); text.Exists() {
-			c.addText(position{choice: choice, field: "text", isAside: part.Get("thought").Bool()}, text.Str)
-			continue
-		}
-		at := position{choice: choice, part: len(c.fragments) + 1}
-		for name, value := range fields(part) {
-			switch strings.ToLower(strings.ReplaceAll(name, "_", "")) {
-			case "functioncall":
-				at.isCall = true
-				call := c.fragmentAt(at)
-				call.id, call.name = value.Get("id").Str, value.Get("name").Str
-				c.addArguments(at, value.Get("args"))
-				c.addText(at, value.Str)
-			case "functionresponse":
-				at.isAside, at.isResult = true, true
-				c.resultID = label(value.Get("id"))
-				c.fragmentAt(at).name = label(value.Get("name"))
-				c.addText(at, compact(value.Get("response").Raw))
-				c.resultID = ""
-			case "executablecode", "codeexecutionresult":
-				at.isAside = true
-				c.addText(at, cmp.Or(value.Get("code").Str, value.Get("output").Str))
-			case "filedata":
-				at.field = "text"
-				c.addText(at, firstField(value, "fileUri", "file_uri").Str)
+func (gemini) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
+	c.isStream = true
+	return func(yield func(string) bool) {
+		for _, candidate := range elements(response.Get("candidates")) {
+			collectGeminiParts(c, 0, candidate.Get("content"), llm.RoleAssistant)
+			c.flushMessage(llm.RoleAssistant, p)
+			if !yield(candidate.Get("finishReason").Str) {
+				return
 			}
 		}
+	}
+}
+
+// contentTypes is empty, because the name of a part's field is its type.
+func (gemini) contentTypes() map[string]contentType { return nil }
+
+func (gemini) hiddenInputs() map[string]llm.Inexactness {
+	return map[string]llm.Inexactness{"cachedContent": llm.ServerState, "cached_content": llm.ServerState}
+}
+
+func (gemini) naturalEnds() []string { return []string{"stop"} }
+
+// collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.
+// Only the model's do in a verbatim chat.
+func collectGeminiParts(c *collector, choice int, content gjson.Result, role string) {
+	parts := content.Get("parts")
+	if c.isVerbatim {
+		c.addText(position{field: "text"}, parts.Str) // Redaction can replace the whole list with a string.
+	}
+	for i, part := range elements(parts) {
+		textAt := position{choice: choice, field: "text", isAside: part.Get("thought").Bool()}
+		if c.isVerbatim && role != llm.RoleAssistant {
+			textAt.part, textAt.isAside = i, false
+		}
+		if !part.IsObject() { // Redaction replaces a part or a call with a string.
+			c.markInexact(textAt, llm.Unsupported)
+			c.addText(textAt, part.Str)
+		}
+		for name, value := range fields(part) {
+			switch {
+			case value.Type == gjson.Null:
+			case name == "text":
+				c.keepEmpty(textAt)
+				c.addText(textAt, value.Str)
+			default:
+				collectGeminiField(c, position{choice: choice, part: len(c.fragments) + 1}, name, value)
+			}
+			c.inexact = llm.Exact
+		}
+		c.inexact = llm.Exact
+	}
+}
+
+// collectGeminiField reads a field of a part other than its text. The API accepts camel case and snake case.
+func collectGeminiField(c *collector, at position, name string, value gjson.Result) {
+	switch strings.ToLower(strings.ReplaceAll(name, "_", "")) {
+	case "thought", "thoughtsignature", "partmetadata", "videometadata", "mediaresolution":
+	case "functioncall":
+		at.isCall = true
+		call := c.fragmentAt(at)
+		call.id, call.name = value.Get("id").Str, value.Get("name").Str
+		c.addArguments(at, value.Get("args"))
+		c.addText(at, value.Str)
+	case "functionresponse":
+		if !isEmpty(value.Get("parts")) {
+			c.markInexact(at, llm.Media)
+		}
+		at.isAside, at.isResult = true, true
+		c.result++
+		result := c.fragmentAt(at)
+		result.id, result.name = label(value.Get("id")), label(value.Get("name"))
+		if response := value.Get("response"); c.isVerbatim && response.Type != gjson.JSON {
+			c.addText(at, response.String())
+		} else {
+			c.addText(at, compact(response.Raw))
+		}
+	case "inlinedata", "filedata":
+		c.markInexact(at, llm.Media)
+		at.field = "text"
+		c.addText(at, firstField(value, "fileUri", "file_uri").Str)
+	case "executablecode", "codeexecutionresult":
+		c.markInexact(at, llm.Unsupported)
+		at.isAside = true
+		c.addText(at, cmp.Or(value.Get("code").Str, value.Get("output").Str))
+	default:
+		c.markInexact(at, llm.Unsupported)
 	}
 }
 
@@ -185,7 +237,7 @@ func (gemini) decodeResponse(_ Decoder, body Body, p *Payload) {
 		c.isStream = true
 		setLabel(&p.ResponseID, frame.Get("responseId"))
 		for _, candidate := range elements(frame.Get("candidates")) {
-			collectGeminiParts(c, int(candidate.Get("index").Int()), candidate.Get("content"))
+			collectGeminiParts(c, int(candidate.Get("index").Int()), candidate.Get("content"), llm.RoleAssistant)
 		}
 		c.read(position{choice: errorChoice}, frame.Get("error.message"))
 	})

@@ -30,6 +30,7 @@ type HistoryCache struct {
 // cachedRequest is a chat request, split around the elements of its array of messages.
 type cachedRequest struct {
 	decoder Decoder
+	chat    chatProtocol
 	// head ends with the opening bracket of the array, and tail begins with the closing one.
 	head, elements, tail string
 	// envelope is the request without the elements, and messages is what they add to it.
@@ -47,11 +48,12 @@ type checkpoint struct {
 // DecodeRequest returns what [Decoder.DecodeRequest] does. The cache retains up to four bodies, which must not be
 // modified afterwards. Neither must the results, because they share memory.
 func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
-	if d.operation != OperationChat || d.isBrief {
+	chat, isChat := d.protocol.(chatProtocol)
+	if !isChat || d.operation != OperationChat || d.isBrief {
 		return d.DecodeRequest(body)
 	}
 	text := view(body.Data)
-	request := &cachedRequest{decoder: d, head: h.findHead(d, text)}
+	request := &cachedRequest{decoder: d, chat: chat, head: h.findHead(d, chat.historyField(), text)}
 	if request.head == "" {
 		return d.DecodeRequest(body)
 	}
@@ -77,7 +79,7 @@ func (h *HistoryCache) DecodeRequest(d Decoder, body Body) Payload {
 }
 
 // findHead returns a request up to the opening bracket of its messages, or "" if it has no such array.
-func (h *HistoryCache) findHead(d Decoder, text string) string {
+func (h *HistoryCache) findHead(d Decoder, historyField, text string) string {
 	for _, cached := range h.requests {
 		if cached.decoder == d && strings.HasPrefix(text, cached.head) {
 			return text[:len(cached.head)]
@@ -86,12 +88,8 @@ func (h *HistoryCache) findHead(d Decoder, text string) string {
 	if !strings.HasPrefix(text, "{") {
 		return ""
 	}
-	names := []string{"messages", "input"}
-	if d.Protocol() == ProtocolGemini {
-		names = []string{"contents"}
-	}
 	for name, value := range fields(gjson.Parse(text)) {
-		if value.IsArray() && slices.Contains(names, name) {
+		if value.IsArray() && name == historyField {
 			return text[:value.Index+1]
 		}
 	}
@@ -115,8 +113,7 @@ func (h *HistoryCache) findBase(d Decoder, elements string) (base *cachedRequest
 
 // decodeElements continues at the last checkpoint. It returns false unless the array is whole, and has only objects.
 func (r *cachedRequest) decodeElements(text string) bool {
-	isGemini := r.decoder.Protocol() == ProtocolGemini
-	c := collector{isStream: isGemini}
+	var c collector
 	p := Payload{Messages: r.messages}
 	offset := 0
 	if len(r.checkpoints) > 0 {
@@ -138,11 +135,7 @@ func (r *cachedRequest) decodeElements(text string) bool {
 
 		// The clone keeps a message from retaining the whole body.
 		element := gjson.Parse(strings.Clone(rest[:length]))
-		if isGemini {
-			collectGeminiTurn(&c, element, &p)
-		} else {
-			collectMessage(&c, element, &p)
-		}
+		r.chat.collectTurn(&c, element, &p)
 		if len(c.fragments) == 0 {
 			r.checkpoints = append(r.checkpoints, checkpoint{bytes: offset, messages: len(p.Messages)})
 		}

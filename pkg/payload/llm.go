@@ -79,9 +79,15 @@ func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 	p.sortParameters()
 	p.User = claimedUser(user, safetyIdentifier, metadata)
 
-	var c collector
 	for i, value := range values {
-		role := promptFields[i].role
+		name, role := promptFields[i].name, promptFields[i].role
+		c := collector{isVerbatim: d.isVerbatim, isOutsideHistory: name != "messages" && name != "input"}
+		switch {
+		case role == "tools":
+			c.markInexact(position{}, llm.Annotation)
+		case !c.isOutsideHistory && value.IsObject():
+			c.markInexact(position{}, llm.Unreadable)
+		}
 		switch {
 		case role != llm.RoleUser || !value.IsArray() || !value.Get("0").IsObject():
 			c.read(position{}, value)
@@ -101,13 +107,36 @@ func claimedUser(user, safetyIdentifier, metadata gjson.Result) string {
 	return cmp.Or(label(user), label(safetyIdentifier), label(metadata.Get("user_id")))
 }
 
+func (llmProtocol) collectTurn(c *collector, turn gjson.Result, p *Payload) {
+	collectMessage(c, turn, p)
+}
+
+// collectMessage reads an element of a history: a message with a role, or an item of the Responses API.
 func collectMessage(c *collector, message gjson.Result, p *Payload) {
+	outer := c.inexact
+	role := label(message.Get("role"))
+	hasRole := role != ""
+	if !hasRole {
+		role = messageRole(message)
+		if itemType := lookupContentType(message.Get("type").Str); !itemType.isItem {
+			c.markInexact(position{}, cmp.Or(itemType.inexact, llm.Unsupported))
+		}
+	}
 	c.resultID = label(message.Get("tool_call_id"))
-	role := messageRole(message)
-	if role == llm.RoleTool && message.Get("role").Exists() {
+	if role == llm.RoleTool && hasRole {
 		collectToolMessage(c, message)
+		c.flushMessage(role, p)
 	} else {
-		c.read(position{}, message)
+		collectMessageAs(c, role, message, p)
+	}
+	c.inexact = outer
+}
+
+// collectMessageAs reads a message whose role is known.
+func collectMessageAs(c *collector, role string, message gjson.Result, p *Payload) {
+	c.read(position{}, message)
+	if len(c.fragments) == 0 {
+		c.keepEmpty(position{field: "content"})
 	}
 	c.flushMessage(role, p)
 }
@@ -115,12 +144,13 @@ func collectMessage(c *collector, message gjson.Result, p *Payload) {
 // collectToolMessage reads a message that is the result of one call. The name of the tool is no part of the result.
 func collectToolMessage(c *collector, message gjson.Result) {
 	at := position{isAside: true, isResult: true}
+	object := typedObject{value: message, contentType: toolMessageType}
 	var toolName string
 	for name, value := range fields(message) {
 		if name == "name" || name == "tool_name" {
 			toolName = label(value)
 		} else {
-			c.readField(at, "", name, value, maxDepth-1)
+			c.readField(at, &object, name, value, maxDepth-1)
 		}
 	}
 	if len(c.fragments) == 0 {
@@ -205,8 +235,16 @@ func (p *Payload) addTools(tools gjson.Result, schemaPaths ...string) {
 			Type:        cmp.Or(label(definition.Get("type")), "function"),
 			Definition:  definition.Raw,
 		}
-		if schema := firstField(definition, schemaPaths...); schema.IsObject() && isValidJSON(schema.Raw) {
+		schema := firstField(definition, schemaPaths...)
+		if schema.IsObject() && isValidJSON(schema.Raw) {
 			tool.Schema = schema.Raw
+		}
+		isFunction := tool.Type == "function" && tool.Name != "" || hasAnyField(definition, "function", "input_schema")
+		switch {
+		case !isFunction:
+			tool.Inexact = llm.Annotation
+		case schema.Exists() && tool.Schema == "":
+			tool.Inexact = llm.Unreadable
 		}
 		p.Tools = append(p.Tools, tool)
 	}

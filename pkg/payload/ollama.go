@@ -6,9 +6,13 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"iter"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // ollama decodes Ollama's native API, whose streams are JSON lines.
@@ -79,3 +83,14 @@ func (ollama) replayBlocker(d Decoder, request gjson.Result) ReplayBlocker {
 	}
 	return ReplaySafe
 }
+
+func (ollama) historyField() string { return "messages" }
+
+func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
+	collectMessageAs(c, llm.RoleAssistant, response.Get("message"), p)
+	return slices.Values([]string{response.Get("done_reason").Str})
+}
+
+func (ollama) contentTypes() map[string]contentType     { return nil }
+func (ollama) hiddenInputs() map[string]llm.Inexactness { return nil }
+func (ollama) naturalEnds() []string                    { return []string{"stop"} }

@@ -6,9 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"iter"
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // openAIChat decodes OpenAI's chat completions and completions, as the many compatible servers implement them.
@@ -188,4 +191,35 @@ func collectChoices(c *collector, choices gjson.Result) {
 // replayBlocker covers LiteLLM, which accepts the MCP tools of the Responses API here too.
 func (openAIChat) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	return remoteToolsBlocker(request)
+}
+
+func (openAIChat) historyField() string { return "messages" }
+
+func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, choice := range elements(response.Get("choices")) {
+			collectMessageAs(c, llm.RoleAssistant, choice.Get("message"), p)
+			// vLLM's stop_reason is the text that ended the answer, so finish_reason comes first.
+			if !yield(firstField(choice, "finish_reason", "stop_reason").Str) {
+				return
+			}
+		}
+	}
+}
+
+func (openAIChat) contentTypes() map[string]contentType {
+	return map[string]contentType{
+		"text": textType, "refusal": textType,
+		"image_url": mediaType, "input_audio": mediaType, "file": mediaType,
+		"audio_url": mediaType, "video_url": mediaType, "input_video": mediaType, "audio": mediaType, "video": mediaType,
+		"document_url": mediaType, "file_url": mediaType,
+	}
+}
+
+func (openAIChat) hiddenInputs() map[string]llm.Inexactness {
+	return map[string]llm.Inexactness{"documents": llm.Unsupported, "data_sources": llm.Unsupported} // vLLM and Azure
+}
+
+func (openAIChat) naturalEnds() []string {
+	return []string{"stop", "tool_calls", "function_call", "eos", "eos_token"}
 }

@@ -7,10 +7,13 @@ package payload
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
 // openAIResponses decodes OpenAI's Responses API.
@@ -188,3 +191,40 @@ func remoteToolsBlocker(request gjson.Result) ReplayBlocker {
 	}
 	return ReplaySafe
 }
+
+func (openAIResponses) historyField() string { return "input" }
+
+func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
+	for _, item := range elements(response.Get("output")) {
+		collectMessage(c, item, p)
+	}
+	return slices.Values([]string{response.Get("status").Str})
+}
+
+func (openAIResponses) contentTypes() map[string]contentType {
+	clientTool := contentType{inexact: llm.Unsupported, action: []string{"action", "actions", "operation"}}
+	program := contentType{inexact: llm.Unsupported, readable: []string{"code"}}
+	text := contentType{content: textType.content}
+	return map[string]contentType{
+		"message":    messageType,
+		"input_text": text, "output_text": text, "summary_text": text, "reasoning_text": text,
+		"input_image": mediaType, "input_file": mediaType,
+
+		"reasoning":            {isItem: true, content: [][]string{{"content", "summary"}}},
+		"function_call":        {isItem: true},
+		"function_call_output": {isItem: true, isResult: true, content: [][]string{{"output"}}},
+		"item_reference":       {inexact: llm.ServerState},
+		"compaction":           {inexact: llm.ServerState},
+
+		"computer_call": clientTool, "local_shell_call": clientTool, "shell_call": clientTool,
+		"apply_patch_call":      clientTool,
+		"code_interpreter_call": program, "program": program,
+		"image_generation_call": {inexact: llm.Unsupported, opaque: []string{"result"}},
+	}
+}
+
+func (openAIResponses) hiddenInputs() map[string]llm.Inexactness {
+	return map[string]llm.Inexactness{"conversation": llm.ServerState, "prompt": llm.ServerState}
+}
+
+func (openAIResponses) naturalEnds() []string { return []string{"completed"} }

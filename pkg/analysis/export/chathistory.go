@@ -9,7 +9,6 @@ import (
 	"container/list"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -34,7 +33,7 @@ func digestHistory(d *dialogue) historyDigest {
 	instructions, messages := d.splitInstructions()
 	// Another set of tools is another agent, whose line must not be the only one with the calls of its predecessor.
 	parts := []string{string(d.scope[:])}
-	for _, tool := range d.Tools {
+	for _, tool := range d.tools {
 		parts = append(parts, tool.Name)
 	}
 	slices.Sort(parts[1:])
@@ -51,10 +50,11 @@ func digestHistory(d *dialogue) historyDigest {
 
 // next returns the digest of the history with one more message. It leaves out the IDs of calls, which clients replace,
 // and which differ between two equal answers.
-func (h *historyDigest) next(message payload.ChatMessage) table.Digest {
+func (h *historyDigest) next(message lineMessage) table.Digest {
 	parts := []llm.Part{{Text: message.Content}}
-	for _, call := range message.Calls {
-		parts = append(parts, llm.Part{Kind: llm.PartToolCall, ToolName: call.Name, Text: call.Arguments})
+	for _, call := range message.ToolCalls {
+		name, arguments := call.Function.Name, string(call.Function.Arguments)
+		parts = append(parts, llm.Part{Kind: llm.PartToolCall, ToolName: name, Text: arguments})
 	}
 	digest := llm.Message{Role: message.Role, Parts: parts}.Digest()
 	return table.NewDigest(string(h.whole[:]), message.Role, string(digest[:]))
@@ -144,7 +144,7 @@ func (q *tailQueue) drain() []*dialogue {
 }
 
 func (d *dialogue) previous() responseKey {
-	return responseKey{scope: d.scope, id: d.PreviousResponseID}
+	return responseKey{scope: d.scope, id: d.previousResponseID}
 }
 
 func (d *dialogue) sizeBytes() int {
@@ -153,20 +153,20 @@ func (d *dialogue) sizeBytes() int {
 		itemBytes     = 128
 	)
 
-	size := dialogueBytes + len(d.Instructions) + len(d.PreviousResponseID)
-	addMessage := func(message payload.ChatMessage) {
-		size += itemBytes + len(message.Content) + len(message.Reasoning) + len(message.Name) + len(message.CallID)
-		for _, call := range message.Calls {
-			size += itemBytes + len(call.ID) + len(call.Name) + len(call.Arguments)
+	size := dialogueBytes + len(d.instructions) + len(d.previousResponseID)
+	addMessage := func(message lineMessage) {
+		size += itemBytes + len(message.Content) + len(message.Reasoning) + len(message.Name) + len(message.ToolCallID)
+		for _, call := range message.ToolCalls {
+			size += itemBytes + len(call.ID) + len(call.Function.Name) + len(call.Function.Arguments)
 		}
 	}
-	for _, message := range d.Messages {
+	for _, message := range d.messages {
 		addMessage(message)
 	}
 	for _, answer := range d.answers {
-		addMessage(answer.ChatMessage)
+		addMessage(answer.message)
 	}
-	for _, tool := range d.Tools {
+	for _, tool := range d.tools {
 		size += itemBytes + len(tool.Name) + len(tool.Description) + len(tool.Schema)
 	}
 	return size

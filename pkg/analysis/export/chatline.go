@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -81,54 +80,51 @@ func newChatSource(x *table.Exchange) chatSource {
 }
 
 // splitInstructions returns the system prompt as one text, which is all that most templates accept, and the rest.
-func (d *dialogue) splitInstructions() (instructions string, messages []payload.ChatMessage) {
-	texts := []string{d.Instructions}
-	for messages = d.Messages; len(messages) > 0 && messages[0].Role == llm.RoleSystem; messages = messages[1:] {
+func (d *dialogue) splitInstructions() (instructions string, messages []lineMessage) {
+	texts := []string{d.instructions}
+	for messages = d.messages; len(messages) > 0 && messages[0].Role == llm.RoleSystem; messages = messages[1:] {
 		texts = append(texts, messages[0].Content)
 	}
 	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), "\n\n"), messages
 }
 
-func writeChatLine(out io.Writer, d *dialogue, answer payload.ChatMessage) error {
-	tools, err := formatTools(d.Tools)
+func writeChatLine(out io.Writer, d *dialogue, answer lineMessage) error {
+	tools, err := formatTools(d.tools)
 	if err != nil {
 		return err
 	}
 	instructions, history := d.splitInstructions()
-	var system []payload.ChatMessage
+	var system []lineMessage
 	if instructions != "" || len(history) == 0 {
-		system = []payload.ChatMessage{{Role: llm.RoleSystem, Content: instructions}}
+		system = []lineMessage{{Role: llm.RoleSystem, Content: instructions}}
 	}
-	messages := convertMessages(slices.Concat(system, history, []payload.ChatMessage{answer}))
+	messages := slices.Concat(system, history, []lineMessage{answer})
+	nameResults(messages)
 	messages[len(messages)-1].Weight = 1
 	return encodeLine(out, chatLine{Messages: messages, Tools: tools, chatSource: d.source})
 }
 
-func convertMessages(messages []payload.ChatMessage) []lineMessage {
-	converted := make([]lineMessage, len(messages))
-	// Some templates need the name of the tool in its result, which most APIs identify by the ID of the call.
+// nameResults gives each result the name of its tool, which some templates need. Most APIs have only the call's ID.
+func nameResults(messages []lineMessage) {
 	toolNames := make(map[string]string)
 	for i, message := range messages {
-		converted[i] = lineMessage{
-			Role:       message.Role,
-			Content:    message.Content,
-			Reasoning:  message.Reasoning,
-			Name:       cmp.Or(message.Name, toolNames[message.CallID]),
-			ToolCallID: message.CallID,
-		}
-		for _, call := range message.Calls {
-			next := lineCall{ID: call.ID, Type: "function"}
-			next.Function.Name, next.Function.Arguments = call.Name, json.RawMessage(call.Arguments)
-			converted[i].ToolCalls = append(converted[i].ToolCalls, next)
+		messages[i].Name = cmp.Or(message.Name, toolNames[message.ToolCallID])
+		for _, call := range message.ToolCalls {
 			if call.ID != "" {
-				toolNames[call.ID] = call.Name
+				toolNames[call.ID] = call.Function.Name
 			}
 		}
 	}
-	return converted
 }
 
-func formatTools(tools []payload.ChatTool) (string, error) {
+// newLineCall copies the strings of a part, which may point into a whole body.
+func newLineCall(part llm.Part) lineCall {
+	call := lineCall{ID: strings.Clone(part.ToolCallID), Type: "function"}
+	call.Function.Name, call.Function.Arguments = strings.Clone(part.ToolName), json.RawMessage(part.Text)
+	return call
+}
+
+func formatTools(tools []llm.Tool) (string, error) {
 	var converted []lineTool
 	for _, tool := range tools {
 		next := lineTool{Type: "function"}

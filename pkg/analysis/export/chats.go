@@ -12,16 +12,18 @@ import (
 	"io"
 	"slices"
 
-	"github.com/sidenote-dev/sidenote/pkg/payload"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// The reasons to skip an exchange, besides those of [payload.ChatProblem].
+// The reasons to skip an exchange, besides reasonsByInexactness.
 const (
 	reasonNoChat         = "not a chat"
 	reasonChatFailed     = "failed"
 	reasonChatNotStored  = "body not stored"
 	reasonChatRedacted   = "redacted message"
+	reasonChatPrefill    = "prefilled answer"
+	reasonChatUnfinished = "unfinished answer"
+	reasonChatEmpty      = "empty answer"
 	reasonChatDuplicate  = "duplicate"
 	reasonMissingHistory = "previous response not available"
 	reasonLongHistory    = "previous response too far back"
@@ -66,8 +68,8 @@ type dialogue struct {
 	// source is the last exchange, and scope its conversation.
 	source chatSource
 	scope  table.Digest
-	payload.Chat
-	answers []payload.ChatAnswer
+	chat
+	answers []answer
 	// exchanges is the number of exchanges that share the fate of the dialogue in the summary.
 	exchanges int
 }
@@ -92,8 +94,8 @@ func (w *chatWriter) add(x *table.Exchange) error {
 	tails[0].exchanges++
 	for _, tail := range tails {
 		// The instructions and tools of an earlier response do not carry over.
-		tail.Messages = slices.Concat(d.Messages, []payload.ChatMessage{d.answers[0].ChatMessage}, tail.Messages)
-		tail.PreviousResponseID = d.PreviousResponseID
+		tail.messages = slices.Concat(d.messages, []lineMessage{d.answers[0].message}, tail.messages)
+		tail.previousResponseID = d.previousResponseID
 		if err := w.advance(tail); err != nil {
 			return err
 		}
@@ -115,14 +117,15 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 		return d, reasonChatNotStored
 	}
 
-	var problem payload.ChatProblem
-	if d.Chat, problem = decoder.DecodeChat(request); problem != payload.ChatOK {
-		return d, string(problem)
+	if d.chat, reason = newChat(decoder.DecodeChat(request)); reason != "" {
+		return d, reason
 	}
-	d.answers = decoder.DecodeAnswers(response)
-	hasMessage := func(answer payload.ChatAnswer) bool { return answer.Role != "" }
+	for _, choice := range decoder.DecodeAnswers(response) {
+		d.answers = append(d.answers, newAnswer(choice))
+	}
+	hasMessage := func(a answer) bool { return a.message.Role != "" }
 	if !slices.ContainsFunc(d.answers, hasMessage) {
-		return d, string(d.answers[0].Problem)
+		return d, d.answers[0].skipReason
 	}
 	if x.Redacted && d.hasRedactedMessage() {
 		return d, reasonChatRedacted
@@ -131,20 +134,20 @@ func readDialogue(x *table.Exchange) (d *dialogue, reason string) {
 }
 
 func (d *dialogue) hasRedactedMessage() bool {
-	return d.Instructions == table.RedactedValue ||
-		slices.ContainsFunc(d.Messages, func(m payload.ChatMessage) bool { return m.Content == table.RedactedValue }) ||
-		slices.ContainsFunc(d.answers, func(a payload.ChatAnswer) bool { return a.Content == table.RedactedValue })
+	return d.instructions == table.RedactedValue ||
+		slices.ContainsFunc(d.messages, func(m lineMessage) bool { return m.Content == table.RedactedValue }) ||
+		slices.ContainsFunc(d.answers, func(a answer) bool { return a.message.Content == table.RedactedValue })
 }
 
 // advance writes a dialogue, or lets it wait for its previous response.
 func (w *chatWriter) advance(d *dialogue) error {
-	if d.PreviousResponseID == "" {
+	if d.previousResponseID == "" {
 		return w.write(d)
 	}
-	isUsable := func(answer payload.ChatAnswer) bool { return answer.Problem == payload.ChatOK }
+	isUsable := func(a answer) bool { return a.skipReason == "" }
 	if !slices.ContainsFunc(d.answers, isUsable) {
 		// It must not take its earlier turns with it.
-		w.summary.skip(string(d.answers[0].Problem), d.exchanges)
+		w.summary.skip(d.answers[0].skipReason, d.exchanges)
 		return nil
 	}
 	w.skipAll(w.tails.put(d), reasonLongHistory)
@@ -156,19 +159,19 @@ func (w *chatWriter) write(d *dialogue) error {
 	history := digestHistory(d)
 	var reasons []string
 	for _, answer := range d.answers {
-		digest := history.next(answer.ChatMessage)
+		digest := history.next(answer.message)
 		exact := history.withInstructions(digest)
 		switch {
 		case w.seen.has(exact):
 			reasons = append(reasons, reasonChatDuplicate)
-		case answer.Role != "" && w.seen.remove(digest):
+		case answer.message.Role != "" && w.seen.remove(digest):
 			// A later line has this turn. Its system prompt may differ, since many have the time in them. The removal
 			// keeps it from standing in for any number of requests that differ only in their system prompts.
 			w.seen.add(exact)
-		case answer.Problem != payload.ChatOK:
-			reasons = append(reasons, string(answer.Problem))
+		case answer.skipReason != "":
+			reasons = append(reasons, answer.skipReason)
 		default:
-			if err := writeChatLine(w.out, d, answer.ChatMessage); err != nil {
+			if err := writeChatLine(w.out, d, answer.message); err != nil {
 				return err
 			}
 			w.summary.Records++
@@ -197,7 +200,7 @@ func (w *chatWriter) skipAll(dialogues []*dialogue, reason string) {
 func (w *chatWriter) finish() {
 	w.skipAll(w.tails.drain(), reasonMissingHistory)
 	if w.omittedChoices > 0 {
-		note := fmt.Sprintf("Choices that were left out because they are unusable or equal another: %d", w.omittedChoices)
-		w.summary.Notes = append(w.summary.Notes, note)
+		const note = "Choices that were left out because they are unusable or equal another: %d"
+		w.summary.Notes = append(w.summary.Notes, fmt.Sprintf(note, w.omittedChoices))
 	}
 }

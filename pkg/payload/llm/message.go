@@ -22,8 +22,20 @@ const (
 
 // Message is one turn of a conversation. It has at least one part. Of a file it has the name or URL.
 type Message struct {
-	Role  string
+	Role string
+	// Name is the name of the participant, if the request has one.
+	Name  string
 	Parts []Part
+	// IsOutsideHistory marks the texts of a request's other fields, such as a system prompt that has its own field.
+	IsOutsideHistory bool
+}
+
+// Answer is a choice of a response.
+type Answer struct {
+	// Messages has several elements if the API spreads an answer over items.
+	Messages []Message
+	// IsFinished reports whether the model ended the answer, rather than a limit, a filter or an error.
+	IsFinished bool
 }
 
 // Text returns all parts, one per line.
@@ -36,7 +48,7 @@ func (m Message) Text() string {
 }
 
 // PartKind is the kind of a Part.
-type PartKind int
+type PartKind uint8
 
 // The kinds of parts.
 const (
@@ -46,9 +58,32 @@ const (
 	PartToolResult
 )
 
+// Inexactness says how a part of a chat differs from what the model read or wrote. A reader who wants all that can be
+// read ignores it. A reader who wants the exact chat skips an Annotation, and refuses the chat for any other value.
+type Inexactness uint8
+
+// The values of Inexactness.
+const (
+	// Exact is a text, a thought, a call of a function, or a result, with nothing missing.
+	Exact Inexactness = iota
+	// Annotation is a text beside the content: a citation, a participant's name, or a field that no decoder knows.
+	Annotation
+	// Media stands for an image, audio or a file.
+	Media
+	// Unsupported stands for the use of a built-in tool, or for content of an unknown type.
+	Unsupported
+	// ServerState stands for something that only the server has, such as a stored prompt.
+	ServerState
+	// InvalidArguments is a call without a name, or whose arguments are no portable JSON object.
+	InvalidArguments
+	// Unreadable is invalid JSON, or more than a decoder's limits allow.
+	Unreadable
+)
+
 // Part is a part of a message.
 type Part struct {
-	Kind PartKind
+	Kind    PartKind
+	Inexact Inexactness
 	// Text is the content. For a tool call it is the arguments, without spaces if they are JSON.
 	Text string
 	// ToolName is set for a tool call, and for a result that names its tool. ToolCallID is set for both if the API has
@@ -73,6 +108,8 @@ type Tool struct {
 	Schema string
 	// Definition is the tool as JSON, in the form of its API.
 	Definition string
+	// Inexact is Annotation for a built-in tool, which has no schema, and Unreadable for an invalid schema.
+	Inexact Inexactness
 }
 
 // Parameter is a setting of a request, such as the temperature. Value is a string as it is, or else compact JSON.

@@ -1,0 +1,178 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package export
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload"
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+)
+
+// reasonsByInexactness has the parts for which an exchange is skipped. An annotation is only left out.
+var reasonsByInexactness = map[llm.Inexactness]string{
+	llm.Media:            "image, audio or file",
+	llm.Unsupported:      "built-in tool or unknown content",
+	llm.ServerState:      "history on the server",
+	llm.InvalidArguments: "invalid tool arguments",
+	llm.Unreadable:       "unreadable body",
+}
+
+// chat is a request in the form of a line.
+type chat struct {
+	// instructions is the system prompt of an API that has a field for it.
+	instructions string
+	messages     []lineMessage
+	tools        []llm.Tool
+	// previousResponseID is the response whose history precedes the messages, or "".
+	previousResponseID string
+}
+
+// answer is a choice of a response. With a reason to skip it, its message is zero, unless all of an unfinished or
+// empty answer could be read.
+type answer struct {
+	message    lineMessage
+	skipReason string
+}
+
+// newChat converts the result of [payload.Decoder.DecodeChat], or returns a reason to skip it.
+func newChat(request payload.Payload) (c chat, skipReason string) {
+	var preamble, history turnBuilder
+	for _, message := range request.Messages {
+		switch {
+		case !message.IsOutsideHistory:
+			history.add(message)
+		case message.Role == llm.RoleSystem:
+			preamble.add(message)
+		}
+	}
+	c = chat{messages: history.finish(), previousResponseID: request.PreviousResponseID}
+	for _, message := range preamble.finish() {
+		c.instructions = cmp.Or(message.Content, c.instructions)
+	}
+	for _, tool := range request.Tools {
+		history.check(tool.Inexact)
+		if tool.Inexact == llm.Exact {
+			// The copies keep a chat that waits for its previous response from retaining the whole body.
+			c.tools = append(c.tools, llm.Tool{
+				Name: tool.Name, Description: strings.Clone(tool.Description), Schema: tool.Schema,
+			})
+		}
+	}
+
+	skipReason = cmp.Or(preamble.skipReason, history.skipReason)
+	switch {
+	case skipReason != "":
+		return chat{}, skipReason
+	case len(c.messages) == 0:
+		return chat{}, reasonsByInexactness[llm.Unreadable]
+	case c.messages[len(c.messages)-1].Role == llm.RoleAssistant:
+		// Whether the answer continues this message or follows it depends on the server.
+		return chat{}, reasonChatPrefill
+	}
+	return c, ""
+}
+
+func newAnswer(choice llm.Answer) answer {
+	var b turnBuilder
+	for _, message := range choice.Messages {
+		b.add(message)
+	}
+	var result answer
+	switch turns := b.finish(); {
+	case len(turns) == 1 && turns[0].Role == llm.RoleAssistant:
+		result.message = turns[0]
+	case len(turns) > 0:
+		b.check(llm.Unsupported)
+	}
+
+	switch {
+	case b.skipReason != "" && choice.IsFinished:
+		return answer{skipReason: b.skipReason}
+	case b.skipReason != "":
+		return answer{skipReason: reasonChatUnfinished} // The cause of arguments that break off.
+	case !choice.IsFinished:
+		result.skipReason = reasonChatUnfinished
+	case strings.TrimSpace(result.message.Content) == "" && len(result.message.ToolCalls) == 0:
+		result.skipReason = reasonChatEmpty
+	}
+	return result
+}
+
+// turnBuilder joins the parts of each message into the one text that a line has for it. It also joins consecutive
+// messages of the assistant, because some APIs spread an answer over several.
+type turnBuilder struct {
+	turns []lineMessage
+	// skipReason belongs to the first part that has no exact form.
+	skipReason string
+
+	// current has no role between two turns.
+	current            lineMessage
+	content, reasoning strings.Builder
+}
+
+func (b *turnBuilder) check(inexact llm.Inexactness) {
+	b.skipReason = cmp.Or(b.skipReason, reasonsByInexactness[inexact])
+}
+
+func (b *turnBuilder) add(message llm.Message) {
+	role := message.Role
+	switch role {
+	case "developer":
+		role = llm.RoleSystem
+	case "function":
+		role = llm.RoleTool
+	case llm.RoleSystem, llm.RoleUser, llm.RoleAssistant, llm.RoleTool:
+	default:
+		b.check(llm.Unsupported)
+	}
+	if role != llm.RoleAssistant || b.current.Role != llm.RoleAssistant {
+		b.finish()
+	}
+	b.current.Role, b.current.Name = role, cmp.Or(message.Name, b.current.Name)
+
+	separator := "\n"
+	for _, part := range message.Parts {
+		b.check(part.Inexact)
+		if part.Kind == llm.PartToolResult && role == llm.RoleTool {
+			b.current.ToolCallID, b.current.Name = part.ToolCallID, part.ToolName
+		}
+		switch isAssistant := role == llm.RoleAssistant; {
+		case part.Inexact != llm.Exact:
+		case part.Kind == llm.PartText, part.Kind == llm.PartToolResult && role == llm.RoleTool:
+			appendPiece(&b.content, separator, part.Text)
+			if isAssistant {
+				separator = "" // A citation splits an answer inside a sentence.
+			}
+		case part.Kind == llm.PartReasoning && isAssistant:
+			appendPiece(&b.reasoning, "\n", part.Text)
+		case part.Kind == llm.PartToolCall && isAssistant:
+			b.current.ToolCalls = append(b.current.ToolCalls, newLineCall(part))
+		default:
+			b.check(llm.Unsupported)
+		}
+	}
+}
+
+// finish ends the current turn, and returns all.
+func (b *turnBuilder) finish() []lineMessage {
+	if b.current.Role != "" {
+		b.current.Content, b.current.Reasoning = b.content.String(), b.reasoning.String()
+		b.turns = append(b.turns, b.current)
+	}
+	b.current = lineMessage{}
+	b.content.Reset()
+	b.reasoning.Reset()
+	return b.turns
+}
+
+func appendPiece(target *strings.Builder, separator, text string) {
+	if target.Len() > 0 && text != "" {
+		target.WriteString(separator)
+	}
+	target.WriteString(text)
+}
