@@ -5,27 +5,57 @@ SPDX-License-Identifier: Apache-2.0
 
 package search
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
-// compareBytes is how much of two texts is compared at a time. A shorter text is not worth remembering.
-const compareBytes = 1 << 10
+const (
+	// compareBytes is how much of two texts is compared at a time. A shorter text is not worth remembering.
+	compareBytes = 1 << 10
+	// unescapedLetters are the ASCII letters that no JSON escape has: all but the hexadecimal digits, n, r, t and u.
+	unescapedLetters = "ghijklmopqsvwxyzGHIJKLMNOPQRSTUVWXYZ"
+)
 
-// phraseScanner finds a phrase in a series of texts, and skips the beginning that a text shares with an earlier one.
-// Each request of a chat begins with the one before it, and comparing is many times faster than searching. It is not
-// safe for concurrent use.
+// phraseScanner finds a phrase in a series of texts. Each request of a chat begins with the one before it, so the
+// scanner skips the prefix that a text shares with the last text that had no match. It is not safe for concurrent use.
+//
+// A match can begin in the shared prefix and end after it, so the search resumes at the last separator of the prefix.
+// A separator is one of unescapedLetters that the phrase does not have in any case. This misses no match:
+//
+//  1. A match consists of the phrase's characters, of gaps, which have no letters, and of the escapes of both. So no
+//     match contains a separator, and each lies wholly before or wholly after it.
+//  2. A match before the separator lies in the shared prefix, so the earlier text would have had it too.
+//
+// For example, take the phrase "red car", the earlier text "a big red bus" and the new text "a big red car". They share
+// "a big red ", whose last separator is the g, so only "g red car" is searched.
 type phraseScanner struct {
-	phrase phrase
+	phrase     phrase
+	separators string
 	// lastMiss is a copy of the last long text in which the phrase does not occur.
 	lastMiss []byte
 }
 
-// occursIn has the same result as that of the phrase. It does not retain the text.
+func newPhraseScanner(p phrase) *phraseScanner {
+	var separators []byte
+	for _, letter := range []byte(unescapedLetters) {
+		hasLetter := func(form *phraseAutomaton) bool { return form.asciiStates[letter] != nil }
+		if !slices.ContainsFunc(p, hasLetter) {
+			separators = append(separators, letter)
+		}
+	}
+	return &phraseScanner{phrase: p, separators: string(separators)}
+}
+
+// occursIn is equivalent to phrase.occursIn. It does not retain the text.
 func (s *phraseScanner) occursIn(text string) bool {
 	if len(text) < compareBytes {
 		return s.phrase.occursIn(text)
 	}
 	shared := sharedPrefixBytes(s.lastMiss, text)
-	if s.phrase.occursIn(text[s.phrase.resumePosition(text[:shared]):]) {
+	// Without a separator, the whole text is searched.
+	start := max(strings.LastIndexAny(text[:shared], s.separators), 0)
+	if s.phrase.occursIn(text[start:]) {
 		return true
 	}
 	s.lastMiss = append(s.lastMiss[:shared], text[shared:]...)
@@ -40,19 +70,4 @@ func sharedPrefixBytes(a []byte, b string) int {
 			return start
 		}
 	}
-}
-
-// resumePosition returns a position such that a match that begins before it does not depend on what follows the prefix.
-//
-// White space is free, so a match can have any number of bytes. But each quote in it takes a state of the automaton,
-// and no character or escape continues after a quote.
-func (p phrase) resumePosition(prefix string) int {
-	maxQuotes := 0
-	for _, automaton := range p {
-		maxQuotes = max(maxQuotes, automaton.finalState+1)
-	}
-	for range maxQuotes + 1 {
-		prefix = prefix[:max(strings.LastIndexByte(prefix, '"'), 0)]
-	}
-	return len(prefix)
 }

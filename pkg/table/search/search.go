@@ -133,6 +133,6 @@ func (t *Term) OccursIn(text string) bool {
 // NewScanner returns a function like OccursIn for the values of one column, which can also be in UTF-16 or Latin-1. The
 // function does not retain its argument, and is not safe for concurrent use.
 func (t *Term) NewScanner() func(value string) bool {
-	scanner := phraseScanner{phrase: t.phrase}
+	scanner := newPhraseScanner(t.phrase)
 	return func(value string) bool { return scanner.occursIn(value) || t.occursInDecoded(value) }
 }
