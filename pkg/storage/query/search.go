@@ -16,6 +16,8 @@ import (
 // maxSearchBatchRows bounds the matches whose conversations are looked up together.
 const maxSearchBatchRows = 1024
 
+var requestColumn = table.MustColumn("request")
+
 // Search implements [table.Querier]. It selects the short columns of the matches, drops those that only resend the
 // words (resent.go), and then reads the rest. So it works in any order that Select has.
 func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[table.Hit, error] {
@@ -198,9 +200,10 @@ func (s *searcher) readHits(ctx context.Context, p *plan, matches []*table.Excha
 // reads the bodies only if the query or a snippet needs them.
 func (s *searcher) readRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Hit, error) {
 	var hits []table.Hit
+	returnsBodies := s.query.Projection.Includes(requestColumn)
 	for _, projection := range []table.Projection{table.WithoutBodies, table.AllColumns} {
 		hasBodies := projection == table.AllColumns
-		if len(rows) == 0 || !hasBodies && s.query.Projection == table.AllColumns {
+		if len(rows) == 0 || !hasBodies && returnsBodies {
 			continue
 		}
 		exchanges, err := set.Read(ctx, rows, projection)
