@@ -165,6 +165,12 @@ func (r *RowSet) Read(
 		if err != nil {
 			return nil, r.readError(r.rows[row], err)
 		}
+		// The texts precede the bodies in a record, so they were read even if only the bodies are wanted.
+		for _, column := range columnsBySection[textSection] {
+			if !projection.Includes(column) {
+				column.Set(x, table.Value{})
+			}
+		}
 		x.Sanitize()
 		exchanges[i] = x
 	}
