@@ -160,11 +160,21 @@ func countBatchRows(exchanges []*table.Exchange) int {
 	return len(exchanges)
 }
 
+// matchID recognizes a match when it is read again. Senders choose the keys, so two models can use the same one.
+type matchID struct {
+	turnID
+	namespace, service, component string
+}
+
+func newMatchID(x *table.Exchange) matchID {
+	return matchID{turnID: newTurnID(x), namespace: x.Namespace, service: x.Service, component: x.Component}
+}
+
 // readHits returns a hit for each match. It has no exchange if that is gone or unreadable.
 func (s *searcher) readHits(ctx context.Context, p *plan, matches []*table.Exchange) ([]table.Hit, error) {
-	wanted := make(map[turnID][]int)
+	wanted := make(map[matchID][]int)
 	for i, x := range matches {
-		wanted[newTurnID(x)] = append(wanted[newTurnID(x)], i)
+		wanted[newMatchID(x)] = append(wanted[newMatchID(x)], i)
 	}
 	partitions := slices.DeleteFunc(slices.Clone(p.partitions), func(partition Partition) bool {
 		return !slices.ContainsFunc(matches, func(x *table.Exchange) bool {
@@ -187,7 +197,7 @@ func (s *searcher) readHits(ctx context.Context, p *plan, matches []*table.Excha
 	hits := make([]table.Hit, len(matches))
 	err := mapPartitions(ctx, p, partitions, read, func(found []table.Hit) {
 		for _, hit := range found {
-			if id := newTurnID(hit.Exchange); len(wanted[id]) > 0 {
+			if id := newMatchID(hit.Exchange); len(wanted[id]) > 0 {
 				hits[wanted[id][0]] = hit
 				wanted[id] = wanted[id][1:]
 			}
