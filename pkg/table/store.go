@@ -52,7 +52,8 @@ type Store interface {
 // Query is the argument of [Querier.Select].
 type Query struct {
 	Filter Filter
-	// Sort orders the exchanges by a value. Such a query looks at every match before it returns the first.
+	// Sort orders the exchanges by a value. Such a query looks at every match before it returns the first. A sort by time
+	// is the order of the keys: see [Query.Canonical].
 	Sort Sort
 	// OldestFirst returns exchanges that Sort does not order in ascending order of their [Key]. The default is descending.
 	OldestFirst bool
@@ -65,6 +66,16 @@ type Query struct {
 	Projection Projection
 	// Limit is the maximum number of exchanges. Zero means no limit.
 	Limit int
+}
+
+// Canonical returns the same query with a sort by time written as an order of the keys, in the direction of that sort.
+// For example, the sort "time" becomes OldestFirst, so exchanges at one time are in ascending order of correlation IDs.
+func (q Query) Canonical() Query {
+	if q.Sort.By == TimeColumn.Name {
+		q.OldestFirst = !q.Sort.IsDescending
+		q.Sort = Sort{}
+	}
+	return q
 }
 
 // SearchQuery is the argument of [Querier.Search]. Its Limit counts hits.

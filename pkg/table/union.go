@@ -137,7 +137,7 @@ func (u union) scan(ctx context.Context, filter Filter, visit func(*Exchange)) (
 // merge interleaves the servers' results, each of which is in the order of the query.
 func (u union) merge(query Query, open func(Querier) iter.Seq2[Hit, error]) iter.Seq2[Hit, error] {
 	return func(yield func(Hit, error) bool) {
-		m := &unionMerge{query: query, yield: yield, isReported: make(map[UnreadableError]bool)}
+		m := &unionMerge{query: query.Canonical(), yield: yield, isReported: make(map[UnreadableError]bool)}
 		for _, server := range u {
 			next, stop := iter.Pull2(open(server))
 			defer stop()

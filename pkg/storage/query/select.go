@@ -43,11 +43,7 @@ func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 			return
 		}
 
-		s := &selector{engine: e, query: query, yield: yield, last: query.After}
-		if query.Sort.By == table.TimeColumn.Name {
-			s.query.Sort = table.Sort{}
-			s.query.OldestFirst = !query.Sort.IsDescending
-		}
+		s := &selector{engine: e, query: query.Canonical(), yield: yield, last: query.After}
 		for attempt := 1; ; attempt++ {
 			returnedBefore := s.returned
 			err := s.run(ctx)
