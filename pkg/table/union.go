@@ -23,6 +23,9 @@ const maxUnionValueBytes = 4 << 20
 //
 // Every server sends its copy of a shared row, and Count and Values read the short columns of all matches. The union
 // of several servers supports neither Conversations nor Series.
+//
+// Each server folds the resent turns that it has. Search is exact if one server has all turns of a conversation, and
+// the others only its first turns. Until then, it can show a turn that only resends the words, or count too few.
 func Union(servers ...Querier) Querier {
 	if len(servers) == 1 {
 		return servers[0]
@@ -184,19 +187,16 @@ func (m *unionMerge) run() {
 // yieldPosition yields the exchanges at one position. Senders choose the keys, so one server can have several there,
 // in any order. Each is yielded as often as the server with the most copies has it.
 func (m *unionMerge) yieldPosition(position Position) (continues bool) {
-	type origin struct{ namespace, service, component string }
-
 	yielded := make(map[origin]int)
 	for _, stream := range m.streams {
 		seen := make(map[origin]int)
 		for stream.front.Exchange != nil && m.compare(stream.position, position) == 0 {
-			x := stream.front.Exchange
-			key := origin{namespace: x.Namespace, service: x.Service, component: x.Component}
+			key := newOrigin(stream.front.Exchange)
 			seen[key]++
 			if seen[key] > yielded[key] {
 				yielded[key]++
 				m.returned++
-				if !m.yield(stream.front, nil) || m.returned == m.query.Limit {
+				if !m.yield(m.withAllResent(stream), nil) || m.returned == m.query.Limit {
 					return false
 				}
 			}
@@ -206,6 +206,28 @@ func (m *unionMerge) yieldPosition(position Position) (continues bool) {
 		}
 	}
 	return true
+}
+
+// withAllResent returns the next hit of a stream, with the highest count of resent turns that any server has for it.
+// The turns that are not flushed yet are known to one server only.
+func (m *unionMerge) withAllResent(stream *unionStream) Hit {
+	hit := stream.front
+	for _, other := range m.streams {
+		x := other.front.Exchange
+		if x != nil && x.Key() == hit.Exchange.Key() && newOrigin(x) == newOrigin(hit.Exchange) {
+			hit.Resent = max(hit.Resent, other.front.Resent)
+		}
+	}
+	return hit
+}
+
+// origin tells apart the exchanges that have the same key.
+type origin struct {
+	namespace, service, component string
+}
+
+func newOrigin(x *Exchange) origin {
+	return origin{namespace: x.Namespace, service: x.Service, component: x.Component}
 }
 
 // advance reads the next exchange of a stream, and yields the errors before it.
