@@ -48,22 +48,15 @@ func newScriptedUnion(scripts string) Querier {
 	return Union(servers...)
 }
 
-func TestUnionSelect(t *testing.T) {
-	for _, test := range []struct {
-		query         Query
-		servers, want string
-	}{
-		{Query{}, "5/a 2/a 1/a | 4/a 2/a 1/a | | 3/a 1/a", "5/a 4/a 3/a 2/a 1/a"},
-		{Query{Limit: 3}, "5/a 4/a 1/a | 5/a 3/a 2/a", "5/a 4/a 3/a"},
-		{Query{OldestFirst: true}, "1/a 3/a | 1/a 2/a", "1/a 2/a 3/a"},
-		{Query{Sort: Sort{By: "service"}}, "1/a 3/b | 2/a 1/a 4/c", "2/a 1/a 3/b 4/c"},
-		{Query{}, "1/a 1/b 1/a | 1/b 1/c 1/a 1/b", "1/a 1/b 1/a 1/c 1/b"},
-		{Query{}, "2/a unreadable 1/a | 2/a unreadable", "2/a unreadable 1/a"},
-		{Query{}, "3/a 1/a | 2/a broken", "3/a 2/a broken"},
-		{Query{}, "1/a | broken", "broken"},
+func TestUnionSelectWithEqualKeysAndErrors(t *testing.T) {
+	for _, test := range []struct{ servers, want string }{
+		{"1/a 1/b 1/a | 1/b 1/c 1/a 1/b", "1/a 1/b 1/a 1/c 1/b"},
+		{"2/a unreadable 1/a | 2/a unreadable", "2/a unreadable 1/a"},
+		{"3/a 1/a | 2/a broken", "3/a 2/a broken"},
+		{"1/a | broken", "broken"},
 	} {
 		var words []string
-		for x, err := range newScriptedUnion(test.servers).Select(t.Context(), test.query) {
+		for x, err := range newScriptedUnion(test.servers).Select(t.Context(), Query{}) {
 			_, isUnreadable := AsUnreadable(err)
 			switch {
 			case isUnreadable:

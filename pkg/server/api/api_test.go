@@ -237,7 +237,8 @@ func serveStore(t *testing.T, store *fakeStore) *Client {
 	return newTestClient(t, NewServer(store, store, zap.NewNop()), "my-token")
 }
 
-func TestClientBehavesLikeTheStore(t *testing.T) {
+// TestConformance cannot see the aggregations, unreadable files or the options of an erasure.
+func TestEveryFieldCrossesTheWire(t *testing.T) {
 	for name, call := range storeCalls {
 		t.Run(name, func(t *testing.T) {
 			var local, remote fakeStore

@@ -193,9 +193,6 @@ func TestEveryMethod(t *testing.T) {
 func TestInvalidArguments(t *testing.T) {
 	engine, ctx := query.NewEngine(query.RowsSource()), t.Context()
 	errs := make(map[string]error)
-	_, errs["negative limit"] = selectIDs(ctx, engine, table.Query{Limit: -1}, nil)
-	_, errs["empty page"] = engine.Conversations(ctx, table.ConversationQuery{})
-	_, errs["long page"] = engine.Conversations(ctx, table.ConversationQuery{Limit: table.MaxConversationsPerPage + 1})
 	_, errs["no field"] = engine.Values(ctx, table.Filter{}, "")
 	_, errs["no since"] = engine.Series(ctx, table.Filter{Until: noon}, "")
 	_, errs["no until"] = engine.Series(ctx, table.Filter{Since: noon}, "")

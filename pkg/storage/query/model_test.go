@@ -8,9 +8,9 @@ package query_test
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +18,25 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
 	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
+
+// The files are more than the engine opens at once, and their rows are in no order.
+func TestConformance(t *testing.T) {
+	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
+		random := rand.New(rand.NewPCG(1, 1))
+		s, engine := newStorage(t)
+		for _, part := range data.Split(20) {
+			rows, _ := part.Rows()
+			random.Shuffle(len(rows), reflect.Swapper(rows))
+			s.add(rows...)
+		}
+		_, pending := data.Rows()
+		s.add(pending...)
+		s.files[len(s.files)-1].isPending = true
+		return engine
+	}})
+}
 
 func pick[T any](random *rand.Rand, choices ...T) T {
 	return choices[random.IntN(len(choices))]
@@ -27,10 +45,9 @@ func pick[T any](random *rand.Rand, choices ...T) T {
 // randomFiles returns overlapping files whose rows are in no order, and often have the same time.
 func randomFiles(random *rand.Rand) []table.Rows {
 	sets := make([]table.Rows, pick(random, 1, 5, 40))
-	conversations := pick(random, 3, 60)
 	for _, i := range random.Perm(200) {
 		seconds := random.IntN(100) * 60
-		x := turn(pick(random, "", "c"+fmt.Sprint(random.IntN(conversations))), fmt.Sprint(i), seconds)
+		x := row(fmt.Sprint(i), seconds)
 		x.Service, x.Request = pick(random, "chat", "fraud"), pick(random, `"weather"`, `"Z\u00fcrich"`)
 		x.Metadata = pick(random, nil, map[string]string{"team": "risk"}, map[string]string{"team": "ads", "tier": "risk"})
 		if random.IntN(10) > 0 {
@@ -39,7 +56,6 @@ func randomFiles(random *rand.Rand) []table.Rows {
 			x.InputTokens, x.OutputTokens = pick(random, nil, new(random.Int64N(1000))), pick(random, nil, new(int64(7)))
 		}
 		x.RequestModel, x.Model, x.FinishReason = pick(random, "", "m"), pick(random, "", "m"), pick(random, "", "stop")
-		x.Input = fmt.Sprint(x.ConversationID, " at ", seconds)
 		x.SampledRate = pick(random, nil, new(int64(1)), new(int64(10)))
 		file := (seconds*len(sets)/6000 + pick(random, 0, 0, 0, 0, 1, 2)) % len(sets)
 		sets[file] = append(sets[file], x)
@@ -48,7 +64,7 @@ func randomFiles(random *rand.Rand) []table.Rows {
 }
 
 // One engine answers all filters, so the cache must tell them apart.
-func TestEngineAgreesWithNaiveQueries(t *testing.T) {
+func TestAggregationsAgreeWithNaiveOnes(t *testing.T) {
 	type X = *table.Exchange
 	middle := noon.Add(50 * time.Minute)
 	tests := []struct {
@@ -85,31 +101,13 @@ func TestEngineAgreesWithNaiveQueries(t *testing.T) {
 		for i, test := range tests {
 			t.Run(fmt.Sprintf("seed %d filter %d", seed, i), func(t *testing.T) {
 				rows := slices.DeleteFunc(slices.Concat(sets...), func(x X) bool { return !test.matches(x) })
-				slices.SortFunc(rows, func(a, b X) int { return b.Key().Compare(a.Key()) })
-
-				checkSelect(t, engine, test.filter, rows)
-				checkSort(t, engine, table.Query{Filter: test.filter, Limit: pick(random, 0, 30, 70)}, rows, random)
-				checkConversations(t, engine, table.ConversationQuery{Filter: test.filter, Limit: pick(random, 7, 50)}, rows)
 				for range 2 {
-					checkCounts(t, engine, test.filter, rows)
+					checkValues(t, engine, test.filter, rows)
 					checkSeries(t, engine, test.filter, rows)
 				}
 			})
 		}
 	}
-}
-
-func checkSelect(t *testing.T, engine *query.Engine, filter table.Filter, rows table.Rows) {
-	var ids []string
-	for _, x := range rows {
-		ids = append(ids, x.CorrelationID)
-	}
-	got := must(selectIDs(t.Context(), engine, table.Query{Filter: filter}, nil))
-	expectEqual(t, "newest first", got, strings.Join(ids, " "))
-
-	slices.Reverse(ids)
-	got = must(selectIDs(t.Context(), engine, table.Query{Filter: filter, OldestFirst: true, Limit: 70}, nil))
-	expectEqual(t, "oldest first", got, strings.Join(ids[:min(70, len(ids))], " "))
 }
 
 func comparing(conditions ...string) table.Filter {
@@ -120,115 +118,18 @@ func comparing(conditions ...string) table.Filter {
 	return filter
 }
 
-// sortTexts give each value of a row as a text that has its order, or "" for NULL.
-var sortTexts = map[string]func(*table.Exchange) string{
-	"time":            func(x *table.Exchange) string { return fmt.Sprint(x.Time, x.CorrelationID) },
-	"conversation_id": func(x *table.Exchange) string { return x.ConversationID },
-	"duration_ms":     func(x *table.Exchange) string { return formatSum(x.DurationMS) },
-	"total_tokens":    func(x *table.Exchange) string { return formatSum(x.InputTokens, x.OutputTokens) },
-	"failed": func(x *table.Exchange) string {
-		if x.Failed == nil {
-			return ""
-		}
-		return fmt.Sprint(*x.Failed)
-	},
-}
-
-func formatSum(counts ...*int64) (text string) {
-	var sum int64
-	for _, count := range counts {
-		if count != nil {
-			sum += *count
-			text = fmt.Sprintf("%09d", sum)
-		}
-	}
-	return text
-}
-
-// checkSort reads all pages of a random order. The rows are the newest first.
-func checkSort(t *testing.T, engine *query.Engine, q table.Query, rows table.Rows, random *rand.Rand) {
-	q.Sort = table.Sort{By: pick(random, slices.Sorted(maps.Keys(sortTexts))...), IsDescending: pick(random, true, false)}
-	q.OldestFirst = pick(random, true, false)
-	rows = slices.Clone(rows)
-	if q.OldestFirst {
-		slices.Reverse(rows)
-	}
-	text := sortTexts[q.Sort.By]
-	slices.SortStableFunc(rows, func(a, b *table.Exchange) int {
-		if q.Sort.IsDescending || text(a) == "" || text(b) == "" {
-			a, b = b, a
-		}
-		return strings.Compare(text(a), text(b))
-	})
-
-	var got, want []string
-	for _, x := range rows {
-		want = append(want, x.CorrelationID)
-	}
-	for previous := -1; previous < len(got) && len(got) <= len(want); {
-		previous = len(got)
-		for x, err := range engine.Select(t.Context(), q) {
-			got = append(got, must(x, err).CorrelationID)
-			q.After = new(must(q.Sort.ParsePosition(q.Sort.FormatPosition(q.Sort.Position(x)))))
-		}
-	}
-	expectEqual(t, "sorted by "+q.Sort.String(), got, want)
-}
-
 func orZero(count *int64) int64 {
 	return *cmp.Or(count, new(int64))
 }
 
-func checkConversations(t *testing.T, engine *query.Engine, q table.ConversationQuery, rows table.Rows) {
-	var want []table.Conversation
-	for _, x := range rows {
-		i := slices.IndexFunc(want, func(c table.Conversation) bool { return c.Latest.ConversationID == x.ConversationID })
-		if i < 0 || x.ConversationID == "" {
-			i = len(want)
-			want = append(want, table.Conversation{Latest: x})
-		}
-		want[i].Start = x.Time
-		if x.Time < want[i].Latest.Time {
-			want[i].FirstInput = x.Input
-		}
-		want[i].Turns++
-		want[i].InputTokens += orZero(x.InputTokens)
-		want[i].OutputTokens += orZero(x.OutputTokens)
-		if x.HasFailed() {
-			want[i].Failures++
-		}
-		if x.Model != "" {
-			models := slices.Compact(slices.Sorted(slices.Values(append(want[i].Models, x.Model))))
-			want[i].Models = models[:min(len(models), table.MaxConversationModels)]
-		}
-	}
-
-	format := func(pages [][]table.Conversation) (lines []string) {
-		for number, page := range pages {
-			for _, c := range page {
-				key := c.Latest.Key()
-				c.Latest = nil
-				lines = append(lines, fmt.Sprint("page ", number, key, c))
-			}
-		}
-		return lines
-	}
-	expectEqual(t, "pages", format(listPages(t, engine, q, nil)), format(slices.Collect(slices.Chunk(want, q.Limit))))
-}
-
-func checkCounts(t *testing.T, engine *query.Engine, filter table.Filter, rows table.Rows) {
-	expectEqual(t, "count", must(engine.Count(t.Context(), filter)).Exchanges, len(rows))
-
+func checkValues(t *testing.T, engine *query.Engine, filter table.Filter, rows table.Rows) {
 	want := map[string]map[string]int{"service": {}, "team": {}, "tier": {}}
-	keys := make(map[string]bool)
 	for _, x := range rows {
 		want["service"][x.Service]++
 		for key, value := range x.Metadata {
-			keys[key] = true
 			want[key][value]++
 		}
 	}
-	expectEqual(t, "metadata keys", must(engine.MetadataKeys(t.Context(), filter)), slices.Sorted(maps.Keys(keys)))
 	for field := range want {
 		got := make(map[string]int)
 		for _, count := range must(engine.Values(t.Context(), filter, field)).Values {

@@ -11,49 +11,9 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
-
-func TestSelect(t *testing.T) {
-	tests := []struct {
-		name  string
-		query table.Query
-		want  string
-	}{
-		{"newest first", table.Query{}, "f pending e d c b a"},
-		{"oldest first", table.Query{OldestFirst: true}, "a b c d e pending f"},
-		{"without pending events", table.Query{SkipPending: true}, "f e d c b a"},
-		{"limit inside a tie", table.Query{Limit: 4}, "f pending e d"},
-		{"since is inclusive", table.Query{Filter: table.Filter{Since: noon.Add(5 * time.Second)}}, "f pending e"},
-		{"until is exclusive", table.Query{Filter: table.Filter{Until: noon.Add(5 * time.Second)}}, "d c b a"},
-		{"one key", table.Query{Filter: row("c", 2).Key().Filter()}, "c"},
-		{"no match", table.Query{Filter: table.Filter{Text: "zebra"}}, ""},
-	}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			s, engine := newStorage(t,
-				table.Rows{row("d", 2), row("f", 9), row("b", 2)}, nil,
-				table.Rows{row("e", 5), row("a", 1)}, table.Rows{row("c", 2)}, table.Rows{row("pending", 7)})
-			s.files[4].isPending = true
-			expectEqual(t, "rows", must(selectIDs(t.Context(), engine, test.query, nil)), test.want)
-		})
-	}
-}
-
-func TestSelectAppliesTheProjection(t *testing.T) {
-	_, engine := newStorage(t, table.Rows{{Service: "a", Input: "b", Request: "c"}})
-	for projection, want := range map[table.Projection]string{
-		table.AllColumns: "abc", table.WithoutBodies: "ab", table.ShortColumns: "a",
-	} {
-		got := ""
-		for x, err := range engine.Select(t.Context(), table.Query{Projection: projection}) {
-			got += must(x, err).Service + x.Input + x.Request
-		}
-		expectEqual(t, "columns", got, want)
-	}
-}
 
 // consecutiveFiles returns files that do not overlap in time. The rows are one second apart, and named by that number.
 func consecutiveFiles(files, rowsPerFile int) []table.Rows {

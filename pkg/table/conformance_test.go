@@ -1,0 +1,61 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
+)
+
+func newEngine(data storetest.Dataset) table.Querier {
+	complete, pending := data.Rows()
+	partitions := []query.Partition{query.NewPartition("complete", complete), query.NewPartition("pending", pending)}
+	partitions[1].IsPending = true
+	return query.NewEngine(query.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+		return query.Snapshot{Partitions: partitions}, nil
+	}))
+}
+
+func TestScopedConformance(t *testing.T) {
+	for name, scope := range map[string]table.Scope{
+		"namespaces": {Teams: storetest.Namespaces[:2]},
+		"attribute":  {TeamBy: storetest.TeamAttribute, Teams: storetest.Teams[:1]},
+	} {
+		t.Run(name, func(t *testing.T) {
+			open := func(_ *testing.T, data storetest.Dataset) table.Querier { return table.Scoped(newEngine(data), scope) }
+			storetest.Run(t, storetest.Backend{Open: open, View: &scope})
+		})
+	}
+}
+
+// Three servers share a catalog, which has the earlier exchanges. Each has the rest of one namespace in its head.
+func TestUnionConformance(t *testing.T) {
+	open := func(_ *testing.T, data storetest.Dataset) table.Querier {
+		servers := make([]storetest.Dataset, len(storetest.Namespaces))
+		// Union folds resent turns exactly only if one server has all of a conversation, and the others its beginning.
+		hasUnflushedTurn := make(map[string]bool)
+		for i, record := range data {
+			x := record.Exchange
+			isFlushed := i < 2*len(data)/3 && !record.IsPending && !hasUnflushedTurn[x.ConversationID]
+			if !isFlushed && x.ConversationID != "" {
+				hasUnflushedTurn[x.ConversationID] = true
+			}
+			owner := max(slices.Index(storetest.Namespaces, x.Namespace), 0)
+			for server := range servers {
+				if isFlushed || server == owner {
+					servers[server] = append(servers[server], record)
+				}
+			}
+		}
+		return table.Union(newEngine(servers[0]), newEngine(servers[1]), newEngine(servers[2]))
+	}
+	storetest.Run(t, storetest.Backend{Open: open, Unsupported: []storetest.Feature{"Conversations"}})
+}
