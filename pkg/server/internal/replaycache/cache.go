@@ -78,7 +78,7 @@ func compareResults(a, b result) int {
 	return cmp.Or(replay.CompareRanks(a.rank, b.rank), a.key.Compare(b.key))
 }
 
-// New returns a cache of at most maxBytes. prepare sanitizes and redacts each result before it is kept.
+// New returns a cache of at most maxBytes. prepare redacts each result before it is kept.
 func New(maxBytes int, prepare func(*table.Exchange)) *Cache {
 	return &Cache{maxBytes: maxBytes, prepare: prepare}
 }
@@ -96,6 +96,7 @@ func (c *Cache) SaveReplay(
 			return "", err
 		}
 		c.prepare(x)
+		x.Sanitize() // prepare derives columns, and CBOR refuses to decode a string that is not UTF-8.
 		encoded, err := cbor.Marshal(x)
 		if err != nil {
 			return "", fmt.Errorf("encode a replay result: %w", err)

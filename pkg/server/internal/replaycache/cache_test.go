@@ -146,6 +146,12 @@ func TestClear(t *testing.T) {
 	}
 }
 
+func TestResultThatIsDecodedToInvalidUTF8StaysReadable(t *testing.T) {
+	cache := replaycache.New(threeResults, func(x *table.Exchange) { x.Output = "Z\xc3" })
+	save(t, cache, results("a:same", nil))
+	wantContent(t, cache, "a")
+}
+
 func TestHeapStaysWithinTheBudget(t *testing.T) {
 	const maxBytes = 4 << 20
 	heapBytes := func() int {
