@@ -54,7 +54,6 @@ func TestInvalidOptions(t *testing.T) {
 
 func TestOtherFormatsAreRefused(t *testing.T) {
 	for _, test := range []struct{ file, content, want string }{
-		{"sidenote.db", "", "earlier format"},
 		{"state.json", `{"owner": {}, "format_version": 2}`, "format version 2"},
 		{"state.json", `{"format_version": 1`, "corrupt"},
 	} {

@@ -26,8 +26,6 @@ import (
 const (
 	stateName          = "state.json"
 	stateFormatVersion = 1
-	// legacyStoreName is the local store of a table from before the format had a version.
-	legacyStoreName = "sidenote.db"
 )
 
 // state is what a table remembers across restarts, apart from its events. It holds no payloads.
@@ -58,11 +56,6 @@ type stateFile struct {
 
 // loadState reads the state of a directory. It is empty for a new table.
 func loadState(dir string, syncer fsync.Syncer) (*stateFile, error) {
-	if _, err := os.Stat(filepath.Join(dir, legacyStoreName)); err == nil {
-		return nil, fmt.Errorf("%s has a table in an earlier format (%s), which cannot be migrated: use another directory",
-			dir, legacyStoreName)
-	}
-
 	file := &stateFile{path: filepath.Join(dir, stateName), syncer: syncer}
 	content, err := os.ReadFile(file.path)
 	if errors.Is(err, fs.ErrNotExist) {
