@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package replay
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +25,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/parquet-go/parquet-go"
 	"go.uber.org/zap"
 
 	"github.com/sidenote-dev/sidenote/pkg/analysis/replay"
@@ -332,7 +334,15 @@ func readSavedResults(t *testing.T, dir string) ([]*table.Exchange, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report, _ := file.Property(block.ReportProperty)
+	content, err := os.ReadFile(filepath.Join(dir, "results.parquet"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	footer, err := parquet.OpenFile(bytes.NewReader(content), int64(len(content)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	report, _ := footer.Lookup(block.ReportProperty)
 	return results, report
 }
 

@@ -60,11 +60,10 @@ type Block struct {
 	// tail holds the last bytes of the file.
 	tail []byte
 
-	file       *parquet.File
-	meta       Meta
-	properties map[string]string
-	layout     layout
-	rowGroups  []rowGroup
+	file      *parquet.File
+	meta      Meta
+	layout    layout
+	rowGroups []rowGroup
 	// deleted has the rows that another engine has marked as deleted.
 	deleted table.Selection
 
@@ -118,12 +117,8 @@ func (b *Block) readFooter(src *source) error {
 	}
 
 	b.file = file
-	b.properties = make(map[string]string)
-	for _, entry := range file.Metadata().KeyValueMetadata {
-		b.properties[entry.Key] = entry.Value
-	}
 	b.meta = Meta{SizeBytes: b.size, TimeRange: table.TimeRange{Min: table.MaxTimestamp, Max: 0}}
-	if b.meta.FormatVersion, err = parseVersion(b.properties); err != nil {
+	if b.meta.FormatVersion, err = parseVersion(file); err != nil {
 		return err
 	}
 	if b.layout, err = newLayout(file.Schema()); err != nil {
@@ -155,8 +150,8 @@ func (b *Block) decodeFooter(src *source, target any) error {
 	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, target)
 }
 
-func parseVersion(properties map[string]string) (int, error) {
-	text, isSet := properties[versionProperty]
+func parseVersion(file *parquet.File) (int, error) {
+	text, isSet := file.Lookup(versionProperty)
 	if !isSet {
 		return 0, nil
 	}
@@ -233,12 +228,6 @@ func clampTime(micros int64) table.Timestamp {
 // Meta returns what the footer says about the block.
 func (b *Block) Meta() Meta {
 	return b.meta
-}
-
-// Property returns an entry of the file's key-value metadata, such as [ReportProperty].
-func (b *Block) Property(key string) (string, bool) {
-	value, exists := b.properties[key]
-	return value, exists
 }
 
 // Acquire registers a reader, which must call [Block.Release] when it is done. It returns false if the file has already

@@ -190,7 +190,7 @@ func TestLongFileIsWrittenInParts(t *testing.T) {
 
 	b, _ := openBytes(t, file.Bytes())
 	assertRows(t, readAll(t, b), table.Rows{x, x, x})
-	if report, _ := b.Property(ReportProperty); report != "report" {
+	if report, _ := b.file.Lookup(ReportProperty); report != "report" {
 		t.Errorf("got report %q", report)
 	}
 }
