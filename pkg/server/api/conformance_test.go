@@ -27,7 +27,7 @@ func TestConformance(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = store.Close() })
 		data.AppendTo(t, store)
-		return newTestClient(t, NewServer(store, store, zap.NewNop()), "my-token")
+		return newTestClient(t, NewServer(store, nil, zap.NewNop()), "my-token")
 	}
 	storetest.Run(t, storetest.Backend{Open: open, Unsupported: []storetest.Feature{storetest.FilterScope}})
 }
