@@ -55,8 +55,9 @@ var (
 // checkInvariants reports each violated invariant as a test error.
 func checkInvariants(t *testing.T, obs observations, invariants ...invariant) {
 	t.Helper()
-	if len(obs.clientResults) == 0 {
-		t.Error("no client has sent a request, so the invariants judge nothing")
+	// Tools such as h2spec record no client results.
+	if len(obs.clientResults) == 0 && obs.stats.Numbered == 0 {
+		t.Error("got neither a request nor an event, so the invariants judge nothing")
 	}
 	for _, check := range invariants {
 		if err := check(obs); err != nil {
