@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 
@@ -14,16 +15,22 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolA2A is the Agent2Agent protocol.
+const ProtocolA2A Protocol = "a2a"
+
 // a2a decodes the Agent2Agent protocol in versions 0.3 and 1.0, as JSON-RPC and as plain JSON.
 type a2a struct {
 	jsonRPC
 }
 
-var a2aTraits = traits{
-	name:   ProtocolA2A,
-	family: FamilyAgent,
-	// These are the places of a push notification configuration.
-	credentials: expandPatterns(
+func (a2a) name() Protocol { return ProtocolA2A }
+func (a2a) partLists() map[string]partListReader {
+	return map[string]partListReader{"parts": joinParts}
+}
+
+// credentials are in the places of a push notification configuration.
+func (a2a) credentials() []string {
+	return expandPatterns(
 		[]string{
 			"params.configuration.pushNotificationConfig", "params.configuration.taskPushNotificationConfig",
 			"configuration.pushNotificationConfig", "configuration.taskPushNotificationConfig",
@@ -32,10 +39,21 @@ var a2aTraits = traits{
 		},
 		[]string{"token", "authentication.credentials"},
 		"params.authentication.credentials", "result.authentication.credentials",
-	),
-	inputRepeats:   []string{"result.history", "result.task.history", "task.history"},
-	outputRepeats:  []string{"result.history", "result.task.history", "task.history"},
-	volatileFields: []string{"id"},
+	)
+}
+
+func (a2a) inputRepeats() []string {
+	return []string{"result.history", "result.task.history", "task.history"}
+}
+
+func (a2a) outputRepeats() []string {
+	return []string{"result.history", "result.task.history", "task.history"}
+}
+
+func (a2a) routes() []Route {
+	return []Route{
+		{"A2A", RouteDiscovery, http.MethodGet, []string{"/.well-known/agent-card.json", "/.well-known/agent.json"}},
+	}
 }
 
 // flatPushCredentials have names that other APIs use too, so they only apply if hasFlatPushConfig.
@@ -64,8 +82,6 @@ var a2aMethods = []string{
 	"SendMessage", "SendStreamingMessage", "GetTask", "ListTasks", "CancelTask", "SubscribeToTask",
 	"GetExtendedAgentCard", "message/send", "message/stream", "tasks/resubscribe",
 }
-
-func (a2a) traits() *traits { return &a2aTraits }
 
 func (a2a) matchPath(path string) (Operation, bool) {
 	return OperationNone, hasAnySuffix(path, "/message:send", "/message:stream")

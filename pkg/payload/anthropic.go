@@ -15,21 +15,38 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolAnthropic is Anthropic's Messages API.
+const ProtocolAnthropic Protocol = "anthropic"
+
 // anthropic decodes Anthropic's Messages API.
 type anthropic struct {
-	llmProtocol
+	openAIStyle
 }
 
-var anthropicTraits = traits{
-	name:   ProtocolAnthropic,
-	family: FamilyLLM,
-	credentials: []string{
+func (anthropic) name() Protocol            { return ProtocolAnthropic }
+func (anthropic) routes() []Route           { return nil }
+func (anthropic) outputRepeats() []string   { return nil }
+func (anthropic) encodedHistory() []string  { return nil }
+func (anthropic) volatileFields() []string  { return []string{"content.*.signature"} }
+func (anthropic) storedResources() []string { return []string{"/v1/messages/batches"} }
+
+func (anthropic) credentials() []string {
+	return []string{
 		"mcp_servers.*.authorization_token", "requests.*.params.mcp_servers.*.authorization_token",
-	},
-	inputRepeats: []string{"content.*.citations.*.cited_text", "delta.citation.cited_text"},
+	}
 }
 
-func (anthropic) traits() *traits { return &anthropicTraits }
+func (anthropic) inputRepeats() []string {
+	return []string{"content.*.citations.*.cited_text", "delta.citation.cited_text"}
+}
+
+func (anthropic) partLists() map[string]partListReader {
+	return map[string]partListReader{"content": joinNestedParts, "system": joinNestedParts}
+}
+
+func (anthropic) settingAliases() map[string]string {
+	return map[string]string{"output_config": settingGroup, "effort": "reasoning_effort", "stop_sequences": "stop"}
+}
 
 func (anthropic) matchPath(path string) (Operation, bool) {
 	return OperationChat, strings.HasSuffix(path, "/v1/messages")
@@ -174,7 +191,18 @@ func (anthropic) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	return ReplaySafe
 }
 
-func (anthropic) historyField() string { return "messages" }
+func (anthropic) historyField() string   { return "messages" }
+func (anthropic) modelMarkers() []string { return []string{`"role":"assistant"`} }
+func (anthropic) assignsCallIDs() bool   { return true }
+func (anthropic) storesResponses() bool  { return false }
+
+func (anthropic) naturalEnds() []string {
+	return []string{"end_turn", "stop_sequence", "tool_use"}
+}
+
+func (anthropic) opaqueFields() []string {
+	return []string{"stop_reason", "stop_sequence", "signature", "encrypted_index", "encrypted_stdout", "ttl"}
+}
 
 func (anthropic) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	collectMessageAs(c, llm.RoleAssistant, response, p)
@@ -195,5 +223,3 @@ func (anthropic) contentTypes() map[string]contentType {
 }
 
 func (anthropic) hiddenInputs() map[string]llm.Inexactness { return nil }
-
-func (anthropic) naturalEnds() []string { return []string{"end_turn", "stop_sequence", "tool_use"} }

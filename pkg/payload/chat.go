@@ -7,7 +7,6 @@ package payload
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,39 +16,17 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// chatProtocol is the decoder of an API whose requests have a history. Servers and gateways mix these APIs, so the
-// lists and maps of all implementations apply to each.
-type chatProtocol interface {
-	protocol
-
-	// historyField returns the name of the request's list of turns.
-	historyField() string
-	// collectTurn adds an element of that list to p. It may leave a turn of the model in c, to be continued.
-	collectTurn(c *collector, turn gjson.Result, p *Payload)
-	// collectAnswers yields the finish reason of each choice of a whole response, after adding its messages to p.
-	collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string]
-
-	// contentTypes describes the objects in a message, by their field "type".
-	contentTypes() map[string]contentType
-	// hiddenInputs returns the fields of a request that give the model more than the messages and tools.
-	hiddenInputs() map[string]llm.Inexactness
-	// naturalEnds returns the finish reasons, in lower case, with which the model itself ends an answer.
-	naturalEnds() []string
-}
-
-var chatProtocols = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
-
 var (
 	contentTypes = mergeMaps(chatProtocols, chatProtocol.contentTypes)
 	hiddenInputs = mergeMaps(chatProtocols, chatProtocol.hiddenInputs)
 	naturalEnds  = concatLists(chatProtocols, chatProtocol.naturalEnds)
 )
 
-// IsChat reports whether an exchange is a chat. The response, which may be empty, decides for a request to the
-// Responses API without a path.
+// IsChat reports whether an exchange is a chat. The response, which may be empty, decides for a request without a
+// path that has only an input, as one for embeddings does too.
 func (d Decoder) IsChat(response Body) bool {
 	if d.operation == OperationNone && d.Family() == FamilyLLM {
-		return d.ResponseMetadata(response).Protocol == ProtocolOpenAIResponses
+		return d.ResponseMetadata(response).Protocol.StoresResponses()
 	}
 	return d.operation == OperationChat
 }

@@ -125,15 +125,18 @@ func (o *typedObject) isContent(field string) bool {
 }
 
 // opaqueFields are for programs only, or have a file in base64.
-var opaqueFields = map[string]bool{
-	"type": true, "id": true, "model": true, "role": true, "status": true, "object": true, "param": true,
-	"error_type": true, "format": true, "detail": true, "mode": true, "ttl": true, "phase": true, "required": true,
-	"$schema": true, "media_type": true, "mime_type": true, "mimeType": true, "mediaType": true,
-	"finish_reason": true, "stop_reason": true, "stop_sequence": true,
-	"signature": true, "thought_signature": true, "thoughtSignature": true,
-	"encrypted_content": true, "encrypted_index": true, "encrypted_stdout": true,
-	"file_data": true, "images": true, "b64_json": true, "blob": true, "multimodal_data": true,
-	"data": true, "code": true, // These are mostly base64, and the code of an error.
+var opaqueFields = newSet(
+	concatLists(chatProtocols, chatProtocol.opaqueFields),
+	"type", "id", "model", "role", "status", "object", "param", "error_type", "code", "format", "detail", "mode",
+	"required", "$schema", "media_type", "mime_type", "mimeType", "mediaType", "data", "blob", "multimodal_data",
+)
+
+func newSet(names []string, more ...string) map[string]bool {
+	set := map[string]bool{}
+	for _, name := range append(names, more...) {
+		set[name] = true
+	}
+	return set
 }
 
 // isReadable reports whether a person reads a field of the object.

@@ -13,14 +13,16 @@ import (
 	"strings"
 )
 
+// ProtocolCSV is a table in CSV.
+const ProtocolCSV Protocol = "csv"
+
 // csvTable recognises a table in CSV. Package rows reads its values.
 type csvTable struct {
 	baseProtocol
 }
 
-var csvTraits = traits{name: ProtocolCSV, family: FamilyPredictive}
-
-func (csvTable) traits() *traits { return &csvTraits }
+func (csvTable) name() Protocol { return ProtocolCSV }
+func (csvTable) family() Family { return FamilyPredictive }
 
 func (csvTable) matchRequest(request Request) (Operation, bool) {
 	return OperationNone, request.Body.IsCSV()

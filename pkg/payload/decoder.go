@@ -16,17 +16,14 @@ SPDX-License-Identifier: Apache-2.0
 // Everything is pure, and takes time and memory in proportion to the body. A body is untrusted and may be truncated.
 // What cannot be read is skipped, so decoding returns no errors. Results do not alias the body.
 //
-// To add a protocol, add a file that implements the protocol interface, an entry in protocols, and a directory in
-// testdata.
+// Each protocol is one file, protocol_NAME.go, that implements the interfaces in protocol.go. The steps are under "Add
+// a protocol" in docs/architecture/development.md. Package llm has the messages that decoders produce.
 package payload
 
 import (
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
-
-	"github.com/tidwall/gjson"
 )
 
 // Request is what Detect knows about a request. Every field is optional.
@@ -111,12 +108,12 @@ func (d Decoder) Brief() Decoder {
 
 // Protocol returns the protocol of the request.
 func (d Decoder) Protocol() Protocol {
-	return d.protocol.traits().name
+	return d.protocol.name()
 }
 
 // Family returns the family of the protocol.
 func (d Decoder) Family() Family {
-	return d.protocol.traits().family
+	return d.protocol.family()
 }
 
 // Operation returns what the request asks of a language model, or OperationNone.
@@ -166,109 +163,6 @@ func (d Decoder) DecodeResponse(body Body) Payload {
 		p.ResponseID = firstID(body.Data)
 	}
 	return p
-}
-
-// protocol is the decoder of one protocol. Implementations are stateless, and embed baseProtocol or llmProtocol.
-//
-// Only decodeRequest and decodeResponse work on a copy of the body. The other methods get a view of the caller's
-// buffer, and must clone each string that they keep.
-type protocol interface {
-	traits() *traits
-
-	// matchPath reports whether the path belongs to the protocol.
-	matchPath(path string) (Operation, bool)
-	// matchRequest reports whether the headers or the body do. It is called for every request at an unknown path, so
-	// it must reject a large body without reading it.
-	matchRequest(request Request) (Operation, bool)
-	// matchResponse reports whether a response, or a frame of one, has the protocol's shape.
-	matchResponse(frame gjson.Result) bool
-
-	readRequestMetadata(d Decoder, body Body, metadata *Metadata)
-	// observe adds the metadata of a response, or of a frame of one, to the summary.
-	observe(frame gjson.Result, s *summary)
-	// merge adds a frame to the merged form, and finishMerge gives that the shape of a response without streaming.
-	merge(frame gjson.Result, m *merger)
-	finishMerge(m *merger, s *summary)
-
-	decodeRequest(d Decoder, body Body, p *Payload)
-	decodeResponse(d Decoder, body Body, p *Payload)
-	// replayBlocker returns why a request must not be sent again, or ReplaySafe.
-	replayBlocker(d Decoder, request gjson.Result) ReplayBlocker
-}
-
-// traits are the constant properties of a protocol. A field pattern is a path of JSON field names separated by dots,
-// in which * is any field or array element.
-type traits struct {
-	name   Protocol
-	family Family
-	// credentials are the patterns of the fields that the API defines as secrets.
-	credentials []string
-	// inputRepeats and outputRepeats are the patterns of the response fields that repeat the input or the output.
-	inputRepeats, outputRepeats []string
-	// volatileFields are the patterns of the response fields that differ between two equal answers. FamilyLLM has
-	// llmVolatileFields instead.
-	volatileFields []string
-}
-
-// protocols are tried in this order.
-var protocols = []protocol{
-	openAIChat{}, openAIResponses{}, openAIEmbeddings{}, openAIAudio{}, anthropic{}, gemini{}, ollama{}, llamaCpp{},
-	a2a{}, mcp{}, jsonRPC{},
-	openInference{}, kserveV1{}, csvTable{}, mlflow{},
-}
-
-// baseProtocol has the defaults of a protocol: it matches nothing, reads nothing and cannot be merged.
-type baseProtocol struct{}
-
-func (baseProtocol) matchPath(string) (Operation, bool)                { return OperationNone, false }
-func (baseProtocol) matchRequest(Request) (Operation, bool)            { return OperationNone, false }
-func (baseProtocol) matchResponse(gjson.Result) bool                   { return false }
-func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata)      {}
-func (baseProtocol) merge(_ gjson.Result, m *merger)                   { m.fail(ErrNotMergeable) }
-func (baseProtocol) finishMerge(*merger, *summary)                     {}
-func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
-func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
-func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
-
-// observeLLMFrame reports whether a frame has the shape of an LLM API, which many other APIs imitate, and reads it.
-func observeLLMFrame(frame gjson.Result, s *summary) bool {
-	for _, candidate := range protocols {
-		if candidate.traits().family == FamilyLLM && candidate.matchResponse(frame) {
-			candidate.observe(frame, s)
-			s.hasLLMFrame = true
-			return true
-		}
-	}
-	return false
-}
-
-// observe understands an error, and the final event of an LLM API.
-func (baseProtocol) observe(frame gjson.Result, s *summary) {
-	if observeLLMFrame(frame, s) {
-		return
-	}
-	// A number is more likely to be a prediction, such as the error of an estimate.
-	if value := frame.Get("error"); value.Type != gjson.Number {
-		s.observeError(value)
-	}
-}
-
-// concatLists returns the lists of some protocols as one.
-func concatLists[P, E any](protocols []P, list func(P) []E) []E {
-	var all []E
-	for _, p := range protocols {
-		all = append(all, list(p)...)
-	}
-	return all
-}
-
-// mergeMaps returns the maps of some protocols as one. A key must mean the same in all that have it.
-func mergeMaps[P, V any](protocols []P, entries func(P) map[string]V) map[string]V {
-	all := map[string]V{}
-	for _, p := range protocols {
-		maps.Copy(all, entries(p))
-	}
-	return all
 }
 
 func hasAnySuffix(s string, suffixes ...string) bool {

@@ -8,6 +8,7 @@ package payload
 import (
 	"cmp"
 	"iter"
+	"net/http"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -15,22 +16,63 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolGemini is Google's Gemini API.
+const ProtocolGemini Protocol = "gemini"
+
 // gemini decodes Google's Gemini API. A stream is server-sent events or a JSON array. Requests may use snake case.
 type gemini struct{}
 
-var geminiTraits = traits{
-	name:   ProtocolGemini,
-	family: FamilyLLM,
-	credentials: []string{
+func (gemini) name() Protocol           { return ProtocolGemini }
+func (gemini) family() Family           { return FamilyLLM }
+func (gemini) inputRepeats() []string   { return nil }
+func (gemini) encodedHistory() []string { return nil }
+
+func (gemini) routes() []Route {
+	return []Route{
+		{"Gemini", RouteDiscovery, http.MethodGet, []string{"/v1beta/models", "/v1beta/models/*"}},
+	}
+}
+
+func (gemini) credentials() []string {
+	return []string{
 		"tools.*.mcpServers.*.streamableHttpTransport.headers.*",
 		"tools.*.mcp_servers.*.streamable_http_transport.headers.*",
 		"tools.*.retrieval.externalApi.authConfig.apiKeyConfig.apiKeyString",
 		"tools.*.retrieval.externalApi.apiAuth.apiKeyConfig.apiKeyString",
-	},
-	outputRepeats: []string{"candidates.*.logprobsResult", "candidates.*.groundingMetadata.groundingSupports"},
+	}
 }
 
-func (gemini) traits() *traits { return &geminiTraits }
+func (gemini) outputRepeats() []string {
+	return []string{"candidates.*.logprobsResult", "candidates.*.groundingMetadata.groundingSupports"}
+}
+
+func (gemini) partLists() map[string]partListReader {
+	return map[string]partListReader{"parts": joinParts, "contents": joinGeminiTurns}
+}
+
+func (gemini) volatileFields() []string {
+	return []string{
+		"responseId", "modelVersion", "createTime", "usageMetadata", "candidates.*.content.parts.*.thoughtSignature",
+	}
+}
+
+func (gemini) storedResources() []string {
+	return []string{"/v1beta/cachedContents", "/v1beta/files"}
+}
+
+func (gemini) settingAliases() map[string]string {
+	return map[string]string{
+		"generationConfig": settingGroup, "generation_config": settingGroup,
+		"thinkingConfig": settingGroup, "thinking_config": settingGroup,
+		"thinkingLevel": "reasoning_effort", "thinking_level": "reasoning_effort",
+		"responseMimeType": "response_format", "response_mime_type": "response_format",
+		"candidateCount": "n", "candidate_count": "n",
+		"maxOutputTokens": "max_tokens", "max_output_tokens": "max_tokens",
+		"stopSequences": "stop", "stop_sequences": "stop",
+		"frequencyPenalty": "frequency_penalty", "presencePenalty": "presence_penalty",
+		"topP": "top_p", "topK": "top_k", "outputDimensionality": "dimensions",
+	}
+}
 
 func (gemini) matchPath(path string) (Operation, bool) {
 	if hasAnySuffix(path, ":generateContent", ":streamGenerateContent") {
@@ -49,6 +91,11 @@ func (gemini) matchResponse(frame gjson.Result) bool {
 
 func (gemini) readRequestMetadata(d Decoder, _ Body, metadata *Metadata) {
 	metadata.RequestModel = modelFromPath(d.rawPath)
+}
+
+func (gemini) readSettings(d Decoder, request gjson.Result, s *Settings) {
+	s.Stream = strings.HasSuffix(d.path, ":streamGenerateContent")
+	s.readFields(request, maxSettingDepth)
 }
 
 func (gemini) observe(frame gjson.Result, s *summary) {
@@ -80,6 +127,29 @@ func (gemini) observe(frame gjson.Result, s *summary) {
 			s.observeError(value)
 		}
 	}
+}
+
+func (gemini) hasWholeFrames() bool         { return false }
+func (gemini) streamsAsArray() bool         { return true }
+func (gemini) allowsTemplate(*summary) bool { return false }
+func (gemini) fetchesResponse(string) bool  { return false }
+
+func (gemini) mergeRule(name string) mergeRule {
+	switch name {
+	case "candidates":
+		return mergeChoices
+	case "content":
+		return mergeDelta
+	case "role", "thoughtSignature":
+		return mergeWhole
+	}
+	return mergeDefault
+}
+
+// continuesText keeps thoughts apart from the answer. A signature ends its part.
+func (gemini) continuesText(item *node, element gjson.Result) bool {
+	isThought, wasThought := element.Get("thought").Type == gjson.True, item.field("thought").text() == "true"
+	return isThought == wasThought && item.field("thoughtSignature") == nil
 }
 
 func (gemini) merge(frame gjson.Result, m *merger) {
@@ -129,7 +199,15 @@ func (g gemini) decodeRequest(d Decoder, body Body, p *Payload) {
 	p.sortParameters()
 }
 
-func (gemini) historyField() string { return "contents" }
+func (gemini) historyField() string   { return "contents" }
+func (gemini) modelMarkers() []string { return []string{`"role":"model"`} }
+func (gemini) assignsCallIDs() bool   { return false }
+func (gemini) storesResponses() bool  { return false }
+func (gemini) naturalEnds() []string  { return []string{"stop"} }
+
+func (gemini) opaqueFields() []string {
+	return []string{"thoughtSignature", "thought_signature"}
+}
 
 // collectTurn joins consecutive turns of the model, because the SDK resends each streamed chunk as a turn.
 func (gemini) collectTurn(c *collector, turn gjson.Result, p *Payload) {
@@ -162,8 +240,6 @@ func (gemini) contentTypes() map[string]contentType { return nil }
 func (gemini) hiddenInputs() map[string]llm.Inexactness {
 	return map[string]llm.Inexactness{"cachedContent": llm.ServerState, "cached_content": llm.ServerState}
 }
-
-func (gemini) naturalEnds() []string { return []string{"stop"} }
 
 // collectGeminiParts reads the parts of a content. Its text parts form one text, because they may end inside a word.
 // Only the model's do in a verbatim chat.
@@ -253,4 +329,17 @@ func (gemini) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 		}
 	}
 	return ReplaySafe
+}
+
+// joinGeminiTurns is the partListReader of a history. The SDK resends each streamed chunk as a turn of the model.
+func joinGeminiTurns(texts []SplitText, turns gjson.Result, depth int) []SplitText {
+	var joiner partJoiner
+	for _, turn := range elements(turns) {
+		if turn.Get("role").Str == "model" {
+			joiner.add(turn.Get("parts"))
+			continue
+		}
+		texts = appendSplitTexts(joiner.flush(texts), turn, depth)
+	}
+	return joiner.flush(texts)
 }

@@ -33,14 +33,16 @@ const (
 	minEmbeddedStringBytes = 4
 )
 
+// ProtocolGeneric is the fallback. Each body is JSON, JSON lines, server-sent events, a form or plain bytes.
+const ProtocolGeneric Protocol = "generic"
+
 // generic is the fallback for an unknown protocol. Its bodies are decoded by decodeGeneric.
 type generic struct {
 	baseProtocol
 }
 
-var genericTraits = traits{name: ProtocolGeneric, family: FamilyGeneric}
-
-func (generic) traits() *traits { return &genericTraits }
+func (generic) name() Protocol { return ProtocolGeneric }
+func (generic) family() Family { return FamilyGeneric }
 
 // observe ignores a field named error, whose meaning is unknown, unless the stream has the frames of an LLM API.
 func (generic) observe(frame gjson.Result, s *summary) {

@@ -11,14 +11,17 @@ import (
 	"github.com/tidwall/gjson"
 )
 
+// ProtocolJSONRPC is JSON-RPC that is neither MCP nor A2A.
+const ProtocolJSONRPC Protocol = "jsonrpc"
+
 // jsonRPC decodes JSON-RPC 2.0, on which MCP and A2A are built.
 type jsonRPC struct {
 	baseProtocol
 }
 
-var jsonRPCTraits = traits{name: ProtocolJSONRPC, family: FamilyAgent, volatileFields: []string{"id"}}
-
-func (jsonRPC) traits() *traits { return &jsonRPCTraits }
+func (jsonRPC) name() Protocol           { return ProtocolJSONRPC }
+func (jsonRPC) family() Family           { return FamilyAgent }
+func (jsonRPC) volatileFields() []string { return []string{"id"} }
 
 func (jsonRPC) matchRequest(request Request) (Operation, bool) {
 	return OperationNone, rpcMethod(request.Body.Data) != ""

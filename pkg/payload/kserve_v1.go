@@ -11,14 +11,16 @@ import (
 	"github.com/tidwall/gjson"
 )
 
+// ProtocolKServeV1 is KServe's V1 protocol.
+const ProtocolKServeV1 Protocol = "kserve-v1"
+
 // kserveV1 recognises KServe's V1 protocol, which is TensorFlow Serving's REST API. Package rows reads its values.
 type kserveV1 struct {
 	baseProtocol
 }
 
-var kserveV1Traits = traits{name: ProtocolKServeV1, family: FamilyPredictive}
-
-func (kserveV1) traits() *traits { return &kserveV1Traits }
+func (kserveV1) name() Protocol { return ProtocolKServeV1 }
+func (kserveV1) family() Family { return FamilyPredictive }
 
 func (kserveV1) matchPath(path string) (Operation, bool) {
 	return OperationNone, hasAnySuffix(path, ":predict", ":explain") && strings.Contains(path, "/models/")

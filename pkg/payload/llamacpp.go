@@ -5,21 +5,46 @@ SPDX-License-Identifier: Apache-2.0
 
 package payload
 
-import "github.com/tidwall/gjson"
+import (
+	"net/http"
+
+	"github.com/tidwall/gjson"
+)
+
+// ProtocolLlamaCpp is the native API of llama.cpp's server.
+const ProtocolLlamaCpp Protocol = "llamacpp"
 
 // llamaCpp decodes the native API of llama.cpp's server.
 type llamaCpp struct {
-	llmProtocol
+	openAIStyle
 }
 
-var llamaCppTraits = traits{
-	name:          ProtocolLlamaCpp,
-	family:        FamilyLLM,
-	inputRepeats:  []string{"prompt"},
-	outputRepeats: []string{"tokens", "completion_probabilities"},
+func (llamaCpp) name() Protocol                       { return ProtocolLlamaCpp }
+func (llamaCpp) credentials() []string                { return nil }
+func (llamaCpp) inputRepeats() []string               { return []string{"prompt"} }
+func (llamaCpp) outputRepeats() []string              { return []string{"tokens", "completion_probabilities"} }
+func (llamaCpp) encodedHistory() []string             { return nil }
+func (llamaCpp) partLists() map[string]partListReader { return nil }
+func (llamaCpp) storedResources() []string            { return nil }
+func (llamaCpp) settingAliases() map[string]string {
+	return map[string]string{"n_predict": "max_tokens"}
 }
 
-func (llamaCpp) traits() *traits { return &llamaCppTraits }
+func (llamaCpp) routes() []Route {
+	return []Route{
+		{"llama.cpp", RouteManagement, http.MethodPost, []string{
+			"/props", "/slots/*", "/lora-adapters", "/models/load", "/models/unload",
+		}},
+		{"llama.cpp", RouteDiscovery, http.MethodGet, []string{
+			"/props", "/slots", "/lora-adapters", "/models", "/tools", "/cors-proxy",
+		}},
+		{"llama.cpp", RouteStatic, http.MethodGet, []string{"/bundle.js", "/bundle.css", "/loading.html", "/_app/**"}},
+	}
+}
+
+func (llamaCpp) volatileFields() []string {
+	return []string{"timings", "id_slot", "tokens_cached", "tokens_evaluated", "generation_settings", "__verbose"}
+}
 
 func (llamaCpp) matchPath(path string) (Operation, bool) {
 	if hasAnySuffix(path, "/completion", "/infill") {
@@ -82,6 +107,13 @@ func parseTimings(timings gjson.Result) Usage {
 	}
 }
 
+func (l llamaCpp) mergeRule(name string) mergeRule {
+	if name == "tokens" || name == "completion_probabilities" {
+		return mergeDelta
+	}
+	return l.openAIStyle.mergeRule(name)
+}
+
 func (llamaCpp) merge(frame gjson.Result, m *merger) {
 	if frame.Get("index").Int() != 0 {
 		m.fail(ErrNotMergeable) // Several completions have no common object.
@@ -89,3 +121,5 @@ func (llamaCpp) merge(frame gjson.Result, m *merger) {
 	}
 	m.mergeFrame(frame)
 }
+
+func (llamaCpp) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }

@@ -20,18 +20,48 @@ const (
 	maxParameters = 200
 )
 
-// llmProtocol has what most LLM APIs share. Servers mix the fields of these APIs, so all are read for each.
-type llmProtocol struct {
-	baseProtocol
+// openAIStyle reads the APIs that resemble OpenAI's: a request has a model, and messages with a role and content.
+// Servers mix their fields, and without a path they cannot be told apart, so all are read for each. It has no answers
+// about secrets, redaction and replay, which each decoder must give.
+type openAIStyle struct{}
+
+func (openAIStyle) family() Family                         { return FamilyLLM }
+func (openAIStyle) matchRequest(Request) (Operation, bool) { return OperationNone, false }
+func (openAIStyle) hasWholeFrames() bool                   { return false }
+func (openAIStyle) streamsAsArray() bool                   { return false }
+func (openAIStyle) allowsTemplate(*summary) bool           { return false }
+func (openAIStyle) fetchesResponse(string) bool            { return false }
+func (openAIStyle) merge(_ gjson.Result, m *merger)        { m.fail(ErrNotMergeable) }
+func (openAIStyle) finishMerge(*merger, *summary)          {}
+
+func (openAIStyle) mergeRule(name string) mergeRule {
+	switch name {
+	case "choices":
+		return mergeChoices
+	case "delta", "message", "content", "text", "tool_calls", "logprobs", "token_ids":
+		return mergeDelta
+	case "id", "type", "role", "name", "format":
+		return mergeWhole
+	}
+	return mergeDefault
 }
 
-func (llmProtocol) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
+func (openAIStyle) continuesText(item *node, element gjson.Result) bool {
+	return element.Get("type").Str == item.field("type").text()
+}
+
+func (openAIStyle) readSettings(_ Decoder, request gjson.Result, s *Settings) {
+	s.readFields(request, maxSettingDepth)
+	s.Content.User = claimedUser(request.Get("user"), request.Get("safety_identifier"), request.Get("metadata"))
+}
+
+func (openAIStyle) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
 	if request := parseView(body.Data); request.IsObject() {
 		metadata.RequestModel = label(request.Get("model"))
 	}
 }
 
-func (llmProtocol) observe(frame gjson.Result, s *summary) {
+func (openAIStyle) observe(frame gjson.Result, s *summary) {
 	for name, value := range fields(frame) {
 		s.observeCommon(name, value)
 	}
@@ -49,7 +79,7 @@ var promptFields = [...]promptField{
 	{"content", llm.RoleUser}, {"query", llm.RoleUser},
 }
 
-func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
+func (openAIStyle) decodeRequest(d Decoder, body Body, p *Payload) {
 	var values [len(promptFields)]gjson.Result
 	var user, safetyIdentifier, metadata gjson.Result
 	for name, value := range fields(parseCopy(body.Data)) {
@@ -64,6 +94,8 @@ func (llmProtocol) decodeRequest(d Decoder, body Body, p *Payload) {
 			metadata = value
 		case "previous_response_id":
 			p.PreviousResponseID = label(value)
+		case "conversation":
+			p.ServerConversationID = cmp.Or(label(value), label(value.Get("id")))
 		case "tools", "functions":
 			if !d.isBrief {
 				p.addTools(value, "function.parameters", "parameters", "input_schema")
@@ -107,7 +139,7 @@ func claimedUser(user, safetyIdentifier, metadata gjson.Result) string {
 	return cmp.Or(label(user), label(safetyIdentifier), label(metadata.Get("user_id")))
 }
 
-func (llmProtocol) collectTurn(c *collector, turn gjson.Result, p *Payload) {
+func (openAIStyle) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 	collectMessage(c, turn, p)
 }
 
@@ -266,7 +298,7 @@ func (p *Payload) sortParameters() {
 	slices.SortStableFunc(p.Parameters, func(a, b llm.Parameter) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-func (llmProtocol) decodeResponse(_ Decoder, body Body, p *Payload) {
+func (openAIStyle) decodeResponse(_ Decoder, body Body, p *Payload) {
 	collectResponse(body, p, collectFrame)
 }
 

@@ -6,27 +6,41 @@ SPDX-License-Identifier: Apache-2.0
 package payload
 
 import (
+	"net/http"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolMCP is the Model Context Protocol.
+const ProtocolMCP Protocol = "mcp"
+
 // mcp decodes the Model Context Protocol over HTTP, with sessions (until 2025-11-25) and without (2026-07-28).
 type mcp struct {
 	jsonRPC
 }
 
-var mcpTraits = traits{
-	name:           ProtocolMCP,
-	family:         FamilyAgent,
-	outputRepeats:  []string{"result.structuredContent"},
-	volatileFields: []string{"id"},
+func (mcp) name() Protocol          { return ProtocolMCP }
+func (mcp) outputRepeats() []string { return []string{"result.structuredContent"} }
+func (mcp) hasWholeFrames() bool    { return true }
+
+func (mcp) routes() []Route {
+	return []Route{
+		{"MCP", RouteDiscovery, http.MethodGet, []string{
+			"/.well-known/oauth-protected-resource", "/.well-known/oauth-protected-resource/**",
+			"/.well-known/oauth-authorization-server", "/.well-known/oauth-authorization-server/**",
+			"/.well-known/openid-configuration",
+		}},
+	}
 }
 
-func (mcp) traits() *traits { return &mcpTraits }
+func (mcp) partLists() map[string]partListReader {
+	return map[string]partListReader{"content": joinNestedParts}
+}
 
 func (mcp) matchPath(path string) (Operation, bool) {
 	return OperationNone, hasAnySuffix(path, "/mcp", "/mcp/")
@@ -54,6 +68,23 @@ func (mcp) readRequestMetadata(_ Decoder, body Body, metadata *Metadata) {
 	// With other methods, params.name is the name of a prompt.
 	if metadata.MCPMethod == "tools/call" {
 		metadata.ToolName = label(request.Get("params.name"))
+	}
+}
+
+func (mcp) readSettings(_ Decoder, request gjson.Result, s *Settings) {
+	id := request.Get("id")
+	s.CallNumber, s.Content.CallID = wholeNumber(id), label(id)
+
+	params := request.Get("params")
+	version := label(firstField(params, `_meta.io\.modelcontextprotocol/protocolVersion`, "protocolVersion"))
+	if _, err := time.Parse(time.DateOnly, version); err == nil {
+		s.MCPVersion = version
+	}
+	switch method := request.Get("method").Str; {
+	case method == "prompts/get":
+		s.PromptName = label(params.Get("name"))
+	case strings.HasPrefix(method, "resources/"):
+		s.Content.ResourceURI = label(params.Get("uri"))
 	}
 }
 

@@ -83,6 +83,8 @@ func (n *node) sortedObjects() []*node {
 // merger builds the merged form of a stream. Within a delta field, strings are concatenated and arrays are extended.
 // Array items with the same index are merged. Every other value replaces the previous one, unless it is empty.
 type merger struct {
+	// protocol is nil outside FamilyLLM, whose streams alone can be merged.
+	protocol llmProtocol
 	maxBytes int64
 	root     *node
 	// contentBytes is the size of all names and values, so it is a lower bound for the encoded size. overheadBytes
@@ -94,25 +96,19 @@ type merger struct {
 	err error
 }
 
-// isDeltaField reports whether a field arrives in fragments, with everything in it.
-func isDeltaField(name string) bool {
-	switch name {
-	case "delta", "message", "content", "text", "logprobs", "token_ids",
-		"response", "thinking", "tool_calls", // Ollama
-		"tokens", "completion_probabilities": // llama.cpp
-		return true
-	}
-	return false
-}
+// mergeRule says how a field of a frame adds to the same field of earlier frames.
+type mergeRule int
 
-// isWholeString reports whether a string within a delta field is repeated rather than continued.
-func isWholeString(name string) bool {
-	switch name {
-	case "id", "type", "role", "name", "format", "thoughtSignature":
-		return true
-	}
-	return false
-}
+const (
+	// mergeDefault continues the earlier value within a delta field, and replaces it elsewhere.
+	mergeDefault mergeRule = iota
+	// mergeDelta is a delta field: it arrives in fragments, with everything in it.
+	mergeDelta
+	// mergeWhole is a string that is repeated rather than continued, even within a delta field.
+	mergeWhole
+	// mergeChoices is a list of objects, of which one without an index has the index 0.
+	mergeChoices
+)
 
 func (m *merger) fail(err error) {
 	if m.err == nil {
@@ -127,7 +123,7 @@ func (m *merger) accepts(frame string) bool {
 	if m.err != nil {
 		return false
 	}
-	if !utf8.ValidString(frame) {
+	if m.protocol == nil || !utf8.ValidString(frame) {
 		m.fail(ErrNotMergeable)
 		return false
 	}
@@ -239,11 +235,12 @@ func (m *merger) mergeField(target *node, name string, value gjson.Result, isDel
 	if previous != nil && value.Type == gjson.Null || isZero && !previous.isNull() {
 		return
 	}
-	isDelta = isDelta || isDeltaField(name)
+	rule := m.protocol.mergeRule(name)
+	isDelta = isDelta || rule == mergeDelta
 
 	switch {
 	case value.Type == gjson.String:
-		m.mergeString(target, name, value, isDelta && !isWholeString(name), depth)
+		m.mergeString(target, name, value, isDelta && rule != mergeWhole, depth)
 	case value.Type != gjson.JSON:
 		if !previous.is(nodeRaw) || previous.text() != value.Raw {
 			m.set(target, name, nodeRaw, value.Raw)
@@ -301,7 +298,7 @@ func (m *merger) array(target *node, name string) *node {
 
 func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDelta bool, depth int) {
 	array := m.array(target, name)
-	isChoices := name == "choices" || name == "candidates"
+	isChoices := m.protocol.mergeRule(name) == mergeChoices
 	for _, element := range elements(value) {
 		if !m.checkLimits() {
 			return
@@ -309,6 +306,9 @@ func (m *merger) mergeArray(target *node, name string, value gjson.Result, isDel
 		key := parseItemKey(element, isDelta)
 		key.isChoice = isChoices && element.IsObject()
 		item := key.find(array)
+		if item != nil && !key.identifiesItem() && !m.protocol.continuesText(item, element) {
+			item = nil
+		}
 		switch {
 		case item != nil:
 			m.mergeObject(item, element, isDelta, depth)
@@ -349,10 +349,10 @@ func (m *merger) appendRaw(array *node, raw string) {
 // itemKey has what decides whether an element of an array continues an earlier item.
 type itemKey struct {
 	index      int64
-	id, kind   string
+	id         string
 	hasEmptyID bool
 	// A choice, and a text within a delta field, continue the last item even without an index.
-	isChoice, isText, isThought bool
+	isChoice, isText bool
 }
 
 func parseItemKey(element gjson.Result, isDelta bool) itemKey {
@@ -364,12 +364,8 @@ func parseItemKey(element gjson.Result, isDelta bool) itemKey {
 		case "id":
 			key.id = value.Str
 			key.hasEmptyID = value.Raw == `""`
-		case "type":
-			key.kind = value.Str
 		case "text", "thinking":
 			key.isText = key.isText || isDelta && value.Type != gjson.Null
-		case "thought":
-			key.isThought = value.Type == gjson.True
 		}
 	}
 	return key
@@ -382,10 +378,9 @@ func parseIndex(value gjson.Result) int64 {
 	return max(value.Int(), noIndex)
 }
 
-// find returns the item that the element continues, or nil if it begins a new one.
+// find returns the item that the element can continue, or nil if it begins a new one.
 func (k itemKey) find(array *node) *node {
 	for _, item := range slices.Backward(array.items) {
-		// Gemini omits an index of 0.
 		isFirstChoice := k.isChoice && max(k.index, 0) == max(item.index, 0)
 		if (k.index != noIndex || k.isChoice) && k.index != item.index && !isFirstChoice {
 			continue
@@ -396,7 +391,7 @@ func (k itemKey) find(array *node) *node {
 		if item.kind != nodeObject || isOtherID {
 			return nil
 		}
-		if k.index != noIndex || k.isChoice || k.hasEmptyID || k.isText && k.continuesText(item) {
+		if k.identifiesItem() || k.isText {
 			return item
 		}
 		return nil
@@ -404,9 +399,8 @@ func (k itemKey) find(array *node) *node {
 	return nil
 }
 
-func (k itemKey) continuesText(item *node) bool {
-	wasThought := item.field("thought").text() == "true"
-	return k.kind == item.field("type").text() && k.isThought == wasThought && item.field("thoughtSignature") == nil
+func (k itemKey) identifiesItem() bool {
+	return k.index != noIndex || k.isChoice || k.hasEmptyID
 }
 
 func (m *merger) setCount(object *node, name string, count int64) {

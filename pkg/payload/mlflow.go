@@ -7,14 +7,16 @@ package payload
 
 import "strings"
 
+// ProtocolMLflow is MLflow's scoring protocol.
+const ProtocolMLflow Protocol = "mlflow"
+
 // mlflow recognises MLflow's scoring protocol. Package rows reads its values.
 type mlflow struct {
 	baseProtocol
 }
 
-var mlflowTraits = traits{name: ProtocolMLflow, family: FamilyPredictive}
-
-func (mlflow) traits() *traits { return &mlflowTraits }
+func (mlflow) name() Protocol { return ProtocolMLflow }
+func (mlflow) family() Family { return FamilyPredictive }
 
 // matchRequest has the path too, because SageMaker containers serve any protocol at /invocations.
 func (mlflow) matchRequest(request Request) (Operation, bool) {

@@ -7,15 +7,26 @@ package payload
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/rawjson"
 )
 
-// modelField matches the field that identifies a message or an item as the model's, in the chat APIs.
-var modelField = regexp.MustCompile(
-	`^(?:"role"\s*:\s*"(?:assistant|model)"|` +
-		`"type"\s*:\s*"(?:function|custom_tool|computer|local_shell|shell|apply_patch)_call")`)
+// modelField matches a field that identifies a turn as the model's. It begins with one of modelFieldNames, in quotes.
+var modelField, modelFieldNames = compileModelMarkers()
+
+func compileModelMarkers() (field *regexp.Regexp, names []string) {
+	var alternatives []string
+	for _, marker := range concatLists(chatProtocols, chatProtocol.modelMarkers) {
+		name, value, _ := strings.Cut(marker, ":")
+		alternatives = append(alternatives, regexp.QuoteMeta(name)+`\s*:\s*`+regexp.QuoteMeta(value))
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return regexp.MustCompile(`^(?:` + strings.Join(alternatives, "|") + `)`), names
+}
 
 // NewMessages returns the part of a chat request that has the messages after the model's last one, such as the user's
 // reply or the results of tools. It is raw JSON, but not a whole value. hasHistory is false if no message is the
@@ -31,7 +42,7 @@ func NewMessages(request string) (raw string, hasHistory bool) {
 			return "", false
 		}
 		rest := request[position:]
-		if !hasAnyPrefix(rest, `"role"`, `"type"`) || !modelField.MatchString(rest) {
+		if !hasAnyPrefix(rest, modelFieldNames...) || !modelField.MatchString(rest) {
 			continue
 		}
 

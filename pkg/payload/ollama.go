@@ -7,6 +7,7 @@ package payload
 
 import (
 	"iter"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -15,19 +16,49 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolOllama is Ollama's native API.
+const ProtocolOllama Protocol = "ollama"
+
 // ollama decodes Ollama's native API, whose streams are JSON lines.
 type ollama struct {
-	llmProtocol
+	openAIStyle
 }
 
-var ollamaTraits = traits{
-	name:          ProtocolOllama,
-	family:        FamilyLLM,
-	inputRepeats:  []string{"context"},
-	outputRepeats: []string{"context", "logprobs"},
+func (ollama) name() Protocol                       { return ProtocolOllama }
+func (ollama) credentials() []string                { return nil }
+func (ollama) inputRepeats() []string               { return []string{"context"} }
+func (ollama) outputRepeats() []string              { return []string{"context", "logprobs"} }
+func (ollama) encodedHistory() []string             { return []string{"context"} }
+func (ollama) partLists() map[string]partListReader { return nil }
+func (ollama) storedResources() []string            { return nil }
+
+func (ollama) routes() []Route {
+	return []Route{
+		{"Ollama", RouteManagement, http.MethodPost, []string{
+			"/api/copy", "/api/create", "/api/pull", "/api/push", "/api/blobs/*", "/api/signout",
+		}},
+		{"Ollama", RouteManagement, http.MethodDelete, []string{"/api/delete", "/api/user/keys/*"}},
+		{"Ollama", RouteDiscovery, http.MethodGet, []string{
+			"/api/tags", "/api/ps", "/api/version", "/api/status", "/api/blobs/*",
+			"/api/experimental/model-recommendations",
+		}},
+		{"Ollama", RouteDiscovery, http.MethodPost, []string{"/api/show", "/api/me"}},
+	}
 }
 
-func (ollama) traits() *traits { return &ollamaTraits }
+func (ollama) volatileFields() []string {
+	return []string{
+		"context", "total_duration", "load_duration", "prompt_eval_duration", "eval_duration", "prompt_eval_count",
+		"prompt_eval_cached_count", "eval_count",
+	}
+}
+
+func (ollama) settingAliases() map[string]string {
+	return map[string]string{
+		"options":     settingGroup,
+		"num_predict": "max_tokens", "think": "reasoning_effort", "format": "response_format",
+	}
+}
 
 func (ollama) matchPath(path string) (Operation, bool) {
 	switch {
@@ -71,6 +102,13 @@ func (ollama) observe(frame gjson.Result, s *summary) {
 	s.setUsage(usage)
 }
 
+func (o ollama) mergeRule(name string) mergeRule {
+	if name == "response" || name == "thinking" {
+		return mergeDelta
+	}
+	return o.openAIStyle.mergeRule(name)
+}
+
 func (ollama) merge(frame gjson.Result, m *merger) {
 	m.mergeFrame(frame)
 }
@@ -84,7 +122,12 @@ func (ollama) replayBlocker(d Decoder, request gjson.Result) ReplayBlocker {
 	return ReplaySafe
 }
 
-func (ollama) historyField() string { return "messages" }
+func (ollama) historyField() string   { return "messages" }
+func (ollama) modelMarkers() []string { return []string{`"role":"assistant"`} }
+func (ollama) assignsCallIDs() bool   { return false }
+func (ollama) storesResponses() bool  { return false }
+func (ollama) naturalEnds() []string  { return []string{"stop"} }
+func (ollama) opaqueFields() []string { return []string{"images"} }
 
 func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	collectMessageAs(c, llm.RoleAssistant, response.Get("message"), p)
@@ -93,4 +136,3 @@ func (ollama) collectAnswers(c *collector, response gjson.Result, p *Payload) it
 
 func (ollama) contentTypes() map[string]contentType     { return nil }
 func (ollama) hiddenInputs() map[string]llm.Inexactness { return nil }
-func (ollama) naturalEnds() []string                    { return []string{"stop"} }

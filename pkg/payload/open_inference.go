@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,15 +22,29 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/internal/tensor"
 )
 
+// ProtocolOpenInference is the Open Inference Protocol as JSON, with binary tensors, or over gRPC.
+const ProtocolOpenInference Protocol = "open-inference"
+
 // openInference decodes the Open Inference Protocol (KServe V2): JSON, JSON followed by binary tensors, and gRPC.
 type openInference struct {
 	baseProtocol
 }
 
-var openInferenceTraits = traits{
-	name:           ProtocolOpenInference,
-	family:         FamilyPredictive,
-	volatileFields: []string{"id", "model_name", "model_version"},
+func (openInference) name() Protocol           { return ProtocolOpenInference }
+func (openInference) family() Family           { return FamilyPredictive }
+func (openInference) volatileFields() []string { return []string{"id", "model_name", "model_version"} }
+
+func (openInference) routes() []Route {
+	return []Route{
+		{"Open Inference Protocol", RouteManagement, http.MethodPost, []string{
+			"/v2/repository/models/*/load", "/v2/repository/models/*/unload",
+			"/inference.GRPCInferenceService/RepositoryModelLoad",
+			"/inference.GRPCInferenceService/RepositoryModelUnload",
+		}},
+		{"Open Inference Protocol", RouteDiscovery, http.MethodPost, []string{
+			"/v2/repository/index", "/inference.GRPCInferenceService/RepositoryIndex",
+		}},
+	}
 }
 
 const grpcInferMethod = "GRPCInferenceService/ModelInfer"
@@ -38,8 +53,6 @@ const grpcInferMethod = "GRPCInferenceService/ModelInfer"
 func (d Decoder) IsGRPCInfer() bool {
 	return strings.HasSuffix(d.path, grpcInferMethod)
 }
-
-func (openInference) traits() *traits { return &openInferenceTraits }
 
 func (openInference) matchPath(path string) (Operation, bool) {
 	isHTTP := strings.Contains(path, "/v2/models/") &&

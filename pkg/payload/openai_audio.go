@@ -13,18 +13,24 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolOpenAIAudio is OpenAI's transcription and speech.
+const ProtocolOpenAIAudio Protocol = "openai-audio"
+
 // openAIAudio decodes OpenAI's transcriptions, translations and speech. OpenTelemetry has no operation for speech.
 type openAIAudio struct {
-	llmProtocol
+	openAIStyle
 }
 
-var openAIAudioTraits = traits{
-	name:          ProtocolOpenAIAudio,
-	family:        FamilyLLM,
-	outputRepeats: []string{"segments", "words", "logprobs"},
-}
-
-func (openAIAudio) traits() *traits { return &openAIAudioTraits }
+func (openAIAudio) name() Protocol                       { return ProtocolOpenAIAudio }
+func (openAIAudio) routes() []Route                      { return nil }
+func (openAIAudio) credentials() []string                { return nil }
+func (openAIAudio) inputRepeats() []string               { return nil }
+func (openAIAudio) outputRepeats() []string              { return []string{"segments", "words", "logprobs"} }
+func (openAIAudio) encodedHistory() []string             { return nil }
+func (openAIAudio) partLists() map[string]partListReader { return nil }
+func (openAIAudio) volatileFields() []string             { return nil }
+func (openAIAudio) storedResources() []string            { return nil }
+func (openAIAudio) settingAliases() map[string]string    { return nil }
 
 func (openAIAudio) matchPath(path string) (Operation, bool) {
 	if hasAnySuffix(path, "/audio/transcriptions", "/audio/translations") {
@@ -39,7 +45,7 @@ func (openAIAudio) matchResponse(frame gjson.Result) bool {
 
 func (a openAIAudio) readRequestMetadata(d Decoder, body Body, metadata *Metadata) {
 	if !isForm(body.Data) {
-		a.llmProtocol.readRequestMetadata(d, body, metadata)
+		a.openAIStyle.readRequestMetadata(d, body, metadata)
 		return
 	}
 	for field := range formFields(body.Data) {
@@ -51,7 +57,7 @@ func (a openAIAudio) readRequestMetadata(d Decoder, body Body, metadata *Metadat
 }
 
 func (a openAIAudio) observe(frame gjson.Result, s *summary) {
-	a.llmProtocol.observe(frame, s)
+	a.openAIStyle.observe(frame, s)
 	if eventType := frame.Get("type").Str; eventType == "transcript.text.done" || eventType == "speech.audio.done" {
 		s.hasFinalEvent = true
 	}
@@ -59,7 +65,7 @@ func (a openAIAudio) observe(frame gjson.Result, s *summary) {
 
 func (a openAIAudio) decodeRequest(d Decoder, body Body, p *Payload) {
 	if !isForm(body.Data) {
-		a.llmProtocol.decodeRequest(d, body, p)
+		a.openAIStyle.decodeRequest(d, body, p)
 		return
 	}
 	var parts []llm.Part
@@ -92,3 +98,5 @@ func (openAIAudio) decodeResponse(_ Decoder, body Body, p *Payload) {
 		p.addMessage(llm.RoleAssistant, llm.Part{Text: validUTF8(string(body.Data))})
 	}
 }
+
+func (openAIAudio) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }

@@ -14,15 +14,21 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolOpenAIChat is OpenAI's chat completions and completions.
+const ProtocolOpenAIChat Protocol = "openai-chat"
+
 // openAIChat decodes OpenAI's chat completions and completions, as the many compatible servers implement them.
 type openAIChat struct {
-	llmProtocol
+	openAIStyle
 }
 
-var openAIChatTraits = traits{
-	name:   ProtocolOpenAIChat,
-	family: FamilyLLM,
-	credentials: []string{
+func (openAIChat) name() Protocol                    { return ProtocolOpenAIChat }
+func (openAIChat) routes() []Route                   { return nil }
+func (openAIChat) encodedHistory() []string          { return nil }
+func (openAIChat) settingAliases() map[string]string { return nil }
+
+func (openAIChat) credentials() []string {
+	return []string{
 		// Azure OpenAI
 		"data_sources.*.parameters.authentication.key",
 		"data_sources.*.parameters.authentication.connection_string",
@@ -31,15 +37,37 @@ var openAIChatTraits = traits{
 		"data_sources.*.parameters.embedding_dependency.authentication.key",
 		// LiteLLM
 		"api_key", "aws_secret_access_key", "aws_session_token", "vertex_credentials",
-	},
-	inputRepeats: []string{
-		"prompt_token_ids", "prompt_logprobs", "choices.*.prompt_token_ids", "choices.*.prompt_logprobs",
-		"choices.*.logprobs.tokens", "choices.*.logprobs.top_logprobs", "__verbose",
-	},
-	outputRepeats: []string{"choices.*.logprobs", "choices.*.token_ids", "choices.*.message.audio.data", "__verbose"},
+	}
 }
 
-func (openAIChat) traits() *traits { return &openAIChatTraits }
+func (openAIChat) inputRepeats() []string {
+	return []string{
+		"prompt_token_ids", "prompt_logprobs", "choices.*.prompt_token_ids", "choices.*.prompt_logprobs",
+		"choices.*.logprobs.tokens", "choices.*.logprobs.top_logprobs", "__verbose",
+	}
+}
+
+func (openAIChat) outputRepeats() []string {
+	return []string{"choices.*.logprobs", "choices.*.token_ids", "choices.*.message.audio.data", "__verbose"}
+}
+
+func (openAIChat) partLists() map[string]partListReader {
+	return map[string]partListReader{"content": joinNestedParts}
+}
+
+func (openAIChat) volatileFields() []string {
+	return []string{
+		"id", "model", "created", "system_fingerprint", "service_tier", "usage", "obfuscation", "choices.*.usage",
+		"x_groq", "provider", "p", // Groq, OpenRouter and Mistral
+	}
+}
+
+func (openAIChat) storedResources() []string {
+	return []string{
+		"/v1/files", "/v1/uploads", "/v1/batches", "/v1/vector_stores", "/v1/fine_tuning", "/v1/assistants",
+		"/v1/threads",
+	}
+}
 
 func (openAIChat) matchPath(path string) (Operation, bool) {
 	if strings.HasSuffix(path, "/chat/completions") {
@@ -126,6 +154,11 @@ func observeChoices(choices gjson.Result, s *summary) (isRunning bool) {
 	return isRunning
 }
 
+// mergeRule includes the fields that llama.cpp adds from its native API.
+func (openAIChat) mergeRule(name string) mergeRule { return llamaCpp{}.mergeRule(name) }
+
+func (openAIChat) allowsTemplate(s *summary) bool { return s.finishedChoices() == 0 }
+
 func (openAIChat) merge(frame gjson.Result, m *merger) {
 	m.mergeFrame(frame)
 }
@@ -193,7 +226,18 @@ func (openAIChat) replayBlocker(_ Decoder, request gjson.Result) ReplayBlocker {
 	return remoteToolsBlocker(request)
 }
 
-func (openAIChat) historyField() string { return "messages" }
+func (openAIChat) historyField() string   { return "messages" }
+func (openAIChat) modelMarkers() []string { return []string{`"role":"assistant"`} }
+func (openAIChat) assignsCallIDs() bool   { return true }
+func (openAIChat) storesResponses() bool  { return false }
+
+func (openAIChat) naturalEnds() []string {
+	return []string{"stop", "tool_calls", "function_call", "eos", "eos_token"}
+}
+
+func (openAIChat) opaqueFields() []string {
+	return []string{"finish_reason", "file_data", "b64_json"}
+}
 
 func (openAIChat) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	return func(yield func(string) bool) {
@@ -218,8 +262,4 @@ func (openAIChat) contentTypes() map[string]contentType {
 
 func (openAIChat) hiddenInputs() map[string]llm.Inexactness {
 	return map[string]llm.Inexactness{"documents": llm.Unsupported, "data_sources": llm.Unsupported} // vLLM and Azure
-}
-
-func (openAIChat) naturalEnds() []string {
-	return []string{"stop", "tool_calls", "function_call", "eos", "eos_token"}
 }

@@ -11,23 +11,30 @@ import (
 	"github.com/tidwall/gjson"
 )
 
+// ProtocolOpenAIEmbeddings is embeddings and reranking.
+const ProtocolOpenAIEmbeddings Protocol = "openai-embeddings"
+
 // openAIEmbeddings decodes OpenAI's embeddings, and the rerank API that the same servers offer.
 type openAIEmbeddings struct {
-	llmProtocol
+	openAIStyle
 }
 
-var openAIEmbeddingsTraits = traits{
-	name:   ProtocolOpenAIEmbeddings,
-	family: FamilyLLM,
-}
-
-func (openAIEmbeddings) traits() *traits { return &openAIEmbeddingsTraits }
+func (openAIEmbeddings) name() Protocol                       { return ProtocolOpenAIEmbeddings }
+func (openAIEmbeddings) routes() []Route                      { return nil }
+func (openAIEmbeddings) credentials() []string                { return nil }
+func (openAIEmbeddings) inputRepeats() []string               { return nil }
+func (openAIEmbeddings) outputRepeats() []string              { return nil }
+func (openAIEmbeddings) encodedHistory() []string             { return nil }
+func (openAIEmbeddings) partLists() map[string]partListReader { return nil }
+func (openAIEmbeddings) volatileFields() []string             { return []string{"meta"} }
+func (openAIEmbeddings) storedResources() []string            { return nil }
+func (openAIEmbeddings) settingAliases() map[string]string    { return nil }
 
 func (openAIEmbeddings) matchPath(path string) (Operation, bool) {
 	if hasAnySuffix(path, "/rerank", "/reranking") {
 		return OperationRerank, true
 	}
-	return OperationEmbeddings, strings.HasSuffix(path, "/embeddings") && !strings.HasSuffix(path, "/api/embeddings")
+	return OperationEmbeddings, strings.HasSuffix(path, "/embeddings")
 }
 
 func (openAIEmbeddings) matchResponse(frame gjson.Result) bool {
@@ -42,3 +49,5 @@ func (openAIEmbeddings) observe(frame gjson.Result, s *summary) {
 		s.observeCommon(name, value)
 	}
 }
+
+func (openAIEmbeddings) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }

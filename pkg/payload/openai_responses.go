@@ -16,34 +16,58 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
+// ProtocolOpenAIResponses is OpenAI's Responses API.
+const ProtocolOpenAIResponses Protocol = "openai-responses"
+
 // openAIResponses decodes OpenAI's Responses API.
 type openAIResponses struct {
-	llmProtocol
+	openAIStyle
 }
 
-var openAIResponsesTraits = traits{
-	name:   ProtocolOpenAIResponses,
-	family: FamilyLLM,
-	// A response repeats the tools of its request.
-	credentials: []string{
+func (openAIResponses) name() Protocol            { return ProtocolOpenAIResponses }
+func (openAIResponses) routes() []Route           { return nil }
+func (openAIResponses) encodedHistory() []string  { return nil }
+func (openAIResponses) storedResources() []string { return []string{"/v1/conversations"} }
+
+// credentials are in responses too, which repeat the tools of their request.
+func (openAIResponses) credentials() []string {
+	return []string{
 		"tools.*.authorization", "tools.*.headers.*", "response.tools.*.authorization", "response.tools.*.headers.*",
 		"tools.*.*.network_policy.domain_secrets.*.value", "response.tools.*.*.network_policy.domain_secrets.*.value",
-	},
-	inputRepeats: []string{"input_messages", "response.input_messages"},
-	outputRepeats: []string{
+	}
+}
+
+func (openAIResponses) inputRepeats() []string {
+	return []string{"input_messages", "response.input_messages"}
+}
+
+func (openAIResponses) outputRepeats() []string {
+	return []string{
 		"output.*.content.*.logprobs", "response.output.*.content.*.logprobs", "item.content.*.logprobs",
 		"part.logprobs", "logprobs", "output_messages", "response.output_messages",
-	},
+	}
 }
 
-func (openAIResponses) traits() *traits { return &openAIResponsesTraits }
-
-func (openAIResponses) matchPath(path string) (Operation, bool) {
-	return OperationChat, hasAnySuffix(path, "/responses", "/responses/compact") || isStoredResponsePath(path)
+func (openAIResponses) partLists() map[string]partListReader {
+	return map[string]partListReader{"content": joinNestedParts, "output": joinNestedParts}
 }
 
-// isStoredResponsePath reports whether a path fetches a response that was generated earlier.
-func isStoredResponsePath(path string) bool {
+func (openAIResponses) volatileFields() []string {
+	return []string{"created_at", "completed_at", "output.*.id", "output.*.encrypted_content"}
+}
+
+func (openAIResponses) settingAliases() map[string]string {
+	return map[string]string{
+		"reasoning": settingGroup, "text": settingGroup,
+		"max_output_tokens": "max_tokens", "effort": "reasoning_effort", "format": "response_format",
+	}
+}
+
+func (r openAIResponses) matchPath(path string) (Operation, bool) {
+	return OperationChat, hasAnySuffix(path, "/responses", "/responses/compact") || r.fetchesResponse(path)
+}
+
+func (openAIResponses) fetchesResponse(path string) bool {
 	last := strings.LastIndexByte(path, '/') + 1
 	return strings.HasPrefix(path[last:], "resp_") && strings.HasSuffix(path[:last], "/responses/")
 }
@@ -192,7 +216,19 @@ func remoteToolsBlocker(request gjson.Result) ReplayBlocker {
 	return ReplaySafe
 }
 
-func (openAIResponses) historyField() string { return "input" }
+func (openAIResponses) historyField() string   { return "input" }
+func (openAIResponses) assignsCallIDs() bool   { return true }
+func (openAIResponses) storesResponses() bool  { return true }
+func (openAIResponses) naturalEnds() []string  { return []string{"completed"} }
+func (openAIResponses) opaqueFields() []string { return []string{"encrypted_content", "phase"} }
+
+// modelMarkers has the calls, which are items without a role.
+func (openAIResponses) modelMarkers() []string {
+	return []string{
+		`"role":"assistant"`, `"type":"function_call"`, `"type":"custom_tool_call"`, `"type":"computer_call"`,
+		`"type":"local_shell_call"`, `"type":"shell_call"`, `"type":"apply_patch_call"`,
+	}
+}
 
 func (openAIResponses) collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string] {
 	for _, item := range elements(response.Get("output")) {
@@ -226,5 +262,3 @@ func (openAIResponses) contentTypes() map[string]contentType {
 func (openAIResponses) hiddenInputs() map[string]llm.Inexactness {
 	return map[string]llm.Inexactness{"conversation": llm.ServerState, "prompt": llm.ServerState}
 }
-
-func (openAIResponses) naturalEnds() []string { return []string{"completed"} }

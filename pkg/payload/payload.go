@@ -15,33 +15,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// Protocol names a decoder, and its directory in testdata.
+// Protocol names a decoder, and its directory in testdata. The file of each decoder has its constant.
 type Protocol string
-
-// The protocols that are decoded.
-const (
-	// ProtocolOpenAIChat is OpenAI's chat completions and completions.
-	ProtocolOpenAIChat      Protocol = "openai-chat"
-	ProtocolOpenAIResponses Protocol = "openai-responses"
-	// ProtocolOpenAIEmbeddings is embeddings and reranking.
-	ProtocolOpenAIEmbeddings Protocol = "openai-embeddings"
-	ProtocolOpenAIAudio      Protocol = "openai-audio"
-	ProtocolAnthropic        Protocol = "anthropic"
-	ProtocolGemini           Protocol = "gemini"
-	ProtocolOllama           Protocol = "ollama"
-	ProtocolLlamaCpp         Protocol = "llamacpp"
-	ProtocolMCP              Protocol = "mcp"
-	ProtocolA2A              Protocol = "a2a"
-	// ProtocolJSONRPC is JSON-RPC that is neither MCP nor A2A.
-	ProtocolJSONRPC  Protocol = "jsonrpc"
-	ProtocolKServeV1 Protocol = "kserve-v1"
-	// ProtocolOpenInference is the Open Inference Protocol as JSON, with binary tensors, or over gRPC.
-	ProtocolOpenInference Protocol = "open-inference"
-	ProtocolMLflow        Protocol = "mlflow"
-	ProtocolCSV           Protocol = "csv"
-	// ProtocolGeneric is the fallback. Each body is JSON, JSON lines, server-sent events, a form or plain bytes.
-	ProtocolGeneric Protocol = "generic"
-)
 
 // Family is a group of protocols.
 type Family int
@@ -183,6 +158,8 @@ type Payload struct {
 	Identity
 	// ResponseID is the ID of a response. PreviousResponseID is the response that a request continues.
 	ResponseID, PreviousResponseID string
+	// ServerConversationID names the history that the server keeps, and that a request continues.
+	ServerConversationID string
 
 	// Messages is what the model reads, in order, or one message per choice of a response.
 	Messages []llm.Message

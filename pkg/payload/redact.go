@@ -84,10 +84,7 @@ func formFieldName(header string) string {
 }
 
 var credentialPatterns = sync.OnceValue(func() []string {
-	var patterns []string
-	for _, candidate := range protocols {
-		patterns = append(patterns, candidate.traits().credentials...)
-	}
+	patterns := concatLists(protocols, protocol.credentials)
 	// FastAPI repeats a request that lacks a field in its validation error.
 	return expandPatterns([]string{"detail.*.input"}, patterns, slices.Clone(patterns)...)
 })
@@ -95,34 +92,36 @@ var credentialPatterns = sync.OnceValue(func() []string {
 // InputRepeats returns the values in a response that repeat the request in a form in which redaction cannot recognise
 // it, such as token IDs. Replace them if a text of the request was redacted.
 func (d Decoder) InputRepeats(response []byte) []Span {
-	return d.findRepeats(response, func(t *traits) []string { return t.inputRepeats })
+	return d.findRepeats(response, protocol.inputRepeats)
 }
 
 // OutputRepeats returns the values in a response that repeat its output in another form, such as log probabilities or
 // the words of a transcript. Replace them if a text of the response was redacted.
 func (d Decoder) OutputRepeats(response []byte) []Span {
-	return d.findRepeats(response, func(t *traits) []string { return t.outputRepeats })
+	return d.findRepeats(response, protocol.outputRepeats)
 }
 
-// EncodedHistory returns the values in a request that repeat earlier exchanges as token IDs, which is Ollama's context.
+// EncodedHistory returns the values in a request that repeat earlier exchanges as token IDs, such as Ollama's context.
 // The request does not show whether a text of those exchanges was redacted.
 func (d Decoder) EncodedHistory(request []byte) []Span {
-	mayBeOllama := d.Protocol() == ProtocolOllama || d.Family() == FamilyLLM && d.path == ""
-	if !mayBeOllama {
-		return nil
-	}
-	isNotList := func(span Span) bool { return request[span.Start] != '[' }
-	return slices.DeleteFunc(findPatterns(request, []string{"context"}), isNotList)
-}
-
-// findRepeats searches the fields of the whole family, because a server may answer in the shape of a related API.
-func (d Decoder) findRepeats(response []byte, patterns func(*traits) []string) []Span {
-	return findFields(response, func(t *traits) []string {
-		if t.family == d.Family() || d.Family() == FamilyGeneric && d.path == "" {
-			return patterns(t)
+	patterns := concatLists(llmProtocols, func(p llmProtocol) []string {
+		if p.name() == d.Protocol() || d.Family() == FamilyLLM && d.path == "" {
+			return p.encodedHistory()
 		}
 		return nil
 	})
+	isNotList := func(span Span) bool { return request[span.Start] != '[' }
+	return slices.DeleteFunc(findPatterns(request, patterns), isNotList)
+}
+
+// findRepeats searches the fields of the whole family, because a server may answer in the shape of a related API.
+func (d Decoder) findRepeats(response []byte, repeats func(protocol) []string) []Span {
+	return findPatterns(response, concatLists(protocols, func(p protocol) []string {
+		if p.family() == d.Family() || d.Family() == FamilyGeneric && d.path == "" {
+			return repeats(p)
+		}
+		return nil
+	}))
 }
 
 // SplitText is a text that an SDK has split over consecutive parts of a message.
@@ -152,34 +151,35 @@ func SplitTexts(data []byte) []SplitText {
 	return texts
 }
 
+// partListReader appends the texts that are split over the elements of a list. It descends at most depth levels.
+type partListReader func(texts []SplitText, list gjson.Result, depth int) []SplitText
+
+var partLists = mergeMaps(protocols, protocol.partLists)
+
 func appendSplitTexts(texts []SplitText, value gjson.Result, depth int) []SplitText {
-	if value.Type != gjson.JSON || depth == 0 || !mayHaveTextField(value.Raw) {
+	if value.Type != gjson.JSON || depth <= 0 || !mayHaveTextField(value.Raw) {
 		return texts
 	}
 	for key, child := range value.ForEach {
-		var joiner partJoiner
-		switch {
-		case key.Str == "parts" && child.IsArray():
-			joiner.add(child)
-		case (key.Str == "content" || key.Str == "system" || key.Str == "output") && child.IsArray():
-			// A part can have parts of its own, as the result of a tool does.
-			joiner.add(child)
-			texts = appendSplitTexts(texts, child, depth-1)
-		case key.Str == "contents" && child.IsArray():
-			// Gemini's SDK resends each streamed chunk as a turn of the model.
-			for _, turn := range child.ForEach {
-				if turn.Get("role").Str == "model" {
-					joiner.add(turn.Get("parts"))
-					continue
-				}
-				texts = appendSplitTexts(joiner.flush(texts), turn, depth-1)
-			}
-		default:
+		if child.IsArray() && partLists[key.Str] != nil {
+			texts = partLists[key.Str](texts, child, depth-1)
+		} else {
 			texts = appendSplitTexts(texts, child, depth-1)
 		}
-		texts = joiner.flush(texts)
 	}
 	return texts
+}
+
+// joinParts is the partListReader for parts that have a field "text".
+func joinParts(texts []SplitText, parts gjson.Result, _ int) []SplitText {
+	var joiner partJoiner
+	joiner.add(parts)
+	return joiner.flush(texts)
+}
+
+// joinNestedParts is joinParts for parts that can have parts of their own, as the result of a tool does.
+func joinNestedParts(texts []SplitText, parts gjson.Result, depth int) []SplitText {
+	return joinParts(appendSplitTexts(texts, parts, depth), parts, depth)
 }
 
 // mayHaveTextField is a fast check for a field named text. It looks for the end of the name, because an x is rarer than
@@ -214,15 +214,6 @@ func (j *partJoiner) flush(texts []SplitText) []SplitText {
 	}
 	*j = partJoiner{}
 	return texts
-}
-
-// findFields returns the non-empty values that match the patterns of any protocol.
-func findFields(data []byte, selectPatterns func(*traits) []string) []Span {
-	var patterns []string
-	for _, candidate := range protocols {
-		patterns = append(patterns, selectPatterns(candidate.traits())...)
-	}
-	return findPatterns(data, patterns)
 }
 
 // findPatterns returns the non-empty values that match the patterns.

@@ -27,11 +27,7 @@ const (
 	ReplayServerState ReplayBlocker = "depends on server state"
 )
 
-// statefulResources are the collections of the LLM APIs in which requests store or change something.
-var statefulResources = []string{
-	"/v1/files", "/v1/uploads", "/v1/batches", "/v1/messages/batches", "/v1/conversations", "/v1/vector_stores",
-	"/v1/fine_tuning", "/v1/assistants", "/v1/threads", "/v1beta/cachedContents", "/v1beta/files",
-}
+var storedResources = concatLists(llmProtocols, llmProtocol.storedResources)
 
 // recordedManagementPaths are management calls that are not in Routes, so they stay in the log. The patterns are those
 // of Route.Paths.
@@ -79,7 +75,7 @@ func (d Decoder) isManagementCall() bool {
 	if strings.HasSuffix(d.path, "/tools") {
 		return true
 	}
-	for _, resource := range statefulResources {
+	for _, resource := range storedResources {
 		if strings.Contains(d.path+"/", resource+"/") {
 			return true
 		}

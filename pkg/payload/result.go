@@ -14,22 +14,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// llmVolatileFields are the patterns of the fields that differ between two equal answers of an LLM server. Servers mix
-// the fields of their APIs, so all apply to each.
-var llmVolatileFields = []string{
-	// OpenAI and Anthropic
-	"id", "model", "created", "created_at", "completed_at", "system_fingerprint", "service_tier", "usage", "obfuscation",
-	"choices.*.usage", "output.*.id", "output.*.encrypted_content", "content.*.signature",
-	// Gemini
-	"responseId", "modelVersion", "createTime", "usageMetadata", "candidates.*.content.parts.*.thoughtSignature",
-	// Ollama
-	"context", "total_duration", "load_duration", "prompt_eval_duration", "eval_duration", "prompt_eval_count",
-	"prompt_eval_cached_count", "eval_count",
-	// llama.cpp
-	"timings", "id_slot", "tokens_cached", "tokens_evaluated", "generation_settings", "__verbose",
-	// Cohere, Groq, OpenRouter and Mistral
-	"meta", "x_groq", "provider", "p",
-}
+// llmVolatileFields are the patterns of the fields of an LLM response that differ between equal answers.
+var llmVolatileFields = concatLists(llmProtocols, llmProtocol.volatileFields)
 
 // Generated returns the texts and the tool calls that an LLM has generated, without the IDs of the calls. It is empty
 // for any other response, and if the LLM generated neither.
@@ -69,8 +55,8 @@ func (d Decoder) Generated(body Body) []llm.Part {
 // detectLLMProtocol returns the LLM API whose shape the first frame of a response has.
 func detectLLMProtocol(body Body) (protocol, bool) {
 	for frame := range jsonFrames(view(body.Data)) {
-		for _, candidate := range protocols {
-			if candidate.traits().family == FamilyLLM && candidate.matchResponse(frame) {
+		for _, candidate := range llmProtocols {
+			if candidate.matchResponse(frame) {
 				return candidate, true
 			}
 		}
@@ -129,7 +115,7 @@ func frameValues(text string) (frames []any, isStream bool) {
 }
 
 func (d Decoder) deleteVolatileFields(response any) {
-	patterns := d.protocol.traits().volatileFields
+	patterns := d.protocol.volatileFields()
 	if d.Family() == FamilyLLM || hasTokenUsage(response) {
 		patterns = slices.Concat(patterns, llmVolatileFields)
 	}

@@ -34,23 +34,10 @@ type Route struct {
 	Paths []string
 }
 
-var routes = []Route{
-	{"Ollama", RouteManagement, http.MethodPost, []string{
-		"/api/copy", "/api/create", "/api/pull", "/api/push", "/api/blobs/*", "/api/signout",
-	}},
-	{"Ollama", RouteManagement, http.MethodDelete, []string{"/api/delete", "/api/user/keys/*"}},
-	{"Ollama", RouteDiscovery, http.MethodGet, []string{
-		"/api/tags", "/api/ps", "/api/version", "/api/status", "/api/blobs/*",
-		"/api/experimental/model-recommendations",
-	}},
-	{"Ollama", RouteDiscovery, http.MethodPost, []string{"/api/show", "/api/me"}},
-	{"llama.cpp", RouteManagement, http.MethodPost, []string{
-		"/props", "/slots/*", "/lora-adapters", "/models/load", "/models/unload",
-	}},
-	{"llama.cpp", RouteDiscovery, http.MethodGet, []string{
-		"/props", "/slots", "/lora-adapters", "/models", "/tools", "/cors-proxy",
-	}},
-	{"llama.cpp", RouteStatic, http.MethodGet, []string{"/bundle.js", "/bundle.css", "/loading.html", "/_app/**"}},
+var routes = slices.Concat(concatLists(protocols, protocol.routes), serverRoutes)
+
+// serverRoutes belong to servers that have no protocol of their own.
+var serverRoutes = []Route{
 	{"vLLM", RouteManagement, http.MethodPost, []string{
 		"/v1/load_lora_adapter", "/v1/unload_lora_adapter", "/sleep", "/wake_up", "/reset_prefix_cache",
 		"/start_profile", "/stop_profile",
@@ -60,20 +47,6 @@ var routes = []Route{
 		"/key/generate", "/key/update", "/key/delete", "/model/new", "/model/update", "/model/delete",
 	}},
 	{"LiteLLM", RouteDiscovery, http.MethodGet, []string{"/model/info", "/v1/model/info", "/model_group/info"}},
-	{"Open Inference Protocol", RouteManagement, http.MethodPost, []string{
-		"/v2/repository/models/*/load", "/v2/repository/models/*/unload",
-		"/inference.GRPCInferenceService/RepositoryModelLoad", "/inference.GRPCInferenceService/RepositoryModelUnload",
-	}},
-	{"Open Inference Protocol", RouteDiscovery, http.MethodPost, []string{
-		"/v2/repository/index", "/inference.GRPCInferenceService/RepositoryIndex",
-	}},
-	{"Gemini", RouteDiscovery, http.MethodGet, []string{"/v1beta/models", "/v1beta/models/*"}},
-	{"A2A", RouteDiscovery, http.MethodGet, []string{"/.well-known/agent-card.json", "/.well-known/agent.json"}},
-	{"MCP", RouteDiscovery, http.MethodGet, []string{
-		"/.well-known/oauth-protected-resource", "/.well-known/oauth-protected-resource/**",
-		"/.well-known/oauth-authorization-server", "/.well-known/oauth-authorization-server/**",
-		"/.well-known/openid-configuration",
-	}},
 	{"FastAPI, BentoML, LitServe", RouteDiscovery, http.MethodGet, []string{
 		"/docs", "/redoc", "/openapi.json", "/docs.json", "/schema.json", "/info",
 	}},

@@ -11,12 +11,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/tidwall/gjson"
 )
 
-const maxStopSequences = 64
+const (
+	maxStopSequences = 64
+	// settingGroup is the alias of a field whose value is an object with settings. maxSettingDepth limits their nesting.
+	settingGroup    = "{}"
+	maxSettingDepth = 2
+)
+
+var settingAliases = mergeMaps(llmProtocols, llmProtocol.settingAliases)
 
 // Settings are the parameters of a request that have the same meaning in every API. A field is zero if the request
 // lacks it, or has a value of another type.
@@ -58,87 +64,52 @@ type SettingsContent struct {
 // RequestSettings returns the settings of an LLM or MCP request. It does not copy or retain the body.
 func (d Decoder) RequestSettings(body Body) Settings {
 	var s Settings
-	switch {
-	case d.Family() == FamilyLLM:
-		s.Stream = strings.HasSuffix(d.path, ":streamGenerateContent")
-		s.readLLM(parseView(body.Data))
-	case d.Protocol() == ProtocolMCP:
-		s.readMCP(parseView(body.Data))
-	}
+	d.protocol.readSettings(d, parseView(body.Data), &s)
 	return s
 }
 
-func (s *Settings) readLLM(request gjson.Result) {
-	var user, safetyIdentifier, metadata gjson.Result
-	for name, value := range fields(request) {
-		switch name {
-		case "user":
-			user = value
-		case "safety_identifier":
-			safetyIdentifier = value
-		case "metadata":
-			metadata = value
-		// These are of Ollama, Gemini, the Responses API and Anthropic.
-		case "options", "generationConfig", "generation_config", "reasoning", "text", "output_config":
-			for innerName, innerValue := range fields(value) {
-				s.readField(innerName, innerValue)
-			}
-		default:
+// readFields reads the settings of an LLM request, and its groups of settings down to a depth.
+func (s *Settings) readFields(object gjson.Result, depth int) {
+	for name, value := range fields(object) {
+		name = cmp.Or(settingAliases[name], name)
+		if name == settingGroup && depth > 0 {
+			s.readFields(value, depth-1)
+		} else {
 			s.readField(name, value)
 		}
 	}
-	s.Content.User = claimedUser(user, safetyIdentifier, metadata)
 }
 
 func (s *Settings) readField(name string, value gjson.Result) {
 	switch name {
 	case "temperature":
 		s.Temperature = finiteFloat(value)
-	case "top_p", "topP":
+	case "top_p":
 		s.TopP = finiteFloat(value)
-	case "frequency_penalty", "frequencyPenalty":
+	case "frequency_penalty":
 		s.FrequencyPenalty = finiteFloat(value)
-	case "presence_penalty", "presencePenalty":
+	case "presence_penalty":
 		s.PresencePenalty = finiteFloat(value)
-	case "top_k", "topK":
+	case "top_k":
 		s.TopK = wholeNumber(value)
-	case "max_tokens", "max_completion_tokens", "max_output_tokens", "maxOutputTokens", "num_predict", "n_predict":
+	case "max_tokens", "max_completion_tokens":
 		s.MaxTokens = cmp.Or(wholeNumber(value), s.MaxTokens)
 	case "seed":
 		s.Seed = wholeNumber(value)
-	case "n", "candidateCount", "candidate_count":
+	case "n":
 		s.Choices = wholeNumber(value)
-	case "dimensions", "outputDimensionality":
+	case "dimensions":
 		s.Dimensions = wholeNumber(value)
 	case "stream":
 		s.Stream = s.Stream || value.Type == gjson.True
-	case "response_format", "format", "responseMimeType", "response_mime_type":
+	case "response_format":
 		s.OutputType = cmp.Or(outputType(value), s.OutputType)
-	case "reasoning_effort", "effort", "think":
+	case "reasoning_effort":
 		s.ReasoningLevel = cmp.Or(reasoningLevel(value), s.ReasoningLevel)
-	case "thinkingConfig", "thinking_config":
-		s.ReasoningLevel = reasoningLevel(firstField(value, "thinkingLevel", "thinking_level"))
 	case "encoding_format":
 		s.EncodingFormat = knownWord(value, "float", "base64", "bytes")
-	case "stop", "stop_sequences", "stopSequences":
+	case "stop":
 		s.Content.StopSequences = stopSequences(value)
-	}
-}
-
-func (s *Settings) readMCP(request gjson.Result) {
-	id := request.Get("id")
-	s.CallNumber, s.Content.CallID = wholeNumber(id), label(id)
-
-	params := request.Get("params")
-	version := label(firstField(params, `_meta.io\.modelcontextprotocol/protocolVersion`, "protocolVersion"))
-	if _, err := time.Parse(time.DateOnly, version); err == nil {
-		s.MCPVersion = version
-	}
-	switch method := request.Get("method").Str; {
-	case method == "prompts/get":
-		s.PromptName = label(params.Get("name"))
-	case strings.HasPrefix(method, "resources/"):
-		s.Content.ResourceURI = label(params.Get("uri"))
 	}
 }
 

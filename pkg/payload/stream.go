@@ -65,7 +65,8 @@ type Stream struct {
 
 // NewStream returns a Stream for the response. It is cheap for any protocol, and for a body that is not a stream.
 func (d Decoder) NewStream(options StreamOptions) *Stream {
-	s := &Stream{decoder: d, protocol: d.protocol, contentType: options.ContentType}
+	s := &Stream{decoder: d, contentType: options.ContentType}
+	s.setProtocol(d.protocol)
 	s.merger.maxBytes = min(options.MaxMergedBytes, math.MaxInt32/8)
 	s.splitter.consumer = s
 	s.splitter.eventsOnly = !s.hasDefinedEnd() && !s.hasUnknownPath()
@@ -81,6 +82,11 @@ func (d Decoder) NewStream(options StreamOptions) *Stream {
 		s.splitter.maxFrameBytes += 3 * int(s.merger.maxBytes)
 	}
 	return s
+}
+
+func (s *Stream) setProtocol(p protocol) {
+	s.protocol = p
+	s.merger.protocol, _ = p.(llmProtocol)
 }
 
 // readStream reads a whole body without copying it.
@@ -136,7 +142,7 @@ func (s *Stream) Merged() ([]byte, error) {
 	}
 	if s.merger.err == nil && !s.merger.isFinished {
 		s.merger.isFinished = true
-		s.protocol.finishMerge(&s.merger, &s.summary)
+		s.merger.protocol.finishMerge(&s.merger, &s.summary)
 	}
 	return s.merger.encode()
 }
@@ -144,7 +150,7 @@ func (s *Stream) Merged() ([]byte, error) {
 // Metadata returns the metadata of the frames so far.
 func (s *Stream) Metadata() Metadata {
 	metadata := Metadata{
-		Protocol:  s.protocol.traits().name,
+		Protocol:  s.protocol.name(),
 		Operation: s.decoder.operation,
 		ErrorType: s.summary.errorType,
 		IsStream:  s.isStream(),
@@ -158,7 +164,8 @@ func (s *Stream) Metadata() Metadata {
 	metadata.BackgroundID = s.summary.backgroundID
 	metadata.FinishReasons = s.summary.listFinishReasons(metadata.Completion)
 	// A client that fetches a stored response has already received its usage, unless it ran in the background.
-	if metadata.BackgroundID != "" || !isStoredResponsePath(s.decoder.path) {
+	requested, isLLM := s.decoder.protocol.(llmProtocol)
+	if metadata.BackgroundID != "" || !isLLM || !requested.fetchesResponse(s.decoder.path) {
 		metadata.Usage = s.summary.usage
 	}
 	return metadata
@@ -166,7 +173,7 @@ func (s *Stream) Metadata() Metadata {
 
 // hasDefinedEnd reports whether the protocol says how a response ends.
 func (s *Stream) hasDefinedEnd() bool {
-	family := s.protocol.traits().family
+	family := s.protocol.family()
 	return family == FamilyLLM || family == FamilyAgent
 }
 
@@ -179,7 +186,7 @@ func (s *Stream) isStream() bool {
 	case s.splitter.hasEvents:
 		return true
 	case s.splitter.isArray:
-		return s.protocol.traits().name == ProtocolGemini
+		return s.merger.protocol != nil && s.merger.protocol.streamsAsArray()
 	case s.frameCount > 1:
 		return true
 	case s.frameCount == 1 && !s.summary.expectsMore:
@@ -211,7 +218,7 @@ func (s *Stream) completion(isStream bool) Completion {
 
 	// An agent protocol lets a client listen with GET, and lets a server end a stream that the client is to resume.
 	isOpenEnded := s.decoder.method == http.MethodGet || s.splitter.hasRetry || s.summary.isSubscription
-	if isOpenEnded && s.protocol.traits().family == FamilyAgent {
+	if isOpenEnded && s.protocol.family() == FamilyAgent {
 		return CompletionUnknown
 	}
 	// An application may stream its own format at a path such as /api/chat.
@@ -250,18 +257,12 @@ func (s *Stream) consumeFrame(data string, state frameState) {
 	s.protocol.observe(frame, &s.summary)
 	if s.merger.accepts(data) {
 		s.merger.template.reset()
-		s.protocol.merge(frame, &s.merger)
-		if s.merger.checkLimits() && s.isRunningChat() {
+		s.merger.protocol.merge(frame, &s.merger)
+		if s.merger.checkLimits() && s.isRecognized && s.merger.protocol.allowsTemplate(&s.summary) {
 			s.merger.template.learn(data)
 		}
 	}
 	s.limitFrameBytes()
-}
-
-// isRunningChat reports whether the stream is a chat completion without a finished choice. A frame that repeats the
-// previous one with another text then adds nothing to the summary.
-func (s *Stream) isRunningChat() bool {
-	return s.isRecognized && s.protocol.traits().name == ProtocolOpenAIChat && s.summary.finishedChoices() == 0
 }
 
 // limitFrameBytes stops buffering large frames once there is no merged form.
@@ -281,12 +282,12 @@ func (s *Stream) recognize(frame gjson.Result) {
 	if s.decoder.operation == OperationEmbeddings {
 		return // These responses are large, and no other API has a shape to look for.
 	}
-	family := s.protocol.traits().family
+	family := s.protocol.family()
 	for _, candidate := range protocols {
-		isRelated := family == FamilyLLM && candidate.traits().family == FamilyLLM
+		isRelated := family == FamilyLLM && candidate.family() == FamilyLLM
 		isUnknown := family == FamilyGeneric && s.hasUnknownPath()
 		if (isRelated || isUnknown) && candidate.matchResponse(frame) {
-			s.protocol = candidate
+			s.setProtocol(candidate)
 			s.isRecognized = true
 			return
 		}

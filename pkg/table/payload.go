@@ -119,7 +119,7 @@ func (x *Exchange) DecodeResponseBody() payload.Payload {
 	x.ResponseID = response.ResponseID
 	x.fillIdentity(response.Identity)
 	x.addSearchText(body, response.SearchText, x.Output)
-	if response.Protocol == payload.ProtocolOpenInference {
+	if response.Protocol.Family() == payload.FamilyPredictive {
 		x.Model = cmp.Or(response.ResponseModel, x.Model)
 	}
 	return response

@@ -97,7 +97,7 @@ func (c *conversations) assign(x *table.Exchange) {
 	x.ConversationID = formatID(id)
 
 	// The IDs of other APIs cannot be continued, and would only displace those that can.
-	if x.ResponseID != "" && (x.Path == "" || payload.ForPath(x.Path).Protocol() == payload.ProtocolOpenAIResponses) {
+	if x.ResponseID != "" && (x.Path == "" || payload.ForPath(x.Path).Protocol().StoresResponses()) {
 		c.byResponse.Add(c.scoped(x, responseDigest(x.ResponseID)), id)
 	}
 }
@@ -124,7 +124,7 @@ func (c *conversations) identify(x *table.Exchange) (id table.Digest, exists boo
 		return c.openingID(x, link, c.decodeAnswer(x, link)), true
 	case linkInput:
 		answer := c.decodeAnswer(x, link)
-		return c.openingID(x, link, answer), answer.isResponsesAPI
+		return c.openingID(x, link, answer), answer.isStored
 	default:
 		// A chat without messages may fetch a response that was generated earlier.
 		fetched := c.scoped(x, responseDigest(x.ResponseID))

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package ingest
 
 import (
-	"encoding/json"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload"
@@ -32,18 +31,18 @@ const (
 	linkQuestion
 	// linkPrefill is linkQuestion with an answer that begins in the request, and continues in the response.
 	linkPrefill
-	// linkInput is linkQuestion if the response is of the Responses API. Without a path, such a request looks like one
-	// for embeddings.
+	// linkInput is linkQuestion if the server stores the response, as the Responses API does. Without a path, such a
+	// request looks like one for embeddings.
 	linkInput
 )
 
 func newLink(request payload.Payload) link {
 	isChat := request.Operation == payload.OperationChat
-	isAmbiguous := request.Operation == payload.OperationNone && request.Protocol == payload.ProtocolOpenAIChat
+	isAmbiguous := request.Operation == payload.OperationNone && request.Protocol.HasChats()
 	if !isChat && !isAmbiguous {
 		return link{}
 	}
-	if id := serverConversationID(request); id != "" {
+	if id := request.ServerConversationID; id != "" && id != table.RedactedValue {
 		return link{kind: linkComplete, digest: table.NewDigest("conversation", id)}
 	}
 	if id := request.PreviousResponseID; id != "" && id != table.RedactedValue {
@@ -67,14 +66,15 @@ func newLink(request payload.Payload) link {
 
 // answer is what a response contributes to an opening turn.
 type answer struct {
-	digest         table.Digest
-	exists         bool
-	isResponsesAPI bool
+	digest table.Digest
+	exists bool
+	// isStored reports whether the protocol stores responses.
+	isStored bool
 }
 
 // newAnswer takes the first of several choices, because the response does not show which one the client will keep.
 func newAnswer(prefill []llm.Part, response payload.Payload) answer {
-	result := answer{isResponsesAPI: response.Protocol == payload.ProtocolOpenAIResponses}
+	result := answer{isStored: response.Protocol.StoresResponses()}
 	if len(response.Messages) == 0 || response.ErrorType != "" {
 		return result
 	}
@@ -131,7 +131,7 @@ func findOpening(request payload.Payload) opening {
 func answerParts(protocol payload.Protocol, message llm.Message) []llm.Part {
 	var parts []llm.Part
 	for _, part := range message.Parts {
-		if !assignsCallIDs(protocol) {
+		if !protocol.AssignsCallIDs() {
 			part.ToolCallID = ""
 		}
 		isText := part.Kind == llm.PartText && llm.NormalForm(llm.RoleAssistant, part) != ""
@@ -140,12 +140,6 @@ func answerParts(protocol payload.Protocol, message llm.Message) []llm.Part {
 		}
 	}
 	return parts
-}
-
-// assignsCallIDs reports whether the server gives each tool call an ID that the client must send back. In the APIs of
-// Gemini and Ollama the ID is optional, so clients invent or drop it, and a history does not show whose it is.
-func assignsCallIDs(protocol payload.Protocol) bool {
-	return protocol != payload.ProtocolGemini && protocol != payload.ProtocolOllama
 }
 
 // digestAnswer includes the IDs of tool calls, because nothing else tells apart two runs that begin with the same call.
@@ -172,19 +166,4 @@ func withoutElements(text, name string) string {
 		kept.WriteString(before)
 		text = after
 	}
-}
-
-// serverConversationID returns the parameter conversation of the Responses API, which is an ID or an object with one.
-func serverConversationID(request payload.Payload) string {
-	for _, parameter := range request.Parameters {
-		if parameter.Name != "conversation" || parameter.Value == table.RedactedValue {
-			continue
-		}
-		var conversation struct{ ID string }
-		if json.Unmarshal([]byte(parameter.Value), &conversation) == nil {
-			return conversation.ID
-		}
-		return parameter.Value
-	}
-	return ""
 }

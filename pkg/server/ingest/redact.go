@@ -136,8 +136,7 @@ func omitResponse(x *table.Exchange) {
 func (r redactor) mayOccurInFragments(decoder payload.Decoder, body payload.Body) bool {
 	response := decoder.DecodeResponse(body)
 	isSingleDocument := !response.IsStream && json.Valid(body.Data)
-	hasWholeMessages := response.Protocol == payload.ProtocolMCP
-	if isSingleDocument || hasWholeMessages {
+	if isSingleDocument || response.Protocol.HasWholeFrames() {
 		return false
 	}
 	if response.IsStream && r.names.mayOccurIn(response.Output()) {

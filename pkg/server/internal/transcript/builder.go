@@ -244,7 +244,7 @@ func (t *Turn) setStandaloneInput(request payload.Payload) {
 	}
 
 	call := t.Input[0].Parts[0]
-	if request.Protocol == payload.ProtocolMCP && call.Kind == ToolCall && len(t.Output) == 1 {
+	if request.ToolName != "" && call.Kind == ToolCall && len(t.Output) == 1 {
 		var lines []string
 		for _, part := range t.Output[0].Parts {
 			lines = append(lines, part.Text)

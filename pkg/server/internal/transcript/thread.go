@@ -61,7 +61,7 @@ type answerPart struct {
 
 func newThread(request payload.Payload) *thread {
 	t := &thread{tools: request.Tools, previousResponseID: request.PreviousResponseID}
-	t.isStateful = t.previousResponseID != "" || slices.ContainsFunc(request.Parameters, namesConversation)
+	t.isStateful = t.previousResponseID != "" || request.ServerConversationID != ""
 	t.items = make([]item, 0, 2*len(request.Messages))
 
 	var reasoning []llm.Part
@@ -86,10 +86,6 @@ func newThread(request payload.Payload) *thread {
 		t.items = append(t.items, item{itemKey: itemKey{llm.RoleAssistant, part}, message: len(request.Messages)})
 	}
 	return t
-}
-
-func namesConversation(parameter llm.Parameter) bool {
-	return parameter.Name == "conversation" && parameter.Value != "null"
 }
 
 func isInstruction(role string) bool {

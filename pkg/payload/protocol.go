@@ -1,0 +1,233 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package payload
+
+import (
+	"iter"
+	"maps"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
+)
+
+// A decoder is in exactly one of these lists, whose type makes the compiler ask it for all that it must know. Decoders
+// are tried in this order.
+var (
+	chatProtocols = []chatProtocol{openAIChat{}, openAIResponses{}, anthropic{}, gemini{}, ollama{}}
+	llmProtocols  = extend(chatProtocols, []llmProtocol{openAIEmbeddings{}, openAIAudio{}, llamaCpp{}})
+	protocols     = extend(llmProtocols, []protocol{
+		a2a{}, mcp{}, jsonRPC{}, openInference{}, kserveV1{}, csvTable{}, mlflow{},
+	})
+)
+
+// protocol is the decoder of one protocol. Implementations are stateless.
+//
+// Only decodeRequest and decodeResponse work on a copy of the body. The other methods get a view of the caller's
+// buffer, and must clone each string that they keep.
+//
+// A field pattern is a path of JSON field names separated by dots, in which * is any field or array element, as in
+// "tools.*.authorization".
+type protocol interface {
+	name() Protocol
+	family() Family
+
+	// matchPath reports whether the path belongs to the protocol.
+	matchPath(path string) (Operation, bool)
+	// matchRequest reports whether the headers or the body do. It is called for every request at an unknown path, so
+	// it must reject a large body without reading it.
+	matchRequest(request Request) (Operation, bool)
+	// matchResponse reports whether a response, or a frame of one, has the protocol's shape.
+	matchResponse(frame gjson.Result) bool
+	// routes returns the requests of the protocol that are not inference.
+	routes() []Route
+
+	readRequestMetadata(d Decoder, body Body, metadata *Metadata)
+	readSettings(d Decoder, request gjson.Result, s *Settings)
+	// observe adds the metadata of a response, or of a frame of one, to the summary.
+	observe(frame gjson.Result, s *summary)
+	decodeRequest(d Decoder, body Body, p *Payload)
+	decodeResponse(d Decoder, body Body, p *Payload)
+
+	// credentials returns the patterns of the fields that the API defines as secrets.
+	credentials() []string
+	// inputRepeats and outputRepeats return the patterns of the response fields that repeat the input or the output in
+	// a form that redaction cannot recognise, such as token IDs.
+	inputRepeats() []string
+	outputRepeats() []string
+	// partLists returns, by the name of their field, how to read the lists over which a text can be split.
+	partLists() map[string]partListReader
+	// hasWholeFrames reports that no text continues from one frame of a stream to the next.
+	hasWholeFrames() bool
+
+	// replayBlocker returns why a request must not be sent again, or ReplaySafe.
+	replayBlocker(d Decoder, request gjson.Result) ReplayBlocker
+	// volatileFields returns the patterns of the response fields that differ between two equal answers.
+	volatileFields() []string
+}
+
+// llmProtocol is a protocol of FamilyLLM. Servers and gateways mix these APIs, so the lists and maps of all
+// implementations apply to each.
+type llmProtocol interface {
+	protocol
+
+	// merge adds a frame to the merged form, and finishMerge gives that the shape of a response without streaming.
+	merge(frame gjson.Result, m *merger)
+	finishMerge(m *merger, s *summary)
+	// mergeRule says how merger.mergeFrame treats a field, at any depth.
+	mergeRule(name string) mergeRule
+	// continuesText reports whether an element of a list that has a text, and no index, continues the last item.
+	continuesText(item *node, element gjson.Result) bool
+	// streamsAsArray reports whether a response that is a JSON array is a stream.
+	streamsAsArray() bool
+	// allowsTemplate reports whether a frame that repeats the previous one with another text would add nothing to the
+	// summary. Such a frame is then not parsed. It is always safe to return false.
+	allowsTemplate(s *summary) bool
+
+	// fetchesResponse reports whether a request only fetches an earlier response, with the usage of that.
+	fetchesResponse(path string) bool
+	// storedResources returns the paths of the collections in which requests store or change something.
+	storedResources() []string
+	// encodedHistory returns the patterns of the request fields that have earlier exchanges as token IDs.
+	encodedHistory() []string
+	// settingAliases maps the names of settings to OpenAI's, which Settings.readField knows, or to settingGroup.
+	settingAliases() map[string]string
+}
+
+// chatProtocol is an llmProtocol whose requests have a history.
+type chatProtocol interface {
+	llmProtocol
+
+	// historyField returns the name of the request's list of turns.
+	historyField() string
+	// collectTurn adds an element of that list to p. It may leave a turn of the model in c, to be continued.
+	collectTurn(c *collector, turn gjson.Result, p *Payload)
+	// collectAnswers yields the finish reason of each choice of a whole response, after adding its messages to p.
+	collectAnswers(c *collector, response gjson.Result, p *Payload) iter.Seq[string]
+	// modelMarkers returns the JSON fields, without white space, that identify a turn as the model's.
+	modelMarkers() []string
+
+	// contentTypes describes the objects in a message, by their field "type".
+	contentTypes() map[string]contentType
+	// opaqueFields returns the names of the fields in a message that no person reads, such as a signature.
+	opaqueFields() []string
+	// hiddenInputs returns the fields of a request that give the model more than the messages and tools.
+	hiddenInputs() map[string]llm.Inexactness
+	// naturalEnds returns the finish reasons, in lower case, with which the model itself ends an answer.
+	naturalEnds() []string
+
+	// assignsCallIDs and storesResponses are described at the methods of [Protocol].
+	assignsCallIDs() bool
+	storesResponses() bool
+}
+
+// implementation returns the decoder with the name. An unknown name is ProtocolGeneric.
+func (p Protocol) implementation() protocol {
+	for _, candidate := range protocols {
+		if candidate.name() == p {
+			return candidate
+		}
+	}
+	return generic{}
+}
+
+// Family returns the family of the protocol.
+func (p Protocol) Family() Family {
+	return p.implementation().family()
+}
+
+// HasWholeFrames reports that each frame of a stream is a whole message, so that no text is split between two.
+func (p Protocol) HasWholeFrames() bool {
+	return p.implementation().hasWholeFrames()
+}
+
+// HasChats reports whether the protocol has requests with a history. It may have other operations too.
+func (p Protocol) HasChats() bool {
+	_, isChat := p.implementation().(chatProtocol)
+	return isChat
+}
+
+// AssignsCallIDs reports whether the server gives each tool call an ID that the client must send back. Where the ID is
+// optional, clients invent or drop it, and a history does not show whose it is.
+func (p Protocol) AssignsCallIDs() bool {
+	chat, isChat := p.implementation().(chatProtocol)
+	return isChat && chat.assignsCallIDs()
+}
+
+// StoresResponses reports whether a request can continue an earlier response by its ID, instead of sending a history.
+func (p Protocol) StoresResponses() bool {
+	chat, isChat := p.implementation().(chatProtocol)
+	return isChat && chat.storesResponses()
+}
+
+// baseProtocol has the answers for a protocol outside FamilyLLM that has no messages and no secrets.
+type baseProtocol struct{}
+
+func (baseProtocol) matchPath(string) (Operation, bool)                { return OperationNone, false }
+func (baseProtocol) matchRequest(Request) (Operation, bool)            { return OperationNone, false }
+func (baseProtocol) matchResponse(gjson.Result) bool                   { return false }
+func (baseProtocol) routes() []Route                                   { return nil }
+func (baseProtocol) readRequestMetadata(Decoder, Body, *Metadata)      {}
+func (baseProtocol) readSettings(Decoder, gjson.Result, *Settings)     {}
+func (baseProtocol) decodeRequest(Decoder, Body, *Payload)             {}
+func (baseProtocol) decodeResponse(Decoder, Body, *Payload)            {}
+func (baseProtocol) credentials() []string                             { return nil }
+func (baseProtocol) inputRepeats() []string                            { return nil }
+func (baseProtocol) outputRepeats() []string                           { return nil }
+func (baseProtocol) partLists() map[string]partListReader              { return nil }
+func (baseProtocol) hasWholeFrames() bool                              { return false }
+func (baseProtocol) replayBlocker(Decoder, gjson.Result) ReplayBlocker { return ReplaySafe }
+func (baseProtocol) volatileFields() []string                          { return nil }
+
+// observeLLMFrame reports whether a frame has the shape of an LLM API, which many other APIs imitate, and reads it.
+func observeLLMFrame(frame gjson.Result, s *summary) bool {
+	for _, candidate := range llmProtocols {
+		if candidate.matchResponse(frame) {
+			candidate.observe(frame, s)
+			s.hasLLMFrame = true
+			return true
+		}
+	}
+	return false
+}
+
+// observe understands an error, and the final event of an LLM API.
+func (baseProtocol) observe(frame gjson.Result, s *summary) {
+	if observeLLMFrame(frame, s) {
+		return
+	}
+	// A number is more likely to be a prediction, such as the error of an estimate.
+	if value := frame.Get("error"); value.Type != gjson.Number {
+		s.observeError(value)
+	}
+}
+
+// concatLists returns the lists of some protocols as one.
+func concatLists[P, E any](protocols []P, list func(P) []E) []E {
+	var all []E
+	for _, p := range protocols {
+		all = append(all, list(p)...)
+	}
+	return all
+}
+
+// mergeMaps returns the maps of some protocols as one. A key must mean the same in all that have it.
+func mergeMaps[P, V any](protocols []P, entries func(P) map[string]V) map[string]V {
+	all := map[string]V{}
+	for _, p := range protocols {
+		maps.Copy(all, entries(p))
+	}
+	return all
+}
+
+// extend returns the decoders of a list followed by more. Specific must include the methods of General.
+func extend[Specific, General any](list []Specific, more []General) []General {
+	var all []General
+	for _, p := range list {
+		all = append(all, any(p).(General))
+	}
+	return append(all, more...)
+}
