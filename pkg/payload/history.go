@@ -17,7 +17,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/payload/llm"
 )
 
-// maxCachedRequests covers an agent whose requests alternate with those of a few sub-agents.
+// maxCachedRequests covers an agent that takes turns with a few sub-agents.
 const maxCachedRequests = 4
 
 // HistoryCache decodes the requests of a conversation. Each of them repeats the earlier messages, and the cache only

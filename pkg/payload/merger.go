@@ -71,7 +71,7 @@ func (n *node) isNull() bool {
 	return n == nil || n.kind == nodeRaw && n.text() == "null"
 }
 
-// sortedObjects sorts an array by index, and returns those of its items that are objects.
+// sortedObjects sorts an array by index, and returns the items that are objects.
 func (n *node) sortedObjects() []*node {
 	if n == nil {
 		return nil

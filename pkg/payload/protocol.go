@@ -87,7 +87,7 @@ type llmProtocol interface {
 	// summary. Such a frame is then not parsed. It is always safe to return false.
 	allowsTemplate(s *summary) bool
 
-	// fetchesResponse reports whether a request only fetches an earlier response, with the usage of that.
+	// fetchesResponse reports whether a request only fetches an earlier response, whose usage was counted then.
 	fetchesResponse(path string) bool
 	// storedResources returns the paths of the collections in which requests store or change something.
 	storedResources() []string

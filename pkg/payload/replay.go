@@ -29,8 +29,8 @@ const (
 
 var storedResources = concatLists(llmProtocols, llmProtocol.storedResources)
 
-// recordedManagementPaths are management calls that are not in Routes, so they stay in the log. The patterns are those
-// of Route.Paths.
+// recordedManagementPaths are management calls that are not in Routes, so they stay in the log. The patterns have the
+// syntax of Route.Paths.
 var recordedManagementPaths = []string{
 	// LiteLLM. Bedrock's /model/*/invoke is inference, and a gateway may route by /team/*.
 	"/key/**", "/user/*", "/team/*", "/team/*/callback", "/team/*/disable_logging", "/model/*", "/model/*/update",
@@ -66,12 +66,12 @@ func (d Decoder) ReplayBlocker(request Body) ReplayBlocker {
 	return d.protocol.replayBlocker(d, parseView(request.Data))
 }
 
-// isManagementCall also accepts a prefix before a known route, such as that of a gateway.
+// isManagementCall also accepts a prefix before a known route, such as the /ollama of a gateway.
 func (d Decoder) isManagementCall() bool {
 	if d.Family() != FamilyGeneric {
 		return false
 	}
-	// llama.cpp runs its built-in tools, such as write_file, at this path. The calls are recorded, like those of MCP.
+	// llama.cpp runs its built-in tools, such as write_file, at this path. The calls are recorded, like MCP calls.
 	if strings.HasSuffix(d.path, "/tools") {
 		return true
 	}

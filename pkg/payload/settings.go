@@ -38,7 +38,7 @@ type Settings struct {
 	OutputType string
 	// ReasoningLevel is a word such as low or high.
 	ReasoningLevel string
-	// EncodingFormat is that of embeddings, such as float or base64.
+	// EncodingFormat is the encoding of embeddings, such as float or base64.
 	EncodingFormat string
 
 	// MCPVersion is the version of the Model Context Protocol, which is a date.

@@ -280,7 +280,7 @@ type abridger struct {
 	output  []byte
 	scanner rawjson.StringScanner
 	depth   int
-	// starts has the position in output of each open container, and stringStart that of the current string.
+	// starts has where each open container begins in output, and stringStart where the current string does.
 	starts      [maxDepth]int
 	stringStart int
 	// isSkippingString and skippedDepth are set while the rest of a string or of a container is dropped.

@@ -34,7 +34,7 @@ const (
 
 // StreamOptions configures a Stream.
 type StreamOptions struct {
-	// ContentType is that of the response. It only matters for a body whose shape is ambiguous, such as an empty one.
+	// ContentType is the response's. It only matters for a body whose shape is ambiguous, such as an empty one.
 	ContentType string
 	// MaxMergedBytes limits the merged form. If it is 0, the Stream only collects metadata.
 	MaxMergedBytes int64

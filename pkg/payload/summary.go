@@ -183,8 +183,8 @@ func (s *summary) setUsage(usage Usage) {
 	}
 }
 
-// addChoiceOutput treats the current output count as that of one finished choice, and replaces it with the sum. A
-// report without a newly finished choice repeats the previous report.
+// addChoiceOutput replaces the current output count, which covers one finished choice, with the sum of all choices: 5
+// and then 7 become 5 and 12. A report without a newly finished choice repeats the previous report.
 func (s *summary) addChoiceOutput() {
 	if s.finishedChoices() > s.perChoice.reportedChoices {
 		s.perChoice.reportedChoices++

@@ -44,8 +44,8 @@ type lineMessage struct {
 	Name       string     `json:"name,omitempty"`
 	ToolCallID string     `json:"tool_call_id,omitempty"`
 	// Weight is 1 for the last answer, which is the default in OpenAI's format for fine-tuning. If two messages have
-	// different fields, datasets keeps all messages as free-form JSON. Otherwise it fixes their fields, and those of
-	// the arguments.
+	// different fields, datasets keeps all messages as free-form JSON. Otherwise it fixes their fields, and the fields
+	// of the arguments.
 	Weight int `json:"weight,omitempty"`
 }
 
