@@ -11,11 +11,12 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 func TestCheckFields(t *testing.T) {
-	engine := query.NewEngine(query.RowsSource(table.Rows{
+	engine := query.NewEngine(querytest.RowsSource(table.Rows{
 		{Namespace: "a", Metadata: map[string]string{"team": "risk"}},
 		{Namespace: "b", Metadata: map[string]string{"secret": "x"}},
 	}))

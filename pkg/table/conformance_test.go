@@ -11,15 +11,16 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
 
 func newEngine(data storetest.Dataset) table.Querier {
 	complete, pending := data.Rows()
-	partitions := []query.Partition{query.NewPartition("complete", complete), query.NewPartition("pending", pending)}
+	partitions := []query.Partition{querytest.NewPartition("rows", complete), querytest.NewPartition("pending", pending)}
 	partitions[1].IsPending = true
-	return query.NewEngine(query.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+	return query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
 		return query.Snapshot{Partitions: partitions}, nil
 	}))
 }

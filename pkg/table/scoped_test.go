@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -61,7 +62,7 @@ func teamRows(teams ...string) table.Querier {
 			Time: table.NewTimestamp(filterNow), CorrelationID: team, Namespace: team, Metadata: map[string]string{team: "x"},
 		})
 	}
-	return query.NewEngine(query.RowsSource(rows))
+	return query.NewEngine(querytest.RowsSource(rows))
 }
 
 func TestScopedIsLikeATableWithoutTheOtherTeams(t *testing.T) {
@@ -98,7 +99,7 @@ func TestScopedIsLikeATableWithoutTheOtherTeams(t *testing.T) {
 func TestScopedHidesFileNames(t *testing.T) {
 	failing := func(snapshot query.Snapshot, err error) table.Querier {
 		source := func(context.Context, *table.Matcher) (query.Snapshot, error) { return snapshot, err }
-		return table.Scoped(query.NewEngine(query.SourceFunc(source)), table.Scope{Teams: []string{"a"}})
+		return table.Scoped(query.NewEngine(querytest.SourceFunc(source)), table.Scope{Teams: []string{"a"}})
 	}
 
 	corrupt := query.Snapshot{Unreadable: []*table.UnreadableError{{File: "secret", Reason: "secret"}}}

@@ -19,6 +19,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/analysis/drift"
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -81,7 +82,7 @@ func (c *bodyCounter) Select(ctx context.Context, q table.Query) iter.Seq2[*tabl
 }
 
 func newDetector(sets ...table.Rows) (*drift.Detector, *bodyCounter) {
-	counter := &bodyCounter{Querier: query.NewEngine(query.RowsSource(sets...))}
+	counter := &bodyCounter{Querier: query.NewEngine(querytest.RowsSource(sets...))}
 	return &drift.Detector{Querier: counter}, counter
 }
 
@@ -285,7 +286,7 @@ func TestDetectorBoundsInventedNames(t *testing.T) {
 	for i, x := range rows {
 		x.Request = fmt.Sprintf(`{"inputs":{"%0250d":[[0%s]]}}`, i, strings.Repeat(",0", drift.MaxColumns-1))
 	}
-	meter := &heapMeter{Querier: query.NewEngine(query.RowsSource(rows))}
+	meter := &heapMeter{Querier: query.NewEngine(querytest.RowsSource(rows))}
 	before := liveHeap()
 	result := compareOnlyService(t, &drift.Detector{Querier: meter}, nil)
 	if result.Rows != len(rows) || !result.ColumnsOmitted {

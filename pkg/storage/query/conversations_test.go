@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -165,7 +166,7 @@ func TestModelsOfAConversationAreBounded(t *testing.T) {
 		rows = append(rows, &table.Exchange{Time: table.Timestamp(n + 1), ConversationID: "c", Model: model})
 	}
 
-	page, err := query.NewEngine(query.RowsSource(rows)).Conversations(t.Context(), table.ConversationQuery{Limit: 1})
+	page, err := query.NewEngine(querytest.RowsSource(rows)).Conversations(t.Context(), table.ConversationQuery{Limit: 1})
 	if err != nil || len(page.Conversations) != 1 {
 		t.Fatalf("got %d conversations and error %v, want one conversation", len(page.Conversations), err)
 	}

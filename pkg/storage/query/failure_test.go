@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -191,7 +192,7 @@ func TestEveryMethod(t *testing.T) {
 }
 
 func TestInvalidArguments(t *testing.T) {
-	engine, ctx := query.NewEngine(query.RowsSource()), t.Context()
+	engine, ctx := query.NewEngine(querytest.RowsSource()), t.Context()
 	errs := make(map[string]error)
 	_, errs["no field"] = engine.Values(ctx, table.Filter{}, "")
 	_, errs["no since"] = engine.Series(ctx, table.Filter{Until: noon}, "")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -25,7 +26,7 @@ func TestSamplesDivideTheExchanges(t *testing.T) {
 		for i := range count {
 			rows = append(rows, newExchange(i))
 		}
-		engine := query.NewEngine(query.RowsSource(rows[:500], rows[500:]))
+		engine := query.NewEngine(querytest.RowsSource(rows[:500], rows[500:]))
 
 		seen := make(map[table.Key]bool)
 		for _, q := range []table.Query{

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -42,7 +43,7 @@ func newAgentRun() []table.Rows {
 }
 
 func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
-	querier := table.Scoped(query.NewEngine(query.RowsSource(newAgentRun()...)), table.Scope{Teams: []string{"ours"}})
+	querier := table.Scoped(query.NewEngine(querytest.RowsSource(newAgentRun()...)), table.Scope{Teams: []string{"ours"}})
 
 	type searchQuery = *table.SearchQuery
 	tests := []struct {
@@ -94,8 +95,8 @@ func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
 
 func TestSearchYieldsNothingThatWasErasedMeanwhile(t *testing.T) {
 	rows := table.Rows{{Time: 1, CorrelationID: "1", Input: "word"}, {Time: 2, CorrelationID: "2", Input: "word"}}
-	engine := query.NewEngine(query.SourceFunc(func(ctx context.Context, m *table.Matcher) (query.Snapshot, error) {
-		return query.RowsSource(rows).Snapshot(ctx, m)
+	engine := query.NewEngine(querytest.SourceFunc(func(ctx context.Context, m *table.Matcher) (query.Snapshot, error) {
+		return querytest.RowsSource(rows).Snapshot(ctx, m)
 	}))
 
 	hits := 0

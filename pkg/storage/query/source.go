@@ -7,8 +7,6 @@ package query
 
 import (
 	"context"
-	"math"
-	"strconv"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -52,35 +50,4 @@ type Partition struct {
 	// MayContainConversations returns false only if no row has one of the conversation IDs. It should be much cheaper
 	// than reading the column. Nil stands for a function that returns true.
 	MayContainConversations func(ctx context.Context, ids []string) (bool, error)
-}
-
-// NewPartition returns a partition of rows in memory, which must not be modified afterwards.
-func NewPartition(name string, rows table.Rows) Partition {
-	times := table.TimeRange{Min: math.MaxInt64, Max: math.MinInt64}
-	for _, x := range rows {
-		times.Min = min(times.Min, x.Time)
-		times.Max = max(times.Max, x.Time)
-	}
-	return Partition{
-		Name:  name,
-		Times: times,
-		Open:  func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil },
-	}
-}
-
-// SourceFunc adapts a function to [Source].
-type SourceFunc func(ctx context.Context, matcher *table.Matcher) (Snapshot, error)
-
-// Snapshot implements [Source].
-func (f SourceFunc) Snapshot(ctx context.Context, matcher *table.Matcher) (Snapshot, error) {
-	return f(ctx, matcher)
-}
-
-// RowsSource returns a source with one partition for each set of rows, which must not be modified afterwards.
-func RowsSource(sets ...table.Rows) Source {
-	var snapshot Snapshot
-	for i, rows := range sets {
-		snapshot.Partitions = append(snapshot.Partitions, NewPartition("rows-"+strconv.Itoa(i), rows))
-	}
-	return SourceFunc(func(context.Context, *table.Matcher) (Snapshot, error) { return snapshot, nil })
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -116,7 +117,7 @@ func (s *storage) Snapshot(context.Context, *table.Matcher) (query.Snapshot, err
 	defer s.mu.Unlock()
 	snapshot := query.Snapshot{Unreadable: s.corrupt, Release: s.hold()}
 	for _, f := range s.files {
-		partition := query.NewPartition(f.name, f.rows)
+		partition := querytest.NewPartition(f.name, f.rows)
 		partition.IsPending = f.isPending
 		if !f.isPending {
 			partition.CacheKey = fmt.Sprint(f.name, "@", f.version)

@@ -26,6 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/replaycache"
 	"github.com/sidenote-dev/sidenote/pkg/server/internal/web"
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -52,8 +53,8 @@ type memoryStore struct {
 
 func newStore(rows ...*table.Exchange) *memoryStore {
 	store := &memoryStore{rows: rows, replays: replaycache.New(64<<20, func(*table.Exchange) {})}
-	store.Engine = query.NewEngine(query.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
-		partitions := []query.Partition{query.NewPartition("rows", store.rows)}
+	store.Engine = query.NewEngine(querytest.SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) {
+		partitions := []query.Partition{querytest.NewPartition("rows", store.rows)}
 		return query.Snapshot{Partitions: partitions, Unreadable: store.unreadable}, store.err
 	}))
 	return store

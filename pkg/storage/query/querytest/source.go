@@ -1,0 +1,47 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+// Package querytest has sources in memory, which give a test a real [query.Engine] without files.
+package querytest
+
+import (
+	"context"
+	"math"
+	"strconv"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/query"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// NewPartition returns a partition of rows in memory, which must not be modified afterwards.
+func NewPartition(name string, rows table.Rows) query.Partition {
+	times := table.TimeRange{Min: math.MaxInt64, Max: math.MinInt64}
+	for _, x := range rows {
+		times.Min = min(times.Min, x.Time)
+		times.Max = max(times.Max, x.Time)
+	}
+	return query.Partition{
+		Name:  name,
+		Times: times,
+		Open:  func(context.Context) (table.RowSet, func(), error) { return rows, nil, nil },
+	}
+}
+
+// SourceFunc adapts a function to [query.Source].
+type SourceFunc func(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error)
+
+// Snapshot implements [query.Source].
+func (f SourceFunc) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error) {
+	return f(ctx, matcher)
+}
+
+// RowsSource returns a source with one partition for each set of rows, which must not be modified afterwards.
+func RowsSource(sets ...table.Rows) query.Source {
+	var snapshot query.Snapshot
+	for i, rows := range sets {
+		snapshot.Partitions = append(snapshot.Partitions, NewPartition("rows-"+strconv.Itoa(i), rows))
+	}
+	return SourceFunc(func(context.Context, *table.Matcher) (query.Snapshot, error) { return snapshot, nil })
+}
