@@ -69,6 +69,17 @@ func (p Projection) Includes(column *Column) bool {
 	}
 }
 
+// Apply returns a copy of an exchange with only the columns of the projection.
+func (p Projection) Apply(x *Exchange) *Exchange {
+	projected := new(Exchange)
+	for _, column := range Columns {
+		if p.Includes(column) {
+			column.Values(x, func(value Value) { column.Set(projected, value) })
+		}
+	}
+	return projected
+}
+
 // Rows is a [RowSet] in memory.
 type Rows []*Exchange
 
@@ -94,12 +105,7 @@ func (r Rows) Scan(ctx context.Context, column *Column, rows Selection, visit fu
 func (r Rows) Read(ctx context.Context, rows Selection, projection Projection) ([]*Exchange, error) {
 	exchanges := make([]*Exchange, len(rows))
 	for i, row := range rows {
-		exchanges[i] = new(Exchange)
-		for _, column := range Columns {
-			if projection.Includes(column) {
-				column.Values(r[row], func(value Value) { column.Set(exchanges[i], value) })
-			}
-		}
+		exchanges[i] = projection.Apply(r[row])
 	}
 	return exchanges, ctx.Err()
 }

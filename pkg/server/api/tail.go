@@ -81,27 +81,21 @@ func (s *Server) tail(w http.ResponseWriter, r *http.Request, params parameters)
 		case x := <-subscriber.queue:
 			subscriber.queuedBytes.Add(-x.SizeBytes())
 			if matcher.Matches(x) {
-				next := newRecord(newTailHit(r.Context(), x, search, query.Projection))
-				isOpen = send(next) && next.Error == nil
+				next := newRecord(newTailHit(x, search, query.Projection), nil)
+				isOpen = send(next)
 			}
 		}
 	}
 	return nil
 }
 
-func newTailHit(
-	ctx context.Context, x *table.Exchange, search *table.Search, projection table.Projection,
-) (table.Hit, error) {
-	projected, err := table.Rows{x}.Read(ctx, table.Selection{0}, projection)
-	if err != nil {
-		return table.Hit{}, err
-	}
-	hit := table.Hit{Exchange: projected[0]}
+func newTailHit(x *table.Exchange, search *table.Search, projection table.Projection) table.Hit {
+	hit := table.Hit{Exchange: projection.Apply(x)}
 	if search != nil {
 		snippets, _ := search.Snippets(x)
 		hit.Snippets = search.AddExcerpts(snippets, x)
 	}
-	return hit, nil
+	return hit
 }
 
 // Tail yields each matching exchange that the server completes from now on, once, in the order of completion. The first

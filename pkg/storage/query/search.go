@@ -232,12 +232,8 @@ func (s *searcher) readRows(ctx context.Context, set table.RowSet, rows table.Se
 			if !isComplete && !s.search.Matches(x) {
 				continue
 			}
-			projected, err := table.Rows{x}.Read(ctx, table.Selection{0}, s.query.Projection)
-			if err != nil {
-				return nil, err
-			}
 			snippets = s.search.AddExcerpts(snippets, x)
-			hits = append(hits, table.Hit{Exchange: projected[0], Snippets: snippets, Resent: turn.resent})
+			hits = append(hits, table.Hit{Exchange: s.query.Projection.Apply(x), Snippets: snippets, Resent: turn.resent})
 		}
 		rows = remaining
 	}
