@@ -11,14 +11,14 @@ import (
 	"unicode/utf8"
 )
 
-// MaxReasonBytes bounds EraseRequest.Reason.
-const MaxReasonBytes = 1024
+// maxReasonBytes bounds EraseRequest.Reason.
+const maxReasonBytes = 1024
 
 // EraseRequest is the argument of [Store.Erase].
 type EraseRequest struct {
 	// Filter selects the exchanges. It must have a condition, and none with [NotEqual].
 	Filter Filter
-	// Reason is optional: one line of up to MaxReasonBytes of UTF-8, such as a ticket number. It is stored as written
+	// Reason is optional: one line of up to 1024 bytes of UTF-8, such as a ticket number. It is stored as written
 	// and cannot be erased, so it must not contain personal data.
 	Reason string
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
@@ -44,8 +44,8 @@ func (r EraseRequest) Validate() error {
 			"say what to erase with =, < or >, as in status>=400", negations[0], negations[0].Field)
 	}
 	isOneLine := utf8.ValidString(r.Reason) && !strings.ContainsFunc(r.Reason, unicode.IsControl)
-	if !isOneLine || len(r.Reason) > MaxReasonBytes {
-		return Invalidf("invalid reason: must be one line of at most %d bytes of UTF-8", MaxReasonBytes)
+	if !isOneLine || len(r.Reason) > maxReasonBytes {
+		return Invalidf("invalid reason: must be one line of at most %d bytes of UTF-8", maxReasonBytes)
 	}
 	return nil
 }

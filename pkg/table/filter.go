@@ -50,8 +50,8 @@ const (
 	UntilParameter  = "until"
 )
 
-// IsFieldParameter reports whether a URL parameter of a filter is the name of a [Field].
-func IsFieldParameter(name string) bool {
+// isFieldParameter reports whether a URL parameter of a filter is the name of a [Field].
+func isFieldParameter(name string) bool {
 	return name != TextParameter && name != SearchParameter && name != SinceParameter && name != UntilParameter
 }
 
@@ -225,7 +225,7 @@ func ColumnFields() []string {
 
 // MetadataField returns the name of the field for a metadata attribute.
 func MetadataField(attribute string) string {
-	isTaken := !ParseField(attribute).IsMetadata() || !IsFieldParameter(attribute) || attribute == TimeColumn.Name
+	isTaken := !ParseField(attribute).IsMetadata() || !isFieldParameter(attribute) || attribute == TimeColumn.Name
 	// The web UI and the API begin their own URL parameters with an underscore.
 	hasReservedPrefix := strings.HasPrefix(attribute, metadataPrefix) || strings.HasPrefix(attribute, "_")
 	if isTaken || hasReservedPrefix {

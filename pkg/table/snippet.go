@@ -40,9 +40,6 @@ type Snippet struct {
 // Snippets returns up to three snippets, each of which shows a further word. It prefers what is new in the exchange to
 // its history, and decoded text to a raw body. isComplete is false if a word is missing, as it can be without bodies.
 func (s *Search) Snippets(x *Exchange) (snippets []Snippet, isComplete bool) {
-	if s == nil {
-		return nil, true
-	}
 	var found search.Set
 	for place, text := range s.searchedTexts(x) {
 		for i, term := range s.Terms {
@@ -67,9 +64,6 @@ func (s *Search) Snippets(x *Exchange) (snippets []Snippet, isComplete bool) {
 // AddExcerpts appends a snippet for the input and for the output, if they have a word and no snippet yet. A list shows
 // both anyway, and their beginnings could lack the word.
 func (s *Search) AddExcerpts(snippets []Snippet, x *Exchange) []Snippet {
-	if s == nil {
-		return snippets
-	}
 	for _, column := range []*Column{inputColumn, outputColumn} {
 		if slices.ContainsFunc(snippets, func(snippet Snippet) bool { return snippet.Place == column.Name }) {
 			continue
