@@ -27,7 +27,7 @@ const (
 	GreaterOrEqual Operator = ">="
 )
 
-// operators has each operator before those that it begins with.
+// operators has <= before <, and >= before >, so that the longest match is found first.
 var operators = []Operator{NotEqual, LessOrEqual, GreaterOrEqual, Equal, Less, Greater}
 
 // Comparison is a condition on a [Field] or on the time, such as duration_ms>2000. It is written the same way in URLs,
@@ -174,8 +174,8 @@ func (c Comparison) compile() (condition, error) {
 	return condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == NotEqual}, nil
 }
 
-// addComparison adds a comparison that a user wrote. One of the time narrows Since and Until if it can, because files
-// are skipped, charts drawn and tombstones made by those.
+// addComparison adds a comparison that a user wrote. A comparison of the time narrows Since and Until if it can,
+// because only these two fields skip files, set the period of a chart and bound a tombstone.
 func (f *Filter) addComparison(c Comparison, now time.Time) error {
 	if err := c.validate(); err != nil {
 		return err

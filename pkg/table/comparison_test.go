@@ -31,7 +31,7 @@ func TestComparisons(t *testing.T) {
 	hoursAgo := func(hours time.Duration) table.Timestamp {
 		return table.NewTimestamp(comparisonNow.Add(-hours * time.Hour))
 	}
-	// b is at the first microsecond of 21 December, and d at that of the next day.
+	// b is at the first microsecond of 21 December, and d at the first microsecond of the next day.
 	rows := table.Rows{
 		{CorrelationID: "a", Time: hoursAgo(37), Status: 200, DurationMS: new(int64(0)), Failed: new(false), Model: "a"},
 		{CorrelationID: "b", Time: hoursAgo(36), Status: 499, DurationMS: new(int64(2000)), Failed: new(true), Model: "b="},

@@ -59,7 +59,7 @@ type Completeness struct {
 	MissingAtStart uint64 `json:"missing_at_start"`
 	// Conflicts counts the events that have the sequence number of another event. One of the two is not genuine.
 	Conflicts uint64 `json:"conflicts"`
-	// Unnumbered is true if some events have no sequence numbers, like those of KServe's logger.
+	// Unnumbered is true if some events have no sequence numbers, because they come from KServe's logger.
 	Unnumbered bool `json:"unnumbered"`
 
 	// ProvenUntil is the time up to which every loss is counted. Later losses may be invisible. It is never after the
@@ -116,7 +116,10 @@ func (c *Completeness) Merge(other Completeness) {
 }
 
 // AddProof records that one agent's events are accounted for until a time. An agent that may have sent more events
-// caps the proof of the whole service. Otherwise the proof lasts as long as that of any agent.
+// caps the proof of the whole service. Otherwise the agent with the longest proof decides.
+//
+// For example, agents that stopped at 10:00 and 14:00 prove the day until 14:00. If the first went silent instead, the
+// day is proven only until 10:00.
 func (c *Completeness) AddProof(until time.Time, limit ProofLimit) {
 	isCap := func(l ProofLimit) bool { return l != LimitNone && l != LimitStopped }
 

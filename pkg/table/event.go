@@ -17,8 +17,8 @@ type Event struct {
 	Kind EventKind
 	// ID is the same for all deliveries of one event.
 	ID Digest
-	// Sequence is the event's number among those of Exchange.Agent, starting at 1. It is 0 if the event has none, and
-	// then Exchange.Agent is empty.
+	// Sequence is the sequence number that Exchange.Agent gave the event, starting at 1. It is 0 if the event has none,
+	// and then Exchange.Agent is empty.
 	Sequence uint64
 	// Time is when the event was sent, or ReceivedAt if the sender's clock is implausible.
 	Time time.Time
@@ -28,7 +28,7 @@ type Event struct {
 	IsFinal bool
 	// IsUnpaired is true if the sender says that the exchange has no other event.
 	IsUnpaired bool
-	// Exchange holds the columns that this event supplies. A report has only those that identify its sender.
+	// Exchange holds the columns that this event supplies. A report supplies only the identity of its sender.
 	Exchange Exchange
 }
 
@@ -61,7 +61,8 @@ type Appender interface {
 // Digest is a truncated SHA-256 hash, for use as a key of fixed size.
 type Digest [16]byte
 
-// NewDigest hashes a list of strings, of which only the last, and those of a fixed length, may contain a NUL byte.
+// NewDigest hashes a list of strings, separated by NUL bytes. So only the last string, or one of a fixed length, may
+// contain a NUL: otherwise ("a\x00b", "c") and ("a", "b\x00c") would have the same digest.
 func NewDigest(parts ...string) Digest {
 	checksum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
 	return Digest(checksum[:])

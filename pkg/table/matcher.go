@@ -92,7 +92,7 @@ func (m *Matcher) TimeRange() TimeRange {
 	return bounds
 }
 
-// Select returns those of the given rows that match.
+// Select narrows a selection to the rows that match.
 func (m *Matcher) Select(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
 	for _, condition := range m.conditions {
 		var err error

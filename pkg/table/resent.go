@@ -18,9 +18,12 @@ var (
 	requestColumn = MustColumn("request")
 )
 
-// SelectResent returns those of some matching rows that owe their match to a chat's history: their request has one,
-// and the words are not all in its new messages, the output, the reasoning and the short columns. The filter must have
-// words.
+// SelectResent narrows a selection of matching rows to the rows that owe their match to a chat's history: the request
+// has a history, and some word is missing from its new messages, the output, the reasoning and the short columns. The
+// filter must have words.
+//
+// For example, a user asks about a "refund" in turn 1, and says "thanks" in turn 2. Turn 2 matches "refund" as well as
+// "refund thanks", but is resent in both cases, because only its history has "refund".
 func (m *Matcher) SelectResent(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
 	found := make(map[int]search.Set)
 	for _, column := range searchedColumns {

@@ -11,7 +11,7 @@ import "github.com/sidenote-dev/sidenote/pkg/payload/rows"
 const FeatureNamesAttribute = "featurenames"
 
 // Rows returns the features and outputs of the exchange, which are valid until the reader's next use. Features that the
-// request does not name get the reader's FeatureNames, or else those of the attribute featurenames.
+// request does not name get the reader's FeatureNames, or else the names in the attribute featurenames.
 func (x *Exchange) Rows(reader *rows.Reader) *rows.Batch {
 	return reader.Read(rows.Source{
 		Decoder:      x.Decoder(),

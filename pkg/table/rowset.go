@@ -17,7 +17,7 @@ import (
 type RowSet interface {
 	// NumRows returns the number of rows.
 	NumRows() int
-	// Match returns those of the given rows in which the column has a value that satisfies the predicate. NULL satisfies
+	// Match narrows a selection to the rows in which the column has a value that satisfies the predicate. NULL satisfies
 	// none. The predicate's result must depend on the value alone, because it may be called only once for each distinct
 	// value. It is not called concurrently, and its argument is valid only during the call.
 	Match(ctx context.Context, column *Column, rows Selection, predicate func(Value) bool) (Selection, error)

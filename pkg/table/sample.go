@@ -57,7 +57,7 @@ func invalidSample(text string) error {
 	return Invalidf("invalid sample %.100q: must be two ascending numbers from 0 to 1, such as 0,0.01", text)
 }
 
-// Select returns those of the given rows that are in the sample. It reads only the columns of their keys.
+// Select narrows a selection to the rows that are in the sample. It reads only the columns of their keys.
 func (s Sample) Select(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
 	if s == (Sample{}) || s == (Sample{To: 1}) || len(rows) == 0 {
 		return rows, nil

@@ -121,7 +121,7 @@ func (p *Position) Add(value Value) {
 	p.Text = strings.Clone(value.Text)
 }
 
-// CompareValues is negative if the value of a comes before that of b, and zero if only their keys can order them.
+// CompareValues is negative if a comes before b by their values, and zero if only their keys can order them.
 func (s Sort) CompareValues(a, b Position) int {
 	switch {
 	case a.HasValue && !b.HasValue:

@@ -64,7 +64,7 @@ type conversationLister struct {
 	query  table.ConversationQuery
 	plan   *plan
 	merger *merger
-	// isSeen has the IDs of the candidates so far: those of this page, and at most those of the pages before it.
+	// isSeen has the IDs of the candidates so far. Each is on this page or on an earlier one.
 	isSeen map[string]bool
 }
 
@@ -187,7 +187,7 @@ func shortenTexts(x *table.Exchange) {
 	}
 }
 
-// summarize returns the conversations of those candidates that were not on an earlier page.
+// summarize returns a conversation for each candidate that was not on an earlier page.
 func (l *conversationLister) summarize(
 	ctx context.Context, candidates []*table.Exchange,
 ) ([]table.Conversation, error) {

@@ -10,7 +10,7 @@ SPDX-License-Identifier: Apache-2.0
 // period. There are then two ways to read them.
 //
 // Ordered queries use late materialization. A merger (merge.go) opens partitions only when the order reaches their time
-// range, keeps 16 bytes for each matching row of those that are open, and merges these references. Select (select.go)
+// range, keeps 16 bytes for each matching row of the open partitions, and merges these references. Select (select.go)
 // reads the rows for a batch of references at a time. Conversations (conversations.go) walks the references until it
 // has seen enough conversation IDs for a page, and then sums up their turns in all partitions. A Select with a
 // sort gets its references from a ranker (rank.go) instead, which keeps the first rows of a pass over all partitions.

@@ -36,7 +36,7 @@ type plan struct {
 	untimedMatcher *table.Matcher
 	// sample is set only by Select.
 	sample table.Sample
-	// partitions are those of the snapshot that overlap the period.
+	// partitions are the snapshot's partitions that overlap the period.
 	partitions []Partition
 	release    func()
 	unreadable *unreadableFiles
@@ -90,7 +90,7 @@ func (p *plan) matcherFor(partition *Partition) *table.Matcher {
 	return p.matcher
 }
 
-// selectRows returns those of the given rows of a partition that are in the sample and match.
+// selectRows narrows a selection to the rows of a partition that are in the sample and match.
 func (p *plan) selectRows(
 	ctx context.Context, partition *Partition, set table.RowSet, rows table.Selection,
 ) (table.Selection, error) {

@@ -29,7 +29,7 @@ type rankedRow struct {
 }
 
 // ranker finds the matching rows in the order of a [table.Sort]. Each pass reads only the columns of the filter, the
-// sort and the key, and keeps the first rows after those of the previous pass. No partition stays open.
+// sort and the key, and keeps the first rows after the point where the previous pass ended. No partition stays open.
 type ranker struct {
 	plan *plan
 	sort table.Sort

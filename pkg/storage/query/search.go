@@ -39,7 +39,7 @@ func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 	}
 }
 
-// searcher is the progress of a call to Search. It has no file open while it yields, except those of its Select.
+// searcher is the progress of a call to Search. While it yields, only its Select has files open.
 type searcher struct {
 	engine *Engine
 	query  table.SearchQuery
@@ -240,8 +240,9 @@ func (s *searcher) readRows(ctx context.Context, set table.RowSet, rows table.Se
 	return hits, nil
 }
 
-// needsRequest reports whether a turn may have the words in a tool's result, which says more than the answer that
-// repeats them. The input is no proof of the opposite in a later turn, because it can be that of an earlier one.
+// needsRequest reports whether a turn's request must be read for its snippets. It may have the words in a tool's
+// result, which says more than an answer that repeats them. A match in the input rules that out only for the first
+// matching turn: in a loop of tool calls, every turn has the same input, the user's original question.
 func needsRequest(x *table.Exchange, turn turn, snippets []table.Snippet) bool {
 	isElsewhere := func(snippet table.Snippet) bool { return snippet.Place != "input" }
 	return x.ConversationID != "" && (turn.followsMatch || slices.ContainsFunc(snippets, isElsewhere))
