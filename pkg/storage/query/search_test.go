@@ -22,6 +22,8 @@ func newAgentRun() []table.Rows {
 	results := map[int]string{100: "a parcel", 150: "the parcel again", 170: "lost", 180: "lost", 195: "a question"}
 	answers := map[int]string{170: "it is lost", 190: "refund"}
 
+	ours, theirs := map[string]string{"team": "ours"}, map[string]string{"team": "theirs"}
+
 	partitions := make([]table.Rows, 3)
 	history := `{"role":"user","content":"question"}`
 	for turn := 1; turn <= 200; turn++ {
@@ -30,20 +32,21 @@ func newAgentRun() []table.Rows {
 				answers[turn-1]+".", results[turn]+".")
 		}
 		partitions[turn%3] = append(partitions[turn%3], &table.Exchange{
-			Time: table.Timestamp(turn), CorrelationID: strconv.Itoa(turn), ConversationID: "run", Namespace: "ours",
+			Time: table.Timestamp(turn), CorrelationID: strconv.Itoa(turn), ConversationID: "run", Metadata: ours,
 			Path: "/v1/chat/completions", Input: "question", Output: answers[turn], DurationMS: new(int64(turn)),
 			Request: `{"messages":[` + history + `],"tools":[{"function":{"name":"lookup"}}]}`,
 		})
 	}
-	// Another team's exchange has the key of a hit.
+	// Another team's exchange differs from a hit only in its team and its text.
 	partitions[1] = append(partitions[1],
-		&table.Exchange{Time: 300, CorrelationID: "300", Namespace: "theirs", Input: "secret letter"},
-		&table.Exchange{Time: 300, CorrelationID: "300", Namespace: "ours", Input: "letter"})
+		&table.Exchange{Time: 300, CorrelationID: "300", Metadata: theirs, Input: "secret letter"},
+		&table.Exchange{Time: 300, CorrelationID: "300", Metadata: ours, Input: "letter"})
 	return partitions
 }
 
 func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
-	querier := table.Scoped(query.NewEngine(querytest.RowsSource(newAgentRun()...)), table.Scope{Teams: []string{"ours"}})
+	engine := query.NewEngine(querytest.RowsSource(newAgentRun()...))
+	querier := table.Scoped(engine, table.Scope{TeamBy: "team", Teams: []string{"ours"}})
 
 	type searchQuery = *table.SearchQuery
 	tests := []struct {
@@ -81,7 +84,7 @@ func TestSearchShowsAWordWhereItWasIntroduced(t *testing.T) {
 			}
 			var hits []string
 			for hit, err := range querier.Search(t.Context(), q) {
-				if err != nil || len(hit.Snippets) == 0 || hit.Exchange.Request != "" || hit.Exchange.Namespace != "ours" {
+				if err != nil || len(hit.Snippets) == 0 || hit.Exchange.Request != "" || hit.Exchange.Team("team") != "ours" {
 					t.Fatalf("got %+v and error %v, want an exchange of ours with a snippet and without bodies", hit, err)
 				}
 				hits = append(hits, fmt.Sprintf("%s+%d %s", hit.Exchange.CorrelationID, hit.Resent, hit.Snippets[0].Place))
