@@ -37,26 +37,30 @@ func TestScopedConformance(t *testing.T) {
 	}
 }
 
-// Three servers share a catalog, which has the earlier exchanges. Each has the rest of one namespace in its head.
+// The servers share a catalog, which has the earlier exchanges. Each has the rest of one namespace in its head.
 func TestUnionConformance(t *testing.T) {
+	namespaces := slices.Concat(storetest.Namespaces, []string{""})
 	open := func(_ *testing.T, data storetest.Dataset) table.Querier {
-		servers := make([]storetest.Dataset, len(storetest.Namespaces))
+		servers := make(map[string]storetest.Dataset)
 		// Union folds resent turns exactly only if one server has all of a conversation, and the others its beginning.
 		hasUnflushedTurn := make(map[string]bool)
 		for i, record := range data {
 			x := record.Exchange
-			isFlushed := i < 2*len(data)/3 && !record.IsPending && !hasUnflushedTurn[x.ConversationID]
+			isFlushed := i < len(data)/2 && !record.IsPending && !hasUnflushedTurn[x.ConversationID]
 			if !isFlushed && x.ConversationID != "" {
 				hasUnflushedTurn[x.ConversationID] = true
 			}
-			owner := max(slices.Index(storetest.Namespaces, x.Namespace), 0)
-			for server := range servers {
-				if isFlushed || server == owner {
-					servers[server] = append(servers[server], record)
+			for _, namespace := range namespaces {
+				if isFlushed || namespace == x.Namespace {
+					servers[namespace] = append(servers[namespace], record)
 				}
 			}
 		}
-		return table.Union(newEngine(servers[0]), newEngine(servers[1]), newEngine(servers[2]))
+		var queriers []table.Querier
+		for _, namespace := range namespaces {
+			queriers = append(queriers, newEngine(servers[namespace]))
+		}
+		return table.Union(queriers...)
 	}
 	storetest.Run(t, storetest.Backend{Open: open, Unsupported: []storetest.Feature{"Conversations"}})
 }
