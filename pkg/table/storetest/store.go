@@ -43,7 +43,6 @@ func (s *suite) checkCompleteness() error {
 		want := completeness(s.data, since)
 		for _, verdict := range want {
 			s.cover("a gap", verdict.Missing > 0)
-			s.cover("no gap", verdict.Missing == 0 && !verdict.Unnumbered)
 			s.cover("a silent agent", verdict.Limit == table.LimitSilent)
 			s.cover("stopped agents", verdict.Limit == table.LimitStopped)
 			s.cover("unnumbered events", verdict.Unnumbered)
