@@ -155,11 +155,11 @@ func (o *typedObject) isReadable(name string, value gjson.Result) bool {
 func (c *collector) reset() {
 	c.fragments = c.fragments[:0]
 	clear(c.indexes)
-	c.participant = ""
+	c.participant, c.inexact = "", llm.Exact
 }
 
-// markInexact applies to all that is read until the caller restores c.inexact. The outermost reason counts, so an image
-// within an annotation is an annotation.
+// markInexact applies to all that is read until the message ends, or until the caller restores c.inexact. The outermost
+// reason counts, so an image within an annotation is an annotation.
 func (c *collector) markInexact(at position, inexact llm.Inexactness) {
 	if c.inexact != llm.Exact || inexact == llm.Exact {
 		return

@@ -145,7 +145,6 @@ func (openAIStyle) collectTurn(c *collector, turn gjson.Result, p *Payload) {
 
 // collectMessage reads an element of a history: a message with a role, or an item of the Responses API.
 func collectMessage(c *collector, message gjson.Result, p *Payload) {
-	outer := c.inexact
 	role := label(message.Get("role"))
 	hasRole := role != ""
 	if !hasRole {
@@ -161,7 +160,6 @@ func collectMessage(c *collector, message gjson.Result, p *Payload) {
 	} else {
 		collectMessageAs(c, role, message, p)
 	}
-	c.inexact = outer
 }
 
 // collectMessageAs reads a message whose role is known.
