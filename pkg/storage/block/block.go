@@ -36,18 +36,6 @@ const (
 // ErrClosed is the error for reading a block whose file has been closed.
 var ErrClosed = errors.New("block is closed")
 
-// Meta describes a block.
-type Meta struct {
-	// FormatVersion is 0 for a file that another program wrote.
-	FormatVersion int
-	NumRows       int
-	// TimeRange has the times of the earliest and the latest row. It covers all times if the file has no statistics,
-	// and none if it has no rows.
-	TimeRange table.TimeRange
-	// SizeBytes is the size of the file.
-	SizeBytes int64
-}
-
 // Block is an open Parquet file. It implements [table.RowSet], and is safe for concurrent use. Its rows are all that
 // the file stores. [Block.Live] leaves out those that another engine has marked as deleted.
 //
@@ -61,7 +49,7 @@ type Block struct {
 	tail []byte
 
 	file      *parquet.File
-	meta      Meta
+	numRows   int
 	layout    layout
 	rowGroups []rowGroup
 	// deleted has the rows that another engine has marked as deleted.
@@ -92,7 +80,7 @@ func OpenReader(ctx context.Context, name string, reader objstore.Reader) (*Bloc
 		_ = reader.Close() // Nothing was written, and the first error is the one that helps.
 		return nil, err
 	}
-	b.deleted = deletedRows(reader, b.meta.NumRows)
+	b.deleted = deletedRows(reader, b.numRows)
 	return b, nil
 }
 
@@ -117,8 +105,7 @@ func (b *Block) readFooter(src *source) error {
 	}
 
 	b.file = file
-	b.meta = Meta{SizeBytes: b.size, TimeRange: table.TimeRange{Min: table.MaxTimestamp, Max: 0}}
-	if b.meta.FormatVersion, err = parseVersion(file); err != nil {
+	if err := checkVersion(file); err != nil {
 		return err
 	}
 	if b.layout, err = newLayout(file.Schema()); err != nil {
@@ -150,26 +137,26 @@ func (b *Block) decodeFooter(src *source, target any) error {
 	return thrift.Unmarshal(new(thrift.CompactProtocol), footer, target)
 }
 
-func parseVersion(file *parquet.File) (int, error) {
+func checkVersion(file *parquet.File) error {
 	text, isSet := file.Lookup(versionProperty)
 	if !isSet {
-		return 0, nil
+		return nil
 	}
 	version, err := strconv.Atoi(text)
 	if err != nil || version < 1 {
-		return 0, formatError("corrupt file: invalid format version")
+		return formatError("corrupt file: invalid format version")
 	}
 	if version > FormatVersion {
-		return 0, formatError(fmt.Sprintf(
+		return formatError(fmt.Sprintf(
 			"the file has format version %d, but this program reads only up to %d: upgrade Sidenote",
 			version, FormatVersion))
 	}
-	return version, nil
+	return nil
 }
 
 func (b *Block) addRowGroup(file *parquet.File, index int) error {
 	metadata := &file.Metadata().RowGroups[index]
-	allowedRows := min(maxRowsPerByte*b.size, maxRows) - int64(b.meta.NumRows)
+	allowedRows := min(maxRowsPerByte*b.size, maxRows) - int64(b.numRows)
 	if metadata.NumRows < 0 || metadata.NumRows > allowedRows {
 		return formatError("corrupt file: implausible row count")
 	}
@@ -180,7 +167,7 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 		return errCorrupt
 	}
 
-	group := rowGroup{firstRow: b.meta.NumRows, numRows: int(metadata.NumRows)}
+	group := rowGroup{firstRow: b.numRows, numRows: int(metadata.NumRows)}
 	for i, columnChunk := range file.RowGroups()[index].ColumnChunks() {
 		// parquet-go allocates this length before it reads.
 		if int64(metadata.Columns[i].OffsetIndexLength) > b.size {
@@ -209,25 +196,13 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 		return nullError(table.TimeColumn)
 	}
 	b.rowGroups = append(b.rowGroups, group)
-	b.meta.NumRows += group.numRows
-
-	times := table.TimeRange{Min: 0, Max: table.MaxTimestamp}
-	if earliest, latest, isKnown := timeChunk.Bounds(); isKnown {
-		times = table.TimeRange{Min: clampTime(earliest.Int64()), Max: clampTime(latest.Int64())}
-	}
-	b.meta.TimeRange.Min = min(b.meta.TimeRange.Min, times.Min)
-	b.meta.TimeRange.Max = max(b.meta.TimeRange.Max, times.Max)
+	b.numRows += group.numRows
 	return nil
 }
 
 // clampTime does what [table.Exchange.Sanitize] does, so that a row has the same time however it is read.
 func clampTime(micros int64) table.Timestamp {
 	return min(max(table.Timestamp(micros), 0), table.MaxTimestamp)
-}
-
-// Meta returns what the footer says about the block.
-func (b *Block) Meta() Meta {
-	return b.meta
 }
 
 // Acquire registers a reader, which must call [Block.Release] when it is done. It returns false if the file has already

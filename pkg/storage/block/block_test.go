@@ -184,9 +184,6 @@ func TestFilesOfOtherWriters(t *testing.T) {
 				})
 			}
 			b, _ := openBytes(t, content)
-			if version := b.Meta().FormatVersion; version != 0 {
-				t.Errorf("got format version %d, want 0", version)
-			}
 			assertAgreement(t, random, b, want)
 		})
 	}
@@ -230,9 +227,6 @@ func TestForeignValuesAreSanitized(t *testing.T) {
 	all := table.AllRows(b)
 	if got := scanAll(t, b, table.TimeColumn, all); !slices.Equal(got, scanAll(t, want, table.TimeColumn, all)) {
 		t.Errorf("Scan got the times %v, which differ from the times of Read", got)
-	}
-	if got := b.Meta().TimeRange; got != (table.TimeRange{Min: 0, Max: table.MaxTimestamp}) {
-		t.Errorf("got time range %v", got)
 	}
 }
 

@@ -183,7 +183,7 @@ func (i *Inspector) inspectFooter(src *source) error {
 	}
 
 	metadata := b.file.Metadata()
-	if metadata.NumRows != int64(b.meta.NumRows) {
+	if metadata.NumRows != int64(b.numRows) {
 		i.report("the footer has the wrong number of rows")
 	}
 	for _, group := range metadata.RowGroups {

@@ -16,7 +16,7 @@ import (
 
 // NumRows implements [table.RowSet].
 func (b *Block) NumRows() int {
-	return b.meta.NumRows
+	return b.numRows
 }
 
 // Scan implements [table.RowSet]. It reads only the pages that have one of the rows. Strings are not sanitized.
@@ -87,8 +87,8 @@ func (b *Block) Read(
 func (b *Block) eachRowGroup(
 	ctx context.Context, column *table.Column, rows table.Selection, read func(*columnReader, table.Selection) error,
 ) error {
-	if len(rows) > 0 && (rows[0] < 0 || rows[len(rows)-1] >= b.meta.NumRows) {
-		return fmt.Errorf("read %s: selection exceeds the block's %d rows", b.name, b.meta.NumRows)
+	if len(rows) > 0 && (rows[0] < 0 || rows[len(rows)-1] >= b.numRows) {
+		return fmt.Errorf("read %s: selection exceeds the block's %d rows", b.name, b.numRows)
 	}
 	leaves := b.layout[column]
 	return b.withSource(ctx, func(src *source) error {

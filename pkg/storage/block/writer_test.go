@@ -227,10 +227,8 @@ func TestWriteSortsByConversation(t *testing.T) {
 	assertRows(t, readAll(t, b), table.Rows{
 		row(1, "z"), row(9, "z"), row(2, ""), row(3, "a"), row(8, "a"), row(3, "b"), row(4, "b"), row(5, ""),
 	})
-	times := table.TimeRange{Min: noon + 1, Max: noon + 9}
-	want := Meta{FormatVersion: 1, NumRows: 8, TimeRange: times, SizeBytes: int64(file.Len())}
-	if b.Meta() != want {
-		t.Errorf("got %+v, want %+v", b.Meta(), want)
+	if version, _ := b.file.Lookup(versionProperty); version != "1" {
+		t.Errorf("got format version %q, want 1", version)
 	}
 	// An erasure writes from a block.
 	rewritten, _ := openBytes(t, writeRows(t, b))
