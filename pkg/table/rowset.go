@@ -8,6 +8,7 @@ package table
 import (
 	"context"
 	"fmt"
+	"slices"
 )
 
 // RowSet is an immutable set of rows that can be read by column: a block, or a snapshot of the head. Filters and
@@ -126,4 +127,59 @@ func MatchByScan(
 		return nil, fmt.Errorf("scan column %s: %w", column.Name, err)
 	}
 	return matched, nil
+}
+
+// ScanIndexed is [RowSet.Scan], but gives visit the index in rows instead of the row number.
+func ScanIndexed(ctx context.Context, set RowSet, column *Column, rows Selection, visit func(int, Value)) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	i := 0
+	return set.Scan(ctx, column, rows, func(row int, value Value) {
+		for rows[i] < row {
+			i++
+		}
+		visit(i, value)
+	})
+}
+
+// BodySizeColumns have the recorded sizes of a row's bodies, which tell how much memory it takes before it is read.
+var BodySizeColumns = []*Column{MustColumn("request_bytes"), MustColumn("response_bytes")}
+
+// ReadEach calls visit with each of the given rows and all its columns, in the given order, which need not be
+// ascending. It reads a few MiB at a time, going by [BodySizeColumns], and stops at the first error of visit.
+func ReadEach(ctx context.Context, set RowSet, rows []int, visit func(row int, x *Exchange) error) error {
+	const maxBatchBytes, maxBatchRows = 4 << 20, 4096
+
+	ascending := slices.Sorted(slices.Values(rows))
+	sizes := make([]int64, set.NumRows())
+	for _, column := range BodySizeColumns {
+		err := set.Scan(ctx, column, ascending, func(row int, size Value) {
+			sizes[row] += min(max(size.Int, 0), maxBatchBytes)
+		})
+		if err != nil {
+			return fmt.Errorf("scan column %s: %w", column.Name, err)
+		}
+	}
+
+	for len(rows) > 0 {
+		length := 0
+		for size := int64(0); length < min(len(rows), maxBatchRows) && size < maxBatchBytes; length++ {
+			size += sizes[rows[length]]
+		}
+		batch := slices.Sorted(slices.Values(rows[:length]))
+		exchanges, err := set.Read(ctx, batch, AllColumns)
+		if err != nil {
+			return fmt.Errorf("read rows: %w", err)
+		}
+
+		for _, row := range rows[:length] {
+			position, _ := slices.BinarySearch(batch, row)
+			if err := visit(row, exchanges[position]); err != nil {
+				return err
+			}
+		}
+		rows = rows[length:]
+	}
+	return nil
 }

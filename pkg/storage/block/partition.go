@@ -7,7 +7,6 @@ package block
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -88,7 +87,7 @@ func PlanFlush(ctx context.Context, set table.RowSet, teamBy string, segment uui
 // scanTimes returns the time of each of the given rows.
 func scanTimes(ctx context.Context, set table.RowSet, rows table.Selection) ([]table.Timestamp, error) {
 	times := make([]table.Timestamp, len(rows))
-	err := scanByPosition(ctx, set, rows, table.TimeColumn, func(i int, value table.Value) {
+	err := table.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
 		times[i] = table.Timestamp(value.Int)
 	})
 	return times, err
@@ -100,7 +99,7 @@ func scanStrings(
 ) ([]string, error) {
 	texts := make([]string, len(rows))
 	previous := ""
-	err := scanByPosition(ctx, set, rows, column, func(i int, value table.Value) {
+	err := table.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
 		if value.Key != key {
 			return
 		}
@@ -110,21 +109,4 @@ func scanStrings(
 		texts[i] = previous
 	})
 	return texts, err
-}
-
-// scanByPosition is like [table.RowSet.Scan], but gives visit the index of the row in rows.
-func scanByPosition(
-	ctx context.Context, set table.RowSet, rows table.Selection, column *table.Column, visit func(int, table.Value),
-) error {
-	position := 0
-	err := set.Scan(ctx, column, rows, func(row int, value table.Value) {
-		for rows[position] < row {
-			position++
-		}
-		visit(position, value)
-	})
-	if err != nil {
-		return fmt.Errorf("scan column %s: %w", column.Name, err)
-	}
-	return nil
 }

@@ -65,7 +65,7 @@ func (b *Block) Read(
 		if !projection.Includes(column) {
 			continue
 		}
-		err := scanByPosition(ctx, b, rows, column, func(i int, value table.Value) {
+		err := table.ScanIndexed(ctx, b, column, rows, func(i int, value table.Value) {
 			// The page's memory is about to be reused, and Set copies only bytes.
 			if column.Type != table.TypeBytes {
 				value.Key = strings.Clone(value.Key)

@@ -8,21 +8,12 @@ package block
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
-
-// These bound how much Write reads at a time.
-const (
-	maxBatchBytes = 4 << 20
-	maxBatchRows  = 4096
-)
-
-var bodySizeColumns = []*table.Column{table.MustColumn("request_bytes"), table.MustColumn("response_bytes")}
 
 // Write writes the given rows of a set as one file.
 //
@@ -36,27 +27,23 @@ func Write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 	}
 
 	writer := NewWriter(output)
-	for len(ordered) > 0 {
-		length := batchLength(ordered)
-		if err := copyBatch(ctx, writer, set, ordered[:length]); err != nil {
-			return err
-		}
-		ordered = ordered[length:]
+	err = table.ReadEach(ctx, set, ordered, func(_ int, x *table.Exchange) error { return writer.appendSanitized(x) })
+	if err != nil {
+		return err
 	}
 	return writer.Close()
 }
 
-// sortedRow is what Write has to know about a row before it reads it.
+// sortedRow is what decides the place of a row in block order.
 type sortedRow struct {
 	row               int
 	time              table.Timestamp
 	conversationID    string
 	conversationStart table.Timestamp
-	bodyBytes         int64
 }
 
 // sortRows returns the rows in block order.
-func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]sortedRow, error) {
+func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]int, error) {
 	times, err := scanTimes(ctx, set, rows)
 	if err != nil {
 		return nil, err
@@ -79,14 +66,6 @@ func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]so
 			sorted[i].conversationStart = starts[id]
 		}
 	}
-	for _, column := range bodySizeColumns {
-		err := scanByPosition(ctx, set, rows, column, func(i int, size table.Value) {
-			sorted[i].bodyBytes += min(max(size.Int, 0), maxBatchBytes)
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
 
 	slices.SortFunc(sorted, func(a, b sortedRow) int {
 		return cmp.Or(
@@ -96,34 +75,10 @@ func sortRows(ctx context.Context, set table.RowSet, rows table.Selection) ([]so
 			cmp.Compare(a.row, b.row),
 		)
 	})
-	return sorted, nil
-}
 
-// batchLength returns how many of the first rows to read together. It is at least 1.
-func batchLength(rows []sortedRow) int {
-	length := 0
-	for size := int64(0); length < min(len(rows), maxBatchRows) && size < maxBatchBytes; length++ {
-		size += rows[length].bodyBytes
+	ordered := make([]int, len(sorted))
+	for i := range sorted {
+		ordered[i] = sorted[i].row
 	}
-	return length
-}
-
-func copyBatch(ctx context.Context, writer *Writer, set table.RowSet, batch []sortedRow) error {
-	selection := make(table.Selection, len(batch))
-	for i, sorted := range batch {
-		selection[i] = sorted.row
-	}
-	slices.Sort(selection)
-
-	exchanges, err := set.Read(ctx, selection, table.AllColumns)
-	if err != nil {
-		return fmt.Errorf("read rows: %w", err)
-	}
-	for _, sorted := range batch {
-		position, _ := slices.BinarySearch(selection, sorted.row)
-		if err := writer.appendSanitized(exchanges[position]); err != nil {
-			return err
-		}
-	}
-	return nil
+	return ordered, nil
 }

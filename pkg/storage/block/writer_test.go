@@ -251,6 +251,8 @@ func (r *batchRecorder) Read(ctx context.Context, rows table.Selection, p table.
 }
 
 func TestWriteReadsBoundedBatches(t *testing.T) {
+	const maxBatchRows = 4096
+
 	small := &table.Exchange{RequestBytes: new(int64(-1))}
 	large := &table.Exchange{RequestBytes: new(int64(1 << 20)), ResponseBytes: new(int64(1 << 20))}
 	set := &batchRecorder{Rows: append(slices.Repeat(table.Rows{small}, maxBatchRows), large, large, large)}

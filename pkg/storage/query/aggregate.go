@@ -183,7 +183,7 @@ func (e *Engine) MetadataKeys(ctx context.Context, filter table.Filter) ([]strin
 		name: "metadata keys",
 		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*valueCounter, error) {
 			counter := newValueCounter()
-			err := scanIndexed(ctx, set, table.MetadataColumn, rows, func(_ int, value table.Value) {
+			err := table.ScanIndexed(ctx, set, table.MetadataColumn, rows, func(_ int, value table.Value) {
 				counter.lookup(value.Key)
 			})
 			return counter, err
@@ -202,7 +202,7 @@ func scanField(
 	ctx context.Context, set table.RowSet, field table.Field, rows table.Selection, visit func(int, string),
 ) error {
 	for _, column := range field.Columns {
-		err := scanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
+		err := table.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
 			if text := column.Format(value); value.Key == field.MetadataKey && text != "" {
 				visit(i, text)
 			}

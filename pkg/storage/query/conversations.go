@@ -313,7 +313,7 @@ func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (ma
 	totals := make(map[int]*turnTotals)
 	// A corrupt file can skip a row in the scan that it has just matched. That row counts in totals that are dropped.
 	totalsByRow := slices.Repeat([]*turnTotals{{}}, len(rows))
-	err = scanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
+	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		index := l.indexByID[value.Text]
 		if totals[index] == nil {
 			totals[index] = &turnTotals{Conversation: table.Conversation{Start: table.MaxTimestamp}}
@@ -325,7 +325,7 @@ func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (ma
 		return nil, err
 	}
 	for _, column := range turnColumns {
-		err := scanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
+		err := table.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
 			totalsByRow[i].addValue(column, value)
 		})
 		if err != nil {
@@ -360,7 +360,7 @@ func (l *turnLookup) readFirstInputs(
 
 	var firstRows table.Selection
 	var firstTotals []*turnTotals
-	err := scanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
+	err := table.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
 		if total := totalsByRow[i]; isWanted[total] && table.Timestamp(value.Int) == total.Start {
 			isWanted[total] = false
 			firstRows = append(firstRows, rows[i])
@@ -370,7 +370,7 @@ func (l *turnLookup) readFirstInputs(
 	if err != nil {
 		return err
 	}
-	return scanIndexed(ctx, set, inputColumn, firstRows, func(i int, value table.Value) {
+	return table.ScanIndexed(ctx, set, inputColumn, firstRows, func(i int, value table.Value) {
 		firstTotals[i].FirstInput = strings.Clone(table.Excerpt(value.Text))
 	})
 }

@@ -189,7 +189,7 @@ func (m *merger) matchingRows(ctx context.Context, partition *Partition, set tab
 	}
 
 	timed := make([]timedRow, 0, len(rows))
-	err = scanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
+	err = table.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
 		timed = append(timed, timedRow{time: table.Timestamp(value.Int), row: rows[i]})
 	})
 	// Rows are mostly in ascending order already, which is the best case of the sort.
@@ -228,7 +228,7 @@ func (m *merger) sortTies(ctx context.Context, refs []reference) error {
 // references can be concurrent.
 func (m *merger) scan(ctx context.Context, refs []reference, column *table.Column, visit func(int, table.Value)) error {
 	return m.forEachGroup(ctx, refs, maxParallelScans, func(ctx context.Context, group *referenceGroup) error {
-		return scanIndexed(ctx, group.cursor.set, column, group.rows, func(i int, value table.Value) {
+		return table.ScanIndexed(ctx, group.cursor.set, column, group.rows, func(i int, value table.Value) {
 			visit(group.indexes[i], value)
 		})
 	})

@@ -235,7 +235,7 @@ func selectByKey(
 
 	// A scan skips NULL values, so each row starts with the order of an empty correlation ID.
 	orders := slices.Repeat([]int{strings.Compare("", bound.CorrelationID)}, len(tied))
-	err = scanIndexed(ctx, set, table.CorrelationIDColumn, tied, func(i int, value table.Value) {
+	err = table.ScanIndexed(ctx, set, table.CorrelationIDColumn, tied, func(i int, value table.Value) {
 		orders[i] = strings.Compare(value.Text, bound.CorrelationID)
 	})
 	for i, row := range tied {
@@ -245,22 +245,6 @@ func selectByKey(
 	}
 	slices.Sort(kept)
 	return kept, err
-}
-
-// scanIndexed is [table.RowSet.Scan], but gives visit the index in rows instead of the row number.
-func scanIndexed(
-	ctx context.Context, set table.RowSet, column *table.Column, rows table.Selection, visit func(int, table.Value),
-) error {
-	if len(rows) == 0 {
-		return nil
-	}
-	i := 0
-	return set.Scan(ctx, column, rows, func(row int, value table.Value) {
-		for rows[i] < row {
-			i++
-		}
-		visit(i, value)
-	})
 }
 
 // unreadableFiles collects the files that a query has skipped, each once. It is safe for concurrent use.

@@ -132,12 +132,12 @@ func (r *ranker) scanValues(
 		rows[i] = rankedRow{partition: partition, row: row, numRows: set.NumRows()}
 	}
 	for _, column := range r.sort.Columns() {
-		err := scanIndexed(ctx, set, column, selection, func(i int, value table.Value) { rows[i].Add(value) })
+		err := table.ScanIndexed(ctx, set, column, selection, func(i int, value table.Value) { rows[i].Add(value) })
 		if err != nil {
 			return nil, err
 		}
 	}
-	err := scanIndexed(ctx, set, table.TimeColumn, selection, func(i int, value table.Value) {
+	err := table.ScanIndexed(ctx, set, table.TimeColumn, selection, func(i int, value table.Value) {
 		rows[i].Key.Time = table.Timestamp(value.Int)
 	})
 	return rows, err
@@ -168,7 +168,7 @@ func scanCorrelationIDs(ctx context.Context, set table.RowSet, rows []rankedRow)
 	for i, row := range rows {
 		selection[i] = row.row
 	}
-	return scanIndexed(ctx, set, table.CorrelationIDColumn, selection, func(i int, value table.Value) {
+	return table.ScanIndexed(ctx, set, table.CorrelationIDColumn, selection, func(i int, value table.Value) {
 		rows[i].Key.CorrelationID = strings.Clone(value.Text)
 	})
 }

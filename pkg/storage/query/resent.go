@@ -142,7 +142,7 @@ func (f turnFinder) findTurns(ctx context.Context, partition *Partition) ([]turn
 		table.CorrelationIDColumn:  func(i int, v table.Value) { turns[i].id.key.CorrelationID = strings.Clone(v.Text) },
 		table.ConversationIDColumn: func(i int, v table.Value) { turns[i].id.conversationID = strings.Clone(v.Text) },
 	} {
-		if err := scanIndexed(ctx, set, column, rows, visit); err != nil {
+		if err := table.ScanIndexed(ctx, set, column, rows, visit); err != nil {
 			return nil, err
 		}
 	}

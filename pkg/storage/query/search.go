@@ -149,7 +149,7 @@ func (s *searcher) withPlan(ctx context.Context, read func(*plan) error) error {
 func countBatchRows(exchanges []*table.Exchange) int {
 	var total int64
 	for i, x := range exchanges {
-		for _, column := range bodySizeColumns {
+		for _, column := range table.BodySizeColumns {
 			size, _ := column.Get(x)
 			total += min(max(size.Int, 0), maxBatchBytes)
 		}

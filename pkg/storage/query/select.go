@@ -29,8 +29,6 @@ const (
 	maxSampleBatchBytes = 4 << 20
 )
 
-var bodySizeColumns = []*table.Column{table.MustColumn("request_bytes"), table.MustColumn("response_bytes")}
-
 // Select implements [table.Querier].
 func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
@@ -294,7 +292,7 @@ func (m *merger) read(ctx context.Context, refs []reference, projection table.Pr
 // estimateBatchRows returns how many of the first references fit into a batch by the recorded sizes of their bodies.
 func (m *merger) estimateBatchRows(ctx context.Context, refs []reference) (int, error) {
 	sizes := make([]int64, len(refs))
-	for _, column := range bodySizeColumns {
+	for _, column := range table.BodySizeColumns {
 		err := m.scan(ctx, refs, column, func(i int, value table.Value) {
 			sizes[i] += min(max(value.Int, 0), maxBatchBytes)
 		})

@@ -154,7 +154,7 @@ func computeSteps(
 		}},
 	}
 	for _, scan := range scans {
-		if err := scanIndexed(ctx, set, scan.column, rows, scan.visit); err != nil {
+		if err := table.ScanIndexed(ctx, set, scan.column, rows, scan.visit); err != nil {
 			return nil, err
 		}
 	}

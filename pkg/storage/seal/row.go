@@ -11,7 +11,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/hex"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -25,18 +24,11 @@ const (
 	// These keep the two hashes of a row apart from each other, and from the hashes of entries and seals.
 	rowDomain = "sidenote row v1\n"
 	idDomain  = "sidenote row id v1\n"
-
-	// These bound how much HashRows reads at a time.
-	maxBatchBytes = 4 << 20
-	maxBatchRows  = 4096
 )
 
-var (
-	sortedColumns = slices.SortedFunc(slices.Values(table.Columns), func(a, b *table.Column) int {
-		return cmp.Compare(a.Name, b.Name)
-	})
-	bodySizeColumns = []*table.Column{table.MustColumn("request_bytes"), table.MustColumn("response_bytes")}
-)
+var sortedColumns = slices.SortedFunc(slices.Values(table.Columns), func(a, b *table.Column) int {
+	return cmp.Compare(a.Name, b.Name)
+})
 
 // Hash is a SHA-256 hash. Its String method and its JSON use base64.
 type Hash = tlog.Hash
@@ -123,36 +115,10 @@ type Row struct {
 // HashRows calls visit with each of the given rows, in order. It reads a few MiB at a time, going by the columns
 // request_bytes and response_bytes.
 func HashRows(ctx context.Context, set table.RowSet, rows table.Selection, visit func(Row)) error {
-	sizes := make([]int64, len(rows))
-	for _, column := range bodySizeColumns {
-		position := 0
-		err := set.Scan(ctx, column, rows, func(row int, size table.Value) {
-			for rows[position] < row {
-				position++
-			}
-			sizes[position] += min(max(size.Int, 0), maxBatchBytes)
-		})
-		if err != nil {
-			return fmt.Errorf("scan column %s: %w", column.Name, err)
-		}
-	}
-
 	var hasher Hasher
-	for len(rows) > 0 {
-		length := 0
-		for size := int64(0); length < min(len(rows), maxBatchRows) && size < maxBatchBytes; length++ {
-			size += sizes[length]
-		}
-		exchanges, err := set.Read(ctx, rows[:length], table.AllColumns)
-		if err != nil {
-			return fmt.Errorf("read rows: %w", err)
-		}
-		for i, x := range exchanges {
-			entry, hasSalt := hasher.Entry(x)
-			visit(Row{Number: rows[i], Day: NewDay(x.Time.Time()), Entry: entry, HasSalt: hasSalt})
-		}
-		rows = rows[length:]
-		sizes = sizes[length:]
-	}
-	return nil
+	return table.ReadEach(ctx, set, rows, func(row int, x *table.Exchange) error {
+		entry, hasSalt := hasher.Entry(x)
+		visit(Row{Number: row, Day: NewDay(x.Time.Time()), Entry: entry, HasSalt: hasSalt})
+		return nil
+	})
 }
