@@ -106,7 +106,7 @@ func writeManifest(t *testing.T, content string) string {
 }
 
 // openSavedTable opens the Parquet files that a finished run has left in Options.SaveDir, without the head.
-func openSavedTable(t *testing.T, dir string) *db.DB {
+func openSavedTable(t *testing.T, dir string) *db.Reader {
 	t.Helper()
 	savedTable, err := db.OpenReadOnly("", objstore.NewDirectory(dir, fsync.None{}))
 	if err != nil {

@@ -120,7 +120,7 @@ func TestQueriesDuringAppendsAndFlushes(t *testing.T) {
 		t.Run(fmt.Sprint("read-only=", isReadOnly), func(t *testing.T) {
 			dir := t.TempDir()
 			db := openTable(t, Options{Dir: dir, SegmentBytes: 1000})
-			querier := db
+			querier := table.Querier(db)
 			if isReadOnly {
 				querier = openReadOnly(t, dir, nil)
 			}
@@ -162,7 +162,7 @@ func TestFlushBetweenSnapshotAndListing(t *testing.T) {
 			dir := t.TempDir()
 			bucket := faultyDirectory(dir)
 			db := openTable(t, Options{Dir: dir, Bucket: bucket})
-			querier, listingAfterSnapshot := db, int32(1)
+			querier, listingAfterSnapshot := table.Querier(db), int32(1)
 			if isReadOnly {
 				querier, listingAfterSnapshot = openReadOnly(t, dir, bucket), 2
 			}

@@ -29,12 +29,8 @@ const (
 	closeTimeout = 20 * time.Second
 )
 
-var (
-	// ErrOwned means that the bucket belongs to another table.
-	ErrOwned = errors.New("the files are owned by another table server")
-	// ErrReadOnly is returned by the methods that a DB from [OpenReadOnly] does not support.
-	ErrReadOnly = errors.New("the table is open read-only: this needs a running table server")
-)
+// ErrOwned means that the bucket belongs to another table.
+var ErrOwned = errors.New("the files are owned by another table server")
 
 // DB is an inference table. It is safe for concurrent use.
 type DB struct {
@@ -45,8 +41,6 @@ type DB struct {
 	files   *fileStore
 	models  *modelRegistry
 	clock   *clockGuard
-
-	// The remaining fields are not set if the DB is read-only.
 
 	head       *head.Head
 	state      *stateFile
@@ -164,9 +158,6 @@ func (db *DB) Close() error {
 		return nil
 	}
 	defer db.files.cache.close()
-	if db.isReadOnly() {
-		return nil
-	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -181,17 +172,11 @@ func (db *DB) Close() error {
 
 // Append implements [table.Appender].
 func (db *DB) Append(ctx context.Context, event *table.Event) error {
-	if db.isReadOnly() {
-		return ErrReadOnly
-	}
 	return db.head.Append(ctx, event)
 }
 
 // ExpirePending makes a row of every pending event. It is for the end, when no more events will arrive.
 func (db *DB) ExpirePending() error {
-	if db.isReadOnly() {
-		return ErrReadOnly
-	}
 	now := db.options.Now()
 	return db.head.ExpirePending(now, now)
 }
@@ -199,9 +184,6 @@ func (db *DB) ExpirePending() error {
 // Flush writes all rows of the head to blocks. Pending events are not rows yet. After an error, the rows that were not
 // flushed stay in the head.
 func (db *DB) Flush(ctx context.Context) error {
-	if db.isReadOnly() {
-		return ErrReadOnly
-	}
 	// If a full disk prevents the cut, flushing the closed segments is what makes room.
 	return db.countFailure(errors.Join(db.head.CutSegment(), db.flushClosed(ctx)))
 }
@@ -226,9 +208,6 @@ func (db *DB) countFailure(flushErr error) error {
 // Erase implements [table.Store]. The events of an erased exchange are still known as duplicates, so a redelivery does
 // not restore it. After an error, the result counts what is known to be erased.
 func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Erasure, error) {
-	if db.isReadOnly() {
-		return table.Erasure{}, ErrReadOnly
-	}
 	if err := request.Validate(); err != nil {
 		return table.Erasure{}, err
 	}
@@ -268,17 +247,11 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 
 // ServerInfo implements [table.Store].
 func (db *DB) ServerInfo(context.Context) (table.ServerInfo, error) {
-	if db.isReadOnly() {
-		return table.ServerInfo{}, ErrReadOnly
-	}
 	return table.ServerInfo{ID: db.state.get().Owner, Shard: db.options.Shard, Servers: db.options.Servers}, nil
 }
 
 // Completeness implements [table.Store].
 func (db *DB) Completeness(_ context.Context, since time.Time) ([]table.Completeness, error) {
-	if db.isReadOnly() {
-		return nil, ErrReadOnly
-	}
 	return db.head.Completeness(since, db.options.Now())
 }
 
@@ -291,9 +264,6 @@ func (db *DB) LatestTime() time.Time {
 // AcquireOwnership makes this table the owner of its bucket. The error matches [ErrOwned] if another table is. Of two
 // owners, one would flush what the other has erased.
 func (db *DB) AcquireOwnership(ctx context.Context) error {
-	if db.isReadOnly() {
-		return ErrReadOnly
-	}
 	candidate := db.state.get().Owner
 	owner, err := db.options.Bucket.AcquireOwnership(ctx, candidate)
 	if err != nil {
@@ -316,8 +286,4 @@ func (db *DB) changeBucket(ctx context.Context, change func() error) error {
 		return err
 	}
 	return change()
-}
-
-func (db *DB) isReadOnly() bool {
-	return db.head == nil
 }

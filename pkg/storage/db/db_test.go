@@ -26,7 +26,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-func openReadOnly(t *testing.T, dir string, bucket objstore.Bucket) *DB {
+func openReadOnly(t *testing.T, dir string, bucket objstore.Bucket) *Reader {
 	t.Helper()
 	db, err := OpenReadOnly(dir, bucket)
 	check(t, err)
@@ -127,16 +127,6 @@ func TestReadOnly(t *testing.T) {
 	checkRows(t, selectAll(t, db), "x000001: question / answer", "x000002: question / answer", "x000003: question / -")
 	checkRows(t, selectAll(t, openReadOnly(t, "", faultyDirectory(dir))), "x000001: question / answer")
 
-	_, eraseErr := db.Erase(ctx, table.EraseRequest{Filter: table.Filter{Text: "question"}})
-	_, completenessErr := db.Completeness(ctx, noon)
-	for i, err := range []error{
-		eraseErr, completenessErr, numberedExchange(4).appendTo(ctx, db),
-		db.Flush(ctx), db.ExpirePending(), db.AcquireOwnership(ctx), db.RegisterModel(table.Model{}),
-	} {
-		if !errors.Is(err, ErrReadOnly) {
-			t.Errorf("call %d: got error %v, want %v", i, err, ErrReadOnly)
-		}
-	}
 	check(t, db.Close())
 	if !cmp.Equal(before, readTree(t, dir)) {
 		t.Error("the directory was modified")

@@ -31,9 +31,6 @@ func newModelKey(model table.Model) modelKey {
 // RegisterModel records where a model takes requests. Its ServerURLs are added to those that it has had before. Its
 // AgentURL is forgotten when the DB is closed.
 func (db *DB) RegisterModel(model table.Model) error {
-	if db.isReadOnly() {
-		return ErrReadOnly
-	}
 	return db.models.register(model)
 }
 

@@ -23,19 +23,28 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+// Reader queries a table that another process may be writing. It is safe for concurrent use.
+type Reader struct {
+	table.Querier
+
+	files  *fileStore
+	models *modelRegistry
+	// headDir is empty if there is no head.
+	headDir string
+}
+
 // OpenReadOnly opens a table for queries. It modifies and locks nothing, so a table server can be running on it. If dir
 // is empty, only the bucket is read. If bucket is nil, it is the directory dir.
 //
-// The error matches [table.ErrNotFound] if there is neither a head nor a file. Methods that write, and Completeness,
-// return [ErrReadOnly].
-func OpenReadOnly(dir string, bucket objstore.Bucket) (*DB, error) {
+// The error matches [table.ErrNotFound] if there is neither a head nor a file.
+func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 	if dir == "" && bucket == nil {
 		return nil, table.Invalidf("the directory or the bucket of the table must be set")
 	}
 	options := Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}}
 	options.applyDefaults()
 
-	r := &reader{files: newFileStore(options.Bucket, maxSharedListingAge, maxReadOnlyBlocks)}
+	r := &Reader{files: newFileStore(options.Bucket, maxSharedListingAge, maxReadOnlyBlocks)}
 	saved := new(stateFile)
 	if dir != "" {
 		var err error
@@ -53,25 +62,23 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*DB, error) {
 		return nil, err
 	}
 
-	engine := query.NewEngine(&source{files: r.files, takeView: r.takeView})
-	return &DB{
-		Querier: engine,
-		engine:  engine,
-		options: options,
-		files:   r.files,
-		models:  &modelRegistry{state: saved},
-		clock:   newClockGuard(saved.get().ClockReading),
-	}, nil
+	r.Querier = query.NewEngine(&source{files: r.files, takeView: r.takeView})
+	r.models = &modelRegistry{state: saved}
+	return r, nil
 }
 
-// reader takes views of a table that another process may be writing.
-type reader struct {
-	files *fileStore
-	// headDir is empty if there is no head.
-	headDir string
+// Models is like [table.Store.Models].
+func (r *Reader) Models(context.Context) ([]table.Model, error) {
+	return r.models.list(), nil
 }
 
-func (r *reader) checkExists(dir string) error {
+// Close closes the files. It can be called repeatedly, and never fails.
+func (r *Reader) Close() error {
+	r.files.cache.close()
+	return nil
+}
+
+func (r *Reader) checkExists(dir string) error {
 	if r.headDir != "" {
 		return nil
 	}
@@ -88,7 +95,7 @@ func (r *reader) checkExists(dir string) error {
 
 // takeView is like flusher.takeView, but cannot be told which segments are flushed meanwhile. Those are the ones that
 // are younger than the snapshot's, and had no blocks just before it.
-func (r *reader) takeView(ctx context.Context) (*view, error) {
+func (r *Reader) takeView(ctx context.Context) (*view, error) {
 	if r.headDir == "" {
 		blocks, err := r.files.recentBlocks(ctx)
 		return &view{blocks: blocks}, err
@@ -124,7 +131,7 @@ func (r *reader) takeView(ctx context.Context) (*view, error) {
 	return v, nil
 }
 
-func (r *reader) readHead() (*head.Snapshot, error) {
+func (r *Reader) readHead() (*head.Snapshot, error) {
 	h, err := head.Open(head.Options{Dir: r.headDir, ReadOnly: true})
 	if err != nil {
 		return nil, err

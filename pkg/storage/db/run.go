@@ -28,10 +28,6 @@ const (
 // Run does the table's background work until ctx is done: it flushes, expires pending events, applies retention and
 // warms the caches. It logs failures and retries. Call it at most once.
 func (db *DB) Run(ctx context.Context) {
-	if db.isReadOnly() {
-		<-ctx.Done()
-		return
-	}
 
 	// The loops are separate, so that a slow bucket does not delay each expiry, nor a cold cache a flush.
 	var loops sync.WaitGroup
@@ -47,9 +43,6 @@ func (db *DB) Run(ctx context.Context) {
 // for a caller that simulates time, and so calls Tick and Flush instead of Run. uptime is the simulated time since
 // Open, and must not decrease. Calls must not be concurrent.
 func (db *DB) Tick(ctx context.Context, uptime time.Duration) error {
-	if db.isReadOnly() {
-		return ErrReadOnly
-	}
 	return errors.Join(db.expireDue(uptime), db.cleanUpDue(ctx), db.sealDue(ctx))
 }
 

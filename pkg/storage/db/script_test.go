@@ -188,15 +188,16 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 	ctx := t.Context()
 	switch d.Cmd {
 	case "select":
-		db := s.db
+		var querier table.Querier = s.db
 		if d.HasArg("read-only") {
-			var err error
-			if db, err = OpenReadOnly(s.dir, nil); err != nil {
+			reader, err := OpenReadOnly(s.dir, nil)
+			if err != nil {
 				return err
 			}
-			defer db.Close()
+			defer reader.Close()
+			querier = reader
 		}
-		s.printRows(db.Select(ctx, table.Query{Filter: s.scanFilter(t, d), OldestFirst: true}))
+		s.printRows(querier.Select(ctx, table.Query{Filter: s.scanFilter(t, d), OldestFirst: true}))
 	case "files":
 		files := readFiles(t, s.dir, "")
 		for _, name := range slices.Sorted(maps.Keys(files)) {

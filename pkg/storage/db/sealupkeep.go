@@ -28,26 +28,19 @@ const (
 	shutdownSealTimeout = 5 * time.Second
 )
 
-// PublicKey returns the key that checks the table's seals. It is nil if the DB is read-only.
+// PublicKey returns the key that checks the table's seals.
 func (db *DB) PublicKey() *seal.PublicKey {
-	if db.isReadOnly() {
-		return nil
-	}
 	return db.sealer.key.Public()
 }
 
-// LastSeal returns the last seal that this table is known to have written. It is zero if there is none, or if the DB
-// is read-only.
+// LastSeal returns the last seal that this table is known to have written. It is zero if there is none.
 func (db *DB) LastSeal() seal.Link {
-	if db.isReadOnly() {
-		return seal.Link{}
-	}
 	return db.sealer.current().Last
 }
 
 // IsUnfinished reports whether this table has yet to write or remove the rows of a seal, or may have.
 func (db *DB) IsUnfinished(key *seal.PublicKey, sequence uint64) bool {
-	if db.isReadOnly() || key.String() != db.PublicKey().String() {
+	if key.String() != db.PublicKey().String() {
 		return false
 	}
 	chain := db.sealer.current()

@@ -115,7 +115,7 @@ func (l Location) Connect() (*Server, error) {
 	return &Server{Client: api.NewClient(serverURL), Name: name, URL: serverURL}, nil
 }
 
-func (l Location) openReadOnly(ctx context.Context, backends Backends) (*db.DB, error) {
+func (l Location) openReadOnly(ctx context.Context, backends Backends) (*db.Reader, error) {
 	if !l.isBucket() {
 		return db.OpenReadOnly(string(l), objstore.NewDirectory(string(l), fsync.None{}))
 	}
