@@ -92,19 +92,6 @@ func (o *Options) applyDefaults() {
 	}
 }
 
-func (o *Options) validate() error {
-	switch {
-	case o.Dir == "":
-		return table.Invalidf("the directory of the head must be set")
-	case o.SegmentBytes < 0:
-		return table.Invalidf("invalid segment size %d: must be positive", o.SegmentBytes)
-	case o.MaxPending < 0:
-		return table.Invalidf("invalid limit of pending events %d: must be positive", o.MaxPending)
-	default:
-		return nil
-	}
-}
-
 // Head is the write-ahead log of the inference table. It is safe for concurrent use, and starts no goroutines.
 type Head struct {
 	options Options
@@ -144,9 +131,6 @@ type pendingEvent struct {
 
 // Open replays the log in a directory. If another process writes to it, the error matches [ErrLocked].
 func Open(options Options) (*Head, error) {
-	if err := options.validate(); err != nil {
-		return nil, err
-	}
 	options.applyDefaults()
 
 	h := &Head{options: options, cache: newChunkCache(), syncToken: make(chan struct{}, 1)}

@@ -272,11 +272,8 @@ func TestOpenErrors(t *testing.T) {
 		options head.Options
 		want    error
 	}{
-		"second writer":          {head.Options{Dir: inUse}, head.ErrLocked},
-		"reader of nothing":      {head.Options{Dir: filepath.Join(inUse, "missing"), ReadOnly: true}, fs.ErrNotExist},
-		"no directory":           {head.Options{}, table.ErrInvalid},
-		"negative segment size":  {head.Options{Dir: inUse, SegmentBytes: -1}, table.ErrInvalid},
-		"negative pending limit": {head.Options{Dir: inUse, MaxPending: -1}, table.ErrInvalid},
+		"second writer":     {head.Options{Dir: inUse}, head.ErrLocked},
+		"reader of nothing": {head.Options{Dir: filepath.Join(inUse, "missing"), ReadOnly: true}, fs.ErrNotExist},
 	}
 	for name, tc := range tests {
 		if _, err := head.Open(tc.options); !errors.Is(err, tc.want) {
