@@ -51,7 +51,7 @@ func (a aggregation[T]) run(
 func (a aggregation[T]) mergeSnapshot(
 	ctx context.Context, e *Engine, filter table.Filter, total T,
 ) ([]*table.UnreadableError, error) {
-	generation := e.cache.currentGeneration()
+	purged := e.cache.nextPurge()
 	p, err := e.newPlan(ctx, filter, new(unreadableFiles))
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (a aggregation[T]) mergeSnapshot(
 		}
 		result, err := a.computePartition(ctx, partition, matcher)
 		if err == nil && partition.CacheKey != "" {
-			e.cache.add(generation, key, result, result.sizeBytes())
+			e.cache.add(purged, key, result, result.sizeBytes())
 		}
 		return result, err
 	}

@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package query
 
 import (
+	"context"
 	"math"
 	"sync"
 
@@ -40,12 +41,14 @@ type resultCache struct {
 	mu        sync.Mutex
 	entries   *simplelru.LRU[cacheKey, cacheEntry]
 	sizeBytes int
-	// generation counts the purges.
-	generation int
+	// purged is canceled and replaced by each purge.
+	purged context.Context
+	cancel context.CancelFunc
 }
 
 func newResultCache(maxBytes int) *resultCache {
 	c := &resultCache{maxBytes: maxBytes}
+	c.purged, c.cancel = context.WithCancel(context.Background())
 	// NewLRU fails only for a size that is not positive.
 	c.entries, _ = simplelru.NewLRU(math.MaxInt, func(_ cacheKey, evicted cacheEntry) {
 		c.sizeBytes -= evicted.sizeBytes
@@ -53,10 +56,11 @@ func newResultCache(maxBytes int) *resultCache {
 	return c
 }
 
-func (c *resultCache) currentGeneration() int {
+// nextPurge returns a context that the next purge cancels.
+func (c *resultCache) nextPurge() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.generation
+	return c.purged
 }
 
 // get returns a result that must not be modified.
@@ -67,11 +71,11 @@ func (c *resultCache) get(key cacheKey) (any, bool) {
 	return entry.result, exists
 }
 
-// add stores a result, unless the cache was purged since the generation in which its query began.
-func (c *resultCache) add(generation int, key cacheKey, result any, sizeBytes int) {
+// add stores a result, unless the cache was purged since its query called nextPurge.
+func (c *resultCache) add(purged context.Context, key cacheKey, result any, sizeBytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if generation != c.generation || c.entries.Contains(key) {
+	if purged.Err() != nil || c.entries.Contains(key) {
 		return
 	}
 
@@ -86,6 +90,7 @@ func (c *resultCache) add(generation int, key cacheKey, result any, sizeBytes in
 func (c *resultCache) purge() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.generation++
+	c.cancel()
+	c.purged, c.cancel = context.WithCancel(context.Background())
 	c.entries.Purge()
 }

@@ -11,7 +11,7 @@ func TestCacheEvictsTheLeastRecentlyUsedBySize(t *testing.T) {
 	cache := newResultCache(25_000)
 	for _, name := range []string{"a", "b", "a", "c"} {
 		if _, exists := cache.get(cacheKey{partition: name}); !exists {
-			cache.add(0, cacheKey{partition: name}, name, 10_000)
+			cache.add(cache.nextPurge(), cacheKey{partition: name}, name, 10_000)
 		}
 	}
 	for name, want := range map[string]bool{"a": true, "b": false, "c": true} {

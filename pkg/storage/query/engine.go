@@ -24,9 +24,6 @@ SPDX-License-Identifier: Apache-2.0
 package query
 
 import (
-	"context"
-	"sync"
-
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -34,14 +31,13 @@ import (
 type Engine struct {
 	source Source
 	cache  *resultCache
-	purges *purgeSignal
 }
 
 var _ table.Querier = (*Engine)(nil)
 
 // NewEngine returns an engine that reads source. It caches about 64 MiB of partial results at most.
 func NewEngine(source Source) *Engine {
-	return &Engine{source: source, cache: newResultCache(maxCacheBytes), purges: new(purgeSignal)}
+	return &Engine{source: source, cache: newResultCache(maxCacheBytes)}
 }
 
 // Purge empties the cache, which holds search phrases, user IDs and other values of rows. Call it after an erasure.
@@ -49,32 +45,4 @@ func NewEngine(source Source) *Engine {
 // its caller has stalled, and continues from a new snapshot.
 func (e *Engine) Purge() {
 	e.cache.purge()
-	e.purges.fire()
-}
-
-// purgeSignal tells running queries about a purge. It is safe for concurrent use.
-type purgeSignal struct {
-	mu sync.Mutex
-	// ctx is nil if no query has asked for it since the last purge.
-	ctx    context.Context
-	cancel context.CancelFunc
-}
-
-// next returns a context that the next purge cancels.
-func (s *purgeSignal) next() context.Context {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ctx == nil {
-		s.ctx, s.cancel = context.WithCancel(context.Background())
-	}
-	return s.ctx
-}
-
-func (s *purgeSignal) fire() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ctx != nil {
-		s.cancel()
-		s.ctx = nil
-	}
 }

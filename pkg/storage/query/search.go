@@ -108,7 +108,7 @@ func (s *searcher) yieldHits(ctx context.Context, matches []*table.Exchange, isC
 		if s.query.Limit > 0 {
 			count = min(count, s.query.Limit-s.returned)
 		}
-		purged := s.engine.purges.next()
+		purged := s.engine.cache.nextPurge()
 		var hits []table.Hit
 		err := s.withPlan(ctx, func(p *plan) (err error) {
 			hits, err = s.readHits(ctx, p, matches[:count])

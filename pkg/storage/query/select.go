@@ -79,7 +79,7 @@ var errPurged = fmt.Errorf("exchanges were erased during the query: %w", table.E
 
 // run yields the exchanges after the last from one snapshot. It returns nil if there are no more or the caller stopped.
 func (s *selector) run(ctx context.Context) error {
-	purged := s.engine.purges.next()
+	purged := s.engine.cache.nextPurge()
 	p, err := s.engine.newPlan(ctx, s.query.Filter, &s.unreadable)
 	if err != nil {
 		return err
