@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -73,11 +74,11 @@ func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string 
 	provenUntil := total.ProvenUntil.UTC().Format(timeFormat)
 	switch {
 	case total.Conflicts > 0:
-		return formatEvents(total.Conflicts) + period + " may be forged"
+		return strutil.Count(total.Conflicts, "event") + period + " may be forged"
 	case total.Missing > 0:
-		return formatEvents(total.Missing) + " missing" + period
+		return strutil.Count(total.Missing, "event") + " missing" + period
 	case total.MissingAtStart > 0:
-		return formatEvents(total.MissingAtStart) + " lost, or older than the table"
+		return strutil.Count(total.MissingAtStart, "event") + " lost, or older than the table"
 	case total.NeedsAttention():
 		return "Events may be missing after " + provenUntil
 	case total.Unnumbered || !hasVerdict:
@@ -85,11 +86,4 @@ func summarizeCompleteness(verdicts []table.Completeness, now time.Time) string 
 	default:
 		return "No missing events found" + period + " up to " + provenUntil
 	}
-}
-
-func formatEvents(count uint64) string {
-	if count == 1 {
-		return "1 event"
-	}
-	return fmt.Sprintf("%d events", count)
 }
