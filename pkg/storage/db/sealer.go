@@ -171,11 +171,8 @@ func (s *sealer) makeDurable(ctx context.Context, object objstore.Object) error 
 	}
 	defer reader.Close()
 	err = s.bucket.Create(ctx, object.Name, func(w io.Writer) error {
-		content, err := io.ReadAll(io.NewSectionReader(reader, 0, reader.Size()))
-		if err != nil {
-			return err
-		}
-		return writeBytes(content)(w)
+		_, err := io.Copy(w, io.NewSectionReader(reader, 0, reader.Size()))
+		return err
 	})
 	if err != nil && !errors.Is(err, table.ErrConflict) {
 		return fmt.Errorf("write %s: %w", object.Name, err)

@@ -88,9 +88,6 @@ func (h *Hasher) Entry(x *table.Exchange) (entry Entry, hasSalt bool) {
 }
 
 func appendMap(b []byte, name string, entries map[string]string) []byte {
-	if len(entries) == 0 {
-		return b
-	}
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		b = append(appendText(b, name), 'm')
 		b = appendText(appendText(b, key), entries[key])
