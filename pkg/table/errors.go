@@ -8,6 +8,8 @@ package table
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 )
 
 // Every implementation of [Store] wraps these errors, so callers can test for them with errors.Is.
@@ -51,4 +53,32 @@ func (e *UnreadableError) Error() string {
 // AsUnreadable returns the [UnreadableError] in the chain of err, if there is one.
 func AsUnreadable(err error) (*UnreadableError, bool) {
 	return errors.AsType[*UnreadableError](err)
+}
+
+// UnreadableFiles lists the files that queries had to skip, each once. The zero value is empty.
+type UnreadableFiles []*UnreadableError
+
+// Add appends the files that are not listed yet.
+func (u *UnreadableFiles) Add(files ...*UnreadableError) {
+	for _, file := range files {
+		if !slices.ContainsFunc(*u, func(listed *UnreadableError) bool { return listed.File == file.File }) {
+			*u = append(*u, file)
+		}
+	}
+}
+
+// SkipUnreadable returns the results of a query without the errors about unreadable files. It adds those to skipped,
+// unless that is nil.
+func SkipUnreadable[T any](results iter.Seq2[T, error], skipped *UnreadableFiles) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for result, err := range results {
+			file, isUnreadable := AsUnreadable(err)
+			if isUnreadable && skipped != nil {
+				skipped.Add(file)
+			}
+			if !isUnreadable && !yield(result, err) {
+				return
+			}
+		}
+	}
 }

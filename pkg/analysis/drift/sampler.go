@@ -8,7 +8,6 @@ package drift
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/payload/rows"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -32,7 +31,7 @@ type sampler struct {
 	reader  rows.Reader
 
 	problems   map[rows.Problem]int
-	unreadable unreadableFiles
+	unreadable table.UnreadableFiles
 	// withoutRows counts the exchanges that gave no rows although they did not fail.
 	withoutRows int
 }
@@ -84,7 +83,7 @@ func (s *sampler) visit(
 	if err != nil {
 		return 0, 0, fmt.Errorf("count exchanges: %w", err)
 	}
-	s.unreadable.add(count.Unreadable...)
+	s.unreadable.Add(count.Unreadable...)
 
 	var read progress
 	for count.Exchanges > 0 && query.Sample.To < 1 {
@@ -108,11 +107,7 @@ func (s *sampler) visit(
 func (s *sampler) readStep(
 	ctx context.Context, query table.Query, read *progress, add func(*table.Exchange, *rows.Batch),
 ) error {
-	for x, err := range s.querier.Select(ctx, query) {
-		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			s.unreadable.add(file)
-			continue
-		}
+	for x, err := range table.SkipUnreadable(s.querier.Select(ctx, query), &s.unreadable) {
 		if err != nil {
 			return fmt.Errorf("sample exchanges: %w", err)
 		}
@@ -167,15 +162,4 @@ func (s *sampler) summarizeBaseline(
 		outputs = append(outputs, periodOutputs)
 	}
 	return features, outputs, nil
-}
-
-// unreadableFiles has each file once.
-type unreadableFiles []*table.UnreadableError
-
-func (u *unreadableFiles) add(files ...*table.UnreadableError) {
-	for _, file := range files {
-		if !slices.ContainsFunc(*u, func(known *table.UnreadableError) bool { return known.File == file.File }) {
-			*u = append(*u, file)
-		}
-	}
 }

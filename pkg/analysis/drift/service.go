@@ -92,7 +92,7 @@ type ServiceList struct {
 	Services []Service
 	// IsTruncated is true if there may be more.
 	IsTruncated bool
-	Unreadable  []*table.UnreadableError
+	Unreadable  table.UnreadableFiles
 }
 
 // Services returns the predictive models that have a matching exchange. It reads no body of an LLM or an agent at a
@@ -117,7 +117,7 @@ func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceL
 	if err != nil {
 		return nil, fmt.Errorf("list services: %w", err)
 	}
-	f.unreadable.add(count.Unreadable...)
+	f.unreadable.Add(count.Unreadable...)
 	slices.SortFunc(f.services, func(a, b Service) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Team, b.Team), cmp.Compare(a.Name, b.Name),
 			cmp.Compare(a.Component, b.Component), cmp.Compare(a.Model, b.Model))
@@ -152,7 +152,7 @@ type serviceFinder struct {
 	groups      int
 	services    []Service
 	isTruncated bool
-	unreadable  unreadableFiles
+	unreadable  table.UnreadableFiles
 }
 
 // quota is the totals of groups and services at which the search of a group ends.
@@ -233,7 +233,7 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 
 func (f *serviceFinder) values(ctx context.Context, group Service, field string) (table.ValueCounts, error) {
 	counts, err := f.querier.Values(ctx, group.Filter, field)
-	f.unreadable.add(counts.Unreadable...)
+	f.unreadable.Add(counts.Unreadable...)
 	return counts, err
 }
 
@@ -254,11 +254,7 @@ func (f *serviceFinder) probe(ctx context.Context, group Service, maxServices in
 	// The engine reads as many exchanges at once as the limit allows, and the first one mostly decides.
 	for _, limit := range []int{1, probeExchanges} {
 		query := table.Query{Filter: group.Filter, Projection: table.WithoutTexts, Limit: limit}
-		for x, err := range f.querier.Select(ctx, query) {
-			if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
-				f.unreadable.add(file)
-				continue
-			}
+		for x, err := range table.SkipUnreadable(f.querier.Select(ctx, query), &f.unreadable) {
 			if err != nil {
 				return err
 			}

@@ -9,7 +9,6 @@ package export
 import (
 	"context"
 	"iter"
-	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -35,7 +34,7 @@ type Summary struct {
 	// Labels is nil unless labels were joined.
 	Labels *LabelSummary
 	// Unreadable lists the files of the table that could not be read, each once.
-	Unreadable []*table.UnreadableError
+	Unreadable table.UnreadableFiles
 }
 
 func (s *Summary) skip(reason string, exchanges int) {
@@ -45,26 +44,11 @@ func (s *Summary) skip(reason string, exchanges int) {
 	s.Skipped[reason] += exchanges
 }
 
-func (s *Summary) addUnreadable(files ...*table.UnreadableError) {
-	for _, file := range files {
-		isListed := slices.ContainsFunc(s.Unreadable, func(listed *table.UnreadableError) bool {
-			return listed.File == file.File
-		})
-		if !isListed {
-			s.Unreadable = append(s.Unreadable, file)
-		}
-	}
-}
-
 // read yields the result of a query, reports the progress, and adds unreadable files to the summary. Any error that it
 // yields is the last element.
 func (e *Exporter) read(ctx context.Context, query table.Query, summary *Summary) iter.Seq2[*table.Exchange, error] {
 	return func(yield func(*table.Exchange, error) bool) {
-		for x, err := range e.Querier.Select(ctx, query) {
-			if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-				summary.addUnreadable(unreadable)
-				continue
-			}
+		for x, err := range table.SkipUnreadable(e.Querier.Select(ctx, query), &summary.Unreadable) {
 			if err == nil && e.Progress != nil {
 				e.Progress()
 			}

@@ -98,10 +98,7 @@ func (r *driftRun) edgeTime(
 	query := table.Query{
 		Filter: period.Restrict(service.Filter), OldestFirst: isFirst, Projection: table.ShortColumns, Limit: 1,
 	}
-	for x, err := range r.source.Select(ctx, query) {
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue
-		}
+	for x, err := range table.SkipUnreadable(r.source.Select(ctx, query), nil) {
 		if err != nil {
 			return time.Time{}, err
 		}
@@ -138,12 +135,3 @@ func (r *driftRun) commandWith(args ...string) string {
 }
 
 var plainShellWord = regexp.MustCompile(`^[\w+,./:=@-]+$`)
-
-func appendNewFiles(files, others []*table.UnreadableError) []*table.UnreadableError {
-	for _, other := range others {
-		if !slices.ContainsFunc(files, func(file *table.UnreadableError) bool { return file.File == other.File }) {
-			files = append(files, other)
-		}
-	}
-	return files
-}

@@ -222,7 +222,7 @@ func (r *driftRun) compareAll(ctx context.Context) error {
 			return fmt.Errorf("print report: %w", err)
 		}
 		drifted += len(result.Drifted())
-		unreadable = appendNewFiles(unreadable, result.Unreadable)
+		unreadable.Add(result.Unreadable...)
 		if result.Verdict == drift.TooFewRows {
 			failures = append(failures, r.explainUndecided(ctx, result))
 		}

@@ -194,10 +194,8 @@ func printPreview(ctx context.Context, out io.Writer, querier table.Querier, fil
 
 	query := table.SearchQuery{Query: table.Query{Filter: filter, Projection: table.WithoutBodies, Limit: maxHits + 1}}
 	shown := 0
-	for hit, err := range querier.Search(ctx, query) {
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue // The erasure names the file.
-		}
+	// The erasure names the unreadable files.
+	for hit, err := range table.SkipUnreadable(querier.Search(ctx, query), nil) {
 		if err != nil {
 			return err
 		}

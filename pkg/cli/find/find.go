@@ -114,12 +114,9 @@ func (o *findOptions) run(command *cobra.Command, args []string, backends tablec
 	}
 
 	printed, resent := 0, 0
-	var unreadableFiles []*table.UnreadableError
-	for hit, err := range source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: o.includesResent}) {
-		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			unreadableFiles = append(unreadableFiles, unreadable)
-			continue
-		}
+	var unreadableFiles table.UnreadableFiles
+	hits := source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: o.includesResent})
+	for hit, err := range table.SkipUnreadable(hits, &unreadableFiles) {
 		if err != nil {
 			return err
 		}

@@ -106,14 +106,10 @@ func (r *replayRun) replayAll(ctx context.Context, models []table.Model) error {
 func (r *replayRun) selectExchanges(ctx context.Context, models []table.Model) iter.Seq2[*table.Exchange, error] {
 	query := table.Query{Filter: r.config.filter, OldestFirst: true, SkipPending: true, Projection: table.AllColumns}
 	return func(yield func(*table.Exchange, error) bool) {
-		var unreadableFiles []*table.UnreadableError
+		var unreadableFiles table.UnreadableFiles
 		selected := 0
 		hits := r.source.Search(ctx, table.SearchQuery{Query: query, IncludeResent: r.config.includesResent})
-		for x, err := range table.Exchanges(hits) {
-			if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-				unreadableFiles = append(unreadableFiles, unreadable)
-				continue
-			}
+		for x, err := range table.SkipUnreadable(table.Exchanges(hits), &unreadableFiles) {
 			if err != nil {
 				yield(nil, errors.Join(err, tableclient.UnreadableFilesError(unreadableFiles)))
 				return

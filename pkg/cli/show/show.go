@@ -90,7 +90,7 @@ func (o *showOptions) run(command *cobra.Command, id string, backends tableclien
 // exchangeLookup finds an exchange by an ID, and collects the files that it had to skip.
 type exchangeLookup struct {
 	source     *tableclient.Table
-	unreadable []*table.UnreadableError
+	unreadable table.UnreadableFiles
 }
 
 // find fails unless exactly one exchange has the ID.
@@ -136,11 +136,7 @@ func (l *exchangeLookup) firstTwo(
 	query.Projection = table.AllColumns
 	l.unreadable = nil
 	var matches []*table.Exchange
-	for x, err := range l.source.Select(ctx, query) {
-		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			l.unreadable = append(l.unreadable, unreadable)
-			continue
-		}
+	for x, err := range table.SkipUnreadable(l.source.Select(ctx, query), &l.unreadable) {
 		if err != nil {
 			return nil, err
 		}

@@ -80,10 +80,7 @@ func (m *Monitor) latestExchange(
 	ctx context.Context, service drift.Service, today drift.Period,
 ) (*table.Exchange, error) {
 	query := table.Query{Filter: today.Restrict(service.Filter), Projection: table.ShortColumns, Limit: 1}
-	for x, err := range m.options.Querier.Select(ctx, query) {
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue
-		}
+	for x, err := range table.SkipUnreadable(m.options.Querier.Select(ctx, query), nil) {
 		if err != nil {
 			return nil, err
 		}
@@ -110,10 +107,7 @@ func (m *Monitor) isConstant(
 
 	others := withOtherValue(today.Restrict(service.Filter), field, value)
 	query := table.Query{Filter: others, Projection: table.ShortColumns, Limit: 1}
-	for x, err := range m.options.Querier.Select(ctx, query) {
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			continue
-		}
+	for x, err := range table.SkipUnreadable(m.options.Querier.Select(ctx, query), nil) {
 		if err != nil || x.Metadata[name] == "" {
 			return false, err
 		}
