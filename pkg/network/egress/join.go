@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// ParseBaseURL parses a URL for use with JoinPath. It may have a path prefix, but no credentials, query or fragment.
+// ParseBaseURL parses a URL to append request paths to. It may have a path, but no credentials, query or fragment.
 // The error does not include the URL, which may contain a password.
 func ParseBaseURL(rawURL string) (*url.URL, error) {
 	base, err := url.Parse(rawURL)
@@ -39,14 +39,4 @@ func IsRequestPath(s string) bool {
 // isForbiddenInPath matches ASCII control characters, the space and the fragment delimiter.
 func isForbiddenInPath(r rune) bool {
 	return r <= ' ' || r == 0x7f || r == '#'
-}
-
-// JoinPath appends a path with an optional query to base. A path that fails IsRequestPath is ignored. Unlike
-// url.JoinPath, it does not clean or re-encode the path, because a model server may treat equivalent forms differently.
-func JoinPath(base *url.URL, path string) string {
-	if !IsRequestPath(path) {
-		path = ""
-	}
-	origin := url.URL{Scheme: base.Scheme, Host: base.Host}
-	return origin.String() + strings.TrimSuffix(base.EscapedPath(), "/") + path
 }

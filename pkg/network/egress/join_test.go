@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package egress_test
 
 import (
-	"net/url"
 	"strings"
 	"testing"
 
@@ -41,42 +40,27 @@ func TestParseBaseURL(t *testing.T) {
 	}
 }
 
-// The path comes from an untrusted event, and must never change the host.
-func TestJoinPath(t *testing.T) {
-	tests := []struct{ base, path, want string }{
-		{base: "http://model", path: "/v1/models/m:predict", want: "http://model/v1/models/m:predict"},
-		{
-			base: "http://model/",
-			path: "/v2/models/org%2Fm/versions/1/infer?a=%zz&b;c",
-			want: "http://model/v2/models/org%2Fm/versions/1/infer?a=%zz&b;c",
-		},
-		{base: "https://[::1]:8443/a%2Fb/", path: "/v1//x/../y|ü", want: "https://[::1]:8443/a%2Fb/v1//x/../y|ü"},
-		{base: "http://model", path: "//other/x", want: "http://model//other/x"},
-		{base: "http://model", path: "/http://other/x", want: "http://model/http://other/x"},
+func TestIsRequestPath(t *testing.T) {
+	tests := map[string]bool{
+		"/v1/models/m:predict":                          true,
+		"/v2/models/org%2Fm/versions/1/infer?a=%zz&b;c": true,
+		"/v1//x/../y|ü":                                 true,
+		"//other/x":                                     true,
+		"/http://other/x":                               true,
 		// Events from KServe's logger do not include the path.
-		{base: "http://model/v1/models/m:predict", path: "", want: "http://model/v1/models/m:predict"},
-		{base: "http://model", path: ":18901/x", want: "http://model"},
-		{base: "http://model", path: "@other/x", want: "http://model"},
-		{base: "http://model", path: ".other/x", want: "http://model"},
-		{base: "http://model", path: "http://other/x", want: "http://model"},
-		{base: "http://model", path: "?x", want: "http://model"},
-		{base: "http://model", path: "/a b", want: "http://model"},
-		{base: "http://model", path: "/a\r\nX: y", want: "http://model"},
-		{base: "http://model", path: "/a#b", want: "http://model"},
+		"":               true,
+		":18901/x":       false,
+		"@other/x":       false,
+		".other/x":       false,
+		"http://other/x": false,
+		"?x":             false,
+		"/a b":           false,
+		"/a\r\nX: y":     false,
+		"/a#b":           false,
 	}
-	for _, test := range tests {
-		base, err := egress.ParseBaseURL(test.base)
-		if err != nil {
-			t.Fatal(err)
-		}
-		got := egress.JoinPath(base, test.path)
-		if got != test.want {
-			t.Errorf("JoinPath(%q, %q) = %q, want %q", test.base, test.path, got, test.want)
-		}
-
-		joinedURL, err := url.Parse(strings.ReplaceAll(got, "%zz", ""))
-		if err != nil || joinedURL.Host != base.Host {
-			t.Errorf("url.Parse(%q) = %v, %v, want host %s", got, joinedURL, err, base.Host)
+	for path, want := range tests {
+		if got := egress.IsRequestPath(path); got != want {
+			t.Errorf("IsRequestPath(%q) = %t, want %t", path, got, want)
 		}
 	}
 }
