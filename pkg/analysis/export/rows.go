@@ -168,10 +168,7 @@ func (r *rowExport) write(ctx context.Context, out io.Writer) error {
 	if err := r.spill.rewind(); err != nil {
 		return err
 	}
-	writer, err := flatparquet.NewWriter(out, r.schema.fields)
-	if err != nil {
-		return err
-	}
+	writer := flatparquet.NewWriter(out, r.schema.fields)
 	values := make([]flatparquet.Value, len(r.schema.fields))
 	for range r.summary.Exchanges {
 		if err := cmp.Or(ctx.Err(), r.spill.read(&r.batch)); err != nil {

@@ -61,10 +61,7 @@ func writeFile(t *testing.T, path string, content []byte) string {
 func encode(t *testing.T, fields []Field, rows ...[]Value) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	writer, err := NewWriter(&file, fields)
-	if err != nil {
-		t.Fatal(err)
-	}
+	writer := NewWriter(&file, fields)
 	for _, row := range rows {
 		if err := writer.Write(row); err != nil {
 			t.Fatal(err)
@@ -152,10 +149,7 @@ func TestReadErrors(t *testing.T) {
 func TestWritesRowGroupsAsItGoes(t *testing.T) {
 	long := text(strings.Repeat("a", 64<<10))
 	var file bytes.Buffer
-	writer, err := NewWriter(&file, []Field{{"z, a.b", Number}, {"a", Text}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	writer := NewWriter(&file, []Field{{"z, a.b", Number}, {"a", Text}})
 	var numbers, texts []Value
 	for i := range rowGroupBytes/len(long.Text) + 2 {
 		numbers, texts = append(numbers, newNumber(float64(i)), Value{}), append(texts, Value{}, long)

@@ -6,8 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package flatparquet
 
 import (
-	"errors"
-	"fmt"
 	"io"
 
 	"github.com/parquet-go/parquet-go"
@@ -44,10 +42,7 @@ type Writer struct {
 }
 
 // NewWriter starts a file. It needs at least one field, and their names must differ.
-func NewWriter(out io.Writer, fields []Field) (*Writer, error) {
-	if len(fields) == 0 {
-		return nil, errors.New("a Parquet file needs a column")
-	}
+func NewWriter(out io.Writer, fields []Field) *Writer {
 	root := orderedGroup{Group: make(parquet.Group)}
 	for _, field := range fields {
 		var node parquet.Node
@@ -58,11 +53,6 @@ func NewWriter(out io.Writer, fields []Field) (*Writer, error) {
 			node = parquet.String()
 		case Time:
 			node = parquet.Timestamp(parquet.Microsecond)
-		default:
-			return nil, fmt.Errorf("column %q has the unsupported kind %d", field.Name, field.Kind)
-		}
-		if root.Group[field.Name] != nil {
-			return nil, fmt.Errorf("two columns have the name %q", field.Name)
 		}
 		node = parquet.Optional(parquet.Encoded(node, &parquet.Plain))
 		root.Group[field.Name] = node
@@ -76,7 +66,7 @@ func NewWriter(out io.Writer, fields []Field) (*Writer, error) {
 		parquet.DataPageStatistics(false),
 		parquet.PageBufferSize(min(max(pageBudgetBytes/len(fields), minPageBytes), maxPageBytes)),
 	)
-	return &Writer{file: file, fields: fields}, nil
+	return &Writer{file: file, fields: fields}
 }
 
 // orderedGroup keeps the order of its fields. A parquet.Group would sort them by name.
@@ -92,13 +82,7 @@ func (g orderedGroup) Fields() []parquet.Field {
 // Write appends a row, which has one value for each field: of the field's kind, or missing. It does not keep the slice.
 // After an error, the file is unusable.
 func (w *Writer) Write(row []Value) error {
-	if len(row) != len(w.fields) {
-		return fmt.Errorf("got %d values for %d columns", len(row), len(w.fields))
-	}
 	for i, value := range row {
-		if value.Kind != Missing && value.Kind != w.fields[i].Kind {
-			return fmt.Errorf("column %q got a value of another kind", w.fields[i].Name)
-		}
 		w.values = append(w.values, encodeValue(value, i))
 		w.batchedBytes += 8 + len(value.Text)
 	}

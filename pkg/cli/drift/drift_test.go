@@ -64,10 +64,7 @@ func writeReference(t *testing.T, names ...string) string {
 		fields = append(fields, flatparquet.Field{Name: name, Kind: flatparquet.Number})
 	}
 	var file bytes.Buffer
-	writer, err := flatparquet.NewWriter(&file, fields)
-	if err != nil {
-		t.Fatal(err)
-	}
+	writer := flatparquet.NewWriter(&file, fields)
 	for i := range 1000 {
 		value := flatparquet.Value{Kind: flatparquet.Number, Number: float64(i % 10)}
 		if err := writer.Write(slices.Repeat([]flatparquet.Value{value}, len(names))); err != nil {
