@@ -15,7 +15,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -28,12 +27,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// exportFormat is a value of --format.
-type exportFormat struct {
-	// noun is what the summary calls one record.
-	noun  string
-	write func(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error)
-}
+// recordNouns says for each value of --format what the summary calls one record.
+var recordNouns = map[string]string{"chats": "conversation", "rows": "row"}
 
 type exportOptions struct {
 	filter filterflag.Flags
@@ -87,20 +82,12 @@ and 2 if no file was written.`,
 	return command
 }
 
-func (o *exportOptions) formats() map[string]exportFormat {
-	return map[string]exportFormat{
-		"chats": {noun: "conversation", write: writeChats},
-		"rows":  {noun: "row", write: o.writeRows},
+// write writes the file in the format of --format.
+func (o *exportOptions) write(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
+	if o.format == "chats" {
+		return exporter.WriteChats(ctx, out)
 	}
-}
 
-func writeChats(ctx context.Context, exporter *export.Exporter, out io.Writer) (*export.Summary, error) {
-	return exporter.WriteChats(ctx, out)
-}
-
-func (o *exportOptions) writeRows(
-	ctx context.Context, exporter *export.Exporter, out io.Writer,
-) (*export.Summary, error) {
 	// The system's temporary directory is often small, or in memory.
 	options := export.RowOptions{FeatureNames: o.featureNames, TempDir: filepath.Dir(o.output)}
 	if o.labelsPath != "" {
@@ -145,11 +132,9 @@ func isSameFile(a, b string) bool {
 }
 
 func (o *exportOptions) run(command *cobra.Command, args []string, backends tableclient.Backends) error {
-	formats := o.formats()
-	format, isKnown := formats[o.format]
+	noun, isKnown := recordNouns[o.format]
 	if !isKnown {
-		names := slices.Sorted(maps.Keys(formats))
-		return fmt.Errorf("invalid --format %q: must be %s", o.format, strings.Join(names, " or "))
+		return fmt.Errorf("invalid --format %q: must be chats or rows", o.format)
 	}
 	if err := o.validate(command); err != nil {
 		return err
@@ -172,7 +157,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 	defer file.discard()
 
 	progress, stopProgress := progress.Start(ctx, source, filter, 0)
-	summary, err := format.write(ctx, &export.Exporter{
+	summary, err := o.write(ctx, &export.Exporter{
 		Querier:  source,
 		Filter:   filter,
 		Progress: func() { _ = progress.Add(1) }, // It fails only if the table has grown since it was counted.
@@ -193,7 +178,7 @@ func (o *exportOptions) run(command *cobra.Command, args []string, backends tabl
 		return err
 	}
 	fmt.Fprintf(stderr, "Wrote %s from %s to %s\n",
-		strutil.Count(summary.Records, format.noun), strutil.Count(summary.Exchanges, "exchange"), o.output)
+		strutil.Count(summary.Records, noun), strutil.Count(summary.Exchanges, "exchange"), o.output)
 	printExportDetails(stderr, summary)
 	return errors.Join(reportLabels(stderr, summary.Labels), tableclient.UnreadableFilesError(summary.Unreadable))
 }
