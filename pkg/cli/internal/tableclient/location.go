@@ -119,10 +119,7 @@ func (l Location) openReadOnly(ctx context.Context, backends Backends) (*db.Read
 	if !l.isBucket() {
 		return db.OpenReadOnly(string(l), objstore.NewDirectory(string(l), fsync.None{}))
 	}
-	if backends.OpenBucket == nil {
-		return nil, errors.New("this binary cannot read buckets: run the same command with sidenote-table")
-	}
-	bucket, err := backends.OpenBucket(ctx, string(l))
+	bucket, err := l.OpenFiles(ctx, backends)
 	if err != nil {
 		return nil, err
 	}
