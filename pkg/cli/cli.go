@@ -16,8 +16,6 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/check"
 	"github.com/sidenote-dev/sidenote/pkg/cli/dev"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/plugin"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
-	"github.com/sidenote-dev/sidenote/pkg/cli/internal/terminal"
 	"github.com/sidenote-dev/sidenote/pkg/cli/tablecmd"
 )
 
@@ -26,17 +24,10 @@ import (
 // The commands print untrusted data, such as prompts and model output, so stdout and stderr are wrapped in writers
 // that escape terminal control characters.
 func NewCommand(version string, stdout, stderr io.Writer) *cobra.Command {
-	root := &cobra.Command{
-		Use:          "sidenote",
-		Short:        "Log the requests and responses of a model server as CloudEvents",
-		Version:      version,
-		SilenceUsage: true,
-	}
-	root.SetOut(terminal.NewWriter(stdout))
-	root.SetErr(terminal.NewWriter(stderr))
-
+	root := tablecmd.NewRootCommand(version, tablecmd.Backends{Cluster: new(kubeTables)}, stdout, stderr)
+	root.Use = "sidenote"
+	root.Short = "Log the requests and responses of a model server as CloudEvents"
 	root.AddCommand(check.NewCommand(), dev.NewCommand())
-	root.AddCommand(tablecmd.NewCommands(tableclient.Backends{Cluster: new(kubeTables)})...)
 	return root
 }
 

@@ -491,7 +491,7 @@ func TestLargePromptIsSavedInFull(t *testing.T) {
 // runTableCommand runs find, replay or erase, and returns its combined output, which includes any error.
 func runTableCommand(name string, args ...string) string {
 	var output bytes.Buffer
-	for _, cmd := range tablecmd.NewCommands(tablecmd.Backends{}) {
+	for _, cmd := range tablecmd.NewRootCommand("", tablecmd.Backends{}, io.Discard, io.Discard).Commands() {
 		if cmd.Name() == name {
 			cmd.SetArgs(args)
 			cmd.SetOut(&output)

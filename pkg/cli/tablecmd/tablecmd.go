@@ -31,7 +31,8 @@ import (
 // Backends are the kinds of storage that a binary supports in addition to a directory.
 type Backends = tableclient.Backends
 
-// NewRootCommand returns the root command of sidenote-table. version is what "version" and --version print.
+// NewRootCommand returns the root command of sidenote-table, which sidenote extends. version is what "version" and
+// --version print.
 //
 // The commands print untrusted data, so stdout and stderr are wrapped in writers that escape control characters.
 func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer) *cobra.Command {
@@ -44,12 +45,12 @@ func NewRootCommand(version string, backends Backends, stdout, stderr io.Writer)
 	root.SetOut(terminal.NewWriter(stdout))
 	root.SetErr(terminal.NewWriter(stderr))
 
-	root.AddCommand(NewCommands(backends)...)
+	root.AddCommand(newCommands(backends)...)
 	return root
 }
 
-// NewCommands returns the commands that both binaries have.
-func NewCommands(backends Backends) []*cobra.Command {
+// newCommands returns the commands that both binaries have.
+func newCommands(backends Backends) []*cobra.Command {
 	commands := []*cobra.Command{
 		table.NewCommand(backends),
 		find.NewCommand(backends),
