@@ -57,11 +57,6 @@ type Rank struct {
 	Share    float64
 }
 
-// Rank returns the rank of a result with this difference and an outcome.
-func (d Difference) Rank(outcome string) Rank {
-	return Rank{Outcome: outcome, Severity: d.Severity, Share: d.Share}
-}
-
 // CompareRanks orders results for [slices.SortStableFunc], the worst first: like [Outcomes], then by severity, and then
 // by how much of the response changed.
 func CompareRanks(a, b Rank) int {
@@ -74,5 +69,5 @@ func CompareRanks(a, b Rank) int {
 
 // exceeds reports whether d is a greater change than other.
 func (d Difference) exceeds(other Difference) bool {
-	return CompareRanks(d.Rank(OutcomeChanged), other.Rank(OutcomeChanged)) < 0
+	return cmp.Or(cmp.Compare(d.Severity, other.Severity), cmp.Compare(d.Share, other.Share)) > 0
 }
