@@ -117,7 +117,7 @@ type forwardTransport struct {
 
 func (t forwardTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, err := t.inner.RoundTrip(request)
-	if kube.IsForbidden(err) || apierrors.IsUnauthorized(err) {
+	if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
 		return nil, fmt.Errorf("%w by Kubernetes: %w", table.ErrForbidden, err)
 	}
 	return response, err

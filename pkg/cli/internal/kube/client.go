@@ -17,7 +17,6 @@ import (
 	"strings"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -143,9 +142,4 @@ func List[T any](ctx context.Context, c *Client, resource Resource, namespace, s
 		}
 		query.Set("continue", page.Metadata.Continue)
 	}
-}
-
-// IsForbidden reports whether the user lacks the right to a request or to a port forward.
-func IsForbidden(err error) bool {
-	return apierrors.IsForbidden(err)
 }

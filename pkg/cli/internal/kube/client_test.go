@@ -18,6 +18,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
 const forbiddenStatus = `{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": 403, "reason": "Forbidden",
@@ -129,7 +131,7 @@ func TestListReportsRefusalsAndInvalidNames(t *testing.T) {
 	})
 	for namespace, wantsRequest := range map[string]bool{"a": true, "../a": false} {
 		_, err := List[struct{}](t.Context(), client, Pods, namespace, "")
-		if err == nil || IsForbidden(err) != wantsRequest {
+		if err == nil || apierrors.IsForbidden(err) != wantsRequest {
 			t.Errorf("%s: got the error %v, want a refusal: %t", namespace, err, wantsRequest)
 		}
 	}

@@ -17,6 +17,8 @@ import (
 
 	"github.com/gorilla/websocket"
 	"github.com/moby/spdystream"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
 // serveForward acts as the node. Port 9080 echoes, and nothing listens on the others.
@@ -122,7 +124,7 @@ func TestDialPodThroughProxy(t *testing.T) {
 
 func TestDialPodReportsTheReason(t *testing.T) {
 	client := newTestClient(t, "", forwardHandler("websocket"))
-	if _, err := client.DialPod(t.Context(), "a", "other", 9080); !IsForbidden(err) {
+	if _, err := client.DialPod(t.Context(), "a", "other", 9080); !apierrors.IsForbidden(err) {
 		t.Errorf("without the right: got the error %v, want Forbidden", err)
 	}
 
