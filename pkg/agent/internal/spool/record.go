@@ -35,27 +35,20 @@ func (r Record) Bytes() int64 {
 // The CloudEvents JSON format is not used because it would enlarge binary data by a third, and because the SDK
 // normalizes some attributes when it decodes them.
 type storedRecord struct {
-	Sequence uint64
-	Event    storedEvent
-}
-
-type storedEvent struct {
+	Sequence        uint64
 	Attributes      []event.Attribute
 	DataContentType string
 	Data            []byte
 }
 
 func (r Record) toStored() storedRecord {
-	stored := storedEvent{DataContentType: r.Event.DataContentType(), Data: r.Event.Data()}
+	stored := storedRecord{Sequence: r.Sequence, DataContentType: r.Event.DataContentType(), Data: r.Event.Data()}
 	for name, value := range event.Attributes(r.Event) {
 		stored.Attributes = append(stored.Attributes, event.Attribute{Name: name, Value: value})
 	}
-	return storedRecord{Sequence: r.Sequence, Event: stored}
+	return stored
 }
 
 func (s storedRecord) toRecord() Record {
-	e := event.New(s.Event.Attributes, s.Event.DataContentType, s.Event.Data)
-	// Segments from earlier versions do not have the sequence number among the attributes.
-	event.SetSequence(e, s.Sequence)
-	return Record{Sequence: s.Sequence, Event: e}
+	return Record{Sequence: s.Sequence, Event: event.New(s.Attributes, s.DataContentType, s.Data)}
 }

@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"os"
 	"testing"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -90,16 +89,4 @@ func TestRecordRoundTrip(t *testing.T) {
 			checkEventsEqual(t, record.Event, want)
 		})
 	}
-}
-
-// The segment in testdata was written by the agent before it used the CloudEvents SDK.
-func TestReadSegmentFromEarlierVersion(t *testing.T) {
-	directory := t.TempDir()
-	if err := os.CopyFS(directory, os.DirFS("testdata")); err != nil {
-		t.Fatal(err)
-	}
-
-	want := event.New(unusualAttributes(), "text/plain", []byte("\x00\xff"))
-	event.SetSequence(want, 42)
-	checkEventsEqual(t, readSingleRecord(t, directory).Event, want)
 }
