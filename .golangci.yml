@@ -205,6 +205,7 @@ linters:
             - {pkg: github.com/sidenote-dev/sidenote/pkg/cli/internal/clitest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest, desc: *only-tests}
+            - {pkg: github.com/sidenote-dev/sidenote/pkg/storage/query/querytest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/pkg/table/storetest, desc: *only-tests}
             - {pkg: github.com/sidenote-dev/sidenote/test/, desc: *only-tests}
   exclusions:
