@@ -491,14 +491,9 @@ func TestLargePromptIsSavedInFull(t *testing.T) {
 // runTableCommand runs find, replay or erase, and returns its combined output, which includes any error.
 func runTableCommand(name string, args ...string) string {
 	var output bytes.Buffer
-	for _, cmd := range tablecmd.NewRootCommand("", tablecmd.Backends{}, io.Discard, io.Discard).Commands() {
-		if cmd.Name() == name {
-			cmd.SetArgs(args)
-			cmd.SetOut(&output)
-			cmd.SetErr(&output)
-			_ = cmd.Execute()
-		}
-	}
+	root := tablecmd.NewRootCommand("", tablecmd.Backends{}, &output, &output)
+	root.SetArgs(append([]string{name}, args...))
+	_ = root.Execute()
 	return output.String()
 }
 
