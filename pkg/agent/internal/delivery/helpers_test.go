@@ -19,8 +19,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
-	"go.uber.org/zap/zaptest"
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/sidenote-dev/sidenote/pkg/agent/event"
@@ -137,8 +135,9 @@ type testSender struct {
 }
 
 func startSender(t *testing.T, config delivery.Config) *testSender {
+	// A send in flight outlives the shutdown, and must not write to the log of a test that has ended.
 	observerCore, logs := observer.New(zap.DebugLevel)
-	logger := zap.New(zapcore.NewTee(zaptest.NewLogger(t).Core(), observerCore))
+	logger := zap.New(observerCore)
 	limiter := memory.NewLimiter(1 << 20)
 	sender := delivery.New(config, limiter, logger)
 
