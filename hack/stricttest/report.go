@@ -68,6 +68,10 @@ func (r *report) handle(e event) {
 	case "output":
 		r.hold(e)
 	case "pass":
+		// A race between two tests fails the package, but its report is in the output of a test that passed.
+		if slices.Contains(r.held[e.Package][e.Test], "WARNING: DATA RACE\n") {
+			r.release(e.Package, e.Test)
+		}
 		delete(r.held[e.Package], e.Test)
 	case "fail":
 		r.release(e.Package, e.Test)
