@@ -14,9 +14,9 @@ import (
 	"syscall"
 
 	_ "github.com/apache/iceberg-go/io/gocloud" // object storage for Iceberg tables
-	_ "gocloud.dev/blob/azureblob" // azblob://
-	_ "gocloud.dev/blob/gcsblob"   // gs://
-	_ "gocloud.dev/blob/s3blob"    // s3://
+	_ "gocloud.dev/blob/azureblob"              // azblob://
+	_ "gocloud.dev/blob/gcsblob"                // gs://
+	_ "gocloud.dev/blob/s3blob"                 // s3://
 
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/cloudbucket"
 	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/icebergbucket"
