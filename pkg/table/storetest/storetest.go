@@ -120,7 +120,8 @@ func (b Backend) judge(feature Feature, result error) error {
 	case errors.Is(result, refusal):
 		return nil
 	default:
-		return errors.Join(fmt.Errorf("%s is declared unsupported, so it must fail with: %w", feature, refusal), result)
+		mismatch := fmt.Errorf("%s is declared unsupported, so it must fail with %q", feature, refusal.Error())
+		return errors.Join(mismatch, result)
 	}
 }
 
