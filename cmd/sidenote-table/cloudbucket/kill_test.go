@@ -107,7 +107,10 @@ func TestKilledTableStoresEachExchangeOnce(t *testing.T) {
 		exchanges += total / 2
 	}
 	kill()
-	must(t, openTable(t, dir, openBucket(t, server.URL())).Close())
+	// Close flushes too, but with a time limit that a busy machine can exceed.
+	restarted := openTable(t, dir, openBucket(t, server.URL()))
+	must(t, restarted.Flush(t.Context()))
+	must(t, restarted.Close())
 
 	reader, err := db.OpenReadOnly("", openBucket(t, server.URL()))
 	must(t, err)
