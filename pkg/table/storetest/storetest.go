@@ -72,9 +72,13 @@ var (
 	}
 )
 
-// Run tests an implementation.
+// Run tests an implementation. With -short, it tries one dataset.
 func Run(t *testing.T, backend Backend) {
-	for seed := range *seeds {
+	datasets := *seeds
+	if testing.Short() {
+		datasets = 1
+	}
+	for seed := range datasets {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSeed(t, backend, seed) })
 	}
 }
