@@ -10,8 +10,9 @@
 # Instead, it returns other values without an error. The same column in a data
 # page of version 1, where pyarrow uses PLAIN, is read correctly.
 #
-# What to do: write such files with data_page_version="1.0", or refuse boolean
-# columns whose chunks list the encoding RLE for their values.
+# What to do: upgrade to v0.32.1, which reads them correctly. Otherwise, write
+# such files with data_page_version="1.0", or refuse boolean columns whose
+# chunks list the encoding RLE for their values.
 #
 # The output, with 1 for true, which this script compares:
 # > pyarrow,    pages 1.0: 1111111111100000000001111111111111111111

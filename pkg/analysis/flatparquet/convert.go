@@ -6,15 +6,12 @@ SPDX-License-Identifier: Apache-2.0
 package flatparquet
 
 import (
-	"bufio"
-	"io"
 	"math"
 	"math/big"
 	"regexp"
 	"strconv"
 
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 )
 
@@ -25,59 +22,19 @@ const (
 	nestedReason = "it holds lists, maps or structs"
 	timeReason   = "it holds dates or times"
 	typeReason   = "it holds neither numbers nor strings"
-	// parquet-go 0.32 decodes these to wrong values.
-	runLengthReason = "its booleans are run-length encoded: write the file with data pages of version 1"
 )
 
 // converter converts a value that is not NULL.
 type converter func(parquet.Value) Value
 
-func (p *part) describe(field *parquet.Column) (Column, error) {
+func describe(field *parquet.Column) Column {
 	column := Column{Name: field.Name(), leaf: field}
 	if !field.Leaf() || field.Repeated() {
 		column.Unsupported = nestedReason
-		return column, nil
+		return column
 	}
 	column.convert, column.Unsupported = newConverter(field.Type())
-	if field.Type().Kind() != parquet.Boolean {
-		return column, nil
-	}
-	for _, group := range p.file.Metadata().RowGroups {
-		isRunLength, err := p.hasRunLengthPages(&group.Columns[field.Index()].MetaData)
-		if err != nil {
-			return Column{}, err
-		}
-		if isRunLength {
-			column.Unsupported = runLengthReason
-			break
-		}
-	}
-	return column, nil
-}
-
-// hasRunLengthPages reads the page headers, because the footer also lists RLE if only the levels use it.
-func (p *part) hasRunLengthPages(chunk *format.ColumnMetaData) (bool, error) {
-	start := chunk.DataPageOffset
-	if chunk.DictionaryPageOffset != 0 {
-		start = chunk.DictionaryPageOffset
-	}
-	pages := bufio.NewReader(io.NewSectionReader(p.source, start, chunk.TotalCompressedSize))
-	decoder := thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(pages))
-	for values := int64(0); values < chunk.NumValues; {
-		var header format.PageHeader
-		if err := decoder.Decode(&header); err != nil {
-			return false, err
-		}
-		v1, v2 := header.DataPageHeader.V, header.DataPageHeaderV2.V
-		if v1.Encoding == format.RLE || v2.Encoding == format.RLE {
-			return true, nil
-		}
-		values += int64(v1.NumValues) + int64(v2.NumValues)
-		if _, err := pages.Discard(int(header.CompressedPageSize)); err != nil {
-			return false, err
-		}
-	}
-	return false, nil
+	return column
 }
 
 func newConverter(columnType parquet.Type) (convert converter, unsupported string) {

@@ -78,14 +78,9 @@ func TestReadsOtherWriters(t *testing.T) {
 	runs := func(first, last Value) []Value {
 		return slices.Concat(slices.Repeat([]Value{first}, 11), make([]Value, 11), slices.Repeat([]Value{last}, 11))
 	}
-	for name, hasRunLengthBooleans := range map[string]bool{
-		"pandas.parquet":     false,
-		"pyarrow.parquet":    false,
-		"pyarrow-v2.parquet": true,
-		"polars.parquet":     false,
-		"duckdb.parquet":     false,
-		"duckdb-v2.parquet":  false,
-		"spark":              false,
+	for _, name := range []string{
+		"pandas.parquet", "pyarrow.parquet", "pyarrow-v2.parquet", "polars.parquet", "duckdb.parquet",
+		"duckdb-v2.parquet", "spark",
 	} {
 		want := map[string]any{
 			"int":       runs(newNumber(-1), newNumber(3)),
@@ -104,9 +99,6 @@ func TestReadsOtherWriters(t *testing.T) {
 			"time":      timeReason,
 			"date":      timeReason,
 			"bytes":     typeReason,
-		}
-		if hasRunLengthBooleans {
-			want["bool"] = runLengthReason
 		}
 		got, err := readAll(t.Context(), filepath.Join("testdata", name))
 		if err != nil {

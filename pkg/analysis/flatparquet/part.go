@@ -59,11 +59,7 @@ func (p *part) readFooter() error {
 				return fmt.Errorf("two columns have the name %q", field.Name())
 			}
 			names[field.Name()] = true
-			column, err := p.describe(field)
-			if err != nil {
-				return fmt.Errorf("column %q: %w", field.Name(), err)
-			}
-			p.columns = append(p.columns, column)
+			p.columns = append(p.columns, describe(field))
 		}
 		return nil
 	})

@@ -184,11 +184,6 @@ func (b *Block) addRowGroup(file *parquet.File, index int) error {
 		for _, leaf := range b.layout[column] {
 			group.chunks[leaf].nullability = newNullability(file.Schema(), column, paths[leaf])
 		}
-		if leaves := b.layout[column]; leaves != nil && group.chunks[leaves[0]].hasRunLengthBooleans() {
-			return formatError(fmt.Sprintf(
-				"column %s has the unsupported encoding RLE: rewrite the file with data pages of version 1",
-				column.Name))
-		}
 	}
 	// A query does not read a chunk that is all NULL, or whose bounds exclude it.
 	timeChunk := group.chunks[b.layout[table.TimeColumn][0]]

@@ -74,12 +74,6 @@ func TestUnreadableFiles(t *testing.T) {
 	type denseRow struct {
 		Time int64 `parquet:"time,delta,zstd"`
 	}
-	type runLengthRow struct {
-		Time   int64 `parquet:"time"`
-		Failed *bool `parquet:"failed"`
-	}
-	runLength := foreignFile(t, []runLengthRow{{Failed: new(true)}},
-		parquet.DefaultEncodingFor(parquet.Boolean, &parquet.RLE))
 	withVersion := func(version string) []byte {
 		return foreignFile(t, []noTime{{}}, parquet.KeyValueMetadata("sidenote.format_version", version))
 	}
@@ -104,7 +98,6 @@ func TestUnreadableFiles(t *testing.T) {
 		{"metadata as text", foreignFile(t, []textMetadata{{}}), "column metadata has the wrong type"},
 		// Each row group alone is plausible.
 		{"dense", foreignFile(t, make([]denseRow, 50_000), parquet.MaxRowsPerRowGroup(5000)), "implausible row count"},
-		{"run-length booleans", runLength, "unsupported encoding RLE: rewrite the file with data pages of version 1"},
 		{"newer version", withVersion("2"), "format version 2, but this program reads only up to 1: upgrade Sidenote"},
 		{"invalid version", withVersion("secret"), "invalid format version"},
 	}

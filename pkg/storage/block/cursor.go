@@ -39,14 +39,6 @@ func (c chunk) isAllNull() bool {
 	return c.NumValues() > 0 && c.NullCount() == c.NumValues()
 }
 
-// hasRunLengthBooleans reports whether the chunk has booleans that parquet-go 0.32 would decode to wrong values, which
-// an erasure would then write back. PyArrow uses this encoding in data pages of version 2.
-func (c chunk) hasRunLengthBooleans() bool {
-	// The list always has RLE, which is also the encoding of the levels.
-	isPlain := slices.Contains(c.metadata.Encoding, format.Plain)
-	return c.Type().Kind() == parquet.Boolean && !isPlain && !c.isAllNull()
-}
-
 // isFullyIndexed reports whether the footer says that every value is in the dictionary.
 func (c chunk) isFullyIndexed() bool {
 	for _, stats := range c.metadata.EncodingStats {
