@@ -118,7 +118,7 @@ func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Rea
 	if err != nil {
 		return nil, err
 	}
-	if current.version() != object.Version {
+	if object.Version != "" && current.version() != object.Version {
 		return nil, replacedError(object.Name)
 	}
 	return &reader{bucket: b, name: object.Name, attributes: current}, nil
@@ -297,7 +297,7 @@ func unavailable(err error) error {
 
 func contentType(name string) string {
 	if strings.HasSuffix(name, objstore.SealExtension) {
-		return "text/plain; charset=utf-8"
+		return "application/octet-stream"
 	}
 	return parquetContentType
 }

@@ -226,10 +226,9 @@ func (a *Auditor) report(file, problem string) {
 
 func (a *Auditor) result(start time.Time) *table.Verification {
 	result := &table.Verification{Time: start.UTC(), RowCounts: a.counts, Erasures: []table.SealedErasure{}}
-	names := a.namesByPattern()
 	for fault, count := range a.faults {
 		*fault.kind.counter(&result.RowCounts) += count
-		a.report(cmp.Or(names[fault.file], fault.file), fault.kind.describe(count))
+		a.report(fault.file, fault.kind.describe(count))
 	}
 	result.Discrepancies = slices.AppendSeq([]table.Discrepancy{}, maps.Keys(a.discrepancies))
 	slices.SortFunc(result.Discrepancies, func(a, b table.Discrepancy) int {

@@ -84,12 +84,12 @@ func TestVerify(t *testing.T) {
 		"dropped row": {
 			change:    func(f *fixture) { f.edit(func(rows table.Rows) table.Rows { return rows[1:] }) },
 			want:      "8 intact, 0 erased, 0 altered, 1 missing, 0 added",
-			wantTexts: []string{"day=2026-12-22/team-a."},
+			wantTexts: []string{"day=2026-12-22/: 1 missing"},
 		},
 		"dropped last file": {
 			change:    func(f *fixture) { f.remove(f.file(2)) },
 			want:      "6 intact, 0 erased, 0 altered, 3 missing, 0 added",
-			wantTexts: []string{"day=2026-12-23/team-a."},
+			wantTexts: []string{"day=2026-12-23/: 3 missing"},
 		},
 		"duplicated row": {
 			change:    func(f *fixture) { f.edit(duplicateFirst) },

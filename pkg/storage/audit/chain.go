@@ -31,11 +31,8 @@ type chain struct {
 	horizon uint64
 	// unfinished has the seals up to the horizon whose rows the server was still working on.
 	unfinished map[uint64]bool
-	// The seals from lastOperation to the horizon belong to the last flush or removal. isSettled is set once the
-	// listing of the files is known to be from after its end.
-	lastOperation uint64
-	lastKind      seal.Kind
-	isSettled     bool
+	// inProgress has the seals up to the horizon whose operations may not have ended when the files were listed.
+	inProgress []uint64
 }
 
 // findChains reads the chains up to their horizon, and reports the seals that belong to none of the keys.
@@ -138,13 +135,7 @@ func (c *chain) setHorizon(isUnfinished func(*seal.PublicKey, uint64) bool) {
 	c.summary.RetainedFrom = string(c.history.Checkpoint.Cutoff)
 
 	c.horizon = last.Sequence
-	c.lastKind = last.Kind
-	for _, s := range slices.Backward(seals) {
-		if s != last && !c.continuesLastOperation(s) {
-			break
-		}
-		c.lastOperation = s.Sequence
-	}
+	c.inProgress = append(slices.Clone(last.Unfinished), last.Sequence)
 
 	c.unfinished = make(map[uint64]bool)
 	for _, s := range seals {
@@ -154,15 +145,14 @@ func (c *chain) setHorizon(isUnfinished func(*seal.PublicKey, uint64) bool) {
 	}
 }
 
-// continuesLastOperation errs towards true. A large removal writes several seals before it changes a file.
-func (c *chain) continuesLastOperation(s *seal.Seal) bool {
-	return s.Kind.IsRemoval() && s.Kind == c.lastKind
-}
-
-// hasLastOperationEnded reports whether a seal of another operation follows the horizon.
-func (c *chain) hasLastOperationEnded() bool {
-	return slices.ContainsFunc(c.history.Seals, func(s *seal.Seal) bool {
-		return s.Sequence > c.horizon && !c.continuesLastOperation(s)
+// settle forgets the operations that have ended according to the last seal. A new listing of the files must follow.
+func (c *chain) settle() {
+	if c.lastSequence() <= c.horizon {
+		return
+	}
+	last := c.history.Seals[len(c.history.Seals)-1]
+	c.inProgress = slices.DeleteFunc(c.inProgress, func(sequence uint64) bool {
+		return !slices.Contains(last.Unfinished, sequence)
 	})
 }
 
@@ -173,14 +163,14 @@ func (c *chain) isBinding(s *seal.Seal) bool {
 
 // mayBeInProgress reports whether a binding seal may have been ahead of the files when they were listed.
 func (c *chain) mayBeInProgress(s *seal.Seal) bool {
-	return s.Sequence >= c.lastOperation && !c.isSettled
+	return slices.Contains(c.inProgress, s.Sequence)
 }
 
 func (c *chain) erasures() []table.SealedErasure {
 	var erasures []table.SealedErasure
 	for _, s := range c.history.Seals {
 		if s.Kind == seal.KindErasure {
-			erasure := table.SealedErasure{Time: s.Time, Rows: s.NumRows(), Reason: s.Reason, Seal: s.Name()}
+			erasure := table.SealedErasure{Time: s.Time, Rows: s.NumRows(), Reason: s.Reason, Seal: c.Name(s.Sequence)}
 			erasures = append(erasures, erasure)
 		}
 	}
@@ -189,9 +179,7 @@ func (c *chain) erasures() []table.SealedErasure {
 
 func (a *Auditor) countSettled() (count int) {
 	for _, c := range a.chains {
-		if c.isSettled {
-			count++
-		}
+		count -= len(c.inProgress)
 	}
 	return count
 }
@@ -226,11 +214,11 @@ func (a *Auditor) countEntries() (rowsByDay map[seal.Day]int, numSealed int) {
 		for _, s := range c.history.Seals {
 			for _, group := range s.Groups {
 				if s.Kind.IsRemoval() {
-					removedByDay[group.Day] += group.Count
-					numSealed -= group.Count
+					removedByDay[group.Day] += group.Rows
+					numSealed -= group.Rows
 				} else {
-					rowsByDay[group.Day] += group.Count
-					numSealed += group.Count
+					rowsByDay[group.Day] += group.Rows
+					numSealed += group.Rows
 				}
 			}
 		}

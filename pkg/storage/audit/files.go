@@ -43,7 +43,7 @@ func (e *vanishedError) Error() string {
 // refresh lists the files, and then reads the seals.
 func (a *Auditor) refresh(ctx context.Context) error {
 	for _, c := range a.chains {
-		c.isSettled = c.isSettled || c.hasLastOperationEnded()
+		c.settle()
 	}
 	dangling := make(map[objstore.Object]bool)
 	for _, f := range a.files {
@@ -84,20 +84,6 @@ func (a *Auditor) markIfListed(object objstore.Object) {
 			a.files[i].isDangling = true
 		}
 	}
-}
-
-// namesByPattern maps the patterns by which seals name files to the names, if that is unambiguous.
-func (a *Auditor) namesByPattern() map[string]string {
-	names := make(map[string]string)
-	for _, f := range a.files {
-		pattern := f.name.Pattern()
-		if _, isTaken := names[pattern]; isTaken {
-			names[pattern] = pattern
-		} else {
-			names[pattern] = f.object.Name
-		}
-	}
-	return names
 }
 
 // compare makes one attempt at a pass. The error is a *vanishedError if another one may succeed.
@@ -145,25 +131,25 @@ func (a *Auditor) compare(ctx context.Context, scope scope) (*tally, error) {
 
 func (a *Auditor) loadSeal(ctx context.Context, t *tally, scope scope, c *chain, s *seal.Seal) error {
 	if scope.shard == 0 && scope.hasTime(table.NewTimestamp(s.Time)) {
-		t.addUnsalted(s)
+		t.addUnsalted(c.Name(s.Sequence), s)
 	}
 	for i, group := range s.Groups {
 		if !scope.hasTime(dayStart(group.Day)) {
 			continue
 		}
-		entries, err := c.Entries(ctx, s, i)
+		content, err := c.Content(ctx, s, i)
 		switch {
 		case errors.Is(err, seal.ErrAltered):
-			t.report(s.Name(), fmt.Sprintf("%v: its entries do not have the signed hash", seal.ErrAltered))
+			t.report(c.Name(s.Sequence), fmt.Sprintf("%v: its entries do not have the signed hash", seal.ErrAltered))
 			continue
 		case errors.Is(err, table.ErrNotFound):
-			return &vanishedError{object: objstore.Object{Name: s.Name()}}
+			return &vanishedError{object: objstore.Object{Name: c.Name(s.Sequence)}}
 		case err != nil:
 			return fmt.Errorf("read the seal %w", err)
 		}
 
 		source := &source{seal: s, group: group, isBinding: c.isBinding(s), mayBeInProgress: c.mayBeInProgress(s)}
-		for _, entry := range entries {
+		for _, entry := range content.Rows {
 			if scope.hasID(entry.ID) {
 				t.addEntry(source, entry)
 			}

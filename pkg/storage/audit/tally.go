@@ -8,6 +8,7 @@ package audit
 import (
 	"fmt"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/seal"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -60,6 +61,10 @@ type source struct {
 	group seal.Group
 	// See the methods of chain with these names.
 	isBinding, mayBeInProgress bool
+}
+
+func (s *source) directory() string {
+	return block.DayPrefix + string(s.group.Day) + "/"
 }
 
 // sealedRow is what the seals say about a row.
@@ -121,13 +126,13 @@ func (t *tally) addRemoval(from *source, entry seal.Entry, row sealedRow, isKnow
 		row.hash = entry.Hash
 		// The flush of a row that is removed beyond the horizon may be in a chain that was read a moment earlier.
 		if from.group.Day >= t.cutoff && from.isBinding && !t.isShared {
-			t.faults[rowFault{from.group.File, faultAddedThenRemoved}]++
+			t.faults[rowFault{from.directory(), faultAddedThenRemoved}]++
 		}
 	case entry.Hash != row.hash:
-		t.addVariant(entry.ID, rowFault{from.group.File, faultAlteredThenRemoved})
+		t.addVariant(entry.ID, rowFault{from.directory(), faultAlteredThenRemoved})
 		return
 	case row.removal != nil && row.removal.seal == from.seal:
-		t.faults[rowFault{from.group.File, faultAddedThenRemoved}]++
+		t.faults[rowFault{from.directory(), faultAddedThenRemoved}]++
 	}
 	if row.removal == nil || from.isBinding || !row.removal.isBinding {
 		row.removal = from
@@ -136,9 +141,9 @@ func (t *tally) addRemoval(from *source, entry seal.Entry, row sealedRow, isKnow
 }
 
 // addUnsalted counts the rows of an erasure that no flush can have written.
-func (t *tally) addUnsalted(s *seal.Seal) {
+func (t *tally) addUnsalted(name string, s *seal.Seal) {
 	if s.Kind == seal.KindErasure && s.Unsalted > 0 {
-		t.faults[rowFault{s.Name(), faultAddedThenRemoved}] += s.Unsalted
+		t.faults[rowFault{name, faultAddedThenRemoved}] += s.Unsalted
 	}
 }
 
@@ -212,7 +217,7 @@ func (t *tally) finish() {
 		case t.isShared:
 			t.counts.Unchecked++
 		default:
-			t.faults[rowFault{row.flush.group.File, faultMissing}]++
+			t.faults[rowFault{row.flush.directory(), faultMissing}]++
 			t.await(row.flush)
 		}
 	}

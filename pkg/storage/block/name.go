@@ -161,23 +161,6 @@ func (n Name) String() string {
 	return n.text
 }
 
-// Pattern returns a pattern for path.Match that matches the name. It leaves out what could identify a person: the team,
-// whose attribute can be any, and a name that a user chose.
-func (n Name) Pattern() string {
-	switch {
-	case n.kind == KindFlushed && n.teamBy == "":
-		return n.text
-	case n.kind == KindFlushed:
-		return strings.Replace(n.text, "."+n.teamBy+"_"+n.team+".", "."+n.teamBy+"_*.", 1)
-	case n.kind == KindCompacted:
-		return anyDayPrefix + "*" + strings.TrimPrefix(n.text, anyDayPrefix+n.catalogTable)
-	}
-	if midnight, hasDay := n.Day(); hasDay {
-		return DayPrefix + midnight.Format(time.DateOnly) + "/*" + extension
-	}
-	return DayPrefix + "*/*" + extension
-}
-
 // Kind returns where the file comes from.
 func (n Name) Kind() Kind {
 	return n.kind

@@ -126,7 +126,7 @@ func (e *eraser) applyRemovals(ctx context.Context, removals []removal) error {
 		return err
 	}
 	for _, r := range removals {
-		err := r.apply(ctx, e.files)
+		err := r.apply(ctx, e.files, e.seals.sealer)
 		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			e.reportUnreadable(unreadable)
 			continue
@@ -173,7 +173,7 @@ func selectInFile(ctx context.Context, files *fileStore, f file, selectRows rowS
 
 // apply replaces the file with one that has its other rows, or deletes it if there are none. The purge of its old
 // version must have been scheduled.
-func (r removal) apply(ctx context.Context, files *fileStore) error {
+func (r removal) apply(ctx context.Context, files *fileStore, sealer *sealer) error {
 	opened, err := block.Open(ctx, files.bucket, r.file.object)
 	if err != nil {
 		return err
@@ -181,7 +181,8 @@ func (r removal) apply(ctx context.Context, files *fileStore) error {
 	defer opened.Close()
 
 	if kept := opened.LiveRows().Without(r.rows); len(kept) > 0 {
-		err = files.replace(ctx, r.file, func(w io.Writer) error { return block.Write(ctx, w, opened, kept) })
+		write := func(w io.Writer) error { return block.Write(ctx, w, opened, kept) }
+		err = files.replace(ctx, r.file, sealer.sealing(ctx, r.file.name, write))
 	} else {
 		err = files.delete(ctx, r.file)
 	}

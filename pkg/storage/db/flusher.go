@@ -6,10 +6,10 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -149,9 +149,6 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 
 	plans, err := block.PlanFlush(ctx, rows, f.teamBy, id)
 	if err == nil {
-		err = f.sealer.sealFlush(ctx, rows, plans)
-	}
-	if err == nil {
 		err = f.writePlans(ctx, rows, plans)
 	}
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && f.hasLostRows(rows) {
@@ -171,30 +168,53 @@ func (f *flusher) hasLostRows(before *head.RowSet) bool {
 	return after == nil || after.NumRows() < before.NumRows()
 }
 
-func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
-	var errs []error
-	written, isRetry := f.attempts[rows.ID]
-	if !isRetry {
-		written = make(map[block.Name]bool)
-		f.attempts[rows.ID] = written
-	} else if err := f.deleteUnplanned(ctx, rows.ID, plans); err != nil {
-		errs = append(errs, fmt.Errorf("delete the blocks of an earlier attempt: %w", err))
-	}
+// encodedBlock is a file that is not in the bucket yet.
+type encodedBlock struct {
+	name    block.Name
+	content []byte
+}
 
+// writePlans encodes all files before it stores any, because their hashes are sealed first. Together they are smaller
+// than the segment.
+func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
+	written, isRetry := f.attempts[rows.ID]
+	var blocks []encodedBlock
 	for _, plan := range plans {
 		if written[plan.Name] {
 			continue
 		}
-		err := f.files.create(ctx, plan.Name, func(w io.Writer) error {
-			return block.Write(ctx, w, rows, plan.Rows)
-		})
+		var content bytes.Buffer
+		if err := block.Write(ctx, &content, rows, plan.Rows); err != nil {
+			return fmt.Errorf("encode %s: %w", plan.Name, err)
+		}
+		blocks = append(blocks, encodedBlock{name: plan.Name, content: content.Bytes()})
+	}
+	if err := f.sealer.sealFlush(ctx, rows, blocks); err != nil {
+		return err
+	}
+
+	var deleteErr error
+	if !isRetry {
+		written = make(map[block.Name]bool)
+		f.attempts[rows.ID] = written
+	} else if err := f.deleteUnplanned(ctx, rows.ID, plans); err != nil {
+		deleteErr = fmt.Errorf("delete the blocks of an earlier attempt: %w", err)
+	}
+	return errors.Join(deleteErr, f.upload(ctx, blocks, written))
+}
+
+// upload stores as many blocks as it can, and adds their names to written.
+func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map[block.Name]bool) error {
+	var errs []error
+	for _, encoded := range blocks {
+		err := f.files.create(ctx, encoded.name, writeBytes(encoded.content))
 		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
 		if err == nil || errors.Is(err, table.ErrConflict) {
-			written[plan.Name] = true
+			written[encoded.name] = true
 			continue
 		}
-		errs = append(errs, fmt.Errorf("write %s: %w", plan.Name, err))
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable || ctx.Err() != nil {
+		errs = append(errs, fmt.Errorf("write %s: %w", encoded.name, err))
+		if ctx.Err() != nil {
 			return errs[len(errs)-1]
 		}
 	}

@@ -107,7 +107,7 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, c
 		}
 	}
 	for _, removal := range removals {
-		errs = r.appendError(errs, removal.apply(ctx, r.files))
+		errs = r.appendError(errs, removal.apply(ctx, r.files, r.sealer))
 	}
 	if len(errs) == 0 {
 		seals.finish()

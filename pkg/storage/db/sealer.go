@@ -12,10 +12,12 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -60,11 +62,11 @@ func (c *chainState) advance(header *seal.Header, hash seal.Hash) {
 		c.Checkpoint = *header.Checkpoint
 	}
 	if header.Kind == seal.KindFlush || header.Kind.IsRemoval() {
-		c.Unfinished = append(slices.Clip(c.Unfinished), unfinishedSeal{Sequence: header.Sequence, Segment: header.Segment})
+		c.Unfinished = append(c.Unfinished, unfinishedSeal{Sequence: header.Sequence, Segment: header.Segment})
 	}
 }
 
-// sealer extends the table's chain of seals. Its methods need the write lock, except for current.
+// sealer extends the table's chain of seals. It is safe for concurrent use.
 type sealer struct {
 	key    *seal.PrivateKey
 	chain  *seal.Chain
@@ -74,9 +76,11 @@ type sealer struct {
 	now    func() time.Time
 	logger *zap.Logger
 
+	// lock is held while the end of the chain is looked for or moved.
+	lock *semaphore.Weighted
 	// next is the sequence number of the next seal. It is 0 while the bucket may have seals that the state lacks: after
-	// a start, and after a failed write.
-	next uint64
+	// a start, and after a failed write. Changing it needs the lock.
+	next atomic.Uint64
 }
 
 func newSealer(key *seal.PrivateKey, h *head.Head, state *stateFile, options *Options) *sealer {
@@ -88,6 +92,7 @@ func newSealer(key *seal.PrivateKey, h *head.Head, state *stateFile, options *Op
 		state:  state,
 		now:    options.Now,
 		logger: options.Logger,
+		lock:   semaphore.NewWeighted(1),
 	}
 	if previous := state.get().Chain.KeyID; previous != "" && previous != key.Public().ID() {
 		s.logger.Warn("the signing key has changed; a verification needs both public keys",
@@ -96,147 +101,197 @@ func newSealer(key *seal.PrivateKey, h *head.Head, state *stateFile, options *Op
 	return s
 }
 
-// current returns the state of the chain. Another key begins a new one.
+// current returns the state of the chain.
 func (s *sealer) current() chainState {
-	keyID := s.key.Public().ID()
-	if chain := s.state.get().Chain; chain.KeyID == keyID {
-		return chain
-	}
-	return chainState{KeyID: keyID}
+	return s.ownChain(s.state.get().Chain)
 }
 
-// save only logs a failure, because a flush has to go on when the volume is full. After a crash, catchUp finds in the
+// ownChain begins a new chain in place of one of another key.
+func (s *sealer) ownChain(chain chainState) chainState {
+	if keyID := s.key.Public().ID(); chain.KeyID != keyID {
+		return chainState{KeyID: keyID}
+	}
+	return chain
+}
+
+// update only logs a failure, because a flush has to go on when the volume is full. After a crash, catchUp finds in the
 // bucket what the file lacks.
-func (s *sealer) save(chain chainState) {
-	if err := s.state.update(func(current *state) { current.Chain = chain }); err != nil {
+func (s *sealer) update(change func(*chainState)) {
+	err := s.state.update(func(current *state) {
+		current.Chain = s.ownChain(current.Chain)
+		current.Chain.Unfinished = slices.Clone(current.Chain.Unfinished)
+		change(&current.Chain)
+	})
+	if err != nil {
 		s.logger.Warn("failed to record the last seal on the volume", zap.Error(err))
 	}
+}
+
+func (s *sealer) isCaughtUp() bool {
+	return s.next.Load() != 0
 }
 
 // catchUp adopts the valid seals that follow the last known one. They stem from a write whose response was lost, from
 // just before a crash, or from after the backup that the volume was restored from.
 func (s *sealer) catchUp(ctx context.Context) error {
-	if s.next != 0 {
+	if s.isCaughtUp() {
 		return nil
 	}
-	files, err := s.chain.List(ctx)
+	if err := s.lock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer s.lock.Release(1)
+	return s.catchUpLocked(ctx)
+}
+
+func (s *sealer) catchUpLocked(ctx context.Context) error {
+	if s.isCaughtUp() {
+		return nil
+	}
+	adopted, next, err := s.readAfter(ctx, s.current().Last.Sequence)
 	if err != nil {
 		return err
 	}
+	if len(adopted) > 0 {
+		if err := s.makeDurable(ctx, adopted[len(adopted)-1].Sequence); err != nil {
+			return err
+		}
+		s.update(func(chain *chainState) {
+			for _, found := range adopted {
+				chain.advance(&found.Header, found.Hash)
+			}
+		})
+	}
 
-	known := s.current()
-	chain := known
-	var adopted objstore.Object
-	isTaken := make(map[uint64]bool)
-	for _, file := range files {
-		if file.Sequence <= chain.Last.Sequence {
-			continue
-		}
-		found, err := s.chain.Read(ctx, file)
-		if errors.Is(err, seal.ErrAltered) {
-			s.logger.Error("skipping an invalid seal; run sidenote verify", zap.Error(err))
-			isTaken[file.Sequence] = true
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		chain.advance(&found.Header, found.Hash)
-		adopted = file.Object
-	}
-	if chain.Last != known.Last {
-		if err := s.makeDurable(ctx, adopted); err != nil {
-			return err
-		}
-	}
-	if chain.Unfinished, err = s.withoutFlushed(chain.Unfinished); err != nil {
+	snapshot, err := s.head.Snapshot()
+	if err != nil {
 		return err
 	}
-	if chain.Last != known.Last || len(chain.Unfinished) != len(known.Unfinished) {
-		s.save(chain)
-	}
-
-	s.next = chain.Last.Sequence + 1
-	for isTaken[s.next] {
-		s.next++
-	}
+	defer snapshot.Release()
+	s.finish(func(u unfinishedSeal) bool { return !u.isRemoval() && snapshot.Segment(u.Segment) == nil })
+	s.next.Store(next)
 	return nil
 }
 
+// readAfter returns the valid seals that follow a sequence number, and the first free number after them.
+func (s *sealer) readAfter(ctx context.Context, last uint64) (seals []*seal.Seal, next uint64, err error) {
+	first, err := s.skipExpired(ctx, last)
+	if err != nil {
+		return nil, 0, err
+	}
+	for next = first; ; next++ {
+		found, err := s.chain.Read(ctx, next)
+		switch {
+		case errors.Is(err, table.ErrNotFound):
+			return seals, next, nil
+		case errors.Is(err, seal.ErrAltered):
+			s.logger.Error("skipping an invalid seal; run sidenote verify", zap.Error(err))
+		case err != nil:
+			return nil, 0, err
+		default:
+			seals = append(seals, found)
+		}
+	}
+}
+
+// skipExpired returns the number from which to look for the seals after last. Only if that one is gone, or the state
+// is new, can its successors have expired, and it takes a listing to find the rest.
+func (s *sealer) skipExpired(ctx context.Context, last uint64) (uint64, error) {
+	_, err := s.chain.Read(ctx, last)
+	if err == nil {
+		return last + 1, nil
+	}
+	if !errors.Is(err, table.ErrNotFound) && !errors.Is(err, seal.ErrAltered) {
+		return 0, err
+	}
+	files, err := s.chain.List(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, file := range files {
+		if file.Sequence <= last {
+			continue
+		}
+		if _, err := s.chain.Read(ctx, file.Sequence); !errors.Is(err, seal.ErrAltered) {
+			return file.Sequence, err
+		}
+	}
+	return last + 1, nil
+}
+
 // makeDurable repeats the Create of a seal, which may have ended after the seal became visible.
-func (s *sealer) makeDurable(ctx context.Context, object objstore.Object) error {
-	reader, err := s.bucket.Open(ctx, object)
+func (s *sealer) makeDurable(ctx context.Context, sequence uint64) error {
+	name := s.chain.Name(sequence)
+	reader, err := s.bucket.Open(ctx, objstore.Object{Name: name})
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
-	err = s.bucket.Create(ctx, object.Name, func(w io.Writer) error {
+	err = s.bucket.Create(ctx, name, func(w io.Writer) error {
 		_, err := io.Copy(w, io.NewSectionReader(reader, 0, reader.Size()))
 		return err
 	})
 	if err != nil && !errors.Is(err, table.ErrConflict) {
-		return fmt.Errorf("write %s: %w", object.Name, err)
+		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
 }
 
-// withoutFlushed drops the seals of the segments that have left the head.
-func (s *sealer) withoutFlushed(seals []unfinishedSeal) ([]unfinishedSeal, error) {
-	snapshot, err := s.head.Snapshot()
-	if err != nil {
-		return nil, err
-	}
-	defer snapshot.Release()
-	return slices.DeleteFunc(slices.Clone(seals), func(u unfinishedSeal) bool {
-		return !u.isRemoval() && snapshot.Segment(u.Segment) == nil
-	}), nil
-}
-
-// extend calls write, which may call append, once the state agrees with the bucket. It starts over if a name was taken,
-// because that seal may have done the work.
-func (s *sealer) extend(ctx context.Context, write func() error) (err error) {
-	for range maxSealAttempts {
-		if err = s.catchUp(ctx); err == nil {
-			err = write()
-		}
-		if !errors.Is(err, errSealExists) {
-			break
-		}
-	}
-	return err
-}
-
-var errSealExists = errors.New("the seal exists already")
-
-// append completes a draft, and makes it the last seal. It must be called through extend.
+// append completes a draft, and makes it the last seal. Its error never matches table.ErrConflict, which the writer of a
+// file would take for its own.
 func (s *sealer) append(ctx context.Context, draft *seal.Draft) error {
-	chain := s.current()
-	draft.Sequence = s.next
-	draft.Previous = chain.Last.Hash
-	draft.Time = s.now().UTC()
-	draft.Completeness = s.countLosses(draft.Time)
-	content, hash, err := draft.Sign(s.key)
-	if err != nil {
+	if err := s.lock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer s.lock.Release(1)
+	if err := s.catchUpLocked(ctx); err != nil {
 		return err
 	}
 
-	name := s.chain.Name(draft.Sequence)
-	if err := s.bucket.Create(ctx, name, writeBytes(content)); err != nil {
-		s.next = 0
-		if errors.Is(err, table.ErrConflict) {
-			err = errSealExists
+	for range maxSealAttempts {
+		s.complete(draft)
+		content, hash, err := draft.Sign(s.key)
+		if err != nil {
+			return err
 		}
-		return fmt.Errorf("write %s: %w", name, err)
+		name := s.chain.Name(draft.Sequence)
+		err = s.bucket.Create(ctx, name, writeBytes(content))
+		if err == nil {
+			s.update(func(chain *chainState) { chain.advance(&draft.Header, hash) })
+			s.next.Add(1)
+			return nil
+		}
+
+		s.next.Store(0)
+		if !errors.Is(err, table.ErrConflict) {
+			return fmt.Errorf("write %s: %w", name, err)
+		}
+		// A client that repeats its request conflicts with itself.
+		if err := s.catchUpLocked(ctx); err != nil || s.current().Last.Hash == hash {
+			return err
+		}
 	}
-	s.next++
-	chain.advance(&draft.Header, hash)
-	s.save(chain)
-	return nil
+	return fmt.Errorf("write %s: the seal exists already", s.chain.Name(draft.Sequence))
 }
 
-// mark appends a seal without rows.
+// complete sets the fields that depend on a seal's place in the chain. It needs the lock.
+func (s *sealer) complete(draft *seal.Draft) {
+	chain := s.current()
+	draft.Sequence = s.next.Load()
+	draft.Previous = chain.Last.Hash
+	draft.Time = s.now().UTC()
+	draft.Unfinished = nil
+	for _, u := range chain.Unfinished {
+		draft.Unfinished = append(draft.Unfinished, u.Sequence)
+	}
+	if draft.Kind != seal.KindFile {
+		draft.Completeness = s.countLosses(draft.Time)
+	}
+}
+
+// mark appends a seal that lists nothing.
 func (s *sealer) mark(ctx context.Context, header seal.Header) error {
-	return s.extend(ctx, func() error { return s.append(ctx, &seal.Draft{Header: header}) })
+	return s.append(ctx, &seal.Draft{Header: header})
 }
 
 // countLosses returns nothing if the ledger cannot be read, which is no reason to keep rows out of the bucket.
@@ -268,9 +323,8 @@ func (s *sealer) countLosses(now time.Time) []seal.Counts {
 
 // finish records that the rows of the selected seals are written or removed.
 func (s *sealer) finish(isSelected func(unfinishedSeal) bool) {
-	if chain := s.current(); slices.ContainsFunc(chain.Unfinished, isSelected) {
-		chain.Unfinished = slices.DeleteFunc(slices.Clone(chain.Unfinished), isSelected)
-		s.save(chain)
+	if slices.ContainsFunc(s.current().Unfinished, isSelected) {
+		s.update(func(chain *chainState) { chain.Unfinished = slices.DeleteFunc(chain.Unfinished, isSelected) })
 	}
 }
 
@@ -278,34 +332,27 @@ func (s *sealer) finish(isSelected func(unfinishedSeal) bool) {
 type listedRows struct {
 	// counts says how often each row is listed.
 	counts map[seal.Entry]int
-	// patterns has the files of their groups.
-	patterns []string
+	files  map[seal.Hash]bool
+	days   map[seal.Day]bool
 }
 
 // readUnfinished returns what the selected seals list. One that someone has dropped or altered lists nothing, and is
 // left for a verification to report.
 func (s *sealer) readUnfinished(ctx context.Context, isSelected func(unfinishedSeal) bool) (*listedRows, error) {
-	isWanted := make(map[uint64]bool)
-	for _, u := range s.current().Unfinished {
-		if isSelected(u) {
-			isWanted[u.Sequence] = true
-		}
-	}
-	listed := &listedRows{counts: make(map[seal.Entry]int)}
-	if len(isWanted) == 0 {
-		return listed, nil
-	}
-
-	files, err := s.chain.List(ctx)
-	if err != nil {
+	if err := s.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	for _, file := range files {
-		if !isWanted[file.Sequence] {
+	listed := &listedRows{
+		counts: make(map[seal.Entry]int),
+		files:  make(map[seal.Hash]bool),
+		days:   make(map[seal.Day]bool),
+	}
+	for _, u := range s.current().Unfinished {
+		if !isSelected(u) {
 			continue
 		}
-		err := listed.add(ctx, s.chain, file)
-		if errors.Is(err, seal.ErrAltered) {
+		err := listed.add(ctx, s.chain, u.Sequence)
+		if errors.Is(err, seal.ErrAltered) || errors.Is(err, table.ErrNotFound) {
 			s.logger.Error("skipping an invalid seal; run sidenote verify", zap.Error(err))
 		} else if err != nil {
 			return nil, err
@@ -314,20 +361,23 @@ func (s *sealer) readUnfinished(ctx context.Context, isSelected func(unfinishedS
 	return listed, nil
 }
 
-func (l *listedRows) add(ctx context.Context, chain *seal.Chain, file seal.File) error {
-	found, err := chain.Read(ctx, file)
+func (l *listedRows) add(ctx context.Context, chain *seal.Chain, sequence uint64) error {
+	found, err := chain.Read(ctx, sequence)
 	if err != nil {
 		return err
 	}
 	for i, group := range found.Groups {
-		entries, err := chain.Entries(ctx, found, i)
+		content, err := chain.Content(ctx, found, i)
 		if err != nil {
 			return err
 		}
-		for _, entry := range entries {
+		for _, entry := range content.Rows {
 			l.counts[entry]++
 		}
-		l.patterns = append(l.patterns, group.File)
+		for _, hash := range content.Files {
+			l.files[hash] = true
+		}
+		l.days[group.Day] = true
 	}
 	return nil
 }

@@ -7,7 +7,8 @@ package db
 
 import (
 	"context"
-	"maps"
+	"crypto/sha256"
+	"io"
 	"slices"
 
 	"github.com/google/uuid"
@@ -19,11 +20,8 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// A removal continues in another seal after the file with which it reaches one of these.
-const (
-	maxSealRows   = 250_000
-	maxSealGroups = 10_000
-)
+// maxSealRows makes a removal continue in another seal, after the file with which it is reached.
+const maxSealRows = 250_000
 
 // withSalt returns a function for head.Options.FinalizeRow. The head stores the salt with the row, so a repeated flush
 // finds the same hashes.
@@ -42,34 +40,54 @@ func ofSegment(id uuid.UUID) func(unfinishedSeal) bool {
 	return func(u unfinishedSeal) bool { return u.Segment == id }
 }
 
-// sealFlush seals the rows of a segment, unless an earlier attempt has.
-func (s *sealer) sealFlush(ctx context.Context, rows *head.RowSet, plans []block.Plan) error {
-	return s.extend(ctx, func() error {
-		sealed, err := s.readUnfinished(ctx, ofSegment(rows.ID))
-		if err != nil {
-			return err
+// sealFlush seals the rows of a segment and the files that have them, except what an earlier attempt has sealed.
+func (s *sealer) sealFlush(ctx context.Context, rows *head.RowSet, blocks []encodedBlock) error {
+	sealed, err := s.readUnfinished(ctx, ofSegment(rows.ID))
+	if err != nil {
+		return err
+	}
+	draft := &seal.Draft{Header: seal.Header{Kind: seal.KindFlush, Segment: rows.ID}}
+	if err := addRows(ctx, draft, rows, table.AllRows(rows), sealed, ""); err != nil {
+		return err
+	}
+	for _, encoded := range blocks {
+		if hash := sha256.Sum256(encoded.content); !sealed.files[hash] {
+			draft.AddFile(fileDay(encoded.name), hash)
 		}
-		draft := &seal.Draft{Header: seal.Header{Kind: seal.KindFlush, Segment: rows.ID}}
-		for _, plan := range plans {
-			if err := addRows(ctx, draft, plan.Name, rows, plan.Rows, sealed, ""); err != nil {
-				return err
-			}
-		}
-		if len(draft.Groups) == 0 && slices.ContainsFunc(s.current().Unfinished, ofSegment(rows.ID)) {
-			return nil
-		}
-		return s.append(ctx, draft)
-	})
+	}
+	if draft.Len() == 0 {
+		return nil
+	}
+	return s.append(ctx, draft)
 }
 
-// addRows adds rows of one file to a draft, and takes those that are sealed already off that list instead. It skips
-// the rows from the day cutoff on, unless that is empty.
+// sealing wraps the function that writes a file whose rows are sealed already. The file's hash is sealed before the
+// bucket makes it visible, so neither a crash nor a verification can come between the two.
+func (s *sealer) sealing(ctx context.Context, name block.Name, write func(io.Writer) error) func(io.Writer) error {
+	return func(w io.Writer) error {
+		hash := sha256.New()
+		if err := write(io.MultiWriter(w, hash)); err != nil {
+			return err
+		}
+		draft := &seal.Draft{Header: seal.Header{Kind: seal.KindFile}}
+		draft.AddFile(fileDay(name), seal.Hash(hash.Sum(nil)))
+		return s.append(ctx, draft)
+	}
+}
+
+func fileDay(name block.Name) seal.Day {
+	if midnight, hasDay := name.Day(); hasDay {
+		return seal.NewDay(midnight)
+	}
+	return seal.AnyDay
+}
+
+// addRows adds rows to a draft, and takes those that are sealed already off that list instead. It skips the rows from
+// the day cutoff on, unless that is empty.
 func addRows(
-	ctx context.Context, draft *seal.Draft, name block.Name, set table.RowSet, rows table.Selection, sealed *listedRows,
-	cutoff seal.Day,
+	ctx context.Context, draft *seal.Draft, set table.RowSet, rows table.Selection, sealed *listedRows, cutoff seal.Day,
 ) error {
-	byDay := make(map[seal.Day][]seal.Entry)
-	err := seal.HashRows(ctx, set, rows, func(row seal.Row) {
+	return seal.HashRows(ctx, set, rows, func(row seal.Row) {
 		switch {
 		case cutoff != "" && row.Day >= cutoff:
 		case !row.HasSalt:
@@ -77,13 +95,9 @@ func addRows(
 		case sealed.counts[row.Entry] > 0:
 			sealed.counts[row.Entry]--
 		default:
-			byDay[row.Day] = append(byDay[row.Day], row.Entry)
+			draft.AddRow(row.Day, row.Entry)
 		}
 	})
-	for _, day := range slices.Sorted(maps.Keys(byDay)) {
-		draft.Add(day, name.Pattern(), byDay[day])
-	}
-	return err
 }
 
 // removalSealer writes the seals of one erasure, or of one run of retention.
@@ -106,19 +120,17 @@ func (r *removalSealer) seal(ctx context.Context, removals []removal) error {
 	if len(removals) == 0 {
 		return nil
 	}
-	return r.sealer.extend(ctx, func() error {
-		sealed, err := r.sealer.readUnfinished(ctx, unfinishedSeal.isRemoval)
-		for rest := removals; err == nil && len(rest) > 0; {
-			rest, err = r.sealBatch(ctx, rest, sealed)
-		}
-		return err
-	})
+	sealed, err := r.sealer.readUnfinished(ctx, unfinishedSeal.isRemoval)
+	for err == nil && len(removals) > 0 {
+		removals, err = r.sealBatch(ctx, removals, sealed)
+	}
+	return err
 }
 
 // sealBatch writes at most one seal, and returns the removals that did not fit.
 func (r *removalSealer) sealBatch(ctx context.Context, removals []removal, sealed *listedRows) ([]removal, error) {
 	draft := &seal.Draft{Header: seal.Header{Kind: r.kind, Reason: r.reason}}
-	for len(removals) > 0 && draft.NumRows() < maxSealRows && len(draft.Groups) < maxSealGroups {
+	for len(removals) > 0 && draft.Len() < maxSealRows {
 		err := r.addFile(ctx, draft, removals[0], sealed)
 		if _, isUnreadable := table.AsUnreadable(err); isUnreadable {
 			// They have to go regardless. A verification reports them as missing, as it would have before.
@@ -128,7 +140,7 @@ func (r *removalSealer) sealBatch(ctx context.Context, removals []removal, seale
 		}
 		removals = removals[1:]
 	}
-	if draft.NumRows() == 0 {
+	if draft.Len() == 0 {
 		return removals, nil
 	}
 	if err := r.sealer.append(ctx, draft); err != nil {
@@ -148,7 +160,7 @@ func (r *removalSealer) addFile(ctx context.Context, draft *seal.Draft, next rem
 	if rows == nil {
 		rows = opened.LiveRows()
 	}
-	return addRows(ctx, draft, next.file.name, opened, rows, sealed, r.cutoff)
+	return addRows(ctx, draft, opened, rows, sealed, r.cutoff)
 }
 
 // finish records that the rows are gone. Without this call, DB.completeRemovals removes them.

@@ -9,7 +9,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"time"
 
@@ -55,11 +54,8 @@ func (db *DB) Bucket() objstore.Bucket {
 
 // sealDue completes the removals that a crash or an error has interrupted, and seals an idle hour.
 func (db *DB) sealDue(ctx context.Context) error {
-	if err := db.writeLock.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	isUnfinished := db.sealer.next == 0 || slices.ContainsFunc(db.sealer.current().Unfinished, unfinishedSeal.isRemoval)
-	db.writeLock.Release(1)
+	isUnfinished := !db.sealer.isCaughtUp() ||
+		slices.ContainsFunc(db.sealer.current().Unfinished, unfinishedSeal.isRemoval)
 	if !isUnfinished && !db.isIdle() {
 		return nil
 	}
@@ -180,15 +176,13 @@ func (db *DB) removeSelected(ctx context.Context, f file, selectRows rowSelector
 	if err := db.purger.schedule([]file{f}); err != nil {
 		return err
 	}
-	return removal{file: f, rows: rows}.apply(ctx, db.files)
+	return removal{file: f, rows: rows}.apply(ctx, db.files, db.sealer)
 }
 
-// mayBeIn is true for every file that another engine has written, because rows can have moved there.
+// mayBeIn goes by the day alone, because a merge or another engine can have moved the rows to another file.
 func (l *listedRows) mayBeIn(name block.Name) bool {
-	return name.Kind() != block.KindFlushed || slices.ContainsFunc(l.patterns, func(pattern string) bool {
-		isMatch, _ := path.Match(pattern, name.String()) // Name.Pattern is always valid.
-		return isMatch
-	})
+	day := fileDay(name)
+	return day == seal.AnyDay || l.days[day]
 }
 
 // expire writes a checkpoint for the days before a midnight, whose files must be gone, and deletes the seals that are
@@ -236,7 +230,7 @@ func (s *sealer) lastExpired(
 		if file.Sequence <= last.Sequence {
 			continue
 		}
-		found, err := s.chain.Read(ctx, file)
+		found, err := s.chain.Read(ctx, file.Sequence)
 		if errors.Is(err, seal.ErrAltered) {
 			continue
 		}

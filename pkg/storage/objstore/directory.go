@@ -108,7 +108,7 @@ func (d *Directory) Open(_ context.Context, object Object) (Reader, error) {
 		return nil, err
 	}
 	info, err := file.Stat()
-	if err == nil && fileVersion(info) != object.Version {
+	if err == nil && object.Version != "" && fileVersion(info) != object.Version {
 		err = fmt.Errorf("open a replaced version of %s: %w", object.Name, table.ErrNotFound)
 	}
 	if err != nil {

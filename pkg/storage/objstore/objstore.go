@@ -35,7 +35,8 @@ type Bucket interface {
 	// they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
 	List(ctx context.Context, prefix string) ([]Object, error)
 	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. It is a
-	// table.UnreadableError if the object is listed but missing. The reader outlives ctx.
+	// table.UnreadableError if the object is listed but missing. The reader outlives ctx. For a seal, an empty
+	// version stands for the current one, so that it can be read without a listing.
 	Open(ctx context.Context, object Object) (Reader, error)
 	// Create stores a new object, completely or not at all. It is durable when Create returns. The error matches
 	// table.ErrConflict if the name is taken. That object is then durable too, so a retry may treat this as success.

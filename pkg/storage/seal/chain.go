@@ -71,26 +71,26 @@ func (c *Chain) List(ctx context.Context) ([]File, error) {
 }
 
 // Read reads the header of a seal, and checks its signature, its sequence number and the size of its file. It does not
-// read the entries.
-func (c *Chain) Read(ctx context.Context, file File) (*Seal, error) {
-	reader, err := c.bucket.Open(ctx, file.Object)
+// read the content. The error matches table.ErrNotFound if there is no such seal.
+func (c *Chain) Read(ctx context.Context, sequence uint64) (*Seal, error) {
+	name := c.Name(sequence)
+	reader, err := c.bucket.Open(ctx, objstore.Object{Name: name})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file.Object.Name, err)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	defer reader.Close()
 
 	s, err := c.readNote(reader)
 	switch {
 	case err != nil:
-	case s.Sequence != file.Sequence:
+	case s.Sequence != sequence:
 		err = fmt.Errorf("%w: it was signed as number %d", ErrAltered, s.Sequence)
 	case s.groupOffset(len(s.Groups)) != reader.Size():
 		err = fmt.Errorf("%w: entries were added or removed", ErrAltered)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file.Object.Name, err)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	s.file = file
 	return s, nil
 }
 
@@ -110,23 +110,25 @@ func (c *Chain) readNote(reader objstore.Reader) (*Seal, error) {
 	}
 }
 
-// Entries reads the entries of s.Groups[group], and checks them against the header. s must be from this chain.
-func (c *Chain) Entries(ctx context.Context, s *Seal, group int) ([]Entry, error) {
-	reader, err := c.bucket.Open(ctx, s.file.Object)
+// Content reads what s.Groups[group] describes, and checks it against the header. s must be from this chain.
+func (c *Chain) Content(ctx context.Context, s *Seal, group int) (Content, error) {
+	name := c.Name(s.Sequence)
+	reader, err := c.bucket.Open(ctx, objstore.Object{Name: name})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.Name(), err)
+		return Content{}, fmt.Errorf("%s: %w", name, err)
 	}
 	defer reader.Close()
 
-	lines, err := readRange(reader, s.groupOffset(group), s.groupOffset(group+1))
+	// If the file has been truncated since Read, the hash differs.
+	encoded, err := readRange(reader, min(s.groupOffset(group), reader.Size()), min(s.groupOffset(group+1), reader.Size()))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.Name(), err)
+		return Content{}, fmt.Errorf("%s: %w", name, err)
 	}
-	entries, err := parseEntries(lines, s.Groups[group])
+	content, err := parseContent(encoded, s.Groups[group])
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.Name(), err)
+		return Content{}, fmt.Errorf("%s: %w", name, err)
 	}
-	return entries, nil
+	return content, nil
 }
 
 func readRange(reader io.ReaderAt, start, end int64) ([]byte, error) {
@@ -139,7 +141,7 @@ func readRange(reader io.ReaderAt, start, end int64) ([]byte, error) {
 
 // History is the result of checking a chain.
 type History struct {
-	// Seals has the seals with a valid header that have not expired, in order. [Chain.Entries] checks their entries.
+	// Seals has the seals with a valid header that have not expired, in order. [Chain.Content] checks the rest.
 	Seals []*Seal
 	// Checkpoint is the latest one. It is zero if nothing has expired.
 	Checkpoint Checkpoint
@@ -166,10 +168,14 @@ func (c *Chain) Check(ctx context.Context) (*History, error) {
 	history := &History{}
 	altered := make(map[uint64]bool)
 	for _, file := range slices.Backward(files) {
-		if file.Sequence > 0 && file.Sequence <= history.Checkpoint.Expired.Sequence {
+		if file.Sequence == 0 {
+			history.addProblem(file.Object.Name, ErrAltered.Error()+": its name is no sequence number")
 			continue
 		}
-		s, err := c.Read(ctx, file)
+		if file.Sequence <= history.Checkpoint.Expired.Sequence {
+			continue
+		}
+		s, err := c.Read(ctx, file.Sequence)
 		if errors.Is(err, ErrAltered) {
 			altered[file.Sequence] = true
 			history.addProblem(file.Object.Name, strings.TrimPrefix(err.Error(), file.Object.Name+": "))
@@ -204,7 +210,7 @@ func (c *Chain) checkLinks(history *History, altered map[uint64]bool) {
 		case s.Sequence > next:
 			history.addProblem(c.Name(next), fmt.Sprintf("the seals from %d to %d are missing", next, s.Sequence-1))
 		case s.Sequence == previous.Sequence+1 && s.Previous != previous.Hash:
-			history.addProblem(s.Name(), "the seal follows another one than the seal before it")
+			history.addProblem(c.Name(s.Sequence), "the seal follows another one than the seal before it")
 		}
 		previous = s.Link()
 	}

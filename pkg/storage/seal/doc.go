@@ -10,14 +10,14 @@ SPDX-License-Identifier: Apache-2.0
 //
 //	seals/KEY-ID/SEQUENCE.seal
 //
-// A file begins with a signed note that has the [Header]. The entries follow it, one line for each row. They are
-// divided into groups by day and file, and the header has the tree hash of each group, so a reader can check one day
-// without reading the others. docs/reference/table-format.md specifies the bytes.
+// A file begins with a signed note that has the [Header]. The hashes of rows and of Parquet files follow it. They are
+// divided into groups by day, and the header has the hash of each group, so a reader can check one day without reading
+// the others. docs/reference/table-format.md specifies the bytes.
 //
 // # What the seals of a table say
 //
-// Entries are matched by their hashes, over all chains of a table: one server can erase what another has sealed. A file
-// in a group is only a hint, because other engines move rows.
+// Entries are matched by their hashes, over all chains of a table: one server can erase what another has sealed. A seal
+// does not say which file a row is in, because compaction moves rows.
 //
 //   - A row belongs in the table if a flush lists it, and no erasure or retention does. Several seals can list the same
 //     row, as after two servers have erased it at once. That means no more than one.
@@ -25,4 +25,6 @@ SPDX-License-Identifier: Apache-2.0
 //     (a flush has its ID) or added (none has). A row that one seal lists twice had been duplicated.
 //   - The days before [Checkpoint.Cutoff] of any chain have expired. Their rows may be absent without a removal, and
 //     their removals may lack a flush.
+//   - A file whose hash a seal lists was encoded by a table server, so its statistics and indexes agree with its rows.
+//     That says nothing about the rows, nor that the file has ever been stored.
 package seal

@@ -7,11 +7,11 @@ package seal
 
 import (
 	"bytes"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/bits"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,9 +27,8 @@ const (
 	formatLine   = formatPrefix + "1\n"
 
 	maxNoteBytes = 16 << 20
-	// An entry is its ID and its hash in hexadecimal, with a space between them and a newline.
-	idDigits   = 2 * len(RowID{})
-	entryBytes = idDigits + 1 + 2*tlog.HashSize + 1
+	// An entry is its ID and its hash.
+	entryBytes = len(RowID{}) + tlog.HashSize
 )
 
 var (
@@ -44,8 +43,10 @@ type Kind string
 
 // Values of Kind.
 const (
-	// KindFlush lists rows that are about to be written.
+	// KindFlush lists rows that are about to be written, and their files.
 	KindFlush Kind = "flush"
+	// KindFile lists a file that is about to be written, and whose rows are sealed already.
+	KindFile Kind = "file"
 	// KindErasure and KindRetention list rows that are about to be removed.
 	KindErasure   Kind = "erasure"
 	KindRetention Kind = "retention"
@@ -64,6 +65,9 @@ func (k Kind) IsRemoval() bool {
 // Day is a date in UTC, such as 2026-12-21. Days sort as strings.
 type Day string
 
+// AnyDay stands for the day of a file whose name has none. It sorts before all days.
+const AnyDay Day = ""
+
 // NewDay returns the day of a time.
 func NewDay(t time.Time) Day {
 	return Day(t.UTC().Format(time.DateOnly))
@@ -77,6 +81,8 @@ type Header struct {
 	Kind     Kind      `json:"kind"`
 	// Previous is the hash of the seal before this one. It is zero for the first.
 	Previous Hash `json:"previous"`
+	// Unfinished has the sequence numbers of the earlier seals whose rows may not all be written or removed yet.
+	Unfinished []uint64 `json:"unfinished,omitempty"`
 
 	// Segment is the segment of the head that a flush writes.
 	Segment uuid.UUID `json:"segment,omitzero"`
@@ -89,7 +95,7 @@ type Header struct {
 
 	// Completeness has the counts of the recent days, oldest first.
 	Completeness []Counts `json:"completeness,omitempty"`
-	// Groups describes the entries, in the order in which they follow the header.
+	// Groups describes what follows the header, in that order.
 	Groups []Group `json:"groups,omitempty"`
 }
 
@@ -97,7 +103,7 @@ type Header struct {
 func (h *Header) NumRows() int {
 	count := h.Unsalted
 	for _, group := range h.Groups {
-		count += group.Count
+		count += group.Rows
 	}
 	return count
 }
@@ -125,25 +131,34 @@ type Counts struct {
 	Unnumbered     bool   `json:"unnumbered,omitempty"`
 }
 
-// Group describes the entries of the rows of one day in one file.
+// Group describes the [Content] of a seal for one day.
 type Group struct {
-	// Day is the day of the rows' column time.
-	Day Day `json:"day"`
-	// File is a pattern for path.Match. It has an asterisk in place of the parts of a name that could identify a person.
-	File  string `json:"file"`
-	Count int    `json:"count"`
-	// TreeHash is the root of the Merkle tree whose records are the lines of the entries.
-	TreeHash Hash `json:"tree_hash"`
+	// Day is the day of the rows' column time, and of the files' names.
+	Day   Day `json:"day"`
+	Rows  int `json:"rows,omitempty"`
+	Files int `json:"files,omitempty"`
+	// Hash is the hash of the encoded content.
+	Hash Hash `json:"hash"`
+}
+
+func (g Group) sizeBytes() int64 {
+	return int64(g.Rows)*int64(entryBytes) + int64(g.Files)*tlog.HashSize
+}
+
+// Content is what a seal lists for one day.
+type Content struct {
+	Rows []Entry
+	// Files has the SHA-256 of each file.
+	Files []Hash
 }
 
 // Seal is a header with a valid signature.
 type Seal struct {
 	Header
-	// Hash is the hash of the signed text. It covers the entries, and all earlier seals.
+	// Hash is the hash of the signed text. It covers the content, and all earlier seals.
 	Hash Hash
 
-	file File
-	// noteBytes is the offset of the entries.
+	// noteBytes is the offset of the content.
 	noteBytes int64
 }
 
@@ -152,32 +167,55 @@ func (s *Seal) Link() Link {
 	return Link{Sequence: s.Sequence, Hash: s.Hash}
 }
 
-// Name returns the name of the seal's object.
-func (s *Seal) Name() string {
-	return s.file.Object.Name
-}
-
-// Draft is a seal that is not signed yet. [Draft.Add] fills Header.Groups.
+// Draft is a seal that is not signed yet. [Draft.Sign] fills Header.Groups.
 type Draft struct {
 	Header
-	lines []byte
+	days map[Day]*Content
 }
 
-// Add appends a group, unless it has no entries.
-func (d *Draft) Add(day Day, file string, entries []Entry) {
-	if len(entries) == 0 {
-		return
-	}
-	start := len(d.lines)
-	for _, entry := range entries {
-		d.lines = append(hex.AppendEncode(d.lines, entry.ID[:]), ' ')
-		d.lines = append(hex.AppendEncode(d.lines, entry.Hash[:]), '\n')
-	}
-	d.Groups = append(d.Groups, Group{Day: day, File: file, Count: len(entries), TreeHash: treeHash(d.lines[start:])})
+// AddRow lists a row.
+func (d *Draft) AddRow(day Day, entry Entry) {
+	content := d.content(day)
+	content.Rows = append(content.Rows, entry)
 }
 
-// Sign returns the content of the seal's file, and the seal's hash.
+// AddFile lists the SHA-256 of a file.
+func (d *Draft) AddFile(day Day, hash Hash) {
+	content := d.content(day)
+	content.Files = append(content.Files, hash)
+}
+
+func (d *Draft) content(day Day) *Content {
+	if d.days == nil {
+		d.days = make(map[Day]*Content)
+	}
+	if d.days[day] == nil {
+		d.days[day] = &Content{}
+	}
+	return d.days[day]
+}
+
+// Len returns the number of rows and files.
+func (d *Draft) Len() int {
+	count := d.Unsalted
+	for _, content := range d.days {
+		count += len(content.Rows) + len(content.Files)
+	}
+	return count
+}
+
+// Sign returns the bytes of the seal's file, and the seal's hash.
 func (d *Draft) Sign(key *PrivateKey) ([]byte, Hash, error) {
+	var body []byte
+	d.Groups = nil
+	for _, day := range slices.Sorted(maps.Keys(d.days)) {
+		content := d.days[day]
+		start := len(body)
+		body = content.appendTo(body)
+		group := Group{Day: day, Rows: len(content.Rows), Files: len(content.Files), Hash: tlog.RecordHash(body[start:])}
+		d.Groups = append(d.Groups, group)
+	}
+
 	header, err := json.Marshal(d.Header)
 	if err != nil {
 		return nil, Hash{}, fmt.Errorf("encode the seal: %w", err)
@@ -190,7 +228,7 @@ func (d *Draft) Sign(key *PrivateKey) ([]byte, Hash, error) {
 	if len(signed) > maxNoteBytes {
 		return nil, Hash{}, table.Invalidf("the seal's header has %d bytes: must be at most %d", len(signed), maxNoteBytes)
 	}
-	return append(signed, d.lines...), tlog.RecordHash([]byte(text)), nil
+	return append(signed, body...), tlog.RecordHash([]byte(text)), nil
 }
 
 // noteLength returns the length of the note at the beginning of a file, or false if its end is not in sight. A note
@@ -216,7 +254,7 @@ func openNote(signed []byte, key *PublicKey) (*Seal, error) {
 	}
 	for _, group := range s.Groups {
 		const maxCount = 1 << 30
-		if group.Count <= 0 || group.Count > maxCount {
+		if min(group.Rows, group.Files) < 0 || max(group.Rows, group.Files) > maxCount {
 			return nil, fmt.Errorf("%w: invalid number of entries", ErrAltered)
 		}
 	}
@@ -227,34 +265,33 @@ func openNote(signed []byte, key *PublicKey) (*Seal, error) {
 func (s *Seal) groupOffset(index int) int64 {
 	offset := s.noteBytes
 	for _, group := range s.Groups[:index] {
-		offset += int64(group.Count) * int64(entryBytes)
+		offset += group.sizeBytes()
 	}
 	return offset
 }
 
-func parseEntries(lines []byte, group Group) ([]Entry, error) {
-	if treeHash(lines) != group.TreeHash {
-		return nil, fmt.Errorf("%w: the entries of %s do not have the signed hash", ErrAltered, group.Day)
+func (c *Content) appendTo(b []byte) []byte {
+	for _, entry := range c.Rows {
+		b = append(b, entry.ID[:]...)
+		b = append(b, entry.Hash[:]...)
 	}
-	entries := make([]Entry, group.Count)
-	for i := range entries {
-		line := lines[i*entryBytes:][:entryBytes-1]
-		_, idErr := hex.Decode(entries[i].ID[:], line[:idDigits])
-		_, hashErr := hex.Decode(entries[i].Hash[:], line[idDigits+1:])
-		if idErr != nil || hashErr != nil {
-			return nil, fmt.Errorf("%w: invalid entry", ErrAltered)
-		}
+	for _, hash := range c.Files {
+		b = append(b, hash[:]...)
 	}
-	return entries, nil
+	return b
 }
 
-// treeHash returns what tlog.TreeHash does for one or more lines, without storing the tree.
-func treeHash(lines []byte) Hash {
-	count := len(lines) / entryBytes
-	if count == 1 {
-		return tlog.RecordHash(lines)
+func parseContent(b []byte, group Group) (Content, error) {
+	if tlog.RecordHash(b) != group.Hash {
+		return Content{}, fmt.Errorf("%w: its entries do not have the signed hash", ErrAltered)
 	}
-	// The left subtree has the largest power of two that is less than count.
-	split := entryBytes << (bits.Len(uint(count-1)) - 1)
-	return tlog.NodeHash(treeHash(lines[:split]), treeHash(lines[split:]))
+	content := Content{Rows: make([]Entry, group.Rows), Files: make([]Hash, group.Files)}
+	for i := range content.Rows {
+		content.Rows[i] = Entry{ID: RowID(b), Hash: Hash(b[len(RowID{}):])}
+		b = b[entryBytes:]
+	}
+	for i := range content.Files {
+		content.Files[i] = Hash(b[i*tlog.HashSize:])
+	}
+	return content, nil
 }

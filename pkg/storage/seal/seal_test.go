@@ -9,7 +9,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -133,45 +132,47 @@ func TestRowHashCoversEveryColumn(t *testing.T) {
 	}
 }
 
-func TestGroupsAreTlogTrees(t *testing.T) {
+// Stored seals depend on these bytes too.
+func TestContentHasTheDocumentedEncoding(t *testing.T) {
 	f := newFixture(t)
-	all := newEntries(100)
+	rows := newEntries(3)
+	file := sha256.Sum256([]byte("file"))
 	draft := &seal.Draft{Header: seal.Header{Reason: "two\n\nlines\x00"}}
-	for count := range len(all) {
-		draft.Add("2026-12-21", "file", all[:count+1])
-	}
+	draft.AddFile("2026-12-22", file)
+	draft.AddRow("2026-12-22", rows[1])
+	draft.AddRow("2026-12-21", rows[0])
+	draft.AddRow("2026-12-22", rows[2])
 	f.append(draft)
-	history, err := f.chain.Check(t.Context())
+
+	first := slices.Concat(rows[0].ID[:], rows[0].Hash[:])
+	second := slices.Concat(rows[1].ID[:], rows[1].Hash[:], rows[2].ID[:], rows[2].Hash[:], file[:])
+	stored, err := os.ReadFile(f.path(1))
 	check(t, err)
-	if len(history.Seals) != 1 || history.Seals[0].Reason != draft.Reason {
-		t.Fatalf("got %+v", history)
+	if want := slices.Concat([]byte("\n"), first, second); !bytes.HasSuffix(stored, want) {
+		t.Errorf("got %q, want it to end in %q", stored, want)
 	}
 
-	var stored []tlog.Hash
-	reader := tlog.HashReaderFunc(func(indexes []int64) (hashes []tlog.Hash, _ error) {
-		for _, index := range indexes {
-			hashes = append(hashes, stored[index])
-		}
-		return hashes, nil
-	})
-	for i, entry := range all {
-		hashes, err := tlog.StoredHashes(int64(i), fmt.Appendf(nil, "%x %x\n", entry.ID[:], entry.Hash[:]), reader)
-		check(t, err)
-		stored = append(stored, hashes...)
-		want, err := tlog.TreeHash(int64(i+1), reader)
-		check(t, err)
-		entries, err := f.chain.Entries(t.Context(), history.Seals[0], i)
-		check(t, err)
-		if history.Seals[0].Groups[i].TreeHash != want || !slices.Equal(entries, all[:i+1]) {
-			t.Errorf("wrong tree hash or entries for %d rows", i+1)
-		}
+	s, err := f.chain.Read(t.Context(), 1)
+	check(t, err)
+	wantGroups := []seal.Group{
+		{Day: "2026-12-21", Rows: 1, Hash: tlog.RecordHash(first)},
+		{Day: "2026-12-22", Rows: 2, Files: 1, Hash: tlog.RecordHash(second)},
+	}
+	if !slices.Equal(s.Groups, wantGroups) || s.Reason != draft.Reason {
+		t.Fatalf("got %+v, want the groups %+v", s, wantGroups)
+	}
+	content, err := f.chain.Content(t.Context(), s, 1)
+	check(t, err)
+	if !slices.Equal(content.Rows, rows[1:]) || !slices.Equal(content.Files, []seal.Hash{file}) {
+		t.Errorf("got %x", content)
 	}
 }
 
 func TestChangedBytesAreDetected(t *testing.T) {
 	f := newFixture(t)
 	draft := &seal.Draft{}
-	draft.Add("2026-12-21", "file", newEntries(2))
+	draft.AddRow("2026-12-21", newEntries(1)[0])
+	draft.AddFile("2026-12-21", seal.Hash{1})
 	f.append(draft)
 	original, err := os.ReadFile(f.path(1))
 	check(t, err)
@@ -184,11 +185,9 @@ func TestChangedBytesAreDetected(t *testing.T) {
 	}
 	for _, variant := range variants {
 		check(t, os.WriteFile(f.path(1), variant, 0o600))
-		files, err := f.chain.List(t.Context())
-		check(t, err)
-		s, err := f.chain.Read(t.Context(), files[0])
+		s, err := f.chain.Read(t.Context(), 1)
 		if err == nil {
-			_, err = f.chain.Entries(t.Context(), s, 0)
+			_, err = f.chain.Content(t.Context(), s, 0)
 		}
 		if !errors.Is(err, seal.ErrAltered) {
 			t.Fatalf("got %v for %q", err, variant)

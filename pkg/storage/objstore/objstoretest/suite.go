@@ -73,7 +73,10 @@ func (s Suite) Run(t *testing.T) {
 
 func testSeal(f *fixture) {
 	f.create(firstName, "old")
+	_, err := f.bucket.Open(f.Context(), objstore.Object{Name: sealName})
+	f.wantError("Open without a version", err, table.ErrNotFound)
 	f.create(sealName, "old")
+	f.wantContent(objstore.Object{Name: sealName}, "old")
 	f.wantNames("seals/", sealName)
 	f.wantNames("day=", firstName)
 	if err := f.bucket.Create(f.Context(), sealName, WriteBytes(nil)); !errors.Is(err, table.ErrConflict) {
