@@ -24,6 +24,29 @@ type EraseRequest struct {
 	// AllServers declares that the caller sends this request to all servers that share the catalog. Otherwise their
 	// heads are listed in Erasure.Remains.
 	AllServers bool
+	// Progress is optional. Its calls are not concurrent, must not block, and end before the erasure returns.
+	Progress func(EraseProgress)
+}
+
+// EraseStage is a part of an erasure.
+type EraseStage string
+
+// Values of EraseStage, in their order. An erasure searches again if someone else has changed a file.
+const (
+	// StageWaiting lasts until other erasures, retention and merges have made way, and the head is flushed.
+	StageWaiting   EraseStage = "waiting"
+	StageSearching EraseStage = "searching"
+	StageRewriting EraseStage = "rewriting"
+	// StagePurging deletes old versions and snapshots.
+	StagePurging EraseStage = "purging"
+)
+
+// EraseProgress says how far a running erasure is.
+type EraseProgress struct {
+	Stage EraseStage `json:"stage"`
+	// Done and Total count the files of the stage. Total is 0 if the stage does not count them.
+	Done  int `json:"done"`
+	Total int `json:"total"`
 }
 
 // Validate checks what [Compile] does not. The error matches [ErrInvalid].

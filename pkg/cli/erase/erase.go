@@ -20,6 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/cli/exitstatus"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/filterflag"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/printer"
+	"github.com/sidenote-dev/sidenote/pkg/cli/internal/progress"
 	"github.com/sidenote-dev/sidenote/pkg/cli/internal/tableclient"
 	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -217,7 +218,10 @@ func (o *eraseOptions) eraseAll(
 	for _, target := range targets {
 		request.Filter = target.filter
 		for _, server := range target.servers {
+			var stopProgress func()
+			request.Progress, stopProgress = progress.StartErasure()
 			erasure, err := server.Erase(ctx, request)
+			stopProgress()
 			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", server.Name, err))
 				continue

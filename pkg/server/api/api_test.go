@@ -134,6 +134,7 @@ func (f *fakeStore) Completeness(_ context.Context, since time.Time) ([]table.Co
 }
 
 func (f *fakeStore) Erase(_ context.Context, request table.EraseRequest) (table.Erasure, error) {
+	request.Progress = nil // Functions cannot be compared.
 	return table.Erasure{
 		Exchanges: 1, Files: 2, Remains: []string{"locked"}, Unreadable: corruptFiles, OpaqueBodies: 3,
 		CoversLateEvents: true,

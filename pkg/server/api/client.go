@@ -131,21 +131,6 @@ func (c *Client) Completeness(ctx context.Context, since time.Time) ([]table.Com
 	return response.Verdicts, err
 }
 
-// Erase implements [table.Store].
-func (c *Client) Erase(ctx context.Context, erase table.EraseRequest) (table.Erasure, error) {
-	options := make(url.Values)
-	options.Set(allServersParameter, strconv.FormatBool(erase.AllServers))
-	if strings.TrimSpace(erase.Reason) != "" {
-		options.Set(reasonParameter, erase.Reason)
-	}
-	return callJSON[table.Erasure](ctx, c, request{
-		method:  http.MethodDelete,
-		path:    "/exchanges",
-		filter:  erase.Filter,
-		options: options,
-	})
-}
-
 // ServerInfo implements [table.Store].
 func (c *Client) ServerInfo(ctx context.Context) (table.ServerInfo, error) {
 	return callJSON[table.ServerInfo](ctx, c, request{path: "/server"})

@@ -36,7 +36,10 @@ paths:
     delete:
       operationId: eraseExchanges
       summary: Permanently delete the matching exchanges.
-      description: The filter must have a condition, and none with `!=`. After an error, the same request finishes the work.
+      description: >-
+        The filter must have a condition, and none with `!=`. A record with `progress` is sent every second, and the last
+        has `erasure` or `error`. Closing the connection stops the erasure. After an error, the same request finishes
+        the work.
       parameters:
         - $ref: '#/components/parameters/Filter'
         - name: _all_servers
@@ -50,11 +53,7 @@ paths:
           description: One line of up to 1024 bytes that says why. It is stored as written, and cannot be erased.
           schema: {type: string}
       responses:
-        '200':
-          description: What was deleted, and where copies may remain.
-          content:
-            application/json:
-              schema: {$ref: '#/components/schemas/Erasure'}
+        '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
 
   /search:
@@ -460,6 +459,16 @@ components:
           type: integer
           description: How many more exchanges, matching or not, /tail has left out because the client was too slow.
         report: {type: string, description: The report of an uploaded replay as JSON.}
+        progress:
+          description: How many files an erasure has dealt with in its current stage. `total` is 0 if it is unknown.
+          type: object
+          additionalProperties: false
+          required: [stage, done, total]
+          properties:
+            stage: {enum: [waiting, searching, rewriting, purging]}
+            done: {type: integer}
+            total: {type: integer}
+        erasure: {$ref: '#/components/schemas/Erasure'}
     Snippet:
       type: object
       additionalProperties: false
@@ -558,6 +567,7 @@ components:
           description: Why the proof ends before the day does. Empty if it does not.
           enum: ['', stopped, running, silent, gap]
     Erasure:
+      description: What was deleted, and where copies may remain.
       type: object
       additionalProperties: false
       required: [exchanges, files]

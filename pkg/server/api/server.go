@@ -120,21 +120,6 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, params parameter
 	return s.writeStream(w, r, s.store.Search(r.Context(), table.SearchQuery{Query: query, IncludeResent: includeResent}))
 }
 
-func (s *Server) erase(w http.ResponseWriter, r *http.Request, params parameters) error {
-	if len(params.filter.Values()) == 0 {
-		return table.Invalidf("a filter is required, such as user_id=42")
-	}
-	request, err := params.eraseRequest()
-	if err != nil {
-		return err
-	}
-	erasure, err := s.store.Erase(r.Context(), request)
-	if err != nil {
-		return fmt.Errorf("the erasure is incomplete: %w", err)
-	}
-	return writeJSON(w, http.StatusOK, erasure)
-}
-
 func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {
 	count, err := s.store.Count(r.Context(), params.filter)
 	if err != nil {

@@ -23,8 +23,8 @@ const maxRecordBytes = 256 << 20
 var errTruncated = errors.New("the stream of exchanges was truncated, try again")
 
 // record is one element of a stream of exchanges. Exactly one of its fields is set, except that Snippets and Resent
-// accompany an Exchange, and that the last record of a replay has both End and Report. A stream ends with End or with
-// Error, so a reader can tell when it was cut off.
+// accompany an Exchange, and that Report and Erasure accompany End. A stream ends with End or with Error, so a reader
+// can tell when it was cut off.
 type record struct {
 	Exchange   *table.Exchange        `json:"exchange,omitempty"`
 	Snippets   []table.Snippet        `json:"snippets,omitempty"`
@@ -36,6 +36,9 @@ type record struct {
 	// Heartbeat and Dropped occur only in GET /tail, where Dropped can accompany any other field.
 	Heartbeat bool  `json:"heartbeat,omitempty"`
 	Dropped   int64 `json:"dropped,omitempty"`
+	// Progress and Erasure occur only in DELETE /exchanges.
+	Progress *table.EraseProgress `json:"progress,omitempty"`
+	Erasure  *table.Erasure       `json:"erasure,omitempty"`
 }
 
 // newRecord converts one element of a query's result.

@@ -3,7 +3,7 @@ Copyright 2026 The Sidenote Authors
 SPDX-License-Identifier: Apache-2.0
 */
 
-// Package progress shows the progress of a command that reads many exchanges.
+// Package progress shows the progress of a command that reads many exchanges or files.
 package progress
 
 import (
@@ -19,28 +19,19 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
+const unknownTotal = -1
+
 // Start shows a progress bar if stderr is a terminal. It counts the matching exchanges, up to a limit unless
 // that is 0.
 func Start(
 	ctx context.Context, querier table.Querier, filter table.Filter, limit int,
 ) (bar *progressbar.ProgressBar, stop func()) {
-	const unknownTotal = -1
-
-	isVisible := terminal.IsTerminal(os.Stderr)
-	// A command's stderr would escape the control characters that redraw the bar.
-	bar = progressbar.NewOptions(unknownTotal,
-		progressbar.OptionSetWriter(os.Stderr),
-		progressbar.OptionSetVisibility(isVisible),
-		progressbar.OptionShowCount(),
-		progressbar.OptionShowIts(),
-		progressbar.OptionThrottle(200*time.Millisecond),
-		progressbar.OptionClearOnFinish(),
-	)
+	bar = newBar(unknownTotal, "")
 
 	// Counting can take long, so the work does not wait for it.
 	ctx, cancel := context.WithCancel(ctx)
 	var counting sync.WaitGroup
-	if isVisible {
+	if terminal.IsTerminal(os.Stderr) {
 		counting.Go(func() {
 			if count, err := querier.Count(ctx, filter); err == nil {
 				bar.ChangeMax(min(count.Exchanges, cmp.Or(limit, count.Exchanges)))
@@ -52,4 +43,45 @@ func Start(
 		counting.Wait()
 		_ = bar.Finish()
 	}
+}
+
+// stageDescriptions keeps the server's text away from the terminal.
+var stageDescriptions = map[table.EraseStage]string{
+	table.StageWaiting:   "Waiting for the table",
+	table.StageSearching: "Searching files",
+	table.StageRewriting: "Rewriting files",
+	table.StagePurging:   "Purging old versions",
+}
+
+// StartErasure shows a progress bar for each stage of an erasure if stderr is a terminal. update is for
+// [table.EraseRequest.Progress].
+func StartErasure() (update func(table.EraseProgress), stop func()) {
+	var bar *progressbar.ProgressBar
+	var shown table.EraseProgress
+	stop = func() {
+		if bar != nil {
+			_ = bar.Finish()
+		}
+	}
+	return func(next table.EraseProgress) {
+		if bar == nil || next.Stage != shown.Stage || next.Total != shown.Total {
+			stop()
+			bar = newBar(cmp.Or(next.Total, unknownTotal), stageDescriptions[next.Stage])
+		}
+		shown = next
+		_ = bar.Set(next.Done)
+	}, stop
+}
+
+func newBar(total int, description string) *progressbar.ProgressBar {
+	// A command's stderr would escape the control characters that redraw the bar.
+	return progressbar.NewOptions(total,
+		progressbar.OptionSetWriter(os.Stderr),
+		progressbar.OptionSetVisibility(terminal.IsTerminal(os.Stderr)),
+		progressbar.OptionSetDescription(description),
+		progressbar.OptionShowCount(),
+		progressbar.OptionShowIts(),
+		progressbar.OptionThrottle(200*time.Millisecond),
+		progressbar.OptionClearOnFinish(),
+	)
 }
