@@ -139,7 +139,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	db.files = newFileStore(db.options.Bucket, maxListingAge, maxOpenBlocks)
 	db.models = &modelRegistry{state: db.state}
 	db.clock = newClockGuard(db.state.get().ClockReading)
-	db.purger = &purger{bucket: db.options.Bucket, state: db.state}
+	db.purger = &purger{head: db.head, bucket: db.options.Bucket, state: db.state}
 	db.sealer = newSealer(key, db.head, db.state, &db.options)
 	db.flusher = newFlusher(db.head, db.files, db.purger, db.sealer, &db.options)
 	db.retention = &retention{

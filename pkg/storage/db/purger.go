@@ -11,12 +11,14 @@ import (
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// purger deletes the old versions that a bucket keeps of replaced and deleted files. Its methods need the write lock.
+// purger deletes the old versions that a bucket keeps of replaced and deleted files. It is safe for concurrent use.
 type purger struct {
+	head   *head.Head
 	bucket objstore.Bucket
 	state  *stateFile
 }
@@ -34,37 +36,59 @@ func (p *purger) schedule(files []file) error {
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
 }
 
-// purge purges the scheduled files that may have had a matching row, and describes what remains. Those files stay
-// scheduled. If the bucket cannot purge at all, the list would grow forever, so one file stands for all with its error.
+// scheduled returns the sorted names of the files whose old versions may still be in the bucket.
+func (p *purger) scheduled() []string {
+	return p.state.get().Purges
+}
+
+// purge is like purgeNames for the scheduled files that may have had a matching row.
 func (p *purger) purge(ctx context.Context, matcher *table.Matcher) (remains []string, err error) {
-	before := p.state.get()
-	var unfinished, unsupported []string
-	for _, text := range sortedUnion(before.Purges, before.UnsupportedPurges) {
-		standsForOthers := slices.Contains(before.UnsupportedPurges, text)
+	return p.purgeNames(ctx, slices.DeleteFunc(slices.Clone(p.scheduled()), func(text string) bool {
 		name, err := block.ParseName(text)
-		if !standsForOthers && (ctx.Err() != nil || err == nil && !name.MayMatch(matcher)) {
-			unfinished = append(unfinished, text)
+		return err == nil && !name.MayMatch(matcher)
+	}))
+}
+
+// purgeNames purges scheduled files, and describes what remains. Those files stay scheduled. If the bucket cannot purge
+// at all, the list would grow forever, so one file stands for all with its error, and is tried in every call.
+//
+// A file that is purged between its scheduling and its change would be forgotten. So the caller must hold the rewrite
+// lock unless the files are gone, and the files of a segment in the head are left for a later call.
+func (p *purger) purgeNames(ctx context.Context, names []string) (remains []string, err error) {
+	unflushed := p.head.ClosedSegments()
+	var finished, unsupported []string
+	for _, text := range sortedUnion(names, p.state.get().UnsupportedPurges) {
+		name, _ := block.ParseName(text) // An invalid name has no segment.
+		if ctx.Err() != nil || slices.Contains(unflushed, name.Segment()) {
 			continue
 		}
 
-		err = p.bucket.PurgeVersions(ctx, text)
-		if err == nil {
-			continue
+		err := p.bucket.PurgeVersions(ctx, text)
+		isUnsupported := errors.Is(err, errors.ErrUnsupported)
+		if err == nil || isUnsupported {
+			finished = append(finished, text)
 		}
-		isNew := !slices.Contains(remains, err.Error())
-		if isNew {
+		if err != nil && !slices.Contains(remains, err.Error()) {
 			remains = append(remains, err.Error())
-		}
-		switch isUnsupported := errors.Is(err, errors.ErrUnsupported); {
-		case isUnsupported && isNew, !isUnsupported && standsForOthers:
-			unsupported = append(unsupported, text)
-		case !isUnsupported:
-			unfinished = append(unfinished, text)
+			if isUnsupported {
+				unsupported = append(unsupported, text)
+			}
 		}
 	}
 
-	if !slices.Equal(unfinished, before.Purges) || !slices.Equal(unsupported, before.UnsupportedPurges) {
-		err = p.state.update(func(s *state) { s.Purges, s.UnsupportedPurges = unfinished, unsupported })
+	if len(finished) > 0 {
+		err = p.state.update(func(s *state) {
+			s.Purges = sortedDifference(s.Purges, finished)
+			s.UnsupportedPurges = sortedUnion(sortedDifference(s.UnsupportedPurges, finished), unsupported)
+		})
 	}
 	return remains, errors.Join(err, ctx.Err())
+}
+
+// sortedDifference returns a new slice with the strings of a that are not in b, which must be sorted.
+func sortedDifference(a, b []string) []string {
+	return slices.DeleteFunc(slices.Clone(a), func(text string) bool {
+		_, isInB := slices.BinarySearch(b, text)
+		return isInB
+	})
 }

@@ -21,7 +21,7 @@ func (p *purger) sweep(ctx context.Context, matcher *table.Matcher, remains []st
 	if !canSweep {
 		return remains, nil
 	}
-	for _, err := range sweeper.Sweep(ctx, search{matcher: matcher, scheduled: p.state.get().Purges}) {
+	for _, err := range sweeper.Sweep(ctx, search{matcher: matcher, scheduled: p.scheduled()}) {
 		if !slices.Contains(remains, err.Error()) {
 			remains = append(remains, err.Error())
 		}
