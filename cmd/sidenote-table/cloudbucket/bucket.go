@@ -92,24 +92,50 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 // ListAll is like List for names with any extension.
 func (b *Bucket) ListAll(ctx context.Context, prefix string) ([]objstore.Object, error) {
 	var objects []objstore.Object
-	for token := blob.FirstPageToken; len(token) > 0; {
-		page, next, err := b.listPage(ctx, prefix, token)
-		if err != nil {
-			return nil, unavailable(err)
-		}
-		for _, entry := range page {
-			objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
-		}
-		token = next
+	err := b.list(ctx, &blob.ListOptions{Prefix: prefix}, func(entry *blob.ListObject) {
+		objects = append(objects, objstore.Object{Name: entry.Key, Version: listedAttributes(entry).version()})
+	})
+	if err != nil {
+		return nil, err
 	}
 	return objects, nil
 }
 
-func (b *Bucket) listPage(ctx context.Context, prefix string, token []byte) ([]*blob.ListObject, []byte, error) {
+// ListDirectories implements objstore.Bucket.
+func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
+	var directories []string
+	err := b.list(ctx, &blob.ListOptions{Prefix: prefix, Delimiter: "/"}, func(entry *blob.ListObject) {
+		if entry.IsDir || objstore.HasExtension(entry.Key) {
+			directories = append(directories, entry.Key)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return directories, nil
+}
+
+func (b *Bucket) list(ctx context.Context, options *blob.ListOptions, visit func(*blob.ListObject)) error {
+	for token := blob.FirstPageToken; len(token) > 0; {
+		page, next, err := b.listPage(ctx, options, token)
+		if err != nil {
+			return unavailable(err)
+		}
+		for _, entry := range page {
+			visit(entry)
+		}
+		token = next
+	}
+	return nil
+}
+
+func (b *Bucket) listPage(
+	ctx context.Context, options *blob.ListOptions, token []byte,
+) ([]*blob.ListObject, []byte, error) {
 	const pageSize = 1000
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	return b.client.Load().ListPage(ctx, token, pageSize, &blob.ListOptions{Prefix: prefix})
+	return b.client.Load().ListPage(ctx, token, pageSize, options)
 }
 
 // Open implements objstore.Bucket.

@@ -154,6 +154,12 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]objstore.Object, er
 	return objects, nil
 }
 
+// ListDirectories implements objstore.Bucket.
+func (b *Bucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
+	objects, err := b.List(ctx, prefix)
+	return objstore.Directories(objects), err
+}
+
 // Open implements objstore.Bucket.
 func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
 	name, isBlock := parseBlockName(object.Name)

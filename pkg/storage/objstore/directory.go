@@ -66,33 +66,70 @@ func (d *Directory) List(_ context.Context, prefix string) ([]Object, error) {
 	return objects, nil
 }
 
-// appendObjects appends the objects under dir, which is empty or ends in a slash. It skips what another process deletes
-// meanwhile.
+// appendObjects appends the objects under dir, which is empty or ends in a slash. Another process can replace files by
+// a new one while the directory is read, so it reads the directory until that shows nothing new.
 func (d *Directory) appendObjects(objects []Object, dir, prefix string) ([]Object, error) {
+	isVisited := make(map[string]bool)
+	for numVisited := -1; numVisited < len(isVisited); {
+		numVisited = len(isVisited)
+		names, err := d.readDir(dir, prefix)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if isVisited[name] {
+				continue
+			}
+			isVisited[name] = true
+			if strings.HasSuffix(name, "/") {
+				objects, err = d.appendObjects(objects, name, prefix)
+			} else {
+				objects, err = d.appendObject(objects, name)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	return objects, nil
+}
+
+// appendObject skips a file that another process has deleted meanwhile.
+func (d *Directory) appendObject(objects []Object, name string) ([]Object, error) {
+	version, err := d.currentVersion(name)
+	if err != nil || version == "" {
+		return objects, err
+	}
+	return append(objects, Object{Name: name, Version: version}), nil
+}
+
+// readDir returns the names of the objects in dir that begin with prefix, and of the directories that can have such
+// objects. The names of directories end in a slash.
+func (d *Directory) readDir(dir, prefix string) ([]string, error) {
 	entries, err := os.ReadDir(d.path(dir))
 	if ignoreNotExist(err) != nil {
 		return nil, err
 	}
+	var names []string
 	for _, entry := range entries {
 		name := dir + entry.Name()
 		matches := strings.HasPrefix(name, prefix)
 		switch {
 		case name == headDir:
 		case entry.IsDir() && (matches || strings.HasPrefix(prefix, name+"/")):
-			if objects, err = d.appendObjects(objects, name+"/", prefix); err != nil {
-				return nil, err
-			}
+			names = append(names, name+"/")
 		case !entry.IsDir() && matches && HasExtension(name):
-			info, err := os.Stat(d.path(name))
-			if ignoreNotExist(err) != nil {
-				return nil, err
-			}
-			if err == nil {
-				objects = append(objects, Object{Name: name, Version: fileVersion(info)})
-			}
+			names = append(names, name)
 		}
 	}
-	return objects, nil
+	return names, nil
+}
+
+// ListDirectories implements [Bucket].
+func (d *Directory) ListDirectories(_ context.Context, prefix string) ([]string, error) {
+	names, err := d.readDir("", prefix)
+	slices.Sort(names)
+	return names, err
 }
 
 // Open implements [Bucket]. The reader keeps returning the old bytes after the object is replaced or deleted.
@@ -140,6 +177,11 @@ func (d *Directory) Replace(_ context.Context, object Object, write func(io.Writ
 func (d *Directory) Delete(_ context.Context, object Object) error {
 	if err := ValidateName(object.Name); err != nil {
 		return err
+	}
+	// A Create may have failed after its file became visible. If this deletion is because of that file, it must not
+	// survive a power failure alone.
+	if err := d.syncer.SyncDir(d.path(path.Dir(object.Name))); ignoreNotExist(err) != nil {
+		return fmt.Errorf("sync the directory of %s: %w", object.Name, err)
 	}
 	if err := d.unlink(object); err != nil {
 		return err

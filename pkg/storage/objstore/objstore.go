@@ -13,6 +13,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -33,7 +34,14 @@ type Bucket interface {
 	// List returns the objects whose names begin with prefix and satisfy [HasExtension], sorted by name. It reflects all
 	// changes made through this Bucket. The changes of other processes may show only after AcquireOwnership, or after
 	// they have made a call fail, so list again after table.ErrNotFound and table.ErrConflict.
+	//
+	// A listing is no snapshot. But if another process creates an object and then deletes one that sorts before it in the
+	// same directory, a listing has at least one of the two.
 	List(ctx context.Context, prefix string) ([]Object, error)
+	// ListDirectories returns the sorted first elements of the names that begin with prefix, such as "day=2026-12-21/".
+	// A name without a slash stands for itself. The cost does not depend on the objects inside the directories, some of
+	// which may be empty. prefix must have no slash.
+	ListDirectories(ctx context.Context, prefix string) ([]string, error)
 	// Open opens an object for reading. The error matches table.ErrNotFound if this version no longer exists. It is a
 	// table.UnreadableError if the object is listed but missing. The reader outlives ctx. For a seal, an empty
 	// version stands for the current one, so that it can be read without a listing.
@@ -53,6 +61,31 @@ type Bucket interface {
 	PurgeVersions(ctx context.Context, name string) error
 	// AcquireOwnership makes candidate the owner of the bucket if it has none, and returns the owner.
 	AcquireOwnership(ctx context.Context, candidate string) (owner string, err error)
+}
+
+// Committer is a [Bucket] that changes several objects in one step, as a catalog does for each of its tables.
+type Committer interface {
+	// Commit applies a change with one commit for each table. One table's failure does not stop the others.
+	//
+	// Without Removed, an upload whose name is taken is skipped, as a retry of Create may do. With Removed, there must be
+	// one upload, and the error matches table.ErrConflict if its name is taken, or if one of Removed has another version
+	// or is gone. Nothing has changed then.
+	Commit(ctx context.Context, change Change) error
+}
+
+// Change adds objects, and removes the objects whose rows they have.
+type Change struct {
+	Added   []Upload
+	Removed []Object
+}
+
+// Upload is the arguments of [Bucket.Create].
+type Upload struct {
+	Name  string
+	Write func(io.Writer) error
+	// OnStored, unless nil, is called once the object is durable. Calls are not concurrent. After a failure of the
+	// change, it tells which uploads a retry must skip.
+	OnStored func()
 }
 
 // Sweeper is a [Bucket] that can hold rows which List does not show, and which others have left there: in noncurrent
@@ -110,6 +143,15 @@ type MaskedReader interface {
 	Reader
 	// IsDeleted reports whether the row with this number, counted from 0, is marked.
 	IsDeleted(row int) bool
+}
+
+// Directories returns the result of [Bucket.ListDirectories] for a result of [Bucket.List].
+func Directories(objects []Object) []string {
+	var directories []string
+	for _, object := range objects {
+		directories = append(directories, strings.SplitAfterN(object.Name, "/", 2)[0])
+	}
+	return slices.Compact(directories)
 }
 
 // ValidateName returns an error unless name is a clean relative path that satisfies [HasExtension].

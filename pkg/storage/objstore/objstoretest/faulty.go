@@ -19,6 +19,7 @@ type Op string
 // The operations that a [FaultyBucket] intercepts.
 const (
 	OpList             Op = "List"
+	OpListDirectories  Op = "ListDirectories"
 	OpOpen             Op = "Open"
 	OpRead             Op = "ReadAt"
 	OpCreate           Op = "Create"
@@ -99,6 +100,19 @@ func (b *FaultyBucket) List(ctx context.Context, prefix string) ([]objstore.Obje
 		return nil, err
 	}
 	return objects, nil
+}
+
+// ListDirectories implements objstore.Bucket.
+func (b *FaultyBucket) ListDirectories(ctx context.Context, prefix string) ([]string, error) {
+	var directories []string
+	err := b.intercept(OpListDirectories, prefix, func() (err error) {
+		directories, err = b.bucket.ListDirectories(ctx, prefix)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return directories, nil
 }
 
 // Open implements objstore.Bucket.

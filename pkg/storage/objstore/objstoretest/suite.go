@@ -51,6 +51,7 @@ func (s Suite) Run(t *testing.T) {
 		run  func(*fixture)
 	}{
 		{"List", testList},
+		{"ListDirectories", testListDirectories},
 		{"Seal", testSeal},
 		{"ReadAt", testReadAt},
 		{"CreateKeepsExistingObject", testCreateKeepsExistingObject},
@@ -101,6 +102,17 @@ func testList(f *fixture) {
 	f.wantNames(laterName, laterName)
 	f.wantNames("other/", otherName)
 	f.wantNames("day=2027")
+}
+
+func testListDirectories(f *fixture) {
+	for _, name := range []string{laterName, otherName, secondName, firstName, sealName} {
+		f.create(name, "old")
+	}
+	got, err := f.bucket.ListDirectories(f.Context(), "day=2")
+	f.wantError("ListDirectories", err, nil)
+	if want := []string{"day=2026-12-21/", "day=2026-12-22/"}; !slices.Equal(got, want) {
+		f.Errorf("got %q, want %q", got, want)
+	}
 }
 
 func testReadAt(f *fixture) {
