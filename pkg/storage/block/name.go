@@ -12,6 +12,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -36,8 +37,8 @@ const (
 var (
 	allTimes = table.TimeRange{Min: math.MinInt64, Max: math.MaxInt64}
 
-	flushedPattern = regexp.MustCompile(
-		`^([a-z0-9-]+)(?:\.([a-z0-9-]+)_([a-z0-9-]+))?\.([0-9]{6})-([0-9]{6})\.([0-9a-f-]{36})\.parquet$`)
+	partitionedPattern = regexp.MustCompile(`^([a-z0-9-]+)(?:\.([a-z0-9-]+)_([a-z0-9-]+))?(?:\.m([0-9]{4}))?` +
+		`\.([0-9]{6})-([0-9]{6})\.([0-9a-f-]{36})\.parquet$`)
 	compactedPattern = regexp.MustCompile(`^([^/]+)\.[0-9a-f]{32}\.parquet$`)
 )
 
@@ -49,6 +50,10 @@ const (
 	// KindFlushed is a block that a flush wrote: day=2026-12-21/NAMESPACE[.TEAM].FIRST-LAST.SEGMENT.parquet. TEAM is
 	// ATTRIBUTE_VALUE, and is present if the table had --team-by. FIRST and LAST are times of day in UTC, as HHMMSS.
 	KindFlushed Kind = iota + 1
+	// KindMerged is a block into which a table server has merged its blocks of one partition:
+	// day=2026-12-21/NAMESPACE[.TEAM].mCOUNT.FIRST-LAST.SEGMENT.parquet. It has the rows of COUNT segments, of which
+	// SEGMENT is the newest. It sorts after all its inputs, so a listing that misses a deleted input has the block.
+	KindMerged
 	// KindCompacted is a file into which another engine merged the blocks of an Iceberg table. It can have rows of any
 	// day. The catalog makes up its name: day=any/TABLE.HASH.parquet.
 	KindCompacted
@@ -62,11 +67,12 @@ type Name struct {
 	kind  Kind
 	times table.TimeRange
 
-	// These are set for KindFlushed. The strings are slugs, and the last two are empty without --team-by.
-	segment   uuid.UUID
-	namespace string
-	teamBy    string
-	team      string
+	// These are set for KindFlushed and KindMerged. The strings are slugs, and the last two are empty without --team-by.
+	segment     uuid.UUID
+	numSegments int
+	namespace   string
+	teamBy      string
+	team        string
 
 	// catalogTable is set for KindCompacted.
 	catalogTable string
@@ -76,20 +82,28 @@ type Name struct {
 // partition's day. Equal arguments give equal names, so a repeated flush cannot duplicate rows.
 func NewName(partition Partition, times table.TimeRange, segment uuid.UUID) Name {
 	name := Name{
-		kind:      KindFlushed,
-		times:     table.TimeRange{Min: truncate(times.Min, second), Max: truncate(times.Max, second) + second - 1},
-		segment:   segment,
-		namespace: namespaceSlug(partition.Namespace),
+		kind:        KindFlushed,
+		times:       table.TimeRange{Min: truncate(times.Min, second), Max: truncate(times.Max, second) + second - 1},
+		segment:     segment,
+		numSegments: 1,
+		namespace:   namespaceSlug(partition.Namespace),
 	}
-	owner := name.namespace
 	if partition.TeamBy != "" {
 		name.teamBy = slug(partition.TeamBy)
 		name.team = teamSlug(partition.Team)
-		owner += "." + name.teamBy + "_" + name.team
 	}
-	name.text = fmt.Sprintf("%s%s/%s.%s-%s.%s%s", DayPrefix, partition.Day.Time().Format(time.DateOnly), owner,
-		name.times.Min.Time().Format(clockLayout), name.times.Max.Time().Format(clockLayout), segment, extension)
-	return name
+	return name.withText()
+}
+
+// withText fills in the text of a flushed or merged block's name from its other fields.
+func (n Name) withText() Name {
+	prefix := n.Partition()
+	if n.kind == KindMerged {
+		prefix += fmt.Sprintf(".m%04d", n.numSegments)
+	}
+	n.text = fmt.Sprintf("%s.%s-%s.%s%s",
+		prefix, n.times.Min.Time().Format(clockLayout), n.times.Max.Time().Format(clockLayout), n.segment, extension)
+	return n
 }
 
 // NewCompactedName makes up a name for the file at a location in an Iceberg table, if another engine wrote it.
@@ -116,38 +130,52 @@ func ParseName(text string) (Name, error) {
 			return Name{text: text, kind: KindCompacted, times: allTimes, catalogTable: parts[1]}, nil
 		}
 	}
-	date, err := time.Parse(time.DateOnly, strings.TrimPrefix(directory, DayPrefix))
-	if err != nil {
-		return Name{text: text, kind: KindForeign, times: allTimes}, nil
+	times := DirectoryTimes(directory)
+	if times != allTimes {
+		if name, isPartitioned := parsePartitionedName(text, file, times.Min); isPartitioned {
+			return name, nil
+		}
 	}
-
-	midnight := table.NewTimestamp(date)
-	if name, isFlushed := parseFlushedName(text, file, midnight); isFlushed {
-		return name, nil
-	}
-	return Name{text: text, kind: KindForeign, times: table.TimeRange{Min: midnight, Max: midnight + day - 1}}, nil
+	return Name{text: text, kind: KindForeign, times: times}, nil
 }
 
-func parseFlushedName(text, file string, midnight table.Timestamp) (Name, bool) {
-	parts := flushedPattern.FindStringSubmatch(file)
+// DirectoryTimes bounds the times in a directory such as "day=2026-12-21/", whose slash is optional. The bounds include
+// every time if the name has no date.
+func DirectoryTimes(directory string) table.TimeRange {
+	date, err := time.Parse(time.DateOnly, strings.TrimSuffix(strings.TrimPrefix(directory, DayPrefix), "/"))
+	if err != nil {
+		return allTimes
+	}
+	midnight := table.NewTimestamp(date)
+	return table.TimeRange{Min: midnight, Max: midnight + day - 1}
+}
+
+func parsePartitionedName(text, file string, midnight table.Timestamp) (Name, bool) {
+	parts := partitionedPattern.FindStringSubmatch(file)
 	if parts == nil {
 		return Name{}, false
 	}
-	first, isFirstValid := parseClock(parts[4])
-	last, isLastValid := parseClock(parts[5])
-	segment, err := uuid.Parse(parts[6])
+	first, isFirstValid := parseClock(parts[5])
+	last, isLastValid := parseClock(parts[6])
+	segment, err := uuid.Parse(parts[7])
 	if !isFirstValid || !isLastValid || first > last || err != nil {
 		return Name{}, false
 	}
-	return Name{
-		text:      text,
-		kind:      KindFlushed,
-		times:     table.TimeRange{Min: midnight + first, Max: midnight + last + second - 1},
-		segment:   segment,
-		namespace: parts[1],
-		teamBy:    parts[2],
-		team:      parts[3],
-	}, true
+	name := Name{
+		text:        text,
+		kind:        KindFlushed,
+		times:       table.TimeRange{Min: midnight + first, Max: midnight + last + second - 1},
+		segment:     segment,
+		numSegments: 1,
+		namespace:   parts[1],
+		teamBy:      parts[2],
+		team:        parts[3],
+	}
+	if parts[4] != "" {
+		name.kind = KindMerged
+		name.numSegments, _ = strconv.Atoi(parts[4]) // The pattern has only digits.
+	}
+	return name, true
 }
 
 // parseClock returns the time since midnight.
@@ -166,8 +194,28 @@ func (n Name) Kind() Kind {
 	return n.kind
 }
 
-// TimeRange bounds the times in the file: to the second for a flushed block, to the day for a foreign file, and not at
-// all for a file without a day.
+// IsPartitioned reports whether this is a flushed or merged block, all of whose rows are of one [Partition].
+func (n Name) IsPartitioned() bool {
+	return n.kind == KindFlushed || n.kind == KindMerged
+}
+
+// Partition returns how the names of all blocks of this block's partition begin: day=2026-12-21/NAMESPACE[.TEAM]. It
+// requires [Name.IsPartitioned].
+func (n Name) Partition() string {
+	prefix := DayPrefix + n.times.Min.Time().Format(time.DateOnly) + "/" + n.namespace
+	if n.teamBy != "" {
+		prefix += "." + n.teamBy + "_" + n.team
+	}
+	return prefix
+}
+
+// Directory returns the first element of the name, such as "day=2026-12-21/".
+func (n Name) Directory() string {
+	return strings.SplitAfterN(n.text, "/", 2)[0]
+}
+
+// TimeRange bounds the times in the file: to the second for a flushed or merged block, to the day for a foreign file,
+// and not at all for a file without a day.
 func (n Name) TimeRange() table.TimeRange {
 	return n.times
 }
@@ -180,7 +228,13 @@ func (n Name) Day() (time.Time, bool) {
 	return truncate(n.times.Min, day).Time(), true
 }
 
-// Segment returns the ID of the head segment that the block was flushed from. It is [uuid.Nil] for other kinds.
+// NumSegments returns how many head segments the rows are from. It is 0 unless [Name.IsPartitioned].
+func (n Name) NumSegments() int {
+	return n.numSegments
+}
+
+// Segment returns the ID of the head segment that the block was flushed from, or of the newest segment in a merged
+// block. It is [uuid.Nil] for other kinds.
 func (n Name) Segment() uuid.UUID {
 	return n.segment
 }
@@ -194,7 +248,7 @@ func (n Name) CatalogTable() string {
 		return n.catalogTable
 	case n.teamBy != "":
 		team = n.team
-	case n.kind == KindFlushed && n.namespace != noNamespace:
+	case n.IsPartitioned() && n.namespace != noNamespace:
 		team = n.namespace
 	}
 	return strings.ReplaceAll(team, "-", "_")
@@ -205,7 +259,7 @@ func (n Name) MayMatch(matcher *table.Matcher) bool {
 	if !n.times.Overlaps(matcher.TimeRange()) {
 		return false
 	}
-	if n.kind != KindFlushed {
+	if !n.IsPartitioned() {
 		return true
 	}
 

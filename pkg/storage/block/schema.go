@@ -22,7 +22,9 @@ const (
 	// ReportProperty holds the report of a replay, in the file that "sidenote replay --save" writes.
 	ReportProperty = "sidenote.report"
 
-	versionProperty = "sidenote.format_version"
+	// segmentsProperty has the IDs of the segments in a merged block, with commas between them.
+	segmentsProperty = "sidenote.segments"
+	versionProperty  = "sidenote.format_version"
 )
 
 var schema = newSchema()

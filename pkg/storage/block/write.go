@@ -19,14 +19,25 @@ import (
 //
 // The file is in block order: conversations are contiguous and sorted by the time of their first row, and the rows of
 // each are sorted by time. A row without a conversation stands alone. Write reads whole rows in batches of a few MiB,
-// going by the columns request_bytes and response_bytes.
+// going by the columns request_bytes and response_bytes. If the set is a merged [Block], the file names the same inputs.
 func Write(ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection) error {
+	segmentList := ""
+	if original, isBlock := set.(*Block); isBlock {
+		segmentList = original.segmentList()
+	}
+	return write(ctx, output, set, rows, segmentList)
+}
+
+func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.Selection, segmentList string) error {
 	ordered, err := sortRows(ctx, set, rows)
 	if err != nil {
 		return err
 	}
 
 	writer := NewWriter(output)
+	if segmentList != "" {
+		writer.SetProperty(segmentsProperty, segmentList)
+	}
 	err = table.ReadEach(ctx, set, ordered, func(_ int, x *table.Exchange) error { return writer.appendSanitized(x) })
 	if err != nil {
 		return err
