@@ -120,11 +120,11 @@ func (c *blockCache) evict(object objstore.Object) {
 	c.filters.Remove(object)
 }
 
-// objects returns all objects of which something is cached.
-func (c *blockCache) objects() []objstore.Object {
+// closeBlocks closes the open blocks, so that no file stays open for long after another process has deleted it.
+func (c *blockCache) closeBlocks() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append(c.blocks.Keys(), c.filters.Keys()...)
+	c.blocks.Purge()
 }
 
 func (c *blockCache) close() {

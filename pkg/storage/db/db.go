@@ -54,6 +54,8 @@ type DB struct {
 	resumedSegment uuid.UUID
 	// hasResumedRows is true if the head had unflushed rows when it was opened.
 	hasResumedRows bool
+	// rewriteLock is held by erasures, retention and merges, which replace or delete files. It comes before writeLock.
+	rewriteLock *semaphore.Weighted
 	// writeLock is held while the bucket is changed.
 	writeLock *semaphore.Weighted
 	// segmentClosed tells Run that a segment is waiting for its flush.
@@ -89,6 +91,7 @@ func Open(options Options) (*DB, error) {
 	}
 
 	db := &DB{options: options, writeLock: semaphore.NewWeighted(1), segmentClosed: make(chan struct{}, 1)}
+	db.rewriteLock = semaphore.NewWeighted(1)
 	db.openedAt = options.Now()
 	db.tombstones = newTombstoneStore(options.Dir, options.Syncer)
 	db.head, err = head.Open(head.Options{
@@ -132,11 +135,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 		return err
 	}
 
-	maxListingAge := maxSoleListingAge
-	if db.options.Servers > 1 {
-		maxListingAge = maxSharedListingAge
-	}
-	db.files = newFileStore(db.options.Bucket, maxListingAge, maxOpenBlocks)
+	db.files = newFileStore(db.options.Bucket, maxOpenBlocks)
 	db.models = &modelRegistry{state: db.state}
 	db.clock = newClockGuard(db.state.get().ClockReading)
 	db.purger = &purger{head: db.head, bucket: db.options.Bucket, state: db.state}
@@ -218,7 +217,7 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 
 	e := &eraser{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, matcher: matcher}
 	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
-	err = db.changeBucket(ctx, func() error {
+	err = db.rewriteBucket(ctx, func() error {
 		defer db.options.OnErase()
 		defer db.engine.Purge()
 
@@ -274,6 +273,15 @@ func (db *DB) AcquireOwnership(ctx context.Context) error {
 			"If the other one no longer exists, delete the object %s", ErrOwned, owner, objstore.OwnerName)
 	}
 	return nil
+}
+
+// rewriteBucket is like changeBucket, and also holds the rewrite lock.
+func (db *DB) rewriteBucket(ctx context.Context, change func() error) error {
+	if err := db.rewriteLock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer db.rewriteLock.Release(1)
+	return db.changeBucket(ctx, change)
 }
 
 // changeBucket calls change with the write lock, if this table owns the bucket.

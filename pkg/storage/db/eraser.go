@@ -93,7 +93,7 @@ func (e *eraser) eraseFiles(ctx context.Context) error {
 }
 
 func (e *eraser) findRemovals(ctx context.Context, selectRows rowSelector) ([]removal, error) {
-	files, err := e.files.listBlocks(ctx)
+	files, err := e.files.listBlocks(ctx, e.matcher.TimeRange())
 	if err != nil {
 		return nil, err
 	}

@@ -10,26 +10,28 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/google/uuid"
-	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 const (
-	// minCachedFiles is the length from which a listing is reused. A shorter one takes a single request.
-	minCachedFiles = 1000
-	// These bound how long a large table's queries can overlook the changes of others. Its own are visible at once.
-	maxSharedListingAge = 10 * time.Second
-	maxSoleListingAge   = 2 * backgroundInterval
+	// maxParallelListings hides the latency of a bucket.
+	maxParallelListings = 16
+	// maxListAttempts bounds how often a listing starts over because a merged block in it has been replaced.
+	maxListAttempts = 20
 )
+
+// allTimes is the period of a listing of the whole table.
+var allTimes = table.TimeRange{Min: math.MinInt64, Max: math.MaxInt64}
 
 // file is a version of a block.
 type file struct {
@@ -54,110 +56,170 @@ func (l fileList) hasSegment(id uuid.UUID) bool {
 	return slices.ContainsFunc(l, func(f file) bool { return f.name.Segment() == id })
 }
 
-// fileStore is the bucket with its caches. All changes go through it, which keeps the caches valid. It is safe for
-// concurrent use.
+// fileStore is the bucket with a cache of open blocks. All changes go through it, which keeps the cache valid. It is
+// safe for concurrent use.
 type fileStore struct {
-	bucket        objstore.Bucket
-	cache         *blockCache
-	maxListingAge time.Duration
-
-	// changes counts the attempts to change the bucket. It is incremented after each.
-	changes atomic.Uint64
-	listing atomic.Pointer[listing]
-	// listingLock lets concurrent queries share one listing of a large table.
-	listingLock *semaphore.Weighted
+	bucket objstore.Bucket
+	cache  *blockCache
 }
 
-// listing is a list of all blocks, with the time and the value of fileStore.changes at its start.
+func newFileStore(bucket objstore.Bucket, maxBlocks int) *fileStore {
+	return &fileStore{bucket: bucket, cache: newBlockCache(bucket, maxBlocks, maxFilterBytes)}
+}
+
+// listing is the files of some days.
 type listing struct {
-	blocks    fileList
-	startedAt time.Time
-	changes   uint64
+	// blocks have each row once.
+	blocks fileList
+	// superseded are the inputs of a merge that have not been deleted yet.
+	superseded fileList
 }
 
-func newFileStore(bucket objstore.Bucket, maxListingAge time.Duration, maxBlocks int) *fileStore {
-	return &fileStore{
-		bucket:        bucket,
-		cache:         newBlockCache(bucket, maxBlocks, maxFilterBytes),
-		maxListingAge: maxListingAge,
-		listingLock:   semaphore.NewWeighted(1),
-	}
+// listBlocks returns the blocks of the days that overlap a period, and the blocks that have no day.
+func (s *fileStore) listBlocks(ctx context.Context, period table.TimeRange) (fileList, error) {
+	listed, err := s.list(ctx, period)
+	return listed.blocks, err
 }
 
-// listBlocks returns all blocks as they are now.
-func (s *fileStore) listBlocks(ctx context.Context) (fileList, error) {
-	fresh := &listing{startedAt: time.Now(), changes: s.changes.Load()}
-	objects, err := s.bucket.List(ctx, block.DayPrefix)
-	if err != nil {
-		return nil, fmt.Errorf("list the bucket: %w", err)
-	}
-	for _, object := range objects {
-		// ParseName accepts every Parquet file that has the prefix.
-		if name, err := block.ParseName(object.Name); err == nil {
-			fresh.blocks = append(fresh.blocks, file{name: name, object: object})
+// list is like listBlocks, and also returns the superseded files.
+func (s *fileStore) list(ctx context.Context, period table.TimeRange) (listing, error) {
+	for range maxListAttempts {
+		files, err := s.listFiles(ctx, period)
+		if err != nil {
+			return listing{}, fmt.Errorf("list the bucket: %w", err)
 		}
-	}
-	s.listing.Store(fresh)
-	return fresh.blocks, nil
-}
-
-// recentBlocks is like listBlocks, but may lack what others have changed within maxListingAge.
-func (s *fileStore) recentBlocks(ctx context.Context) (fileList, error) {
-	last := s.listing.Load()
-	if last == nil || len(last.blocks) < minCachedFiles {
-		return s.listBlocks(ctx)
-	}
-	if s.isReusable(last) {
-		return last.blocks, nil
-	}
-
-	if err := s.listingLock.Acquire(ctx, 1); err != nil {
-		return nil, err
-	}
-	defer s.listingLock.Release(1)
-	if last := s.listing.Load(); s.isReusable(last) {
-		return last.blocks, nil
-	}
-	return s.listBlocks(ctx)
-}
-
-func (s *fileStore) isReusable(l *listing) bool {
-	return l.changes == s.changes.Load() && time.Since(l.startedAt) < s.maxListingAge
-}
-
-// refreshCaches lists the bucket, closes the blocks that are gone from it, and loads the conversation filters of as
-// many of the latest blocks as fit. Otherwise the first list of conversations would have to open every block.
-func (s *fileStore) refreshCaches(ctx context.Context) error {
-	cached := s.cache.objects()
-	blocks, err := s.listBlocks(ctx)
-	if err != nil {
-		return err
-	}
-	for _, object := range cached {
-		if current, _ := blocks.find(object.Name); current.object != object {
-			s.cache.evict(object)
+		names := make([]block.Name, len(files))
+		for i, f := range files {
+			names[i] = f.name
 		}
-	}
-
-	// The rest of the cache is for the older blocks that queries ask for.
-	remainingBytes := s.cache.maxFilterBytes * 3 / 4
-	for _, f := range slices.Backward(blocks) {
-		filter, err := s.cache.conversationFilter(ctx, f.object)
-		if _, isUnreadable := table.AsUnreadable(err); isUnreadable || errors.Is(err, table.ErrNotFound) {
+		isSuperseded, err := block.Superseded(names, func(i int) ([]uuid.UUID, error) {
+			return s.readSegments(ctx, files[i])
+		})
+		if errors.Is(err, table.ErrNotFound) {
 			continue
 		}
 		if err != nil {
-			return err
+			return listing{}, fmt.Errorf("find the inputs of merged files: %w", err)
 		}
-		if remainingBytes -= filter.SizeBytes(); remainingBytes <= 0 {
-			break
+
+		var listed listing
+		for _, f := range files {
+			if isSuperseded[f.name] {
+				listed.superseded = append(listed.superseded, f)
+			} else {
+				listed.blocks = append(listed.blocks, f)
+			}
+		}
+		return listed, nil
+	}
+	return listing{}, fmt.Errorf("list the bucket: merged files keep changing: %w", table.ErrConflict)
+}
+
+func (s *fileStore) listFiles(ctx context.Context, period table.TimeRange) (fileList, error) {
+	prefixes := []string{block.DayPrefix}
+	if period != allTimes {
+		directories, err := s.bucket.ListDirectories(ctx, block.DayPrefix)
+		if err != nil {
+			return nil, err
+		}
+		prefixes = choosePrefixes(directories, period)
+	}
+
+	parts := make([]fileList, len(prefixes))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxParallelListings)
+	for i, prefix := range prefixes {
+		group.Go(func() error {
+			objects, err := s.bucket.List(ctx, prefix)
+			for _, object := range objects {
+				// ParseName accepts every Parquet file that has the prefix.
+				if name, err := block.ParseName(object.Name); err == nil {
+					parts[i] = append(parts[i], file{name: name, object: object})
+				}
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.Concat(parts...), nil
+}
+
+// choosePrefixes returns sorted prefixes that cover those of the sorted directories that overlap a period, and no
+// others. Each prefix takes a request, so a whole month has only one, such as "day=2026-11-".
+func choosePrefixes(directories []string, period table.TimeRange) []string {
+	const monthLength = len(block.DayPrefix + "2006-01-")
+
+	var wanted []string
+	isPartial := make(map[string]bool)
+	for _, directory := range directories {
+		if block.DirectoryTimes(directory).Overlaps(period) {
+			wanted = append(wanted, directory)
+		} else {
+			isPartial[directory[:monthLength]] = true
 		}
 	}
-	return nil
+
+	var prefixes []string
+	for _, prefix := range wanted {
+		if hasDate := block.DirectoryTimes(prefix) != allTimes; hasDate && !isPartial[prefix[:monthLength]] {
+			prefix = prefix[:monthLength]
+		}
+		// A month also covers its directories that are no date, such as "day=2026-11-00/".
+		prefixes = slices.DeleteFunc(prefixes, func(other string) bool { return strings.HasPrefix(other, prefix) })
+		if len(prefixes) == 0 || !strings.HasPrefix(prefix, prefixes[len(prefixes)-1]) {
+			prefixes = append(prefixes, prefix)
+		}
+	}
+	return prefixes
+}
+
+// days returns the periods of the directories that have a date, oldest first.
+func (s *fileStore) days(ctx context.Context) ([]table.TimeRange, error) {
+	directories, err := s.bucket.ListDirectories(ctx, block.DayPrefix)
+	if err != nil {
+		return nil, fmt.Errorf("list the bucket: %w", err)
+	}
+	var days []table.TimeRange
+	for _, directory := range directories {
+		if times := block.DirectoryTimes(directory); times != allTimes {
+			days = append(days, times)
+		}
+	}
+	return days, nil
+}
+
+func (s *fileStore) readSegments(ctx context.Context, f file) ([]uuid.UUID, error) {
+	opened, err := s.cache.acquire(ctx, f.object)
+	if err != nil {
+		return nil, err
+	}
+	defer opened.Release()
+	return opened.Segments()
+}
+
+// findMerged returns those of the segments that are in one of the merged blocks, in their order. A segment is merged
+// only after it has left its head, so all its blocks had been written by then.
+func (s *fileStore) findMerged(ctx context.Context, blocks fileList, segments []uuid.UUID) ([]uuid.UUID, error) {
+	var merged []uuid.UUID
+	for _, f := range blocks {
+		mayHave := func(id uuid.UUID) bool {
+			return head.HaveSameOrigin(id, f.name.Segment()) && block.CompareSegments(id, f.name.Segment()) <= 0
+		}
+		if f.name.Kind() != block.KindMerged || !slices.ContainsFunc(segments, mayHave) {
+			continue
+		}
+		inputs, err := s.readSegments(ctx, f)
+		if _, isUnreadable := table.AsUnreadable(err); err != nil && !isUnreadable {
+			return nil, err
+		}
+		merged = append(merged, inputs...)
+	}
+	return slices.DeleteFunc(slices.Clone(segments), func(id uuid.UUID) bool { return !slices.Contains(merged, id) }), nil
 }
 
 func (s *fileStore) create(ctx context.Context, name block.Name, write func(io.Writer) error) error {
-	defer s.changes.Add(1)
 	return s.bucket.Create(ctx, name.String(), write)
 }
 
@@ -173,6 +235,5 @@ func (s *fileStore) delete(ctx context.Context, f file) error {
 
 // forget drops what is cached about a version that may no longer exist.
 func (s *fileStore) forget(f file) {
-	s.changes.Add(1)
 	s.cache.evict(f.object)
 }

@@ -10,9 +10,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -45,33 +47,46 @@ func copyBlock(t testing.TB, dir string, count int) {
 	}
 }
 
-func TestLargeListingIsReused(t *testing.T) {
-	withSimulatedTime(t, func(t *testing.T) {
-		dir := t.TempDir()
-		copyBlock(t, dir, minCachedFiles)
-		bucket := faultyDirectory(dir)
-		db := openTable(t, Options{Dir: dir, Bucket: bucket, Servers: 2, Now: atNoon})
-		checkCount := func(when string, wantRows, wantListings int) {
-			t.Helper()
-			count, err := db.Count(t.Context(), table.Filter{Since: noon})
-			check(t, err)
-			rows, listings := count.Exchanges, bucket.Calls(objstoretest.OpList)
-			if rows != wantRows || listings != wantListings {
-				t.Errorf("%s: got %d rows and %d listings, want %d and %d", when, rows, listings, wantRows, wantListings)
-			}
-		}
+func TestQueryListsOnlyItsPeriod(t *testing.T) {
+	dir := t.TempDir()
+	var content bytes.Buffer
+	check(t, writeRows(table.Rows{{Time: table.NewTimestamp(noon)}})(&content))
+	directories := []string{"2026-10-31", "2026-11-00", "2026-11-01", "2026-11-30", "2026-11-31", "2026-12-01", "2026-12-21"}
+	for _, directory := range directories {
+		check(t, os.Mkdir(filepath.Join(dir, "day="+directory), 0o700))
+		check(t, os.WriteFile(filepath.Join(dir, "day="+directory, "copy.parquet"), content.Bytes(), 0o600))
+	}
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket})
 
-		checkCount("first", 1, 1)
-		checkCount("again", 1, 1)
-		if opened := bucket.Calls(objstoretest.OpOpen); opened != 1 {
-			t.Errorf("opened %d blocks, want only the one whose name matches", opened)
+	// The 0th and the 31st of November are no dates, so they can have rows of any day.
+	tests := []struct {
+		since, until string
+		want         []string
+	}{
+		{"2026-12-21T00:00", "2026-12-22T00:00", []string{"2026-11-00/", "2026-11-31/", "2026-12-21/"}},
+		{"2026-11-01T12:00", "2026-12-01T00:01", []string{"2026-11-", "2026-12-01/"}},
+		{"2026-10-01T00:00", "2026-11-02T00:00", []string{"2026-10-", "2026-11-00/", "2026-11-01/", "2026-11-31/"}},
+	}
+	for _, tc := range tests {
+		var mu sync.Mutex
+		var got []string
+		bucket.Before(func(op objstoretest.Op, prefix string) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if op == objstoretest.OpList {
+				got = append(got, strings.TrimPrefix(prefix, "day="))
+			}
+			return nil
+		})
+		filter := table.Filter{Since: parseTime(t, tc.since), Until: parseTime(t, tc.until)}
+		_, err := db.MetadataKeys(t.Context(), filter)
+		check(t, err)
+		if slices.Sort(got); !slices.Equal(got, tc.want) {
+			t.Errorf("from %s until %s: listed %q, want %q", tc.since, tc.until, got, tc.want)
 		}
-		flushEach(t, db, 1) // The first flush also lists the seals.
-		checkCount("after a flush", 2, 3)
-		copyBlock(t, dir, 1)
-		time.Sleep(maxSharedListingAge)
-		checkCount("after another server's flush", 3, 4)
-	})
+	}
+	bucket.Before(nil)
 }
 
 func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
@@ -93,7 +108,7 @@ func TestReplacedAndDeletedBlocksAreClosed(t *testing.T) {
 	check(t, err)
 	checkOpen("after an erasure", 1)
 	compact(t, dir, "")
-	check(t, db.files.refreshCaches(t.Context()))
+	check(t, db.closeBlocks(t.Context()))
 	checkOpen("after a compaction", 0)
 }
 
@@ -202,27 +217,6 @@ func TestCachesAreBounded(t *testing.T) {
 	if got := cache.filters.Len(); got == 0 || got == len(objects) || cache.filterBytes > maxBytes {
 		t.Errorf("got %d filters of %d bytes, want some, within %d bytes", got, cache.filterBytes, maxBytes)
 	}
-}
-
-func TestRunWarmsConversationFilters(t *testing.T) {
-	withSimulatedTime(t, func(t *testing.T) {
-		dir := t.TempDir()
-		bucket := faultyDirectory(dir)
-		db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
-		flushEach(t, db, 5)
-		stop := runInBackground(t, db)
-		defer stop()
-		synctest.Wait()
-
-		before := bucket.Calls(objstoretest.OpOpen)
-		filter := table.Filter{Where: map[string]string{"conversation_id": "conversation-2"}}
-		rows, err := collect(db.Select(t.Context(), table.Query{Filter: filter}))
-		check(t, err)
-		checkRows(t, rows, "x000002: question / answer")
-		if opened := bucket.Calls(objstoretest.OpOpen) - before; opened != 1 {
-			t.Errorf("opened %d blocks, want only the conversation's block", opened)
-		}
-	})
 }
 
 func BenchmarkRecentRowsOfManyBlocks(b *testing.B) {

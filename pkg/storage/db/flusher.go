@@ -28,6 +28,7 @@ type flusher struct {
 	files  *fileStore
 	purger *purger
 	sealer *sealer
+	days   *uncompactedDays
 	teamBy string
 	logger *zap.Logger
 
@@ -36,6 +37,8 @@ type flusher struct {
 	attempts map[uuid.UUID]map[block.Name]bool
 	// recovered has the segments whose blocks, if there are any, come from after a backup. The write lock guards it.
 	recovered map[uuid.UUID]bool
+	// resumed has the segments that are from before the start, until wasFlushed has cleared them. It needs the write lock.
+	resumed map[uuid.UUID]bool
 	// flushes counts the flushed segments.
 	flushes atomic.Uint64
 
@@ -51,18 +54,22 @@ func newFlusher(h *head.Head, files *fileStore, purger *purger, sealer *sealer, 
 		files:     files,
 		purger:    purger,
 		sealer:    sealer,
+		days:      newUncompactedDays(purger.state, options.Logger),
 		teamBy:    options.TeamBy,
 		logger:    options.Logger,
 		recovered: make(map[uuid.UUID]bool),
+		resumed:   make(map[uuid.UUID]bool),
 		attempts:  make(map[uuid.UUID]map[block.Name]bool),
 		openViews: make(map[*view]bool),
 	}
 	// The previous process may have been flushing these.
 	for _, id := range h.ClosedSegments() {
 		f.attempts[id] = make(map[block.Name]bool)
+		f.resumed[id] = true
 	}
 	for _, id := range h.RecoveredSegments() {
 		f.recovered[id] = true
+		f.resumed[id] = true
 	}
 	return f
 }
@@ -85,19 +92,20 @@ func (f *flusher) flushClosed(ctx context.Context) error {
 }
 
 func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
-	if f.recovered[id] {
-		blocks, err := f.files.listBlocks(ctx)
-		if err != nil {
+	if f.resumed[id] {
+		if isFlushed, err := f.wasFlushed(ctx, id); err != nil {
 			return err
-		}
-		if blocks.hasSegment(id) {
+		} else if isFlushed {
 			return f.dropRestored(id)
 		}
+	}
+	if f.recovered[id] {
 		if err := f.head.AdoptSegment(id); err != nil {
 			return err
 		}
 		delete(f.recovered, id)
 	}
+	delete(f.resumed, id)
 	// This follows the adoption, so that no view takes the new blocks as a sign of a restore.
 	f.hideFromOpenViews(id)
 
@@ -119,6 +127,38 @@ func (f *flusher) flushSegment(ctx context.Context, id uuid.UUID) error {
 	return nil
 }
 
+// wasFlushed reports whether the bucket proves that a segment from before the start has left the head once, which
+// means that the head is from a backup.
+func (f *flusher) wasFlushed(ctx context.Context, id uuid.UUID) (bool, error) {
+	blocks, err := f.listSince(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	if f.recovered[id] && blocks.hasSegment(id) {
+		return true, nil
+	}
+	merged, err := f.files.findMerged(ctx, blocks, []uuid.UUID{id})
+	return len(merged) > 0, err
+}
+
+// listSince lists the days on which a segment can have blocks. That includes the days of rows that have become corrupt
+// since an earlier attempt, which are still uncompacted, and of rows that arrived after a backup.
+func (f *flusher) listSince(ctx context.Context, id uuid.UUID) (fileList, error) {
+	snapshot, err := f.head.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	defer snapshot.Release()
+	period := table.TimeRange{Min: allTimes.Max, Max: allTimes.Max}
+	if rows := snapshot.Segment(id); rows != nil && rows.NumRows() > 0 {
+		period.Min = rows.TimeRange.Min
+	}
+	if days := f.days.list(); len(days) > 0 {
+		period.Min = min(period.Min, block.DirectoryTimes(days[0]).Min)
+	}
+	return f.files.listBlocks(ctx, period)
+}
+
 // dropRestored removes a segment that was flushed after the head's backup. Its blocks have the rows that were added
 // since, and lack those that were erased.
 func (f *flusher) dropRestored(id uuid.UUID) error {
@@ -126,6 +166,7 @@ func (f *flusher) dropRestored(id uuid.UUID) error {
 		return err
 	}
 	delete(f.recovered, id)
+	delete(f.resumed, id)
 	delete(f.attempts, id)
 	f.sealer.finish(ofSegment(id))
 	f.logger.Warn("the head was restored from a backup: keeping the newer blocks of a segment instead of its rows",
@@ -149,6 +190,7 @@ func (f *flusher) writeBlocks(ctx context.Context, id uuid.UUID) error {
 
 	plans, err := block.PlanFlush(ctx, rows, f.teamBy, id)
 	if err == nil {
+		f.days.add(plans)
 		err = f.writePlans(ctx, rows, plans)
 	}
 	if _, isUnreadable := table.AsUnreadable(err); isUnreadable && f.hasLostRows(rows) {
@@ -224,7 +266,7 @@ func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map
 // deleteUnplanned deletes the blocks that an earlier attempt has written under other names, which would duplicate rows.
 // Names change with the team attribute, and if a row has become corrupt.
 func (f *flusher) deleteUnplanned(ctx context.Context, id uuid.UUID, plans []block.Plan) error {
-	blocks, err := f.files.listBlocks(ctx)
+	blocks, err := f.listSince(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -247,14 +289,14 @@ func (f *flusher) deleteUnplanned(ctx context.Context, id uuid.UUID, plans []blo
 	return nil
 }
 
-// takeView returns the table as it is now. The order matters: a segment that is flushed between the two steps is then
-// in both, rather than in neither.
-func (f *flusher) takeView(ctx context.Context) (*view, error) {
+// takeView returns the head and the blocks of a period. The order matters: a segment that is flushed between the two
+// steps is then in both, rather than in neither.
+func (f *flusher) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	v, err := f.openView()
 	if err != nil {
 		return nil, err
 	}
-	v.blocks, err = f.files.recentBlocks(ctx)
+	v.blocks, err = f.files.listBlocks(ctx, period)
 
 	f.mu.Lock()
 	defer f.mu.Unlock()

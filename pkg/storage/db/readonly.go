@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
@@ -44,7 +44,7 @@ func OpenReadOnly(dir string, bucket objstore.Bucket) (*Reader, error) {
 	options := Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}}
 	options.applyDefaults()
 
-	r := &Reader{files: newFileStore(options.Bucket, maxSharedListingAge, maxReadOnlyBlocks)}
+	r := &Reader{files: newFileStore(options.Bucket, maxReadOnlyBlocks)}
 	saved := new(stateFile)
 	if dir != "" {
 		var err error
@@ -83,9 +83,18 @@ func (r *Reader) checkExists(dir string) error {
 		return nil
 	}
 	// A bucket sets its own deadlines.
-	blocks, err := r.files.listBlocks(context.Background())
-	if err != nil || len(blocks) > 0 {
-		return err
+	directories, err := r.files.bucket.ListDirectories(context.Background(), block.DayPrefix)
+	if err != nil {
+		return fmt.Errorf("list the bucket: %w", err)
+	}
+	for _, directory := range directories {
+		objects, err := r.files.bucket.List(context.Background(), directory)
+		if err != nil {
+			return fmt.Errorf("list the bucket: %w", err)
+		}
+		if len(objects) > 0 {
+			return nil
+		}
 	}
 	if dir == "" {
 		return fmt.Errorf("inference table %w: the bucket has no day=DATE/*.parquet files", table.ErrNotFound)
@@ -95,13 +104,13 @@ func (r *Reader) checkExists(dir string) error {
 
 // takeView is like flusher.takeView, but cannot be told which segments are flushed meanwhile. Those are the ones that
 // are younger than the snapshot's, and had no blocks just before it.
-func (r *Reader) takeView(ctx context.Context) (*view, error) {
+func (r *Reader) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
 	if r.headDir == "" {
-		blocks, err := r.files.recentBlocks(ctx)
+		blocks, err := r.files.listBlocks(ctx, period)
 		return &view{blocks: blocks}, err
 	}
 
-	earlierBlocks, err := r.files.listBlocks(ctx)
+	earlierBlocks, err := r.files.listBlocks(ctx, period)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +118,7 @@ func (r *Reader) takeView(ctx context.Context) (*view, error) {
 	if v.head, err = r.readHead(); err != nil {
 		return nil, err
 	}
-	if v.blocks, err = r.files.listBlocks(ctx); err != nil {
+	if v.blocks, err = r.files.listBlocks(ctx, period); err != nil {
 		v.head.Release()
 		return nil, err
 	}
@@ -121,7 +130,7 @@ func (r *Reader) takeView(ctx context.Context) (*view, error) {
 
 	lastID := v.head.Segments[len(v.head.Segments)-1].ID
 	for _, f := range v.blocks {
-		if id := f.name.Segment(); bytes.Compare(id[:], lastID[:]) > 0 {
+		if id := f.name.Segment(); head.HaveSameOrigin(id, lastID) && block.CompareSegments(id, lastID) > 0 {
 			v.laterSegments[id] = true
 		}
 	}

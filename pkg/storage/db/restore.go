@@ -6,9 +6,9 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
-	"bytes"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 	"go.uber.org/zap"
@@ -17,6 +17,9 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+// maxRequestDuration is how long before a pending response its row is looked for.
+const maxRequestDuration = 24 * time.Hour
 
 // eventKey identifies an event of an agent. The events of KServe's logger have none, because clients choose their IDs.
 type eventKey struct {
@@ -62,17 +65,18 @@ func (db *DB) dropFlushedEvents(ctx context.Context) error {
 	if err != nil || len(pending) == 0 {
 		return err
 	}
-	blocks, err := db.files.listBlocks(ctx)
+	// A row has the time of its request, so it is no later than either of its events.
+	period := snapshot.Pending.TimeRange
+	period.Min -= table.Timestamp(maxRequestDuration.Microseconds())
+	blocks, err := db.files.listBlocks(ctx, period)
 	if err != nil {
 		return err
 	}
 
 	flushed := make(map[eventKey]bool)
 	for _, f := range blocks {
-		id := f.name.Segment()
-		isNewer := bytes.Compare(id[:], db.resumedSegment[:]) >= 0
-		// A row has the time of its request, so it is no later than either of its events.
-		if !isNewer || f.name.TimeRange().Min > snapshot.Pending.TimeRange.Max {
+		isNewer := block.CompareSegments(f.name.Segment(), db.resumedSegment) >= 0
+		if !isNewer || !f.name.TimeRange().Overlaps(period) {
 			continue
 		}
 		err := db.visitBlockEvents(ctx, f, func(key eventKey) {

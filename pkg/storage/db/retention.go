@@ -70,7 +70,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) 
 }
 
 func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, cutoff time.Time) error {
-	files, err := r.files.listBlocks(ctx)
+	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
 	}

@@ -18,25 +18,30 @@ import (
 )
 
 const (
-	// backgroundInterval is how often the clock is read, retention is considered, and the caches are refreshed.
+	// backgroundInterval is how often the clock is read, retention is considered, and open blocks are closed.
 	backgroundInterval = time.Minute
 	// A failed flush is retried after a delay that doubles from the first of these to the second.
 	minRetryDelay = time.Second
 	maxRetryDelay = time.Minute
 )
 
-// Run does the table's background work until ctx is done: it flushes, expires pending events, applies retention and
-// warms the caches. It logs failures and retries. Call it at most once.
+// Run does the table's background work until ctx is done: it flushes, expires pending events, and applies
+// retention. It logs failures and retries. Call it at most once.
 func (db *DB) Run(ctx context.Context) {
 
-	// The loops are separate, so that a slow bucket does not delay each expiry, nor a cold cache a flush.
+	// The loops are separate, so that a slow bucket does not delay each expiry.
 	var loops sync.WaitGroup
 	loops.Go(func() { db.runFlushes(ctx) })
 	loops.Go(func() { db.runExpiry(ctx) })
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to delete old data", db.cleanUpDue) })
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to keep the seals up to date", db.sealDue) })
-	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to read the bucket", db.files.refreshCaches) })
+	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to close files", db.closeBlocks) })
 	loops.Wait()
+}
+
+func (db *DB) closeBlocks(context.Context) error {
+	db.files.cache.closeBlocks()
+	return nil
 }
 
 // Tick does once what Run does every minute: it reads the clock, expires pending events, and applies retention. It is
@@ -168,7 +173,7 @@ func (db *DB) cleanUpDue(ctx context.Context) error {
 
 // cleanUp applies retention, and retries the purges that have failed, as under Object Lock.
 func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
-	return db.changeBucket(ctx, func() error {
+	return db.rewriteBucket(ctx, func() error {
 		var retentionErr error
 		if days := db.options.RetentionDays; days > 0 {
 			retentionErr = db.retention.deleteBefore(ctx, today.AddDate(0, 0, -days))

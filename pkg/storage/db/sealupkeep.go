@@ -63,7 +63,7 @@ func (db *DB) sealDue(ctx context.Context) error {
 		return err
 	}
 
-	return db.changeBucket(ctx, func() error {
+	return db.rewriteBucket(ctx, func() error {
 		if err := db.sealer.catchUp(ctx); err != nil {
 			return err
 		}
@@ -131,7 +131,7 @@ func (db *DB) completeRemovals(ctx context.Context) error {
 }
 
 func (db *DB) removeListed(ctx context.Context, listed *listedRows) error {
-	blocks, err := db.files.listBlocks(ctx)
+	blocks, err := db.files.listBlocks(ctx, allTimes)
 	if err != nil {
 		return err
 	}

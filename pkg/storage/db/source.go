@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/google/uuid"
@@ -39,6 +40,14 @@ func (v *view) findRestored(blocks fileList, isUnflushed func(*head.RowSet) bool
 	}
 }
 
+func (v *view) hiddenSegments() []uuid.UUID {
+	segments := slices.Collect(maps.Keys(v.laterSegments))
+	for _, rows := range v.head.Segments {
+		segments = append(segments, rows.ID)
+	}
+	return segments
+}
+
 func (v *view) hides(f file) bool {
 	segment := f.name.Segment()
 	if v.head == nil || slices.Contains(v.restoredSegments, segment) {
@@ -50,13 +59,13 @@ func (v *view) hides(f file) bool {
 // source implements [query.Source].
 type source struct {
 	files    *fileStore
-	takeView func(context.Context) (*view, error)
+	takeView func(context.Context, table.TimeRange) (*view, error)
 	teamBy   string
 }
 
 // Snapshot implements [query.Source].
 func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error) {
-	v, err := s.takeView(ctx)
+	v, err := s.takeDisjointView(ctx, matcher.TimeRange())
 	if err != nil {
 		return query.Snapshot{}, err
 	}
@@ -91,6 +100,30 @@ func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Sn
 		})
 	}
 	return snapshot, nil
+}
+
+// takeDisjointView returns a view in which no merged block has rows of a hidden segment, because a view can only hide
+// whole files. Such a segment was flushed and merged while the view was taken, and the next view does not have it.
+// Otherwise the head is from a backup.
+func (s *source) takeDisjointView(ctx context.Context, period table.TimeRange) (*view, error) {
+	var previous []uuid.UUID
+	for range maxListAttempts {
+		v, err := s.takeView(ctx, period)
+		if err != nil || v.head == nil {
+			return v, err
+		}
+		merged, err := s.files.findMerged(ctx, v.blocks, v.hiddenSegments())
+		if err == nil && (len(merged) == 0 || slices.Equal(merged, previous)) {
+			v.restoredSegments = append(v.restoredSegments, merged...)
+			return v, nil
+		}
+		v.head.Release()
+		if err != nil && !errors.Is(err, table.ErrNotFound) {
+			return nil, err
+		}
+		previous = merged
+	}
+	return nil, fmt.Errorf("the head keeps being flushed and merged: %w", table.ErrConflict)
 }
 
 // blockPartition describes a listed block. conversationID is empty unless the query is for one conversation.
@@ -148,20 +181,20 @@ func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.
 		return rows, release, err
 	}
 
-	blocks, err := s.files.listBlocks(ctx)
+	blocks, err := s.files.listBlocks(ctx, f.name.TimeRange())
 	if err != nil {
 		return nil, nil, err
 	}
 	if current, exists := blocks.find(f.object.Name); exists {
 		return s.files.openRows(ctx, current)
 	}
-	wasCompacted := slices.ContainsFunc(blocks, func(other file) bool {
+	mayHaveRows := func(other file) bool {
 		_, wasListed := listed.find(other.object.Name)
-		return other.name.Kind() == block.KindCompacted && !wasListed
-	})
-	if wasCompacted {
-		// Its rows may have moved to a file that this query does not know.
-		return nil, nil, fmt.Errorf("compacted during the query: %w", table.ErrConflict)
+		isMerged := other.name.Kind() == block.KindMerged && other.name.Partition() == f.name.Partition()
+		return !wasListed && (isMerged || other.name.Kind() == block.KindCompacted)
+	}
+	if slices.ContainsFunc(blocks, mayHaveRows) {
+		return nil, nil, query.ErrMoved
 	}
 	return table.Rows{}, nil, nil
 }

@@ -7,9 +7,14 @@ package query
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
+
+// ErrMoved means that compaction has moved the rows of a partition to one that the snapshot does not have. It matches
+// [table.ErrConflict].
+var ErrMoved = fmt.Errorf("compacted during the query: %w", table.ErrConflict)
 
 // Source is the storage that an [Engine] reads. It must be safe for concurrent use.
 type Source interface {
