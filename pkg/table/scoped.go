@@ -50,10 +50,11 @@ func (s scopedQuerier) Search(ctx context.Context, query SearchQuery) iter.Seq2[
 	}
 }
 
-func (s scopedQuerier) Count(ctx context.Context, filter Filter) (Count, error) {
-	count, err := s.inner.Count(ctx, s.restrict(filter))
-	count.Unreadable = hideFiles(count.Unreadable)
-	return count, hideDetails(err)
+func (s scopedQuerier) Aggregate(ctx context.Context, query AggregateQuery) (Aggregation, error) {
+	query.Filter = s.restrict(query.Filter)
+	result, err := s.inner.Aggregate(ctx, query)
+	result.Unreadable = hideFiles(result.Unreadable)
+	return result, hideDetails(err)
 }
 
 func (s scopedQuerier) Conversations(ctx context.Context, query ConversationQuery) (ConversationPage, error) {
@@ -61,18 +62,6 @@ func (s scopedQuerier) Conversations(ctx context.Context, query ConversationQuer
 	page, err := s.inner.Conversations(ctx, query)
 	page.Unreadable = hideFiles(page.Unreadable)
 	return page, hideDetails(err)
-}
-
-func (s scopedQuerier) Values(ctx context.Context, filter Filter, field string) (ValueCounts, error) {
-	counts, err := s.inner.Values(ctx, s.restrict(filter), field)
-	counts.Unreadable = hideFiles(counts.Unreadable)
-	return counts, hideDetails(err)
-}
-
-func (s scopedQuerier) Series(ctx context.Context, filter Filter, tokensBy string) (Series, error) {
-	series, err := s.inner.Series(ctx, s.restrict(filter), tokensBy)
-	series.Unreadable = hideFiles(series.Unreadable)
-	return series, hideDetails(err)
 }
 
 func (s scopedQuerier) MetadataKeys(ctx context.Context, filter Filter) ([]string, error) {

@@ -38,14 +38,10 @@ func callAll(t *testing.T, querier table.Querier, filter table.Filter) (map[stri
 	for hit, err := range querier.Search(ctx, table.SearchQuery{Query: table.Query{Filter: filter}}) {
 		record("Search", nil, err, cmp.Or(hit.Exchange, new(table.Exchange)).Namespace)
 	}
-	count, err := querier.Count(ctx, filter)
-	record("Count", count.Unreadable, err, count.Exchanges)
+	result, err := querier.Aggregate(ctx, table.AggregateQuery{Filter: filter, GroupBy: []string{"namespace"}})
+	record("Aggregate", result.Unreadable, err, result.Groups)
 	page, err := querier.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 9})
 	record("Conversations", page.Unreadable, err, len(page.Conversations))
-	counts, err := querier.Values(ctx, filter, "namespace")
-	record("Values", counts.Unreadable, err, counts.Values)
-	series, err := querier.Series(ctx, filter, "namespace")
-	record("Series", series.Unreadable, err, series.Steps)
 	keys, err := querier.MetadataKeys(ctx, filter)
 	record("MetadataKeys", nil, err, keys)
 

@@ -22,15 +22,10 @@ type Querier interface {
 	// Search is Select for a person who looks for words. It says where each exchange has them, and omits the turns of a
 	// conversation that only resend them: see [Hit]. All other methods count those turns too.
 	Search(ctx context.Context, query SearchQuery) iter.Seq2[Hit, error]
-	// Count returns the number of matching exchanges.
-	Count(ctx context.Context, filter Filter) (Count, error)
+	// Aggregate groups the matching exchanges by values and by time, and returns counts, sums and histograms.
+	Aggregate(ctx context.Context, query AggregateQuery) (Aggregation, error)
 	// Conversations groups the matching exchanges by conversation, and returns one page of the groups.
 	Conversations(ctx context.Context, query ConversationQuery) (ConversationPage, error)
-	// Values counts the matching exchanges by the value of a [Field].
-	Values(ctx context.Context, filter Filter, field string) (ValueCounts, error)
-	// Series aggregates the matching exchanges over time. The filter must have Since and Until. Tokens are summed by the
-	// value of the [Field] tokensBy, which may be empty.
-	Series(ctx context.Context, filter Filter, tokensBy string) (Series, error)
 	// MetadataKeys returns the sorted names of the metadata attributes of the matching exchanges.
 	MetadataKeys(ctx context.Context, filter Filter) ([]string, error)
 }
@@ -117,12 +112,6 @@ func Hits(exchanges iter.Seq2[*Exchange, error]) iter.Seq2[Hit, error] {
 	}
 }
 
-// Count is the result of [Querier.Count].
-type Count struct {
-	Exchanges  int                `json:"exchanges"`
-	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
-}
-
 // ConversationQuery is the argument of [Querier.Conversations].
 type ConversationQuery struct {
 	Filter Filter
@@ -168,54 +157,6 @@ type Conversation struct {
 
 // MaxConversationModels bounds [Conversation.Models].
 const MaxConversationModels = 4
-
-// ValueCounts is the result of [Querier.Values].
-type ValueCounts struct {
-	// Values has the most frequent value first.
-	Values []ValueCount `json:"values"`
-	// IsTruncated is true if there were too many distinct values to count them all.
-	IsTruncated bool               `json:"truncated,omitempty"`
-	Unreadable  []*UnreadableError `json:"unreadable,omitempty"`
-}
-
-// ValueCount is the number of exchanges that have a value.
-type ValueCount struct {
-	Value     string `json:"value"`
-	Exchanges int    `json:"exchanges"`
-}
-
-// Series is the result of [Querier.Series].
-type Series struct {
-	// Steps has about 60 steps of equal length, without gaps. They are aligned to multiples of their length, so the first
-	// and the last can extend beyond the filter's period.
-	Steps []Step `json:"steps"`
-	// Latency covers all steps. It is nil if no exchange has a duration.
-	Latency    *Latency           `json:"latency,omitempty"`
-	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
-}
-
-// Step aggregates the exchanges from Start up to, but not including, End.
-type Step struct {
-	Start    time.Time `json:"start"`
-	End      time.Time `json:"end"`
-	Requests int       `json:"requests"`
-	Failures int       `json:"failures"`
-	// MissingTokens counts the requests that an LLM answered with a 2xx status and without token counts.
-	MissingTokens int `json:"missing_tokens,omitempty"`
-	// Sampled counts the requests that stand for several, by their sampled_rate. No figure is weighted by that rate.
-	Sampled int `json:"sampled,omitempty"`
-	// Tokens sums input and output tokens by the value of a field. The empty key has the exchanges without a value, and
-	// those beyond 100 distinct values.
-	Tokens map[string]int64 `json:"tokens,omitempty"`
-	// Latency is nil if no exchange has a duration.
-	Latency *Latency `json:"latency,omitempty"`
-}
-
-// Latency holds quantiles of duration_ms, accurate to about 2 %.
-type Latency struct {
-	P50MS int64 `json:"p50_ms"`
-	P99MS int64 `json:"p99_ms"`
-}
 
 // Get returns the exchange with the given key, or an error that matches [ErrNotFound]. If a file that may contain it
 // cannot be read, the error is that file's [UnreadableError] instead.

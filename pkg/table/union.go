@@ -12,17 +12,16 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 )
 
-// maxUnionValueBytes bounds the distinct values that a union counts.
-const maxUnionValueBytes = 4 << 20
+// unionBatchBytes is about how much of its rows a union aggregates at once.
+const unionBatchBytes = 1 << 20
 
 // Union returns a Querier that reads several servers as one table. An exchange that several of them have, because they
 // share a catalog, is returned and counted once. If one server fails, so does the query.
 //
-// Every server sends its copy of a shared row, and Count and Values read the short columns of all matches. The union
-// of several servers supports neither Conversations nor Series.
+// Every server sends its copy of a shared row, so Aggregate reads the short columns of all matches. The union of several
+// servers does not support Conversations.
 //
 // Each server folds the resent turns that it has. Search is exact if one server has all turns of a conversation, and
 // the others only its first turns. Until then, it can show a turn that only resends the words, or count too few.
@@ -45,59 +44,41 @@ func (u union) Search(ctx context.Context, query SearchQuery) iter.Seq2[Hit, err
 	return u.merge(query.Query, func(server Querier) iter.Seq2[Hit, error] { return server.Search(ctx, query) })
 }
 
-func (u union) Count(ctx context.Context, filter Filter) (Count, error) {
-	var exchanges int
-	unreadable, err := u.scan(ctx, filter, func(*Exchange) { exchanges++ })
+func (u union) Aggregate(ctx context.Context, query AggregateQuery) (Aggregation, error) {
+	aggregator, err := NewAggregator(query)
 	if err != nil {
-		return Count{}, err
+		return Aggregation{}, err
 	}
-	return Count{Exchanges: exchanges, Unreadable: unreadable}, nil
-}
-
-func (u union) Values(ctx context.Context, filter Filter, name string) (ValueCounts, error) {
-	const entryBytes = 64
-
-	var result ValueCounts
-	field := ParseField(name)
-	counts := make(map[string]int)
-	size := 0
-	unreadable, err := u.scan(ctx, filter, func(x *Exchange) {
-		for _, value := range field.distinctValues(x) {
-			if counts[value] == 0 && size+len(value) > maxUnionValueBytes {
-				result.IsTruncated = true
-				continue
-			}
-			if counts[value] == 0 {
-				size += entryBytes + len(value)
-			}
-			counts[value]++
+	total := aggregator.NewPartial()
+	var batch Rows
+	var batchBytes int64
+	mergeBatch := func() error {
+		partial, err := aggregator.Aggregate(ctx, batch, AllRows(batch))
+		if err != nil {
+			return err
 		}
-	})
-	if err != nil {
-		return ValueCounts{}, err
+		total.Merge(partial)
+		batch, batchBytes = batch[:0], 0
+		return nil
 	}
 
+	var unreadable UnreadableFiles
+	for x, err := range SkipUnreadable(u.Select(ctx, Query{Filter: query.Filter, Projection: ShortColumns}), &unreadable) {
+		if err == nil && batchBytes >= unionBatchBytes {
+			err = mergeBatch()
+		}
+		if err != nil {
+			return Aggregation{}, err
+		}
+		batch = append(batch, x)
+		batchBytes += x.SizeBytes()
+	}
+	if err := mergeBatch(); err != nil {
+		return Aggregation{}, err
+	}
+	result := total.Result()
 	result.Unreadable = unreadable
-	for value, count := range counts {
-		result.Values = append(result.Values, ValueCount{Value: value, Exchanges: count})
-	}
-	slices.SortFunc(result.Values, func(a, b ValueCount) int {
-		return cmp.Or(cmp.Compare(b.Exchanges, a.Exchanges), strings.Compare(a.Value, b.Value))
-	})
 	return result, nil
-}
-
-func (f Field) distinctValues(x *Exchange) []string {
-	var values []string
-	for _, column := range f.Columns {
-		column.Values(x, func(value Value) {
-			text := column.Format(value)
-			if value.Key == f.MetadataKey && text != "" && !slices.Contains(values, text) {
-				values = append(values, text)
-			}
-		})
-	}
-	return values
 }
 
 func (u union) MetadataKeys(ctx context.Context, filter Filter) ([]string, error) {
@@ -115,26 +96,6 @@ func (u union) MetadataKeys(ctx context.Context, filter Filter) ([]string, error
 
 func (union) Conversations(context.Context, ConversationQuery) (ConversationPage, error) {
 	return ConversationPage{}, fmt.Errorf("list the conversations of several servers: %w", errors.ErrUnsupported)
-}
-
-func (union) Series(context.Context, Filter, string) (Series, error) {
-	return Series{}, fmt.Errorf("aggregate the series of several servers: %w", errors.ErrUnsupported)
-}
-
-// scan visits the short columns of each match, and returns the files that it had to skip.
-func (u union) scan(ctx context.Context, filter Filter, visit func(*Exchange)) ([]*UnreadableError, error) {
-	var files []*UnreadableError
-	for x, err := range u.Select(ctx, Query{Filter: filter, Projection: ShortColumns}) {
-		if file, isUnreadable := AsUnreadable(err); isUnreadable {
-			files = append(files, file)
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		visit(x)
-	}
-	return files, nil
 }
 
 // merge interleaves the servers' results, each of which is in the order of the query.

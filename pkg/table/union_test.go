@@ -75,15 +75,11 @@ func TestUnionSelectWithEqualKeysAndErrors(t *testing.T) {
 
 func TestUnionCountsSharedRowsOnce(t *testing.T) {
 	all := newScriptedUnion("4/b 2/b unreadable 1/a | 3/b 2/b unreadable 1/a")
-	count, err := all.Count(t.Context(), Filter{})
+	count, err := Count(t.Context(), all, Filter{})
 	if err != nil || count.Exchanges != 4 || len(count.Unreadable) != 1 {
 		t.Errorf("Count: got %+v and the error %v, want 4 exchanges and 1 unreadable file", count, err)
 	}
-	values, err := all.Values(t.Context(), Filter{}, "service")
-	if got := fmt.Sprint(values.Values); err != nil || got != "[{b 3} {a 1}]" || len(values.Unreadable) != 1 {
-		t.Errorf("Values: got %+v and the error %v, want b thrice, a once and 1 unreadable file", values, err)
-	}
-	if _, err := newScriptedUnion("1/a | broken").Count(t.Context(), Filter{}); err == nil {
+	if _, err := Count(t.Context(), newScriptedUnion("1/a | broken"), Filter{}); err == nil {
 		t.Error("Count succeeded although a server failed")
 	}
 }

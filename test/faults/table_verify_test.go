@@ -66,9 +66,9 @@ func (h *tableHarness) verifyQueries() int {
 	rows := h.selectRows()
 	h.checkRows("Select", rows)
 
-	var count table.Count
+	var count table.Total
 	h.callAPI("Count", func(ctx context.Context) (err error) {
-		count, err = h.api.Count(ctx, table.Filter{})
+		count, err = table.Count(ctx, h.api, table.Filter{})
 		return err
 	})
 	if count.Exchanges != len(rows) {

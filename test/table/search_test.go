@@ -56,7 +56,7 @@ func TestDisplayedWordsAreSearchableAndErasable(t *testing.T) {
 		if _, err := server.table.Erase(t.Context(), table.EraseRequest{Filter: table.Filter{Text: word}}); err != nil {
 			t.Fatalf("erase %q: %v", word, err)
 		}
-		if count, err := server.table.Count(t.Context(), table.Filter{Text: word}); err != nil || count.Exchanges != 0 {
+		if count, err := table.Count(t.Context(), server.table, table.Filter{Text: word}); err != nil || count.Exchanges != 0 {
 			t.Errorf("search for erased word %q: got %d rows and error %v, want 0 rows", word, count.Exchanges, err)
 		}
 		if count := countRowsWithSQL(t, db, server.dir, word); count != 0 {
@@ -163,7 +163,7 @@ func assertDisplayedWordsSearchable(
 			checkedWords[word] = true
 
 			filter := table.Filter{Where: map[string]string{"correlation_id": row.CorrelationID}, Text: word}
-			if count, err := server.table.Count(t.Context(), filter); err != nil || count.Exchanges != 1 {
+			if count, err := table.Count(t.Context(), server.table, filter); err != nil || count.Exchanges != 1 {
 				t.Errorf("%s: search for %q: got %d rows and error %v, want 1 row",
 					row.Path, word, count.Exchanges, err)
 			}

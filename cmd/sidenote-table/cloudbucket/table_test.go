@@ -146,7 +146,7 @@ func addRows(t *testing.T, database *db.DB, requests ...string) {
 
 func wantCount(t *testing.T, querier table.Querier, filter table.Filter, want int) {
 	t.Helper()
-	count, err := querier.Count(t.Context(), filter)
+	count, err := table.Count(t.Context(), querier, filter)
 	if count.Exchanges != want || len(count.Unreadable) > 0 || err != nil {
 		t.Errorf("got %+v, %v, want %d exchanges", count, err, want)
 	}

@@ -49,7 +49,7 @@ func (w *warehouse) putObject(key, content string) {
 
 func (s server) wantUnreadable(filter table.Filter, wantExchanges int, wantFile string) {
 	s.t.Helper()
-	got, err := s.Count(s.t.Context(), filter)
+	got, err := table.Count(s.t.Context(), s, filter)
 	must(s.t, err)
 	if got.Exchanges != wantExchanges || len(got.Unreadable) != 1 || !strings.Contains(got.Unreadable[0].File, wantFile) {
 		s.t.Errorf("got %d exchanges and unreadable files %v, want %d and %q",

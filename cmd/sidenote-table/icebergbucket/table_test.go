@@ -86,7 +86,7 @@ func (s server) erase(text string, wantExchanges, wantRemains int) {
 
 func (s server) wantCount(filter table.Filter, want int) {
 	s.t.Helper()
-	got, err := s.Count(s.t.Context(), filter)
+	got, err := table.Count(s.t.Context(), s, filter)
 	if got.Exchanges != want || len(got.Unreadable) > 0 || err != nil {
 		s.t.Errorf("got %+v, %v, want %d exchanges", got, err, want)
 	}

@@ -79,7 +79,7 @@ func (s *sampler) visit(
 		return 0, 0, err
 	}
 	query := table.Query{Filter: period.Restrict(s.service.Filter), Projection: table.WithoutTexts}
-	count, err := s.querier.Count(ctx, query.Filter)
+	count, err := table.Count(ctx, s.querier, query.Filter)
 	if err != nil {
 		return 0, 0, fmt.Errorf("count exchanges: %w", err)
 	}

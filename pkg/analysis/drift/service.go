@@ -101,7 +101,7 @@ func (d *Detector) Services(ctx context.Context, filter table.Filter) (*ServiceL
 	// A client that misspells the name of a model must not create a service.
 	unknownModel := table.Comparison{Field: "status", Operator: table.NotEqual, Value: "404"}
 	filter.Comparisons = append(slices.Clone(filter.Comparisons), unknownModel)
-	count, err := d.Querier.Count(ctx, filter)
+	count, err := table.Count(ctx, d.Querier, filter)
 	if err != nil {
 		return nil, fmt.Errorf("count exchanges: %w", err)
 	}
@@ -199,40 +199,40 @@ func (f *serviceFinder) split(ctx context.Context, group Service, fields []servi
 	if err != nil {
 		return err
 	}
-	f.isTruncated = f.isTruncated || counts.IsTruncated
+	f.isTruncated = f.isTruncated || len(counts.Others) > 0
 	rest := group
 	rest.Filter.Comparisons = slices.Clone(group.Filter.Comparisons)
-	for i, count := range counts.Values {
-		parts := len(counts.Values) - i
+	for i, count := range counts.Groups {
+		parts := len(counts.Groups) - i
 		if rest.Exchanges > count.Exchanges {
 			parts++ // Some exchanges may lack the field.
 		}
 		part := group
 		part.Exchanges = count.Exchanges
-		part.Filter.Where = map[string]string{field.name: count.Value}
+		part.Filter.Where = map[string]string{field.name: count.Values[0]}
 		maps.Copy(part.Filter.Where, group.Filter.Where)
-		field.set(&part, count.Value)
+		field.set(&part, count.Values[0])
 		if err := f.split(ctx, part, fields[1:], f.share(limit, parts, len(fields))); err != nil {
 			return err
 		}
 		rest.Exchanges -= count.Exchanges
-		if len(counts.Values) <= MaxServices {
-			other := table.Comparison{Field: field.name, Operator: table.NotEqual, Value: count.Value}
+		if len(counts.Groups) <= MaxServices {
+			other := table.Comparison{Field: field.name, Operator: table.NotEqual, Value: count.Values[0]}
 			rest.Filter.Comparisons = append(rest.Filter.Comparisons, other)
 		}
 	}
 	if rest.Exchanges <= 0 {
 		return nil
 	}
-	if len(counts.Values) > MaxServices {
+	if len(counts.Groups) > MaxServices {
 		f.isTruncated = true
 		return nil
 	}
 	return f.split(ctx, rest, fields[1:], limit)
 }
 
-func (f *serviceFinder) values(ctx context.Context, group Service, field string) (table.ValueCounts, error) {
-	counts, err := f.querier.Values(ctx, group.Filter, field)
+func (f *serviceFinder) values(ctx context.Context, group Service, field string) (table.Aggregation, error) {
+	counts, err := table.CountBy(ctx, f.querier, group.Filter, field)
 	f.unreadable.Add(counts.Unreadable...)
 	return counts, err
 }
@@ -240,8 +240,9 @@ func (f *serviceFinder) values(ctx context.Context, group Service, field string)
 func (f *serviceFinder) hasOnlyLLMPaths(ctx context.Context, group Service) (bool, error) {
 	paths, err := f.values(ctx, group, "path")
 	others := group.Exchanges
-	for _, path := range paths.Values {
-		if family := payload.ForPath(path.Value).Family(); family == payload.FamilyLLM || family == payload.FamilyAgent {
+	for _, path := range paths.Groups {
+		family := payload.ForPath(path.Values[0]).Family()
+		if family == payload.FamilyLLM || family == payload.FamilyAgent {
 			others -= path.Exchanges
 		}
 	}

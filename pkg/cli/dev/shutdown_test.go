@@ -102,7 +102,7 @@ func TestShutdownAfterBurstSavesEveryExchange(t *testing.T) {
 	clients.Wait()
 	stop()
 
-	got, err := openSavedTable(t, dir).Count(t.Context(), table.Filter{})
+	got, err := table.Count(t.Context(), openSavedTable(t, dir), table.Filter{})
 	if want := clientCount * requestsPerClient; err != nil || got.Exchanges != want {
 		t.Errorf("got %d exchanges and error %v, want %d exchanges", got.Exchanges, err, want)
 	}

@@ -150,7 +150,7 @@ func (o *eraseOptions) countMatches(ctx context.Context, out io.Writer, targets 
 	total := 0
 	for _, target := range targets {
 		querier := tableclient.Merge(target.servers)
-		count, err := querier.Count(ctx, target.filter)
+		count, err := table.Count(ctx, querier, target.filter)
 		if err != nil {
 			return 0, err
 		}

@@ -153,12 +153,12 @@ func summarizeFind(ctx context.Context, source *tableclient.Table, query table.Q
 	if resent > 0 {
 		note = fmt.Sprintf(". Add --include-resent to see %s too", strutil.Count(resent, "later turn"))
 	}
-	total := table.Count{Exchanges: printed + resent}
+	total := table.Total{Exchanges: printed + resent}
 	if printed == query.Limit {
 		ctx, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
 		var err error
-		if total, err = source.Count(ctx, query.Filter); err != nil || len(total.Unreadable) > 0 {
+		if total, err = table.Count(ctx, source, query.Filter); err != nil || len(total.Unreadable) > 0 {
 			return fmt.Sprintf("First %s in %s (total unknown)%s", strutil.Count(printed, "exchange"), source.Name, note), nil
 		}
 	}

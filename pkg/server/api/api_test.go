@@ -98,8 +98,12 @@ func (f *fakeStore) Search(_ context.Context, query table.SearchQuery) iter.Seq2
 	}
 }
 
-func (f *fakeStore) Count(_ context.Context, filter table.Filter) (table.Count, error) {
-	return table.Count{Exchanges: 3, Unreadable: corruptFiles}, f.record(filter)
+func (f *fakeStore) Aggregate(_ context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	groups := []table.Group{{
+		Values: []string{"risk", ""}, Start: 1, Exchanges: 2, Weight: 3,
+		Sums: []table.Sum{{Total: 4, Count: 5}}, Histograms: []table.Histogram{{{Min: 6, Count: 7}}, {}},
+	}}
+	return table.Aggregation{Groups: groups, Others: groups, Unreadable: corruptFiles}, f.record(query)
 }
 
 func (f *fakeStore) Conversations(_ context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
@@ -109,17 +113,6 @@ func (f *fakeStore) Conversations(_ context.Context, query table.ConversationQue
 	return table.ConversationPage{
 		Conversations: []table.Conversation{conversation}, Next: new(sampleExchange.Key()), Unreadable: corruptFiles,
 	}, f.record(query)
-}
-
-func (f *fakeStore) Values(_ context.Context, filter table.Filter, field string) (table.ValueCounts, error) {
-	values := []table.ValueCount{{Value: "risk", Exchanges: 2}}
-	return table.ValueCounts{Values: values, IsTruncated: true, Unreadable: corruptFiles}, f.record(filter, field)
-}
-
-func (f *fakeStore) Series(_ context.Context, filter table.Filter, tokensBy string) (table.Series, error) {
-	latency := &table.Latency{P50MS: 1, P99MS: 2}
-	step := table.Step{Start: noon, End: noon, Requests: 3, Failures: 4, Tokens: map[string]int64{"": 5}, Latency: latency}
-	return table.Series{Steps: []table.Step{step}, Latency: latency, Unreadable: corruptFiles}, f.record(filter, tokensBy)
 }
 
 func (f *fakeStore) MetadataKeys(_ context.Context, filter table.Filter) ([]string, error) {
@@ -191,7 +184,12 @@ func sampleReport() []byte {
 // storeCalls has one call of each method.
 var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 	"Select": func(ctx context.Context, s fullStore) (any, error) { return collect(s.Select(ctx, sampleQuery)) },
-	"Count":  func(ctx context.Context, s fullStore) (any, error) { return s.Count(ctx, sampleFilter) },
+	"Aggregate": func(ctx context.Context, s fullStore) (any, error) {
+		return s.Aggregate(ctx, table.AggregateQuery{
+			Filter: sampleFilter, GroupBy: []string{"team", "model"}, Step: table.Day, TimeZone: "Europe/Berlin",
+			Sums: []string{"failed"}, Histograms: []string{"duration_ms", "input_tokens"}, IsWeighted: true, Limit: 9,
+		})
+	},
 	"Search": func(ctx context.Context, s fullStore) (any, error) {
 		var hits []table.Hit
 		for hit, err := range s.Search(ctx, table.SearchQuery{Query: sampleQuery, IncludeResent: true}) {
@@ -207,8 +205,6 @@ var storeCalls = map[string]func(context.Context, fullStore) (any, error){
 			Filter: sampleFilter, Before: new(sampleExchange.Key()), AsOf: &table.Key{Time: 7, CorrelationID: "c"}, Limit: 9,
 		})
 	},
-	"Values":       func(ctx context.Context, s fullStore) (any, error) { return s.Values(ctx, sampleFilter, "team") },
-	"Series":       func(ctx context.Context, s fullStore) (any, error) { return s.Series(ctx, sampleFilter, "team") },
 	"MetadataKeys": func(ctx context.Context, s fullStore) (any, error) { return s.MetadataKeys(ctx, sampleFilter) },
 	"Completeness": func(ctx context.Context, s fullStore) (any, error) { return s.Completeness(ctx, noon) },
 	"Erase": func(ctx context.Context, s fullStore) (any, error) {
@@ -238,7 +234,7 @@ func serveStore(t *testing.T, store *fakeStore) *Client {
 	return newTestClient(t, NewServer(store, store, zap.NewNop()), "my-token")
 }
 
-// TestConformance cannot see the aggregations, unreadable files or the options of an erasure.
+// TestConformance cannot see unreadable files or the options of an erasure.
 func TestEveryFieldCrossesTheWire(t *testing.T) {
 	for name, call := range storeCalls {
 		t.Run(name, func(t *testing.T) {
@@ -327,7 +323,7 @@ func TestMalformedRequestsNeverReachTheStore(t *testing.T) {
 		"GET /exchanges?_oldest_first=yes":        "invalid _oldest_first",
 		"GET /exchanges?_projection=few":          "invalid _projection",
 		"GET /conversations?_before=1":            "invalid exchange key",
-		"GET /values":                             "_field is required",
+		"GET /aggregate?_weighted=yes":            "invalid _weighted",
 		"GET /completeness?since=1h&team=risk":    "no other is allowed",
 		"POST /replays":                           "Content-Type must be",
 	} {

@@ -83,9 +83,14 @@ func (c *Client) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 	return c.getStream(ctx, request{path: "/search", filter: query.Filter, options: options})
 }
 
-// Count implements [table.Querier].
-func (c *Client) Count(ctx context.Context, filter table.Filter) (table.Count, error) {
-	return callJSON[table.Count](ctx, c, request{path: "/count", filter: filter})
+// Aggregate implements [table.Querier].
+func (c *Client) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	// An empty name, or one with a comma, would arrive as another query.
+	if _, err := table.NewAggregator(query); err != nil {
+		return table.Aggregation{}, err
+	}
+	req := request{path: "/aggregate", filter: query.Filter, options: encodeAggregateOptions(query)}
+	return callJSON[table.Aggregation](ctx, c, req)
 }
 
 // Conversations implements [table.Querier].
@@ -98,21 +103,6 @@ func (c *Client) Conversations(ctx context.Context, query table.ConversationQuer
 		options.Set(asOfParameter, query.AsOf.String())
 	}
 	return callJSON[table.ConversationPage](ctx, c, request{path: "/conversations", filter: query.Filter, options: options})
-}
-
-// Values implements [table.Querier].
-func (c *Client) Values(ctx context.Context, filter table.Filter, field string) (table.ValueCounts, error) {
-	options := url.Values{fieldParameter: {field}}
-	return callJSON[table.ValueCounts](ctx, c, request{path: "/values", filter: filter, options: options})
-}
-
-// Series implements [table.Querier].
-func (c *Client) Series(ctx context.Context, filter table.Filter, tokensBy string) (table.Series, error) {
-	options := make(url.Values)
-	if tokensBy != "" {
-		options.Set(tokensByParameter, tokensBy)
-	}
-	return callJSON[table.Series](ctx, c, request{path: "/series", filter: filter, options: options})
 }
 
 // MetadataKeys implements [table.Querier].

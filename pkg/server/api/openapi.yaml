@@ -95,6 +95,62 @@ paths:
         '200': {$ref: '#/components/responses/Stream'}
         default: {$ref: '#/components/responses/Error'}
 
+  /aggregate:
+    get:
+      operationId: aggregateExchanges
+      summary: Group the matching exchanges by values and by time, with counts, sums and histograms.
+      parameters:
+        - $ref: '#/components/parameters/Filter'
+        - name: _group_by
+          in: query
+          description: Up to 8 columns or attributes, named as in a filter and separated by commas. Not `id`.
+          schema: {type: string}
+        - name: _step
+          in: query
+          description: >-
+            Also group by time: `day`, `month`, or whole seconds such as `30s`, `5m` or `6h`. The filter must have `since`
+            and `until`, at most 10,000 steps apart.
+          schema: {type: string}
+        - name: _time_zone
+          in: query
+          description: The IANA name of the zone in which steps begin.
+          schema: {type: string, default: UTC}
+        - name: _sums
+          in: query
+          description: Up to 16 integer or boolean columns, or `missing_tokens`, separated by commas.
+          schema: {type: string}
+        - name: _histograms
+          in: query
+          description: Up to 4 names, as in `_sums`.
+          schema: {type: string}
+        - name: _weighted
+          in: query
+          description: Count each exchange as often as its `sampled_rate` says, and at least once.
+          schema: {type: boolean, default: false}
+        - name: _limit
+          in: query
+          description: The maximum number of groups. One with long values counts once more for each 256 bytes.
+          schema: {type: integer, minimum: 0, maximum: 50000, default: 10000}
+      responses:
+        '200':
+          description: The groups that have exchanges, in ascending order of their values, and then of time.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [groups]
+                properties:
+                  groups:
+                    type: array
+                    items: {$ref: '#/components/schemas/Group'}
+                  others:
+                    type: array
+                    description: The exchanges with values beyond the limit, in one group for each step.
+                    items: {$ref: '#/components/schemas/Group'}
+                  unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
+        default: {$ref: '#/components/responses/Error'}
+
   /count:
     get:
       operationId: countExchanges
@@ -148,68 +204,6 @@ paths:
                     items: {$ref: '#/components/schemas/Conversation'}
                   next: {type: string, description: Absent on the last page.}
                   as_of: {type: string, description: Absent on the last page.}
-                  unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
-        default: {$ref: '#/components/responses/Error'}
-
-  /values:
-    get:
-      operationId: countValues
-      summary: Count the matching exchanges by the value of a column or a metadata attribute.
-      parameters:
-        - $ref: '#/components/parameters/Filter'
-        - name: _field
-          in: query
-          required: true
-          description: The column or attribute, named as in a filter.
-          schema: {type: string}
-      responses:
-        '200':
-          description: The values, the most frequent first.
-          content:
-            application/json:
-              schema:
-                type: object
-                additionalProperties: false
-                required: [values]
-                properties:
-                  values:
-                    type: array
-                    items:
-                      type: object
-                      additionalProperties: false
-                      required: [value, exchanges]
-                      properties:
-                        value: {type: string}
-                        exchanges: {type: integer}
-                  truncated: {type: boolean, description: There were too many distinct values to count them all.}
-                  unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
-        default: {$ref: '#/components/responses/Error'}
-
-  /series:
-    get:
-      operationId: getSeries
-      summary: Aggregate the matching exchanges over time.
-      description: The filter must have `since` and `until`.
-      parameters:
-        - $ref: '#/components/parameters/Filter'
-        - name: _tokens_by
-          in: query
-          description: The column or attribute by whose value tokens are summed.
-          schema: {type: string}
-      responses:
-        '200':
-          description: About 60 steps of equal length.
-          content:
-            application/json:
-              schema:
-                type: object
-                additionalProperties: false
-                required: [steps]
-                properties:
-                  steps:
-                    type: array
-                    items: {$ref: '#/components/schemas/Step'}
-                  latency: {$ref: '#/components/schemas/Latency'}
                   unreadable: {$ref: '#/components/schemas/UnreadableFiles'}
         default: {$ref: '#/components/responses/Error'}
 
@@ -522,34 +516,40 @@ components:
         failures: {type: integer}
         input_tokens: {type: integer}
         output_tokens: {type: integer}
-    Step:
+    Group:
       type: object
       additionalProperties: false
-      required: [start, end, requests, failures]
+      required: [exchanges, weight]
       properties:
-        start: {type: string, format: date-time}
-        end: {type: string, format: date-time}
-        requests: {type: integer}
-        failures: {type: integer}
-        missing_tokens:
-          type: integer
-          description: The requests that an LLM answered with a 2xx status and without token counts.
-        sampled:
-          type: integer
-          description: The requests whose sampled_rate is above 1. No figure is weighted by that rate.
-        tokens:
-          type: object
-          description: Input and output tokens by value. The empty key has all others.
-          additionalProperties: {type: integer}
-        latency: {$ref: '#/components/schemas/Latency'}
-    Latency:
-      type: object
-      description: Quantiles of duration_ms, accurate to about 2 %.
-      additionalProperties: false
-      required: [p50_ms, p99_ms]
-      properties:
-        p50_ms: {type: integer}
-        p99_ms: {type: integer}
+        values:
+          type: array
+          description: One for each name in `_group_by`. NULL is the empty string.
+          items: {type: string}
+        start: {type: string, format: date-time, description: The beginning of the step.}
+        exchanges: {type: integer, description: It is never weighted.}
+        weight: {type: integer, description: 'The same with weights, if the query has them.'}
+        sums:
+          type: array
+          description: One for each name in `_sums`.
+          items:
+            type: object
+            additionalProperties: false
+            required: [total, count]
+            properties:
+              total: {type: integer}
+              count: {type: integer, description: The number of values that are not NULL.}
+        histograms:
+          type: array
+          description: One for each name in `_histograms`, with the buckets that are not empty.
+          items:
+            type: array
+            items:
+              type: object
+              additionalProperties: false
+              required: [min, count]
+              properties:
+                min: {type: integer, description: The least value that belongs to the bucket.}
+                count: {type: integer}
     Completeness:
       type: object
       additionalProperties: false

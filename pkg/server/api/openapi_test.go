@@ -7,6 +7,8 @@ package api
 
 import (
 	"bytes"
+	"context"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -76,6 +78,11 @@ func TestOpenAPIListsEveryRouteAndOption(t *testing.T) {
 	}
 }
 
+// callCount calls the route that is a short form of /aggregate, and so has no method.
+func callCount(ctx context.Context, client fullStore) (any, error) {
+	return callJSON[table.Total](ctx, client.(*Client), request{path: "/count"})
+}
+
 func TestResponsesMatchOpenAPI(t *testing.T) {
 	document := loadOpenAPI(t)
 	compiler := newSchemaCompiler(t)
@@ -83,7 +90,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	validated := make(map[string]bool)
 	for _, store := range []*fakeStore{{}, {streamErr: table.ErrConflict}, {err: table.ErrUnavailable}} {
 		server := NewServer(store, store, zap.NewNop())
-		for _, call := range storeCalls {
+		for _, call := range append(slices.Collect(maps.Values(storeCalls)), callCount) {
 			request, response := recordCall(t, server, func(client *Client) { _, _ = call(t.Context(), client) })
 			path := strings.TrimPrefix(request.Pattern, request.Method+" "+Prefix)
 			method := strings.ToLower(request.Method)

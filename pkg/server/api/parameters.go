@@ -6,6 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 package api
 
 import (
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -142,6 +143,45 @@ func (p parameters) query() (table.Query, error) {
 // searchOptions are the options of a table.SearchQuery.
 var searchOptions = append([]string{includeResentParameter}, queryOptions...)
 
+// aggregateOptions are the options of a table.AggregateQuery.
+var aggregateOptions = []string{
+	groupByParameter, histogramsParameter, limitParameter, stepParameter, sumsParameter, timeZoneParameter,
+	weightedParameter,
+}
+
+func encodeAggregateOptions(query table.AggregateQuery) url.Values {
+	values := url.Values{
+		groupByParameter:    {strings.Join(query.GroupBy, ",")},
+		stepParameter:       {string(query.Step)},
+		timeZoneParameter:   {query.TimeZone},
+		sumsParameter:       {strings.Join(query.Sums, ",")},
+		histogramsParameter: {strings.Join(query.Histograms, ",")},
+		weightedParameter:   {strconv.FormatBool(query.IsWeighted)},
+		limitParameter:      {strconv.Itoa(query.Limit)},
+	}
+	maps.DeleteFunc(values, func(_ string, list []string) bool { return list[0] == "" })
+	return values
+}
+
+func (p parameters) aggregateQuery() (table.AggregateQuery, error) {
+	query := table.AggregateQuery{
+		Filter:     p.filter,
+		GroupBy:    p.list(groupByParameter),
+		Step:       table.Step(p.options.Get(stepParameter)),
+		TimeZone:   p.options.Get(timeZoneParameter),
+		Sums:       p.list(sumsParameter),
+		Histograms: p.list(histogramsParameter),
+	}
+	var err error
+	if query.IsWeighted, err = p.flag(weightedParameter); err != nil {
+		return table.AggregateQuery{}, err
+	}
+	if query.Limit, err = p.limit(0); err != nil {
+		return table.AggregateQuery{}, err
+	}
+	return query, nil
+}
+
 // eraseOptions are the options of a table.EraseRequest.
 var eraseOptions = []string{allServersParameter, reasonParameter}
 
@@ -200,9 +240,10 @@ func (p parameters) flag(name string) (bool, error) {
 	return text == "true", nil
 }
 
-func (p parameters) required(name string) (string, error) {
+// list returns the elements of a parameter that are separated by commas.
+func (p parameters) list(name string) []string {
 	if !p.options.Has(name) {
-		return "", table.Invalidf("the parameter %s is required", name)
+		return nil
 	}
-	return p.options.Get(name), nil
+	return strings.Split(p.options.Get(name), ",")
 }

@@ -25,7 +25,8 @@ const (
 	allServersParameter    = "_all_servers"
 	asOfParameter          = "_as_of"
 	beforeParameter        = "_before"
-	fieldParameter         = "_field"
+	groupByParameter       = "_group_by"
+	histogramsParameter    = "_histograms"
 	includeResentParameter = "_include_resent"
 	limitParameter         = "_limit"
 	oldestFirstParameter   = "_oldest_first"
@@ -34,7 +35,10 @@ const (
 	sampleParameter        = "_sample"
 	skipPendingParameter   = "_skip_pending"
 	sortParameter          = "_sort"
-	tokensByParameter      = "_tokens_by"
+	stepParameter          = "_step"
+	sumsParameter          = "_sums"
+	timeZoneParameter      = "_time_zone"
+	weightedParameter      = "_weighted"
 )
 
 const (

@@ -82,10 +82,9 @@ func (s *Server) routes() []route {
 		{http.MethodDelete, "/exchanges", eraseOptions, s.erase},
 		{http.MethodGet, "/search", searchOptions, s.search},
 		{http.MethodGet, "/tail", []string{projectionParameter}, s.tail},
+		{http.MethodGet, "/aggregate", aggregateOptions, s.aggregate},
 		{http.MethodGet, "/count", nil, s.count},
 		{http.MethodGet, "/conversations", []string{asOfParameter, beforeParameter, limitParameter}, s.conversations},
-		{http.MethodGet, "/values", []string{fieldParameter}, s.values},
-		{http.MethodGet, "/series", []string{tokensByParameter}, s.series},
 		{http.MethodGet, "/metadata-keys", nil, s.metadataKeys},
 		{http.MethodGet, "/completeness", nil, s.completeness},
 		{http.MethodPost, "/replays", nil, s.saveReplay},
@@ -120,8 +119,21 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, params parameter
 	return s.writeStream(w, r, s.store.Search(r.Context(), table.SearchQuery{Query: query, IncludeResent: includeResent}))
 }
 
+func (s *Server) aggregate(w http.ResponseWriter, r *http.Request, params parameters) error {
+	query, err := params.aggregateQuery()
+	if err != nil {
+		return err
+	}
+	result, err := s.store.Aggregate(r.Context(), query)
+	if err != nil {
+		return err
+	}
+	result.Groups = emptyIfNil(result.Groups)
+	return writeJSON(w, http.StatusOK, result)
+}
+
 func (s *Server) count(w http.ResponseWriter, r *http.Request, params parameters) error {
-	count, err := s.store.Count(r.Context(), params.filter)
+	count, err := table.Count(r.Context(), s.store, params.filter)
 	if err != nil {
 		return err
 	}
@@ -139,28 +151,6 @@ func (s *Server) conversations(w http.ResponseWriter, r *http.Request, params pa
 	}
 	page.Conversations = emptyIfNil(page.Conversations)
 	return writeJSON(w, http.StatusOK, page)
-}
-
-func (s *Server) values(w http.ResponseWriter, r *http.Request, params parameters) error {
-	field, err := params.required(fieldParameter)
-	if err != nil {
-		return err
-	}
-	counts, err := s.store.Values(r.Context(), params.filter, field)
-	if err != nil {
-		return err
-	}
-	counts.Values = emptyIfNil(counts.Values)
-	return writeJSON(w, http.StatusOK, counts)
-}
-
-func (s *Server) series(w http.ResponseWriter, r *http.Request, params parameters) error {
-	series, err := s.store.Series(r.Context(), params.filter, params.options.Get(tokensByParameter))
-	if err != nil {
-		return err
-	}
-	series.Steps = emptyIfNil(series.Steps)
-	return writeJSON(w, http.StatusOK, series)
 }
 
 func (s *Server) metadataKeys(w http.ResponseWriter, r *http.Request, params parameters) error {

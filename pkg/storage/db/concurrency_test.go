@@ -225,7 +225,7 @@ func TestEraseDuringAppendsAndFlushes(t *testing.T) {
 		erased += erasure.Exchanges
 		for _, id := range acked {
 			filter := table.Filter{Where: map[string]string{"user_id": "odd", "correlation_id": id}}
-			if count, err := db.Count(t.Context(), filter); err != nil || count.Exchanges != 0 {
+			if count, err := table.Count(t.Context(), db, filter); err != nil || count.Exchanges != 0 {
 				t.Fatalf("exchange %s has escaped the erasure: %+v, %v", id, count, err)
 			}
 		}

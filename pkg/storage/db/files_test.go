@@ -122,7 +122,7 @@ func TestErasurePurgesCachedResults(t *testing.T) {
 	search := table.Filter{Text: "Erika"}
 	isCached := func() bool {
 		before := bucket.Calls(objstoretest.OpOpen)
-		_, err := db.Count(t.Context(), search)
+		_, err := table.Count(t.Context(), db, search)
 		check(t, err)
 		return bucket.Calls(objstoretest.OpOpen) == before
 	}

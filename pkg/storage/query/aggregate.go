@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package query
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,15 +16,15 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxValuesBytes bounds the distinct values that one query collects.
-const maxValuesBytes = 4 << 20
+// maxNamesBytes bounds the names of attributes that one query collects.
+const maxNamesBytes = 4 << 20
 
 // partial is the result of an aggregation for some partitions.
 type partial[T any] interface {
-	// merge adds the result for other partitions. It must not modify its argument, which can be cached.
-	merge(other T)
-	// sizeBytes estimates its memory.
-	sizeBytes() int
+	// Merge adds the result for other partitions. It must not modify its argument, which can be cached.
+	Merge(other T)
+	// SizeBytes estimates its memory.
+	SizeBytes() int
 }
 
 // aggregation describes a query whose result can be computed for each partition on its own.
@@ -70,11 +69,11 @@ func (a aggregation[T]) mergeSnapshot(
 		}
 		result, err := a.computePartition(ctx, partition, matcher)
 		if err == nil && partition.CacheKey != "" {
-			e.cache.add(purged, key, result, result.sizeBytes())
+			e.cache.add(purged, key, result, result.SizeBytes())
 		}
 		return result, err
 	}
-	err = mapPartitions(ctx, p, p.partitions, computeCached, total.merge)
+	err = mapPartitions(ctx, p, p.partitions, computeCached, total.Merge)
 	return p.unreadable.take(), err
 }
 
@@ -103,154 +102,66 @@ func filterKey(matcher *table.Matcher) string {
 	return key
 }
 
-type rowCount int
-
-func (c *rowCount) merge(other *rowCount) {
-	*c += *other
-}
-
-func (*rowCount) sizeBytes() int {
-	return 0
-}
-
-// Count implements [table.Querier].
-func (e *Engine) Count(ctx context.Context, filter table.Filter) (table.Count, error) {
-	total, unreadable, err := aggregation[*rowCount]{
-		name: "count",
-		compute: func(_ context.Context, _ table.RowSet, rows table.Selection) (*rowCount, error) {
-			return new(rowCount(len(rows))), nil
-		},
-		empty: func() *rowCount { return new(rowCount) },
-	}.run(ctx, e, filter)
+// Aggregate implements [table.Querier].
+func (e *Engine) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	aggregator, err := table.NewAggregator(query)
 	if err != nil {
-		return table.Count{}, err
+		return table.Aggregation{}, err
 	}
-	return table.Count{Exchanges: int(*total), Unreadable: unreadable}, nil
-}
-
-// Values implements [table.Querier]. It collects up to 4 MiB of distinct values.
-func (e *Engine) Values(ctx context.Context, filter table.Filter, field string) (table.ValueCounts, error) {
-	if field == "" {
-		return table.ValueCounts{}, table.Invalidf("missing field: name a column or a metadata attribute")
-	}
-	total, unreadable, err := aggregation[*valueCounter]{
-		name: "values " + field,
-		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*valueCounter, error) {
-			return countValues(ctx, set, rows, table.ParseField(field))
-		},
-		empty: newValueCounter,
-	}.run(ctx, e, filter)
+	total, unreadable, err := aggregation[*table.Partial]{
+		name:    aggregator.CacheKey(),
+		compute: aggregator.Aggregate,
+		empty:   aggregator.NewPartial,
+	}.run(ctx, e, query.Filter)
 	if err != nil {
-		return table.ValueCounts{}, err
+		return table.Aggregation{}, err
 	}
-
-	result := table.ValueCounts{IsTruncated: total.isTruncated, Unreadable: unreadable}
-	for value, count := range total.counts {
-		result.Values = append(result.Values, table.ValueCount{Value: value, Exchanges: *count})
-	}
-	slices.SortFunc(result.Values, func(a, b table.ValueCount) int {
-		return cmp.Or(cmp.Compare(b.Exchanges, a.Exchanges), strings.Compare(a.Value, b.Value))
-	})
+	result := total.Result()
+	result.Unreadable = unreadable
 	return result, nil
-}
-
-func countValues(
-	ctx context.Context, set table.RowSet, rows table.Selection, field table.Field,
-) (*valueCounter, error) {
-	type cell struct {
-		index int
-		count *int
-	}
-	// An exchange counts once, even if several columns of the field have the same value.
-	isCounted := make(map[cell]bool)
-	counter := newValueCounter()
-	err := scanField(ctx, set, field, rows, func(i int, value string) {
-		count := counter.lookup(value)
-		if count == nil || isCounted[cell{i, count}] {
-			return
-		}
-		if len(field.Columns) > 1 {
-			isCounted[cell{i, count}] = true
-		}
-		*count++
-	})
-	return counter, err
 }
 
 // MetadataKeys implements [table.Querier]. It collects up to 4 MiB of names.
 func (e *Engine) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {
-	total, _, err := aggregation[*valueCounter]{
+	total, _, err := aggregation[*nameSet]{
 		name: "metadata keys",
-		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*valueCounter, error) {
-			counter := newValueCounter()
-			err := table.ScanIndexed(ctx, set, table.MetadataColumn, rows, func(_ int, value table.Value) {
-				counter.lookup(value.Key)
-			})
-			return counter, err
+		compute: func(ctx context.Context, set table.RowSet, rows table.Selection) (*nameSet, error) {
+			names := newNameSet()
+			return names, set.Scan(ctx, table.MetadataColumn, rows, func(_ int, value table.Value) { names.add(value.Key) })
 		},
-		empty: newValueCounter,
+		empty: newNameSet,
 	}.run(ctx, e, filter)
 	if err != nil {
 		return nil, err
 	}
-	return slices.Sorted(maps.Keys(total.counts)), nil
+	return slices.Sorted(maps.Keys(total.names)), nil
 }
 
-// scanField calls visit with an index in rows and each value that the field has there, as it is written in a filter.
-// A value is never empty, and is valid only during the call.
-func scanField(
-	ctx context.Context, set table.RowSet, field table.Field, rows table.Selection, visit func(int, string),
-) error {
-	for _, column := range field.Columns {
-		err := table.ScanIndexed(ctx, set, column, rows, func(i int, value table.Value) {
-			if text := column.Format(value); value.Key == field.MetadataKey && text != "" {
-				visit(i, text)
-			}
-		})
-		if err != nil {
-			return err
-		}
+// nameSet collects strings in bounded memory.
+type nameSet struct {
+	names map[string]bool
+	bytes int
+}
+
+func newNameSet() *nameSet {
+	return &nameSet{names: make(map[string]bool)}
+}
+
+// add copies a name, unless there is no room for it.
+func (s *nameSet) add(name string) {
+	if !s.names[name] && s.bytes+len(name) <= maxNamesBytes {
+		s.names[strings.Clone(name)] = true
+		s.bytes += mapEntryBytes + len(name)
 	}
-	return nil
 }
 
-// valueCounter counts strings in bounded memory.
-type valueCounter struct {
-	// counts has pointers because assigning to a map also replaces the key, which must stay the counter's own copy.
-	counts      map[string]*int
-	bytes       int
-	isTruncated bool
-}
-
-func newValueCounter() *valueCounter {
-	return &valueCounter{counts: make(map[string]*int)}
-}
-
-// lookup returns the count of a value, which it adds if necessary, or nil if there is no room for it.
-func (c *valueCounter) lookup(value string) *int {
-	if count, exists := c.counts[value]; exists {
-		return count
-	}
-	if c.bytes+len(value) > maxValuesBytes {
-		c.isTruncated = true
-		return nil
-	}
-	count := new(int)
-	c.counts[strings.Clone(value)] = count
-	c.bytes += mapEntryBytes + len(value)
-	return count
-}
-
-func (c *valueCounter) merge(other *valueCounter) {
-	c.isTruncated = c.isTruncated || other.isTruncated
-	for value, otherCount := range other.counts {
+func (s *nameSet) Merge(other *nameSet) {
+	for name := range other.names {
 		// Only Read sanitizes what a foreign file holds.
-		if count := c.lookup(strutil.ValidUTF8(value)); count != nil {
-			*count += *otherCount
-		}
+		s.add(strutil.ValidUTF8(name))
 	}
 }
 
-func (c *valueCounter) sizeBytes() int {
-	return c.bytes
+func (s *nameSet) SizeBytes() int {
+	return s.bytes
 }

@@ -6,7 +6,6 @@ SPDX-License-Identifier: Apache-2.0
 package query_test
 
 import (
-	"encoding/json"
 	"fmt"
 	"math"
 	"strings"
@@ -18,91 +17,46 @@ import (
 
 const day = 24 * time.Hour
 
-func TestSeriesSteps(t *testing.T) {
-	tests := []struct {
-		period, wantLength time.Duration
-		wantSteps          int
-	}{
-		{time.Microsecond, time.Second, 1},
-		{time.Minute, time.Second, 60},
-		{time.Hour, time.Minute, 61},
-		{day, 30 * time.Minute, 49},
-		{7 * day, 3 * time.Hour, 57},
-		{30 * day, 12 * time.Hour, 61},
-		{31 * day, day, 32},
+func TestAggregateBoundsForgedValues(t *testing.T) {
+	forge := func(user string, tokens, rate int64) *table.Exchange {
+		return &table.Exchange{UserID: user, InputTokens: &tokens, SampledRate: &rate}
 	}
-	_, engine := newStorage(t)
-	for _, test := range tests {
-		since := noon.Add(time.Second)
-		steps := must(engine.Series(t.Context(), table.Filter{Since: since, Until: since.Add(test.period)}, "")).Steps
-		expectEqual(t, fmt.Sprint("steps in ", test.period), len(steps), test.wantSteps)
-		for i, step := range steps {
-			start := since.Truncate(test.wantLength).Add(time.Duration(i) * test.wantLength)
-			expectEqual(t, "step", step, table.Step{Start: start, End: start.Add(test.wantLength)})
-		}
-	}
+	rows := table.Rows{forge("huge", math.MaxInt64, 3), forge("many", 2, math.MaxInt64), forge("negative", -1, -1)}
+	_, engine := newStorage(t, rows, rows)
+	tokens := []string{"input_tokens"}
+	query := table.AggregateQuery{GroupBy: []string{"user_id"}, Sums: tokens, Histograms: tokens, IsWeighted: true}
+
+	got := strings.ReplaceAll(fmt.Sprint(must(engine.Aggregate(t.Context(), query)).Groups), "9223372036854775807", "max")
+	expectEqual(t, "groups", got, "[{[huge] 0 2 6 [{max 6}] [[{9079256848778919936 6}]]} "+
+		"{[many] 0 2 max [{max max}] [[{2 max}]]} {[negative] 0 2 2 [{0 2}] [[{0 2}]]}]")
 }
 
-func TestSeriesOfExtremePeriods(t *testing.T) {
-	_, engine := newStorage(t, table.Rows{row("a", 0)})
-	forever := table.Filter{Since: noon.AddDate(-500_000, 0, 0), Until: noon.AddDate(500_000, 0, 0)}
-	series := must(engine.Series(t.Context(), forever, ""))
-	expectEqual(t, "steps and requests", []int{len(series.Steps), series.Steps[0].Requests}, []int{60, 1})
-	must(json.Marshal(series))
-
-	inverted := table.Filter{Since: noon.Add(time.Millisecond), Until: noon}
-	expectEqual(t, "series", must(engine.Series(t.Context(), inverted, "")), table.Series{})
-}
-
-func TestSeriesBoundsForgedValues(t *testing.T) {
-	use := func(user string, tokens int64) *table.Exchange {
-		x := row("a", 0)
-		x.UserID, x.InputTokens, x.OutputTokens, x.DurationMS = user, &tokens, &tokens, &tokens
-		return x
-	}
-	rows := table.Rows{use("huge", math.MaxInt64), use("negative", math.MinInt64), use(strings.Repeat("long", 51), 1)}
-	for i := range 200 {
-		rows = append(rows, use(fmt.Sprint("user", i), 1))
-	}
-	_, engine := newStorage(t, rows, table.Rows{rows[0], rows[0], rows[0], rows[0]})
-
-	step := must(engine.Series(t.Context(), table.Filter{Since: noon, Until: noon.Add(time.Second)}, "user_id")).Steps[0]
-	expectEqual(t, "groups", len(step.Tokens), 100)
-	expectEqual(t, "tokens", []int64{step.Tokens["huge"], step.Tokens[""]}, []int64{math.MaxInt64, 2 * (1 + 200 - 98)})
-	if step.Latency.P50MS != 1 || step.Latency.P99MS < math.MaxInt64/4 {
-		t.Errorf("got the latency %+v", step.Latency)
-	}
-}
-
-func TestValues(t *testing.T) {
-	_, engine := newStorage(t, table.Rows{
-		{CorrelationID: "a", RequestID: "a", Status: 200, Failed: new(false), Metadata: map[string]string{"status": "x"}},
-		{CorrelationID: "b", TraceID: "a", Status: 503, Metadata: map[string]string{"team": ""}},
-		{CorrelationID: "c", Status: 503, Metadata: map[string]string{"team": "risk\xff"}},
-	})
-	for field, want := range map[string]string{
-		"id":              "[{a 2} {b 1} {c 1}]",
-		"status":          "[{503 2} {200 1}]",
-		"failed":          "[{false 1}]",
-		"metadata.status": "[{x 1}]",
-		"team":            "[{risk\uFFFD 1}]",
-		"unknown":         "[]",
-	} {
-		expectEqual(t, field, fmt.Sprint(must(engine.Values(t.Context(), table.Filter{}, field)).Values), want)
-	}
-}
-
-func TestValuesAreBounded(t *testing.T) {
+func TestAggregateOrdersAnyValues(t *testing.T) {
 	var rows table.Rows
-	for i := range 100 {
-		rows = append(rows, &table.Exchange{UserID: fmt.Sprintf("%060000d", i)})
+	for _, team := range []string{"a\xff", "a\x00", "a\xfe", "a", "", "a\x01"} {
+		rows = append(rows, &table.Exchange{Status: 200, Metadata: map[string]string{"team": team}})
 	}
-	for _, sets := range [][]table.Rows{{rows}, {rows[:50], rows[50:]}} {
+	_, engine := newStorage(t, rows)
+	var got []string
+	for _, group := range must(engine.Aggregate(t.Context(), table.AggregateQuery{GroupBy: []string{"team", "status"}})).Groups {
+		got = append(got, fmt.Sprint(group.Values, group.Exchanges))
+	}
+	expectEqual(t, "groups", got, []string{"[ 200] 1", "[a 200] 1", "[a\x00 200] 1", "[a\x01 200] 1", "[a\uFFFD 200] 2"})
+}
+
+func TestLongValuesCountAgainstTheLimit(t *testing.T) {
+	var rows table.Rows
+	for i := range 200 {
+		rows = append(rows, &table.Exchange{UserID: fmt.Sprintf("%060000d", 99-i%100)})
+	}
+	for _, sets := range [][]table.Rows{{rows}, {rows[:30], rows[30:]}} {
 		_, engine := newStorage(t, sets...)
-		counts := must(engine.Values(t.Context(), table.Filter{}, "user_id"))
-		if !counts.IsTruncated || len(counts.Values) != 69 {
-			t.Errorf("got %d values, truncated: %t", len(counts.Values), counts.IsTruncated)
+		result := must(table.CountBy(t.Context(), engine, table.Filter{}, "user_id"))
+		expectEqual(t, "groups", len(result.Groups), 42)
+		for i, group := range result.Groups {
+			expectEqual(t, "value and count", fmt.Sprint(group.Values[0][59998:], group.Exchanges), fmt.Sprintf("%02d2", i))
 		}
+		expectEqual(t, "others", result.Others[0].Exchanges, 200-2*42)
 	}
 }
 
@@ -113,7 +67,7 @@ func TestRepeatedChartReadsOnlyWhatChanged(t *testing.T) {
 	expectOpens := func(when string, want int) {
 		t.Helper()
 		clear(s.operations)
-		must(engine.Series(t.Context(), filter, "team"))
+		must(engine.Aggregate(t.Context(), table.AggregateQuery{Filter: filter, GroupBy: []string{"team"}, Step: "30m"}))
 		expectEqual(t, "opened files "+when, s.count("open"), want)
 	}
 

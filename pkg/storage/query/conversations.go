@@ -17,7 +17,13 @@ import (
 // maxCandidates bounds the conversations that are summed up in one pass over the partitions.
 const maxCandidates = 4096
 
-var inputColumn = table.MustColumn("input")
+var (
+	inputColumn        = table.MustColumn("input")
+	failedColumn       = table.MustColumn("failed")
+	inputTokensColumn  = table.MustColumn("input_tokens")
+	outputTokensColumn = table.MustColumn("output_tokens")
+	modelColumn        = table.MustColumn("model")
+)
 
 // Conversations implements [table.Querier].
 func (e *Engine) Conversations(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {

@@ -15,7 +15,7 @@ SPDX-License-Identifier: Apache-2.0
 // has seen enough conversation IDs for a page, and then sums up their turns in all partitions. A Select with a
 // sort gets its references from a ranker (rank.go) instead, which keeps the first rows of a pass over all partitions.
 //
-// Aggregations (aggregate.go, series.go) compute a partial result for each partition and merge them. The partial
+// Aggregations (aggregate.go) compute a partial result for each partition and merge them. The partial
 // results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
 //
 // A partition can fail in three ways. If it is unreadable, it is skipped and named once in the result. If it was

@@ -11,10 +11,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/query"
-	"github.com/sidenote-dev/sidenote/pkg/storage/query/querytest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -44,28 +42,19 @@ var methods = map[string]func(context.Context, *query.Engine, table.Filter) (out
 		}
 		return result, err
 	},
-	"Count": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
-		count, err := e.Count(ctx, filter)
-		return newOutcome(count.Exchanges, count.Unreadable), err
+	"Aggregate": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		aggregation, err := table.CountBy(ctx, e, filter, "correlation_id")
+		result := newOutcome(0, aggregation.Unreadable)
+		for _, group := range aggregation.Groups {
+			result.Exchanges += group.Exchanges
+		}
+		return result, err
 	},
 	"Conversations": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
 		page, err := e.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 10})
 		result := newOutcome(0, page.Unreadable)
 		for _, conversation := range page.Conversations {
 			result.Exchanges += conversation.Turns
-		}
-		return result, err
-	},
-	"Values": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
-		counts, err := e.Values(ctx, filter, "correlation_id")
-		return newOutcome(len(counts.Values), counts.Unreadable), err
-	},
-	"Series": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
-		filter.Since, filter.Until = noon, noon.Add(time.Hour)
-		series, err := e.Series(ctx, filter, "")
-		result := newOutcome(0, series.Unreadable)
-		for _, step := range series.Steps {
-			result.Exchanges += step.Requests
 		}
 		return result, err
 	},
@@ -188,18 +177,5 @@ func TestEveryMethod(t *testing.T) {
 				t.Errorf("canceled query: got %v", err)
 			}
 		})
-	}
-}
-
-func TestInvalidArguments(t *testing.T) {
-	engine, ctx := query.NewEngine(querytest.RowsSource()), t.Context()
-	errs := make(map[string]error)
-	_, errs["no field"] = engine.Values(ctx, table.Filter{}, "")
-	_, errs["no since"] = engine.Series(ctx, table.Filter{Until: noon}, "")
-	_, errs["no until"] = engine.Series(ctx, table.Filter{Since: noon}, "")
-	for name, err := range errs {
-		if !errors.Is(err, table.ErrInvalid) {
-			t.Errorf("%s: got %v", name, err)
-		}
 	}
 }

@@ -131,7 +131,7 @@ func TestNegationOfAnUnknownAttributeIsRefused(t *testing.T) {
 			Scope:       &table.Scope{Teams: []string{"mine"}},
 		}
 		_, selectErr := selectIDs(t.Context(), engine, table.Query{Filter: filter}, nil)
-		_, countErr := engine.Count(t.Context(), filter)
+		_, countErr := table.Count(t.Context(), engine, filter)
 		if !errors.Is(selectErr, table.ErrInvalid) || !errors.Is(countErr, table.ErrInvalid) {
 			t.Errorf("%s: got %v and %v, want an invalid filter", name, selectErr, countErr)
 		}

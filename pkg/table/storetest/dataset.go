@@ -28,7 +28,8 @@ var (
 	// Teams are the values of TeamAttribute. One needs escaping in a URL and in a file name.
 	Teams = []string{"risk", "R&D/ü=1"}
 
-	firstNoon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
+	// firstNoon is on the last day of a month, and on the last before New York changes its clocks.
+	firstNoon = time.Date(2026, 10, 31, 12, 0, 0, 0, time.UTC)
 	// words make up all texts. One is part of another, one is a user's name too, and one is escaped in JSON.
 	words = []string{
 		"parcel", "refund", "Invoice", "voice", "Zürich", "ada", "weather", "delay", "customs", "lost", "coupon", "warranty",
@@ -196,6 +197,8 @@ func (g *generator) answerChat(x *table.Exchange) {
 		return
 	}
 	x.Model = fmt.Sprint("m", g.random.IntN(7))
+	x.RequestModel = []string{"", "", "m"}[g.exchanges%3]
+	x.FinishReason = []string{"", "stop"}[g.exchanges%2]
 	x.ResponseID = fmt.Sprint("response-", g.exchanges)
 	x.InputTokens = pick(g.random, nil, new(g.random.Int64N(20)), new(g.random.Int64N(20)))
 	x.OutputTokens = pick(g.random, nil, new(g.random.Int64N(5)))
@@ -236,6 +239,7 @@ func (g *generator) addPrediction() {
 func (g *generator) identify(x *table.Exchange) {
 	g.exchanges++
 	x.RequestID = fmt.Sprint("request-", g.exchanges)
+	x.SampledRate = []*int64{nil, nil, new(int64(0)), new(int64(1)), new(int64(100))}[g.exchanges%5]
 	x.CorrelationID = fmt.Sprintf("%d-%d", g.random.IntN(100), g.exchanges)
 	x.TraceID = pick(g.random, "", fmt.Sprintf("ada%029d", g.random.IntN(20)))
 	if x.Agent != "" {
@@ -269,7 +273,7 @@ func (g *generator) deliver(x table.Exchange, newMessages string) {
 
 func requestEvent(x table.Exchange) table.Event {
 	x.Status, x.GRPCStatus, x.Failed, x.DurationMS = 0, nil, nil, nil
-	x.Model, x.InputTokens, x.OutputTokens = "", nil, nil
+	x.Model, x.FinishReason, x.InputTokens, x.OutputTokens = "", "", nil, nil
 	x.Output, x.Reasoning, x.Response = "", "", ""
 	x.ResponseID, x.ResponseSequence = "", 0
 	return newEvent(table.KindRequest, x, x.RequestSequence)

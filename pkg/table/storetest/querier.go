@@ -197,32 +197,6 @@ func expectInvalidFilters[T any](call func(table.Filter) (T, error)) error {
 	return nil
 }
 
-func (s *suite) checkCount() error {
-	count := func(filter table.Filter) (table.Count, error) { return s.querier.Count(s.t.Context(), filter) }
-	if err := expectInvalidFilters(count); err != nil {
-		return err
-	}
-	return repeat(s, s.randomFilter, func(filter table.Filter) error {
-		s.coverRows(s.model.matching(filter))
-		return s.tryCount(filter)
-	})
-}
-
-// tryCount asks twice, because the second answer can come from a cache.
-func (s *suite) tryCount(filter table.Filter) error {
-	want := s.model.matching(filter)
-	for range 2 {
-		got, err := s.querier.Count(s.t.Context(), filter)
-		if err != nil {
-			return err
-		}
-		if got.Exchanges != len(want) || len(got.Unreadable) > 0 {
-			return fmt.Errorf("got the count %s, want %d exchanges", toJSON(got), len(want))
-		}
-	}
-	return nil
-}
-
 // checkScope counts with filters that differ only in their scope, which a cache must tell apart.
 func (s *suite) checkScope() error {
 	for range 20 {

@@ -4,8 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 */
 
 // Package storetest is the conformance suite for implementations of [table.Querier] and [table.Store]. It loads a random
-// [Dataset] into a [Backend], and compares the answers to random queries with a naive model. Values and Series are not
-// covered.
+// [Dataset] into a [Backend], and compares the answers to random queries with a naive model.
 //
 // Everything derives from a seed, which is in the name of each subtest. To try more seeds, or to repeat one:
 //
@@ -59,7 +58,7 @@ var (
 	querierChecks = []check{
 		{"Select", (*suite).checkSelect},
 		{"Search", (*suite).checkSearch},
-		{"Count", (*suite).checkCount},
+		{"Aggregate", (*suite).checkAggregate},
 		{"Conversations", (*suite).checkConversations},
 		{"MetadataKeys", (*suite).checkMetadataKeys},
 		{FilterScope, (*suite).checkScope},

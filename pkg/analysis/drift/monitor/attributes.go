@@ -100,8 +100,8 @@ func (m *Monitor) isConstant(
 ) (bool, error) {
 	field := table.MetadataField(name)
 	history := drift.Period{Since: today.History()[0].Since, Until: today.Until}
-	counts, err := m.options.Querier.Values(ctx, history.Restrict(service.Filter), field)
-	if err != nil || len(counts.Values) > maxHistoricValues {
+	counts, err := table.CountBy(ctx, m.options.Querier, history.Restrict(service.Filter), field)
+	if err != nil || len(counts.Groups) > maxHistoricValues {
 		return false, err
 	}
 
@@ -113,7 +113,8 @@ func (m *Monitor) isConstant(
 		}
 		// The change is clean if everything up to the last exchange with the old value has that value.
 		before := drift.Period{Since: today.Since, Until: x.Time.Time().Add(time.Microsecond)}
-		count, err := m.options.Querier.Count(ctx, withOtherValue(before.Restrict(service.Filter), field, x.Metadata[name]))
+		exceptions := withOtherValue(before.Restrict(service.Filter), field, x.Metadata[name])
+		count, err := table.Count(ctx, m.options.Querier, exceptions)
 		return err == nil && count.Exchanges == 0, err
 	}
 	return true, nil

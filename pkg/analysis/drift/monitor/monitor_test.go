@@ -260,11 +260,14 @@ type faultyQuerier struct {
 	isDown bool
 }
 
-func (q *faultyQuerier) Count(ctx context.Context, filter table.Filter) (table.Count, error) {
-	count, err := q.Querier.Count(ctx, filter)
-	switch service := filter.Where["service"]; {
+func (q *faultyQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	count, err := q.Querier.Aggregate(ctx, query)
+	if len(query.GroupBy) > 0 {
+		return count, err
+	}
+	switch service := query.Filter.Where["service"]; {
 	case q.isDown, service == "failing":
-		return table.Count{}, errors.New("the bucket is unavailable")
+		return table.Aggregation{}, errors.New("the bucket is unavailable")
 	case service == "harmful":
 		panic("a bug")
 	case service == "corrupt":

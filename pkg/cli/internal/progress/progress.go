@@ -33,7 +33,7 @@ func Start(
 	var counting sync.WaitGroup
 	if terminal.IsTerminal(os.Stderr) {
 		counting.Go(func() {
-			if count, err := querier.Count(ctx, filter); err == nil {
+			if count, err := table.Count(ctx, querier, filter); err == nil {
 				bar.ChangeMax(min(count.Exchanges, cmp.Or(limit, count.Exchanges)))
 			}
 		})

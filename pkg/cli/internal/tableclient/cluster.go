@@ -185,12 +185,12 @@ func (q namespaceQuerier) Search(ctx context.Context, query table.SearchQuery) i
 	return q.inner.Search(ctx, query)
 }
 
-func (q namespaceQuerier) Count(ctx context.Context, filter table.Filter) (table.Count, error) {
-	filter, err := q.table.Restrict(filter)
-	if err != nil {
-		return table.Count{}, err
+func (q namespaceQuerier) Aggregate(ctx context.Context, query table.AggregateQuery) (table.Aggregation, error) {
+	var err error
+	if query.Filter, err = q.table.Restrict(query.Filter); err != nil {
+		return table.Aggregation{}, err
 	}
-	return q.inner.Count(ctx, filter)
+	return q.inner.Aggregate(ctx, query)
 }
 
 func (q namespaceQuerier) Conversations(
@@ -201,22 +201,6 @@ func (q namespaceQuerier) Conversations(
 		return table.ConversationPage{}, err
 	}
 	return q.inner.Conversations(ctx, query)
-}
-
-func (q namespaceQuerier) Values(ctx context.Context, filter table.Filter, field string) (table.ValueCounts, error) {
-	filter, err := q.table.Restrict(filter)
-	if err != nil {
-		return table.ValueCounts{}, err
-	}
-	return q.inner.Values(ctx, filter, field)
-}
-
-func (q namespaceQuerier) Series(ctx context.Context, filter table.Filter, tokensBy string) (table.Series, error) {
-	filter, err := q.table.Restrict(filter)
-	if err != nil {
-		return table.Series{}, err
-	}
-	return q.inner.Series(ctx, filter, tokensBy)
 }
 
 func (q namespaceQuerier) MetadataKeys(ctx context.Context, filter table.Filter) ([]string, error) {

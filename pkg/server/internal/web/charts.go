@@ -77,7 +77,7 @@ type chartLayer struct {
 }
 
 type chartStep struct {
-	table.Step
+	seriesStep
 	Index int
 	// URL zooms in on the step.
 	URL         string
@@ -91,17 +91,17 @@ func (s *Server) handleCharts(w http.ResponseWriter, r *request) error {
 
 	tokensBy := cmp.Or(r.URL.Query().Get(tokensByParameter), defaultTokensBy)
 	filter := r.filter.bounded(s.now())
-	series, err := r.querier.Series(ctx, filter, tokensBy)
+	series, err := querySeries(ctx, r.querier, filter, tokensBy)
 
 	// Zoom in on a young table, which would otherwise have a single bar.
 	zooms := 0
 	for ; err == nil && r.filter.Since.IsZero() && zooms < maxZooms; zooms++ {
-		first := slices.IndexFunc(series.Steps, func(step table.Step) bool { return step.Requests > 0 })
+		first := slices.IndexFunc(series.Steps, func(step seriesStep) bool { return step.Requests > 0 })
 		if first <= len(series.Steps)/2 {
 			break
 		}
 		filter.Since = series.Steps[first].Start
-		series, err = r.querier.Series(ctx, filter, tokensBy)
+		series, err = querySeries(ctx, r.querier, filter, tokensBy)
 	}
 
 	view := newChartsView(r.filter, series, tokensBy)
@@ -127,7 +127,7 @@ func chooseTokensBy(attributes []string) string {
 	return defaultTokensBy
 }
 
-func newChartsView(filter urlFilter, series table.Series, tokensBy string) chartsView {
+func newChartsView(filter urlFilter, series timeSeries, tokensBy string) chartsView {
 	view := chartsView{
 		HasDefaultPeriod: filter.Since.IsZero() && filter.Until.IsZero(),
 		Width:            len(series.Steps),
@@ -145,13 +145,12 @@ func newChartsView(filter urlFilter, series table.Series, tokensBy string) chart
 
 	view.Start = series.Steps[0].Start
 	view.End = series.Steps[len(series.Steps)-1].End
-	stepLength := series.Steps[0].End.Sub(view.Start)
-	view.StepLength, view.ShowsSeconds = formatStepLength(stepLength), stepLength < time.Minute
+	view.StepLength, view.ShowsSeconds = formatStepLength(series.StepLength), series.StepLength < time.Minute
 	view.Charts = []chart{newRequestChart(series.Steps)}
 	if series.Latency != nil {
 		view.Charts = append(view.Charts, newLatencyChart(series))
 	}
-	if tokens := newTokenChart(series.Steps, tokensBy); len(tokens.Layers) > 0 || tokens.Note != "" {
+	if tokens := newTokenChart(series, tokensBy); len(tokens.Layers) > 0 || tokens.Note != "" {
 		view.Charts = append(view.Charts, tokens)
 	}
 	return view
@@ -172,17 +171,16 @@ func formatStepLength(length time.Duration) string {
 	}
 }
 
-func newChartStep(filter urlFilter, index int, step table.Step) chartStep {
-	view := chartStep{Step: step, Index: index}
+func newChartStep(filter urlFilter, index int, step seriesStep) chartStep {
+	view := chartStep{seriesStep: step, Index: index}
 	view.URL = filter.url("/",
-		table.SinceParameter, step.Start.UTC().Format(time.RFC3339),
-		table.UntilParameter, step.End.UTC().Format(time.RFC3339))
+		table.SinceParameter, step.Start.UTC().Format(time.RFC3339Nano),
+		table.UntilParameter, step.End.UTC().Format(time.RFC3339Nano))
 	view.P50, view.P99 = formatLatency(step.Latency)
 
-	// Sums of tokens are floats, because forged counts can overflow an integer.
-	var tokens float64
+	tokens := step.OtherTokens
 	for _, count := range step.Tokens {
-		tokens += float64(count)
+		tokens += count
 	}
 	if tokens > 0 {
 		view.TotalTokens = fmt.Sprintf("%.0f", tokens)
@@ -190,14 +188,14 @@ func newChartStep(filter urlFilter, index int, step table.Step) chartStep {
 	return view
 }
 
-func formatLatency(latency *table.Latency) (p50, p99 string) {
+func formatLatency(latency *latencyQuantiles) (p50, p99 string) {
 	if latency == nil {
 		return "", ""
 	}
 	return formatDuration(&latency.P50MS), formatDuration(&latency.P99MS)
 }
 
-func newRequestChart(steps []table.Step) chart {
+func newRequestChart(steps []seriesStep) chart {
 	var requests, failures []float64
 	for _, step := range steps {
 		requests = append(requests, float64(step.Requests))
@@ -232,10 +230,10 @@ func formatPercent(share float64) string {
 }
 
 // newLatencyChart needs a series that has a Latency.
-func newLatencyChart(series table.Series) chart {
+func newLatencyChart(series timeSeries) chart {
 	var p50s, p99s []float64
 	for _, step := range series.Steps {
-		latency := cmp.Or(step.Latency, &table.Latency{})
+		latency := cmp.Or(step.Latency, &latencyQuantiles{})
 		p50s = append(p50s, float64(latency.P50MS))
 		p99s = append(p99s, float64(latency.P99MS))
 	}
@@ -255,13 +253,15 @@ func newLatencyChart(series table.Series) chart {
 }
 
 // newTokenChart stacks the groups with the most tokens, and all others together.
-func newTokenChart(steps []table.Step, tokensBy string) chart {
+func newTokenChart(series timeSeries, tokensBy string) chart {
 	totals := make(map[string]float64)
-	missing := 0
-	for _, step := range steps {
+	var missing int
+	var otherTokens float64
+	for _, step := range series.Steps {
 		missing += step.MissingTokens
+		otherTokens += step.OtherTokens
 		for group, count := range step.Tokens {
-			totals[group] += float64(count)
+			totals[group] += count
 		}
 	}
 	groups := slices.SortedFunc(maps.Keys(totals), func(a, b string) int {
@@ -272,29 +272,45 @@ func newTokenChart(steps []table.Step, tokensBy string) chart {
 	if missing > 0 {
 		view.Note = strutil.Count(missing, "LLM request") + " had no token counts"
 	}
-	if len(groups) == 0 {
+	numGroups := len(groups)
+	if otherTokens > 0 {
+		numGroups++
+	}
+	if numGroups == 0 {
 		return view
 	}
 
 	// Each stack includes the groups before it, and is drawn behind them.
-	stacks := make([][]float64, min(len(groups), maxTokenGroups))
-	heights := make([]float64, len(steps))
+	stacks := make([][]float64, min(numGroups, maxTokenGroups))
+	heights := make([]float64, len(series.Steps))
 	for rank, group := range groups {
-		for i, step := range steps {
-			heights[i] += float64(step.Tokens[group])
+		for i, step := range series.Steps {
+			heights[i] += step.Tokens[group]
 		}
 		if rank < len(stacks)-1 {
 			stacks[rank] = slices.Clone(heights)
 		}
+	}
+	for i, step := range series.Steps {
+		heights[i] += step.OtherTokens
 	}
 	stacks[len(stacks)-1] = heights
 
 	top := axisTop(slices.Max(heights))
 	view.Total, view.Top, view.Middle = formatCompact(sum(heights)), formatTick(top), formatTick(top/2)
 	for rank, stack := range slices.Backward(stacks) {
-		name, total := cmp.Or(groups[rank], "none"), totals[groups[rank]]
-		if remaining := len(groups) - rank; rank == len(stacks)-1 && remaining > 1 {
-			name, total = fmt.Sprintf("%d others", remaining), sum(stack)-sum(stacks[rank-1])
+		total := sum(stack)
+		if rank > 0 {
+			total -= sum(stacks[rank-1])
+		}
+		var name string
+		switch isLast := rank == len(stacks)-1; {
+		case isLast && otherTokens > 0:
+			name = "too many others to rank"
+		case isLast && numGroups > len(stacks):
+			name = fmt.Sprintf("%d others", numGroups-rank)
+		default:
+			name = cmp.Or(groups[rank], "none")
 		}
 		view.Layers = append(view.Layers, chartLayer{
 			Label: name + " " + formatCompact(total),

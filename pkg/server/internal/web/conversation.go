@@ -181,7 +181,7 @@ func (c *conversationReader) findMatch(ctx context.Context, words table.Filter) 
 	if err != nil || !earlier.Until.After(earlier.Since) {
 		return 1, err
 	}
-	count, err := c.querier.Count(ctx, earlier)
+	count, err := table.Count(ctx, c.querier, earlier)
 	return count.Exchanges + 1, err
 }
 

@@ -154,7 +154,7 @@ func (c periodChoice) resolveCurrent(
 
 func hasHistory(ctx context.Context, querier table.Querier, filter table.Filter, current drift.Period) (bool, error) {
 	for _, day := range slices.Backward(current.History()) {
-		count, err := querier.Count(ctx, day.Restrict(filter))
+		count, err := table.Count(ctx, querier, day.Restrict(filter))
 		if err != nil || count.Exchanges > 0 {
 			return count.Exchanges > 0, err
 		}
@@ -166,7 +166,7 @@ func hasHistory(ctx context.Context, querier table.Querier, filter table.Filter,
 func sampleTimes(ctx context.Context, querier table.Querier, filter table.Filter) ([]time.Time, error) {
 	const wantedTimes = 10_000
 
-	count, err := querier.Count(ctx, filter)
+	count, err := table.Count(ctx, querier, filter)
 	if err != nil || count.Exchanges == 0 {
 		return nil, err
 	}

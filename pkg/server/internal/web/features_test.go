@@ -257,10 +257,10 @@ type blockedStore struct {
 	released chan struct{}
 }
 
-func (s *blockedStore) Count(context.Context, table.Filter) (table.Count, error) {
+func (s *blockedStore) Aggregate(context.Context, table.AggregateQuery) (table.Aggregation, error) {
 	s.started.Add(1)
 	<-s.released
-	return table.Count{}, nil
+	return table.Aggregation{}, nil
 }
 
 func TestFeatureViewersTakeTurns(t *testing.T) {

@@ -181,7 +181,7 @@ func countAfter(r *request, key table.Key) (int, error) {
 	if since := (key.Time + 1).Time(); since.After(filter.Since) {
 		filter.Since = since
 	}
-	count, err := r.querier.Count(r.Context(), filter)
+	count, err := table.Count(r.Context(), r.querier, filter)
 	return count.Exchanges, err
 }
 

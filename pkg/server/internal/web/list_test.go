@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -225,6 +226,42 @@ func TestCharts(t *testing.T) {
 	assertEqual(t, "rows of the first bar", len(zoomed.rowInputs()), 10)
 	c.get("/charts?service=other").assertContains("No requests in the last 24 hours")
 	c.get("/charts?since=1h&until=2h").assertContains("No requests")
+}
+
+func TestChartsCountOnlyTheirPeriod(t *testing.T) {
+	store := newStore()
+	since := time.Date(2026, 11, 1, 8, 0, 0, 0, time.UTC)
+	until := since.AddDate(0, 0, 31)
+	for n, at := range []time.Time{since.Add(-time.Hour), since, until.Add(-time.Second), until} {
+		store.rows = append(store.rows, newChat(n, "input", "ok"))
+		store.rows[n].Time = table.NewTimestamp(at)
+	}
+	c := newClient(t, store)
+
+	charts := c.get("/charts?since=2026-11-01T08:00:00Z&until=2026-12-02T08:00:00Z")
+	assertEqual(t, "requests", charts.find(`class="total">([^<]*)`), "2")
+	charts.assertContains("in steps of 1 day")
+	bars := charts.findAll(`<td><a href="([^"]*)"`)
+	assertEqual(t, "bars", len(bars), 2)
+	for _, bar := range bars {
+		assertEqual(t, "rows of a bar", len(c.get(bar).rowInputs()), 1)
+	}
+	forever := c.get("/charts?since=0001-01-02&until=9999-12-31")
+	assertEqual(t, "requests of all time", forever.find(`class="total">([^<]*)`), "4")
+}
+
+func TestTooManyValuesLeaveTotalsWhole(t *testing.T) {
+	store := newStore()
+	for n := range 50 {
+		x := newTurn(n, "", "input", "ok")
+		x.UserID = fmt.Sprintf("%060000d", n)
+		store.rows = append(store.rows, x)
+	}
+	c := newClient(t, store)
+
+	c.get("/values/user_id").assertContains("too many values to count them all")
+	charts := c.get("/charts?_tokens_by=user_id")
+	charts.assertContains(`Requests <span class="total">50<`, `class="total">550<`, "too many others to rank 517")
 }
 
 func TestChartsSayWhatTheyLeaveOut(t *testing.T) {

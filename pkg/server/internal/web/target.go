@@ -82,10 +82,10 @@ func (s *Server) recentModels(r *request) []string {
 
 	ctx, cancel := context.WithTimeout(r.Context(), suggestionTimeout)
 	defer cancel()
-	counts, _ := r.querier.Values(ctx, table.Filter{Since: s.now().Add(-defaultPeriod)}, "request_model")
+	counts, _ := table.CountBy(ctx, r.querier, table.Filter{Since: s.now().Add(-defaultPeriod)}, "request_model")
 	var names []string
-	for _, count := range counts.Values[:min(len(counts.Values), maxModels)] {
-		names = append(names, count.Value)
+	for _, count := range counts.Groups[:min(len(counts.Groups), maxModels)] {
+		names = append(names, count.Values[0])
 	}
 	return names
 }

@@ -9,6 +9,8 @@ import (
 	"context"
 	"maps"
 	"net/http"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
 func (s *Server) registerValueRoutes() {
@@ -43,18 +45,23 @@ func (s *Server) handleValues(w http.ResponseWriter, r *request) error {
 	filter := r.filter.bounded(s.now())
 	filter.Where = maps.Clone(filter.Where)
 	delete(filter.Where, field)
-	counts, err := r.querier.Values(ctx, filter, field)
+	groupBy := field
+	if columns := table.ParseField(field).Columns; len(columns) > 1 {
+		groupBy = columns[0].Name
+	}
+	counts, err := table.CountBy(ctx, r.querier, filter, groupBy)
 
-	shown := counts.Values[:min(len(counts.Values), maxMenuValues)]
+	shown := counts.Groups[:min(len(counts.Groups), maxMenuValues)]
 	view := valuesView{
 		Options:          []valueOption{{link: r.filter.link("any", field, "")}},
-		Omitted:          len(counts.Values) - len(shown),
-		IsTruncated:      counts.IsTruncated,
+		Omitted:          len(counts.Groups) - len(shown),
+		IsTruncated:      len(counts.Others) > 0,
 		HasDefaultPeriod: r.filter.Since.IsZero(),
 		Unreadable:       newUnreadableView(counts.Unreadable),
 	}
 	for _, count := range shown {
-		option := valueOption{link: r.filter.link(count.Value, field, count.Value), Exchanges: count.Exchanges}
+		value := count.Values[0]
+		option := valueOption{link: r.filter.link(value, field, value), Exchanges: count.Exchanges}
 		view.Options = append(view.Options, option)
 	}
 	if err != nil {

@@ -1,0 +1,128 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+)
+
+const (
+	// DefaultGroups and MaxGroups are the default and the highest [AggregateQuery.Limit].
+	DefaultGroups = 10_000
+	MaxGroups     = 50_000
+
+	// MissingTokens can be summed like a column. It is 1 if an LLM has answered without token counts, and otherwise NULL:
+	//
+	//	status BETWEEN 200 AND 299 AND NOT coalesce(input_tokens > 0 OR output_tokens > 0, false)
+	//	AND (request_model IS NOT NULL OR model IS NOT NULL AND finish_reason IS NOT NULL)
+	//
+	// A predictive model has only a model, and MCP only a finish reason.
+	MissingTokens = "missing_tokens"
+)
+
+// AggregateQuery is the argument of [Querier.Aggregate], and corresponds to one GROUP BY in SQL. The zero value counts
+// all exchanges.
+type AggregateQuery struct {
+	Filter Filter
+	// GroupBy has the names of up to 8 [Field]s, other than id.
+	GroupBy []string
+	// Step also groups by time, unless it is empty. The filter must then have Since and Until, at most 10,000 steps
+	// apart. The first and the last step can extend beyond them, but count only the exchanges between them.
+	Step Step
+	// TimeZone is the IANA name of the zone in which steps begin, such as Europe/Berlin. Empty means UTC.
+	TimeZone string
+	// Sums has up to 16 names of integer or boolean columns, or [MissingTokens]. Histograms has up to 4. In both, true is
+	// 1, and a negative value is 0.
+	Sums, Histograms []string
+	// IsWeighted counts each exchange as often as its sampled_rate says, and at least once.
+	IsWeighted bool
+	// Limit bounds the number of groups: see [Aggregation.Others]. Zero means [DefaultGroups]. A group counts once more
+	// for each full 256 bytes in its values, where each value takes 2 bytes more than its length.
+	Limit int
+}
+
+// Aggregation is the result of [Querier.Aggregate]. It depends only on the rows, and not on how they are stored.
+type Aggregation struct {
+	// Groups is in ascending order of the bytes of the values, and then of time. It has no group without exchanges.
+	Groups []Group `json:"groups"`
+	// Others is empty unless there are more groups than the limit. Groups then ends with the last values for which all
+	// steps fit, and Others has the exchanges with later values, in one group without values for each step. So each
+	// group is complete, and so are the totals of both lists.
+	Others     []Group            `json:"others,omitempty"`
+	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+}
+
+// Group aggregates the exchanges that have the same values and step. A total that would overflow is [math.MaxInt64].
+type Group struct {
+	// Values has an element for each field of GroupBy, written as in a filter. NULL is the empty string.
+	Values []string `json:"values,omitempty"`
+	// Start is the beginning of the step, or zero for a query without steps.
+	Start Timestamp `json:"start,omitzero"`
+	// Exchanges is never weighted. Weight is the same number with weights, if the query has them.
+	Exchanges int   `json:"exchanges"`
+	Weight    int64 `json:"weight"`
+	// Sums and Histograms are in the order of the query's names.
+	Sums       []Sum       `json:"sums,omitempty"`
+	Histograms []Histogram `json:"histograms,omitempty"`
+}
+
+// Sum is the total of the values that are not NULL, and their number.
+type Sum struct {
+	Total int64 `json:"total"`
+	Count int64 `json:"count"`
+}
+
+// Add adds the counts, sums and histograms of another group of the same query. The receiver can be the zero value.
+func (g *Group) Add(other Group) {
+	if g.Exchanges == 0 {
+		g.Sums, g.Histograms = make([]Sum, len(other.Sums)), make([]Histogram, len(other.Histograms))
+	}
+	g.Exchanges += other.Exchanges
+	g.Weight = addSaturating(g.Weight, other.Weight)
+	for i, sum := range other.Sums {
+		g.Sums[i].add(sum)
+	}
+	for i, histogram := range other.Histograms {
+		g.Histograms[i].merge(histogram)
+	}
+}
+
+func (s *Sum) add(other Sum) {
+	s.Total = addSaturating(s.Total, other.Total)
+	s.Count = addSaturating(s.Count, other.Count)
+}
+
+// addSaturating adds two numbers that are not negative. A sender can forge any count.
+func addSaturating(a, b int64) int64 {
+	return a + min(b, math.MaxInt64-a)
+}
+
+// Total is the result of [Count].
+type Total struct {
+	Exchanges  int                `json:"exchanges"`
+	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
+}
+
+// Count returns the number of matching exchanges.
+func Count(ctx context.Context, querier Querier, filter Filter) (Total, error) {
+	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter})
+	total := Total{Unreadable: result.Unreadable}
+	for _, group := range result.Groups {
+		total.Exchanges += group.Exchanges
+	}
+	return total, err
+}
+
+// CountBy groups the matching exchanges by one field. Its result has the largest group first, and none for NULL.
+func CountBy(ctx context.Context, querier Querier, filter Filter, field string) (Aggregation, error) {
+	result, err := querier.Aggregate(ctx, AggregateQuery{Filter: filter, GroupBy: []string{field}})
+	result.Groups = slices.DeleteFunc(result.Groups, func(group Group) bool { return group.Values[0] == "" })
+	slices.SortStableFunc(result.Groups, func(a, b Group) int { return cmp.Compare(b.Exchanges, a.Exchanges) })
+	return result, err
+}

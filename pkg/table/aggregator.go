@@ -1,0 +1,270 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"math/bits"
+	"slices"
+	"strings"
+)
+
+const maxGroupFields, maxSums, maxHistograms = 8, 16, 4
+
+var (
+	sampledRateColumn  = MustColumn("sampled_rate")
+	statusColumn       = MustColumn("status")
+	modelColumn        = MustColumn("model")
+	requestModelColumn = MustColumn("request_model")
+	finishReasonColumn = MustColumn("finish_reason")
+)
+
+// Aggregator is a compiled [AggregateQuery], and aggregates the rows that its filter has selected. It reads one column
+// at a time. It is safe for concurrent use.
+type Aggregator struct {
+	query AggregateQuery
+	// steps is the result of AggregateQuery.Steps.
+	steps []Timestamp
+}
+
+// NewAggregator validates a query, except for the conditions of its filter. The error matches [ErrInvalid].
+func NewAggregator(query AggregateQuery) (*Aggregator, error) {
+	query.Limit = cmp.Or(query.Limit, DefaultGroups)
+	if query.Limit < 0 || query.Limit > MaxGroups {
+		return nil, Invalidf("invalid limit %d: must be at most %d groups", query.Limit, MaxGroups)
+	}
+	if len(query.GroupBy) > maxGroupFields || len(query.Sums) > maxSums || len(query.Histograms) > maxHistograms {
+		return nil, Invalidf("too many names: use at most %d fields to group by, %d sums and %d histograms",
+			maxGroupFields, maxSums, maxHistograms)
+	}
+	for _, name := range query.GroupBy {
+		isName := strings.TrimSpace(name) != "" && !strings.Contains(name, ",")
+		if !isName || name == anyIDField || name == TimeColumn.Name {
+			return nil, Invalidf("cannot group by %.100q: name one column or attribute, or use a step for the time", name)
+		}
+	}
+	for _, name := range slices.Concat(query.Sums, query.Histograms) {
+		if !slices.Contains(measureNames, name) {
+			return nil, Invalidf("cannot aggregate %.100q: use %s", name, suggestName(name, measureNames, measureNames))
+		}
+	}
+	steps, err := query.Steps()
+	if err != nil {
+		return nil, err
+	}
+	return &Aggregator{query: query, steps: steps}, nil
+}
+
+// measureNames are the names that can have a sum or a histogram.
+var measureNames = func() []string {
+	names := []string{MissingTokens}
+	for _, column := range Columns {
+		if column.Type == TypeInt || column.Type == TypeBool {
+			names = append(names, column.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}()
+
+// CacheKey is the same for two aggregators only if they give the same [Partial] for rows that are in both periods.
+func (a *Aggregator) CacheKey() string {
+	q := a.query
+	var phase Timestamp
+	if len(a.steps) > 0 && q.Step != Day && q.Step != Month {
+		phase = a.steps[0] % (a.steps[1] - a.steps[0])
+	}
+	return fmt.Sprintf("%q %q %q %d %q %q %t %d",
+		q.GroupBy, q.Step, q.TimeZone, phase, q.Sums, q.Histograms, q.IsWeighted, q.Limit)
+}
+
+// NewPartial returns the result for no rows.
+func (a *Aggregator) NewPartial() *Partial {
+	return newPartial(a.query.Limit, nil)
+}
+
+// Aggregate returns the result for some rows that match the filter. It takes up to 64 bytes for each while it runs.
+func (a *Aggregator) Aggregate(ctx context.Context, set RowSet, rows Selection) (*Partial, error) {
+	s := &aggregateScan{Aggregator: a, set: set, rows: rows, partial: a.NewPartial()}
+	if len(rows) == 0 {
+		return s.partial, nil
+	}
+	s.groups = slices.Repeat([]*partialGroup{s.partial.lookup(groupKey{})}, len(rows))
+	for _, name := range a.query.GroupBy {
+		if err := s.splitByField(ctx, ParseField(name)); err != nil {
+			return nil, fmt.Errorf("group by %s: %w", name, err)
+		}
+	}
+	if err := s.splitByStep(ctx); err != nil {
+		return nil, fmt.Errorf("group by time: %w", err)
+	}
+	if err := s.count(ctx); err != nil {
+		return nil, fmt.Errorf("count exchanges: %w", err)
+	}
+	for n, name := range a.query.Sums {
+		if err := s.sum(ctx, n, name); err != nil {
+			return nil, fmt.Errorf("sum up %s: %w", name, err)
+		}
+	}
+	for n, name := range a.query.Histograms {
+		if err := s.observe(ctx, n, name); err != nil {
+			return nil, fmt.Errorf("count %s in buckets: %w", name, err)
+		}
+	}
+	return s.partial, nil
+}
+
+// aggregateScan is the progress of one call of Aggregate. All rows begin in one group, which is split field by field.
+type aggregateScan struct {
+	*Aggregator
+	set     RowSet
+	rows    Selection
+	partial *Partial
+	// groups and weights have an element for each of the rows. weights is nil if the query has none.
+	groups  []*partialGroup
+	weights []int64
+}
+
+func (s *aggregateScan) splitByField(ctx context.Context, field Field) error {
+	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
+	// Most rows are like the one before them.
+	var parent, child *partialGroup
+	var lastValue, values []byte
+	next := 0
+	assignNext := func(value string) {
+		if s.groups[next] != parent || value != string(lastValue) {
+			parent, child = s.groups[next], s.groups[next]
+			lastValue = append(lastValue[:0], value...)
+			if !parent.isOther {
+				values = appendValue(append(values[:0], parent.values...), value)
+				child = s.partial.lookup(groupKey{values: string(values)})
+			}
+		}
+		s.groups[next] = child
+		next++
+	}
+
+	column := field.Columns[0]
+	err := ScanIndexed(ctx, s.set, column, s.rows, func(i int, value Value) {
+		// A foreign file can have a key twice in one map.
+		if value.Key != field.MetadataKey || i < next {
+			return
+		}
+		for next < i {
+			assignNext("")
+		}
+		assignNext(column.Format(value))
+	})
+	for next < len(s.rows) {
+		assignNext("")
+	}
+	return err
+}
+
+func (s *aggregateScan) splitByStep(ctx context.Context) error {
+	if len(s.steps) == 0 {
+		return nil
+	}
+	s.partial = newPartial(s.query.Limit, s.partial.cutoff)
+	// The last split in each step saves most lookups, because a file has the rows of one team.
+	type split struct{ parent, child *partialGroup }
+	splits := make([]split, len(s.steps))
+	step := 0
+	return ScanIndexed(ctx, s.set, TimeColumn, s.rows, func(i int, value Value) {
+		if t := Timestamp(value.Int); t < s.steps[step] || t >= s.steps[step+1] {
+			// Only a file with a wrong name has a time outside the steps. It gets the nearest.
+			step, _ = slices.BinarySearch(s.steps[1:len(s.steps)-1], t+1)
+		}
+		switch parent := s.groups[i]; {
+		case parent == splits[step].parent:
+		case parent.isOther:
+			splits[step] = split{parent, s.partial.other(s.steps[step])}
+		default:
+			splits[step] = split{parent, s.partial.lookup(groupKey{parent.values, s.steps[step]})}
+		}
+		s.groups[i] = splits[step].child
+	})
+}
+
+// count settles the groups, and counts their rows.
+func (s *aggregateScan) count(ctx context.Context) error {
+	if s.query.IsWeighted {
+		s.weights = slices.Repeat([]int64{1}, len(s.rows))
+		setWeight := func(i int, rate Value) { s.weights[i] = max(rate.Int, 1) }
+		if err := ScanIndexed(ctx, s.set, sampledRateColumn, s.rows, setWeight); err != nil {
+			return err
+		}
+	}
+	s.partial.trim()
+	for i, group := range s.groups {
+		if group.isOther {
+			group = s.partial.other(group.start)
+			s.groups[i] = group
+		}
+		if group.totals == nil {
+			group.totals = &Group{
+				Sums:       make([]Sum, len(s.query.Sums)),
+				Histograms: make([]Histogram, len(s.query.Histograms)),
+			}
+		}
+		group.totals.Exchanges++
+		group.totals.Weight = addSaturating(group.totals.Weight, s.weight(i))
+	}
+	return nil
+}
+
+func (s *aggregateScan) weight(i int) int64 {
+	if s.weights == nil {
+		return 1
+	}
+	return s.weights[i]
+}
+
+// sum computes the nth sum of each group.
+func (s *aggregateScan) sum(ctx context.Context, n int, name string) error {
+	return s.scanMeasure(ctx, name, func(i int, value Value) {
+		overflow, product := bits.Mul64(uint64(max(value.Int, 0)), uint64(s.weight(i)))
+		if overflow > 0 || product > math.MaxInt64 {
+			product = math.MaxInt64
+		}
+		s.groups[i].totals.Sums[n].add(Sum{Total: int64(product), Count: s.weight(i)})
+	})
+}
+
+// observe computes the nth histogram of each group.
+func (s *aggregateScan) observe(ctx context.Context, n int, name string) error {
+	return s.scanMeasure(ctx, name, func(i int, value Value) {
+		s.groups[i].totals.Histograms[n].observe(max(value.Int, 0), s.weight(i))
+	})
+}
+
+// scanMeasure is ScanIndexed for one of measureNames.
+func (s *aggregateScan) scanMeasure(ctx context.Context, name string, visit func(int, Value)) error {
+	if name != MissingTokens {
+		return ScanIndexed(ctx, s.set, MustColumn(name), s.rows, visit)
+	}
+	missing, err := selectMissingTokens(ctx, s.set, s.rows)
+	for _, row := range missing {
+		i, _ := slices.BinarySearch(s.rows, row)
+		visit(i, Value{Int: 1})
+	}
+	return err
+}
+
+// selectMissingTokens narrows a selection to the rows that have [MissingTokens].
+func selectMissingTokens(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+	isSet := func(Value) bool { return true }
+	matcher := Matcher{conditions: []condition{
+		{columns: tokenColumns, predicate: func(v Value) bool { return v.Int > 0 }, isNegated: true},
+		{columns: []*Column{statusColumn}, predicate: func(v Value) bool { return v.Int/100 == 2 }},
+		{columns: []*Column{requestModelColumn, modelColumn}, predicate: isSet},
+		{columns: []*Column{requestModelColumn, finishReasonColumn}, predicate: isSet},
+	}}
+	return matcher.Select(ctx, set, rows)
+}

@@ -1,0 +1,188 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package table
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sidenote-dev/sidenote/pkg/internal/strutil"
+)
+
+const (
+	// valueEnd follows each value in a groupKey, and escapedNUL replaces a NUL in it. Neither is valid UTF-8, and both
+	// make keys sort as the lists of their values do.
+	valueEnd   = "\x00\xfe"
+	escapedNUL = "\x00\xff"
+	// valueBytesPerGroup is the length of values that counts against the limit as a further group does.
+	valueBytesPerGroup = 256
+)
+
+// Partial is the [Aggregation] of some rows. An [Aggregator] creates it.
+//
+// It keeps the first groups in the order of their values. Values that are beyond the limit in some rows are also beyond
+// it in all rows, so partials give the same result in whichever order they are merged.
+type Partial struct {
+	limit int
+	// size is what the groups count against the limit. It can be twice the limit, because trimming sorts them.
+	size   int
+	groups map[groupKey]*partialGroup
+	// cutoff is the first values that are beyond the limit. It is nil until there are any.
+	cutoff *string
+	others map[Timestamp]*partialGroup
+}
+
+type groupKey struct {
+	values string
+	start  Timestamp
+}
+
+type partialGroup struct {
+	groupKey
+	// isOther is true for the groups in Partial.others, and for those that were moved there. They have no values.
+	isOther bool
+	// totals is nil until rows are counted, and has neither Values nor Start.
+	totals *Group
+}
+
+func newPartial(limit int, cutoff *string) *Partial {
+	return &Partial{
+		limit:  limit,
+		cutoff: cutoff,
+		groups: make(map[groupKey]*partialGroup),
+		others: make(map[Timestamp]*partialGroup),
+	}
+}
+
+// appendValue appends a value to those of a groupKey.
+func appendValue(values []byte, value string) []byte {
+	// Only Read sanitizes what a foreign file holds.
+	values = append(values, strings.ReplaceAll(strutil.ValidUTF8(value), "\x00", escapedNUL)...)
+	return append(values, valueEnd...)
+}
+
+func (k groupKey) size() int {
+	return 1 + len(k.values)/valueBytesPerGroup
+}
+
+// lookup returns the group for a key, which it adds if necessary.
+func (p *Partial) lookup(key groupKey) *partialGroup {
+	if group := p.groups[key]; group != nil {
+		return group
+	}
+	if p.size > 2*p.limit {
+		p.trim()
+	}
+	if p.cutoff != nil && key.values >= *p.cutoff {
+		return p.other(key.start)
+	}
+	group := &partialGroup{groupKey: key}
+	p.groups[key] = group
+	p.size += key.size()
+	return group
+}
+
+func (p *Partial) other(start Timestamp) *partialGroup {
+	if p.others[start] == nil {
+		p.others[start] = &partialGroup{groupKey: groupKey{start: start}, isOther: true}
+	}
+	return p.others[start]
+}
+
+// trim moves the groups beyond the limit to the others.
+func (p *Partial) trim() {
+	if p.size <= p.limit {
+		return
+	}
+	size := 0
+	for _, group := range sortGroups(p.groups) {
+		if size += group.size(); size > p.limit {
+			p.cut(group.values)
+			return
+		}
+	}
+}
+
+// cut moves the groups from some values on to the others.
+func (p *Partial) cut(values string) {
+	if p.cutoff != nil && *p.cutoff <= values {
+		return
+	}
+	p.cutoff = &values
+	for key, group := range p.groups {
+		if key.values >= values {
+			delete(p.groups, key)
+			p.size -= key.size()
+			p.other(key.start).add(group)
+			*group = *p.other(key.start)
+		}
+	}
+}
+
+func (g *partialGroup) add(other *partialGroup) {
+	if other.totals == nil {
+		return
+	}
+	if g.totals == nil {
+		g.totals = new(Group)
+	}
+	g.totals.Add(*other.totals)
+}
+
+// Merge adds the result of the same query for other rows. It neither modifies nor keeps it.
+func (p *Partial) Merge(other *Partial) {
+	if other.cutoff != nil {
+		p.cut(*other.cutoff)
+	}
+	for key, group := range other.groups {
+		p.lookup(key).add(group)
+	}
+	for start, group := range other.others {
+		p.other(start).add(group)
+	}
+}
+
+// SizeBytes estimates the memory of p.
+func (p *Partial) SizeBytes() int {
+	const groupBytes, sumBytes, bucketBytes = 256, 16, 16
+
+	size := 0
+	for _, group := range slices.AppendSeq(slices.Collect(maps.Values(p.groups)), maps.Values(p.others)) {
+		size += groupBytes + len(group.values) + sumBytes*len(group.totals.Sums)
+		for _, histogram := range group.totals.Histograms {
+			size += bucketBytes * cap(histogram)
+		}
+	}
+	return size
+}
+
+// Result returns the aggregation, after which p must not be used.
+func (p *Partial) Result() Aggregation {
+	p.trim()
+	return Aggregation{Groups: exportGroups(p.groups), Others: exportGroups(p.others)}
+}
+
+func exportGroups[K comparable](groups map[K]*partialGroup) []Group {
+	var exported []Group
+	for _, group := range sortGroups(groups) {
+		group.totals.Start = group.start
+		for rest := group.values; rest != ""; {
+			var value string
+			value, rest, _ = strings.Cut(rest, valueEnd)
+			group.totals.Values = append(group.totals.Values, strings.ReplaceAll(value, escapedNUL, "\x00"))
+		}
+		exported = append(exported, *group.totals)
+	}
+	return exported
+}
+
+func sortGroups[K comparable](groups map[K]*partialGroup) []*partialGroup {
+	return slices.SortedFunc(maps.Values(groups), func(a, b *partialGroup) int {
+		return cmp.Or(strings.Compare(a.values, b.values), cmp.Compare(a.start, b.start))
+	})
+}
