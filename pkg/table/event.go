@@ -8,7 +8,6 @@ package table
 import (
 	"context"
 	"crypto/sha256"
-	"strings"
 	"time"
 )
 
@@ -64,6 +63,14 @@ type Digest [16]byte
 // NewDigest hashes a list of strings, separated by NUL bytes. So only the last string, or one of a fixed length, may
 // contain a NUL: otherwise ("a\x00b", "c") and ("a", "b\x00c") would have the same digest.
 func NewDigest(parts ...string) Digest {
-	checksum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	// Each exchange needs some twenty digests. Most fit in this buffer, which stays on the stack.
+	joined := make([]byte, 0, 256)
+	for i, part := range parts {
+		if i > 0 {
+			joined = append(joined, 0)
+		}
+		joined = append(joined, part...)
+	}
+	checksum := sha256.Sum256(joined)
 	return Digest(checksum[:])
 }

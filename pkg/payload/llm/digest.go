@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 )
 
 // Digest decides whether two messages of one role are the same: they are if their digests are equal. It covers the
@@ -55,7 +54,7 @@ func NormalForm(role string, part Part) string {
 func withoutSpace(text string) string {
 	var kept strings.Builder
 	kept.Grow(len(text))
-	for word := range strings.FieldsFuncSeq(text, unicode.IsSpace) {
+	for word := range strings.FieldsSeq(text) {
 		kept.WriteString(word)
 	}
 	return kept.String()
@@ -76,6 +75,9 @@ var adjacentRedactions = regexp.MustCompile(`\*{4,}`)
 
 // joinRedactions makes a redacted text independent of its parts. Redaction replaces each of them with ***.
 func joinRedactions(text string) string {
+	if !strings.Contains(text, "****") {
+		return text // The expression would copy it twice.
+	}
 	return adjacentRedactions.ReplaceAllLiteralString(text, "***")
 }
 

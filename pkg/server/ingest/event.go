@@ -196,7 +196,12 @@ type attributes struct {
 }
 
 func newAttributes(event *cloudevents.Event) attributes {
-	values := event.Extensions()
+	var values map[string]any
+	if context, isV1 := event.Context.(*cloudevents.EventContextV1); isV1 {
+		values = context.Extensions // The method would copy them.
+	} else {
+		values = event.Extensions()
+	}
 	encoded, _ := values[metadata.EncodedAttributes].(string)
 	return attributes{values: values, decoded: metadata.DecodeAttributes(encoded)}
 }
