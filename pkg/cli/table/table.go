@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -43,6 +44,9 @@ const (
 	minDriftInterval = time.Second
 	// sinkVariable is set by a SinkBinding of Knative.
 	sinkVariable = "K_SINK"
+	// ballastBytes makes the garbage collector run less often while the heap is small, as it is during ingest. A higher
+	// GOGC would also multiply the peaks. The ballast is never accessed, so it uses no physical memory itself.
+	ballastBytes = 32 << 20
 )
 
 type tableOptions struct {
@@ -212,6 +216,9 @@ func (o *tableOptions) run(ctx context.Context, backends tableclient.Backends, o
 	if err := o.restrictSenders(ctx); err != nil {
 		return err
 	}
+
+	ballast := make([]byte, ballastBytes)
+	defer runtime.KeepAlive(ballast)
 
 	// The ports come before the table, so that a mistake in them leaves no directory behind.
 	var listeners server.Listeners
