@@ -48,6 +48,7 @@ type DB struct {
 	purger     *purger
 	sealer     *sealer
 	retention  *retention
+	compactor  *compactor
 	tombstones *tombstoneStore
 
 	// resumedSegment was the newest segment at Open.
@@ -145,6 +146,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, sealer: db.sealer,
 		logger: db.options.Logger,
 	}
+	db.compactor = newCompactor(db)
 	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
 	db.Querier = db.engine
 	return db.registerMetrics()

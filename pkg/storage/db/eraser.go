@@ -93,13 +93,13 @@ func (e *eraser) eraseFiles(ctx context.Context) error {
 }
 
 func (e *eraser) findRemovals(ctx context.Context, selectRows rowSelector) ([]removal, error) {
-	files, err := e.files.listBlocks(ctx, e.matcher.TimeRange())
+	listed, err := e.purger.completeMerges(ctx, e.files, e.matcher.TimeRange())
 	if err != nil {
 		return nil, err
 	}
 
 	var removals []removal
-	for _, f := range files {
+	for _, f := range listed.blocks {
 		if !f.name.MayMatch(e.matcher) {
 			continue
 		}

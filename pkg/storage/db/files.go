@@ -219,8 +219,14 @@ func (s *fileStore) findMerged(ctx context.Context, blocks fileList, segments []
 	return slices.DeleteFunc(slices.Clone(segments), func(id uuid.UUID) bool { return !slices.Contains(merged, id) }), nil
 }
 
-func (s *fileStore) create(ctx context.Context, name block.Name, write func(io.Writer) error) error {
-	return s.bucket.Create(ctx, name.String(), write)
+// swap replaces the inputs of a merge with the merged block.
+func (s *fileStore) swap(ctx context.Context, inputs []file, merged block.Name, write func(io.Writer) error) error {
+	change := objstore.Change{Added: []objstore.Upload{{Name: merged.String(), Write: write}}}
+	for _, input := range inputs {
+		defer s.forget(input)
+		change.Removed = append(change.Removed, input.object)
+	}
+	return objstore.Commit(ctx, s.bucket, change)
 }
 
 func (s *fileStore) replace(ctx context.Context, f file, write func(io.Writer) error) error {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
@@ -247,20 +248,20 @@ func (f *flusher) writePlans(ctx context.Context, rows *head.RowSet, plans []blo
 
 // upload stores as many blocks as it can, and adds their names to written.
 func (f *flusher) upload(ctx context.Context, blocks []encodedBlock, written map[block.Name]bool) error {
-	var errs []error
+	var change objstore.Change
 	for _, encoded := range blocks {
-		err := f.files.create(ctx, encoded.name, writeBytes(encoded.content))
 		// Only an earlier attempt can have taken the name, because it contains the segment's ID.
-		if err == nil || errors.Is(err, table.ErrConflict) {
-			written[encoded.name] = true
-			continue
-		}
-		errs = append(errs, fmt.Errorf("write %s: %w", encoded.name, err))
-		if ctx.Err() != nil {
-			return errs[len(errs)-1]
-		}
+		change.Added = append(change.Added, objstore.Upload{
+			Name:     encoded.name.String(),
+			Write:    writeBytes(encoded.content),
+			OnStored: func() { written[encoded.name] = true },
+		})
 	}
-	return summarize(errs)
+	err := objstore.Commit(ctx, f.files.bucket, change)
+	if joined, isJoined := err.(interface{ Unwrap() []error }); isJoined {
+		return summarize(joined.Unwrap())
+	}
+	return err
 }
 
 // deleteUnplanned deletes the blocks that an earlier attempt has written under other names, which would duplicate rows.

@@ -17,11 +17,12 @@ import (
 // sample is what the metrics are computed from.
 type sample struct {
 	head.Stats
-	oldestUnflushedSeconds float64
-	flushIntervalSeconds   float64
-	lastSealSeconds        float64
-	flushes, flushFailures uint64
-	divertedBlocks         uint64
+	oldestUnflushedSeconds     float64
+	flushIntervalSeconds       float64
+	lastSealSeconds            float64
+	flushes, flushFailures     uint64
+	merges, compactionFailures uint64
+	divertedBlocks             uint64
 }
 
 type metric struct {
@@ -68,6 +69,12 @@ var metrics = []metric{
 	counter("sidenote_table_flush_failures_total",
 		"Total number of flushes that failed. Their rows stay in the head, and the flush is retried.",
 		func(s *sample) uint64 { return s.flushFailures }),
+	counter("sidenote_table_merges_total",
+		"Total number of Parquet files that compaction has written, each in place of several.",
+		func(s *sample) uint64 { return s.merges }),
+	counter("sidenote_table_compaction_failures_total",
+		"Total number of times that the compaction of a day failed. No row is lost, and the next round tries again.",
+		func(s *sample) uint64 { return s.compactionFailures }),
 	counter("sidenote_table_diverted_blocks_total",
 		"Total number of Parquet files that were stored outside the catalog, because their Iceberg table kept failing.",
 		func(s *sample) uint64 { return s.divertedBlocks }),
@@ -122,6 +129,8 @@ func (db *DB) takeSample() *sample {
 		flushIntervalSeconds: db.options.FlushInterval.Seconds(),
 		flushes:              db.flusher.flushes.Load(),
 		flushFailures:        db.flushFailures.Load(),
+		merges:               db.compactor.merges.Load(),
+		compactionFailures:   db.compactor.failures.Load(),
 	}
 	if bucket, canDivert := db.options.Bucket.(objstore.Diverter); canDivert {
 		s.divertedBlocks = bucket.Diverted()

@@ -14,9 +14,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/fsync/fsynctest"
 	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
 	"github.com/sidenote-dev/sidenote/pkg/table"
@@ -28,9 +30,10 @@ var modelSeeds = flag.Int("model-seeds", 6, "number of random histories that Tes
 // bucket, a failing fsync or a power failure. It is then repeated, as a sender or an operator would.
 func TestModel(t *testing.T) {
 	const steps = 100
+	var merges uint64
 	for seed := range *modelSeeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			s := &simulation{machine: newMachine(t), random: rand.New(rand.NewPCG(uint64(seed), 0))}
+			s := &simulation{machine: newMachine(t), random: rand.New(rand.NewPCG(uint64(seed), 0)), oldestDay: 2}
 			defer func() {
 				if t.Failed() {
 					t.Log("history:\n" + strings.Join(s.history, "\n"))
@@ -40,7 +43,11 @@ func TestModel(t *testing.T) {
 			for range steps {
 				s.step()
 			}
+			merges += s.merges
 		})
+	}
+	if merges == 0 {
+		t.Error("no history had a merge")
 	}
 }
 
@@ -138,6 +145,9 @@ type simulation struct {
 	model   model
 	specs   []exchangeSpec
 	history []string
+	merges  uint64
+	// oldestDay is how many days before noon new exchanges can be.
+	oldestDay int
 
 	teamBy string
 	// firstSpec is the first exchange since teamBy has changed, and isAppending keeps it from changing. The team is part
@@ -237,8 +247,10 @@ func (s *simulation) checkSeals() {
 func (s *simulation) chooseOperation() operation {
 	verifyFlushed := func() { s.checkEqual("files", s.model.describe(false), flushedRows(s.t, s.dir)) }
 	switch choice := s.random.IntN(100); {
-	case choice < 72:
+	case choice < 60:
 		return s.appendOperation()
+	case choice < 72:
+		return s.compactOperation()
 	case choice < 82:
 		flush := func() error { return s.db.Flush(s.t.Context()) }
 		return operation{name: "flush", call: flush, want: s.model, verify: verifyFlushed}
@@ -246,6 +258,8 @@ func (s *simulation) chooseOperation() operation {
 		return operation{name: "shut down", call: s.shutDown, want: s.model, verify: verifyFlushed}
 	case choice < 90:
 		return operation{name: "expire", call: func() error { return s.db.ExpirePending() }, want: s.model.expire()}
+	case choice < 92:
+		return s.retentionOperation()
 	default:
 		return s.eraseOperation()
 	}
@@ -256,7 +270,7 @@ func (s *simulation) appendOperation() operation {
 	s.isAppending = true
 	if len(s.specs) == s.firstSpec || s.random.IntN(3) == 0 {
 		spec := numberedExchange(len(s.specs) + 1)
-		spec.time = spec.time.AddDate(0, 0, -s.random.IntN(2))
+		spec.time = spec.time.AddDate(0, 0, -s.random.IntN(s.oldestDay+1))
 		spec.team = s.choose("risk", "search")
 		spec.user = s.choose("ada", "bob", "eve")
 		spec.request = "question-of-" + spec.user
@@ -272,6 +286,40 @@ func (s *simulation) appendOperation() operation {
 		call: func() error { return s.db.Append(s.t.Context(), spec.event(kind, noon)) },
 		want: s.model.append(spec.event(kind, noon)),
 	}
+}
+
+// compactOperation merges the files of the days before noon's.
+func (s *simulation) compactOperation() operation {
+	call := func() error {
+		before := s.db.compactor.merges.Load()
+		defer func() { s.merges += s.db.compactor.merges.Load() - before }()
+		return errors.Join(s.db.Flush(s.t.Context()), s.db.Compact(s.t.Context()))
+	}
+	verify := func() {
+		s.checkEqual("files", s.model.describe(false), flushedRows(s.t, s.dir))
+		var partitions []string
+		for text := range readFiles(s.t, s.dir, block.DayPrefix) {
+			name, err := block.ParseName(text)
+			check(s.t, err)
+			if name.TimeRange().Max < table.NewTimestamp(noon.Add(-12*time.Hour)) && slices.Contains(partitions, name.Partition()) {
+				s.t.Fatalf("%s has several files", name.Partition())
+			}
+			partitions = append(partitions, name.Partition())
+		}
+	}
+	return operation{name: "compact", call: call, want: s.model, verify: verify}
+}
+
+// retentionOperation deletes the oldest of the three days. Its events are not sent again.
+func (s *simulation) retentionOperation() operation {
+	cutoff := noon.Add(-36 * time.Hour)
+	call := func() error {
+		return s.db.rewriteBucket(s.t.Context(), func() error { return s.db.retention.deleteBefore(s.t.Context(), cutoff) })
+	}
+	s.firstSpec = len(s.specs)
+	want := s.model.erase(func(x modelExchange) bool { return x.Time < table.NewTimestamp(cutoff) })
+	s.oldestDay = 1
+	return operation{name: "retention", call: call, want: want, verify: func() {}}
 }
 
 func (s *simulation) eraseOperation() operation {

@@ -8,6 +8,7 @@ package db
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
@@ -34,6 +35,25 @@ func (p *purger) schedule(files []file) error {
 		names[i] = f.object.Name
 	}
 	return p.state.update(func(s *state) { s.Purges = sortedUnion(s.Purges, names) })
+}
+
+// completeMerges deletes the inputs of the interrupted merges in a period, and returns the listing from before that. It
+// needs the rewrite lock, and must precede the removal of rows: the inputs have copies of the rows, and deleting their
+// merged block would make the inputs visible again.
+func (p *purger) completeMerges(ctx context.Context, files *fileStore, period table.TimeRange) (listing, error) {
+	listed, err := files.list(ctx, period)
+	if err != nil {
+		return listing{}, err
+	}
+	if err := p.schedule(listed.superseded); err != nil {
+		return listing{}, err
+	}
+	for _, f := range listed.superseded {
+		if err := files.delete(ctx, f); err != nil {
+			return listing{}, fmt.Errorf("delete the merged file %s: %w", f.name, err)
+		}
+	}
+	return listed, nil
 }
 
 // scheduled returns the sorted names of the files whose old versions may still be in the bucket.

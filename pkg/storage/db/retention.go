@@ -70,7 +70,7 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) 
 }
 
 func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, cutoff time.Time) error {
-	files, err := r.files.listBlocks(ctx, isExpired.TimeRange())
+	listed, err := r.purger.completeMerges(ctx, r.files, isExpired.TimeRange())
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, c
 	var errs []error
 	var expired []file
 	var removals []removal
-	for _, f := range files {
+	for _, f := range listed.blocks {
 		if _, hasDay := f.name.Day(); hasDay {
 			if f.name.MayMatch(isExpired) {
 				expired = append(expired, f)

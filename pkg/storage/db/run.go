@@ -25,8 +25,8 @@ const (
 	maxRetryDelay = time.Minute
 )
 
-// Run does the table's background work until ctx is done: it flushes, expires pending events, and applies
-// retention. It logs failures and retries. Call it at most once.
+// Run does the table's background work until ctx is done: it flushes, expires pending events, merges files and
+// applies retention. It logs failures and retries. Call it at most once.
 func (db *DB) Run(ctx context.Context) {
 
 	// The loops are separate, so that a slow bucket does not delay each expiry.
@@ -36,6 +36,10 @@ func (db *DB) Run(ctx context.Context) {
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to delete old data", db.cleanUpDue) })
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to keep the seals up to date", db.sealDue) })
 	loops.Go(func() { db.repeat(ctx, backgroundInterval, "failed to close files", db.closeBlocks) })
+	loops.Go(func() {
+		interval := min(maxCompactionInterval, db.options.FlushInterval)
+		db.repeat(ctx, interval, "failed to merge files", db.compactDue)
+	})
 	loops.Wait()
 }
 

@@ -45,8 +45,10 @@ import (
 //	    Each line is "request|response|exchange ID [user=] [team=] [namespace=] [agent=] [time=] [request=] [response=]".
 //	    A line with a known ID is a redelivery, or the other event of that exchange. With user-in-body=true, only the
 //	    body of the request names the user. The kind request-without-body has a body that was omitted for its size.
-//	flush, expire
-//	    Call Flush or ExpirePending.
+//	flush, expire, merge
+//	    Call Flush, ExpirePending or Compact.
+//	flush-many count=16
+//	    Flush so many segments, with one exchange each.
 //	erase FILTER [reason=TEXT]
 //
 // These control its surroundings:
@@ -78,7 +80,7 @@ import (
 // These print something:
 //
 //	select [FILTER] [read-only]
-//	files, old-versions, completeness, latest-time
+//	files, names, old-versions, completeness, latest-time
 //	seals
 //	    List the seals, and after "!" how they differ from the files.
 //	grep text=TEXT
@@ -133,6 +135,10 @@ func (s *script) runCommand(t *testing.T, d *datadriven.TestData) error {
 		return s.append(t, d)
 	case "flush":
 		return s.db.Flush(ctx)
+	case "merge":
+		return s.db.Compact(ctx)
+	case "flush-many":
+		return s.flushMany(t, d)
 	case "expire":
 		return s.db.ExpirePending()
 	case "erase":
@@ -204,6 +210,8 @@ func (s *script) print(t *testing.T, d *datadriven.TestData) error {
 			s.println(name)
 			s.printLines("  ", describeAll(files[name]))
 		}
+	case "names":
+		s.printLines("", slices.Sorted(maps.Keys(readFiles(t, s.dir, ""))))
 	case "seals":
 		s.printSeals(t)
 	case "old-versions":
@@ -289,6 +297,19 @@ func (s *script) append(t *testing.T, d *datadriven.TestData) error {
 			if err := s.db.Append(t.Context(), event); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+func (s *script) flushMany(t *testing.T, d *datadriven.TestData) error {
+	var count int
+	d.ScanArgs(t, "count", &count)
+	for range count {
+		spec := s.newExchange(t, fmt.Sprintf("x%02d", len(s.exchanges)+1), nil)
+		s.exchanges[spec.id] = spec
+		if err := errors.Join(spec.appendTo(t.Context(), s.db), s.db.Flush(t.Context())); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -131,7 +131,7 @@ func (db *DB) completeRemovals(ctx context.Context) error {
 }
 
 func (db *DB) removeListed(ctx context.Context, listed *listedRows) error {
-	blocks, err := db.files.listBlocks(ctx, allTimes)
+	files, err := db.purger.completeMerges(ctx, db.files, allTimes)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (db *DB) removeListed(ctx context.Context, listed *listedRows) error {
 		return selected, err
 	}
 
-	for _, f := range blocks {
+	for _, f := range files.blocks {
 		if !listed.mayBeIn(f.name) {
 			continue
 		}

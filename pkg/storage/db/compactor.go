@@ -1,0 +1,294 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"go.uber.org/zap"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxCompactionInterval is the time between two rounds, unless flushes are more frequent. The inputs of a round are
+	// purged by the next, so it is also how long a query of another engine can go on reading them in a catalog.
+	maxCompactionInterval = 5 * time.Minute
+	// quietFlushes is how many flush intervals without a flush to a past day make it settled.
+	quietFlushes = 2
+	// maxUnpurged bounds the inputs that wait for the next round, because each change of the state writes their names.
+	maxUnpurged = 2048
+)
+
+// compactor merges the blocks that this table has written. Calls of its methods must not be concurrent.
+//
+// A merge takes effect when its block is stored: from then on, readers ignore the inputs that the block names. Deleting
+// the inputs is only tidying, which the next round repeats after a crash.
+type compactor struct {
+	db *DB
+	// sizes has the sizes of the listed blocks of each uncompacted day.
+	sizes map[string]map[objstore.Object]block.Size
+	// refused has the blocks that cannot be merged.
+	refused map[objstore.Object]bool
+	// unpurged has the names of the deleted inputs. The state has them too, for the purges of erasures and of each day.
+	unpurged []string
+
+	merges, failures atomic.Uint64
+}
+
+func newCompactor(db *DB) *compactor {
+	return &compactor{
+		db:      db,
+		sizes:   make(map[string]map[objstore.Object]block.Size),
+		refused: make(map[objstore.Object]bool),
+	}
+}
+
+// Compact merges the blocks that this table has written, and purges the inputs. Each day that is over ends with as few
+// blocks as possible, without waiting for late rows as [DB.Run] does. It must not be called while Run is running, nor
+// concurrently.
+func (db *DB) Compact(ctx context.Context) error {
+	return errors.Join(db.compactor.runRound(ctx, time.Now()), db.compactor.purge(ctx))
+}
+
+func (db *DB) compactDue(ctx context.Context) error {
+	return db.compactor.runRound(ctx, time.Now().Add(-quietFlushes*db.options.FlushInterval))
+}
+
+// runRound compacts each uncompacted day. A day that is over is settled unless it had a flush after quietSince, which
+// is a time of the monotonic clock.
+func (c *compactor) runRound(ctx context.Context, quietSince time.Time) error {
+	errs := []error{c.purge(ctx)}
+	days := c.db.flusher.days
+	for _, day := range days.list() {
+		isOver := block.DirectoryTimes(day).Max < table.NewTimestamp(c.db.options.Now())
+		err := c.compactDay(ctx, day, isOver && !days.hasFlushSince(day, quietSince))
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil {
+			c.failures.Add(1)
+			errs = append(errs, fmt.Errorf("compact %s: %w", day, err))
+		}
+	}
+	return summarize(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+}
+
+// compactDay merges until nothing is due. After a failure it does the other merges of the plan, and ends.
+func (c *compactor) compactDay(ctx context.Context, day string, isSettled bool) error {
+	for ctx.Err() == nil {
+		own, err := c.listOwn(ctx, day)
+		if err != nil {
+			return err
+		}
+		candidates, err := c.measure(ctx, day, own.mergeable)
+		if err != nil {
+			return err
+		}
+		merges := planMerges(candidates, isSettled)
+		if len(merges) == 0 {
+			if isSettled {
+				return c.finishDay(ctx, day, own)
+			}
+			return nil
+		}
+
+		var errs []error
+		for _, inputs := range merges {
+			if err := c.merge(ctx, inputs); err != nil && ctx.Err() == nil {
+				errs = append(errs, err)
+			}
+		}
+		if len(errs) > 0 {
+			return summarize(errs)
+		}
+	}
+	return ctx.Err()
+}
+
+// ownBlocks is the blocks that this table has written to one day.
+type ownBlocks struct {
+	mergeable fileList
+	// isFlushing means that the segments of further blocks are still in the head. A retry may write those again.
+	isFlushing bool
+	// hasSuperseded means that a merge was interrupted.
+	hasSuperseded bool
+}
+
+// listOwn completes the interrupted merges of a day, and returns its blocks.
+func (c *compactor) listOwn(ctx context.Context, day string) (ownBlocks, error) {
+	own, err := c.readOwn(ctx, day)
+	if err != nil || !own.hasSuperseded {
+		return own, err
+	}
+	err = c.db.rewriteBucket(ctx, func() error {
+		listed, err := c.db.purger.completeMerges(ctx, c.db.files, block.DirectoryTimes(day))
+		c.purgeLater(listed.superseded)
+		return err
+	})
+	return own, err
+}
+
+func (c *compactor) readOwn(ctx context.Context, day string) (ownBlocks, error) {
+	listed, err := c.db.files.list(ctx, block.DirectoryTimes(day))
+	if err != nil {
+		return ownBlocks{}, err
+	}
+	// The snapshot comes second: a listed block's segment that it lacks has left the head for good.
+	snapshot, err := c.db.head.Snapshot()
+	if err != nil {
+		return ownBlocks{}, err
+	}
+	defer snapshot.Release()
+
+	own := ownBlocks{hasSuperseded: len(listed.superseded) > 0}
+	for _, f := range listed.blocks {
+		switch segment := f.name.Segment(); {
+		case segment == uuid.Nil || !head.HaveSameOrigin(segment, c.db.resumedSegment):
+		case snapshot.Segment(segment) != nil:
+			own.isFlushing = true
+		default:
+			own.mergeable = append(own.mergeable, f)
+		}
+	}
+	return own, nil
+}
+
+// measure reads the footers of the blocks that it has not seen before, and leaves out the refused blocks.
+func (c *compactor) measure(ctx context.Context, day string, blocks fileList) ([]candidate, error) {
+	var candidates []candidate
+	sizes := make(map[objstore.Object]block.Size, len(blocks))
+	for _, f := range blocks {
+		size, isKnown := c.sizes[day][f.object]
+		if !isKnown && !c.refused[f.object] {
+			opened, err := c.open(ctx, f)
+			if err := c.refuseIfUnreadable([]file{f}, err); err != nil {
+				return nil, err
+			}
+			if opened != nil {
+				size = opened.Size()
+				_ = opened.Close() // Nothing was written.
+			}
+		}
+		if !c.refused[f.object] {
+			sizes[f.object] = size
+			candidates = append(candidates, candidate{file: f, size: size})
+		}
+	}
+	c.sizes[day] = sizes
+	return candidates, nil
+}
+
+// open bypasses the cache, so that it reads what is in the bucket now.
+func (c *compactor) open(ctx context.Context, f file) (*block.Block, error) {
+	opened, err := block.Open(ctx, c.db.files.bucket, f.object)
+	if err == nil && opened.HasUnknownColumns() {
+		_ = opened.Close() // Nothing was written.
+		return nil, &table.UnreadableError{File: f.object.Name, Reason: "it has columns that a merge would drop"}
+	}
+	return opened, err
+}
+
+// refuseIfUnreadable returns err, unless that blames one of the inputs. The input then stays as it is.
+func (c *compactor) refuseIfUnreadable(inputs []file, err error) error {
+	unreadable, isUnreadable := table.AsUnreadable(err)
+	if !isUnreadable {
+		return err
+	}
+	i := slices.IndexFunc(inputs, func(f file) bool { return f.object.Name == unreadable.File })
+	if i < 0 && len(inputs) > 1 {
+		return err
+	}
+	c.refused[inputs[max(i, 0)].object] = true
+	c.db.options.Logger.Warn("leaving a file out of compaction", zap.Error(err))
+	return nil
+}
+
+// merge replaces the inputs with one block. The rewrite lock keeps this table's erasures out. Another server can erase
+// from an input meanwhile, and the commit then fails.
+func (c *compactor) merge(ctx context.Context, inputs []file) error {
+	if len(c.unpurged) >= maxUnpurged {
+		if err := c.purge(ctx); err != nil {
+			return err
+		}
+	}
+	err := c.db.rewriteBucket(ctx, func() error {
+		blocks := make([]*block.Block, len(inputs))
+		for i, input := range inputs {
+			opened, err := c.open(ctx, input)
+			if err != nil {
+				return c.refuseIfUnreadable([]file{input}, err)
+			}
+			defer opened.Close()
+			blocks[i] = opened
+		}
+		return c.refuseIfUnreadable(inputs, c.swap(ctx, inputs, blocks))
+	})
+	if err != nil {
+		return fmt.Errorf("merge %d files of %s: %w", len(inputs), inputs[0].name.Partition(), err)
+	}
+	return nil
+}
+
+func (c *compactor) swap(ctx context.Context, inputs []file, blocks []*block.Block) error {
+	merge, err := block.NewMerge(blocks)
+	if err != nil {
+		return err
+	}
+	if err := c.db.purger.schedule(inputs); err != nil {
+		return err
+	}
+	c.purgeLater(inputs)
+	write := c.db.sealer.sealing(ctx, merge.Name(), func(w io.Writer) error { return merge.Write(ctx, w) })
+	if err := c.db.files.swap(ctx, inputs, merge.Name(), write); err != nil {
+		return err
+	}
+	c.merges.Add(1)
+	return nil
+}
+
+// finishDay stops looking at a settled day, unless a flush has touched it since its blocks were listed.
+func (c *compactor) finishDay(ctx context.Context, day string, before ownBlocks) error {
+	if err := c.db.writeLock.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer c.db.writeLock.Release(1)
+	own, err := c.readOwn(ctx, day)
+	if err != nil || own.isFlushing || !slices.Equal(own.mergeable, before.mergeable) {
+		return err
+	}
+	delete(c.sizes, day)
+	return c.db.flusher.days.remove(day)
+}
+
+func (c *compactor) purgeLater(inputs []file) {
+	for _, input := range inputs {
+		c.unpurged = append(c.unpurged, input.object.Name)
+	}
+}
+
+// purge purges the old versions of the deleted inputs, which are copies of personal data. Those that remain, as under
+// Object Lock, are left to the daily purge.
+func (c *compactor) purge(ctx context.Context) error {
+	if len(c.unpurged) == 0 {
+		return nil
+	}
+	return c.db.rewriteBucket(ctx, func() error {
+		_, err := c.db.purger.purgeNames(ctx, c.unpurged)
+		c.unpurged = nil
+		return err
+	})
+}

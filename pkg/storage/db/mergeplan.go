@@ -1,0 +1,127 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+)
+
+// tierWidth is how many files of a tier are merged while their day still gets rows. Tier 0 has the files of fewer than
+// 16 segments, tier 1 those of fewer than 256, and so on. A row is rewritten once for each tier, and once more when its
+// day has settled.
+const tierWidth = 16
+
+// maxMerge bounds the inputs of one merge together.
+var maxMerge = extent{
+	// Each input is open, and holds its footer in memory.
+	files:    64,
+	segments: block.MaxSegments,
+	// A merge and a query keep a few numbers for each row of a file.
+	rows:  1 << 19,
+	bytes: 256 << 20,
+	// Agent sessions shrink a hundredfold. A merge of more would outlast the deadline of its upload.
+	rawBytes: 4 << 30,
+}
+
+// extent is the size of some files together.
+type extent struct {
+	files, segments, rows int
+	bytes, rawBytes       int64
+}
+
+func (e extent) plus(other extent) extent {
+	return extent{
+		files:    e.files + other.files,
+		segments: e.segments + other.segments,
+		rows:     e.rows + other.rows,
+		bytes:    e.bytes + other.bytes,
+		rawBytes: e.rawBytes + other.rawBytes,
+	}
+}
+
+func (e extent) fitsMerge() bool {
+	return e.files <= maxMerge.files && e.segments <= maxMerge.segments && e.rows <= maxMerge.rows &&
+		e.bytes <= maxMerge.bytes && e.rawBytes <= maxMerge.rawBytes
+}
+
+// candidate is a flushed or merged block that this table may merge.
+type candidate struct {
+	file
+	size block.Size
+}
+
+func (c candidate) extent() extent {
+	return extent{
+		files: 1, segments: c.name.NumSegments(), rows: c.size.Rows, bytes: c.size.Bytes, rawBytes: c.size.RawBytes,
+	}
+}
+
+func (c candidate) tier() int {
+	tier := 0
+	for count := c.name.NumSegments(); count >= tierWidth; count /= tierWidth {
+		tier++
+	}
+	return tier
+}
+
+// planMerges returns the inputs of the merges that are due among the candidates of one day. Each merge has two or more
+// files of one partition, and no file is in two merges. Once they are done, the next plan may have further merges.
+//
+// A day is settled if it is over and gets no more rows. All its files of a partition are then merged, as far as they
+// fit. Before that, only a full tier is.
+func planMerges(candidates []candidate, isSettled bool) [][]file {
+	type groupKey struct {
+		partition string
+		tier      int
+	}
+	// The oldest come first, so that the files of a merge are close in time.
+	candidates = slices.SortedFunc(slices.Values(candidates), func(a, b candidate) int {
+		return block.CompareSegments(a.name.Segment(), b.name.Segment())
+	})
+	var keys []groupKey
+	groups := make(map[groupKey][]candidate)
+	for _, c := range candidates {
+		key := groupKey{partition: c.name.Partition()}
+		if !isSettled {
+			// Such a file would be rewritten for every small one that arrives.
+			if isOverHalfFull := !c.extent().plus(c.extent()).fitsMerge(); isOverHalfFull {
+				continue
+			}
+			key.tier = c.tier()
+		}
+		if groups[key] == nil {
+			keys = append(keys, key)
+		}
+		groups[key] = append(groups[key], c)
+	}
+
+	var merges [][]file
+	for _, key := range keys {
+		if isSettled || len(groups[key]) >= tierWidth {
+			merges = append(merges, pack(groups[key])...)
+		}
+	}
+	return merges
+}
+
+// pack puts each candidate into the first merge that has room for it, and drops the merges of a single file.
+func pack(candidates []candidate) [][]file {
+	var merges [][]file
+	var extents []extent
+	for _, c := range candidates {
+		i := slices.IndexFunc(extents, func(e extent) bool { return e.plus(c.extent()).fitsMerge() })
+		if i < 0 {
+			i = len(merges)
+			merges = append(merges, nil)
+			extents = append(extents, extent{})
+		}
+		merges[i] = append(merges[i], c.file)
+		extents[i] = extents[i].plus(c.extent())
+	}
+	return slices.DeleteFunc(merges, func(inputs []file) bool { return len(inputs) < 2 })
+}
