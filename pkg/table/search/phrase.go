@@ -62,7 +62,7 @@ func (p phrase) occursIn(text string) bool {
 	return false
 }
 
-// caseVariants returns a character in all its cases.
+// caseVariants returns a character in all its cases. Like readChar, it is part of [VocabularyVersion].
 func caseVariants(r rune) []rune {
 	// Unicode's case folding leaves out that Turkish pairs i with İ, and ı with I.
 	if turkish := []rune("iIİı"); slices.Contains(turkish, r) {
@@ -90,6 +90,8 @@ type phraseAutomaton struct {
 	// longestWord is set if the first word is so short that the prefilter would stop too often. It rules out most texts.
 	longestWord *phraseAutomaton
 	finalState  int
+	// parts are what a Vocabulary has if the phrase occurs in one of its values.
+	parts [][]byte
 	// charStates holds the states that each character of the phrase can enter. asciiStates is a faster copy of a part.
 	charStates  map[rune]stateSet
 	asciiStates [utf8.RuneSelf]stateSet
@@ -106,6 +108,7 @@ func newPhraseAutomaton(words []string) *phraseAutomaton {
 	a := &phraseAutomaton{
 		prefilter:  newPrefilter(words),
 		finalState: stateCount - 1,
+		parts:      splitWords(strings.Join(words, " ")),
 		charStates: make(map[rune]stateSet),
 		gapStates:  newSet(),
 		gapEnds:    newSet(),

@@ -1,0 +1,50 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package search
+
+// hashSet is a set of random 64-bit values. A Vocabulary looks up every word of a table in one, which takes several
+// times as long with a map. The zero value is empty.
+type hashSet struct {
+	// slots has a power of two as its length, and 0 where it is free. A collision takes the next free slot.
+	slots []uint64
+	count int
+}
+
+// add reports whether a hash is new.
+func (s *hashSet) add(hash uint64) bool {
+	if 2*s.count >= len(s.slots) {
+		s.grow()
+	}
+	hash |= 1 << 63
+	mask := uint64(len(s.slots) - 1)
+	for i := hash & mask; ; i = (i + 1) & mask {
+		switch s.slots[i] {
+		case hash:
+			return false
+		case 0:
+			s.slots[i] = hash
+			s.count++
+			return true
+		}
+	}
+}
+
+func (s *hashSet) grow() {
+	const minSlots = 1 << 10
+
+	old := s.slots
+	*s = hashSet{slots: make([]uint64, max(2*len(old), minSlots))}
+	for _, hash := range old {
+		if hash != 0 {
+			s.add(hash)
+		}
+	}
+}
+
+func (s *hashSet) reset() {
+	clear(s.slots)
+	s.count = 0
+}

@@ -1,0 +1,226 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package search
+
+import (
+	"bytes"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+)
+
+// VocabularyVersion identifies the rules by which a text becomes words. A [Vocabulary] of another version says nothing
+// about a term. Increase the number with any change to what a term matches, or to the columns that are searched.
+const VocabularyVersion = "1-unicode-" + unicode.Version
+
+const (
+	// maxPlainEscapeBytes is the length of \\uXXXX. In a longer escape, the u or a digit is escaped as well.
+	maxPlainEscapeBytes = 7
+	// escapeTailBytes is the length of uXXXX.
+	escapeTailBytes = 5
+	// maxHeadBytes bounds the head of a term's word: see splitWords.
+	maxHeadBytes = 24
+	// minPieceBytes is the length from which a part of a text is worth recognizing when it repeats.
+	minPieceBytes = 64
+)
+
+// Vocabulary collects the distinct words of some values, so that [Terms.MayOccurIn] can rule them out. A word is a run
+// of letters, marks and digits, unescaped and in one case. A list of words, unlike a bloom filter, can be searched for a
+// part of one. The zero value is empty. It is not safe for concurrent use.
+type Vocabulary struct {
+	// Words and HexWords have one word in each line. HexWords has those of only hexadecimal digits. They are mostly IDs,
+	// which take most of the space, and which most searches need not read.
+	Words, HexWords []byte
+
+	// These have the hashes of the words, and of the pieces of text that they came from.
+	seenWords, seenPieces hashSet
+	// word and tail are buffers.
+	word, tail []byte
+}
+
+// hashSeed is random, so nobody can choose a text that collides with another.
+var hashSeed = maphash.MakeSeed()
+
+// SizeBytes returns the length of both lists.
+func (v *Vocabulary) SizeBytes() int {
+	return len(v.Words) + len(v.HexWords)
+}
+
+// Reset removes all words, and reuses the memory of the lists.
+func (v *Vocabulary) Reset() {
+	v.Words = v.Words[:0]
+	v.HexWords = v.HexWords[:0]
+	v.seenWords.reset()
+	v.seenPieces.reset()
+}
+
+// Add appends the new words of a value, in each encoding in which [Term.NewScanner] reads it. It gives up and returns
+// false if the lists would exceed maxBytes, or if a letter's escape has further escapes inside. Reset must then follow.
+func (v *Vocabulary) Add(value string, maxBytes int) bool {
+	if wide := detectUTF16(value); wide != nil && !v.addText(decode(wide, value), maxBytes) {
+		return false
+	}
+	return v.addText(value, maxBytes) &&
+		(utf8.ValidString(value) || v.addText(decode(singleByteEncoding, value), maxBytes))
+}
+
+// addText skips what it has seen before, such as the history of a chat. It cuts the text at quotes, which are in no
+// word, and which JSON has at the same places in each copy.
+func (v *Vocabulary) addText(text string, maxBytes int) bool {
+	for text != "" {
+		length := min(minPieceBytes, len(text))
+		rest, _, _ := strings.Cut(text[length:], `"`)
+		length += len(rest)
+
+		piece := text[:length]
+		if v.seenPieces.add(maphash.String(hashSeed, piece)) && !v.addPiece(piece, maxBytes) {
+			return false
+		}
+		text = text[length:]
+	}
+	return true
+}
+
+func (v *Vocabulary) addPiece(text string, maxBytes int) bool {
+	folded := foldedChars()
+	word := v.word[:0]
+	for position := 0; position < len(text); {
+		first := text[position]
+		if first < utf8.RuneSelf && folded[first] != 0 {
+			word = append(word, byte(folded[first]))
+			position++
+			continue
+		}
+
+		char, next := rune(0), position+1
+		if first >= utf8.RuneSelf || first == '\\' {
+			char, next = readWordChar(text, position)
+		}
+		switch {
+		case char == 0:
+			if !v.addWord(word, maxBytes) {
+				return false
+			}
+			word = word[:0]
+		case next-position > maxPlainEscapeBytes:
+			return false
+		case first == '\\' && !v.addEscapeTail(text[next-escapeTailBytes:], maxBytes):
+			return false
+		default:
+			word = utf8.AppendRune(word, char)
+		}
+		position = next
+	}
+	v.word = word
+	return v.addWord(word, maxBytes)
+}
+
+// addEscapeTail adds the word that begins at the u of an escape, for as long as the head of a term can reach. A match
+// can begin anywhere, so "e9s" occurs in `caf\u00e9s`.
+func (v *Vocabulary) addEscapeTail(text string, maxBytes int) bool {
+	v.tail = v.tail[:0]
+	for position := 0; len(v.tail) < escapeTailBytes+maxHeadBytes; {
+		char, next := readWordChar(text, position)
+		if char == 0 || char >= utf8.RuneSelf {
+			break
+		}
+		v.tail = append(v.tail, byte(char))
+		position = next
+	}
+	return v.addWord(v.tail, maxBytes)
+}
+
+func (v *Vocabulary) addWord(word []byte, maxBytes int) bool {
+	if len(word) == 0 || !v.seenWords.add(maphash.Bytes(hashSeed, word)) {
+		return true
+	}
+	if v.SizeBytes()+len(word) >= maxBytes {
+		return false
+	}
+	list := &v.Words
+	if isHex(word) {
+		list = &v.HexWords
+	}
+	*list = append(append(*list, word...), '\n')
+	return true
+}
+
+// readWordChar returns the folded character at a position, and the position after it. Of the ways in which a phrase can
+// read a backslash, at most one gives a character of a word. If none does, it returns 0 and skips only the backslash,
+// so `\nfoo` has the word NFOO, in which both "foo" and "nfoo" occur.
+func readWordChar(text string, position int) (char rune, next int) {
+	char, afterLiteral, _ := readChar(text, position, 0)
+	next = afterLiteral
+	for depth := 1; char == '\\' && depth <= maxEscapeDepth; depth++ {
+		char, next, _ = readChar(text, position, depth)
+	}
+	if folded := foldedChars(); int(char) < len(folded) && folded[char] != 0 {
+		return rune(folded[char]), next
+	}
+	return 0, afterLiteral
+}
+
+// foldChar returns the least of the characters that a phrase takes for the same, or 0 if they are in no word. That
+// includes all beyond 16 bits, whose escapes are pairs.
+func foldChar(r rune) rune {
+	least := slices.Min(caseVariants(r))
+	if least >= 1<<16 || !unicode.In(least, unicode.Letter, unicode.Mark, unicode.Digit) {
+		return 0
+	}
+	return least
+}
+
+// foldedChars has the results of foldChar.
+var foldedChars = sync.OnceValue(func() *[1 << 16]uint16 {
+	var folded [1 << 16]uint16
+	for r := range folded {
+		folded[r] = uint16(foldChar(rune(r)))
+	}
+	return &folded
+})
+
+func isHex(word []byte) bool {
+	return len(bytes.TrimLeft(word, "0123456789ABCDEF")) == 0
+}
+
+// splitWords returns strings that the words of a [Vocabulary] contain if a phrase occurs. It cuts each word after its
+// head of ASCII, which can match inside an escape. The rest cannot, because it is too far in, or is not ASCII.
+func splitWords(phrase string) [][]byte {
+	var folded []rune
+	for _, r := range splitChars(phrase) {
+		folded = append(folded, foldChar(r))
+	}
+
+	var parts [][]byte
+	for word := range bytes.SplitSeq([]byte(string(folded)), []byte{0}) {
+		head := 0
+		for head < min(len(word), maxHeadBytes) && word[head] < utf8.RuneSelf {
+			head++
+		}
+		parts = append(parts, word[:head], word[head:])
+	}
+	return parts
+}
+
+// MayOccurIn returns false only if one of the terms occurs in none of the values of a [Vocabulary], given its lists. It
+// calls hexWords only if the answer depends on them, but may do so repeatedly.
+func (ts Terms) MayOccurIn(words []byte, hexWords func() []byte) bool {
+	if ts.lackPart(func(part []byte) bool { return !isHex(part) && !bytes.Contains(words, part) }) {
+		return false
+	}
+	return !ts.lackPart(func(part []byte) bool {
+		return isHex(part) && !bytes.Contains(words, part) && !bytes.Contains(hexWords(), part)
+	})
+}
+
+// lackPart reports whether there is a term of which each form has a part that is missing.
+func (ts Terms) lackPart(isMissing func(part []byte) bool) bool {
+	isComplete := func(form *phraseAutomaton) bool { return !slices.ContainsFunc(form.parts, isMissing) }
+	return slices.ContainsFunc(ts, func(term *Term) bool { return !slices.ContainsFunc(term.phrase, isComplete) })
+}

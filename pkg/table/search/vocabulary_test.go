@@ -1,0 +1,164 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package search
+
+import (
+	"fmt"
+	"hash/crc32"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"unicode"
+
+	utf16 "golang.org/x/text/encoding/unicode"
+)
+
+// collectWords returns nil if a value cannot be indexed.
+func collectWords(values ...string) *Vocabulary {
+	v := new(Vocabulary)
+	for _, value := range values {
+		if !v.Add(value, math.MaxInt) {
+			return nil
+		}
+	}
+	return v
+}
+
+func mayOccur(terms Terms, v *Vocabulary) bool {
+	return v == nil || terms.MayOccurIn(v.Words, func() []byte { return v.HexWords })
+}
+
+func TestVocabulary(t *testing.T) {
+	tests := []struct {
+		search, value string
+		want          bool
+	}{
+		{"voice 711", "Invoice_4711.pdf", true},
+		{"voice 712", "Invoice_4711.pdf", false},
+		{"invoices 711", "Invoice_4711.pdf", false},
+		{"invoice4711", "Invoice_4711.pdf", false},
+		{"DEAD", "undead", true},
+		{`"jürgen müller"`, `J\\u00fcrgen\nM\u00dcLLER`, true},
+		{"möller", `M\u00fcller`, false},
+		{"ncaf e9s", `\ncaf\u00e9s`, true},
+		{"31miş", `\u0131m\u0131\u015f`, true},
+		{"e9" + strings.Repeat("x", 40), `\u00e9` + strings.Repeat("x", 40), true},
+		{"Gr\u00e4fin", "Gra\u0308fin", true},
+		{"北京", `\u5728\u5317\u4eac`, true},
+		{"南京", `\u5728\u5317\u4eac`, false},
+		{"müller", "M\xfcller", true},
+		{"meier", "M\xfcller", false},
+		{"hello", "h\x00e\x00l\x00l\x00o\x00", true},
+		{"...", "anything", true},
+		{"anything", `\u005cu00e9`, true},
+	}
+	for _, test := range tests {
+		terms, err := Parse(test.search, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := mayOccur(terms, collectWords(test.value)); got != test.want {
+			t.Errorf("%q in %q: got %t", test.search, test.value, got)
+		}
+	}
+}
+
+// checkVocabulary fails if a phrase is ruled out although it occurs in the last value. It reports whether it occurs in a
+// value that can be indexed.
+func checkVocabulary(t *testing.T, phrase string, values ...string) bool {
+	t.Helper()
+	terms, err := Parse("", phrase)
+	if err != nil || len(terms) == 0 || !terms[0].NewScanner()(values[len(values)-1]) {
+		return false
+	}
+	v := collectWords(values...)
+	if !mayOccur(terms, v) {
+		t.Fatalf("%q is ruled out in %q, with the words %q and %q", phrase, values, v.Words, v.HexWords)
+	}
+	return v != nil
+}
+
+func TestVocabularyRulesOutNoMatch(t *testing.T) {
+	alphabet := strings.Split(`a|B|n|u|k|K|ſ|ı|İ|é|ä|ß|ẞ|ς|ι|ͅ|п|ᲀ|北|😀|𐐀|𐐨|0|5c|-|"|"|/|\|\\| | |xyzxyzxyzxyz`+
+		`|\u0131|\u00e9|\\u00C4|\u212a|\u0308|\u0041|\ud83d|\ude00|\u005c|\u0020|\u00`+"|\u212a|\u0308|\n|\x00|\xe4", "|")
+	random := rand.New(rand.NewPCG(1, 2))
+	randomText := func() (text string) {
+		for range 1 + random.IntN(40) {
+			text += alphabet[random.IntN(len(alphabet))]
+		}
+		return text
+	}
+	wide := utf16.UTF16(utf16.BigEndian, utf16.UseBOM).NewEncoder()
+
+	const rounds = 10_000
+	found := 0
+	for range rounds {
+		history := randomText()
+		text := history + randomText()
+		if random.IntN(4) == 0 {
+			text = escapeRandomly(random, text)
+		}
+		value := text
+		switch random.IntN(8) {
+		case 0:
+			value, _ = wide.String(text)
+		case 1:
+			text = decode(singleByteEncoding, text)
+		}
+
+		// The phrase begins at any byte, and reads each backslash in any way.
+		var phrase []byte
+		for position, count := random.IntN(len(text)), 1+random.IntN(12); count > 0; count-- {
+			r, next, isValid := readChar(text, position, random.IntN(maxEscapeDepth+1))
+			if !isValid {
+				break
+			}
+			variants := caseVariants(r)
+			if r = variants[random.IntN(len(variants))]; !unicode.IsLetter(r) && random.IntN(4) == 0 {
+				r = ' '
+			}
+			phrase = append(phrase, encodeChar(r)...)
+			position = next
+		}
+		if checkVocabulary(t, string(phrase), history, value) {
+			found++
+		}
+	}
+	if found < rounds/2 {
+		t.Errorf("checked only %d of %d phrases", found, rounds)
+	}
+}
+
+func FuzzVocabulary(f *testing.F) {
+	f.Add("Zürich 😀", `Z\u00fcrich \\ud83d\\ude00`)
+	f.Add("31mi", `\u0131m\\u0131`)
+	f.Add("ü", "\xff\xfe\xfc\x00")
+	f.Fuzz(func(t *testing.T, phrase, value string) {
+		checkVocabulary(t, phrase, value[:len(value)/2], value)
+	})
+}
+
+func TestVocabularyStopsAtItsLimit(t *testing.T) {
+	var v Vocabulary
+	if !v.Add("one two one two", 8) || v.Add("three", 8) || v.SizeBytes() > 8 {
+		t.Errorf("got the words %q, want the first two", v.Words)
+	}
+}
+
+// Files keep their words for years. If this fails, increase VocabularyVersion, unless only Go's Unicode has changed.
+func TestVocabularyVersion(t *testing.T) {
+	var text strings.Builder
+	for r := range rune(1 << 17) {
+		text.WriteString("x" + string(r) + " ")
+	}
+	v := collectWords(text.String(), `a\nb\u00e9c\\u00e9d\\\u00e9 f00`, "\x80\xe4", "a\x00b\x00")
+
+	got := fmt.Sprintf("%s %x %x", VocabularyVersion, crc32.ChecksumIEEE(v.Words), crc32.ChecksumIEEE(v.HexWords))
+	if want := "1-unicode-15.0.0 17c9b2f5 315de8ce"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
