@@ -12,31 +12,50 @@ import (
 	parquetzstd "github.com/parquet-go/parquet-go/compress/zstd"
 )
 
-// windowBytes is how far apart repeated bytes can be, and so the longest request whose history compresses away.
-const windowBytes = 8 << 20
+const (
+	// windowBytes is how far apart repeated bytes can be, and so the longest request whose history compresses away.
+	windowBytes = 8 << 20
+	// maxFastBytes is the size up to which the fastest level is enough. It overlooks repetitions that are far apart, and
+	// a page is larger only if it has those.
+	maxFastBytes = 512 << 10
+)
 
-// zstdCodec compresses all pages with one encoder, which holds a whole window. parquet-go's codec keeps a pool of them,
-// each with two windows, and allocates them again after garbage collections.
+// zstdCodec compresses all pages with shared encoders, which hold a whole window. parquet-go's codec keeps a pool of
+// them, each with two windows, and allocates them again after garbage collections.
 type zstdCodec struct {
 	parquetzstd.Codec
 }
 
-var sharedEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {
-	return zstd.NewWriter(nil,
+// Encode implements parquet-go's compress.Codec.
+func (*zstdCodec) Encode(dst, src []byte) ([]byte, error) {
+	return compress(dst[:0], src), nil
+}
+
+var (
+	fastEncoder = sync.OnceValue(func() *zstd.Encoder { return newEncoder(zstd.SpeedFastest, maxFastBytes) })
+	wideEncoder = sync.OnceValue(func() *zstd.Encoder { return newEncoder(zstd.SpeedDefault, windowBytes) })
+)
+
+// compress appends a zstd frame to dst.
+func compress(dst, src []byte) []byte {
+	if len(src) <= maxFastBytes {
+		return fastEncoder().EncodeAll(src, dst)
+	}
+	return wideEncoder().EncodeAll(src, dst)
+}
+
+func newEncoder(level zstd.EncoderLevel, windowBytes int) *zstd.Encoder {
+	// NewWriter fails only for invalid options.
+	encoder, _ := zstd.NewWriter(nil,
+		zstd.WithEncoderLevel(level),
 		zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(windowBytes),
 		zstd.WithLowerEncoderMem(true),
+		// Random IDs have no repetitions, but their hexadecimal digits need only half of each byte.
+		zstd.WithAllLitEntropyCompression(true),
 		// Readers expect a frame even in a page of NULLs, and each page has a checksum of its own.
 		zstd.WithZeroFrames(true),
 		zstd.WithEncoderCRC(false),
 	)
-})
-
-// Encode implements parquet-go's compress.Codec.
-func (*zstdCodec) Encode(dst, src []byte) ([]byte, error) {
-	encoder, err := sharedEncoder()
-	if err != nil {
-		return nil, err
-	}
-	return encoder.EncodeAll(src, dst[:0]), nil
+	return encoder
 }
