@@ -171,7 +171,11 @@ func (c Comparison) compile() (condition, error) {
 			return c.Operator.holds(cmp.Compare(v.Int, nearest))
 		}
 	}
-	return condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == NotEqual}, nil
+	compiled := condition{columns: field.Columns, predicate: predicate, isNegated: c.Operator == NotEqual}
+	if c.Operator == Equal && slices.Contains(IDColumns, field.Columns[0]) {
+		compiled.lookup = &Lookup{ID: c.Value}
+	}
+	return compiled, nil
 }
 
 // addComparison adds a comparison that a user wrote. A comparison of the time narrows Since and Until if it can,

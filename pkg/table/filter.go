@@ -191,14 +191,15 @@ const (
 	metadataPrefix = "metadata."
 )
 
-var idColumns = []*Column{
+// IDColumns are the columns that the field "id" stands for. Blocks index them, so a change needs a new index version.
+var IDColumns = []*Column{
 	CorrelationIDColumn, MustColumn("request_id"), MustColumn("response_id"), MustColumn("trace_id"),
 }
 
 // ParseField returns the field with the given name. Any name that is not one of [ColumnFields] is a metadata attribute.
 func ParseField(name string) Field {
 	if name == anyIDField {
-		return Field{Columns: idColumns}
+		return Field{Columns: IDColumns}
 	}
 	if column, exists := LookupColumn(name); exists && isFilterable(column) {
 		return Field{Columns: []*Column{column}}

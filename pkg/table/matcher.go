@@ -32,6 +32,8 @@ type condition struct {
 	newPredicate func(*Column) func(Value) bool
 	// isNegated makes the condition hold for all other rows instead.
 	isNegated bool
+	// lookup is set if an index can rule out rows first.
+	lookup *Lookup
 }
 
 // Compile validates a filter. The error matches [ErrInvalid].
@@ -113,6 +115,13 @@ func (m *Matcher) Matches(x *Exchange) bool {
 
 // apply reads each column only in the rows that the columns before it did not match.
 func (c condition) apply(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
+	if indexed, hasIndex := set.(IndexedRowSet); hasIndex && c.lookup != nil && len(rows) > 0 {
+		var err error
+		if rows, err = indexed.Candidates(ctx, rows, *c.lookup); err != nil {
+			return nil, err
+		}
+	}
+
 	all := rows
 	var matched Selection
 	for i, column := range c.columns {
@@ -226,9 +235,9 @@ func parseStatusRange(wanted string) (low, high int64, err error) {
 	return low, high, nil
 }
 
-// searchedColumns are all string columns. Bodies come last: they have most of the bytes, and what a person would
-// search for is often in a shorter column too.
-var searchedColumns = func() []*Column {
+// SearchedColumns are all string columns. Bodies come last: they have most of the bytes, and what a person would
+// search for is often in a shorter column too. The list must not be modified.
+var SearchedColumns = func() []*Column {
 	var columns []*Column
 	for _, class := range []Class{ClassLabel, ClassScalar, ClassText, ClassBody} {
 		for _, column := range Columns {

@@ -26,7 +26,7 @@ var (
 // "refund thanks", but is resent in both cases, because only its history has "refund".
 func (m *Matcher) SelectResent(ctx context.Context, set RowSet, rows Selection) (Selection, error) {
 	found := make(map[int]search.Set)
-	for _, column := range searchedColumns {
+	for _, column := range SearchedColumns {
 		// Throughout a loop of tool calls, the input is the same old message.
 		if column.Class == ClassBody || column == inputColumn || len(rows) == 0 {
 			continue

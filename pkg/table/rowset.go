@@ -9,6 +9,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
 )
 
 // RowSet is an immutable set of rows that can be read by column: a block, or a snapshot of the head. Filters and
@@ -27,6 +29,21 @@ type RowSet interface {
 	Scan(ctx context.Context, column *Column, rows Selection, visit func(row int, value Value)) error
 	// Read returns one sanitized exchange for each of the given rows, in the same order. The caller owns them.
 	Read(ctx context.Context, rows Selection, projection Projection) ([]*Exchange, error)
+}
+
+// IndexedRowSet is a [RowSet] with an index, which [Matcher.Select] uses to read fewer rows.
+type IndexedRowSet interface {
+	RowSet
+	// Candidates narrows a selection to the rows that the index cannot rule out.
+	Candidates(ctx context.Context, rows Selection, lookup Lookup) (Selection, error)
+}
+
+// Lookup is a question to an index. One of its fields is set.
+type Lookup struct {
+	// Terms must each occur in one of [SearchedColumns].
+	Terms search.Terms
+	// ID must be the value of one of [IDColumns].
+	ID string
 }
 
 // Selection is a list of row numbers in ascending order. Functions never modify a Selection that they are given.

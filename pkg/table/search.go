@@ -64,8 +64,10 @@ func (s *Search) conditions() []condition {
 				return (occursIn(v.Text) || occursIn(v.Key)) && !isCoincidence(term, column, v.Text)
 			}
 		}
-		conditions = append(conditions, condition{columns: searchedColumns, newPredicate: newPredicate})
+		conditions = append(conditions, condition{columns: SearchedColumns, newPredicate: newPredicate})
 	}
+	// One pass over an index serves all terms.
+	conditions[0].lookup = &Lookup{Terms: s.Terms}
 	return conditions
 }
 

@@ -155,7 +155,7 @@ func yieldMessages(messages []llm.Message, textPlace string, yield func(place, t
 
 // yieldColumns yields the short or the long columns other than the metadata, in each encoding that a search reads.
 func yieldColumns(x *Exchange, isShort bool, yield func(place, text string) bool) bool {
-	for _, column := range searchedColumns {
+	for _, column := range SearchedColumns {
 		if column == MetadataColumn || column.IsShort() != isShort {
 			continue
 		}

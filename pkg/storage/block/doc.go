@@ -23,7 +23,8 @@ SPDX-License-Identifier: Apache-2.0
 // because reading one row decompresses its whole page.
 //
 // Labels and conversation_id have dictionaries, which let a filter skip a column chunk without decoding its rows.
-// conversation_id also has a bloom filter: see [ConversationFilter].
+// conversation_id also has a bloom filter: see [ConversationFilter]. [Write] adds an index of words and IDs, which only
+// [Block.Indexed] uses.
 //
 // # Untrusted files
 //

@@ -34,7 +34,7 @@ func write(ctx context.Context, output io.Writer, set table.RowSet, rows table.S
 		return err
 	}
 
-	writer := NewWriter(output)
+	writer := newIndexedWriter(output)
 	if segmentList != "" {
 		writer.SetProperty(segmentsProperty, segmentList)
 	}

@@ -7,6 +7,7 @@ package block
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"unsafe"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
@@ -35,12 +37,28 @@ var aboveAllStrings = bytes.Repeat([]byte{0xFF}, parquet.DefaultColumnIndexSizeL
 type Writer struct {
 	file    *parquet.GenericWriter[any]
 	columns []columnWriter
+	// output is where file writes to.
+	output *redirector
+	// index is nil for a file without one.
+	index *indexWriter
 
 	groupBytes    int64
 	maxGroupBytes int64
 }
 
-// NewWriter returns a Writer for a new file.
+// redirector writes to a destination that can be changed.
+type redirector struct {
+	io.Writer
+}
+
+// newIndexedWriter returns a Writer for a file of the table, which has an index.
+func newIndexedWriter(output io.Writer) *Writer {
+	w := NewWriter(output)
+	w.index = new(indexWriter)
+	return w
+}
+
+// NewWriter returns a Writer for a new file without an index.
 func NewWriter(output io.Writer) *Writer {
 	options := []parquet.WriterOption{
 		schema,
@@ -55,7 +73,8 @@ func NewWriter(output io.Writer) *Writer {
 		}
 	}
 
-	w := &Writer{file: parquet.NewGenericWriter[any](output, options...), maxGroupBytes: maxRowGroupBytes}
+	w := &Writer{output: &redirector{Writer: output}, maxGroupBytes: maxRowGroupBytes}
+	w.file = parquet.NewGenericWriter[any](w.output, options...)
 	leafWriters := w.file.ColumnWriters()
 	for _, column := range table.Columns {
 		leaves := ownLayout[column]
@@ -86,6 +105,9 @@ func (w *Writer) appendSanitized(x *table.Exchange) error {
 			return fmt.Errorf("write column %s: %w", table.Columns[i].Name, err)
 		}
 	}
+	if w.index != nil {
+		w.index.append(x)
+	}
 	w.groupBytes += x.SizeBytes()
 	if w.groupBytes >= w.maxGroupBytes {
 		return w.flushRowGroup()
@@ -104,8 +126,50 @@ func (w *Writer) Close() error {
 		return err
 	}
 	w.SetProperty(versionProperty, strconv.Itoa(FormatVersion))
-	if err := w.file.Close(); err != nil {
+	closeFile := w.file.Close
+	if w.index != nil && w.index.numRows > 0 {
+		closeFile = w.closeWithIndex
+	}
+	if err := closeFile(); err != nil {
 		return fmt.Errorf("write footer: %w", err)
+	}
+	return nil
+}
+
+// closeWithIndex puts the index between the last row group and the page indexes, so that these stay in the tail that a
+// reader fetches first. parquet-go cannot leave a gap, so this holds back what it writes, and corrects its footer.
+func (w *Writer) closeWithIndex() error {
+	indexOffset := w.file.File().Size()
+	w.SetProperty(indexProperty, w.index.finish(indexOffset))
+
+	output := w.output.Writer
+	var tail bytes.Buffer
+	w.output.Writer = &tail
+	if err := w.file.Close(); err != nil {
+		return err
+	}
+	// The tail begins with the bytes of the row group that parquet-go had buffered.
+	rowGroupEnd := tail.Next(tail.Len() - int(w.file.File().Size()-indexOffset))
+	trailer := tail.Bytes()[tail.Len()-trailerBytes:]
+	pageIndexes := tail.Next(tail.Len() - trailerBytes - int(binary.LittleEndian.Uint32(trailer)))
+
+	metadata := w.file.File().Metadata()
+	for _, group := range metadata.RowGroups {
+		for i := range group.Columns {
+			group.Columns[i].ColumnIndexOffset += int64(w.index.size)
+			group.Columns[i].OffsetIndexOffset += int64(w.index.size)
+		}
+	}
+	footer, err := thrift.Marshal(new(thrift.CompactProtocol), metadata)
+	if err != nil {
+		return err
+	}
+	binary.LittleEndian.PutUint32(trailer, uint32(len(footer)))
+
+	for _, part := range slices.Concat([][]byte{rowGroupEnd}, w.index.spans, [][]byte{pageIndexes, footer, trailer}) {
+		if _, err := output.Write(part); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -152,21 +216,32 @@ type columnWriter interface {
 type shortWriter struct {
 	column *table.Column
 	leaf   *parquet.ColumnWriter
-	// row saves an allocation for each value.
-	row [1]parquet.Value
+
+	// batch has the next rows, because a call of parquet-go costs far more than a value.
+	batch      []parquet.Value
+	batchBytes int
 }
 
 func (w *shortWriter) append(x *table.Exchange) error {
-	w.row[0] = parquet.NullValue()
+	const maxBatchRows = 64
+
 	if value, isSet := w.column.Get(x); isSet {
-		w.row[0] = parquetValue(w.column, value)
+		w.batch = append(w.batch, parquetValue(w.column, value))
+		w.batchBytes += len(value.Text)
+	} else {
+		w.batch = append(w.batch, parquet.NullValue())
 	}
-	_, err := w.leaf.WriteRowValues(w.row[:])
-	return err
+	if len(w.batch) < maxBatchRows && w.batchBytes < shortPageBytes {
+		return nil
+	}
+	return w.flush()
 }
 
 func (w *shortWriter) flush() error {
-	return nil
+	_, err := w.leaf.WriteRowValues(w.batch)
+	w.batch = w.batch[:0]
+	w.batchBytes = 0
+	return err
 }
 
 // mapWriter writes the entries of each map sorted by key, because readers compare maps as lists.

@@ -6,17 +6,52 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"bytes"
+	"context"
+	"io"
 	"testing"
 	"time"
 
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 	"github.com/sidenote-dev/sidenote/pkg/table/storetest"
 )
 
-// The rows are in the blocks of two flushes, in a closed segment and in the open one, beside the pending events.
 func TestConformance(t *testing.T) {
+	checkConformance(t, func(*testing.T) objstore.Bucket { return nil })
+}
+
+func TestConformanceWithoutIndex(t *testing.T) {
+	checkConformance(t, func(t *testing.T) objstore.Bucket {
+		return unindexedBucket{Bucket: objstore.NewDirectory(t.TempDir(), fsync.None{})}
+	})
+}
+
+// unindexedBucket hides the index of each new file.
+type unindexedBucket struct {
+	objstore.Bucket
+}
+
+func (b unindexedBucket) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+	return b.Bucket.Create(ctx, name, func(w io.Writer) error {
+		var file bytes.Buffer
+		if err := write(&file); err != nil {
+			return err
+		}
+		_, err := w.Write(bytes.ReplaceAll(file.Bytes(), []byte("sidenote.index"), []byte("sidenote.other")))
+		return err
+	})
+}
+
+// The rows are in the blocks of two flushes, in a closed segment and in the open one, beside the pending events.
+func checkConformance(t *testing.T, newBucket func(*testing.T) objstore.Bucket) {
 	storetest.Run(t, storetest.Backend{Open: func(t *testing.T, data storetest.Dataset) table.Querier {
-		db := openTable(t, Options{TeamBy: storetest.TeamAttribute, Now: func() time.Time { return storetest.Now }})
+		db := openTable(t, Options{
+			Bucket: newBucket(t),
+			TeamBy: storetest.TeamAttribute,
+			Now:    func() time.Time { return storetest.Now },
+		})
 		parts := data.Split(4)
 		for _, part := range parts[:2] {
 			part.AppendTo(t, db)

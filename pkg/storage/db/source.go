@@ -199,24 +199,31 @@ func (s *source) openBlock(ctx context.Context, f file, listed fileList) (table.
 	return table.Rows{}, nil, nil
 }
 
-// openRows opens a file for a query.
+// openRows opens a file for a query. The rows rely on its index, so an erasure must not use them.
 func (s *fileStore) openRows(ctx context.Context, f file) (table.RowSet, func(), error) {
 	opened, err := s.cache.acquire(ctx, f.object)
 	if err != nil {
 		return nil, nil, err
 	}
-	return evictingRows{block: opened.Live(), evict: func() { s.forget(f) }}, opened.Release, nil
+	return evictingRows{block: opened.Indexed(), evict: func() { s.forget(f) }}, opened.Release, nil
 }
 
 // evictingRows evicts a cached block once a read shows that another process has replaced it. The query then retries,
 // and must not get the same block again.
 type evictingRows struct {
-	block table.RowSet
+	block table.IndexedRowSet
 	evict func()
 }
 
 func (r evictingRows) NumRows() int {
 	return r.block.NumRows()
+}
+
+func (r evictingRows) Candidates(
+	ctx context.Context, rows table.Selection, lookup table.Lookup,
+) (table.Selection, error) {
+	candidates, err := r.block.Candidates(ctx, rows, lookup)
+	return candidates, r.check(err)
 }
 
 func (r evictingRows) Match(

@@ -1,0 +1,168 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"sync"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
+)
+
+const (
+	// indexProperty locates the index, which is a series of compressed lists followed by their granules. Its value has
+	// the version, the index's offset in the file, and the span of the granules.
+	indexProperty       = "sidenote.index"
+	indexPropertyFormat = "%s %d %d %d %d"
+	// indexVersion begins with the version of the layout in this file.
+	indexVersion = "1-" + search.VocabularyVersion
+
+	// maxSpanBytes bounds what a reader allocates for one span, before and after decompression.
+	maxSpanBytes = 4 << 20
+)
+
+// span is a range of bytes from the start of the index, with their CRC-32.
+type span struct {
+	Offset, Length, Checksum uint32
+}
+
+// granule describes the rows from FirstRow to before EndRow. It has either the two lists of a [search.Vocabulary], or
+// the list of the hashes of their IDs. The other spans are empty. Granules of one kind are ascending. A row that is in
+// none is never ruled out.
+type granule struct {
+	FirstRow, EndRow     uint32
+	Words, HexWords, IDs span
+}
+
+// appendIDHash adds an entry to a list of IDs. A search of the list ignores where entries begin, and even so finds an
+// absent ID only once in a billion entries.
+func appendIDHash(list []byte, id string) []byte {
+	return binary.LittleEndian.AppendUint32(list, uint32(xxhash.Sum64String(id)))
+}
+
+// Indexed is [Block.Live] with the file's index. It is for queries alone: whoever can write a file can forge its index,
+// so an erasure must read the block itself, which does not use it.
+func (b *Block) Indexed() table.IndexedRowSet {
+	return indexedRows{RowSet: b.Live(), block: b}
+}
+
+type indexedRows struct {
+	table.RowSet
+	block *Block
+}
+
+func (r indexedRows) Candidates(
+	ctx context.Context, rows table.Selection, lookup table.Lookup,
+) (table.Selection, error) {
+	live, hasDeleted := r.RowSet.(subset)
+	if !hasDeleted {
+		return r.block.candidates(ctx, rows, lookup)
+	}
+	stored, err := r.block.candidates(ctx, live.toStored(rows), lookup)
+	for i, row := range stored {
+		stored[i] = live.fromStored(row)
+	}
+	return stored, err
+}
+
+// candidates ignores a corrupt index. That can be no fault at all: PyArrow copies the property when it rewrites a file.
+func (b *Block) candidates(ctx context.Context, rows table.Selection, lookup table.Lookup) (table.Selection, error) {
+	var kept table.Selection
+	err := b.withSource(ctx, func(src *source) error {
+		reader := &indexReader{src: src}
+		for _, g := range reader.readGranules() {
+			first, _ := slices.BinarySearch(rows, int(g.FirstRow))
+			end, _ := slices.BinarySearch(rows, int(g.EndRow))
+			if first < end && reader.rulesOut(g, lookup) {
+				kept = append(kept, rows[:first]...)
+				rows = rows[end:]
+			}
+		}
+		if src.readErr != nil {
+			return src.explain(src.readErr)
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, err
+	}
+	return append(kept, rows...), nil
+}
+
+// indexReader reads the index for one lookup.
+type indexReader struct {
+	src    *source
+	offset int64
+	// hasFailed is set by the first span that cannot be read. From then on, nothing is ruled out.
+	hasFailed bool
+	// These are buffers.
+	raw, list, hexWords []byte
+}
+
+// readGranules returns none unless the file has an intact index of this version.
+func (r *indexReader) readGranules() []granule {
+	property, _ := r.src.block.file.Lookup(indexProperty)
+	var version string
+	var at span
+	_, err := fmt.Sscanf(property, indexPropertyFormat, &version, &r.offset, &at.Offset, &at.Length, &at.Checksum)
+	if err != nil || version != indexVersion || !r.readSpan(at) {
+		return nil
+	}
+	granules := make([]granule, len(r.raw)/binary.Size(granule{}))
+	if _, err := binary.Decode(r.raw, binary.LittleEndian, granules); err != nil {
+		return nil
+	}
+	return granules
+}
+
+func (r *indexReader) rulesOut(g granule, lookup table.Lookup) bool {
+	mayMatch := true
+	switch {
+	case lookup.ID != "" && g.IDs.Length > 0:
+		r.list = r.readList(g.IDs, r.list)
+		mayMatch = bytes.Contains(r.list, appendIDHash(nil, lookup.ID))
+	case len(lookup.Terms) > 0 && g.Words.Length > 0:
+		r.list = r.readList(g.Words, r.list)
+		mayMatch = lookup.Terms.MayOccurIn(r.list, sync.OnceValue(func() []byte {
+			r.hexWords = r.readList(g.HexWords, r.hexWords)
+			return r.hexWords
+		}))
+	}
+	return !mayMatch && !r.hasFailed
+}
+
+// NewReader fails only for invalid options.
+var listDecoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxSpanBytes))
+
+// readList decompresses a span into a buffer.
+func (r *indexReader) readList(at span, buffer []byte) []byte {
+	if !r.readSpan(at) {
+		return nil
+	}
+	list, err := listDecoder.DecodeAll(r.raw, buffer[:0])
+	r.hasFailed = err != nil
+	return list
+}
+
+// readSpan fills raw, and reports whether it could.
+func (r *indexReader) readSpan(at span) bool {
+	r.hasFailed = r.hasFailed || at.Length > maxSpanBytes || r.src.ctx.Err() != nil
+	if !r.hasFailed {
+		r.raw = slices.Grow(r.raw[:0], int(at.Length))[:at.Length]
+		_, err := r.src.ReadAt(r.raw, r.offset+int64(at.Offset))
+		r.hasFailed = err != nil || crc32.ChecksumIEEE(r.raw) != at.Checksum
+	}
+	return !r.hasFailed
+}

@@ -1,0 +1,207 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// numberedRows returns rows in block order. Each has an ID and a word of its own.
+func numberedRows(count int) table.Rows {
+	rows := make(table.Rows, count)
+	for i := range rows {
+		rows[i] = &table.Exchange{
+			Time:          noon + table.Timestamp(i),
+			CorrelationID: fmt.Sprintf("%016x", i),
+			Request:       fmt.Sprintf(`{"text":"Ticket%dX"}`, i),
+		}
+	}
+	return rows
+}
+
+func textLookup(t *testing.T, text string) table.Lookup {
+	t.Helper()
+	search, err := table.NewSearch(table.Filter{Text: text})
+	check(t, err)
+	return table.Lookup{Terms: search.Terms}
+}
+
+func findCandidates(t *testing.T, b *Block, lookup table.Lookup) table.Selection {
+	t.Helper()
+	set := b.Indexed()
+	rows, err := set.Candidates(t.Context(), table.AllRows(set), lookup)
+	check(t, err)
+	return rows
+}
+
+func TestIndexRulesOutOtherGranules(t *testing.T) {
+	rows := numberedRows(2*maxGranuleRows + 10)
+	b, _ := openBytes(t, writeRows(t, rows))
+	all := table.AllRows(rows)
+	first, second, third := all[:maxGranuleRows], all[maxGranuleRows:2*maxGranuleRows], all[2*maxGranuleRows:]
+
+	tests := map[string]struct {
+		lookup table.Lookup
+		want   table.Selection
+	}{
+		"absent word":       {textLookup(t, "zebrafish"), nil},
+		"common word":       {textLookup(t, "icke"), all},
+		"end of a granule":  {textLookup(t, "ticket4095x"), first},
+		"next row":          {textLookup(t, "ticket4096x"), second},
+		"last row":          {textLookup(t, "ticket8201x"), third},
+		"part of an ID":     {textLookup(t, "00001abc"), second},
+		"ID":                {table.Lookup{ID: rows[4095].CorrelationID}, first},
+		"ID in a later row": {table.Lookup{ID: rows[8192].CorrelationID}, third},
+		"absent ID":         {table.Lookup{ID: "other"}, nil},
+	}
+	for name, test := range tests {
+		if got := findCandidates(t, b, test.lookup); !slices.Equal(got, test.want) {
+			t.Errorf("%s: got %d rows, want %d", name, len(got), len(test.want))
+		}
+	}
+}
+
+func TestIndexChangesNoResult(t *testing.T) {
+	random := newRandom(1)
+	rows := numberedRows(3 * len(table.Columns))
+	var filters []table.Filter
+	for i, column := range table.Columns {
+		// A row that cannot be indexed ends a granule, so no column profits from the words of another.
+		rows[3*i].Response = `\u005cu00e9 before_` + column.Name
+		key, text := randomText(random, 9), randomText(random, 9)
+		column.Set(rows[3*i+1], table.Value{Int: int64(rows[3*i+1].Time), Key: key, Text: text})
+		filters = append(filters, table.Filter{Text: key}, table.Filter{Search: text + " ticket"},
+			table.Filter{Text: "é before_" + column.Name}, table.Filter{Where: map[string]string{"id": text}},
+			table.Filter{Comparisons: []table.Comparison{{Field: "id", Operator: table.NotEqual, Value: text}}})
+	}
+	b, _ := openBytes(t, writeRows(t, rows))
+
+	for _, deleted := range []table.Selection{nil, {0, 1, 2, 22, 140}} {
+		b.deleted = deleted
+		for _, filter := range filters {
+			matcher, err := table.Compile(filter)
+			check(t, err)
+			all := table.AllRows(b.Live())
+			want, err := matcher.Select(t.Context(), b.Live(), all)
+			check(t, err)
+			got, err := matcher.Select(t.Context(), b.Indexed(), all)
+			check(t, err)
+			if !slices.Equal(got, want) {
+				t.Errorf("%v without the rows %v: got %v, want %v", filter.Values(), deleted, got, want)
+			}
+		}
+	}
+}
+
+func TestRandomTextIsNotIndexed(t *testing.T) {
+	random := newRandom(1)
+	image := numberedRows(20)
+	image[7].Request = randomText(random, 100<<10)
+	tensors := numberedRows(20)
+	for _, x := range tensors {
+		x.Request = randomText(random, 2<<10)
+	}
+
+	for name, test := range map[string]struct {
+		rows table.Rows
+		want table.Selection
+	}{"one row": {image, table.Selection{7}}, "all rows": {tensors, table.AllRows(tensors)}} {
+		content := writeRows(t, test.rows)
+		b, _ := openBytes(t, content)
+		if got := findCandidates(t, b, textLookup(t, "zebrafish")); !slices.Equal(got, test.want) {
+			t.Errorf("%s: got the candidates %v, want %v", name, got, test.want)
+		}
+		if indexBytes := len(content) - len(appendRows(t, test.rows, maxRowGroupBytes)); indexBytes > 1<<10 {
+			t.Errorf("%s: the index has %d bytes", name, indexBytes)
+		}
+	}
+}
+
+func TestRowsAfterAFullIndexAreScanned(t *testing.T) {
+	var file bytes.Buffer
+	writer := newIndexedWriter(&file)
+	for i, x := range numberedRows(4) {
+		if i == 2 {
+			writer.index.addSpan(make([]byte, maxIndexBytes))
+		}
+		check(t, writer.Append(x))
+	}
+	check(t, writer.Close())
+
+	b, _ := openBytes(t, file.Bytes())
+	for _, lookup := range []table.Lookup{textLookup(t, "zebrafish"), {ID: "other"}} {
+		if got := findCandidates(t, b, lookup); !slices.Equal(got, table.Selection{2, 3}) {
+			t.Errorf("got the candidates %v, want the last two rows", got)
+		}
+	}
+}
+
+func TestFileWithoutAUsableIndexIsScanned(t *testing.T) {
+	rows := numberedRows(10)
+	withProperty := func(value string) []byte {
+		var file bytes.Buffer
+		writer := NewWriter(&file)
+		for _, x := range rows {
+			check(t, writer.Append(x))
+		}
+		writer.SetProperty(indexProperty, value)
+		check(t, writer.Close())
+		return file.Bytes()
+	}
+	indexed := writeRows(t, rows)
+	property, _ := openParquet(t, indexed).Lookup(indexProperty)
+
+	for name, content := range map[string][]byte{
+		"no index":        appendRows(t, rows, maxRowGroupBytes),
+		"other version":   bytes.Replace(indexed, []byte(indexVersion), []byte(strings.ToUpper(indexVersion)), 1),
+		"copied property": withProperty(property),
+		"huge length":     withProperty(indexVersion + " 0 0 4294967295 0"),
+		"negative offset": withProperty(indexVersion + " -9 0 44 0"),
+	} {
+		b, _ := openBytes(t, content)
+		if got := findCandidates(t, b, textLookup(t, "zebrafish")); len(got) != len(rows) {
+			t.Errorf("%s: got the candidates %v, want all rows", name, got)
+		}
+	}
+}
+
+func TestCorruptIndexRulesOutNoMatch(t *testing.T) {
+	rows := numberedRows(3)
+	b, _ := openBytes(t, writeRows(t, rows))
+	reader := &indexReader{src: &source{ctx: t.Context(), block: b}}
+	if len(reader.readGranules()) == 0 || int64(len(b.tail)) != b.size {
+		t.Fatal("want a file that is in memory, and has an index")
+	}
+	index := b.tail[reader.offset:b.file.Metadata().RowGroups[0].Columns[0].ColumnIndexOffset]
+
+	lookups := []table.Lookup{textLookup(t, "ticket1x"), textLookup(t, rows[1].CorrelationID), {ID: rows[1].CorrelationID}}
+	for i := range index {
+		index[i] ^= 1
+		for _, lookup := range lookups {
+			if !slices.Contains(findCandidates(t, b, lookup), 1) {
+				t.Fatalf("a change of byte %d of the index hides a row", i)
+			}
+		}
+		index[i] ^= 1
+	}
+}
+
+func TestIndexReportsAnUnavailableBucket(t *testing.T) {
+	b, reader := openBytes(t, writeRows(t, numberedRows(maxGranuleRows)))
+	b.tail = nil
+	reader.err = table.ErrUnavailable
+	_, err := b.Indexed().Candidates(t.Context(), table.AllRows(b), table.Lookup{ID: "other"})
+	if !errors.Is(err, table.ErrUnavailable) {
+		t.Errorf("got %v, want the bucket's error", err)
+	}
+}

@@ -1,0 +1,143 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+	"github.com/sidenote-dev/sidenote/pkg/table/search"
+)
+
+const (
+	// A granule ends at the first of these limits. A match costs a scan of its granule, but each granule lists the
+	// common words again.
+	maxGranuleRows      = 4096
+	maxGranuleBytes     = 32 << 20
+	maxGranuleWordBytes = 512 << 10
+
+	// minCompression is how many times smaller than their rows the words must be. Those of images and tensors are not,
+	// so they would take much space and save little time.
+	minCompression = 4
+	// A single row may add freeRowWordBytes beyond that, because its words can recur in other rows.
+	freeRowWordBytes = 16 << 10
+	maxRowWordBytes  = 1 << 20
+
+	// The index stays in memory until the file is complete. The rows after one of these limits are not indexed.
+	maxIndexBytes = 48 << 20
+	maxGranules   = 1 << 16
+)
+
+// indexWriter builds the index of a file. The zero value has no rows.
+type indexWriter struct {
+	numRows uint32
+
+	// vocabulary has the words of the rows from firstWordRow on, whose size is rowBytes.
+	vocabulary   search.Vocabulary
+	firstWordRow uint32
+	rowBytes     int
+	// ids has the IDs of the rows from firstIDRow on.
+	ids        []byte
+	firstIDRow uint32
+
+	// spans are the bytes of the index so far, whose total length is size.
+	spans    [][]byte
+	size     uint32
+	granules []granule
+}
+
+// append adds a row as it is stored.
+func (w *indexWriter) append(x *table.Exchange) {
+	if w.size >= maxIndexBytes || len(w.granules) >= maxGranules {
+		return
+	}
+	for _, column := range table.IDColumns {
+		if id, isSet := column.Get(x); isSet {
+			w.ids = appendIDHash(w.ids, id.Text)
+		}
+	}
+	if !w.addWords(x) {
+		w.cutWords()
+		w.firstWordRow++
+	}
+	w.numRows++
+
+	isFull := w.rowBytes >= maxGranuleBytes || w.vocabulary.SizeBytes() >= maxGranuleWordBytes
+	if isFull || w.numRows-w.firstWordRow == maxGranuleRows {
+		w.cutWords()
+	}
+	if w.numRows-w.firstIDRow == maxGranuleRows {
+		w.cutIDs()
+	}
+}
+
+// addWords returns false, and leaves the lists as they were, if a row cannot be indexed.
+func (w *indexWriter) addWords(x *table.Exchange) bool {
+	v := &w.vocabulary
+	words, hexWords := v.Words, v.HexWords
+	rowBytes := int(x.SizeBytes())
+	maxBytes := v.SizeBytes() + min(freeRowWordBytes+rowBytes/minCompression, maxRowWordBytes)
+
+	isComplete := true
+	add := func(value table.Value) {
+		isComplete = isComplete && v.Add(value.Key, maxBytes) && v.Add(value.Text, maxBytes)
+	}
+	for _, column := range table.SearchedColumns {
+		column.Values(x, add)
+	}
+	if !isComplete {
+		v.Words, v.HexWords = words, hexWords
+		return false
+	}
+	w.rowBytes += rowBytes
+	return true
+}
+
+func (w *indexWriter) cutWords() {
+	if w.rowBytes > minCompression*w.vocabulary.SizeBytes() {
+		w.granules = append(w.granules, granule{
+			FirstRow: w.firstWordRow,
+			EndRow:   w.numRows,
+			Words:    w.addList(w.vocabulary.Words),
+			HexWords: w.addList(w.vocabulary.HexWords),
+		})
+	}
+	w.vocabulary.Reset()
+	w.firstWordRow = w.numRows
+	w.rowBytes = 0
+}
+
+func (w *indexWriter) cutIDs() {
+	if w.numRows > w.firstIDRow {
+		w.granules = append(w.granules, granule{FirstRow: w.firstIDRow, EndRow: w.numRows, IDs: w.addList(w.ids)})
+	}
+	w.ids = w.ids[:0]
+	w.firstIDRow = w.numRows
+}
+
+func (w *indexWriter) addList(list []byte) span {
+	// The encoder allocates as much as its input.
+	return w.addSpan(slices.Clone(compress(nil, list)))
+}
+
+func (w *indexWriter) addSpan(data []byte) span {
+	added := span{Offset: w.size, Length: uint32(len(data)), Checksum: crc32.ChecksumIEEE(data)}
+	w.spans = append(w.spans, data)
+	w.size += added.Length
+	return added
+}
+
+// finish completes spans, and returns the value of indexProperty for an index at an offset of the file.
+func (w *indexWriter) finish(offset int64) string {
+	w.cutWords()
+	w.cutIDs()
+	granules, _ := binary.Append(nil, binary.LittleEndian, w.granules) // It fails only for types without a fixed size.
+	at := w.addSpan(granules)
+	return fmt.Sprintf(indexPropertyFormat, indexVersion, offset, at.Offset, at.Length, at.Checksum)
+}
