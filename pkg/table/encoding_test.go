@@ -75,7 +75,7 @@ func TestSearchInOtherEncodings(t *testing.T) {
 			if test.wantOpaque {
 				want = 2
 			}
-			if got, err := matcher.CountOpaqueBodies(t.Context(), rows); got != want || err != nil {
+			if got, err := matcher.CountOpaqueBodies(t.Context(), rows, AllRows(rows)); got != want || err != nil {
 				t.Errorf("got %d opaque bodies and error %v, want %d", got, err, want)
 			}
 		})

@@ -75,14 +75,14 @@ var bodyColumns = []*Column{
 	MustColumn("request"), MustColumn("request_binary"), MustColumn("response"), MustColumn("response_binary"),
 }
 
-// CountOpaqueBodies returns the number of bodies that a search for the filter's text can read only as bytes, in the
-// rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an unknown
-// encoding. It returns 0 for a filter without a text.
-func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet) (int, error) {
+// CountOpaqueBodies returns the number of bodies that a search for the filter's text can read only as bytes, in
+// those of the rows that meet its other conditions. Such a body may hold the text compressed, as an image, or in an
+// unknown encoding. It returns 0 for a filter without a text.
+func (m *Matcher) CountOpaqueBodies(ctx context.Context, set RowSet, rows Selection) (int, error) {
 	if m.search == nil {
 		return 0, nil
 	}
-	rows, err := m.SelectWithoutWords(ctx, set, AllRows(set))
+	rows, err := m.SelectWithoutWords(ctx, set, rows)
 	if err != nil || len(rows) == 0 {
 		return 0, err
 	}

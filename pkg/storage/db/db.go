@@ -57,7 +57,7 @@ type DB struct {
 	hasResumedRows bool
 	// rewriteLock is held by erasures, retention and merges, which replace or delete files. It comes before writeLock.
 	rewriteLock *semaphore.Weighted
-	// writeLock is held while the bucket is changed.
+	// writeLock is held by a flush.
 	writeLock *semaphore.Weighted
 	// segmentClosed tells Run that a segment is waiting for its flush.
 	segmentClosed chan struct{}
@@ -144,7 +144,7 @@ func (db *DB) assemble(key *seal.PrivateKey) (err error) {
 	db.flusher = newFlusher(db.head, db.files, db.purger, db.sealer, &db.options)
 	db.retention = &retention{
 		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, sealer: db.sealer,
-		logger: db.options.Logger,
+		logger: db.options.Logger, eraseFromHead: db.eraseFromHead,
 	}
 	db.compactor = newCompactor(db)
 	db.engine = query.NewEngine(&source{files: db.files, takeView: db.flusher.takeView, teamBy: db.options.TeamBy})
@@ -217,7 +217,13 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return table.Erasure{}, err
 	}
 
-	e := &eraser{head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, matcher: matcher}
+	e := &eraser{
+		head: db.head, flusher: db.flusher, files: db.files, purger: db.purger, eraseFromHead: db.eraseFromHead,
+		matcher: matcher, progress: request.Progress,
+	}
+	if e.progress == nil {
+		e.progress = func(table.EraseProgress) {}
+	}
 	e.seals = &removalSealer{sealer: db.sealer, files: db.files, kind: seal.KindErasure, reason: request.Reason}
 	err = db.rewriteBucket(ctx, func() error {
 		defer db.options.OnErase()
@@ -244,6 +250,18 @@ func (db *DB) Erase(ctx context.Context, request table.EraseRequest) (table.Eras
 		return e.result, fmt.Errorf("erase: %w", err)
 	}
 	return e.result, nil
+}
+
+// eraseFromHead deletes and counts the matching pending events, and flushes all rows, so that what else matches is in
+// blocks. Both steps share the write lock, or another flush could take the segments and keep its error to itself.
+func (db *DB) eraseFromHead(ctx context.Context, matcher *table.Matcher) (erased int, err error) {
+	err = db.changeBucket(ctx, func() error {
+		// Pending events go first. One that is joined meanwhile is then a row in a closed segment.
+		erased, err = db.head.ErasePending(matcher)
+		// If a full disk has made that fail, the flush makes room.
+		return errors.Join(err, db.flusher.flushClosed(ctx))
+	})
+	return erased, err
 }
 
 // ServerInfo implements [table.Store].
@@ -277,13 +295,16 @@ func (db *DB) AcquireOwnership(ctx context.Context) error {
 	return nil
 }
 
-// rewriteBucket is like changeBucket, and also holds the rewrite lock.
+// rewriteBucket calls change with the rewrite lock, if this table owns the bucket. Flushes go on meanwhile.
 func (db *DB) rewriteBucket(ctx context.Context, change func() error) error {
 	if err := db.rewriteLock.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer db.rewriteLock.Release(1)
-	return db.changeBucket(ctx, change)
+	if err := db.AcquireOwnership(ctx); err != nil {
+		return err
+	}
+	return change()
 }
 
 // changeBucket calls change with the write lock, if this table owns the bucket.

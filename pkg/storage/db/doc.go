@@ -49,6 +49,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Concurrency
 //
-// Flushes, erasures and retention exclude each other, and first check that this table owns the bucket.
-// Appends and queries run concurrently with all of them.
+// Erasures, retention and merges exclude each other by the rewrite lock, and flushes by the write lock. Each first
+// checks that this table owns the bucket. The former take the write lock only to flush, and leave the files of a
+// segment alone until it has left the head. Appends and queries run concurrently with all of them.
 package db

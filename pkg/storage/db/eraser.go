@@ -6,32 +6,57 @@ SPDX-License-Identifier: Apache-2.0
 package db
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sidenote-dev/sidenote/pkg/storage/block"
 	"github.com/sidenote-dev/sidenote/pkg/storage/internal/head"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxEraseAttempts bounds how often an erasure lists the bucket again because someone else has changed a file.
-const maxEraseAttempts = 3
+const (
+	// maxEraseAttempts bounds how often an erasure lists the bucket again because someone else has changed a file.
+	maxEraseAttempts = 5
+	// maxParallelFiles hides the latency of a bucket.
+	maxParallelFiles = 32
+
+	// The searches that run at a time share maxSearchBytes. Each needs memory for the numbers of its rows. One for a text
+	// also needs it for a page of bodies, before and after decompression.
+	maxSearchBytes    = 128 << 20
+	searchBytesPerRow = 32
+	textSearchBytes   = 2 * 16 << 20
+)
 
 var errFilesChanging = fmt.Errorf("files keep changing during the erasure: %w", table.ErrConflict)
 
-// eraser carries out one erasure. It needs the write lock.
+// eraser carries out one erasure. It needs the rewrite lock. It removes all that was acknowledged before it began. Rows
+// that arrive meanwhile stay, unless their flush has ended when it lists the bucket.
 type eraser struct {
 	head    *head.Head
 	flusher *flusher
 	files   *fileStore
 	purger  *purger
 	seals   *removalSealer
+	// eraseFromHead is [DB.eraseFromHead].
+	eraseFromHead func(context.Context, *table.Matcher) (int, error)
 
-	matcher *table.Matcher
+	matcher  *table.Matcher
+	progress func(table.EraseProgress)
+
+	// unmatched has the files in which an earlier attempt has found no match, with their numbers of opaque bodies.
+	unmatched map[objstore.Object]int
+	// isStale is set if someone else has changed a file since it was listed. Its rows may now be in another.
+	isStale bool
 	// result counts what is done, also after an error.
 	result table.Erasure
 }
@@ -45,99 +70,205 @@ type removal struct {
 	rows table.Selection
 }
 
+// finding is the result of the search of one file.
+type finding struct {
+	rows table.Selection
+	// opaqueBodies counts those of the other rows.
+	opaqueBodies int
+	err          error
+}
+
 // run takes the steps in an order in which a second run finds all that the first has left.
 func (e *eraser) run(ctx context.Context) error {
-	// Pending events go before the flush. One that is joined meanwhile is then a row in a closed segment.
-	erased, err := e.head.ErasePending(e.matcher)
-	e.result.Exchanges += erased
-	if err != nil {
+	var err error
+	if e.result.Exchanges, err = e.eraseFromHead(ctx, e.matcher); err != nil {
 		return err
 	}
-	if err := e.flusher.flushClosed(ctx); err != nil {
-		return err
-	}
-
 	if err := e.eraseFiles(ctx); err != nil {
 		return err
 	}
 	e.seals.finish()
+	e.progress(table.EraseProgress{Stage: table.StagePurging})
 	if e.result.Remains, err = e.purger.purge(ctx, e.matcher); err != nil {
 		return err
 	}
-	if e.result.Remains, err = e.purger.sweep(ctx, e.matcher, e.result.Remains); err != nil {
-		return err
-	}
-	if err := e.countOpaqueBodies(ctx); err != nil {
+	if err := e.sweep(ctx); err != nil {
 		return err
 	}
 	return e.reportQuarantine()
 }
 
-func (e *eraser) selectMatching(ctx context.Context, set table.RowSet) (table.Selection, error) {
-	return e.matcher.Select(ctx, set, table.AllRows(set))
-}
-
-// eraseFiles removes the matching rows from all blocks. It starts over if another server or engine has
-// changed a file, whose rows may now be in another.
+// eraseFiles removes the matching rows from all blocks.
 func (e *eraser) eraseFiles(ctx context.Context) error {
+	e.unmatched = make(map[objstore.Object]int)
 	for range maxEraseAttempts {
-		removals, err := e.findRemovals(ctx, e.selectMatching)
+		e.isStale = false
+		removals, err := e.findRemovals(ctx)
 		if err == nil {
 			err = e.applyRemovals(ctx, removals)
 		}
-		if !errors.Is(err, table.ErrConflict) && !errors.Is(err, table.ErrNotFound) {
+		if err != nil || !e.isStale {
 			return err
 		}
 	}
 	return errFilesChanging
 }
 
-func (e *eraser) findRemovals(ctx context.Context, selectRows rowSelector) ([]removal, error) {
-	listed, err := e.purger.completeMerges(ctx, e.files, e.matcher.TimeRange())
+// findRemovals also counts the opaque bodies. The head comes first, so that no flush hides one from both counts.
+func (e *eraser) findRemovals(ctx context.Context) ([]removal, error) {
+	var err error
+	if e.result.OpaqueBodies, err = e.countOpaqueInHead(ctx); err != nil {
+		return nil, err
+	}
+	files, err := e.flusher.listSettled(ctx, e.matcher.TimeRange())
+	if err != nil {
+		return nil, err
+	}
+
+	var unknown []file
+	for _, f := range files {
+		if opaqueBodies, isKnown := e.unmatched[f.object]; isKnown {
+			e.result.OpaqueBodies += opaqueBodies
+		} else if f.name.MayMatch(e.matcher) {
+			unknown = append(unknown, f)
+		}
+	}
+	findings, err := e.searchFiles(ctx, unknown)
 	if err != nil {
 		return nil, err
 	}
 
 	var removals []removal
-	for _, f := range listed.blocks {
-		if !f.name.MayMatch(e.matcher) {
-			continue
-		}
-		rows, err := selectInFile(ctx, e.files, f, selectRows)
-		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			e.reportUnreadable(unreadable)
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		if len(rows) > 0 {
-			removals = append(removals, removal{file: f, rows: rows})
+	for i, found := range findings {
+		e.result.OpaqueBodies += found.opaqueBodies
+		switch {
+		case found.err != nil:
+			e.skipFile(found.err)
+		case len(found.rows) > 0:
+			removals = append(removals, removal{file: unknown[i], rows: found.rows})
+		default:
+			e.unmatched[unknown[i].object] = found.opaqueBodies
 		}
 	}
 	return removals, nil
 }
 
+// searchFiles searches several files at a time. The error of a finding concerns only its file.
+func (e *eraser) searchFiles(ctx context.Context, files []file) ([]finding, error) {
+	progress := table.EraseProgress{Stage: table.StageSearching, Total: len(files)}
+	e.progress(progress)
+	var progressMu sync.Mutex
+
+	findings := make([]finding, len(files))
+	memory := semaphore.NewWeighted(maxSearchBytes)
+	group, searchCtx := errgroup.WithContext(ctx)
+	group.SetLimit(maxParallelFiles)
+	for i := 0; i < len(files) && searchCtx.Err() == nil; i++ {
+		group.Go(func() error {
+			findings[i] = e.searchFile(searchCtx, files[i], memory)
+			if err := findings[i].err; err != nil && !concernsOneFile(err) {
+				return err
+			}
+			progressMu.Lock()
+			defer progressMu.Unlock()
+			progress.Done++
+			e.progress(progress)
+			return nil
+		})
+	}
+	return findings, cmp.Or(group.Wait(), ctx.Err())
+}
+
+// searchFile bypasses the cache and the index, so that it reads what is in the bucket now.
+func (e *eraser) searchFile(ctx context.Context, f file, memory *semaphore.Weighted) finding {
+	opened, err := block.Open(ctx, e.files.bucket, f.object)
+	if err != nil {
+		return finding{err: err}
+	}
+	defer opened.Close()
+
+	bytes := int64(opened.NumRows()) * searchBytesPerRow
+	if e.matcher.Filter().HasWords() {
+		bytes += textSearchBytes
+	}
+	bytes = min(bytes, maxSearchBytes)
+	if err := memory.Acquire(ctx, bytes); err != nil {
+		return finding{err: err}
+	}
+	defer memory.Release(bytes)
+
+	all := table.AllRows(opened)
+	rows, err := e.matcher.Select(ctx, opened, all)
+	if err != nil {
+		return finding{err: err}
+	}
+	opaqueBodies, err := e.matcher.CountOpaqueBodies(ctx, opened, all.Without(rows))
+	return finding{rows: rows, opaqueBodies: opaqueBodies, err: err}
+}
+
 func (e *eraser) applyRemovals(ctx context.Context, removals []removal) error {
-	if err := e.seals.seal(ctx, removals); err != nil {
+	e.progress(table.EraseProgress{Stage: table.StageRewriting, Total: len(removals)})
+	if err := e.seals.seal(ctx, removals); isChanged(err) {
+		e.isStale = true
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err := e.purger.schedule(affectedFiles(removals)); err != nil {
 		return err
 	}
-	for _, r := range removals {
-		err := r.apply(ctx, e.files, e.seals.sealer)
-		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			e.reportUnreadable(unreadable)
-			continue
-		}
-		if err != nil {
+	for i, r := range removals {
+		switch err := r.apply(ctx, e.files, e.seals.sealer); {
+		case err == nil:
+			e.result.Exchanges += len(r.rows)
+			e.result.Files++
+		case concernsOneFile(err):
+			e.skipFile(err)
+		default:
 			return err
 		}
-		e.result.Exchanges += len(r.rows)
-		e.result.Files++
+		e.progress(table.EraseProgress{Stage: table.StageRewriting, Done: i + 1, Total: len(removals)})
 	}
 	return nil
+}
+
+// isChanged reports whether an error says that another server or engine has changed a listed file.
+func isChanged(err error) bool {
+	return errors.Is(err, table.ErrConflict) || errors.Is(err, table.ErrNotFound)
+}
+
+func concernsOneFile(err error) bool {
+	_, isUnreadable := table.AsUnreadable(err)
+	return isUnreadable || isChanged(err)
+}
+
+// skipFile notes an error that concerns one file.
+func (e *eraser) skipFile(err error) {
+	if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+		e.reportUnreadable(unreadable)
+	} else {
+		e.isStale = true
+	}
+}
+
+// countOpaqueInHead counts in the pending events, and in the rows that they may have become since the erasure's flush.
+func (e *eraser) countOpaqueInHead(ctx context.Context) (total int, err error) {
+	snapshot, err := e.head.Snapshot()
+	if err != nil {
+		return 0, err
+	}
+	defer snapshot.Release()
+
+	for _, set := range append([]*head.RowSet{snapshot.Pending}, snapshot.Segments...) {
+		bodies, err := e.matcher.CountOpaqueBodies(ctx, set, table.AllRows(set))
+		if unreadable, isUnreadable := table.AsUnreadable(err); isUnreadable {
+			e.reportUnreadable(unreadable)
+		} else if err != nil {
+			return 0, err
+		}
+		total += bodies
+	}
+	return total, nil
 }
 
 // reportQuarantine names the corrupt data of the head, which may hold matching exchanges.

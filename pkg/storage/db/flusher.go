@@ -290,6 +290,15 @@ func (f *flusher) deleteUnplanned(ctx context.Context, id uuid.UUID, plans []blo
 	return nil
 }
 
+// listSettled returns the blocks of a period that erasures and retention may change. Their segments have left the head,
+// so no flush will write them again. It needs DB.rewriteLock.
+func (f *flusher) listSettled(ctx context.Context, period table.TimeRange) (fileList, error) {
+	listed, err := f.purger.completeMerges(ctx, f.files, period)
+	unflushed := f.head.ClosedSegments()
+	isUnflushed := func(b file) bool { return slices.Contains(unflushed, b.name.Segment()) }
+	return slices.DeleteFunc(listed.blocks, isUnflushed), err
+}
+
 // takeView returns the head and the blocks of a period. The order matters: a segment that is flushed between the two
 // steps is then in both, rather than in neither.
 func (f *flusher) takeView(ctx context.Context, period table.TimeRange) (*view, error) {
@@ -320,6 +329,21 @@ func (f *flusher) openView() (*view, error) {
 	v := &view{head: snapshot, laterSegments: make(map[uuid.UUID]bool)}
 	f.openViews[v] = true
 	return v, nil
+}
+
+// closeView ends a view that has no list of blocks.
+func (f *flusher) closeView(v *view) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.openViews, v)
+	v.head.Release()
+}
+
+// isHidden is [view.hides] for a view that is still open.
+func (f *flusher) isHidden(v *view, name block.Name) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return v.hides(file{name: name})
 }
 
 func (f *flusher) hideFromOpenViews(id uuid.UUID) {

@@ -20,7 +20,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// retention deletes whole days. Its methods need the write lock.
+// retention deletes whole days. Its methods need the rewrite lock.
 type retention struct {
 	head    *head.Head
 	flusher *flusher
@@ -28,6 +28,8 @@ type retention struct {
 	purger  *purger
 	sealer  *sealer
 	logger  *zap.Logger
+	// eraseFromHead is [DB.eraseFromHead].
+	eraseFromHead func(context.Context, *table.Matcher) (int, error)
 }
 
 // deleteBefore deletes all data from before a midnight. Every step runs even if an earlier one fails, because a full
@@ -65,12 +67,12 @@ func (r *retention) flushExpired(ctx context.Context, isExpired *table.Matcher) 
 		return nil
 	}
 
-	_, err = r.head.ErasePending(isExpired)
-	return errors.Join(err, r.flusher.flushClosed(ctx))
+	_, err = r.eraseFromHead(ctx, isExpired)
+	return err
 }
 
 func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, cutoff time.Time) error {
-	listed, err := r.purger.completeMerges(ctx, r.files, isExpired.TimeRange())
+	files, err := r.flusher.listSettled(ctx, isExpired.TimeRange())
 	if err != nil {
 		return err
 	}
@@ -78,7 +80,7 @@ func (r *retention) deleteFiles(ctx context.Context, isExpired *table.Matcher, c
 	var errs []error
 	var expired []file
 	var removals []removal
-	for _, f := range listed.blocks {
+	for _, f := range files {
 		if _, hasDay := f.name.Day(); hasDay {
 			if f.name.MayMatch(isExpired) {
 				expired = append(expired, f)

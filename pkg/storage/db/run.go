@@ -187,7 +187,7 @@ func (db *DB) cleanUp(ctx context.Context, today time.Time) error {
 	})
 }
 
-// purgeAll purges the old versions of all scheduled files. It needs the write lock.
+// purgeAll purges the old versions of all scheduled files. It needs the rewrite lock.
 func (db *DB) purgeAll(ctx context.Context) error {
 	everything, err := table.Compile(table.Filter{})
 	if err != nil {

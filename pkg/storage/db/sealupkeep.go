@@ -63,16 +63,18 @@ func (db *DB) sealDue(ctx context.Context) error {
 		return err
 	}
 
-	return db.rewriteBucket(ctx, func() error {
-		if err := db.sealer.catchUp(ctx); err != nil {
-			return err
-		}
-		err := db.completeRemovals(ctx)
-		if db.isIdle() {
-			err = errors.Join(err, db.sealer.mark(ctx, seal.Header{Kind: seal.KindIdle}))
-		}
-		return err
-	})
+	var err error
+	if isUnfinished {
+		err = db.rewriteBucket(ctx, func() error { return db.completeRemovals(ctx) })
+	}
+	if db.isIdle() {
+		err = errors.Join(err, db.sealMark(ctx, seal.KindIdle))
+	}
+	return err
+}
+
+func (db *DB) sealMark(ctx context.Context, kind seal.Kind) error {
+	return db.changeBucket(ctx, func() error { return db.sealer.mark(ctx, seal.Header{Kind: kind}) })
 }
 
 func (db *DB) isIdle() bool {
@@ -89,15 +91,18 @@ func (db *DB) sealShutdown(ctx context.Context) {
 	defer cancel()
 	err := checkPlausible(db.options.Now())
 	if err == nil {
-		err = db.changeBucket(ctx, func() error { return db.sealer.mark(ctx, seal.Header{Kind: seal.KindShutdown}) })
+		err = db.sealMark(ctx, seal.KindShutdown)
 	}
 	if err != nil {
 		db.options.Logger.Warn("failed to seal the shutdown", zap.Error(err))
 	}
 }
 
-// completeRemovals removes the rows that unfinished seals list. It needs the write lock.
+// completeRemovals removes the rows that unfinished seals list. It needs the rewrite lock.
 func (db *DB) completeRemovals(ctx context.Context) error {
+	if err := db.sealer.catchUp(ctx); err != nil {
+		return err
+	}
 	isFlush := func(u unfinishedSeal) bool { return !u.isRemoval() }
 	unfinished := slices.DeleteFunc(slices.Clone(db.sealer.current().Unfinished), isFlush)
 	if len(unfinished) == 0 {
@@ -109,8 +114,8 @@ func (db *DB) completeRemovals(ctx context.Context) error {
 			return err
 		}
 	}
-	// If the flush fails, the rows in the files still go, but no seal is finished.
-	flushErr := db.flusher.flushClosed(ctx)
+	// If the flush fails, the rows in the other files still go, but no seal is finished.
+	flushErr := db.flushClosed(ctx)
 
 	defer db.options.OnErase()
 	defer db.engine.Purge()
@@ -131,7 +136,7 @@ func (db *DB) completeRemovals(ctx context.Context) error {
 }
 
 func (db *DB) removeListed(ctx context.Context, listed *listedRows) error {
-	files, err := db.purger.completeMerges(ctx, db.files, allTimes)
+	blocks, err := db.flusher.listSettled(ctx, allTimes)
 	if err != nil {
 		return err
 	}
@@ -154,7 +159,7 @@ func (db *DB) removeListed(ctx context.Context, listed *listedRows) error {
 		return selected, err
 	}
 
-	for _, f := range files.blocks {
+	for _, f := range blocks {
 		if !listed.mayBeIn(f.name) {
 			continue
 		}

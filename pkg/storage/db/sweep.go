@@ -14,19 +14,26 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// sweep purges the matching rows that no listed file has, such as those that another engine has deleted, and adds what
-// remains to remains. It follows purge, which has described the files that are still scheduled.
-func (p *purger) sweep(ctx context.Context, matcher *table.Matcher, remains []string) ([]string, error) {
-	sweeper, canSweep := p.bucket.(objstore.Sweeper)
+// sweep purges the matching rows that no listed file has, such as those that another engine has deleted, and reports
+// what remains. It follows the purge, which has described the files that are still scheduled.
+func (e *eraser) sweep(ctx context.Context) error {
+	sweeper, canSweep := e.files.bucket.(objstore.Sweeper)
 	if !canSweep {
-		return remains, nil
+		return nil
 	}
-	for _, err := range sweeper.Sweep(ctx, search{matcher: matcher, scheduled: p.scheduled()}) {
-		if !slices.Contains(remains, err.Error()) {
-			remains = append(remains, err.Error())
+	v, err := e.flusher.openView()
+	if err != nil {
+		return err
+	}
+	defer e.flusher.closeView(v)
+
+	wanted := search{matcher: e.matcher, scheduled: e.purger.scheduled(), flusher: e.flusher, view: v}
+	for _, err := range sweeper.Sweep(ctx, wanted) {
+		if !slices.Contains(e.result.Remains, err.Error()) {
+			e.result.Remains = append(e.result.Remains, err.Error())
 		}
 	}
-	return remains, ctx.Err()
+	return ctx.Err()
 }
 
 // search implements [objstore.Search].
@@ -34,12 +41,15 @@ type search struct {
 	matcher *table.Matcher
 	// scheduled is sorted.
 	scheduled []string
+	// view stays open, so that it hides each file that a flush is uploading at any time during the sweep.
+	flusher *flusher
+	view    *view
 }
 
 func (s search) MayMatch(text string) bool {
 	_, isScheduled := slices.BinarySearch(s.scheduled, text)
 	name, err := block.ParseName(text)
-	return !isScheduled && err == nil && name.MayMatch(s.matcher)
+	return !isScheduled && err == nil && name.MayMatch(s.matcher) && !s.flusher.isHidden(s.view, name)
 }
 
 func (s search) Matches(ctx context.Context, name string, file objstore.Reader) (bool, error) {

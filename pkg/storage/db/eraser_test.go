@@ -1,0 +1,287 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// flushUsers flushes the exchanges with these numbers as one segment.
+func flushUsers(t *testing.T, db *DB, numbers ...int) {
+	t.Helper()
+	for _, number := range numbers {
+		check(t, userExchange(number).appendTo(t.Context(), db))
+	}
+	check(t, db.Flush(t.Context()))
+}
+
+func eraseOddUser(t *testing.T, db *DB) table.Erasure {
+	t.Helper()
+	erasure, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser})
+	check(t, err)
+	return erasure
+}
+
+// A flush that had to wait would be a deadlock, which the simulation reports.
+func TestFlushesGoOnBesideRemovals(t *testing.T) {
+	laterDay := noon.Truncate(24*time.Hour).AddDate(0, 0, 2)
+	for name, test := range map[string]struct {
+		prepare func(*testing.T, *DB, *objstoretest.FaultyBucket)
+		remove  func(*testing.T, *DB)
+		ops     []objstoretest.Op
+	}{
+		"erasure": {
+			remove: func(t *testing.T, db *DB) { eraseOddUser(t, db) },
+			ops:    []objstoretest.Op{objstoretest.OpRead, objstoretest.OpReplace, objstoretest.OpPurgeVersions},
+		},
+		"retention": {
+			remove: func(t *testing.T, db *DB) { check(t, db.cleanUp(t.Context(), laterDay)) },
+			ops:    []objstoretest.Op{objstoretest.OpRead, objstoretest.OpDelete, objstoretest.OpPurgeVersions},
+		},
+		"interrupted erasure": {
+			prepare: func(t *testing.T, db *DB, bucket *objstoretest.FaultyBucket) {
+				bucket.Before(objstoretest.Fail(objstoretest.OpReplace, table.ErrUnavailable))
+				if _, err := db.Erase(t.Context(), table.EraseRequest{Filter: oddUser}); err == nil {
+					t.Fatal("the erasure has not failed")
+				}
+			},
+			remove: func(t *testing.T, db *DB) { check(t, db.sealDue(t.Context())) },
+			ops:    []objstoretest.Op{objstoretest.OpRead, objstoretest.OpReplace, objstoretest.OpPurgeVersions},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSimulatedTime(t, func(t *testing.T) {
+				dir := t.TempDir()
+				bucket := faultyDirectory(dir)
+				db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon, RetentionDays: 1})
+				flushUsers(t, db, 1, 2)
+				if test.prepare != nil {
+					test.prepare(t, db, bucket)
+				}
+
+				number := 2
+				missed := slices.Clone(test.ops)
+				bucket.Before(func(op objstoretest.Op, name string) error {
+					if slices.Contains(test.ops, op) && strings.Contains(name, "120001-120002") {
+						missed = slices.DeleteFunc(missed, func(other objstoretest.Op) bool { return other == op })
+						number += 2
+						flushUsers(t, db, number)
+					}
+					return nil
+				})
+				test.remove(t, db)
+				bucket.Before(nil)
+
+				rows := describeAll(flushedRows(t, dir))
+				hasLatest := slices.Contains(rows, userExchange(number).id+": question / answer")
+				if len(missed) > 0 || !hasLatest || slices.Contains(rows, "x000001: question / answer") {
+					t.Errorf("got the rows %q, and no flush during %q", rows, missed)
+				}
+			})
+		})
+	}
+}
+
+func TestErasureSearchesInParallel(t *testing.T) {
+	const files = maxParallelFiles + 3
+	for name, test := range map[string]struct {
+		filter table.Filter
+		// isLate selects the reads of columns instead of those of the footer.
+		isLate       bool
+		wantInFlight int32
+	}{
+		"opening":    {filter: table.Filter{Text: "absent"}, wantInFlight: maxParallelFiles},
+		"by a field": {filter: oddUser, isLate: true, wantInFlight: maxParallelFiles},
+		"by a text":  {filter: table.Filter{Text: "absent"}, isLate: true, wantInFlight: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSimulatedTime(t, func(t *testing.T) {
+				bucket := &gatedBucket{Bucket: faultyDirectory(t.TempDir()), isLate: test.isLate, gate: make(chan struct{})}
+				createLongFiles(t, bucket, files)
+				db := openTable(t, Options{Bucket: bucket, Now: atNoon})
+
+				var searched []int
+				ended := make(chan error)
+				go func() {
+					_, err := db.Erase(t.Context(), table.EraseRequest{Filter: test.filter, Progress: func(p table.EraseProgress) {
+						if p.Stage == table.StageSearching && p.Total == files {
+							searched = append(searched, p.Done)
+						}
+					}})
+					ended <- err
+				}()
+				synctest.Wait()
+				if got := bucket.waiting.Load(); got != test.wantInFlight {
+					t.Errorf("got %d reads in flight, want %d", got, test.wantInFlight)
+				}
+				close(bucket.gate)
+				check(t, <-ended)
+				if len(searched) != files+1 || !slices.IsSorted(searched) || searched[files] != files {
+					t.Errorf("got the progress %v, want 0 to %d", searched, files)
+				}
+			})
+		})
+	}
+}
+
+// createLongFiles creates files whose first columns are not read together with the footer.
+func createLongFiles(t *testing.T, bucket objstore.Bucket, count int) {
+	row := &table.Exchange{Time: table.NewTimestamp(noon), UserID: "even", RequestBinary: make([]byte, 200<<10)}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(row.RequestBinary)
+	var content bytes.Buffer
+	check(t, writeRows(table.Rows{row})(&content))
+	for i := range count {
+		name := fmt.Sprintf("day=2026-12-21/%d.parquet", i)
+		check(t, bucket.Create(t.Context(), name, objstoretest.WriteBytes(content.Bytes())))
+	}
+}
+
+// gatedBucket makes reads wait for a gate. If isLate, only those in the first half of a file do.
+type gatedBucket struct {
+	objstore.Bucket
+	isLate  bool
+	gate    chan struct{}
+	waiting atomic.Int32
+}
+
+func (b *gatedBucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
+	reader, err := b.Bucket.Open(ctx, object)
+	return gatedReader{Reader: reader, bucket: b}, err
+}
+
+type gatedReader struct {
+	objstore.Reader
+	bucket *gatedBucket
+}
+
+func (r gatedReader) ReadAt(p []byte, offset int64) (int, error) {
+	if !r.bucket.isLate || offset < r.Size()/2 {
+		r.bucket.waiting.Add(1)
+		<-r.bucket.gate
+	}
+	return r.Reader.ReadAt(p, offset)
+}
+
+// Other servers of a catalog merge their files while a long erasure runs.
+func TestErasureSearchesOnlyChangedFilesAgain(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+	flushUsers(t, db, 2)
+	flushUsers(t, db, 3, 4)
+
+	var cleanOpens, changedOpens atomic.Int32
+	bucket.Before(func(op objstoretest.Op, name string) error {
+		switch {
+		case op != objstoretest.OpOpen:
+		case strings.Contains(name, "120002-120002"):
+			cleanOpens.Add(1)
+		case strings.Contains(name, "120003-120004") && changedOpens.Add(1) == 1:
+			return table.ErrNotFound
+		}
+		return nil
+	})
+	if erasure := eraseOddUser(t, db); erasure.Exchanges != 1 || cleanOpens.Load() != 1 {
+		t.Errorf("got %+v, and %d searches of the other file, want one exchange and one", erasure, cleanOpens.Load())
+	}
+}
+
+// If the erasure deleted the file of an unfinished flush, the flush would bring back a row that is sealed as erased.
+func TestErasureLeavesFilesOfTheHeadAlone(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+	flushUsers(t, db, 1)
+
+	bucket.Before(onCall(objstoretest.OpList, 1, func() {
+		check(t, userExchange(3).appendTo(t.Context(), db))
+		bucket.After(func(op objstoretest.Op, name string) error {
+			if op == objstoretest.OpCreate && strings.HasPrefix(name, block.DayPrefix) {
+				return table.ErrUnavailable
+			}
+			return nil
+		})
+		if err := db.Flush(t.Context()); err == nil {
+			t.Error("the flush has not failed")
+		}
+		bucket.After(nil)
+	}))
+	if erasure := eraseOddUser(t, db); erasure.Exchanges != 1 {
+		t.Errorf("got %+v, want only the exchange from before the erasure", erasure)
+	}
+	checkRows(t, flushedRows(t, dir), "x000003: question / answer")
+
+	eraseOddUser(t, db)
+	checkRows(t, selectAll(t, db))
+}
+
+// uploadingBucket is a [objstore.Sweeper] that reports the uploads that it has seen since a sweep began.
+type uploadingBucket struct {
+	objstore.Bucket
+	duringSweep func()
+	uploads     []string
+}
+
+func (b *uploadingBucket) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+	b.uploads = append(b.uploads, name)
+	return b.Bucket.Create(ctx, name, write)
+}
+
+func (b *uploadingBucket) Sweep(_ context.Context, search objstore.Search) (errs []error) {
+	b.uploads = []string{"day=2026-12-21/abandoned.parquet"}
+	b.duringSweep()
+	for _, name := range b.uploads {
+		if search.MayMatch(name) {
+			errs = append(errs, errors.New(name))
+		}
+	}
+	return errs
+}
+
+func TestSweepIgnoresTheUploadsOfFlushes(t *testing.T) {
+	bucket := &uploadingBucket{Bucket: faultyDirectory(t.TempDir())}
+	db := openTable(t, Options{Bucket: bucket, Now: atNoon})
+	bucket.duringSweep = func() {
+		flushUsers(t, db, 2)
+		flushUsers(t, db, 4)
+	}
+	if diff := cmp.Diff([]string{"day=2026-12-21/abandoned.parquet"}, eraseOddUser(t, db).Remains); diff != "" {
+		t.Errorf("remains (-want +got):\n%s", diff)
+	}
+}
+
+func TestPurgeKeepsWhatIsScheduledMeanwhile(t *testing.T) {
+	named := func(name string) []file { return []file{{object: objstore.Object{Name: name}}} }
+	bucket := faultyDirectory(t.TempDir())
+	db := openTable(t, Options{Bucket: bucket, Now: atNoon})
+	check(t, db.purger.schedule(named("day=2026-12-21/first.parquet")))
+
+	bucket.Before(onCall(objstoretest.OpPurgeVersions, 1, func() {
+		check(t, db.purger.schedule(named("day=2026-12-21/second.parquet")))
+	}))
+	eraseOddUser(t, db)
+	if diff := cmp.Diff([]string{"day=2026-12-21/second.parquet"}, db.purger.scheduled()); diff != "" {
+		t.Errorf("scheduled (-want +got):\n%s", diff)
+	}
+}
