@@ -238,6 +238,10 @@ func (w *shortWriter) append(x *table.Exchange) error {
 }
 
 func (w *shortWriter) flush() error {
+	// parquet-go adds an offset to the address of a nil slice, which the race detector forbids.
+	if len(w.batch) == 0 {
+		return nil
+	}
 	_, err := w.leaf.WriteRowValues(w.batch)
 	w.batch = w.batch[:0]
 	w.batchBytes = 0
