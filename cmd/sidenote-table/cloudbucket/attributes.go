@@ -7,6 +7,7 @@ package cloudbucket
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -39,9 +40,16 @@ func statAttributes(response *blob.Attributes) attributes {
 
 func (a attributes) version() string {
 	if a.etag != "" {
-		return a.etag
+		return a.etag + "/" + strconv.FormatInt(a.size, 10)
 	}
 	return fmt.Sprintf("%x-%x-%x", a.modTime.UnixNano(), a.size, a.md5)
+}
+
+// parseVersion is the inverse of version, for S3 only.
+func parseVersion(version string) (parsed attributes, isKnown bool) {
+	etag, size, _ := strings.Cut(version, "/")
+	number, err := strconv.ParseInt(size, 10, 64)
+	return attributes{size: number, etag: etag}, err == nil
 }
 
 // describes reports whether a response has bytes of this version. Without an ETag, it cannot tell two versions apart

@@ -140,6 +140,16 @@ func (b *Bucket) listPage(
 
 // Open implements objstore.Bucket.
 func (b *Bucket) Open(ctx context.Context, object objstore.Object) (objstore.Reader, error) {
+	// The request for the content of a small object also checks its version.
+	if listed, isKnown := parseVersion(object.Version); isKnown && 0 < listed.size && listed.size <= chunkBytes {
+		if small := (&reader{bucket: b, name: object.Name, attributes: listed}); !b.cache.chunks.Contains(small.key(0)) {
+			if _, err := small.chunk(ctx, 0); err != nil {
+				return nil, err
+			}
+			return small, nil
+		}
+	}
+
 	current, err := b.stat(ctx, object.Name)
 	if err != nil {
 		return nil, err

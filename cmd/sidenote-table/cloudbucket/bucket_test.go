@@ -71,6 +71,26 @@ func TestReadsAreChunkedAndCached(t *testing.T) {
 	}
 }
 
+func TestSmallObjectTakesOneRequest(t *testing.T) {
+	server := s3test.Start(t)
+	bucket := openBucket(t, server.URL())
+	object := create(t, bucket, name, []byte("old"))
+	for _, cache := range []string{"cold", "warm"} {
+		before := server.Requests.Load()
+		content := objstoretest.MustRead(t, bucket, object)
+		if requests := server.Requests.Load() - before; string(content) != "old" || requests != 1 {
+			t.Errorf("%s cache: got %q with %d requests, want one", cache, content, requests)
+		}
+	}
+
+	must(t, bucket.Replace(t.Context(), object, objstoretest.WriteBytes([]byte("new"))))
+	for cache, bucket := range map[string]objstore.Bucket{"cold": openBucket(t, server.URL()), "warm": bucket} {
+		if _, err := bucket.Open(t.Context(), object); !errors.Is(err, table.ErrNotFound) {
+			t.Errorf("%s cache: got error %v for a replaced version, want ErrNotFound", cache, err)
+		}
+	}
+}
+
 func TestReadBeyondShorterReplacement(t *testing.T) {
 	bucket := openBucket(t, s3test.Start(t).URL())
 	object := create(t, bucket, name, make([]byte, 2<<20))
@@ -87,7 +107,7 @@ func TestReadBeyondShorterReplacement(t *testing.T) {
 func TestOutageIsUnavailable(t *testing.T) {
 	server := s3test.Start(t)
 	bucket := openBucket(t, server.URL())
-	object := create(t, bucket, name, []byte("old"))
+	object := create(t, bucket, name, make([]byte, 2<<20))
 	reader, err := bucket.Open(t.Context(), object)
 	must(t, err)
 	defer reader.Close()
@@ -176,7 +196,7 @@ func TestInvalidURLIsNotQuoted(t *testing.T) {
 	}
 }
 
-func openBucket(t *testing.T, url string) objstore.Bucket {
+func openBucket(t testing.TB, url string) objstore.Bucket {
 	t.Helper()
 	bucket, err := cloudbucket.Open(t.Context(), url)
 	must(t, err)
@@ -196,7 +216,7 @@ func randomBytes(length int) []byte {
 	return content
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

@@ -58,7 +58,7 @@ func (r *reader) ReadAt(p []byte, offset int64) (int, error) {
 		if position >= r.Size() {
 			return n, io.EOF
 		}
-		chunk, err := r.chunk(position - position%chunkBytes)
+		chunk, err := r.chunk(context.Background(), position-position%chunkBytes)
 		if err != nil {
 			return n, err
 		}
@@ -67,12 +67,16 @@ func (r *reader) ReadAt(p []byte, offset int64) (int, error) {
 	return n, nil
 }
 
-func (r *reader) chunk(offset int64) ([]byte, error) {
-	key := chunkKey{bucket: r.bucket.name, key: r.bucket.prefix + r.name, version: r.attributes.version(), offset: offset}
+func (r *reader) key(offset int64) chunkKey {
+	return chunkKey{bucket: r.bucket.name, key: r.bucket.prefix + r.name, version: r.attributes.version(), offset: offset}
+}
+
+func (r *reader) chunk(ctx context.Context, offset int64) ([]byte, error) {
+	key := r.key(offset)
 	if chunk, isCached := r.bucket.cache.chunks.Get(key); isCached {
 		return chunk, nil
 	}
-	chunk, err := r.download(offset)
+	chunk, err := r.download(ctx, offset)
 	if err != nil {
 		return nil, err
 	}
@@ -80,8 +84,8 @@ func (r *reader) chunk(offset int64) ([]byte, error) {
 	return chunk, nil
 }
 
-func (r *reader) download(offset int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
+func (r *reader) download(ctx context.Context, offset int64) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	length := min(chunkBytes, r.Size()-offset)
 	response, err := r.bucket.client.Load().NewRangeReader(ctx, r.name, offset, length, nil)
