@@ -111,7 +111,7 @@ func TestErasureUnderObjectLock(t *testing.T) {
 	wantCount(t, database, table.Filter{}, 1)
 }
 
-func openTable(t *testing.T, dir string, bucket objstore.Bucket) *db.DB {
+func openTable(t testing.TB, dir string, bucket objstore.Bucket) *db.DB {
 	t.Helper()
 	database, err := db.Open(db.Options{Dir: dir, Bucket: bucket, Syncer: fsync.None{}})
 	must(t, err)
@@ -123,7 +123,7 @@ func openTable(t *testing.T, dir string, bucket objstore.Bucket) *db.DB {
 var rowTime = time.Now().UTC().Truncate(24 * time.Hour).Add(-time.Hour)
 
 // appendRow adds a row to the head.
-func appendRow(t *testing.T, database *db.DB, request string) {
+func appendRow(t testing.TB, database *db.DB, request string) {
 	t.Helper()
 	must(t, database.Append(t.Context(), &table.Event{
 		Kind:       table.KindRequest,
@@ -136,7 +136,7 @@ func appendRow(t *testing.T, database *db.DB, request string) {
 }
 
 // addRows flushes one block.
-func addRows(t *testing.T, database *db.DB, requests ...string) {
+func addRows(t testing.TB, database *db.DB, requests ...string) {
 	t.Helper()
 	for _, request := range requests {
 		appendRow(t, database, request)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -38,6 +39,8 @@ type Server struct {
 	// Locked protects all versions by an object lock until RetainUntil, and LegalHold adds a legal hold to that.
 	Locked    atomic.Bool
 	LegalHold atomic.Bool
+	// Latency delays each request by this many nanoseconds.
+	Latency atomic.Int64
 	// Requests counts all requests.
 	Requests atomic.Int64
 	// AccessKey, if set, is the only access key ID that the server accepts.
@@ -63,6 +66,7 @@ func Start(t testing.TB) *Server {
 	handler := gofakes3.New(s.Backend).Server()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.Requests.Add(1)
+		time.Sleep(time.Duration(s.Latency.Load()))
 		key := s.AccessKey.Load()
 		switch {
 		case s.Down.Load():

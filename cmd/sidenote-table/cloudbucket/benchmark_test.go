@@ -1,0 +1,67 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package cloudbucket_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/cmd/sidenote-table/internal/s3test"
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// BenchmarkErase erases nothing from a day of 100 teams that is not compacted, in a bucket with 30 ms of latency, while
+// one flush follows the other. Use -benchtime=1x, because later runs find some files in the cache.
+func BenchmarkErase(b *testing.B) {
+	const files, rowsPerFile = 1231, 8
+	var rows table.Rows
+	for i := range rowsPerFile {
+		request := fmt.Sprintf("%x", randomBytes(500+i))
+		rows = append(rows, &table.Exchange{Time: table.NewTimestamp(rowTime), UserID: fmt.Sprint(i), Request: request})
+	}
+	var content bytes.Buffer
+	must(b, block.Write(b.Context(), &content, rows, table.AllRows(rows)))
+
+	for by, filter := range map[string]table.Filter{
+		"user": {Where: map[string]string{"user_id": "absent"}},
+		"text": {Text: "absent"},
+	} {
+		b.Run("by="+by, func(b *testing.B) {
+			server := s3test.Start(b)
+			server.EnableVersioning()
+			bucket := openBucket(b, server.URL())
+			for i := range files {
+				name := fmt.Sprintf("%s%s/%d.parquet", block.DayPrefix, rowTime.Format(time.DateOnly), i)
+				must(b, bucket.Create(b.Context(), name, objstoretest.WriteBytes(content.Bytes())))
+			}
+			database := openTable(b, b.TempDir(), bucket)
+			addRows(b, database, "first")
+			server.Latency.Store(int64(30 * time.Millisecond))
+
+			flushes := 0
+			for b.Loop() {
+				erasing, stop := context.WithCancelCause(b.Context())
+				go func() {
+					_, err := database.Erase(erasing, table.EraseRequest{Filter: filter})
+					stop(err)
+				}()
+				for ; erasing.Err() == nil; flushes++ {
+					addRows(b, database, fmt.Sprint(flushes))
+				}
+				if err := context.Cause(erasing); !errors.Is(err, context.Canceled) {
+					b.Fatal(err)
+				}
+			}
+			b.ReportMetric(float64(flushes)/float64(b.N), "flushes/op")
+		})
+	}
+}
