@@ -172,6 +172,11 @@ func (r TimeRange) Overlaps(other TimeRange) bool {
 	return max(r.Min, other.Min) <= min(r.Max, other.Max)
 }
 
+// Intersect returns the times that two periods have in common. If there are none, the result overlaps no period.
+func (r TimeRange) Intersect(other TimeRange) TimeRange {
+	return TimeRange{Min: max(r.Min, other.Min), Max: min(r.Max, other.Max)}
+}
+
 // Contains reports whether all of other is within r.
 func (r TimeRange) Contains(other TimeRange) bool {
 	return r.Min <= other.Min && other.Max <= r.Max

@@ -80,9 +80,9 @@ type SearchQuery struct {
 	IncludeResent bool
 }
 
-// Hit is a result of [Querier.Search]. Of the turns of a conversation that match the whole filter, the first is a hit,
-// and so is each that has the words outside its resent history: see [Matcher.SelectResent]. For a filter without words,
-// every match is a hit, and has no snippets.
+// Hit is a result of [Querier.Search]. Of the turns of a conversation that match the whole filter, the first of each
+// day in UTC is a hit, and so is each that has the words outside its resent history: see [Matcher.SelectResent]. For a
+// filter without words, every match is a hit, and has no snippets.
 type Hit struct {
 	Exchange *Exchange
 	Snippets []Snippet
@@ -133,13 +133,17 @@ const MaxConversationsPerPage = 1000
 type ConversationPage struct {
 	Conversations []Conversation `json:"conversations"`
 	// Next and AsOf together continue the list. They are nil on the last page.
-	Next       *Key               `json:"next,omitempty"`
-	AsOf       *Key               `json:"as_of,omitempty"`
+	Next *Key `json:"next,omitempty"`
+	AsOf *Key `json:"as_of,omitempty"`
+	// Since is the time from which the turns are summed up, so that a page does not read the whole table: the midnight
+	// in UTC that begins the day before Next. It is zero if the sums cover the filter's whole period, which they do on
+	// the last page.
+	Since      time.Time          `json:"since,omitzero"`
 	Unreadable []*UnreadableError `json:"unreadable,omitempty"`
 }
 
-// Conversation sums up the matching exchanges that have one conversation ID. An exchange without an ID is a
-// conversation of its own.
+// Conversation sums up the matching exchanges that have one conversation ID, from [ConversationPage.Since] on. An
+// exchange without an ID is a conversation of its own.
 type Conversation struct {
 	// Latest is the last exchange, without its bodies. Its texts are cut to an [Excerpt].
 	Latest *Exchange `json:"latest"`

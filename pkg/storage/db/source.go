@@ -63,6 +63,11 @@ type source struct {
 	teamBy   string
 }
 
+// Days implements [query.Source].
+func (s *source) Days(ctx context.Context) ([]table.TimeRange, error) {
+	return s.files.days(ctx)
+}
+
 // Snapshot implements [query.Source].
 func (s *source) Snapshot(ctx context.Context, matcher *table.Matcher) (query.Snapshot, error) {
 	v, err := s.takeDisjointView(ctx, matcher.TimeRange())

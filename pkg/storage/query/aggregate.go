@@ -39,24 +39,27 @@ type aggregation[T partial[T]] struct {
 func (a aggregation[T]) run(
 	ctx context.Context, e *Engine, filter table.Filter,
 ) (total T, unreadable []*table.UnreadableError, err error) {
-	err = retryReplaced(func() error {
-		total = a.empty()
-		unreadable, err = a.mergeSnapshot(ctx, e, filter, total)
-		return err
-	})
-	return total, unreadable, err
+	planner, err := e.newPlanner(ctx, filter)
+	if err != nil {
+		return total, nil, err
+	}
+	windows, err := planner.windows(ctx, planner.period, oldestFirst, maxWindowDays)
+	if err != nil {
+		return total, nil, err
+	}
+
+	total = a.empty()
+	for _, window := range windows {
+		result, err := readWindow(ctx, planner, window, func(p *plan) (T, error) { return a.mergePlan(ctx, e, p) })
+		if err != nil {
+			return total, nil, err
+		}
+		total.Merge(result)
+	}
+	return total, planner.unreadable.take(), nil
 }
 
-func (a aggregation[T]) mergeSnapshot(
-	ctx context.Context, e *Engine, filter table.Filter, total T,
-) ([]*table.UnreadableError, error) {
-	purged := e.cache.nextPurge()
-	p, err := e.newPlan(ctx, filter, new(unreadableFiles))
-	if err != nil {
-		return nil, err
-	}
-	defer p.close()
-
+func (a aggregation[T]) mergePlan(ctx context.Context, e *Engine, p *plan) (T, error) {
 	filterKeys := map[*table.Matcher]string{
 		p.matcher:        filterKey(p.matcher),
 		p.untimedMatcher: filterKey(p.untimedMatcher),
@@ -69,12 +72,12 @@ func (a aggregation[T]) mergeSnapshot(
 		}
 		result, err := a.computePartition(ctx, partition, matcher)
 		if err == nil && partition.CacheKey != "" {
-			e.cache.add(purged, key, result, result.SizeBytes())
+			e.cache.add(p.purged, key, result, result.SizeBytes())
 		}
 		return result, err
 	}
-	err = mapPartitions(ctx, p, p.partitions, computeCached, total.Merge)
-	return p.unreadable.take(), err
+	total := a.empty()
+	return total, mapPartitions(ctx, p, p.partitions, computeCached, total.Merge)
 }
 
 func (a aggregation[T]) computePartition(ctx context.Context, partition *Partition, matcher *table.Matcher) (T, error) {

@@ -7,6 +7,7 @@ package query
 
 import (
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -14,7 +15,7 @@ import (
 	"github.com/sidenote-dev/sidenote/pkg/table"
 )
 
-// maxCandidates bounds the conversations that are summed up in one pass over the partitions.
+// maxCandidates bounds the conversations that are looked up in one pass over the partitions.
 const maxCandidates = 4096
 
 var (
@@ -31,98 +32,110 @@ func (e *Engine) Conversations(ctx context.Context, query table.ConversationQuer
 		return table.ConversationPage{}, table.Invalidf("invalid limit %d: must be from 1 to %d",
 			query.Limit, table.MaxConversationsPerPage)
 	}
-	var page table.ConversationPage
-	err := retryReplaced(func() (err error) {
-		page, err = e.readPage(ctx, query)
-		return err
-	})
-	return page, err
-}
-
-func (e *Engine) readPage(ctx context.Context, query table.ConversationQuery) (table.ConversationPage, error) {
-	p, err := e.newPlan(ctx, query.Filter, new(unreadableFiles))
+	planner, err := e.newPlanner(ctx, query.Filter)
 	if err != nil {
 		return table.ConversationPage{}, err
 	}
-	defer p.close()
-
-	after := query.Before
-	if query.AsOf != nil && (after == nil || after.Compare(*query.AsOf) > 0) {
-		// The smallest key that is greater than AsOf.
-		after = &table.Key{Time: query.AsOf.Time, CorrelationID: query.AsOf.CorrelationID + "\x00"}
+	lister := &conversationLister{query: query, planner: planner, isSeen: make(map[string]bool)}
+	if err := lister.findLatestTurns(ctx); err != nil {
+		return table.ConversationPage{}, err
 	}
-	lister := &conversationLister{
-		query:  query,
-		plan:   p,
-		merger: newMerger(p, newestFirst, after),
-		isSeen: make(map[string]bool),
-	}
-	defer lister.merger.close()
-
-	page, err := lister.fillPage(ctx)
-	page.Unreadable = p.unreadable.take()
-	return page, err
+	return lister.newPage(ctx)
 }
 
 // conversationLister finds the conversations of one page. Walking back from the end of the previous page, the first
 // turn that it meets of each conversation is a candidate. A candidate is on this page unless it has a later turn.
 type conversationLister struct {
-	query  table.ConversationQuery
-	plan   *plan
-	merger *merger
+	query   table.ConversationQuery
+	planner *planner
 	// isSeen has the IDs of the candidates so far. Each is on this page or on an earlier one.
 	isSeen map[string]bool
+	// latest has the latest turn of each conversation on the page.
+	latest  []*table.Exchange
+	hasNext bool
 }
 
-func (l *conversationLister) fillPage(ctx context.Context) (table.ConversationPage, error) {
-	var page table.ConversationPage
-	// One more than the limit shows whether there is a next page.
-	for wanted := l.query.Limit + 1; ; wanted = min(2*wanted, maxCandidates) {
-		candidates, err := l.nextCandidates(ctx, wanted)
-		if err != nil {
-			return table.ConversationPage{}, err
+func (l *conversationLister) findLatestTurns(ctx context.Context) error {
+	after := l.query.Before
+	if asOf := l.query.AsOf; asOf != nil {
+		l.planner.period.Max = min(l.planner.period.Max, asOf.Time)
+		if after == nil || after.Compare(*asOf) > 0 {
+			// The smallest key that is greater than AsOf.
+			after = &table.Key{Time: asOf.Time, CorrelationID: asOf.CorrelationID + "\x00"}
 		}
-		conversations, err := l.summarize(ctx, candidates)
+	}
+	period := l.planner.period
+	if after != nil {
+		period.Max = min(period.Max, after.Time)
+	}
+	windows, err := l.planner.windows(ctx, period, newestFirst, 1)
+	if err != nil {
+		return err
+	}
+
+	for _, window := range windows {
+		isSeen, latest := l.isSeen, l.latest
+		_, err := readWindow(ctx, l.planner, window, func(p *plan) (struct{}, error) {
+			// After a conflict, the window starts over.
+			l.isSeen, l.latest = maps.Clone(isSeen), latest
+			m := newMerger(p, newestFirst, after)
+			defer m.close()
+			return struct{}{}, l.fillPage(ctx, m)
+		})
+		if err != nil || l.hasNext {
+			return err
+		}
+	}
+	return nil
+}
+
+// fillPage adds the conversations of one window, until the page is full.
+func (l *conversationLister) fillPage(ctx context.Context, m *merger) error {
+	// One more than the limit shows whether there is a next page.
+	for wanted := max(l.query.Limit-len(l.latest), 0) + 1; ; wanted = min(2*wanted, maxCandidates) {
+		candidates, err := l.nextCandidates(ctx, m, wanted)
 		if err != nil {
-			return table.ConversationPage{}, err
+			return err
+		}
+		wasListed, err := l.findListed(ctx, candidates)
+		if err != nil {
+			return err
 		}
 
-		for _, conversation := range conversations {
-			if l.endsBefore(page.Conversations, conversation) {
-				page.Next = new(page.Conversations[len(page.Conversations)-1].Latest.Key())
-				page.AsOf = l.query.AsOf
-				if l.query.AsOf == nil && l.query.Before == nil {
-					page.AsOf = new(page.Conversations[0].Latest.Key())
-				}
-				return page, nil
+		for _, x := range candidates {
+			if wasListed[x.ConversationID] {
+				continue
 			}
-			page.Conversations = append(page.Conversations, conversation)
+			if l.hasNext = l.endsBefore(x); l.hasNext {
+				return nil
+			}
+			l.latest = append(l.latest, x)
 		}
 		if len(candidates) < wanted {
-			return page, nil
+			return nil
 		}
 	}
 }
 
 // endsBefore reports whether a page is full. The next page starts after the last key, so a page includes all
 // conversations with that key. Only forged events can have so many of them that the second bound applies.
-func (l *conversationLister) endsBefore(page []table.Conversation, next table.Conversation) bool {
-	if len(page) < l.query.Limit {
+func (l *conversationLister) endsBefore(next *table.Exchange) bool {
+	if len(l.latest) < l.query.Limit {
 		return false
 	}
-	return page[len(page)-1].Latest.Key() != next.Latest.Key() || len(page) >= 2*table.MaxConversationsPerPage
+	return l.latest[len(l.latest)-1].Key() != next.Key() || len(l.latest) >= 2*table.MaxConversationsPerPage
 }
 
-// nextCandidates returns the wanted number of candidates, or fewer at the end of the table.
-func (l *conversationLister) nextCandidates(ctx context.Context, wanted int) ([]*table.Exchange, error) {
+// nextCandidates returns the wanted number of candidates, or fewer at the end of the window.
+func (l *conversationLister) nextCandidates(ctx context.Context, m *merger, wanted int) ([]*table.Exchange, error) {
 	var candidates []*table.Exchange
 	for batchRows := wanted; len(candidates) < wanted; batchRows = min(batchGrowth*batchRows, maxBatchRows) {
-		refs, err := l.merger.peek(ctx, batchRows)
+		refs, err := m.peek(ctx, batchRows)
 		if err != nil || len(refs) == 0 {
 			return candidates, err
 		}
 		ids := make([]string, len(refs))
-		err = l.merger.scan(ctx, refs, table.ConversationIDColumn, func(i int, value table.Value) {
+		err = m.scan(ctx, refs, table.ConversationIDColumn, func(i int, value table.Value) {
 			ids[i] = strings.Clone(value.Text)
 		})
 		if err != nil {
@@ -134,7 +147,7 @@ func (l *conversationLister) nextCandidates(ctx context.Context, wanted int) ([]
 		for i, index := range indexes {
 			unseen[i] = refs[index]
 		}
-		exchanges, err := l.readExcerpts(ctx, unseen)
+		exchanges, err := readExcerpts(ctx, m, unseen)
 		if err != nil {
 			return nil, err
 		}
@@ -147,7 +160,7 @@ func (l *conversationLister) nextCandidates(ctx context.Context, wanted int) ([]
 			l.isSeen[ids[index]] = ids[index] != ""
 		}
 		candidates = append(candidates, exchanges...)
-		l.merger.consume(walked)
+		m.consume(walked)
 	}
 	return candidates, nil
 }
@@ -166,10 +179,10 @@ func (l *conversationLister) findUnseen(refs []reference, ids []string, limit in
 }
 
 // readExcerpts returns the row of each reference as [table.Conversation.Latest] has it, or nil if it is unreadable.
-func (l *conversationLister) readExcerpts(ctx context.Context, refs []reference) ([]*table.Exchange, error) {
+func readExcerpts(ctx context.Context, m *merger, refs []reference) ([]*table.Exchange, error) {
 	var exchanges []*table.Exchange
 	for len(exchanges) < len(refs) {
-		batch, err := l.merger.read(ctx, refs[len(exchanges):], table.WithoutBodies)
+		batch, err := m.read(ctx, refs[len(exchanges):], table.WithoutBodies)
 		if err != nil {
 			return nil, err
 		}
@@ -193,46 +206,66 @@ func shortenTexts(x *table.Exchange) {
 	}
 }
 
-// summarize returns a conversation for each candidate that was not on an earlier page.
-func (l *conversationLister) summarize(
-	ctx context.Context, candidates []*table.Exchange,
-) ([]table.Conversation, error) {
-	lookup := &turnLookup{query: l.query, plan: l.plan, candidates: candidates, indexByID: make(map[string]int)}
-	totals := make([]turnTotals, len(candidates))
-	for i, x := range candidates {
-		if x.ConversationID == "" {
-			totals[i] = singleTurn(x)
-			continue
-		}
-		lookup.ids = append(lookup.ids, x.ConversationID)
-		lookup.indexByID[x.ConversationID] = i
+// findListed returns the IDs of the candidates that were on an earlier page.
+func (l *conversationLister) findListed(ctx context.Context, candidates []*table.Exchange) (map[string]bool, error) {
+	lookup := newTurnLookup(l.query, candidates)
+	if l.query.Before == nil || len(lookup.ids) == 0 {
+		return nil, nil
 	}
-	if len(lookup.ids) > 0 {
-		err := mapPartitions(ctx, l.plan, l.plan.partitions, lookup.sumPartition, func(partial map[int]*turnTotals) {
-			for i, sum := range partial {
-				totals[i].add(*sum)
-			}
-		})
-		if err != nil {
-			return nil, err
+	later := table.TimeRange{Min: l.query.Before.Time, Max: math.MaxInt64}
+	ids, err := collect(ctx, l.planner, []table.TimeRange{later}, lookup.findListed)
+	wasListed := make(map[string]bool)
+	for _, id := range ids {
+		wasListed[id] = true
+	}
+	return wasListed, err
+}
+
+// newPage sums up the turns of the conversations that were found.
+func (l *conversationLister) newPage(ctx context.Context) (table.ConversationPage, error) {
+	var page table.ConversationPage
+	period := l.planner.period
+	if l.hasNext {
+		page.Next = new(l.latest[len(l.latest)-1].Key())
+		page.AsOf = l.query.AsOf
+		if l.query.AsOf == nil && l.query.Before == nil {
+			page.AsOf = new(l.latest[0].Key())
+		}
+		if since := wholeDay(page.Next.Time).Min - day; since > period.Min {
+			period.Min, page.Since = since, since.Time()
 		}
 	}
 
-	var conversations []table.Conversation
-	for i, total := range totals {
-		// A candidate has no turns if they were erased since it was read.
-		if total.Turns > 0 && !total.isOnEarlierPage {
-			total.Latest = candidates[i]
-			conversations = append(conversations, total.Conversation)
+	totals := make([]turnTotals, len(l.latest))
+	if lookup := newTurnLookup(l.query, l.latest); len(lookup.ids) > 0 {
+		period.Max = l.latest[0].Time
+		partials, err := collect(ctx, l.planner, []table.TimeRange{period}, lookup.sumPartition)
+		if err != nil {
+			return table.ConversationPage{}, err
+		}
+		for _, partial := range partials {
+			totals[partial.index].add(*partial)
 		}
 	}
-	return conversations, nil
+	for i, total := range totals {
+		if l.latest[i].ConversationID == "" {
+			total = singleTurn(l.latest[i])
+		}
+		// A conversation has no turns if they were erased since it was found.
+		if total.Turns > 0 {
+			total.Latest = l.latest[i]
+			page.Conversations = append(page.Conversations, total.Conversation)
+		}
+	}
+	page.Unreadable = l.planner.unreadable.take()
+	return page, nil
 }
 
 // turnTotals sums up some turns of a conversation.
 type turnTotals struct {
 	table.Conversation
-	isOnEarlierPage bool
+	// index is the conversation's among the candidates of a turnLookup.
+	index int
 }
 
 func singleTurn(x *table.Exchange) turnTotals {
@@ -283,7 +316,6 @@ func (t *turnTotals) add(other turnTotals) {
 	for _, name := range other.Models {
 		t.addModel(name)
 	}
-	t.isOnEarlierPage = t.isOnEarlierPage || other.isOnEarlierPage
 }
 
 // addTokens adds a count that a sender may have forged. It ignores a negative one, and saturates.
@@ -294,24 +326,54 @@ func addTokens(sum, count int64) int64 {
 // turnLookup finds the matching turns of some candidates.
 type turnLookup struct {
 	query      table.ConversationQuery
-	plan       *plan
 	candidates []*table.Exchange
 	ids        []string
 	indexByID  map[string]int
 }
 
-// sumPartition returns totals by the index of the candidate.
-func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (map[int]*turnTotals, error) {
-	if mayContain, err := partition.mayContain(ctx, l.ids); !mayContain {
-		return nil, err
+func newTurnLookup(query table.ConversationQuery, candidates []*table.Exchange) *turnLookup {
+	lookup := &turnLookup{query: query, candidates: candidates, indexByID: make(map[string]int)}
+	for i, x := range candidates {
+		if x.ConversationID != "" {
+			lookup.ids = append(lookup.ids, x.ConversationID)
+			lookup.indexByID[x.ConversationID] = i
+		}
 	}
-	set, release, err := partition.open(ctx)
+	return lookup
+}
+
+// findListed returns the distinct IDs of the turns in a partition that are not before the page's cursor.
+func (l *turnLookup) findListed(ctx context.Context, p *plan, partition *Partition) ([]string, error) {
+	set, release, err := partition.openConversations(ctx, l.ids)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 
-	rows, err := l.matchTurns(ctx, partition, set)
+	rows, err := l.matchTurns(ctx, p, partition, set)
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	rows, err = selectByKey(ctx, partition, set, rows, *l.query.Before, func(order int) bool { return order >= 0 })
+	if err != nil {
+		return nil, err
+	}
+	isListed := make(map[string]bool)
+	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(_ int, value table.Value) {
+		isListed[strings.Clone(value.Text)] = true
+	})
+	return slices.Collect(maps.Keys(isListed)), err
+}
+
+// sumPartition returns totals for the candidates that have turns in a partition.
+func (l *turnLookup) sumPartition(ctx context.Context, p *plan, partition *Partition) ([]*turnTotals, error) {
+	set, release, err := partition.openConversations(ctx, l.ids)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+
+	rows, err := l.matchTurns(ctx, p, partition, set)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -322,7 +384,7 @@ func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (ma
 	err = table.ScanIndexed(ctx, set, table.ConversationIDColumn, rows, func(i int, value table.Value) {
 		index := l.indexByID[value.Text]
 		if totals[index] == nil {
-			totals[index] = &turnTotals{Conversation: table.Conversation{Start: table.MaxTimestamp}}
+			totals[index] = &turnTotals{Conversation: table.Conversation{Start: table.MaxTimestamp}, index: index}
 		}
 		totals[index].Turns++
 		totalsByRow[i] = totals[index]
@@ -339,19 +401,8 @@ func (l *turnLookup) sumPartition(ctx context.Context, partition *Partition) (ma
 		}
 	}
 
-	if err := l.readFirstInputs(ctx, set, rows, totals, totalsByRow); err != nil {
-		return nil, err
-	}
-
-	if l.query.Before == nil {
-		return totals, nil
-	}
-	listed, err := selectByKey(ctx, partition, set, rows, *l.query.Before, func(order int) bool { return order >= 0 })
-	for _, row := range listed {
-		i, _ := slices.BinarySearch(rows, row)
-		totalsByRow[i].isOnEarlierPage = true
-	}
-	return totals, err
+	err = l.readFirstInputs(ctx, set, rows, totals, totalsByRow)
+	return slices.Collect(maps.Values(totals)), err
 }
 
 // readFirstInputs sets FirstInput in the totals of a partition. It reads one text for each conversation, and none for
@@ -382,7 +433,9 @@ func (l *turnLookup) readFirstInputs(
 }
 
 // matchTurns applies the filter last, because it can include a search of the bodies.
-func (l *turnLookup) matchTurns(ctx context.Context, partition *Partition, set table.RowSet) (table.Selection, error) {
+func (l *turnLookup) matchTurns(
+	ctx context.Context, p *plan, partition *Partition, set table.RowSet,
+) (table.Selection, error) {
 	rows, err := set.Match(ctx, table.ConversationIDColumn, table.AllRows(set), func(value table.Value) bool {
 		_, isCandidate := l.indexByID[value.Text]
 		return isCandidate
@@ -396,5 +449,5 @@ func (l *turnLookup) matchTurns(ctx context.Context, partition *Partition, set t
 			return nil, err
 		}
 	}
-	return l.plan.matcherFor(partition).Select(ctx, set, rows)
+	return p.matcherFor(partition).Select(ctx, set, rows)
 }

@@ -87,10 +87,9 @@ func TestNewTurnsDoNotReorderPages(t *testing.T) {
 }
 
 func TestLongConversationIsOneLine(t *testing.T) {
-	const day = 24 * 60 * 60
 	sets := make([]table.Rows, 20)
 	for i := range 200 {
-		x := turn("long", fmt.Sprint(i), i*day)
+		x := turn("long", fmt.Sprint(i), i*daySeconds)
 		x.InputTokens, x.OutputTokens, x.Failed = new(int64(100)), new(int64(i)), new(i%50 == 0)
 		x.Input, x.Request = strings.Repeat("word\n", 100), "{}"
 		sets[i/10] = append(sets[i/10], x)

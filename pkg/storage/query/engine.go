@@ -6,21 +6,22 @@ SPDX-License-Identifier: Apache-2.0
 // Package query answers queries of the inference table. [Engine] implements [table.Querier] once, against
 // [table.RowSet], so it treats the head and the blocks alike. It knows storage only as a [Source] of partitions.
 //
-// Every query starts with a plan (plan.go): a compiled filter, and the partitions of a snapshot that overlap its
-// period. There are then two ways to read them.
+// A planner (planner.go) divides a query's period into windows of days. Each window gets a plan (plan.go): a compiled
+// filter, and the partitions of a snapshot that overlap it. Ordered queries begin with a window of one day, so they
+// list only the days that they reach. There are two ways to read a plan.
 //
 // Ordered queries use late materialization. A merger (merge.go) opens partitions only when the order reaches their time
 // range, keeps 16 bytes for each matching row of the open partitions, and merges these references. Select (select.go)
 // reads the rows for a batch of references at a time. Conversations (conversations.go) walks the references until it
-// has seen enough conversation IDs for a page, and then sums up their turns in all partitions. A Select with a
+// has seen enough conversation IDs for a page, and then sums up their turns since the day before. A Select with a
 // sort gets its references from a ranker (rank.go) instead, which keeps the first rows of a pass over all partitions.
 //
 // Aggregations (aggregate.go) compute a partial result for each partition and merge them. The partial
 // results of immutable partitions are cached (cache.go), so a repeated chart reads only the head and new blocks.
 //
 // A partition can fail in three ways. If it is unreadable, it is skipped and named once in the result. If it was
-// replaced or deleted during the query, it is opened again, or the query goes on from a new snapshot, and ends with
-// [table.ErrConflict] only if that keeps happening. Any other error ends the query.
+// replaced, deleted or moved during the query, it is opened again, or the query goes on from a new snapshot, and ends
+// with [table.ErrConflict] only if the same one keeps failing. Any other error ends the query.
 package query
 
 import (

@@ -9,6 +9,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,17 +33,56 @@ func newOutcome(exchanges int, unreadable []*table.UnreadableError) outcome {
 	return result
 }
 
-var methods = map[string]func(context.Context, *query.Engine, table.Filter) (outcome, error){
-	"Select": func(ctx context.Context, e *query.Engine, filter table.Filter) (result outcome, err error) {
-		ids, err := selectIDs(ctx, e, table.Query{Filter: filter}, nil)
-		for id := range strings.FieldsSeq(ids) {
-			if name, isUnreadable := strings.CutPrefix(id, "!"); isUnreadable {
-				result.Unreadable = append(result.Unreadable, name)
-			} else {
-				result.Exchanges++
-			}
+func countDistinct(exchanges iter.Seq2[*table.Exchange, error]) (result outcome, _ error) {
+	isSeen := make(map[table.Key]bool)
+	for x, err := range exchanges {
+		file, isUnreadable := table.AsUnreadable(err)
+		switch {
+		case isUnreadable:
+			result.Unreadable = append(result.Unreadable, file.File)
+		case err != nil:
+			return result, err
+		case isSeen[x.Key()]:
+			return result, fmt.Errorf("got %s twice", x.Key())
+		default:
+			isSeen[x.Key()] = true
+			result.Exchanges++
 		}
-		return result, err
+	}
+	return result, nil
+}
+
+// allMethods adds those that need rows with the input "word", and an attribute of their own.
+func allMethods() map[string]func(context.Context, *query.Engine, table.Filter) (outcome, error) {
+	all := maps.Clone(methods)
+	all["sorted Select"] = func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		return countDistinct(e.Select(ctx, table.Query{Filter: filter, Sort: table.Sort{By: "input_tokens"}}))
+	}
+	all["Search"] = func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		filter.Search = "word"
+		return countDistinct(table.Exchanges(e.Search(ctx, table.SearchQuery{Query: table.Query{Filter: filter}})))
+	}
+	all["MetadataKeys"] = func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		keys, err := e.MetadataKeys(ctx, filter)
+		return outcome{Exchanges: len(keys)}, err
+	}
+	return all
+}
+
+// wordRows returns rows for allMethods, which are in seven conversations and spread over some days.
+func wordRows(count, days int) table.Rows {
+	var rows table.Rows
+	for i := range count {
+		x := turn(fmt.Sprint(i%7), fmt.Sprint(i), i%days*daySeconds+i)
+		x.Input, x.InputTokens, x.Metadata = "word", new(int64(i)), map[string]string{fmt.Sprint("key", i): "set"}
+		rows = append(rows, x)
+	}
+	return rows
+}
+
+var methods = map[string]func(context.Context, *query.Engine, table.Filter) (outcome, error){
+	"Select": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
+		return countDistinct(e.Select(ctx, table.Query{Filter: filter}))
 	},
 	"Aggregate": func(ctx context.Context, e *query.Engine, filter table.Filter) (outcome, error) {
 		aggregation, err := table.CountBy(ctx, e, filter, "correlation_id")
@@ -124,17 +166,51 @@ func TestErasureDuringAQueryLosesNoOtherRow(t *testing.T) {
 	})
 }
 
+// Each file is merged away just as a query gets to it, as in a round of compaction.
 func TestCompactionDuringAQueryLosesNoRow(t *testing.T) {
+	const files = 20
+	for name, method := range allMethods() {
+		for _, movedAt := range []string{"open", "read", "time"} {
+			t.Run(name+"/"+movedAt, func(t *testing.T) {
+				s, engine := newStorage(t, slices.Collect(slices.Chunk(wordRows(5*files, 3), 5))...)
+				filter := table.Filter{Since: noon, Until: noon.AddDate(0, 0, 3)}
+				// Only one file moves during each snapshot, so the query needs many.
+				lastMove := 0
+				s.fail = func(f *file, operation string) error {
+					index, wasMerged := slices.Index(s.files, f), strings.HasPrefix(f.name, "merged")
+					if index >= 0 && !wasMerged && operation == movedAt && lastMove < len(s.listed) {
+						s.files[index], lastMove = &file{name: "merged " + f.name, rows: f.rows}, len(s.listed)
+					}
+					switch {
+					case slices.Contains(s.files, f):
+						return nil
+					case operation == "open":
+						return query.ErrMoved
+					default:
+						return table.ErrNotFound
+					}
+				}
+				expectEqual(t, "result", must(method(t.Context(), engine, filter)), outcome{Exchanges: 5 * files})
+				if movedAt == "open" && len(s.listed) < files {
+					t.Errorf("the query took only %d snapshots", len(s.listed))
+				}
+			})
+		}
+	}
+}
+
+func TestMovedFileIsNotOpenedAgain(t *testing.T) {
 	for name, method := range methods {
 		s, engine := threeFiles(t)
 		s.fail = func(f *file, _ string) error {
 			if f.name != "1" {
 				return nil
 			}
-			s.files[1] = &file{name: "compacted", rows: f.rows}
-			return table.ErrConflict
+			s.files[1] = &file{name: "merged", rows: f.rows}
+			return query.ErrMoved
 		}
 		expectEqual(t, name, must(method(t.Context(), engine, table.Filter{})), outcome{Exchanges: 6})
+		expectEqual(t, name+": attempts to open", s.operations["1 open"], 1)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -25,55 +24,23 @@ const (
 	maxParallelScans = 16
 	// maxParallelReads is the same for texts and bodies, whose pages have up to 16 MiB.
 	maxParallelReads = 4
-	// maxAttempts bounds how often a query starts over because a partition was replaced.
+	// maxAttempts bounds how often a partition that was replaced is opened from one snapshot, and in how many.
 	maxAttempts = 3
 )
 
-// plan is what one query reads. It must be closed.
+// plan is what a query reads in one window. It must be closed.
 type plan struct {
 	matcher *table.Matcher
-	// untimedMatcher is for the partitions that are wholly inside the period.
+	// untimedMatcher is for the partitions that are wholly inside the window.
 	untimedMatcher *table.Matcher
 	// sample is set only by Select.
 	sample table.Sample
-	// partitions are the snapshot's partitions that overlap the period.
+	// partitions are the snapshot's partitions that overlap the window.
 	partitions []Partition
 	release    func()
+	// purged is canceled by the first purge after the snapshot was begun.
+	purged     context.Context
 	unreadable *unreadableFiles
-}
-
-func (e *Engine) newPlan(ctx context.Context, filter table.Filter, unreadable *unreadableFiles) (*plan, error) {
-	matcher, err := table.Compile(filter)
-	if err != nil {
-		return nil, err
-	}
-	filter.Since, filter.Until = time.Time{}, time.Time{}
-	untimedMatcher, err := table.Compile(filter)
-	if err != nil {
-		return nil, err
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	if err := table.CheckNegations(ctx, e, filter); err != nil {
-		return nil, err
-	}
-
-	snapshot, err := e.source.Snapshot(ctx, matcher)
-	if err != nil {
-		return nil, fmt.Errorf("list partitions: %w", err)
-	}
-	p := &plan{matcher: matcher, untimedMatcher: untimedMatcher, release: snapshot.Release, unreadable: unreadable}
-	period := matcher.TimeRange()
-	for _, partition := range snapshot.Partitions {
-		if period.Overlaps(partition.Times) {
-			p.partitions = append(p.partitions, partition)
-		}
-	}
-	for _, file := range snapshot.Unreadable {
-		unreadable.add(file)
-	}
-	return p, nil
 }
 
 func (p *plan) close() {
@@ -121,7 +88,7 @@ func (p *plan) handleFailure(partition *Partition, err error) error {
 	}
 	if isReplaced(err) {
 		// To a caller, ErrNotFound would mean that the exchange does not exist.
-		err = table.ErrConflict
+		return &conflictError{partition: partition.Name}
 	}
 	return fmt.Errorf("read %s: %w", partition.Name, err)
 }
@@ -173,10 +140,10 @@ func inParallel(ctx context.Context, count, limit int, task func(ctx context.Con
 	return group.Wait()
 }
 
-// retryReplaced calls read again if it fails because a partition was replaced or deleted.
+// retryReplaced calls read again if it fails because a partition was replaced or deleted, but not if it has moved.
 func retryReplaced(read func() error) error {
 	err := read()
-	for attempt := 1; attempt < maxAttempts && isReplaced(err); attempt++ {
+	for attempt := 1; attempt < maxAttempts && isReplaced(err) && !errors.Is(err, ErrMoved); attempt++ {
 		err = read()
 	}
 	return err
@@ -195,17 +162,17 @@ func (p *Partition) open(ctx context.Context) (set table.RowSet, release func(),
 	return set, release, err
 }
 
-// mayContain is MayContainConversations for any partition.
-func (p *Partition) mayContain(ctx context.Context, ids []string) (bool, error) {
+// openConversations is like open, but returns no rows if the partition cannot have one of the conversations.
+func (p *Partition) openConversations(ctx context.Context, ids []string) (table.RowSet, func(), error) {
 	if p.MayContainConversations == nil {
-		return true, nil
+		return p.open(ctx)
 	}
 	mayContain, err := p.MayContainConversations(ctx, ids)
 	// A check that fails because the partition was replaced says nothing, but Open finds its current rows.
 	if mayContain || isReplaced(err) {
-		return true, nil
+		return p.open(ctx)
 	}
-	return false, err
+	return table.Rows{}, func() {}, err
 }
 
 // selectByKey returns the rows for which keep accepts the result of comparing their key with bound.

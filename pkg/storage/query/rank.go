@@ -45,6 +45,8 @@ type ranker struct {
 
 // newRanker starts after a position, which may be nil. limit is the number of wanted rows, or 0 for all.
 func newRanker(p *plan, sort table.Sort, ties direction, after *table.Position, limit int) *ranker {
+	// Compaction moves the latest files, so they are read as soon after the snapshot as possible.
+	slices.SortStableFunc(p.partitions, func(a, b Partition) int { return newestFirst.compare(a.Times.Max, b.Times.Max) })
 	r := &ranker{plan: p, sort: sort, ties: ties, passRows: maxRankedRows}
 	if limit > 0 && limit < maxRankedRows {
 		r.passRows = limit + 1

@@ -26,19 +26,29 @@ func newTurnID(x *table.Exchange) turnID {
 	return turnID{conversationID: x.ConversationID, key: x.Key()}
 }
 
+// dayID stands for the turns that are folded together: those of one conversation on one day in UTC.
+type dayID struct {
+	conversationID string
+	day            table.TimeRange
+}
+
+func (id turnID) day() dayID {
+	return dayID{conversationID: id.conversationID, day: wholeDay(id.key.Time)}
+}
+
 // turn is a matching exchange of a conversation.
 type turn struct {
 	id turnID
 	// isResent is true if the turn has the words only because it resends history.
 	isResent bool
-	// followsMatch is true unless the turn is the first match of its conversation.
+	// followsMatch is true unless the turn is the first match of its conversation on its day.
 	followsMatch bool
 	// resent counts the turns with isResent between this one and the next without.
 	resent int
 }
 
-// foldTurns sorts the matching turns of one conversation, and counts the resent ones. The first is never resent: the
-// turn that introduced its words may be outside the filter, or may not have been logged.
+// foldTurns sorts the matching turns of one conversation and day, and counts the resent ones. The first is never
+// resent: the turn that introduced its words may be on an earlier day, outside the filter, or may not have been logged.
 func foldTurns(turns []turn) {
 	slices.SortFunc(turns, func(a, b turn) int { return a.id.key.Compare(b.id.key) })
 	shown := 0
@@ -55,9 +65,9 @@ func foldTurns(turns []turn) {
 	}
 }
 
-// turnIndex knows all matching turns of some conversations. The zero value is empty.
+// turnIndex knows all matching turns of some conversations on some days. The zero value is empty.
 type turnIndex struct {
-	isLoaded map[string]bool
+	isLoaded map[dayID]bool
 	turns    map[turnID]turn
 }
 
@@ -66,36 +76,44 @@ func (t *turnIndex) get(x *table.Exchange) turn {
 	return t.turns[newTurnID(x)]
 }
 
-// load adds the conversations of some matches. isComplete says that the filter has no other matches.
-func (t *turnIndex) load(ctx context.Context, p *plan, matches []*table.Exchange, isComplete bool) error {
+// load adds the conversations of some matches, on the days of those. isComplete says that the filter has no others.
+func (t *turnIndex) load(ctx context.Context, p *planner, matches []*table.Exchange, isComplete bool) error {
 	if t.turns == nil || len(t.turns) > maxIndexedTurns {
-		t.isLoaded, t.turns = make(map[string]bool), make(map[turnID]turn)
+		t.isLoaded, t.turns = make(map[dayID]bool), make(map[turnID]turn)
 	}
-	counts := make(map[string]int)
+	counts := make(map[dayID]int)
 	for _, x := range matches {
-		if x.ConversationID != "" && !t.isLoaded[x.ConversationID] {
-			counts[x.ConversationID]++
+		if id := newTurnID(x).day(); x.ConversationID != "" && !t.isLoaded[id] {
+			counts[id]++
 		}
 	}
-	finder := turnFinder{plan: p}
+	var finder turnFinder
 	if isComplete {
 		finder.matches = matches
-		maps.DeleteFunc(counts, func(_ string, count int) bool { return count == 1 })
+		maps.DeleteFunc(counts, func(_ dayID, count int) bool { return count == 1 })
 	}
-	if finder.ids = slices.Sorted(maps.Keys(counts)); len(finder.ids) == 0 {
+	if len(counts) == 0 {
 		return nil
 	}
+	var days []table.TimeRange
+	for id := range counts {
+		finder.ids = append(finder.ids, id.conversationID)
+		days = append(days, id.day)
+	}
+	slices.Sort(finder.ids)
 
-	byConversation := make(map[string][]turn)
-	err := mapPartitions(ctx, p, p.partitions, finder.findTurns, func(turns []turn) {
-		for _, found := range turns {
-			byConversation[found.id.conversationID] = append(byConversation[found.id.conversationID], found)
-		}
-	})
+	allTurns, err := collect(ctx, p, days, finder.findTurns)
 	if err != nil {
 		return err
 	}
-	for id, turns := range byConversation {
+	byDay := make(map[dayID][]turn)
+	for _, found := range allTurns {
+		// A partition can have a part of another day.
+		if id := found.id.day(); counts[id] > 0 {
+			byDay[id] = append(byDay[id], found)
+		}
+	}
+	for id, turns := range byDay {
 		foldTurns(turns)
 		t.isLoaded[id] = true
 		for _, folded := range turns {
@@ -107,28 +125,24 @@ func (t *turnIndex) load(ctx context.Context, p *plan, matches []*table.Exchange
 
 // turnFinder finds the matching turns of some conversations.
 type turnFinder struct {
-	plan *plan
 	// ids is sorted.
 	ids []string
 	// matches has all matches of the filter, or is nil if the turns have to be searched.
 	matches []*table.Exchange
 }
 
-func (f turnFinder) findTurns(ctx context.Context, partition *Partition) ([]turn, error) {
-	if mayContain, err := partition.mayContain(ctx, f.ids); !mayContain {
-		return nil, err
-	}
-	set, release, err := partition.open(ctx)
+func (f turnFinder) findTurns(ctx context.Context, p *plan, partition *Partition) ([]turn, error) {
+	set, release, err := partition.openConversations(ctx, f.ids)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 
-	rows, err := f.selectTurns(ctx, partition, set)
+	rows, err := f.selectTurns(ctx, p, partition, set)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
-	resent, err := f.plan.matcher.SelectResent(ctx, set, rows)
+	resent, err := p.matcher.SelectResent(ctx, set, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -149,11 +163,13 @@ func (f turnFinder) findTurns(ctx context.Context, partition *Partition) ([]turn
 	return turns, nil
 }
 
-func (f turnFinder) selectTurns(ctx context.Context, partition *Partition, set table.RowSet) (table.Selection, error) {
+func (f turnFinder) selectTurns(
+	ctx context.Context, p *plan, partition *Partition, set table.RowSet,
+) (table.Selection, error) {
 	rows := table.AllRows(set)
 	var err error
 	if f.matches != nil {
-		if rows, err = selectMatches(ctx, f.plan.matcher, set, f.matches); err != nil || len(rows) == 0 {
+		if rows, err = selectMatches(ctx, p.matcher, set, f.matches); err != nil || len(rows) == 0 {
 			return nil, err
 		}
 	}
@@ -164,5 +180,5 @@ func (f turnFinder) selectTurns(ctx context.Context, partition *Partition, set t
 	if err != nil || f.matches != nil {
 		return rows, err
 	}
-	return f.plan.matcherFor(partition).Select(ctx, set, rows)
+	return p.matcherFor(partition).Select(ctx, set, rows)
 }

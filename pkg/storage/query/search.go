@@ -31,7 +31,13 @@ func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 		case search == nil || query.Limit < 0: // Select reports the invalid limit.
 			table.Hits(e.Select(ctx, query.Query))(yield)
 		default:
-			s := &searcher{engine: e, query: query, search: search, yield: yield}
+			planner, err := e.newPlanner(ctx, query.Filter)
+			if err != nil {
+				yield(table.Hit{}, err)
+				return
+			}
+			planner.skipsPending = query.SkipPending
+			s := &searcher{planner: planner, query: query, search: search, yield: yield}
 			if err := s.run(ctx); !s.isDone && s.yieldUnreadable() && err != nil {
 				yield(table.Hit{}, err)
 			}
@@ -41,14 +47,13 @@ func (e *Engine) Search(ctx context.Context, query table.SearchQuery) iter.Seq2[
 
 // searcher is the progress of a call to Search. While it yields, only its Select has files open.
 type searcher struct {
-	engine *Engine
-	query  table.SearchQuery
-	search *table.Search
-	yield  func(table.Hit, error) bool
+	planner *planner
+	query   table.SearchQuery
+	search  *table.Search
+	yield   func(table.Hit, error) bool
 
-	unreadable unreadableFiles
-	turns      turnIndex
-	returned   int
+	turns    turnIndex
+	returned int
 	// isDone is true once the caller has stopped, or the limit is reached.
 	isDone bool
 }
@@ -63,9 +68,9 @@ func (s *searcher) run(ctx context.Context) error {
 
 	var matches []*table.Exchange
 	isFirstBatch := true
-	for x, err := range s.engine.Select(ctx, selection) {
+	for x, err := range s.planner.engine.Select(ctx, selection) {
 		if file, isUnreadable := table.AsUnreadable(err); isUnreadable {
-			s.unreadable.add(file)
+			s.planner.unreadable.add(file)
 			continue
 		}
 		if err != nil {
@@ -84,7 +89,7 @@ func (s *searcher) run(ctx context.Context) error {
 }
 
 func (s *searcher) yieldUnreadable() bool {
-	for _, file := range s.unreadable.take() {
+	for _, file := range s.planner.unreadable.take() {
 		if !s.yield(table.Hit{}, file) {
 			s.isDone = true
 			return false
@@ -96,8 +101,7 @@ func (s *searcher) yieldUnreadable() bool {
 // yieldHits yields the hits among some matches. isComplete says that the filter has no other matches.
 func (s *searcher) yieldHits(ctx context.Context, matches []*table.Exchange, isComplete bool) error {
 	if !s.query.IncludeResent {
-		err := s.withPlan(ctx, func(p *plan) error { return s.turns.load(ctx, p, matches, isComplete) })
-		if err != nil {
+		if err := s.turns.load(ctx, s.planner, matches, isComplete); err != nil {
 			return err
 		}
 		matches = slices.DeleteFunc(matches, func(x *table.Exchange) bool { return s.turns.get(x).isResent })
@@ -108,12 +112,8 @@ func (s *searcher) yieldHits(ctx context.Context, matches []*table.Exchange, isC
 		if s.query.Limit > 0 {
 			count = min(count, s.query.Limit-s.returned)
 		}
-		purged := s.engine.cache.nextPurge()
-		var hits []table.Hit
-		err := s.withPlan(ctx, func(p *plan) (err error) {
-			hits, err = s.readHits(ctx, p, matches[:count])
-			return err
-		})
+		purged := s.planner.engine.cache.nextPurge()
+		hits, err := s.readHits(ctx, matches[:count])
 		if err != nil || !s.yieldUnreadable() {
 			return err
 		}
@@ -128,21 +128,6 @@ func (s *searcher) yieldHits(ctx context.Context, matches []*table.Exchange, isC
 		}
 	}
 	return nil
-}
-
-// withPlan calls read with a new snapshot.
-func (s *searcher) withPlan(ctx context.Context, read func(*plan) error) error {
-	return retryReplaced(func() error {
-		p, err := s.engine.newPlan(ctx, s.query.Filter, &s.unreadable)
-		if err != nil {
-			return err
-		}
-		defer p.close()
-		if s.query.SkipPending {
-			p.partitions = slices.DeleteFunc(p.partitions, func(partition Partition) bool { return partition.IsPending })
-		}
-		return read(p)
-	})
 }
 
 // countBatchRows returns how many of the first exchanges fit into a batch by the recorded sizes of their bodies.
@@ -171,18 +156,15 @@ func newMatchID(x *table.Exchange) matchID {
 }
 
 // readHits returns a hit for each match. It has no exchange if that is gone or unreadable.
-func (s *searcher) readHits(ctx context.Context, p *plan, matches []*table.Exchange) ([]table.Hit, error) {
+func (s *searcher) readHits(ctx context.Context, matches []*table.Exchange) ([]table.Hit, error) {
 	wanted := make(map[matchID][]int)
+	times := make([]table.TimeRange, len(matches))
 	for i, x := range matches {
 		wanted[newMatchID(x)] = append(wanted[newMatchID(x)], i)
+		times[i] = table.TimeRange{Min: x.Time, Max: x.Time}
 	}
-	partitions := slices.DeleteFunc(slices.Clone(p.partitions), func(partition Partition) bool {
-		return !slices.ContainsFunc(matches, func(x *table.Exchange) bool {
-			return partition.Times.Contains(table.TimeRange{Min: x.Time, Max: x.Time})
-		})
-	})
 
-	read := func(ctx context.Context, partition *Partition) ([]table.Hit, error) {
+	read := func(ctx context.Context, p *plan, partition *Partition) ([]table.Hit, error) {
 		set, release, err := partition.open(ctx)
 		if err != nil {
 			return nil, err
@@ -194,15 +176,15 @@ func (s *searcher) readHits(ctx context.Context, p *plan, matches []*table.Excha
 		}
 		return s.readRows(ctx, set, rows)
 	}
+	found, err := collect(ctx, s.planner, times, read)
+
 	hits := make([]table.Hit, len(matches))
-	err := mapPartitions(ctx, p, partitions, read, func(found []table.Hit) {
-		for _, hit := range found {
-			if id := newMatchID(hit.Exchange); len(wanted[id]) > 0 {
-				hits[wanted[id][0]] = hit
-				wanted[id] = wanted[id][1:]
-			}
+	for _, hit := range found {
+		if id := newMatchID(hit.Exchange); len(wanted[id]) > 0 {
+			hits[wanted[id][0]] = hit
+			wanted[id] = wanted[id][1:]
 		}
-	})
+	}
 	return hits, err
 }
 

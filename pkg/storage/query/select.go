@@ -41,33 +41,27 @@ func (e *Engine) Select(ctx context.Context, query table.Query) iter.Seq2[*table
 			return
 		}
 
-		s := &selector{engine: e, query: query.Canonical(), yield: yield, last: query.After}
-		for attempt := 1; ; attempt++ {
-			returnedBefore := s.returned
-			err := s.run(ctx)
-			if s.returned > returnedBefore || errors.Is(err, errPurged) {
-				attempt = 1
-			}
-			canResume := errors.Is(err, table.ErrConflict) && attempt < maxAttempts && !s.isKeySplit
-			if canResume {
-				continue
-			}
-			if err != nil && s.yieldUnreadable() {
-				yield(nil, err)
-			}
+		planner, err := e.newPlanner(ctx, query.Filter)
+		if err != nil {
+			yield(nil, err)
 			return
+		}
+		planner.skipsPending = query.SkipPending
+
+		s := &selector{planner: planner, query: query.Canonical(), yield: yield, last: query.After}
+		if err := s.run(ctx); err != nil && s.yieldUnreadable() {
+			yield(nil, err)
 		}
 	}
 }
 
 // selector is the progress of a call to Select. If a partition is replaced, it resumes from a new snapshot.
 type selector struct {
-	engine *Engine
-	query  table.Query
-	yield  func(*table.Exchange, error) bool
+	planner *planner
+	query   table.Query
+	yield   func(*table.Exchange, error) bool
 
-	unreadable unreadableFiles
-	returned   int
+	returned int
 	// last is the position of the last returned exchange, or else the query's cursor, or nil.
 	last *table.Position
 	// isKeySplit is true if the next row has the last key too, so that resuming after that key would lose it.
@@ -77,38 +71,116 @@ type selector struct {
 // errPurged ends a run whose snapshot may have erased rows.
 var errPurged = fmt.Errorf("exchanges were erased during the query: %w", table.ErrConflict)
 
-// run yields the exchanges after the last from one snapshot. It returns nil if there are no more or the caller stopped.
+// run returns nil if there are no more exchanges, or the caller has stopped.
 func (s *selector) run(ctx context.Context) error {
-	purged := s.engine.cache.nextPurge()
-	p, err := s.engine.newPlan(ctx, s.query.Filter, &s.unreadable)
+	var conflicts conflictCounter
+	for {
+		returnedBefore := s.returned
+		err := s.yieldRemaining(ctx)
+		if s.returned > returnedBefore {
+			conflicts = conflictCounter{}
+		}
+		canResume := errors.Is(err, errPurged) || conflicts.allowsRetry(err)
+		if !canResume || s.isKeySplit {
+			return err
+		}
+	}
+}
+
+// yieldRemaining yields the exchanges after the last, from one snapshot of each window.
+func (s *selector) yieldRemaining(ctx context.Context) error {
+	windows, err := s.remainingWindows(ctx)
 	if err != nil {
 		return err
 	}
-	p.sample = s.query.Sample
-	s.endAfter(p.partitions)
-	if s.query.SkipPending {
-		p.partitions = slices.DeleteFunc(p.partitions, func(partition Partition) bool { return partition.IsPending })
+
+	// The snapshot of the latest window is taken first in any order, and later ones end where it does. A replay would
+	// otherwise go on to its own requests.
+	latestWindow := slices.MaxFunc(windows, func(a, b table.TimeRange) int { return cmp.Compare(a.Min, b.Min) })
+	latest, err := s.newReader(ctx, latestWindow)
+	if err != nil {
+		return err
 	}
+	defer latest.close()
+	s.planner.period.Max = min(s.planner.period.Max, latest.end)
 
-	reader := s.newReader(p)
-	defer reader.close()
+	for _, window := range windows {
+		reader := latest
+		if window != latestWindow {
+			if reader, err = s.newReader(ctx, window); err != nil {
+				return err
+			}
+		}
+		if hasStopped, err := s.yieldWindow(ctx, reader); hasStopped {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *selector) order() direction {
+	if s.query.OldestFirst {
+		return oldestFirst
+	}
+	return newestFirst
+}
+
+// remainingWindows returns at least one window. A sort needs all rows in the same one.
+func (s *selector) remainingWindows(ctx context.Context) ([]table.TimeRange, error) {
+	period := s.planner.period
+	switch {
+	case s.query.Sort != table.Sort{}:
+		return []table.TimeRange{period}, nil
+	case s.last != nil && s.query.OldestFirst:
+		period.Min = max(period.Min, s.last.Key.Time)
+	case s.last != nil:
+		period.Max = min(period.Max, s.last.Key.Time)
+	}
+	return s.planner.windows(ctx, period, s.order(), 1)
+}
+
+func (s *selector) newReader(ctx context.Context, window table.TimeRange) (*batchReader, error) {
+	p, err := s.planner.newPlan(ctx, window)
+	if err != nil {
+		return nil, err
+	}
+	p.sample = s.query.Sample
+
+	reader := &batchReader{plan: p, projection: s.query.Projection, end: max(window.Min, 0)}
+	for _, partition := range p.partitions {
+		reader.end = max(reader.end, partition.Times.Max)
+	}
+	switch {
+	case s.query.Sort != table.Sort{}:
+		reader.merger = &merger{plan: p}
+		reader.ranker = newRanker(p, s.query.Sort, s.order(), s.last, max(s.query.Limit-s.returned, 0))
+	case s.last != nil:
+		reader.merger = newMerger(p, s.order(), new(s.last.Key))
+	default:
+		reader.merger = newMerger(p, s.order(), nil)
+	}
 	// A caller can stall for a day, and open files would keep the erased bytes on the disk.
-	defer context.AfterFunc(purged, reader.close)()
+	reader.ignorePurge = context.AfterFunc(p.purged, reader.release)
+	return reader, nil
+}
 
-	maxRows, _ := p.batchLimits()
+// yieldWindow yields the rows of a reader, and closes it. hasStopped is false if the query goes on to the next window.
+func (s *selector) yieldWindow(ctx context.Context, reader *batchReader) (hasStopped bool, err error) {
+	defer reader.close()
+	maxRows, _ := reader.plan.batchLimits()
 	for batchRows := minBatchRows; s.query.Limit == 0 || s.returned < s.query.Limit; {
 		if s.query.Limit > 0 {
 			batchRows = min(batchRows, s.query.Limit-s.returned)
 		}
 		next, err := reader.next(ctx, batchRows)
-		if err != nil {
-			return err
+		if err != nil || !s.yieldUnreadable() {
+			return true, err
 		}
-		if !s.yieldUnreadable() || len(next.exchanges) == 0 {
-			return nil
+		if len(next.exchanges) == 0 {
+			return false, nil
 		}
-		if hasStopped, err := s.yieldBatch(purged, next); hasStopped {
-			return err
+		if hasStopped, err := s.yieldBatch(reader.plan.purged, next); hasStopped {
+			return true, err
 		}
 
 		if next.isFull {
@@ -117,41 +189,11 @@ func (s *selector) run(ctx context.Context) error {
 			batchRows = min(batchGrowth*batchRows, maxRows)
 		}
 	}
-	return nil
-}
-
-func (s *selector) newReader(p *plan) *batchReader {
-	order := newestFirst
-	if s.query.OldestFirst {
-		order = oldestFirst
-	}
-	reader := &batchReader{projection: s.query.Projection}
-	switch {
-	case s.query.Sort != table.Sort{}:
-		reader.merger = &merger{plan: p}
-		reader.ranker = newRanker(p, s.query.Sort, order, s.last, max(s.query.Limit-s.returned, 0))
-	case s.last != nil:
-		reader.merger = newMerger(p, order, new(s.last.Key))
-	default:
-		reader.merger = newMerger(p, order, nil)
-	}
-	return reader
-}
-
-// endAfter keeps later snapshots from extending the query. A replay would otherwise go on to its own requests.
-func (s *selector) endAfter(partitions []Partition) {
-	var latest table.Timestamp
-	for _, partition := range partitions {
-		latest = max(latest, partition.Times.Max)
-	}
-	until := (min(latest, table.MaxTimestamp) + 1).Time()
-	if filter := &s.query.Filter; filter.Until.IsZero() || until.Before(filter.Until) {
-		filter.Until = until
-	}
+	return true, nil
 }
 
 func (s *selector) yieldUnreadable() bool {
-	for _, file := range s.unreadable.take() {
+	for _, file := range s.planner.unreadable.take() {
 		if !s.yield(nil, file) {
 			return false
 		}
@@ -196,18 +238,23 @@ type batch struct {
 	isKeySplit bool
 }
 
-// batchReader reads the rows of a merger. It owns the merger and its plan, and can be closed concurrently.
+// batchReader reads the rows of a merger. It owns the merger and its plan, and releases them at a purge. It must be
+// closed.
 type batchReader struct {
 	projection table.Projection
+	plan       *plan
+	// end is no earlier than any row of the plan, nor than the start of its window.
+	end         table.Timestamp
+	ignorePurge func() bool
 
 	mu sync.Mutex
-	// merger is nil once the reader is closed.
+	// merger is nil once it is released.
 	merger *merger
 	// ranker is nil for a query in the order of the keys.
 	ranker *ranker
 }
 
-// next returns up to count rows, and none only at the end. The error is errPurged if the reader is closed.
+// next returns up to count rows, and none only at the end. The error is errPurged if the merger is released.
 func (r *batchReader) next(ctx context.Context, count int) (batch, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -239,11 +286,16 @@ func (r *batchReader) peek(ctx context.Context, count int) ([]reference, error) 
 }
 
 func (r *batchReader) close() {
+	r.ignorePurge()
+	r.release()
+}
+
+func (r *batchReader) release() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.merger != nil {
 		r.merger.close()
-		r.merger.plan.close()
+		r.plan.close()
 		r.merger = nil
 	}
 }

@@ -21,9 +21,12 @@ type Source interface {
 	// Snapshot returns partitions that together have each matching exchange exactly once. The matcher is only a hint for
 	// leaving partitions out: the engine applies it to all that it gets, and prunes by time itself.
 	Snapshot(ctx context.Context, matcher *table.Matcher) (Snapshot, error)
+	// Days returns the distinct days that have partitions of their own, in any order. The engine takes a snapshot of a
+	// few of them at a time. No result depends on them, so they can be incomplete or out of date.
+	Days(ctx context.Context) ([]table.TimeRange, error)
 }
 
-// Snapshot is the state of a table at the start of a query.
+// Snapshot is the state of a table at one moment.
 type Snapshot struct {
 	// Partitions can be in any order. The engine does not modify the slice.
 	Partitions []Partition

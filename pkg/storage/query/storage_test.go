@@ -8,6 +8,7 @@ package query_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,8 @@ import (
 )
 
 var noon = time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
+
+const daySeconds = 24 * 60 * 60
 
 // row returns an exchange at some seconds after noon.
 func row(id string, seconds int) *table.Exchange {
@@ -48,6 +51,8 @@ type storage struct {
 	// operations counts them by "FILE OPERATION", and readRows the rows of all reads.
 	operations map[string]int
 	readRows   int
+	// listed has the number of files in each snapshot.
+	listed []int
 	// held counts the snapshots and files that are not released yet.
 	held, maxHeld int
 }
@@ -112,12 +117,28 @@ func (s *storage) record(f *file, operation string) error {
 	return s.fail(f, operation)
 }
 
-func (s *storage) Snapshot(context.Context, *table.Matcher) (query.Snapshot, error) {
+func (s *storage) Days(context.Context) ([]table.TimeRange, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	days := make(map[table.TimeRange]bool)
+	for _, f := range s.files {
+		for _, x := range f.rows {
+			midnight := table.NewTimestamp(x.Time.Time().Truncate(24 * time.Hour))
+			days[table.TimeRange{Min: midnight, Max: midnight + daySeconds*1e6 - 1}] = true
+		}
+	}
+	return slices.Collect(maps.Keys(days)), nil
+}
+
+func (s *storage) Snapshot(_ context.Context, matcher *table.Matcher) (query.Snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	snapshot := query.Snapshot{Unreadable: s.corrupt, Release: s.hold()}
 	for _, f := range s.files {
 		partition := querytest.NewPartition(f.name, f.rows)
+		if !partition.Times.Overlaps(matcher.TimeRange()) {
+			continue
+		}
 		partition.IsPending = f.isPending
 		if !f.isPending {
 			partition.CacheKey = fmt.Sprint(f.name, "@", f.version)
@@ -135,6 +156,7 @@ func (s *storage) Snapshot(context.Context, *table.Matcher) (query.Snapshot, err
 		}
 		snapshot.Partitions = append(snapshot.Partitions, partition)
 	}
+	s.listed = append(s.listed, len(snapshot.Partitions))
 	return snapshot, nil
 }
 

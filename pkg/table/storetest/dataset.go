@@ -22,7 +22,7 @@ const TeamAttribute = "team"
 
 var (
 	// Now is two days after the last event of a dataset.
-	Now = firstNoon.AddDate(0, 0, 3)
+	Now = firstNoon.AddDate(0, 0, days+1)
 	// Namespaces are the namespaces of a dataset. Some exchanges have none.
 	Namespaces = []string{"shop", "shop-eu", "bank"}
 	// Teams are the values of TeamAttribute. One needs escaping in a URL and in a file name.
@@ -39,7 +39,7 @@ var (
 )
 
 // Dataset is the content of a table, in ascending order of keys. It has chats that resend their history and predictions
-// from KServe's logger, on two days. Many exchanges have the same time, and some in different namespaces the same key.
+// from KServe's logger, on eight days. Many exchanges have the same time, and some in different namespaces the same key.
 // Some events were lost.
 type Dataset []Record
 
@@ -113,8 +113,12 @@ func newDataset(seed uint64) Dataset {
 	return g.data
 }
 
-// slotsPerDay is the number of times that the exchanges of a day can have. It is small, to make ties.
-const slotsPerDay = 40
+const (
+	days = 8
+	// slotsPerDay is the number of times that the exchanges of a day can have. It is small, to make ties, and to make
+	// conversations last for days.
+	slotsPerDay = 10
+)
 
 // slotTime returns the time of a slot. Slots come in pairs that are one microsecond apart.
 func slotTime(slot int) table.Timestamp {
@@ -158,7 +162,7 @@ func (g *generator) addChat(number int) {
 	turn.Path = "/v1/chat/completions"
 
 	history := message("system", systemPrompt+pick(g.random, words...))
-	slot := g.random.IntN(2 * slotsPerDay)
+	slot := g.random.IntN(days * slotsPerDay)
 	for i := range pick(g.random, 1, 3, 6, 12) {
 		var added string
 		if i > 0 && oneIn(g.random, 3) {
@@ -170,7 +174,7 @@ func (g *generator) addChat(number int) {
 			added = message("user", turn.Input)
 			slot += 1 + g.random.IntN(4)
 		}
-		if slot >= 2*slotsPerDay {
+		if slot >= days*slotsPerDay {
 			return
 		}
 		history += "," + added
@@ -215,7 +219,7 @@ func (g *generator) addPrediction() {
 	var key table.Key
 	for i := range pick(g.random, 1, 1, 2) {
 		x := g.newTenant(namespaces[(first+i)%len(namespaces)], "fraud")
-		x.Time = slotTime(g.random.IntN(2 * slotsPerDay))
+		x.Time = slotTime(g.random.IntN(days * slotsPerDay))
 		x.Input = g.text()
 		if oneIn(g.random, 3) {
 			x.RequestBinary = []byte("\x00\x01\xff" + g.text())

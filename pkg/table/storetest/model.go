@@ -252,13 +252,15 @@ func (m model) ordered(query table.Query) model {
 	return m
 }
 
-// fold drops the matches that only resend the words of a filter, and counts them for the hit before them.
+// fold drops the matches that only resend the words of a filter, and counts them for the hit before them on the
+// same day.
 func (m model) fold(filter table.Filter) (hits model, resent map[*row]int) {
 	patterns := wordPatterns(filter)
 	resent = make(map[*row]int)
 	lastHits := make(map[string]*row)
 	for _, r := range m {
-		if last := lastHits[r.ConversationID]; last != nil && !haveAll(r.newTexts, patterns) {
+		last := lastHits[r.ConversationID]
+		if last != nil && midnight(last.Time).Equal(midnight(r.Time)) && !haveAll(r.newTexts, patterns) {
 			resent[last]++
 			continue
 		}
@@ -266,6 +268,10 @@ func (m model) fold(filter table.Filter) (hits model, resent map[*row]int) {
 		lastHits[r.ConversationID] = r
 	}
 	return hits, resent
+}
+
+func midnight(t table.Timestamp) time.Time {
+	return t.Time().Truncate(24 * time.Hour)
 }
 
 func (r *row) project(projection table.Projection) *table.Exchange {

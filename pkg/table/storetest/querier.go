@@ -256,13 +256,14 @@ func (s *suite) tryConversations(query table.ConversationQuery) error {
 		if err != nil {
 			return fmt.Errorf("page %d: %w", number, err)
 		}
-		want := nextPage(query, remaining)
-		normalizeConversations(got.Conversations, remaining)
+		want, summed := nextPage(query, remaining)
+		normalizeConversations(got.Conversations, summed)
 		if err := compare("conversations", got, want); err != nil {
 			return fmt.Errorf("page %d: %w", number, err)
 		}
 
 		s.cover("a third page", number == 3)
+		s.cover("turns before a page's period", len(slices.Concat(summed...)) < len(slices.Concat(remaining[:len(summed)]...)))
 		if got.Next == nil {
 			break
 		}
@@ -272,8 +273,8 @@ func (s *suite) tryConversations(query table.ConversationQuery) error {
 	return nil
 }
 
-// nextPage returns the first page of the conversations that no earlier page had.
-func nextPage(query table.ConversationQuery, remaining []model) table.ConversationPage {
+// nextPage returns the first page of the conversations that no earlier page had, and the turns that it sums up.
+func nextPage(query table.ConversationQuery, remaining []model) (table.ConversationPage, []model) {
 	var page table.ConversationPage
 	for i, turns := range remaining {
 		if i >= query.Limit && turns.last().Key() != remaining[i-1].last().Key() {
@@ -282,11 +283,20 @@ func nextPage(query table.ConversationQuery, remaining []model) table.Conversati
 			if page.AsOf == nil {
 				page.AsOf = new(remaining[0].last().Key())
 			}
+			if since := midnight(page.Next.Time).AddDate(0, 0, -1); since.After(query.Filter.Since) {
+				page.Since = since
+			}
+			remaining = remaining[:i]
 			break
 		}
+	}
+	var summed []model
+	for _, turns := range remaining {
+		turns = turns.matching(table.Filter{Since: page.Since})
+		summed = append(summed, turns)
 		page.Conversations = append(page.Conversations, turns.summarize())
 	}
-	return page
+	return page, summed
 }
 
 // normalizeConversations makes the model's choice wherever Querier leaves one open: the order of conversations with the

@@ -37,6 +37,11 @@ func (f SourceFunc) Snapshot(ctx context.Context, matcher *table.Matcher) (query
 	return f(ctx, matcher)
 }
 
+// Days implements [query.Source]. It returns none, so a query reads its whole period from one snapshot.
+func (SourceFunc) Days(context.Context) ([]table.TimeRange, error) {
+	return nil, nil
+}
+
 // RowsSource returns a source with one partition for each set of rows, which must not be modified afterwards.
 func RowsSource(sets ...table.Rows) query.Source {
 	var snapshot query.Snapshot

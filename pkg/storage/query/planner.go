@@ -1,0 +1,222 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+const (
+	// maxWindowDays bounds the days whose partitions a query has in memory, and reads again after a conflict.
+	maxWindowDays = 32
+	// maxSnapshots bounds how often a query starts a window over. A round of compaction moves hundreds of files.
+	maxSnapshots = 1000
+
+	day = table.Timestamp(24 * time.Hour / time.Microsecond)
+)
+
+// planner divides the period of one query into windows, and makes a plan for each. A row has one time, so it is in one
+// window, whichever snapshot that is read from.
+type planner struct {
+	engine *Engine
+	// period is the filter's.
+	period table.TimeRange
+	// untimedMatcher has the rest of the filter.
+	untimedMatcher *table.Matcher
+	skipsPending   bool
+	unreadable     unreadableFiles
+
+	days    []table.TimeRange
+	hasDays bool
+}
+
+func (e *Engine) newPlanner(ctx context.Context, filter table.Filter) (*planner, error) {
+	matcher, err := table.Compile(filter)
+	if err != nil {
+		return nil, err
+	}
+	if err := table.CheckNegations(ctx, e, filter); err != nil {
+		return nil, err
+	}
+	filter.Since, filter.Until = time.Time{}, time.Time{}
+	untimedMatcher, err := table.Compile(filter)
+	if err != nil {
+		return nil, err
+	}
+	return &planner{engine: e, period: matcher.TimeRange(), untimedMatcher: untimedMatcher}, nil
+}
+
+// windows divides a period without gaps, in the given order. The first window has firstDays of the source's days, and
+// each further one twice as many, up to maxWindowDays.
+func (p *planner) windows(
+	ctx context.Context, period table.TimeRange, order direction, firstDays int,
+) ([]table.TimeRange, error) {
+	isShort := period.Min > math.MinInt64 && period.Max < period.Min+table.Timestamp(firstDays)*day
+	if isShort {
+		return []table.TimeRange{period}, nil
+	}
+	if !p.hasDays {
+		days, err := p.engine.source.Days(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("list days: %w", err)
+		}
+		p.days, p.hasDays = days, true
+	}
+
+	days := slices.DeleteFunc(slices.Clone(p.days), func(d table.TimeRange) bool { return !period.Overlaps(d) })
+	slices.SortFunc(days, func(a, b table.TimeRange) int { return order.compare(a.Min, b.Min) })
+
+	var windows []table.TimeRange
+	for count := firstDays; count < len(days); count = min(2*count, maxWindowDays) {
+		window, lastDay := period, days[count-1]
+		if order == oldestFirst {
+			window.Max, period.Min = lastDay.Max, lastDay.Max+1
+		} else {
+			window.Min, period.Max = lastDay.Min, lastDay.Min-1
+		}
+		windows = append(windows, window)
+		days = days[count:]
+	}
+	return append(windows, period), nil
+}
+
+// wholeDay returns the day in UTC that has a time.
+func wholeDay(t table.Timestamp) table.TimeRange {
+	midnight := table.NewTimestamp(t.Time().Truncate(24 * time.Hour))
+	return table.TimeRange{Min: midnight, Max: midnight + day - 1}
+}
+
+// newPlan takes a snapshot of the part of a window that is in the filter's period.
+func (p *planner) newPlan(ctx context.Context, window table.TimeRange) (*plan, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	window = window.Intersect(p.period)
+	filter := p.untimedMatcher.Filter()
+	if window.Min > math.MinInt64 {
+		filter.Since = window.Min.Time()
+	}
+	if window.Max < math.MaxInt64 {
+		filter.Until = (window.Max + 1).Time()
+	}
+	matcher, err := table.Compile(filter)
+	if err != nil {
+		return nil, err
+	}
+
+	purged := p.engine.cache.nextPurge()
+	snapshot, err := p.engine.source.Snapshot(ctx, matcher)
+	if err != nil {
+		return nil, fmt.Errorf("list partitions: %w", err)
+	}
+	for _, file := range snapshot.Unreadable {
+		p.unreadable.add(file)
+	}
+	isSkipped := func(partition Partition) bool {
+		return !window.Overlaps(partition.Times) || p.skipsPending && partition.IsPending
+	}
+	return &plan{
+		matcher:        matcher,
+		untimedMatcher: p.untimedMatcher,
+		partitions:     slices.DeleteFunc(slices.Clone(snapshot.Partitions), isSkipped),
+		release:        snapshot.Release,
+		purged:         purged,
+		unreadable:     &p.unreadable,
+	}, nil
+}
+
+// readWindow calls read with a plan, and after a conflict with a new one.
+func readWindow[T any](ctx context.Context, p *planner, window table.TimeRange, read func(*plan) (T, error)) (T, error) {
+	var conflicts conflictCounter
+	for {
+		var result T
+		plan, err := p.newPlan(ctx, window)
+		if err != nil {
+			return result, err
+		}
+		result, err = read(plan)
+		plan.close()
+		if !conflicts.allowsRetry(err) {
+			return result, err
+		}
+	}
+}
+
+// collect returns the small results that find has for the partitions that overlap one of some periods, in no
+// particular order. A partition that spans several windows is passed once for each, so find must apply the plan's
+// matcher.
+func collect[T any](
+	ctx context.Context, p *planner, periods []table.TimeRange,
+	find func(context.Context, *plan, *Partition) ([]T, error),
+) ([]T, error) {
+	span := periods[0]
+	for _, period := range periods {
+		span = table.TimeRange{Min: min(span.Min, period.Min), Max: max(span.Max, period.Max)}
+	}
+	windows, err := p.windows(ctx, span.Intersect(p.period), newestFirst, maxWindowDays)
+	if err != nil {
+		return nil, err
+	}
+	var all []T
+	for _, window := range windows {
+		if !slices.ContainsFunc(periods, window.Overlaps) {
+			continue
+		}
+		results, err := readWindow(ctx, p, window, func(plan *plan) (results []T, err error) {
+			partitions := slices.DeleteFunc(plan.partitions, func(partition Partition) bool {
+				return !slices.ContainsFunc(periods, partition.Times.Overlaps)
+			})
+			compute := func(ctx context.Context, partition *Partition) ([]T, error) { return find(ctx, plan, partition) }
+			err = mapPartitions(ctx, plan, partitions, compute, func(found []T) { results = append(results, found...) })
+			return results, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, results...)
+	}
+	return all, nil
+}
+
+// conflictError says that a partition is no longer as its snapshot had it.
+type conflictError struct {
+	partition string
+}
+
+func (e *conflictError) Error() string {
+	return fmt.Sprintf("read %s: %v", e.partition, table.ErrConflict)
+}
+
+func (e *conflictError) Unwrap() error {
+	return table.ErrConflict
+}
+
+// conflictCounter tells a table that changes from a partition that keeps failing. The zero value is ready for use.
+type conflictCounter struct {
+	byPartition map[string]int
+	total       int
+}
+
+// allowsRetry counts an error, and reports whether a new snapshot can help.
+func (c *conflictCounter) allowsRetry(err error) bool {
+	conflict, isConflict := errors.AsType[*conflictError](err)
+	if !isConflict {
+		return false
+	}
+	if c.byPartition == nil {
+		c.byPartition = make(map[string]int)
+	}
+	c.byPartition[conflict.partition]++
+	c.total++
+	return c.byPartition[conflict.partition] < maxAttempts && c.total < maxSnapshots
+}

@@ -1,0 +1,80 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package query_test
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// dailyFiles returns a file for each day. It has one turn of the conversation "long", and one of that day's own.
+func dailyFiles(days int) []table.Rows {
+	sets := make([]table.Rows, days)
+	for i := range sets {
+		sets[i] = table.Rows{turn(fmt.Sprint("own", i), fmt.Sprint(2*i), i*daySeconds), turn("long", fmt.Sprint(2*i+1), i*daySeconds+1)}
+	}
+	return sets
+}
+
+func TestSelectWalksTheDaysInGrowingWindows(t *testing.T) {
+	middle := &table.Position{Key: row("100", 50*daySeconds).Key()}
+	tests := []struct {
+		name        string
+		query       table.Query
+		first, last int
+		listed      []int
+	}{
+		{"newest rows", table.Query{Limit: 2}, 199, 198, []int{1}},
+		{"all rows", table.Query{}, 199, 0, []int{1, 2, 4, 8, 16, 32, 32, 5}},
+		{"after a cursor", table.Query{After: middle, Limit: 3}, 99, 97, []int{1, 2}},
+		{"all rows, oldest first", table.Query{OldestFirst: true}, 0, 199, []int{5, 1, 2, 4, 8, 16, 32, 32}},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			s, engine := newStorage(t, dailyFiles(100)...)
+			var want []string
+			for i := min(test.first, test.last); i <= max(test.first, test.last); i++ {
+				want = append(want, strconv.Itoa(i))
+			}
+			if test.first > test.last {
+				slices.Reverse(want)
+			}
+			expectEqual(t, "rows", must(selectIDs(t.Context(), engine, test.query, nil)), strings.Join(want, " "))
+			expectEqual(t, "files in each snapshot", s.listed, test.listed)
+		})
+	}
+}
+
+func TestLaterWindowsHaveNoNewRows(t *testing.T) {
+	s, engine := newStorage(t, dailyFiles(2)...)
+	got := must(selectIDs(t.Context(), engine, table.Query{OldestFirst: true, Limit: 10}, func() {
+		s.add(row("new", daySeconds+10))
+	}))
+	expectEqual(t, "rows", got, "0 1 2 3")
+}
+
+// A file of another engine, like the head, can have rows of many days.
+func TestFileThatSpansWindowsCountsOnce(t *testing.T) {
+	for name, method := range allMethods() {
+		_, engine := newStorage(t, wordRows(140, 70))
+		filter := table.Filter{Since: noon, Until: noon.AddDate(0, 0, 70)}
+		expectEqual(t, name, must(method(t.Context(), engine, filter)), outcome{Exchanges: 140})
+	}
+}
+
+func TestFirstPageSumsUpTurnsSinceTheDayBefore(t *testing.T) {
+	s, engine := newStorage(t, dailyFiles(100)...)
+	page := must(engine.Conversations(t.Context(), table.ConversationQuery{Limit: 1}))
+	expectEqual(t, "page", formatPages([][]table.Conversation{page.Conversations}), "199:2 |")
+	expectEqual(t, "since", page.Since, noon.AddDate(0, 0, 98).Truncate(24*time.Hour))
+	expectEqual(t, "files in each snapshot", s.listed, []int{1, 2})
+}
