@@ -11,7 +11,7 @@ SPDX-License-Identifier: Apache-2.0
 // list only the days that they reach. There are two ways to read a plan.
 //
 // Ordered queries use late materialization. A merger (merge.go) opens partitions only when the order reaches their time
-// range, keeps 16 bytes for each matching row of the open partitions, and merges these references. Select (select.go)
+// range, sorts the first matching rows of each open one (cursor.go), and merges these references. Select (select.go)
 // reads the rows for a batch of references at a time. Conversations (conversations.go) walks the references until it
 // has seen enough conversation IDs for a page, and then sums up their turns since the day before. A Select with a
 // sort gets its references from a ranker (rank.go) instead, which keeps the first rows of a pass over all partitions.

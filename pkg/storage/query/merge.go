@@ -35,24 +35,6 @@ func (d direction) ends(times table.TimeRange) (first, last table.Timestamp) {
 	return times.Max, times.Min
 }
 
-type timedRow struct {
-	time table.Timestamp
-	row  int
-}
-
-// cursor is an open partition.
-type cursor struct {
-	partition *Partition
-	set       table.RowSet
-	release   func()
-	// unmerged has the matching rows that are not in the merger's queue yet, in the order of the query.
-	unmerged []timedRow
-	// unconsumed counts the unmerged rows and those in the queue. The partition is released when it reaches zero.
-	unconsumed int
-	// isUnreadable is set if the partition turns out to be corrupt. Its references stay, but give no values or rows.
-	isUnreadable bool
-}
-
 // reference stands for a matching row that has not been read. It is valid until it is consumed.
 type reference struct {
 	timedRow
@@ -110,7 +92,9 @@ func (m *merger) peek(ctx context.Context, count int) ([]reference, error) {
 		if len(m.queue) >= count && m.queue[len(m.queue)-1].time != m.cursors.nextTime() {
 			break
 		}
-		m.queue = append(m.queue, m.cursors.popReference())
+		if err := m.enqueueNext(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err := m.sortTies(ctx, m.queue[sorted:]); err != nil {
 		return nil, err
@@ -118,11 +102,31 @@ func (m *merger) peek(ctx context.Context, count int) ([]reference, error) {
 	return m.queue[:min(count, len(m.queue))], ctx.Err()
 }
 
+// enqueueNext moves the next row of the open partitions to the queue.
+func (m *merger) enqueueNext(ctx context.Context) error {
+	c := m.cursors.items[0]
+	m.queue = append(m.queue, reference{timedRow: c.unmerged[0], cursor: c})
+	c.queued++
+	c.unmerged = c.unmerged[1:]
+
+	var err error
+	if len(c.unmerged) == 0 && c.isUnsorted != nil && !c.isUnreadable {
+		err = c.sortNext(ctx, m.direction, c.unsortedRows())
+		_, c.isUnreadable = table.AsUnreadable(err)
+	}
+	if len(c.unmerged) == 0 {
+		heap.Pop(&m.cursors)
+	} else {
+		heap.Fix(&m.cursors, 0)
+	}
+	return m.plan.handleFailure(c.partition, err)
+}
+
 // consume removes references from the front of the queue.
 func (m *merger) consume(count int) {
 	for _, ref := range m.queue[:count] {
-		ref.cursor.unconsumed--
-		if ref.cursor.unconsumed == 0 {
+		ref.cursor.queued--
+		if ref.cursor.queued == 0 && len(ref.cursor.unmerged) == 0 {
 			ref.cursor.release()
 		}
 	}
@@ -152,7 +156,7 @@ func (m *merger) openNext(ctx context.Context) error {
 	m.openCount = min(2*m.openCount, m.plan.parallelism())
 
 	return mapPartitions(ctx, m.plan, partitions, m.openCursor, func(c *cursor) {
-		if c.unconsumed == 0 {
+		if len(c.unmerged) == 0 {
 			c.release()
 			return
 		}
@@ -165,15 +169,19 @@ func (m *merger) openCursor(ctx context.Context, partition *Partition) (*cursor,
 	if err != nil {
 		return nil, err
 	}
+	c := &cursor{partition: partition, set: set, release: release}
 	rows, err := m.matchingRows(ctx, partition, set)
+	if err == nil {
+		err = c.sortNext(ctx, m.direction, rows)
+	}
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return &cursor{partition: partition, set: set, release: release, unmerged: rows, unconsumed: len(rows)}, nil
+	return c, nil
 }
 
-func (m *merger) matchingRows(ctx context.Context, partition *Partition, set table.RowSet) ([]timedRow, error) {
+func (m *merger) matchingRows(ctx context.Context, partition *Partition, set table.RowSet) (table.Selection, error) {
 	rows := table.AllRows(set)
 	var err error
 	if m.after != nil {
@@ -183,21 +191,7 @@ func (m *merger) matchingRows(ctx context.Context, partition *Partition, set tab
 			return nil, err
 		}
 	}
-	rows, err = m.plan.selectRows(ctx, partition, set, rows)
-	if err != nil {
-		return nil, err
-	}
-
-	timed := make([]timedRow, 0, len(rows))
-	err = table.ScanIndexed(ctx, set, table.TimeColumn, rows, func(i int, value table.Value) {
-		timed = append(timed, timedRow{time: table.Timestamp(value.Int), row: rows[i]})
-	})
-	// Rows are mostly in ascending order already, which is the best case of the sort.
-	slices.SortFunc(timed, func(a, b timedRow) int { return cmp.Compare(a.time, b.time) })
-	if m.direction == newestFirst {
-		slices.Reverse(timed)
-	}
-	return timed, err
+	return m.plan.selectRows(ctx, partition, set, rows)
 }
 
 // sortTies orders the references that have the same time by their correlation IDs.
@@ -282,18 +276,6 @@ type cursorHeap struct {
 
 func (h *cursorHeap) nextTime() table.Timestamp {
 	return h.items[0].unmerged[0].time
-}
-
-func (h *cursorHeap) popReference() reference {
-	c := h.items[0]
-	ref := reference{timedRow: c.unmerged[0], cursor: c}
-	c.unmerged = c.unmerged[1:]
-	if len(c.unmerged) == 0 {
-		heap.Pop(h)
-	} else {
-		heap.Fix(h, 0)
-	}
-	return ref
 }
 
 func (h *cursorHeap) Len() int {

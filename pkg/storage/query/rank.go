@@ -216,7 +216,7 @@ func (r *ranker) references(rows []rankedRow) []reference {
 			c = &cursor{partition: partition, set: reopenedRows{partition, row.numRows}, release: func() {}}
 			cursors[row.partition] = c
 		}
-		c.unconsumed++
+		c.queued++
 		refs[i] = reference{
 			timedRow:      timedRow{time: row.Key.Time, row: row.row},
 			cursor:        c,

@@ -8,6 +8,8 @@ package query_test
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -151,4 +153,39 @@ func TestResumedSelectDoesNotFollowNewRows(t *testing.T) {
 		engine.Purge()
 	}))
 	expectEqual(t, "rows", got, "a b")
+}
+
+// A cursor sorts a large file in parts.
+func TestSelectOrdersLargeFiles(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	sets := make([]table.Rows, 2)
+	for i := range 6000 {
+		sets[i%2] = append(sets[i%2], row(fmt.Sprint(i), random.IntN(2000)))
+	}
+	var want []string
+	byKey := func(a, b *table.Exchange) int { return a.Key().Compare(b.Key()) }
+	for _, x := range slices.SortedFunc(slices.Values(slices.Concat(sets...)), byKey) {
+		want = append(want, x.CorrelationID)
+	}
+
+	for _, oldestFirst := range []bool{true, false} {
+		q := table.Query{OldestFirst: oldestFirst, Projection: table.ShortColumns}
+		// The second scan of a file's times is for its second part.
+		for _, failure := range []error{nil, table.ErrNotFound, &table.UnreadableError{File: "0"}} {
+			s, engine := newStorage(t, sets...)
+			s.fail = func(f *file, operation string) error {
+				if f.name == "0" && operation == "time" && s.operations["0 time"] == 2 {
+					return failure
+				}
+				return nil
+			}
+			got := strings.Fields(must(selectIDs(t.Context(), engine, q, nil)))
+			if _, isUnreadable := table.AsUnreadable(failure); isUnreadable {
+				expectEqual(t, "the file is named", slices.Contains(got, "!0"), true)
+			} else {
+				expectEqual(t, "rows", slices.Equal(got, want), true)
+			}
+		}
+		slices.Reverse(want)
+	}
 }
