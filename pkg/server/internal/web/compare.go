@@ -65,8 +65,8 @@ func (s *Server) handleCompareForm(w http.ResponseWriter, r *request) error {
 		Command:   replayCommand(r),
 		Arguments: "--to http://new-model",
 	}
-	if id := r.filter.Where[table.ConversationIDColumn.Name]; id != "" {
-		view.Back = link{Label: "Conversation", URL: conversationPath(id)}
+	if id := r.filter.Where[table.ConversationIDColumn.Name]; id != "" && latest.count > 0 {
+		view.Back = link{Label: "Conversation", URL: conversationURL(urlFilter{}, id, latest.filter.Since)}
 	}
 	if len(latest.models) > 1 {
 		for _, model := range slices.Sorted(maps.Keys(latest.models)) {

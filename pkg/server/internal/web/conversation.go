@@ -28,12 +28,19 @@ func conversationPath(id string) string {
 	return "/conversation/" + url.PathEscape(id)
 }
 
+// conversationURL leads to the conversation of an exchange, and says on which day to begin looking for its turns.
+func conversationURL(filter urlFilter, id string, at time.Time) string {
+	return filter.url(conversationPath(id), dayParameter, at.UTC().Format(time.DateOnly))
+}
+
 const (
 	turnsPerPage = 250
 	// contextTurns are read before the first turn of a later page, to know what is new in it.
 	contextTurns = 50
 	// turnPageParameter numbers the pages of a conversation from 1.
 	turnPageParameter = "_page"
+	// dayParameter is a date in UTC on which a conversation has a turn. Without it, the whole table is searched.
+	dayParameter = "_day"
 )
 
 // turnPage returns the page that has a turn.
@@ -46,12 +53,52 @@ type conversationReader struct {
 	querier table.Querier
 	id      string
 	totals  table.Conversation
+	// day is the value of dayParameter, and period names the days that were searched. Both are empty for all days.
+	day, period string
 	// unreadable grows with each query.
 	unreadable []*table.UnreadableError
 }
 
-func openConversation(ctx context.Context, querier table.Querier, id string) (*conversationReader, error) {
-	filter := table.Filter{Where: map[string]string{table.ConversationIDColumn.Name: id}}
+// openConversationAround searches the days around one on which a conversation has a turn. It widens the period until
+// its first and its last day have none.
+func openConversationAround(
+	ctx context.Context, querier table.Querier, id string, at time.Time,
+) (*conversationReader, error) {
+	const dateLayout = "2 Jan"
+
+	day := at.UTC().Truncate(24 * time.Hour)
+	for reach := 1; ; reach *= 2 {
+		first, last := day.AddDate(0, 0, -reach), day.AddDate(0, 0, reach)
+		c, err := openConversation(ctx, querier, id, table.Filter{Since: first, Until: last.AddDate(0, 0, 1)})
+		if err != nil {
+			return nil, err
+		}
+		if !c.totals.Start.Time().Before(first.AddDate(0, 0, 1)) && c.totals.Latest.Time.Time().Before(last) {
+			c.day = day.Format(time.DateOnly)
+			c.period = first.Format(dateLayout) + " to " + last.Format(dateLayout)
+			return c, nil
+		}
+	}
+}
+
+// conversation opens the conversation whose ID is in the path.
+func (r *request) conversation() (*conversationReader, error) {
+	text := r.URL.Query().Get(dayParameter)
+	if text == "" {
+		return openConversation(r.Context(), r.querier, r.PathValue("id"), table.Filter{})
+	}
+	day, err := time.Parse(time.DateOnly, text)
+	if err != nil {
+		return nil, table.Invalidf("invalid %s %.100q: must be a date such as 2026-12-21", dayParameter, text)
+	}
+	return openConversationAround(r.Context(), r.querier, r.PathValue("id"), day)
+}
+
+// openConversation searches the period of a filter that has no other conditions.
+func openConversation(
+	ctx context.Context, querier table.Querier, id string, filter table.Filter,
+) (*conversationReader, error) {
+	filter.Where = map[string]string{table.ConversationIDColumn.Name: id}
 	summary, err := querier.Conversations(ctx, table.ConversationQuery{Filter: filter, Limit: 1})
 	switch {
 	case err != nil:
@@ -68,9 +115,9 @@ func openConversation(ctx context.Context, querier table.Querier, id string) (*c
 // pageURL names the page if there are several, because a search would otherwise choose it.
 func (c *conversationReader) pageURL(filter urlFilter, page int) string {
 	if c.totals.Turns <= turnsPerPage {
-		return filter.url(conversationPath(c.id))
+		return filter.url(conversationPath(c.id), dayParameter, c.day)
 	}
-	return filter.url(conversationPath(c.id), turnPageParameter, strconv.Itoa(page))
+	return filter.url(conversationPath(c.id), dayParameter, c.day, turnPageParameter, strconv.Itoa(page))
 }
 
 // query selects the exchanges in order. Its bounds skip most files, and keep the turns consistent with the totals.
@@ -190,6 +237,8 @@ type conversationView struct {
 	Totals  table.Conversation
 	Outline outline
 	Tokens  string
+	// Period names the days that were searched for turns, unless all were. AllDaysURL searches all.
+	Period, AllDaysURL string
 
 	Turns []*turnView
 	// Range names the turns of this page, unless it has all. ToolCalls and ToolsMS cover only those.
@@ -210,7 +259,7 @@ type conversationView struct {
 }
 
 func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
-	c, err := openConversation(r.Context(), r.querier, r.PathValue("id"))
+	c, err := r.conversation()
 	if err != nil {
 		return err
 	}
@@ -226,6 +275,7 @@ func (s *Server) handleConversation(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	view.MissesMatch = marker != nil && marker.marks == 0
+	view.Period, view.AllDaysURL = c.period, r.filter.url(conversationPath(c.id))
 	view.ListURL = r.filter.url("/")
 	view.ExchangesURL = "/?" + url.Values{table.ConversationIDColumn.Name: {c.id}}.Encode()
 	view.CompareURL = compareConversationURL(c.id)

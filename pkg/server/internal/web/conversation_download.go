@@ -21,7 +21,7 @@ func (c *conversationReader) fileName(extension string) string {
 }
 
 func (s *Server) handleConversationHTML(w http.ResponseWriter, r *request) error {
-	c, err := openConversation(r.Context(), r.querier, r.PathValue("id"))
+	c, err := r.conversation()
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (s *Server) handleConversationHTML(w http.ResponseWriter, r *request) error
 // handleConversationJSON writes one turn at a time, so nothing limits their number or their size. Whether they are
 // complete is known only at the end.
 func (s *Server) handleConversationJSON(w http.ResponseWriter, r *request) error {
-	c, err := openConversation(r.Context(), r.querier, r.PathValue("id"))
+	c, err := r.conversation()
 	if err != nil {
 		return err
 	}

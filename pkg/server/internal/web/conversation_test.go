@@ -121,8 +121,8 @@ func TestSearchOpensAtTheMatch(t *testing.T) {
 	c.get(pathOf(rows[3]) + "?search=refund").assertContains("<details open>")
 
 	// The third request has the result of the second turn's call.
-	c.get(pathOf(rows[2])+"?search=needle").assertContains("Turn 3 of 4", `?search=needle#turn-2"`)
-	c.get(pathOf(rows[2]) + "?search=refund").assertContains(`?search=refund#turn-3"`)
+	c.get(pathOf(rows[2])+"?search=needle").assertContains("Turn 3 of 4", `search=needle#turn-2"`)
+	c.get(pathOf(rows[2]) + "?search=refund").assertContains(`search=refund#turn-3"`)
 }
 
 func TestLongConversationIsPaged(t *testing.T) {
@@ -147,7 +147,7 @@ func TestLongConversationIsPaged(t *testing.T) {
 	slices.Reverse(inputs)
 	assertEqual(t, "turns, reversed", inputs, countDown(turns, 0))
 
-	c.get(pathOf(store.rows[254])).assertContains(`href="/conversation/c?_page=2#turn-255"`)
+	c.get(pathOf(store.rows[254])).assertContains(`href="/conversation/c?_day=2026-12-21&amp;_page=2#turn-255"`)
 	c.get("/conversation/c?search=Re255").assertContains("Turns 251 to 260", `<mark id="match">`)
 	download := c.get("/conversation/c/download.html")
 	assertEqual(t, "turns in the download", strings.Count(download.body, `<li id="turn-`), turns)
@@ -187,7 +187,7 @@ func TestRequestLinksToItsNeighboursAndItsTrace(t *testing.T) {
 	c := newClient(t, newStore(append(rows, subAgent, unrelated)...))
 
 	p := c.get(pathOf(rows[1]))
-	p.assertContains("Turn 2 of 3", `href="/conversation/c#turn-2"`, `href="/?trace_id=t"`)
+	p.assertContains("Turn 2 of 3", `href="/conversation/c?_day=2026-12-21#turn-2"`, `href="/?trace_id=t"`)
 	assertEqual(t, "neighbours", p.findAll(`rel="(?:prev|next)" href="([^"]*)`),
 		[]string{pathOf(rows[0]), pathOf(rows[2])})
 	assertEqual(t, "requests of the trace", p.findAll(`"related-text">(\w+)`),
@@ -246,4 +246,29 @@ func TestSecondRunIsNotCalledAnEdit(t *testing.T) {
 	p := newClient(t, newStore(rows...)).get("/conversation/c")
 	p.assertContains("Starts over with the same question", ">Stale<", ">Fresh<")
 	p.assertLacks("edited or compacted")
+}
+
+func TestPagesSayWhichDaysOfAConversationTheyCover(t *testing.T) {
+	const day = 24 * 60 * 60
+	var rows []*table.Exchange
+	for _, age := range []int{30, 3, 2, 1, 0} {
+		rows = append(rows, newTurn(-age*day, "c", fmt.Sprint("asked ", age, " days ago"), "answer"))
+	}
+	for i := range 60 {
+		rows = append(rows, newChat(-1-i, "single", "answer"))
+	}
+	c := newClient(t, newStore(rows...))
+
+	list := c.get("/")
+	list.assertContains("2 requests", "asked 1 days ago", "sums up the requests since", "20 Dec 00:00 UTC")
+	c.get("/?since=24h").assertLacks("sums up")
+
+	p := c.get(list.rowURLs()[0])
+	p.assertContains("4 requests", "asked 3 days ago", "Only turns from 17 Dec to 25 Dec")
+	all := c.get(p.findAll(`href="([^"]*)">Search all days`)[0])
+	all.assertContains("5 requests", "asked 30 days ago")
+	all.assertLacks("Only turns from")
+	c.get(p.findAll(`href="([^"]*json)" download>`)[0]).assertContains("asked 30 days ago")
+
+	c.get(pathOf(rows[1])).assertContains("Turn 1 of 4", "from 14 Dec to 22 Dec")
 }

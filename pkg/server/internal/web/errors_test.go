@@ -28,6 +28,7 @@ func TestErrorsHaveAStatusAndAMessage(t *testing.T) {
 		{target: "/?_before=abc", wantStatus: 400, wantText: "_before"},
 		{target: "/exchange/abc", wantStatus: 404, wantText: "exchange not found"},
 		{target: "/exchange/1-abc", wantStatus: 404, wantText: "exchange not found"},
+		{target: "/conversation/c?_day=monday", wantStatus: 400, wantText: "invalid _day"},
 		{target: "/conversation/c", wantStatus: 404, wantText: "conversation not found"},
 		{target: "/replay/abc", wantStatus: 404, wantText: "replay not found"},
 		{target: "/exchange/1-abc", isUnreadable: true, wantStatus: 500, wantText: "cannot read f"},

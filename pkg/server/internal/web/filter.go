@@ -118,7 +118,8 @@ func isTimeCondition(parameter string) bool {
 // url returns a path with the filter's parameters. Pairs of a name and a value override them, and an empty value
 // removes one. A new end of the period also removes the conditions on the time.
 func (f urlFilter) url(path string, pairs ...string) string {
-	parameters := maps.Clone(f.parameters)
+	parameters := make(url.Values)
+	maps.Copy(parameters, f.parameters)
 	for pair := range slices.Chunk(pairs, 2) {
 		if pair[0] == table.UntilParameter {
 			maps.DeleteFunc(parameters, func(name string, _ []string) bool { return isTimeCondition(name) })

@@ -49,6 +49,8 @@ type listView struct {
 	// EmptyMessage explains why there are no rows, unless the table has none.
 	EmptyMessage string
 	Unreadable   unreadableView
+	// SummedSince is zero unless the rows leave out the turns before it.
+	SummedSince time.Time
 
 	URL, ChartsURL, CompareURL string
 	// OlderURL is empty on the last page.
@@ -198,11 +200,12 @@ func explainEmptyList(r *request) (string, error) {
 
 func newListView(filter urlFilter, query table.ConversationQuery, page table.ConversationPage, isPaused bool) listView {
 	view := listView{
-		URL:        filter.url("/"),
-		ToggleURL:  filter.url("/", table.UntilParameter, "", sortParameter, ""),
-		IsPaused:   isPaused,
-		IsLive:     !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
-		Unreadable: newUnreadableView(page.Unreadable),
+		URL:         filter.url("/"),
+		ToggleURL:   filter.url("/", table.UntilParameter, "", sortParameter, ""),
+		IsPaused:    isPaused,
+		IsLive:      !isPaused && filter.Until.IsZero() && query.Before == nil && !filter.isSorted(),
+		Unreadable:  newUnreadableView(page.Unreadable),
+		SummedSince: page.Since,
 	}
 	if view.IsLive {
 		view.ToggleURL = filter.url("/", pausedParameter, "true")
@@ -246,7 +249,7 @@ func newListRow(filter urlFilter, conversation table.Conversation, hasSeveralSer
 		return row
 	}
 
-	row.URL = filter.url(conversationPath(latest.ConversationID))
+	row.URL = conversationURL(filter, latest.ConversationID, latest.Time.Time())
 	var otherModels []link
 	for _, model := range conversation.Models {
 		if model != latest.Model {

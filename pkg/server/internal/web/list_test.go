@@ -39,7 +39,7 @@ func TestConversationIsOneRow(t *testing.T) {
 	list := c.get("/")
 	assertEqual(t, "rows", list.rowInputs(), []string{"single", "turn 200"})
 	assertEqual(t, "first questions", list.findAll(`class="row-opening">([^<]*)`), []string{"turn 1"})
-	assertEqual(t, "links", list.rowURLs(), []string{pathOf(single), "/conversation/long"})
+	assertEqual(t, "links", list.rowURLs(), []string{pathOf(single), "/conversation/long?_day=2026-12-21"})
 	assertEqual(t, "summaries", list.findAll(summaryPattern), []string{"200 requests, 1 failed"})
 	assertEqual(t, "tokens", list.findAll(`>(\d+ in, \d+ out)<`), []string{"10 in, 1 out", "2000 in, 200 out"})
 	assertEqual(t, "next page", list.nextURL(), "")

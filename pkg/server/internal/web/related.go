@@ -134,8 +134,8 @@ func turnDuration(turn *turnView) time.Duration {
 type contextView struct {
 	// ConversationURL is empty for an exchange without a conversation.
 	ConversationURL string
-	// Turn is "Turn 3 of 7", or empty if the exchange is the only one.
-	Turn                 string
+	// Turn is "Turn 3 of 7", or empty if the exchange is the only one. Period names the days that it counts.
+	Turn, Period         string
 	PreviousURL, NextURL string
 
 	TraceURL string
@@ -158,9 +158,9 @@ func (s *Server) readContext(r *request, x *table.Exchange, matchesResult bool) 
 	c := &conversationReader{querier: r.querier}
 	var err error
 	if x.ConversationID != "" {
-		view.ConversationURL = r.filter.url(conversationPath(x.ConversationID))
+		view.ConversationURL = conversationURL(r.filter, x.ConversationID, x.Time.Time())
 		var opened *conversationReader
-		if opened, err = openConversation(ctx, r.querier, x.ConversationID); err == nil {
+		if opened, err = openConversationAround(ctx, r.querier, x.ConversationID, x.Time.Time()); err == nil {
 			c = opened
 			err = view.readNeighbours(ctx, c, x, r.filter, matchesResult)
 		}
@@ -205,6 +205,7 @@ func (v *contextView) readNeighbours(
 		v.PreviousURL = filter.url(exchangePath(previous.Key()))
 	}
 	v.Turn = fmt.Sprintf("Turn %d of %d", number, c.totals.Turns)
+	v.Period = c.period
 	if matchesResult && previous != nil {
 		// A conversation shows a result beside its call, which is in the previous turn.
 		number--
