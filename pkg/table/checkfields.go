@@ -8,10 +8,12 @@ package table
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/agnivade/levenshtein"
 )
@@ -28,10 +30,39 @@ func CheckFields(ctx context.Context, querier Querier, filter Filter) error {
 		return nil
 	}
 
-	attributes, err := querier.MetadataKeys(ctx, Filter{Scope: filter.Scope})
+	// Only a name that the latest day lacks takes a pass over the whole table.
+	err := checkLatestDay(ctx, querier, filter, names)
+	if _, isUnknown := errors.AsType[*UnknownFieldError](err); !isUnknown {
+		return err
+	}
+	return checkAttributes(ctx, querier, Filter{Scope: filter.Scope}, names)
+}
+
+// checkLatestDay looks for attributes in the last exchange up to the end of a filter's period, and in its day.
+func checkLatestDay(ctx context.Context, querier Querier, filter Filter, names []string) error {
+	query := Query{Filter: Filter{Scope: filter.Scope, Until: filter.Until}, Projection: ShortColumns, Limit: 1}
+	for x, err := range SkipUnreadable(querier.Select(ctx, query), nil) {
+		if err != nil {
+			return fmt.Errorf("list metadata attributes: %w", err)
+		}
+		if findUnknown(names, slices.Collect(maps.Keys(x.Metadata))) == nil {
+			return nil
+		}
+		query.Filter.Since = x.Time.Time().Truncate(24 * time.Hour)
+		return checkAttributes(ctx, querier, query.Filter, names)
+	}
+	return findUnknown(names, nil)
+}
+
+func checkAttributes(ctx context.Context, querier Querier, filter Filter, names []string) error {
+	attributes, err := querier.MetadataKeys(ctx, filter)
 	if err != nil {
 		return fmt.Errorf("list metadata attributes: %w", err)
 	}
+	return findUnknown(names, attributes)
+}
+
+func findUnknown(names, attributes []string) error {
 	for _, name := range names {
 		if attribute := ParseField(name).MetadataKey; !slices.Contains(attributes, attribute) {
 			return newUnknownFieldError(attribute, attributes)

@@ -18,12 +18,13 @@ import (
 func TestCheckFields(t *testing.T) {
 	engine := query.NewEngine(querytest.RowsSource(table.Rows{
 		{Namespace: "a", Metadata: map[string]string{"team": "risk"}},
+		{Namespace: "a", Time: table.NewTimestamp(table.MinPlausibleTime), Metadata: map[string]string{"tier": "gold"}},
 		{Namespace: "b", Metadata: map[string]string{"secret": "x"}},
 	}))
 	for name, wantAdvice := range map[string]string{
-		"team": "", "metadata.team": "", "service": "",
+		"team": "", "tier": "", "metadata.team": "", "service": "",
 		"user": "use user_id", "taem": "use team", "TEAM": "use team", "servce": "use service",
-		"metadata.service": "use service", "secret": "use ", "zzz": "use one of team, agent, ",
+		"metadata.service": "use service", "secret": "use ", "zzz": "use one of team, tier, agent, ",
 	} {
 		filter := table.Filter{Where: map[string]string{name: "x"}, Scope: &table.Scope{Teams: []string{"a"}}}
 		err := table.CheckFields(t.Context(), engine, filter)
