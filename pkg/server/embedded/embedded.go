@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -110,6 +111,7 @@ func openEngine(options Options, given server.EngineOptions) (engine, error) {
 	monitor := audit.NewMonitor(audit.MonitorOptions{
 		Prepare:    func() audit.Options { return newAuditOptions(database, options) },
 		Interval:   options.VerifyInterval,
+		ResultFile: filepath.Join(storage.Dir, "verification.json"),
 		Logger:     given.Logger,
 		Registerer: given.Registerer,
 	})

@@ -7,6 +7,8 @@ package audit
 
 import (
 	"context"
+	"encoding/json"
+	"os"
 	"sync"
 	"time"
 
@@ -36,7 +38,10 @@ type MonitorOptions struct {
 	Prepare func() Options
 	// Interval is the time from the end of one verification to the next. If it is 0, they run only on request.
 	Interval time.Duration
-	Logger   *zap.Logger
+	// ResultFile keeps the last result unless it failed, so that a restart does not read the whole table before the
+	// interval is over. It is optional.
+	ResultFile string
+	Logger     *zap.Logger
 	// Registerer is optional.
 	Registerer prometheus.Registerer
 }
@@ -96,7 +101,12 @@ func (m *Monitor) Request() {
 
 // Run verifies until ctx is done. Call it at most once.
 func (m *Monitor) Run(ctx context.Context) {
-	delay := min(startDelay, m.options.Interval)
+	delay := startDelay
+	if saved, err := loadResult(m.options.ResultFile); err == nil {
+		m.publish(saved, nil)
+		delay = max(delay, m.options.Interval-time.Since(saved.Time))
+	}
+	delay = min(delay, m.options.Interval)
 	for {
 		var due <-chan time.Time
 		if m.options.Interval > 0 {
@@ -116,6 +126,11 @@ func (m *Monitor) Run(ctx context.Context) {
 		result, err := New(options).Verify(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		if err == nil && m.options.ResultFile != "" {
+			if err := saveResult(m.options.ResultFile, result); err != nil {
+				m.options.Logger.Warn("cannot save the result of the verification", zap.Error(err))
+			}
 		}
 		m.publish(result, err)
 
@@ -145,6 +160,27 @@ func (m *Monitor) publish(result *table.Verification, err error) {
 		m.options.Logger.Error("the table does not match its seals; see /audit in the web UI",
 			zap.Stringer("rows", result.RowCounts), zap.Int("discrepancies", len(result.Discrepancies)))
 	}
+}
+
+func loadResult(path string) (*table.Verification, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	result := new(table.Verification)
+	return result, json.Unmarshal(data, result)
+}
+
+// saveResult need not be atomic: without a valid file, the next start verifies again.
+func saveResult(path string, result *table.Verification) error {
+	if result.Verdict == table.VerdictFailed {
+		return os.RemoveAll(path)
+	}
+	data, err := json.Marshal(result)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, data, 0o600)
 }
 
 func throttle(ctx context.Context) func(Progress) {
