@@ -70,7 +70,7 @@ func audit(t testing.TB, dir string) []string {
 			}
 		}
 	}
-	for _, x := range flushedRows(t, dir) {
+	for _, x := range currentRows(t, dir) {
 		entry, _ := new(seal.Hasher).Entry(x)
 		a := accounts[entry]
 		a.stored++

@@ -1,0 +1,163 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package block
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/uuid"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+func numberedSegment(number int) uuid.UUID {
+	return uuid.MustParse(fmt.Sprintf("00000000-0000-7000-8000-%012d", number))
+}
+
+// segmentName returns the name of a block with the rows of some segments, in ascending order.
+func segmentName(t *testing.T, namespace string, numbers ...int) Name {
+	var merged string
+	if len(numbers) > 1 {
+		merged = fmt.Sprintf("m%04d.", len(numbers))
+	}
+	return mustParseName(t, fmt.Sprintf("day=2026-12-21/%s.%s120000-120000.%s.parquet",
+		namespace, merged, numberedSegment(slices.Max(numbers))))
+}
+
+func openNamed(t *testing.T, name Name, reader objstore.Reader) *Block {
+	t.Helper()
+	b, err := OpenReader(t.Context(), name.String(), reader)
+	check(t, err)
+	t.Cleanup(func() { check(t, b.Close()) })
+	return b
+}
+
+func flushedBlock(t *testing.T, number int, rows table.Rows) *Block {
+	return openNamed(t, segmentName(t, "models", number), &memoryReader{content: writeRows(t, rows)})
+}
+
+func mergeBlocks(t *testing.T, inputs ...*Block) *Block {
+	t.Helper()
+	merge, err := NewMerge(inputs)
+	check(t, err)
+	var file bytes.Buffer
+	check(t, merge.Write(t.Context(), &file))
+	return openNamed(t, merge.Name(), &memoryReader{content: file.Bytes()})
+}
+
+func TestMergeKeepsEveryValue(t *testing.T) {
+	rows := randomRows(newRandom(1), 90)
+	first := mergeBlocks(t, flushedBlock(t, 3, rows[:30]), flushedBlock(t, 1, rows[30:60]))
+	merged := mergeBlocks(t, first, flushedBlock(t, 2, rows[60:]))
+
+	assertRows(t, readAll(t, merged), readAll(t, flushedBlock(t, 1, rows)))
+	segments, err := merged.Segments()
+	check(t, err)
+	if diff := cmp.Diff([]uuid.UUID{numberedSegment(1), numberedSegment(2), numberedSegment(3)}, segments); diff != "" {
+		t.Errorf("segments (-want +got):\n%s", diff)
+	}
+}
+
+// maskedReader marks its first row as deleted.
+type maskedReader struct {
+	*memoryReader
+}
+
+func (maskedReader) IsDeleted(row int) bool {
+	return row == 0
+}
+
+func TestMergeKeepsConversationsTogetherAndDropsDeletedRows(t *testing.T) {
+	turn := func(conversation string, microseconds table.Timestamp) *table.Exchange {
+		return &table.Exchange{Time: noon + microseconds, ConversationID: conversation}
+	}
+	masked := maskedReader{&memoryReader{content: appendRows(t, table.Rows{turn("a", 0), turn("b", 4)}, 1<<20)}}
+	merged := mergeBlocks(t,
+		flushedBlock(t, 1, table.Rows{turn("a", 1), turn("b", 2)}),
+		openNamed(t, segmentName(t, "models", 2), masked),
+		flushedBlock(t, 3, table.Rows{turn("a", 3), turn("a", 5)}))
+
+	var got []string
+	for _, x := range readAll(t, merged) {
+		got = append(got, fmt.Sprint(x.ConversationID, int64(x.Time-noon)))
+	}
+	if diff := cmp.Diff([]string{"a1", "a3", "a5", "b2", "b4"}, got); diff != "" {
+		t.Errorf("rows (-want +got):\n%s", diff)
+	}
+}
+
+func TestMergedNameWithoutItsFooterIsUnreadable(t *testing.T) {
+	renamed := openNamed(t, segmentName(t, "models", 1, 2), &memoryReader{content: writeRows(t, table.Rows{{Time: noon}})})
+	_, err := NewMerge([]*Block{renamed, flushedBlock(t, 3, nil)})
+	if _, isUnreadable := table.AsUnreadable(err); !isUnreadable {
+		t.Errorf("got error %v, want an unreadable file", err)
+	}
+}
+
+func TestHasUnknownColumns(t *testing.T) {
+	own, _ := openBytes(t, writeRows(t, table.Rows{{Time: noon}}))
+	other, _ := openBytes(t, foreignFile(t, []olderRow{{Time: int64(noon)}}))
+	if own.HasUnknownColumns() || !other.HasUnknownColumns() {
+		t.Errorf("got %t for our file and %t for one with a further column", own.HasUnknownColumns(), other.HasUnknownColumns())
+	}
+}
+
+func TestSuperseded(t *testing.T) {
+	for name, test := range map[string]struct {
+		// files have the numbers of their segments. One with a negative number is unreadable.
+		files [][]int
+		// otherTeam has further files.
+		otherTeam [][]int
+		want      []int
+		wantReads int
+	}{
+		"no merge":                 {files: [][]int{{1}, {2}}},
+		"a later flush":            {files: [][]int{{1, 2}, {3}}},
+		"inputs":                   {files: [][]int{{1}, {2}, {1, 2}}, want: []int{0, 1}, wantReads: 1},
+		"a file between inputs":    {files: [][]int{{2}, {1, 3}}, wantReads: 1},
+		"a merged input":           {files: [][]int{{1}, {1, 2}, {1, 2, 3}}, want: []int{0, 1}, wantReads: 2},
+		"a partly overlapping one": {files: [][]int{{1, 3}, {2, 3, 4}}, wantReads: 2},
+		"another team":             {files: [][]int{{1}}, otherTeam: [][]int{{1, 2}}},
+		"an unreadable merge":      {files: [][]int{{2}, {-1, 2}}, wantReads: 1},
+		"an unreadable input":      {files: [][]int{{-1, 2}, {1, 2, 3}}, wantReads: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var names []Name
+			for _, numbers := range test.files {
+				names = append(names, segmentName(t, "models", numbers...))
+			}
+			for _, numbers := range test.otherTeam {
+				names = append(names, segmentName(t, "other", numbers...))
+			}
+
+			reads := 0
+			superseded, err := Superseded(names, func(index int) (segments []uuid.UUID, _ error) {
+				reads++
+				for _, number := range slices.Concat(test.files, test.otherTeam)[index] {
+					if number < 0 {
+						return nil, &table.UnreadableError{}
+					}
+					segments = append(segments, numberedSegment(number))
+				}
+				return segments, nil
+			})
+			check(t, err)
+			var got []int
+			for name := range superseded {
+				got = append(got, slices.Index(names, name))
+			}
+			slices.Sort(got)
+			if !slices.Equal(got, test.want) || reads != test.wantReads {
+				t.Errorf("got files %v after %d reads, want %v after %d", got, reads, test.want, test.wantReads)
+			}
+		})
+	}
+}

@@ -1,0 +1,221 @@
+/*
+Copyright 2026 The Sidenote Authors
+SPDX-License-Identifier: Apache-2.0
+*/
+
+package db
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sidenote-dev/sidenote/pkg/storage/block"
+	"github.com/sidenote-dev/sidenote/pkg/storage/fsync"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore"
+	"github.com/sidenote-dev/sidenote/pkg/storage/objstore/objstoretest"
+	"github.com/sidenote-dev/sidenote/pkg/table"
+)
+
+// pastExchange is from a day that is over at noon, so Compact merges all its files.
+func pastExchange(number int) exchangeSpec {
+	spec := userExchange(number)
+	spec.time = spec.time.AddDate(0, 0, -1)
+	return spec
+}
+
+// flushPast writes one file for each of the numbered exchanges.
+func flushPast(t *testing.T, db *DB, numbers ...int) {
+	t.Helper()
+	for _, number := range numbers {
+		check(t, pastExchange(number).appendTo(t.Context(), db))
+		check(t, db.Flush(t.Context()))
+	}
+}
+
+// rowsPerFile returns the sorted numbers of rows in the readable files.
+func rowsPerFile(t *testing.T, dir string) string {
+	var counts []int
+	for _, rows := range readFiles(t, dir, block.DayPrefix) {
+		counts = append(counts, len(rows))
+	}
+	slices.Sort(counts)
+	return fmt.Sprint(counts)
+}
+
+// queryKinds count the exchanges in each of the ways in which the engine reads files.
+var queryKinds = map[string]func(*testing.T, table.Querier) int{
+	"select": func(t *testing.T, querier table.Querier) int {
+		rows := selectAll(t, querier)
+		checkOnce(t, rows, nil)
+		return len(rows)
+	},
+	"sort": func(t *testing.T, querier table.Querier) int {
+		rows, err := collect(querier.Select(t.Context(), table.Query{Sort: table.Sort{By: "duration_ms"}}))
+		check(t, err)
+		checkOnce(t, rows, nil)
+		return len(rows)
+	},
+	"count": func(t *testing.T, querier table.Querier) int {
+		total, err := table.Count(t.Context(), querier, table.Filter{Text: "question"})
+		check(t, err)
+		return int(total.Exchanges)
+	},
+}
+
+// A flush and a merge happen during each of a query's calls to the bucket in turn.
+func TestMergeDuringQuery(t *testing.T) {
+	for kind, count := range queryKinds {
+		for _, isReadOnly := range []bool{false, true} {
+			t.Run(fmt.Sprint(kind, " read-only=", isReadOnly), func(t *testing.T) {
+				for n, hasMerged := int32(1), true; hasMerged; n++ {
+					dir := t.TempDir()
+					bucket := faultyDirectory(dir)
+					db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+					querier := table.Querier(db)
+					if isReadOnly {
+						querier = openReadOnly(t, dir, bucket)
+					}
+					flushPast(t, db, 1, 2)
+					check(t, pastExchange(3).appendTo(t.Context(), db))
+
+					var calls atomic.Int32
+					bucket.Before(func(op objstoretest.Op, _ string) error {
+						// A deleted file stays readable while it is open.
+						if op == objstoretest.OpRead || calls.Add(1) != n {
+							return nil
+						}
+						return errors.Join(db.Flush(t.Context()), db.Compact(t.Context()))
+					})
+					if got := count(t, querier); got != 3 {
+						t.Fatalf("call %d: got %d exchanges, want 3", n, got)
+					}
+					bucket.Before(nil)
+					hasMerged = rowsPerFile(t, dir) == "[3]"
+					if n == 1 && !hasMerged {
+						t.Fatal("nothing was merged")
+					}
+				}
+			})
+		}
+	}
+}
+
+// Sidenote and another program read the directory after each call of a merge to the bucket.
+func TestQueryDuringMerge(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+	reader := openReadOnly(t, dir, nil)
+	flushPast(t, db, 1, 2)
+	check(t, db.Compact(t.Context()))
+	flushPast(t, db, 3, 4)
+
+	seenOutside := make(map[string]bool)
+	bucket.After(func(objstoretest.Op, string) error {
+		for kind, count := range queryKinds {
+			if got := count(t, reader); got != 4 {
+				t.Errorf("%s: got %d exchanges, want 4", kind, got)
+			}
+		}
+		seenOutside[rowsPerFile(t, dir)] = true
+		return nil
+	})
+	check(t, db.Compact(t.Context()))
+	bucket.After(nil)
+
+	// The format's page promises that other programs can see a row twice, but cannot miss it.
+	want := "[1 1 2 4] [1 1 2] [1 1 4] [1 4] [4]"
+	if got := strings.Join(slices.Sorted(maps.Keys(seenOutside)), " "); got != want {
+		t.Errorf("got files with %s rows, want %s", got, want)
+	}
+}
+
+func TestServerMergesOnlyItsOwnFiles(t *testing.T) {
+	dir := t.TempDir()
+	bucket := sharedBucket{faultyDirectory(dir)}
+	first := openTable(t, Options{Bucket: bucket, Servers: 2, Now: atNoon})
+	second := openTable(t, Options{Bucket: bucket, Servers: 2, Shard: 1, Now: atNoon})
+	flushPast(t, first, 1, 2)
+	flushPast(t, second, 3, 4, 5)
+
+	for _, step := range []struct {
+		db   *DB
+		want string
+	}{{first, "[1 1 1 2]"}, {second, "[2 3]"}, {first, "[2 3]"}} {
+		check(t, step.db.Compact(t.Context()))
+		if got := rowsPerFile(t, dir); got != step.want {
+			t.Fatalf("got files with %s rows, want %s", got, step.want)
+		}
+	}
+}
+
+// The inputs are open, and stay readable, when another program erases from one.
+func TestMergeDoesNotBringBackAnErasedRow(t *testing.T) {
+	for name, erase := range map[string]func(*testing.T, objstore.Bucket, objstore.Object) error{
+		"deleted": func(t *testing.T, bucket objstore.Bucket, object objstore.Object) error {
+			return bucket.Delete(t.Context(), object)
+		},
+		"replaced": func(t *testing.T, bucket objstore.Bucket, object objstore.Object) error {
+			return bucket.Replace(t.Context(), object, func(w io.Writer) error { return block.NewWriter(w).Close() })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			bucket := faultyDirectory(dir)
+			db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+			flushPast(t, db, 1, 2, 3)
+			inputs, err := bucket.List(t.Context(), block.DayPrefix)
+			check(t, err)
+
+			outside := objstore.NewDirectory(dir, fsync.None{})
+			bucket.Before(onCall(objstoretest.OpCreate, 1, func() { check(t, erase(t, outside, inputs[0])) }))
+			if err := db.Compact(t.Context()); !errors.Is(err, table.ErrConflict) {
+				t.Errorf("got error %v, want a conflict", err)
+			}
+			want := []string{"x000002: question / answer", "x000003: question / answer"}
+			checkRows(t, flushedRows(t, dir), want...)
+
+			check(t, db.Compact(t.Context()))
+			checkRows(t, flushedRows(t, dir), want...)
+			if got := rowsPerFile(t, dir); got != "[2]" {
+				t.Errorf("got files with %s rows, want one file", got)
+			}
+		})
+	}
+}
+
+func TestCorruptFileIsLeftOutOfAMerge(t *testing.T) {
+	for name, corrupt := range map[string]func(content []byte) []byte{
+		"footer": func(content []byte) []byte { return content[:len(content)-1] },
+		"pages":  func(content []byte) []byte { return slices.Replace(content, 4, 104, make([]byte, 100)...) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			db := openTable(t, Options{Dir: dir, Now: atNoon})
+			flushPast(t, db, 1, 2, 3)
+			paths, err := filepath.Glob(filepath.Join(dir, "day=*", "*"))
+			check(t, err)
+			content, err := os.ReadFile(paths[1])
+			check(t, err)
+			content = corrupt(content)
+			check(t, os.WriteFile(paths[1], content, 0o600))
+
+			check(t, db.Compact(t.Context()))
+			if kept, err := os.ReadFile(paths[1]); err != nil || !slices.Equal(kept, content) {
+				t.Errorf("the corrupt file has changed: %v", err)
+			}
+			check(t, os.Remove(paths[1]))
+			if got := rowsPerFile(t, dir); got != "[2]" {
+				t.Errorf("got files with %s rows, want the other two in one", got)
+			}
+		})
+	}
+}
