@@ -29,7 +29,7 @@ const (
 	maxCompactionInterval = 5 * time.Minute
 	// quietFlushes is how many flush intervals without a flush to a past day make it settled.
 	quietFlushes = 2
-	// maxUnpurged bounds the inputs that wait for the next round, because each change of the state writes their names.
+	// maxUnpurged bounds the inputs that wait for a purge, because each change of the state writes their names.
 	maxUnpurged = 2048
 )
 
@@ -287,8 +287,21 @@ func (c *compactor) purge(ctx context.Context) error {
 		return nil
 	}
 	return c.db.rewriteBucket(ctx, func() error {
-		_, err := c.db.purger.purgeNames(ctx, c.unpurged)
+		names := sortedUnion(c.unpurged, nil)
 		c.unpurged = nil
-		return err
+		remains, err := c.db.purger.purgeNames(ctx, names)
+		scheduled := c.db.purger.scheduled()
+		others := sortedDifference(scheduled, names)
+		if err != nil || len(others) == len(scheduled) {
+			return err
+		}
+
+		c.db.options.Logger.Warn("old versions of merged files remain in the bucket",
+			zap.Int("files", len(scheduled)-len(others)), zap.Strings("example", remains[:min(len(remains), 1)]))
+		if len(scheduled) <= maxUnpurged {
+			return nil
+		}
+		// Without the permission to purge, the list would grow with every merge. An erasure sweeps the versions anyway.
+		return c.db.purger.state.update(func(s *state) { s.Purges = sortedDifference(s.Purges, names) })
 	})
 }

@@ -219,3 +219,27 @@ func TestCorruptFileIsLeftOutOfAMerge(t *testing.T) {
 		})
 	}
 }
+
+func TestInputsThatCannotBePurgedDoNotPileUp(t *testing.T) {
+	dir := t.TempDir()
+	bucket := faultyDirectory(dir)
+	db := openTable(t, Options{Dir: dir, Bucket: bucket, Now: atNoon})
+	bucket.Before(objstoretest.Fail(objstoretest.OpPurgeVersions, errors.New("access denied")))
+	mergeAndCount := func(numbers ...int) int {
+		flushPast(t, db, numbers...)
+		check(t, db.Compact(t.Context()))
+		return len(db.purger.scheduled())
+	}
+	if got := mergeAndCount(1, 2); got != 2 {
+		t.Fatalf("%d files wait for the daily purge, want both inputs", got)
+	}
+
+	earlier := make([]file, maxUnpurged)
+	for i := range earlier {
+		earlier[i].object.Name = fmt.Sprintf("day=2026-01-01/%d.parquet", i)
+	}
+	check(t, db.purger.schedule(earlier))
+	if got, want := mergeAndCount(3), maxUnpurged+2; got != want {
+		t.Errorf("%d files wait for the daily purge, want %d as before", got, want)
+	}
+}
