@@ -13,7 +13,7 @@ SPDX-License-Identifier: Apache-2.0
 // # Files
 //
 //	DIR/head/         the write-ahead log: see package head
-//	DIR/state.json    the owner's name, versions to purge, the last clock reading and seal, and the URLs of models
+//	DIR/state.json    the owner's name, unfinished work, the last clock reading and seal, and the URLs of models
 //	DIR/sidenote.key  the key that signs the seals, unless one is configured
 //	DIR/sidenote.pub  the public key
 //	BUCKET/seals/     the seals: see package seal
@@ -26,6 +26,11 @@ SPDX-License-Identifier: Apache-2.0
 // A flush (flusher.go) writes each closed segment of the head as one block for each day, namespace and team, and then
 // removes the segment. Block names contain the segment's ID, so a flush can be repeated after a crash at any point.
 //
+// # Compaction
+//
+// A merge (compactor.go) replaces blocks of one day, namespace and team with one block that names their segments.
+// Listings leave out the inputs from then on (files.go), so it does not matter when those are deleted.
+//
 // # Restore
 //
 // A segment that was open at a restart gets no more rows. If it has blocks before its flush has begun, the head is from
@@ -33,7 +38,7 @@ SPDX-License-Identifier: Apache-2.0
 //
 // # Query
 //
-// A query (source.go) takes a snapshot of the head, and then lists the bucket. It ignores the blocks of the segments
+// A query (source.go) takes a snapshot of the head, and then lists its days. It ignores the blocks of the segments
 // that were not flushed at the time of the snapshot. It therefore sees each row once, and never waits for a flush.
 //
 // # Erasure and retention
